@@ -3,7 +3,7 @@
 VERSION  ?= $(shell git describe --tags --always --dirty 2>/dev/null || echo devel)
 LDFLAGS  := -s -w -X main.version=$(VERSION)
 # The suites of "make test", what takes longest first, and those that "make test-all" adds.
-SUITES   := data updates mesh cluster push isolation faults folders secrets ingress dns refusals approvals
+SUITES   := data mesh isolation updates push cluster faults ingress secrets dns refusals folders approvals
 MORE     := dashboard upgrade backups recover everyday rig engine stage rotation crash idle badinput forged-leader idle-cluster plan attacks drift certificates host rollouts
 # The suites that an engine matters to run once more in a release with a newer one, which has
 # docker compose 2 too.
@@ -31,7 +31,7 @@ release: packages ## The same with signed checksums: KEY=file, an SSH key that b
 .PHONY: test
 test: ## Unit tests with the race detector, and the main suites on real engines: 15 minutes
 	build/deps.sh test
-	$(MAKE) unit e2e SHORT=-short AT_ONCE=2
+	$(MAKE) unit e2e SHORT=-short AT_ONCE=3
 
 .PHONY: test-all
 test-all: ## The same at full length, and all other suites: over two hours
@@ -43,12 +43,12 @@ test-all: ## The same at full length, and all other suites: over two hours
 	build/release.sh $(NEWER) go run ./tests/rig/cmd/suite $(ENGINE)
 
 # What takes longest begins first.
-LONG  := ./mesh/firewall ./mesh/wireguard ./ingress ./cmd/jacod/node ./cluster/verifier
+LONG  := ./ingress ./cluster/consensus ./mesh/firewall ./cmd/jacod/node ./mesh/wireguard ./cluster/verifier ./gitsync ./cluster/rpc
 # Where nothing runs at the same time the race detector can find nothing. What signing does
 # at the same time, the tests of ./cluster/verifier do too, and what ./scheduler and ./cluster
 # do, those of ./cmd/jacod/node. What ./agent/archive does is mostly a library's work in another
 # process, which takes ten times as long under the detector. "make test-all" has it everywhere.
-PLAIN := ./agent/archive ./cluster ./signing/... ./desired/... ./scheduler/... ./cmd/jaco ./tests ./tests/histories ./tests/sim ./tests/rig/gotest ./tests/rig/load ./tests/rig/packet ./tests/rig/stopwatch ./tests/rig/cmd/...
+PLAIN := ./agent/archive ./tests/sim ./signing/... ./cmd/jaco ./cluster ./desired/... ./scheduler/... ./tests ./tests/histories ./tests/rig/gotest ./tests/rig/load ./tests/rig/packet ./tests/rig/stopwatch ./tests/rig/cmd/...
 
 .PHONY: unit
 unit: ## Unit tests alone (SHORT=-short for fewer random cases)

@@ -107,8 +107,9 @@ func buildStatic(ctx context.Context, pkg, out, ldflags string) error {
 	if err != nil {
 		return err
 	}
-	// Without -trimpath what tests are built of serves for the programs too.
-	cmd := exec.CommandContext(ctx, "go", "build", "-ldflags", ldflags, "-o", out, pkg)
+	// Without -trimpath what tests are built of serves for the programs too. They are stripped
+	// like those of a release: that links faster, and every engine has less to load as an image.
+	cmd := exec.CommandContext(ctx, "go", "build", "-ldflags", "-s -w "+ldflags, "-o", out, pkg)
 	cmd.Dir = root
 	cmd.Env = append(os.Environ(), "CGO_ENABLED=0")
 	_, err = output(cmd)

@@ -42,7 +42,7 @@ func main() {
 
 // perCPU is how many packages are tested at once for each CPU: the longest of them mostly
 // wait, for packets that must not come and for certificates.
-const perCPU = 2
+const perCPU = 3
 
 // run runs the tests in the current module. With strict, a skip that is not on
 // purpose counts as a failure.
