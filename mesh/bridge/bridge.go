@@ -189,7 +189,8 @@ type memory struct {
 	outdated bool
 	// stream is the one of the engine's events that was read when the engine was
 	// asked, 0: none was.
-	stream uint64
+	stream  uint64
+	version version // of that engine
 }
 
 // port is a bridge as containers know it. When the link is another than before,

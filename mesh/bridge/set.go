@@ -56,7 +56,6 @@ func (b *Bridges) Set(ctx context.Context, config Config) (Result, error) {
 type pass struct {
 	*Bridges
 	config  *Config
-	version version
 	present []network.Network // of the engine, whoever made them
 	result  Result
 	next    memory
@@ -83,11 +82,16 @@ func (p *pass) run(ctx context.Context) (asked bool, err error) {
 
 // observe asks the engine what there is.
 func (p *pass) observe(ctx context.Context) error {
-	said, err := p.api.ServerVersion(ctx, client.ServerVersionOptions{})
-	if err != nil {
-		return fmt.Errorf("the engine does not answer: %w", err)
+	// To tell its version an engine runs two other programs, while containers wait for their
+	// network. It is the same engine for as long as its stream of events lasts.
+	p.next.version = p.last.version
+	if p.next.stream == 0 || p.next.stream != p.last.stream {
+		said, err := p.api.ServerVersion(ctx, client.ServerVersionOptions{})
+		if err != nil {
+			return fmt.Errorf("the engine does not answer: %w", err)
+		}
+		p.next.version = parseVersion(said.Version)
 	}
-	p.version = parseVersion(said.Version)
 	listed, err := p.api.NetworkList(ctx, client.NetworkListOptions{})
 	if err != nil {
 		return fmt.Errorf("the engine does not list its networks: %w", err)
@@ -201,7 +205,7 @@ func (p *pass) find(ctx context.Context, n *Network) (found *network.Network, re
 		if !p.ours(other) {
 			return nil, "the engine has a network of that name that is not this cluster's: remove or rename it", nil
 		}
-		hard, soft := differences(p.version, p.config.MTU, n, other)
+		hard, soft := differences(p.next.version, p.config.MTU, n, other)
 		if len(hard)+len(soft) == 0 && found == nil {
 			found = other
 			continue
@@ -237,7 +241,7 @@ func (p *pass) create(ctx context.Context, n *Network) (reason string, err error
 	if err := clearLink(n.Bridge); err != nil {
 		return err.Error(), nil
 	}
-	options := createOptions(p.version, p.config.MTU, n)
+	options := createOptions(p.next.version, p.config.MTU, n)
 	made, err := p.api.NetworkCreate(ctx, n.Name, options)
 	if fatal(ctx, err) {
 		return "", fmt.Errorf("make network %s: %w", n.Name, err)
