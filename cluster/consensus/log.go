@@ -1,12 +1,15 @@
 package consensus
 
 import (
+	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 	"sync"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
+	"github.com/hashicorp/raft"
 )
 
 // logger passes raft's log on to slog. What raft never calls (standard
@@ -108,9 +111,20 @@ func (l *logger) Info(msg string, args ...any) {
 	l.out.Info(msg, attributes(args)...) //nolint:sloglint // the message is raft's own
 }
 
-// Warn implements hclog.Logger.
+// Warn implements hclog.Logger. That an append came before the entries ahead of it is no warning:
+// the news of a commit overtakes them on a healthy cluster (gatedPipeline.tell), and the leader
+// sends what is missing.
 func (l *logger) Warn(msg string, args ...any) {
+	if msg == "failed to get previous log" && slices.ContainsFunc(args, isLogNotFound) {
+		l.Debug(msg, args...)
+		return
+	}
 	l.complain(l.out.Warn, msg, attributes(args))
+}
+
+func isLogNotFound(value any) bool {
+	err, ok := value.(error)
+	return ok && errors.Is(err, raft.ErrLogNotFound)
 }
 
 // Error implements hclog.Logger.

@@ -4,11 +4,13 @@ import (
 	"bytes"
 	"log/slog"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
 	"github.com/google/go-cmp/cmp"
 	"github.com/hashicorp/go-hclog"
+	"github.com/hashicorp/raft"
 )
 
 func TestLogger(t *testing.T) {
@@ -30,6 +32,8 @@ func TestLogger(t *testing.T) {
 	l.With("peer", "node-2").Named("a").Named("b").Log(hclog.Warn, "six")
 	l.Log(hclog.Off, "never")
 	l.Log(hclog.NoLevel, "seven")
+	l.Warn("failed to get previous log", "error", raft.ErrLogNotFound)
+	l.Warn("failed to get previous log", "error", syscall.EIO)
 	want := `level=DEBUG msg=one
 level=DEBUG msg=two key=1
 level=INFO msg=three servers="2 of 3"
@@ -37,6 +41,8 @@ level=WARN msg=four extra=odd
 level=ERROR msg=five component=transport 6="number as key"
 level=WARN msg=six peer=node-2 component=a.b
 level=DEBUG msg=seven
+level=DEBUG msg="failed to get previous log" error="log not found"
+level=WARN msg="failed to get previous log" error="input/output error"
 `
 	if diff := cmp.Diff(want, out.String()); diff != "" {
 		t.Error(diff)
