@@ -1,5 +1,5 @@
 // Command bench runs the benchmarks behind the budgets of
-// docs/architecture.md and prints one line a figure: ours, what it is held
+// docs/performance.md and prints one line a figure: ours, what it is held
 // against, their ratio, and the ratio that is wanted. Both sides of a ratio are
 // measured in the same run, as absolute figures of a shared machine mean
 // little. It ends with status 1 when a budget is missed.
@@ -71,7 +71,7 @@ var figures = []figure{
 	{name: "ingress-update", directory: "ingress", ours: "Update", budget: 10, unit: "ns/op", scale: 1e-6, want: 1},
 	{name: "ingress-memory", directory: "ingress", ours: "Memory", budget: 100, unit: "MiB", scale: 1, want: 1, times: 1},
 	{name: "push-vs-floor", directory: "tests/bench/push", ours: "Push", reference: "Engine", unit: "ms/deploy", scale: 1, want: 1.3, suite: true},
-	{name: "push-vs-floor-3", directory: "tests/bench/versus", ours: "Push", reference: "Engines", unit: "ms/op", scale: 1, want: 1.15, suite: true, times: 1},
+	{name: "push-vs-floor-3", directory: "tests/bench/versus", ours: "PushEngines", reference: "Engines", unit: "ms/op", scale: 1, want: 1.15, suite: true, times: 1},
 	{name: "push-vs-swarm", directory: "tests/bench/versus", ours: "Push", reference: "SwarmDeploy", unit: "ms/op", scale: 1, want: 0.6, suite: true, times: 1},
 	{name: "update-vs-swarm", directory: "tests/bench/versus", ours: "Update", reference: "SwarmUpdate", unit: "ms/op", scale: 1, want: 0.4, suite: true, times: 1},
 	{name: "node-loss-vs-swarm", directory: "tests/bench/versus", ours: "NodeLoss", reference: "SwarmNodeLoss", unit: "ms/op", scale: 1, want: 0.4, suite: true, times: 1},

@@ -107,7 +107,8 @@ func (s *Swarm) join(ctx context.Context, node *rig.Node) error {
 }
 
 // stack renders the compose file. There is no IPVS in some kernels, so names
-// are answered with the replicas' own addresses.
+// are answered with the replicas' own addresses. Swarm calls an update complete
+// only after one more monitor period, and takes 0 for its default: ours has none.
 func (s *Swarm) stack() string {
 	var b strings.Builder
 	b.WriteString("version: \"3.8\"\nservices:\n")
@@ -120,7 +121,7 @@ func (s *Swarm) stack() string {
       replicas: %d
       endpoint_mode: dnsrr
       restart_policy: {condition: any, delay: 0s}
-      update_config: {parallelism: 1, delay: 0s, order: start-first, monitor: 1s, failure_action: rollback}
+      update_config: {parallelism: 1, delay: 0s, order: start-first, monitor: 1ms, failure_action: rollback}
 `, i, s.image, Replicas)
 	}
 	b.WriteString("networks:\n  net: {driver: overlay}\n")

@@ -102,19 +102,76 @@ func report(b *testing.B, total time.Duration) {
 
 const all = swarm.Services * swarm.Replicas
 
-// BenchmarkPush measures from git push to all healthy.
+// untilHealthy returns how long it takes from the call of begin until the engines have called all
+// containers healthy. It listens to their events: to ask again and again takes the processor from
+// the starts, and finds the end late.
+func untilHealthy(b *testing.B, c *stage.Cluster, begin func()) time.Duration {
+	b.Helper()
+	ctx, cancel := context.WithTimeout(b.Context(), limit)
+	group, ctx := errgroup.WithContext(ctx)
+	defer func() {
+		cancel()
+		c.Check(group.Wait())
+	}()
+	healthy := make(chan struct{}, all)
+	for _, node := range c.Rig.Nodes {
+		listening := make(chan struct{})
+		group.Go(func() error {
+			return node.Engine.Events(ctx, func() { close(listening) }, func(event rig.Event) {
+				if event.Action == "health_status: healthy" {
+					select {
+					case healthy <- struct{}{}:
+					case <-ctx.Done():
+					}
+				}
+			})
+		})
+		select {
+		case <-listening:
+		case <-ctx.Done():
+			b.Fatalf("no events of the engine of %s: %v", node.Name, context.Cause(ctx))
+		}
+	}
+	start := time.Now()
+	begin()
+	for seen := range all {
+		select {
+		case <-healthy:
+		case <-ctx.Done():
+			b.Fatalf("%d of %d containers are healthy: %v", seen, all, context.Cause(ctx))
+		}
+	}
+	return time.Since(start)
+}
+
+// BenchmarkPush measures from git push until the cluster says that all are healthy.
 func BenchmarkPush(b *testing.B) {
+	pushes(b, func(c *stage.Cluster, deployment, head string) time.Duration {
+		start := time.Now()
+		push(c)
+		converged(c, deployment, head)
+		return time.Since(start)
+	})
+}
+
+// BenchmarkPushEngines measures until the engines say so, as BenchmarkEngines does. That is later:
+// a node runs the first check itself, and its engine after a whole interval.
+func BenchmarkPushEngines(b *testing.B) {
+	pushes(b, func(c *stage.Cluster, _, _ string) time.Duration {
+		return untilHealthy(b, c, func() { push(c) })
+	})
+}
+
+// pushes commits one deployment after the other for measure to push, and removes it again.
+func pushes(b *testing.B, measure func(c *stage.Cluster, deployment, head string) time.Duration) {
+	b.Helper()
 	c := newCluster(b)
 	var total time.Duration
 	round := 0
 	for b.Loop() {
 		round++
 		name := fmt.Sprint(stack, "-", round)
-		head := c.Commit(files(name, ""))
-		start := time.Now()
-		push(c)
-		converged(c, name, head)
-		total += time.Since(start)
+		total += measure(c, name, c.Commit(files(name, "")))
 		c.Check(c.Repo.Remove("deployments/" + name))
 		// It is the last one, which takes a root signer's word.
 		rig.Must[string](b)(c.Repo.CommitFiles(b.Context(), map[string]string{"README": fmt.Sprint("round ", round)},
@@ -126,8 +183,7 @@ func BenchmarkPush(b *testing.B) {
 }
 
 // BenchmarkEngines measures the engines' own create and start of the same
-// containers, up to healthy by their own healthcheck. A cluster's is the earlier one
-// on engines that wait for a whole interval first.
+// containers, up to healthy.
 func BenchmarkEngines(b *testing.B) {
 	c := stage.NewCluster(b, stage.ClusterConfig{Nodes: nodes, NoInit: true})
 	var total time.Duration
@@ -135,14 +191,13 @@ func BenchmarkEngines(b *testing.B) {
 	for b.Loop() {
 		round++
 		label := fmt.Sprint("bench-", round)
-		start := time.Now()
-		group, ctx := errgroup.WithContext(b.Context())
-		for _, node := range c.Rig.Nodes {
-			group.Go(func() error { return floor.Create(ctx, node.Engine.Docker, stage.Image+":1", label, all/nodes) })
-		}
-		c.Check(group.Wait())
-		wait(b, c, "bench="+label, "(healthy)", all)
-		total += time.Since(start)
+		total += untilHealthy(b, c, func() {
+			group, ctx := errgroup.WithContext(b.Context())
+			for _, node := range c.Rig.Nodes {
+				group.Go(func() error { return floor.Create(ctx, node.Engine.Docker, stage.Image+":1", label, all/nodes) })
+			}
+			c.Check(group.Wait())
+		})
 		for _, node := range c.Rig.Nodes {
 			for _, container := range rig.Must[[]rig.Container](b)(node.Engine.Containers(b.Context(), "bench="+label)) {
 				c.Check(node.Engine.Remove(b.Context(), container.ID))
