@@ -3,7 +3,6 @@ package cluster
 import (
 	"cmp"
 	"crypto/sha256"
-	"encoding/base32"
 	"encoding/binary"
 	"fmt"
 	"strings"
@@ -41,7 +40,13 @@ func ReplicaID(clusterID, deployment, service string, slot int, serial uint64) s
 	}
 	h.Write(binary.BigEndian.AppendUint64(nil, uint64(slot)))
 	h.Write(binary.BigEndian.AppendUint64(nil, serial))
-	return base32.NewEncoding(replicaIDs).EncodeToString(h.Sum(nil))[:replicaIDLength]
+	// Base32 of the first bits of the sum, five to a character.
+	bits := binary.BigEndian.Uint64(h.Sum(make([]byte, 0, sha256.Size)))
+	var id [replicaIDLength]byte
+	for i := range id {
+		id[i], bits = replicaIDs[bits>>59], bits<<5
+	}
+	return string(id[:])
 }
 
 func validReplicaID(id string) bool {

@@ -54,7 +54,7 @@ func (p *pass) refuse(q *request, i int) refusal {
 	} else if d != nil {
 		return refusal{kind: refusedData}
 	}
-	if q.admitted != nil && !q.admitted[i] && !q.settled() {
+	if !q.admits(i) {
 		return fixedRefusal(q.spec, n)
 	}
 	if r := roomRefusal(q, n); r.kind != fits {

@@ -278,7 +278,7 @@ func (p *pass) allot(n *node, networks []int32, more int) error {
 	for _, s := range made {
 		n.use(p.mesh.numbers[s.Network]).room += int32(s.Capacity())
 		n.free -= 1 << (cluster.MinSliceBits - s.Prefix.Bits())
-		p.out.plan.Slices = append(p.out.plan.Slices, s)
+		p.out.plan.Slices = appendDoubling(p.out.plan.Slices, s)
 		p.out.dependOnMesh(n)
 	}
 	return nil

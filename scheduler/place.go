@@ -47,6 +47,9 @@ func (p *pass) request(s *service, spec *desired.Service) *request {
 // says now.
 func (q *request) settled() bool { return q.slot != nil && q.slot.home != nil && q.slot.settled }
 
+// admits reports whether constraints and hosts let the replica run on the i-th node.
+func (q *request) admits(i int) bool { return q.admitted == nil || q.admitted[i] || q.settled() }
+
 // admitted says for each node whether constraints and hosts let spec run there;
 // nil when it has neither. Services with the same rules share the answer.
 func (p *pass) admitted(spec *desired.Service) []bool {
@@ -101,7 +104,9 @@ func (p *pass) pick(q *request, prefer string) int {
 		return -1
 	}
 	if q.ranking == nil {
-		q.ranking = p.rank(q)
+		// Constraints and room refuse many nodes at once. The other filters are asked
+		// below, of the few nodes that come first.
+		q.ranking = p.rank(q, func(i int) bool { return q.admits(i) && roomRefusal(q, &p.nodes[i]).kind == fits })
 	}
 	for i := q.ranking.best(); i >= 0; i = q.ranking.best() {
 		if p.refuse(q, i).kind == fits {

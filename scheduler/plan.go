@@ -124,7 +124,16 @@ func (b *builder) wakeAt(t time.Time) {
 	}
 }
 
-func (b *builder) note(d Decision) { b.explain = append(b.explain, d) }
+func (b *builder) note(d Decision) { b.explain = appendDoubling(b.explain, d) }
+
+// appendDoubling is append for long lists of large values. Append itself grows those by a
+// quarter, and so copies each value four times instead of once.
+func appendDoubling[T any](list []T, v T) []T {
+	if len(list) == cap(list) {
+		list = slices.Grow(list, len(list))
+	}
+	return append(list, v)
+}
 
 func (b *builder) dependOn(r *cluster.Replica) {
 	b.expect[expectKey{cluster.ExpectReplica, r.ID}] = r.ModifyIndex
@@ -161,7 +170,7 @@ func (b *builder) volume(v *cluster.Volume) {
 }
 
 func (b *builder) create(r cluster.Replica, n *node, why string) {
-	b.plan.Create = append(b.plan.Create, r)
+	b.plan.Create = appendDoubling(b.plan.Create, r)
 	b.dependOnNode(n.name, n)
 	d := decide(ActionCreate, &r, why)
 	d.Spec, d.Attempt = r.SpecHash, r.Attempt

@@ -6,14 +6,14 @@ import (
 	"github.com/jaco-sh/jaco/desired"
 )
 
-// ranking is the nodes that can take a replica, the best one first in time that grows with
+// ranking is the candidates for a replica, the best one first in time that grows with
 // the logarithm of their number: each group of the topology is a heap of its members.
 type ranking struct {
 	*topology
 	nodes  []node
 	pack   bool
 	groups []group
-	at     []int  // by member: its position in its group; -1 when no node of it can take a replica
+	at     []int  // by member: its position in its group; -1 when no node of it is a candidate
 	failed []bool // by node: a replica of the service failed there lately; nil when none did
 	image  []bool // by node: it has the image; nil when none is known to
 }
@@ -25,7 +25,8 @@ type group struct {
 	members  []int
 }
 
-func (p *pass) rank(q *request) *ranking {
+// rank orders the nodes that are candidates for q.
+func (p *pass) rank(q *request, candidate func(i int) bool) *ranking {
 	t := p.topology(q.spec.Placement)
 	r := &ranking{
 		topology: t, nodes: p.nodes, pack: q.spec.Placement.Strategy == desired.Pack,
@@ -38,7 +39,7 @@ func (p *pass) rank(q *request) *ranking {
 	for i := range p.nodes {
 		r.groups[t.within[i]].replicas += p.nodes[i].here
 		r.at[i] = -1
-		if p.refuse(q, i).kind == fits {
+		if candidate(i) {
 			r.join(i)
 		}
 	}

@@ -246,13 +246,10 @@ func (p *pass) rankMoves(s *service, suits func(*node) bool) *ranking {
 	q := p.request(s, s.spec)
 	q.pin, q.slot, q.leaving, q.frees = "", nil, nil, false
 	p.hand(s)
-	r := p.rank(q)
-	for i := range p.nodes {
-		if n := &p.nodes[i]; r.at[i] >= 0 && (!suits(n) || !n.hasAddresses(q)) {
-			r.drop(i)
-		}
-	}
-	return r
+	return p.rank(q, func(i int) bool {
+		n := &p.nodes[i]
+		return p.refuse(q, i).kind == fits && suits(n) && n.hasAddresses(q)
+	})
 }
 
 // beginMove records the move. The plans that follow replace the replica as they would for a

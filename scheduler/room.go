@@ -125,7 +125,7 @@ func (n *node) load(q *request) (cpu, memory int64) {
 // roomRefusal asks whether the reservations fit. A service that reserves
 // nothing fits anywhere, also on a node whose capacity is not known yet.
 func roomRefusal(q *request, n *node) refusal {
-	want := q.spec.Container.Resources
+	want := &q.spec.Container.Resources
 	if want.MemoryReservation <= 0 && want.CPUReservation <= 0 {
 		return refusal{}
 	}
