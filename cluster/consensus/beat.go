@@ -84,6 +84,8 @@ func (c *Consensus) pace(leads bool) {
 	if err != nil {
 		return // it has just been stopped
 	}
+	c.pacing.Lock()
+	defer c.pacing.Unlock()
 	timers := r.ReloadableConfig()
 	timers.HeartbeatTimeout, timers.ElectionTimeout = c.cfg.Heartbeat, c.cfg.Election
 	if errors.Is(c.Halted(), ErrCutOff) {

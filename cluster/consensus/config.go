@@ -31,7 +31,7 @@ type Config struct {
 
 	// Heartbeat is how long a follower waits for its leader before it stands
 	// for election; default 550 ms. With Election and Lease at their defaults
-	// a lost leader is replaced in about a second.
+	// a lost leader is replaced in less than a second.
 	Heartbeat time.Duration
 	// Election is how long a candidate waits for votes; at least Heartbeat;
 	// default 550 ms.

@@ -34,6 +34,7 @@ type Consensus struct {
 	faults  *faults
 	leading *leadership
 	done    chan struct{} // closed when Run has returned
+	pacing  sync.Mutex    // held while raft's timers are changed
 
 	mu      sync.Mutex // guards the fields below
 	ran     bool
@@ -186,6 +187,7 @@ func (c *Consensus) start(ctx context.Context) (*node, error) {
 	}))
 	n.watch.Go(func() { c.watch(terms, observed, n.stopWatch) })
 	n.watch.Go(func() { c.beat(n.raft, n.stopWatch) })
+	n.watch.Go(func() { c.watchLeader(n.raft, n.gate.overdue, n.stopWatch) })
 	return n, nil
 }
 

@@ -33,6 +33,9 @@ type gate struct {
 	leads   func(term uint64) (commit uint64, leads bool)
 	open    *pipelines
 	pulse   func()
+	// overdue fires when no leader was heard for as long as patience.
+	overdue  *time.Timer
+	patience time.Duration
 	// appended is the last append that each follower took outside a pipeline, as it
 	// would stand behind its entries: a pipeline begins there.
 	appended sync.Map // of raft.ServerID to raft.AppendEntriesRequest
@@ -60,6 +63,7 @@ func newGate(transport *raft.NetworkTransport, guard *guard, c *Consensus) *gate
 	g := &gate{
 		NetworkTransport: transport, guard: guard, faults: c.faults, members: c.fsm.members, hangs: c.hangs,
 		leads: c.leads, open: c.fsm.pipelines, pulse: c.cfg.Pulse,
+		overdue: time.NewTimer(c.cfg.Heartbeat), patience: c.cfg.Heartbeat,
 		rpcs: make(chan raft.RPC), closed: make(chan struct{}),
 	}
 	g.pump.Go(g.forward)
@@ -144,6 +148,7 @@ func (g *gate) admit(rpc raft.RPC) error {
 	var term uint64
 	switch command := rpc.Command.(type) {
 	case *raft.AppendEntriesRequest:
+		g.overdue.Reset(g.patience)
 		term = command.Term
 	case *raft.RequestVoteRequest:
 		term = command.Term

@@ -1,0 +1,29 @@
+package sim
+
+import (
+	"math/rand/v2"
+	"testing"
+	"time"
+)
+
+// TestLostLeaderIsReplacedSoon: of three or five nodes another one leads when a majority has had
+// its turn, however raft's own timers fall.
+func TestLostLeaderIsReplacedSoon(t *testing.T) {
+	const soon = 800 * time.Millisecond // the time-out, two turns, and an election
+	f := newFleet(t, extras{})
+	nodes := func(dice *rand.Rand) int { return 3 + 2*dice.IntN(2) }
+	playSeeds(t, f, 11, 4, nodes, func(p *player) {
+		for range 4 {
+			p.pass(time.Minute) // all vote, and have the whole log
+			leader := p.leader()
+			p.say("%s crashes", leader.name)
+			leader.crash()
+			time.Sleep(soon)
+			if p.leader() == nil {
+				p.fail("nobody leads %s after %s was lost", soon, leader.name)
+				return
+			}
+			leader.start()
+		}
+	})
+}
