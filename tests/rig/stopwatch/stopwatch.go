@@ -1,14 +1,13 @@
 // Package stopwatch measures what the product promises to do within a short
-// time. It leaves out the time in which something on the machine waited for a
-// processor: how busy the machine is must decide no test. Where the kernel does
-// not tell of that time, all of it counts.
+// time. It leaves out all time in which the machine may have held a process up:
+// how busy the machine is must decide no test. So it counts too little on a busy
+// one, and the product's own pauses need a test in virtual time as well.
 package stopwatch
 
 import (
 	"os"
+	"runtime"
 	"slices"
-	"strconv"
-	"strings"
 	"sync"
 	"time"
 )
@@ -22,14 +21,19 @@ type Watch struct {
 	looks []look
 }
 
-// look is for how long processes had waited by a moment.
+// look is what the kernel knew of stalls at a moment.
 type look struct {
-	at     time.Time
-	waited time.Duration
+	at      time.Time
+	stalled time.Duration
 }
 
-// lookEvery is the time between two looks; in between the wait is taken as even.
-const lookEvery = 5 * time.Millisecond
+const (
+	// lookEvery is the time between two looks.
+	lookEvery = 5 * time.Millisecond
+	// lookLatest is when a look is so late that the machine stood still. The kernel of a
+	// virtual machine does not always learn of that.
+	lookLatest = 2 * lookEvery
+)
 
 // Start begins to look, until the test ends.
 func Start(t interface{ Cleanup(func()) }) *Watch {
@@ -57,7 +61,7 @@ func Start(t interface{ Cleanup(func()) }) *Watch {
 func (w *Watch) look() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.looks = append(w.looks, look{time.Now(), waitedForProcessor()})
+	w.looks = append(w.looks, look{time.Now(), stalled(os.DirFS("/proc"), runtime.NumCPU())})
 }
 
 // Between is the time between two moments since the start that counts.
@@ -68,40 +72,22 @@ func (w *Watch) Between(from, to time.Time) time.Duration {
 	return between(w.looks, from, to)
 }
 
-func between(looks []look, from, to time.Time) time.Duration {
-	return max(to.Sub(from)-(waitedBy(looks, to)-waitedBy(looks, from)), 0)
-}
-
 // Since is the time since a moment that counts.
 func (w *Watch) Since(from time.Time) time.Duration { return w.Between(from, time.Now()) }
 
-// waitedBy is the wait by a moment, of looks in their order.
-func waitedBy(looks []look, at time.Time) time.Duration {
-	next, _ := slices.BinarySearchFunc(looks, at, func(l look, at time.Time) int { return l.at.Compare(at) })
-	if next == 0 {
-		return looks[0].waited
+// between goes by the last look before from and the first after to: the kernel tells of
+// some stalls only when they are over.
+func between(looks []look, from, to time.Time) time.Duration {
+	byTime := func(l look, at time.Time) int { return l.at.Compare(at) }
+	first, exact := slices.BinarySearchFunc(looks, from, byTime)
+	if !exact {
+		first--
 	}
-	before := looks[next-1]
-	if next == len(looks) {
-		return before.waited
+	last, _ := slices.BinarySearchFunc(looks, to, byTime)
+	counts := to.Sub(from)
+	for i := max(first, 0); i < min(last, len(looks)-1); i++ {
+		a, b := looks[i], looks[i+1]
+		counts -= max(b.stalled-a.stalled, b.at.Sub(a.at)-lookLatest)
 	}
-	after := looks[next]
-	share := float64(at.Sub(before.at)) / float64(after.at.Sub(before.at))
-	return before.waited + time.Duration(share*float64(after.waited-before.waited))
-}
-
-// waitedForProcessor is for how long since the machine's start some process was
-// ready to run and had to wait; 0 where the kernel does not say.
-func waitedForProcessor() time.Duration {
-	data, err := os.ReadFile("/proc/pressure/cpu")
-	if err != nil {
-		return 0
-	}
-	line, _, _ := strings.Cut(string(data), "\n")
-	_, total, _ := strings.Cut(line, "total=")
-	microseconds, err := strconv.ParseInt(total, 10, 64)
-	if err != nil {
-		return 0
-	}
-	return time.Duration(microseconds) * time.Microsecond
+	return max(counts, 0)
 }

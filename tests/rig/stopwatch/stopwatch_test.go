@@ -2,22 +2,49 @@ package stopwatch
 
 import (
 	"testing"
+	"testing/fstest"
 	"time"
 )
 
+const ms = time.Millisecond
+
 func TestBetween(t *testing.T) {
 	start := time.Now()
-	at := func(ms int) time.Time { return start.Add(time.Duration(ms) * time.Millisecond) }
-	looks := []look{{at(0), 0}, {at(10), 0}, {at(20), 8 * time.Millisecond}, {at(30), 8 * time.Millisecond}}
+	at := func(n int) time.Time { return start.Add(time.Duration(n) * ms) }
+	looks := []look{{at(0), 0}, {at(10), 0}, {at(20), 8 * ms}, {at(30), 8 * ms}, {at(430), 8 * ms}, {at(440), 8 * ms}}
 	for _, c := range []struct {
+		name     string
 		from, to int
 		want     time.Duration
 	}{
-		{0, 10, 10 * time.Millisecond}, {10, 20, 2 * time.Millisecond}, {0, 30, 22 * time.Millisecond}, {15, 30, 11 * time.Millisecond},
-		{-5, 5, 10 * time.Millisecond},
+		{"no stall", 0, 10, 10 * ms},
+		{"a stall", 10, 20, 2 * ms},
+		{"time around a stall", 0, 30, 22 * ms},
+		{"a stall that is told after the end", 0, 11, 3 * ms},
+		{"a stall that may be after the beginning", 19, 30, 3 * ms},
+		{"no less than none", 14, 16, 0},
+		{"the machine stood still without a word", 20, 440, 30 * ms},
+		{"before the first look", -5, 5, 10 * ms},
+		{"after the last look", 435, 450, 15 * ms},
 	} {
 		if got := between(looks, at(c.from), at(c.to)); got != c.want {
-			t.Errorf("from %d to %d ms: %s count, want %s", c.from, c.to, got, c.want)
+			t.Errorf("%s: from %d to %d ms: %s count, want %s", c.name, c.from, c.to, got, c.want)
 		}
+	}
+}
+
+func TestStalled(t *testing.T) {
+	pressure := func(total string) *fstest.MapFile {
+		return &fstest.MapFile{Data: []byte("some avg10=1.00 avg60=0.00 avg300=0.00 total=" + total + "\nfull avg10=0.00 avg60=0.00 avg300=0.00 total=7\n")}
+	}
+	proc := fstest.MapFS{
+		"pressure/cpu": pressure("1000"), "pressure/io": pressure("20000"), "pressure/memory": pressure("300000"),
+		"stat": {Data: []byte("cpu  1 2 3 4 5 6 7 400 9 10\ncpu0 1 1 1 1 1 1 1 1 1 1\n")},
+	}
+	if got, want := stalled(proc, 2), 2*321*ms+4*time.Second; got != want {
+		t.Errorf("stalled for %s, want %s", got, want)
+	}
+	if got := stalled(fstest.MapFS{"stat": {Data: []byte("cpu 1 2 3 4\n")}}, 2); got != 0 {
+		t.Errorf("stalled for %s by a kernel that does not tell", got)
 	}
 }
