@@ -18,10 +18,11 @@ func TestLostLeaderIsReplacedSoon(t *testing.T) {
 			leader := p.leader()
 			p.say("%s crashes", leader.name)
 			leader.crash()
-			time.Sleep(soon)
-			if p.leader() == nil {
-				p.fail("nobody leads %s after %s was lost", soon, leader.name)
-				return
+			for lost := time.Now(); p.leader() == nil; <-time.After(10 * time.Millisecond) {
+				if time.Since(lost) > soon {
+					p.fail("nobody leads %s after %s was lost", soon, leader.name)
+					return
+				}
 			}
 			leader.start()
 		}
