@@ -10,19 +10,17 @@ import (
 // userTick is the unit of times in /proc/stat.
 const userTick = 10 * time.Millisecond
 
-// stalled is for how long at most, since the machine's start, some process waited for a
+// stalled is for how long, since the machine's start, some process waited for a
 // processor, the disk or memory, or a processor for the hypervisor. What the kernel does not
 // tell of counts as none.
 func stalled(proc fs.FS, processors int) time.Duration {
-	var pressure time.Duration
-	for _, resource := range []string{"cpu", "io", "memory"} {
-		// some avg10=0.00 avg60=0.00 avg300=0.00 total=23075460
-		pressure += number(proc, "pressure/"+resource, 4) * time.Microsecond
-	}
+	// some avg10=0.00 avg60=0.00 avg300=0.00 total=23075460
+	pressure := func(resource string) time.Duration { return number(proc, "pressure/"+resource, 4) * time.Microsecond }
 	// cpu user nice system idle iowait irq softirq steal
 	stolen := number(proc, "stat", 8) * userTick
-	// Pressure is a mean over the processors: a process that waits on one of two is half.
-	return pressure*time.Duration(processors) + stolen
+	// Pressure is a mean over the processors: one process that waits for the disk, on one of two,
+	// is half. Those that wait for a processor are spread over all of them.
+	return pressure("cpu") + (pressure("io")+pressure("memory"))*time.Duration(processors) + stolen
 }
 
 // number is a field of a file's first line, without a name before it.

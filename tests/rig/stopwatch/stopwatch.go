@@ -1,5 +1,5 @@
 // Package stopwatch measures what the product promises to do within a short
-// time. It leaves out all time in which the machine may have held a process up:
+// time. It leaves out the time in which the machine may have held a process up:
 // how busy the machine is must decide no test. So it counts too little on a busy
 // one, and the product's own pauses need a test in virtual time as well.
 package stopwatch

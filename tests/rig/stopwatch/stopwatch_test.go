@@ -41,7 +41,7 @@ func TestStalled(t *testing.T) {
 		"pressure/cpu": pressure("1000"), "pressure/io": pressure("20000"), "pressure/memory": pressure("300000"),
 		"stat": {Data: []byte("cpu  1 2 3 4 5 6 7 400 9 10\ncpu0 1 1 1 1 1 1 1 1 1 1\n")},
 	}
-	if got, want := stalled(proc, 2), 2*321*ms+4*time.Second; got != want {
+	if got, want := stalled(proc, 2), ms+2*320*ms+4*time.Second; got != want {
 		t.Errorf("stalled for %s, want %s", got, want)
 	}
 	if got := stalled(fstest.MapFS{"stat": {Data: []byte("cpu 1 2 3 4\n")}}, 2); got != 0 {
