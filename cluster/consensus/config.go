@@ -30,14 +30,15 @@ type Config struct {
 	Join bool
 
 	// Heartbeat is how long a follower waits for its leader before it stands
-	// for election; default 550 ms. With Election and Lease at their defaults
+	// for election; default 720 ms. With Election and Lease at their defaults
 	// a lost leader is replaced in less than a second.
 	Heartbeat time.Duration
 	// Election is how long a candidate waits for votes; at least Heartbeat;
-	// default 550 ms.
+	// default 720 ms.
 	Election time.Duration
 	// Lease is how long a leader goes on without hearing from a majority; at
-	// most Heartbeat, so that two never lead at once; default 500 ms.
+	// most Heartbeat, so that two never lead at once; default 666 ms, which
+	// makes three heartbeats a second.
 	Lease time.Duration
 	// CommitTimeout is how often a leader looks whether it has something to say
 	// to a follower that it was not woken for; default 1 s. A commit wakes it.
@@ -73,9 +74,9 @@ type Config struct {
 // to be set.
 func DefaultConfig() Config {
 	return Config{
-		Heartbeat:         550 * time.Millisecond,
-		Election:          550 * time.Millisecond,
-		Lease:             500 * time.Millisecond,
+		Heartbeat:         720 * time.Millisecond,
+		Election:          720 * time.Millisecond,
+		Lease:             666 * time.Millisecond,
 		CommitTimeout:     time.Second,
 		ApplyTimeout:      10 * time.Second,
 		SnapshotThreshold: 8192,

@@ -215,11 +215,14 @@ func (g *gate) AppendEntries(id raft.ServerID, target raft.ServerAddress, args *
 	if err := g.silent(); err != nil {
 		return err
 	}
-	err := g.NetworkTransport.AppendEntries(id, target, args, resp)
-	if last := afterEntries(args); err == nil && resp.Success && last.PrevLogEntry > 0 { // a heartbeat has none
+	if err := g.NetworkTransport.AppendEntries(id, target, args, resp); err != nil {
+		g.open.doubt(id)
+		return err
+	}
+	if last := afterEntries(args); resp.Success && last.PrevLogEntry > 0 { // a heartbeat has none
 		g.appended.Store(id, last)
 	}
-	return err
+	return nil
 }
 
 // AppendEntriesPipeline implements raft.Transport.
@@ -236,6 +239,7 @@ func (g *gate) AppendEntriesPipeline(id raft.ServerID, target raft.ServerAddress
 		err := g.NetworkTransport.AppendEntries(id, target, args, resp)
 		return resp.Success, err
 	}, time.Now)
+	p.follower = id
 	if last, ok := g.appended.Load(id); ok {
 		p.begin(last.(raft.AppendEntriesRequest))
 	}

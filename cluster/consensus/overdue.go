@@ -16,7 +16,7 @@ import (
 
 // turnsInTimeout is how many turns last as long as Config.Heartbeat. One turn is time for an
 // election.
-const turnsInTimeout = 5
+const turnsInTimeout = 7
 
 // watchLeader runs until stop is closed. Whatever a leader sends sets overdue to
 // Config.Heartbeat again, so that a follower whose leader is well never wakes for this.

@@ -9,8 +9,9 @@ import (
 )
 
 // repeatAfter is when an append that says nothing new is sent all the same, so
-// that a connection that broke without a word is found.
-const repeatAfter = time.Second
+// that a connection that broke without a word is found. After a heartbeat that
+// failed the next one is: the follower may have started again, and know of no commit.
+const repeatAfter = 10 * time.Second
 
 // A follower refuses the news of a commit that overtook its entries. Then it is
 // told again, first after tellAgain and after twice as long each time, up to
@@ -41,6 +42,10 @@ type gatedPipeline struct {
 	send func(*raft.AppendEntriesRequest) (taken bool, err error)
 	// hangs is how long one append may take before the pipeline is given up.
 	hangs time.Duration
+
+	follower raft.ServerID
+	// doubted says that a message beside the pipeline failed since the last append.
+	doubted atomic.Bool
 
 	wake   chan struct{} // holds one token when something was committed
 	closed chan struct{}
@@ -75,7 +80,7 @@ func (p *gatedPipeline) AppendEntries(args *raft.AppendEntriesRequest, resp *raf
 		return nil, err
 	}
 	news, now := newsOf(args), p.now()
-	if len(args.Entries) == 0 && news == p.said && now.Sub(p.at) < repeatAfter {
+	if doubted := p.doubted.Swap(false); !doubted && len(args.Entries) == 0 && news == p.said && now.Sub(p.at) < repeatAfter {
 		return nil, nil
 	}
 	p.said, p.at = news, now
@@ -216,6 +221,17 @@ func (ps *pipelines) committed() {
 	defer ps.mu.Unlock()
 	for p := range ps.open {
 		p.look()
+	}
+}
+
+// doubt says that a message to a follower failed.
+func (ps *pipelines) doubt(follower raft.ServerID) {
+	ps.mu.Lock()
+	defer ps.mu.Unlock()
+	for p := range ps.open {
+		if p.follower == follower {
+			p.doubted.Store(true)
+		}
 	}
 }
 

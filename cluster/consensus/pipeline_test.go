@@ -24,7 +24,7 @@ func (p *countedPipeline) AppendEntries(*raft.AppendEntriesRequest, *raft.Append
 }
 
 // TestPipelineSaysNothingTwice: an empty append goes out when it says something
-// new, after entries, and once a second.
+// new, after entries, once in a while, and after a heartbeat to its follower failed.
 func TestPipelineSaysNothingTwice(t *testing.T) {
 	now := time.Unix(1000, 0)
 	inner := &countedPipeline{}
@@ -45,7 +45,7 @@ func TestPipelineSaysNothingTwice(t *testing.T) {
 		{"an entry", raft.AppendEntriesRequest{Term: 2, PrevLogEntry: 7, PrevLogTerm: 2, LeaderCommitIndex: 7, Entries: entry}, 0, true},
 		{"the same entry", raft.AppendEntriesRequest{Term: 2, PrevLogEntry: 7, PrevLogTerm: 2, LeaderCommitIndex: 7, Entries: entry}, 0, true},
 		{"as before the entry", raft.AppendEntriesRequest{Term: 2, PrevLogEntry: 7, PrevLogTerm: 2, LeaderCommitIndex: 7}, 0, true},
-		{"a second later", raft.AppendEntriesRequest{Term: 2, PrevLogEntry: 7, PrevLogTerm: 2, LeaderCommitIndex: 7}, time.Second, true},
+		{"a while later", raft.AppendEntriesRequest{Term: 2, PrevLogEntry: 7, PrevLogTerm: 2, LeaderCommitIndex: 7}, repeatAfter, true},
 		{"another term", raft.AppendEntriesRequest{Term: 3, PrevLogEntry: 7, PrevLogTerm: 2, LeaderCommitIndex: 7}, 0, true},
 		{"another term's entry", raft.AppendEntriesRequest{Term: 3, PrevLogEntry: 7, PrevLogTerm: 3, LeaderCommitIndex: 7}, 0, true},
 	} {
@@ -56,6 +56,23 @@ func TestPipelineSaysNothingTwice(t *testing.T) {
 		}
 		if sent := inner.sent > before; sent != step.sent {
 			t.Errorf("%s: sent is %v", step.what, sent)
+		}
+	}
+	p.follower = "node-2"
+	open := &pipelines{open: map[*gatedPipeline]struct{}{p: {}}}
+	for _, step := range []struct {
+		failed raft.ServerID
+		want   int
+	}{{"node-3", 0}, {"node-2", 1}} {
+		open.doubt(step.failed)
+		before := inner.sent
+		for range 2 {
+			if _, err := p.AppendEntries(&raft.AppendEntriesRequest{Term: 3, PrevLogEntry: 7, PrevLogTerm: 3, LeaderCommitIndex: 7}, nil); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if sent := inner.sent - before; sent != step.want {
+			t.Errorf("a heartbeat to %s failed: %d sent to node-2, want %d", step.failed, sent, step.want)
 		}
 	}
 	stuck = ErrDisk

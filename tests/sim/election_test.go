@@ -9,7 +9,7 @@ import (
 // TestLostLeaderIsReplacedSoon: of three or five nodes another one leads when a majority has had
 // its turn, however raft's own timers fall.
 func TestLostLeaderIsReplacedSoon(t *testing.T) {
-	const soon = 800 * time.Millisecond // the time-out, two turns, and an election
+	const soon = 950 * time.Millisecond // the time-out, two turns, and an election
 	f := newFleet(t, extras{})
 	nodes := func(dice *rand.Rand) int { return 3 + 2*dice.IntN(2) }
 	playSeeds(t, f, 11, 4, nodes, func(p *player) {

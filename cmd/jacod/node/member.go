@@ -159,10 +159,11 @@ func (m *member) openConsensus(directory string) (err error) {
 	return m.applyRecovery()
 }
 
-// setTimers sets what is configured. A lease that is not is no longer than the heartbeat.
+// setTimers sets what is configured. A heartbeat that is not is no longer than the election,
+// and such a lease no longer than the heartbeat.
 func setTimers(settings *consensus.Config, timers config.Raft) {
-	settings.Heartbeat = cmp.Or(timers.Heartbeat, settings.Heartbeat)
 	settings.Election = cmp.Or(timers.Election, settings.Election)
+	settings.Heartbeat = cmp.Or(timers.Heartbeat, min(settings.Heartbeat, settings.Election))
 	settings.Lease = cmp.Or(timers.Lease, min(settings.Lease, settings.Heartbeat))
 	settings.CommitTimeout = cmp.Or(timers.Commit, settings.CommitTimeout)
 }

@@ -19,4 +19,10 @@ func TestTimersFit(t *testing.T) {
 	if settings.Lease != 100*time.Millisecond {
 		t.Errorf("lease %s, want that of the configuration", settings.Lease)
 	}
+	// At 813dd17 this was the default, and could stand alone.
+	settings = consensus.DefaultConfig()
+	setTimers(&settings, config.Raft{Election: 500 * time.Millisecond})
+	if settings.Heartbeat > settings.Election || settings.Lease > settings.Heartbeat {
+		t.Errorf("election %s, heartbeat %s, lease %s", settings.Election, settings.Heartbeat, settings.Lease)
+	}
 }
