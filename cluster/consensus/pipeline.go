@@ -9,8 +9,8 @@ import (
 )
 
 // repeatAfter is when an append that says nothing new is sent all the same, so
-// that a connection that broke without a word is found. After a heartbeat that
-// failed the next one is: the follower may have started again, and know of no commit.
+// that a connection that broke without a word is found. A failed heartbeat ends
+// that wait: the follower may have started again, and know of no commit.
 const repeatAfter = 10 * time.Second
 
 // A follower refuses the news of a commit that overtook its entries. Then it is

@@ -159,8 +159,8 @@ func (m *member) openConsensus(directory string) (err error) {
 	return m.applyRecovery()
 }
 
-// setTimers sets what is configured. A heartbeat that is not is no longer than the election,
-// and such a lease no longer than the heartbeat.
+// setTimers sets what is configured. The defaults give way: the heartbeat's to a shorter
+// election, and the lease's to a shorter heartbeat.
 func setTimers(settings *consensus.Config, timers config.Raft) {
 	settings.Election = cmp.Or(timers.Election, settings.Election)
 	settings.Heartbeat = cmp.Or(timers.Heartbeat, min(settings.Heartbeat, settings.Election))
