@@ -21,9 +21,13 @@ const (
 	maxEvents      = 256
 )
 
+// reportAgain is how long the state may lack a report that the cluster took. No log is that
+// late: a leader has not written it, or has made the replica anew while the loop did not look.
+const reportAgain = 30 * time.Second
+
 // reporter brings what the loop wants reported to the cluster: the first
-// report at once, the next ones together, and nothing twice. It holds wishes,
-// not a queue: a newer wish for a replica replaces an older one.
+// report at once, the next ones together, and nothing twice within reportAgain. It holds
+// wishes, not a queue: a newer wish for a replica replaces an older one.
 type reporter struct {
 	to   Reporter
 	cfg  Config
@@ -32,7 +36,7 @@ type reporter struct {
 
 	mu      sync.Mutex // guards the fields below
 	wanted  map[string]wish
-	acked   map[string]cluster.ReplicaReport // what the cluster took last
+	acked   map[string]ack // what the cluster took last
 	events  []cluster.Event
 	volumes *cluster.ReportVolumes // to be sent
 	node    *NodeStatus            // likewise
@@ -43,6 +47,13 @@ type reporter struct {
 type wish struct {
 	report cluster.ReplicaReport
 	since  time.Time
+	after  time.Time // the cluster took it already: it is not sent before
+}
+
+// ack is a report that the cluster took at a time.
+type ack struct {
+	report cluster.ReplicaReport
+	at     time.Time
 }
 
 func newReporter(to Reporter, cfg Config, log *slog.Logger) *reporter {
@@ -50,7 +61,7 @@ func newReporter(to Reporter, cfg Config, log *slog.Logger) *reporter {
 		to: to, cfg: cfg, log: log,
 		wake:   make(chan struct{}, 1),
 		wanted: map[string]wish{},
-		acked:  map[string]cluster.ReplicaReport{},
+		acked:  map[string]ack{},
 	}
 }
 
@@ -62,10 +73,10 @@ func (r *reporter) want(now time.Time, reports []cluster.ReplicaReport, assigned
 	defer r.mu.Unlock()
 	wanted := make(map[string]wish, len(reports))
 	for _, rep := range reports {
-		if acked, ok := r.acked[rep.ID]; ok && sameReport(acked, rep) {
-			continue // taken; the local state has not caught up yet
-		}
 		w := wish{report: rep, since: now}
+		if acked, ok := r.acked[rep.ID]; ok && sameReport(acked.report, rep) {
+			w.after = acked.at.Add(reportAgain) // the local state has not caught up yet
+		}
 		if old, ok := r.wanted[rep.ID]; ok {
 			w.since = old.since
 		}
@@ -208,8 +219,11 @@ func (r *reporter) dueReports(now time.Time) (due []cluster.ReplicaReport, wait 
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, w := range r.wanted {
-		left := w.since.Add(r.cfg.Transient).Sub(now)
-		if !transient(w.report) || left <= 0 {
+		left := w.after.Sub(now)
+		if transient(w.report) {
+			left = max(left, w.since.Add(r.cfg.Transient).Sub(now))
+		}
+		if left <= 0 {
 			due = append(due, w.report)
 		} else if wait == 0 || left < wait {
 			wait = left
@@ -225,7 +239,7 @@ func transient(rep cluster.ReplicaReport) bool {
 
 func (r *reporter) ackLocked(reports []cluster.ReplicaReport) {
 	for _, rep := range reports {
-		r.acked[rep.ID] = rep
+		r.acked[rep.ID] = ack{report: rep, at: time.Now()}
 		if w, ok := r.wanted[rep.ID]; ok && sameReport(w.report, rep) {
 			delete(r.wanted, rep.ID)
 		}

@@ -1,0 +1,59 @@
+package agent
+
+import (
+	"context"
+	"log/slog"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/jaco-sh/jaco/cluster"
+)
+
+// reportCounter takes every report, and writes none.
+type reportCounter struct {
+	Reporter
+	taken atomic.Int64
+}
+
+func (c *reportCounter) Report(context.Context, *cluster.ReportReplicas) error {
+	c.taken.Add(1)
+	return nil
+}
+
+// TestReportThatTheStateLacksIsSentAgain: a leader that lies can make a replica anew under its
+// old ID, and a node whose engine hangs does not see it gone in between. Its end would never be
+// told again, and its deployment never be whole (seed 2421 of the simulator).
+func TestReportThatTheStateLacksIsSentAgain(t *testing.T) {
+	for _, phase := range []cluster.Phase{cluster.Rejected, cluster.Healthy} {
+		t.Run(string(phase), func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				leader := &reportCounter{}
+				r := newReporter(leader, Config{}, slog.New(slog.DiscardHandler))
+				go func() { _ = r.run(t.Context()) }()
+				want := func(reports ...cluster.ReplicaReport) {
+					r.want(time.Now(), reports, map[string]bool{"a": true}, nil)
+				}
+				taken := func(after time.Duration, n int64, when string) {
+					t.Helper()
+					<-time.After(after) // virtual
+					synctest.Wait()
+					if got := leader.taken.Load(); got != n {
+						t.Fatalf("%s: %d reports, want %d", when, got, n)
+					}
+				}
+				report := cluster.ReplicaReport{ID: "a", Phase: phase}
+
+				want(report)
+				taken(0, 1, "at first")
+				want(report)
+				taken(reportAgain-time.Second, 1, "while the state may be late")
+				taken(time.Second, 2, "when the state still lacks it")
+				want(report)
+				want()
+				taken(time.Hour, 2, "when the state has caught up")
+			})
+		})
+	}
+}
