@@ -28,6 +28,10 @@ func diff(in *input) *plan {
 	slices.SortFunc(assigned, func(a, b cluster.Replica) int { return cmp.Compare(a.ID, b.ID) })
 	strays := d.match(assigned)
 	d.excess, d.wrong = d.beyondDeclared()
+	d.starting = slices.ContainsFunc(assigned, func(r cluster.Replica) bool {
+		m := d.memory[r.ID]
+		return m.busy == actStart && m.reached.phase == cluster.Starting
+	})
 	for _, r := range assigned {
 		d.replica(r)
 	}
@@ -49,6 +53,8 @@ type differ struct {
 	own    map[string]*Container // by replica
 	excess map[string]bool       // new assignments beyond declared + surge
 	wrong  map[string]bool       // those of them that no honest leader makes
+	// starting says that the engine is at work on some replica's start.
+	starting bool
 	// What the state has of this node's volumes, by the engine's name, and what slots kept.
 	recorded map[string]*cluster.Volume
 	kept     map[slotKey]map[string]string
@@ -254,9 +260,14 @@ func (d *differ) recheck(r cluster.Replica, c *Container) {
 	d.act(action{kind: actRecheck, key: r.ID, container: c})
 }
 
-// firstCheck is how long after its start a container is checked for the first
-// time, and then after twice as long each.
-const firstCheck = 50 * time.Millisecond
+// secondCheck is how long after its start a container is checked for the second time, and
+// then after twice as long each. The first is at once: the engine takes about as long to begin
+// it as a small program does to listen.
+const secondCheck = 100 * time.Millisecond
+
+// startsFirstFor is for how long after a container's start its checks wait while others are
+// being started. A check costs the engine a process, and holds up those that do not run yet.
+const startsFirstFor = time.Second
 
 // check has the healthcheck of a new container run before the engine does. The
 // engine waits for a whole interval, 30 s where the file names none, and a
@@ -267,7 +278,13 @@ func (d *differ) check(r cluster.Replica, c *Container) {
 	if c.Health != HealthStarting || m.passed == c.ID {
 		return
 	}
-	due := c.StartedAt.Add(firstCheck << min(m.checks, maxChecks))
+	due := c.StartedAt
+	if m.checks > 0 {
+		due = due.Add(secondCheck << (min(m.checks, maxChecks) - 1))
+	}
+	if latest := c.StartedAt.Add(startsFirstFor); d.starting && due.Before(latest) {
+		due = latest
+	}
 	switch {
 	case !due.Before(c.HealthDue): // the engine has answered by then
 	case d.now.Before(due):
