@@ -64,11 +64,15 @@ func (p *Processors) Look() {
 	}
 }
 
+// holdToOne also has sysmon look less often. Where the kernel refuses that, an idle node takes a
+// little more, and nothing else changes.
 func holdToOne(one bool) {
 	if one {
 		runtime.GOMAXPROCS(1)
+		_ = slowSysmon()
 	} else {
 		runtime.SetDefaultGOMAXPROCS()
+		_ = restoreSysmon()
 	}
 }
 
