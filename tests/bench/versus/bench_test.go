@@ -2,6 +2,7 @@ package versus
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 	"testing"
@@ -10,6 +11,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/rpc"
 	"github.com/jaco-sh/jaco/tests/bench/floor"
 	"github.com/jaco-sh/jaco/tests/bench/swarm"
 	"github.com/jaco-sh/jaco/tests/rig"
@@ -72,15 +74,29 @@ func wait(b *testing.B, c *stage.Cluster, label, status string, want int) {
 	})
 }
 
+// errWhole ends a watch that has its answer.
+var errWhole = errors.New("it runs whole")
+
 // converged waits until the cluster says that a revision runs whole, as Swarm is
 // asked for its word: each has a healthcheck run in its own way, and sends
-// requests to a replica from then on.
+// requests to a replica from then on. It watches, as "jaco status --wait" does.
 func converged(c *stage.Cluster, deployment, revision string) {
 	c.T.Helper()
-	c.Eventually(limit, deployment+" to run at "+revision, func(status *cluster.Status) (bool, string) {
-		d := stage.Deployment(status, deployment)
-		return stage.Whole(d) && d.Revision == revision, stage.Summary(status)
-	}, c.Any())
+	ctx, cancel := context.WithTimeout(c.T.Context(), limit)
+	defer cancel()
+	client := rig.Must[*rpc.Client](c.T)(rpc.DialSocket(c.Any().Socket))
+	defer func() { c.Check(client.Close()) }()
+	last := &cluster.Status{}
+	err := client.WatchStatus(ctx, func(status *cluster.Status) error {
+		last = status
+		if d := stage.Deployment(status, deployment); stage.Whole(d) && d.Revision == revision {
+			return errWhole
+		}
+		return nil
+	})
+	if !errors.Is(err, errWhole) {
+		c.Check(fmt.Errorf("wait for %s to run at %s: %w; last state: %s", deployment, revision, err, stage.Summary(last)))
+	}
 }
 
 func newCluster(b *testing.B) *stage.Cluster {
@@ -191,13 +207,7 @@ func BenchmarkEngines(b *testing.B) {
 	for b.Loop() {
 		round++
 		label := fmt.Sprint("bench-", round)
-		total += untilHealthy(b, c, func() {
-			group, ctx := errgroup.WithContext(b.Context())
-			for _, node := range c.Rig.Nodes {
-				group.Go(func() error { return floor.Create(ctx, node.Engine.Docker, stage.Image+":1", label, all/nodes) })
-			}
-			c.Check(group.Wait())
-		})
+		total += createAll(b, c, label)
 		for _, node := range c.Rig.Nodes {
 			for _, container := range rig.Must[[]rig.Container](b)(node.Engine.Containers(b.Context(), "bench="+label)) {
 				c.Check(node.Engine.Remove(b.Context(), container.ID))
@@ -207,7 +217,20 @@ func BenchmarkEngines(b *testing.B) {
 	report(b, total)
 }
 
-// BenchmarkSwarmDeploy is the same by docker stack deploy.
+// createAll has the engines start their shares of the containers, and returns how long it took
+// until all were healthy.
+func createAll(b *testing.B, c *stage.Cluster, label string) time.Duration {
+	b.Helper()
+	return untilHealthy(b, c, func() {
+		group, ctx := errgroup.WithContext(b.Context())
+		for _, node := range c.Rig.Nodes {
+			group.Go(func() error { return floor.Create(ctx, node.Engine.Docker, stage.Image+":1", label, all/nodes) })
+		}
+		c.Check(group.Wait())
+	})
+}
+
+// BenchmarkSwarmDeploy is BenchmarkPush by docker stack deploy.
 func BenchmarkSwarmDeploy(b *testing.B) {
 	s := swarm.Start(b, nodes, swarm.Config{})
 	var total time.Duration
@@ -251,7 +274,32 @@ func loseNothing(b *testing.B, c *stage.Cluster) {
 	}
 }
 
-// BenchmarkSwarmUpdate is the same by docker service update.
+// BenchmarkEnginesUpdate measures the engines' own work in such an update, beside as many
+// containers that stay.
+func BenchmarkEnginesUpdate(b *testing.B) {
+	c := stage.NewCluster(b, stage.ClusterConfig{Nodes: nodes, NoInit: true})
+	const label = "bench"
+	createAll(b, c, label)
+	var engines []*rig.Docker
+	for _, node := range c.Rig.Nodes {
+		engines = append(engines, node.Engine.Docker)
+	}
+	var total time.Duration
+	old := floor.Name(label, 0)
+	for round := 0; b.Loop(); round++ {
+		next := floor.Name(label, all+round)
+		ctx, cancel := context.WithTimeout(b.Context(), limit)
+		start := time.Now()
+		err := floor.Update(ctx, engines, stage.Image+":1", label, old, next)
+		total += time.Since(start)
+		cancel()
+		c.Check(err)
+		old = next
+	}
+	report(b, total)
+}
+
+// BenchmarkSwarmUpdate is BenchmarkUpdate by docker service update.
 func BenchmarkSwarmUpdate(b *testing.B) {
 	s := swarm.Start(b, nodes, swarm.Config{})
 	rig.Must[time.Duration](b)(s.Deploy(b.Context(), stack))
