@@ -90,11 +90,6 @@ type Snapshot struct {
 	Stream bool // it is what a command printed, not files
 }
 
-// Keep says which snapshots of a source stay: the last ones, and the newest of so many
-// hours, days, weeks, months and years, which are counted back from the newest snapshot.
-// The zero value keeps all.
-type Keep struct{ Last, Hourly, Daily, Weekly, Monthly, Yearly int }
-
 // The errors of this package that a caller may want to tell apart. Their texts say what to
 // do; what happened stands after them.
 var (

@@ -10,8 +10,6 @@ import (
 	"github.com/kopia/kopia/repo"
 	"github.com/kopia/kopia/repo/maintenance"
 	"github.com/kopia/kopia/repo/manifest"
-	"github.com/kopia/kopia/snapshot"
-	"github.com/kopia/kopia/snapshot/policy"
 )
 
 // forget removes snapshots, and has the repository tidied up.
@@ -20,7 +18,7 @@ func (w *worker) forget(ctx context.Context, repository repo.DirectRepository) (
 	if err != nil {
 		return 0, err
 	}
-	expired := w.Keep.expired(found)
+	expired := w.Keep.expired(found, w.Began)
 	if len(expired) > 0 {
 		err = repo.WriteSession(ctx, repository, repo.WriteSessionOptions{Purpose: "forget"}, func(ctx context.Context, writer repo.RepositoryWriter) error {
 			for _, id := range expired {
@@ -38,28 +36,6 @@ func (w *worker) forget(ctx context.Context, repository repo.DirectRepository) (
 		return len(expired), fmt.Errorf("tidy the repository up: %w", err)
 	}
 	return len(expired), nil
-}
-
-// expired returns the snapshots that k does not keep, judged for each source by itself.
-func (k Keep) expired(all []*snapshot.Manifest) []manifest.ID {
-	number := func(n int) *policy.OptionalInt {
-		value := policy.OptionalInt(max(n, 0))
-		return &value
-	}
-	keep := policy.RetentionPolicy{
-		KeepLatest: number(k.Last), KeepHourly: number(k.Hourly), KeepDaily: number(k.Daily),
-		KeepWeekly: number(k.Weekly), KeepMonthly: number(k.Monthly), KeepAnnual: number(k.Yearly),
-	}
-	var ids []manifest.ID
-	for _, group := range snapshot.GroupBySource(all) {
-		keep.ComputeRetentionReasons(group)
-		for _, m := range group {
-			if len(m.RetentionReasons) == 0 && len(m.Pins) == 0 {
-				ids = append(ids, m.ID)
-			}
-		}
-	}
-	return ids
 }
 
 // maintain runs kopia's maintenance when it is due and no other node is at it. kopia gives

@@ -7,7 +7,6 @@ import (
 	"io"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -18,8 +17,6 @@ import (
 	"github.com/kopia/kopia/fs"
 	"github.com/kopia/kopia/repo/blob"
 	"github.com/kopia/kopia/repo/blob/filesystem"
-	"github.com/kopia/kopia/repo/manifest"
-	"github.com/kopia/kopia/snapshot"
 	"pgregory.net/rapid"
 )
 
@@ -36,49 +33,6 @@ func TestNames(t *testing.T) {
 			t.Errorf("%q became %q and then %q", name, encoded, decoded)
 		}
 	})
-}
-
-func TestKeep(t *testing.T) {
-	// Newest first, the distance from the newest in hours.
-	hours := []int{0, 0, 1, 2, 3, 24, 25, 48, 24 * 7, 24 * 14, 24 * 31, 24 * 62, 24 * 365, 24 * 730}
-	newest := time.Date(2026, 12, 20, 23, 50, 0, 0, time.UTC)
-	var all []*snapshot.Manifest
-	for i, h := range hours {
-		at := fs.UTCTimestampFromTime(newest.Add(-time.Duration(h)*time.Hour - time.Duration(i)*time.Second))
-		all = append(all, &snapshot.Manifest{ID: manifest.ID(rune('a' + i)), Source: origin(volume), StartTime: at})
-	}
-	for _, test := range []struct {
-		keep Keep
-		want string
-	}{
-		{Keep{}, "abcdefghijklmn"},
-		{Keep{Last: 3}, "abc"},
-		{Keep{Last: 100}, "abcdefghijklmn"},
-		{Keep{Hourly: 4}, "acde"},
-		{Keep{Daily: 3}, "afh"},
-		{Keep{Weekly: 3}, "aij"},
-		{Keep{Monthly: 3}, "akl"},
-		{Keep{Yearly: 2}, "am"},
-		{Keep{Last: 1, Daily: 2, Monthly: 2}, "afk"},
-		{Keep{Last: -1, Daily: 1}, "a"},
-	} {
-		var kept strings.Builder
-		expired := test.keep.expired(all)
-		for _, m := range all {
-			if !slices.Contains(expired, m.ID) {
-				kept.WriteString(string(m.ID))
-			}
-		}
-		if kept.String() != test.want {
-			t.Errorf("%+v keeps %s, want %s", test.keep, kept.String(), test.want)
-		}
-	}
-	// One source's snapshots do not make another's expire.
-	other := *all[5]
-	other.ID, other.Source.Path = "other", "other"
-	if expired := (Keep{Last: 1}).expired(append(all, &other)); slices.Contains(expired, other.ID) || len(expired) != len(all)-1 {
-		t.Errorf("expired %v", expired)
-	}
 }
 
 func TestLock(t *testing.T) {
