@@ -240,5 +240,10 @@ func (s *service) advancement(h ServiceHealth) string {
 			return fmt.Sprintf("%s; slot %d on %s: %s: %s", text, r.Slot, r.Node, r.Phase, r.Reason)
 		}
 	}
+	if h.Healthy == h.Desired { // the numbers alone would not say what is waited for
+		if i := slices.IndexFunc(s.replicas, func(r *cluster.Replica) bool { return r.Stop && active(r) }); i >= 0 {
+			return fmt.Sprintf("%s; a replica of slot %d on %s is being stopped", text, s.replicas[i].Slot, s.replicas[i].Node)
+		}
+	}
 	return text
 }

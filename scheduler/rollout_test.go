@@ -297,3 +297,17 @@ func TestHealth(t *testing.T) {
 		t.Errorf("without a view: %v", got)
 	}
 }
+
+// TestHealthNamesWhatStops has all that is wanted run, and one replica more take its time to end.
+func TestHealthNamesWhatStops(t *testing.T) {
+	m := newSim(t, "n1")
+	m.accept("shop", svc("web", "v1", 2))
+	m.settled(t)
+	m.accept("shop", svc("web", "v1", 1))
+	m.plan()
+
+	const want = "web: 1 of 1 healthy; a replica of slot 2 on n1 is being stopped"
+	if h := Health(m.input())[0]; h.State != cluster.HealthProgressing || h.Reason != want {
+		t.Errorf("it is %s: %q, want Progressing: %q", h.State, h.Reason, want)
+	}
+}
