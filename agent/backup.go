@@ -41,6 +41,9 @@ func (n DataName) String() string { return n.Deployment + "/" + n.Volume }
 type Contents struct {
 	Directory string
 	Stream    io.Reader
+	// Draft has the directory read only so that the next Save is quick. It is no backup, and is
+	// not listed.
+	Draft bool
 }
 
 // Destination is a directory of this node, or else a stream.
@@ -239,7 +242,7 @@ func (k *backupKeeper) save(ctx context.Context, r *backupRun) (SavedData, error
 	if err != nil {
 		return SavedData{}, fmt.Errorf("volume %s: %w", r.engine, err)
 	}
-	saved, err := k.Archive.Save(ctx, r.target, r.name, Contents{Directory: path})
+	saved, err := k.Archive.Save(ctx, r.target, r.name, Contents{Directory: path, Draft: r.volume.Backup.Pause})
 	if err != nil || !r.volume.Backup.Pause {
 		return saved, err
 	}

@@ -78,7 +78,9 @@ func (a *fakeArchive) Save(ctx context.Context, to *desired.BackupTarget, of Dat
 	}
 	a.serial++
 	b := fakeBackup{SavedData{ID: fmt.Sprint(a.serial), At: began, Size: int64(len(text)), Added: 1, Stream: from.Stream != nil}, of, text}
-	a.saved[to.Name] = append(a.saved[to.Name], b)
+	if !from.Draft {
+		a.saved[to.Name] = append(a.saved[to.Name], b)
+	}
 	return b.SavedData, nil
 }
 

@@ -2,6 +2,7 @@ package archive
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"math/rand/v2"
 	"os"
@@ -12,6 +13,8 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
+	"github.com/kopia/kopia/repo"
+	"github.com/kopia/kopia/snapshot"
 )
 
 // careless makes a tree as volumes have them.
@@ -89,6 +92,39 @@ func TestFiles(t *testing.T) {
 	if err := client.RestoreFiles(t.Context(), place, saved.ID, to); err == nil {
 		t.Error("restored over another directory")
 	}
+}
+
+// TestDraft saves as for a volume whose writers are frozen for the last part: what was read while
+// they wrote must never pass for a backup.
+func TestDraft(t *testing.T) {
+	t.Parallel()
+	random := rand.New(rand.NewPCG(3, 4))
+	client, place, root := newClient(t), newPlace(t), t.TempDir()
+	write(t, random, filepath.Join(root, "stays"), 1000)
+	for range 2 { // the first run got no further
+		_, err := client.SaveDraft(t.Context(), place, volume, root)
+		must(t, err)
+	}
+	listed, err := client.Snapshots(t.Context(), place, volume)
+	if must(t, err); len(listed) != 0 {
+		t.Errorf("drafts are listed: %+v", listed)
+	}
+
+	write(t, random, filepath.Join(root, "new"), 1000)
+	saved, err := client.SaveFiles(t.Context(), place, volume, root)
+	must(t, err)
+
+	direct(t, place, func(ctx context.Context, _ *worker, writer repo.DirectRepositoryWriter) error {
+		all, err := snapshot.ListSnapshots(ctx, writer, origin(volume))
+		if must(t, err); len(all) != 1 || string(all[0].ID) != saved.ID {
+			t.Fatalf("the repository has %d snapshots, want %s alone", len(all), saved.ID)
+		}
+		if stats := all[0].Stats; stats.CachedFiles != 1 || stats.NonCachedFiles != 1 {
+			t.Errorf("%d files were read and %d taken from the draft, want one each", stats.NonCachedFiles, stats.CachedFiles)
+		}
+		return nil
+	})
+	must(t, client.Compare(t.Context(), place, saved.ID, root))
 }
 
 // TestCompare changes a directory in ways that a listing of it may not show.

@@ -62,6 +62,15 @@ func (c *Client) SaveFiles(ctx context.Context, place Place, source Source, dire
 	return one(c.run(ctx, request{Task: saveFiles, Place: place, Source: source, Directory: directory}, nil, nil))
 }
 
+// SaveDraft is SaveFiles for the next save's sake alone, which then reads only what has changed
+// since, and removes the draft. A draft is not listed.
+func (c *Client) SaveDraft(ctx context.Context, place Place, source Source, directory string) (Snapshot, error) {
+	if err := source.Validate(); err != nil {
+		return Snapshot{}, err
+	}
+	return one(c.run(ctx, request{Task: saveFiles, Place: place, Source: source, Directory: directory, Draft: true}, nil, nil))
+}
+
 // SaveStream saves what it reads from r until io.EOF. When r fails, no snapshot is kept. If
 // r can be closed, it is when this returns.
 func (c *Client) SaveStream(ctx context.Context, place Place, source Source, r io.Reader) (Snapshot, error) {

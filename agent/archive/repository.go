@@ -175,7 +175,7 @@ func (w *worker) manifests(ctx context.Context, repository repo.Repository) ([]*
 	if err != nil {
 		return nil, as(ErrDamaged, fmt.Errorf("read snapshots: %w", err))
 	}
-	// Only what kopia itself left incomplete: this package saves a snapshot when all is there.
+	// Incomplete are drafts, and what kopia's own program left so.
 	found = slices.DeleteFunc(found, func(m *snapshot.Manifest) bool { return m.IncompleteReason != "" || m.RootEntry == nil })
 	return snapshot.SortByTime(found, false), nil
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/kopia/kopia/fs"
 	"github.com/kopia/kopia/fs/virtualfs"
 	"github.com/kopia/kopia/repo"
+	"github.com/kopia/kopia/repo/manifest"
 	"github.com/kopia/kopia/snapshot"
 	"github.com/kopia/kopia/snapshot/policy"
 	"github.com/kopia/kopia/snapshot/upload"
@@ -26,6 +27,8 @@ const (
 	// that the list of what is new takes.
 	flushAfter = 5 * time.Minute
 	flushFiles = 50_000
+	// draft is why a draft is incomplete: as such, kopia's own program takes it for no backup either.
+	draft = "draft"
 )
 
 // rules are how files are saved. None of kopia's own apply: they would leave files out by a
@@ -43,11 +46,47 @@ func (w *worker) saveFiles(ctx context.Context, repository repo.Repository) ([]S
 		return nil, fmt.Errorf("%w: %w", ErrUnreadable, err)
 	}
 	defer func() { _ = root.root.Close() }() // it was only read
-	previous, err := snapshot.FindPreviousManifests(ctx, repository, origin(w.Source), nil)
+	previous, err := w.previous(ctx, repository)
 	if err != nil {
 		return nil, as(ErrDamaged, fmt.Errorf("find the snapshot before: %w", err))
 	}
 	return w.save(ctx, repository, root, nil, previous)
+}
+
+// previous are the snapshots whose files need not be read again where they are unchanged: the
+// source's drafts, whatever their dates, and its last snapshot.
+func (w *worker) previous(ctx context.Context, repository repo.Repository) ([]*snapshot.Manifest, error) {
+	all, err := snapshot.ListSnapshots(ctx, repository, origin(w.Source))
+	if err != nil {
+		return nil, err
+	}
+	var found []*snapshot.Manifest
+	var last *snapshot.Manifest
+	for _, m := range snapshot.SortByTime(all, false) {
+		switch {
+		case m.IncompleteReason == draft:
+			found = append(found, m)
+		case m.IncompleteReason == "" && !m.StartTime.ToTime().After(w.Began):
+			last = m
+		}
+	}
+	if last != nil {
+		found = append(found, last)
+	}
+	return found, nil
+}
+
+// dropDrafts removes the drafts among some snapshots.
+func dropDrafts(ctx context.Context, writer repo.RepositoryWriter, among []*snapshot.Manifest) error {
+	for _, m := range among {
+		if m.IncompleteReason != draft {
+			continue
+		}
+		if err := writer.DeleteManifest(ctx, m.ID); err != nil && !errors.Is(err, manifest.ErrNotFound) {
+			return fmt.Errorf("remove draft %s: %w", m.ID, err)
+		}
+	}
+	return nil
 }
 
 func (w *worker) saveStream(ctx context.Context, repository repo.Repository) ([]Snapshot, error) {
@@ -85,11 +124,14 @@ func (w *worker) save(ctx context.Context, repository repo.Repository, root fs.D
 		}
 		m.Tags, m.StartTime = tags, fs.UTCTimestampFromTime(w.Began)
 		m.StorageStats = &snapshot.StorageStats{NewData: snapshot.StorageUsageDetails{PackedContentBytes: added.Load()}}
+		if w.Draft {
+			m.IncompleteReason = draft
+		}
 		if _, err := snapshot.SaveSnapshot(ctx, writer, m); err != nil {
 			return fmt.Errorf("save the snapshot: %w", err)
 		}
 		saved = m
-		return nil
+		return dropDrafts(ctx, writer, previous)
 	})
 	if err == nil {
 		err = w.target.explain(w.target.sync())

@@ -34,6 +34,7 @@ type request struct {
 	Source    Source
 	ID        string
 	Directory string // of files
+	Draft     bool   // they are saved as one
 	Keep      Keep
 	State     string // directory for kopia's configuration and cache
 	Cache     int64  // bytes

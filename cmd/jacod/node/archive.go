@@ -44,9 +44,12 @@ func (a *archiver) Save(ctx context.Context, to *desired.BackupTarget, of agent.
 	}
 	source := archive.Source{Cluster: a.cluster, Deployment: of.Deployment, Volume: of.Volume}
 	var saved archive.Snapshot
-	if from.Stream != nil {
+	switch {
+	case from.Stream != nil:
 		saved, err = a.client.SaveStream(ctx, place, source, from.Stream)
-	} else {
+	case from.Draft:
+		saved, err = a.client.SaveDraft(ctx, place, source, from.Directory)
+	default:
 		saved, err = a.client.SaveFiles(ctx, place, source, from.Directory)
 	}
 	return savedData(&saved), targetError(to, err)
