@@ -48,7 +48,7 @@ volumes:
         check: [psql, -h, 127.0.0.1, -U, postgres, -c, select count(*) > 0 from rows]
   files:
     %s
-    x-jaco-backup: {to: nas, schedule: "* * * * *", keep: {last: 5}}
+    x-jaco-backup: {to: nas, schedule: "* * * * *", pause: true, keep: {last: 5}}
 `, data, files)
 }
 
@@ -71,6 +71,7 @@ func TestBackups(t *testing.T) {
 
 	lost := b.proved(t)
 	t.Log("\n" + c.Any().Jaco("status", "backups", "-o", "wide"))
+	oneEachRun(t, lost)
 	b.losesNode(t, lost)
 	t.Run("a damaged backup is found", func(t *testing.T) {
 		c.In(t)
@@ -112,6 +113,18 @@ func (b *backups) proved(t *testing.T) []cluster.BackupStatus {
 	return b.eventually(t, "", "backups that were restored", func(s *cluster.BackupStatus) bool {
 		return s.State == cluster.BackupOK && s.ProvedAt != nil && s.ProvedAt.After(now)
 	})
+}
+
+// oneEachRun wants no two backups of a volume from one minute: what is read before a pause is none.
+func oneEachRun(t *testing.T, all []cluster.BackupStatus) {
+	t.Helper()
+	for _, s := range all {
+		for i := 1; i < len(s.Kept); i++ {
+			if s.Kept[i].Truncate(time.Minute).Equal(s.Kept[i-1].Truncate(time.Minute)) {
+				t.Errorf("%s has two backups of one run: %v", s.Volume, s.Kept)
+			}
+		}
+	}
 }
 
 // path is where the files of the service web are, on its node.
