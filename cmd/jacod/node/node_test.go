@@ -87,7 +87,11 @@ func (n *testNode) start(t *testing.T) {
 	d := New(n.config, logger, n.clock, machine)
 	go func() { n.ended <- d.Run(ctx) }()
 	t.Cleanup(cancel)
-	for network, address := range map[string]string{"unix": n.config.Socket, "tcp": n.config.HTTPListen} {
+	// Each port is opened by a goroutine of its own, in any order.
+	for address, network := range map[string]string{n.config.Socket: "unix", n.config.HTTPListen: "tcp", n.config.Webhook.Listen: "tcp"} {
+		if address == "" {
+			continue
+		}
 		n.eventually(t, "a listener at "+address, func() bool {
 			conn, err := net.Dial(network, address)
 			if err == nil {
@@ -239,7 +243,6 @@ func (n *testNode) verify(t *testing.T, anchor string) {
 	}
 }
 
-// TestSocket looks at who may open the operator's socket.
 func TestFindAddress(t *testing.T) {
 	for _, test := range []struct{ listen, advertise, want, wantErr string }{
 		{":7000", "10.0.0.5", "10.0.0.5:7000", ""},
