@@ -37,8 +37,9 @@ var _ State = (*cluster.State)(nil)
 
 // Config tunes the loop.
 type Config struct {
-	// Quiet is how long the state must stand still before a plan is made, so
-	// that one plan answers a burst of reports. Default 10 ms; 0 plans at once.
+	// Quiet is how long the state must stand still before the next plan is made, so
+	// that one plan answers a burst of reports. A change that comes later than that
+	// after the last plan is answered at once. Default 10 ms; 0 always plans at once.
 	Quiet time.Duration
 	// Ceiling bounds that wait under constant change. Default 50 ms; at least
 	// Quiet.
@@ -97,8 +98,9 @@ type Scheduler struct {
 	proposer Proposer
 	log      *slog.Logger
 	config   Config
-	dates    dates // Run's alone, like gaps
+	dates    dates // Run's alone, like gaps and planned
 	gaps     gaps
+	planned  time.Time            // when the last plan was done with
 	read     func() (Input, bool) // false: nothing may be planned yet
 }
 
@@ -136,6 +138,7 @@ func (s *Scheduler) plan(ctx context.Context) (time.Duration, error) {
 	if !ok {
 		return 0, ctx.Err()
 	}
+	defer func() { s.planned = time.Now() }()
 	result := Compute(in)
 	for _, d := range result.Explain {
 		s.log.Debug("decision", "line", d.String())
@@ -187,8 +190,7 @@ func (s *Scheduler) tell(ctx context.Context, events []cluster.Event) {
 	}
 }
 
-// wait returns when something changed and then stood still, or when wake has
-// passed.
+// wait returns when a change is to be answered, or when wake has passed.
 func (s *Scheduler) wait(ctx context.Context, state, views <-chan struct{}, wake time.Duration) error {
 	var timer <-chan time.Time
 	if wake > 0 {
@@ -208,9 +210,10 @@ func (s *Scheduler) wait(ctx context.Context, state, views <-chan struct{}, wake
 	return s.settle(ctx)
 }
 
-// settle waits until nothing changed for the quiet period, or the ceiling.
+// settle waits until nothing changed for the quiet period, or the ceiling. The first
+// change after a calm does not wait: each step of a rollout is one.
 func (s *Scheduler) settle(ctx context.Context) error {
-	if s.config.Quiet == 0 {
+	if time.Since(s.planned) >= s.config.Quiet {
 		return ctx.Err()
 	}
 	ceiling := time.NewTimer(s.config.Ceiling)

@@ -276,18 +276,25 @@ func TestProposalFails(t *testing.T) {
 	}
 }
 
-// TestBurst answers a burst of changes with one plan, and a burst without end
-// before it ends.
+// TestBurst answers the first change after a calm at once, those that follow it with
+// one plan, and a burst without end before it ends.
 func TestBurst(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l, v := newFakeLog(t), &fakeViews{changed: make(chan struct{})}
 		start(t, l, v)
+		<-time.After(time.Second) // the bubble's clock
+		v.set(webView(t))
 		synctest.Wait()
-		at := time.Now()
+		if n := len(l.state.Read().Replicas()); n != 1 {
+			t.Fatalf("%d replicas right after the first change, want 1", n)
+		}
+		at, before := time.Now(), l.count()
+		m := newSim(t)
+		m.accept("shop", svc("web", "v1", 2))
 		for range 100 {
-			v.set(webView(t))
-			<-time.After(time.Millisecond) // the bubble's clock
-			if len(l.state.Read().Replicas()) > 0 {
+			v.set(m.view)
+			<-time.After(time.Millisecond)
+			if len(l.state.Read().Replicas()) > 1 {
 				break
 			}
 		}
@@ -295,8 +302,8 @@ func TestBurst(t *testing.T) {
 		if took := time.Since(at); took < 49*time.Millisecond || took > 52*time.Millisecond {
 			t.Errorf("planned after %s, want the ceiling", took)
 		}
-		if l.count() != 1 {
-			t.Errorf("%d plans for a burst", l.count())
+		if n := l.count() - before; n != 1 {
+			t.Errorf("%d plans for a burst", n)
 		}
 	})
 }
