@@ -11,7 +11,7 @@ import (
 func TestMain(m *testing.M) { rig.Main(m, "engine") }
 
 // TestAgentDocker runs a whole package's tests: each must pass, and none may
-// skip now that it has what it wants.
+// skip but on purpose, now that it has what it wants.
 func TestAgentDocker(t *testing.T) {
 	node := rig.Start(t, rig.Config{}).Nodes[0]
 	play(t, node, "./agent/docker")
@@ -47,7 +47,11 @@ func play(t *testing.T, node *rig.Node, args ...string) {
 		case ev.Action == "output" && !gotest.Noise(ev.Output):
 			said[ev.Test] = append(said[ev.Test], ev.Output)
 		case ev.Action == "skip":
-			t.Errorf("%s skipped: %s", ev.Test, gotest.SkipReason(said[ev.Test]))
+			reason, tell := gotest.SkipReason(said[ev.Test]), t.Errorf
+			if strings.HasPrefix(reason, gotest.OnPurpose) {
+				tell = t.Logf
+			}
+			tell("%s skipped: %s", ev.Test, reason)
 		case ev.Action == "fail":
 			t.Errorf("%s failed:\n%s", ev.Test, strings.Join(said[ev.Test], ""))
 		case ev.Action == "pass" && strings.HasPrefix(ev.Test, "TestLive"):
