@@ -107,7 +107,8 @@ type Engine interface {
 	Destroy(ctx context.Context, id string) error
 	// Logs calls line for each line the container wrote, in order, until the
 	// log ends (with Follow: the container), line returns an error, which Logs
-	// then returns, or ctx ends. Lines longer than 16 KiB may come in pieces.
+	// then returns, or ctx ends. Lines longer than 16 KiB may come in pieces. Once a line
+	// has come, the others do so even if the container is removed meanwhile.
 	Logs(ctx context.Context, idOrName string, o LogOptions, line func(LogLine) error) error
 }
 

@@ -28,7 +28,7 @@ type executor struct {
 	files   *fileKeeper
 	lines   *lineKeeper
 	saved   LogFiles      // nil: none are
-	saves   chan struct{} // slots for saving logs
+	saves   chan struct{} // slots for saving long logs
 	log     *slog.Logger
 	starts  chan struct{} // slots for create and start
 	stops   *shares       // for the time that containers take to end
@@ -94,7 +94,7 @@ func (x *executor) begin(run context.Context, a action) context.CancelFunc {
 		case actLeave:
 			d = x.leave(ctx, a)
 		case actRemove:
-			d = x.remove(ctx, a)
+			d = x.remove(ctx, run, a)
 		case actAutopsy:
 			d = x.autopsy(ctx, a)
 		case actCheck:
@@ -283,15 +283,15 @@ const firstMoments = 2 * time.Second
 
 // remove stops a container if it runs and removes it. One that had ended may have begun again:
 // a docker restart is an end and a start.
-func (x *executor) remove(ctx context.Context, a action) (d done) {
-	d = x.end(ctx, a, a.container.Status == StatusRunning || a.container.Status == StatusPaused)
+func (x *executor) remove(ctx, run context.Context, a action) (d done) {
+	d = x.end(ctx, run, a, a.container.Status == StatusRunning || a.container.Status == StatusPaused)
 	if errors.Is(d.trouble, ErrConflict) && pause(ctx, firstMoments) {
-		d = x.end(ctx, a, true)
+		d = x.end(ctx, run, a, true)
 	}
 	return d
 }
 
-func (x *executor) end(ctx context.Context, a action, running bool) (d done) {
+func (x *executor) end(ctx, run context.Context, a action, running bool) (d done) {
 	deployment := a.container.Labels[LabelDeployment]
 	if running {
 		x.preStop(ctx, a.container)
@@ -307,7 +307,7 @@ func (x *executor) end(ctx context.Context, a action, running bool) (d done) {
 		if a.container.Health == HealthUnhealthy {
 			_, _ = x.keep(ctx, a.container.Labels[LabelReplica], a.container) // its end does not wait for that
 		}
-		x.saveLog(ctx, a.container)
+		x.saveLog(ctx, run, a.container)
 		err := x.do(ctx, 0, func(ctx context.Context) error { return x.engine.Remove(ctx, a.container.ID) })
 		if err != nil {
 			return fmt.Errorf("remove container: %w", err)

@@ -29,6 +29,8 @@ type fakeEngine struct {
 	volumes    map[string]Volume
 	images     map[string]Image
 	logs       map[string][]LogLine // by replica label
+	logPace    time.Duration        // between two lines
+	logsCut    bool                 // a log ends when its container is removed
 	serial     int
 	address    int
 	down       bool
@@ -453,8 +455,22 @@ func (h *fakeHandle) Logs(ctx context.Context, idOrName string, o LogOptions, li
 		}
 		return lines, nil
 	})
+	h.mu.Lock()
+	pace, cut := h.logPace, h.logsCut
+	h.mu.Unlock()
 	for _, l := range lines {
-		err = errors.Join(err, line(l))
+		h.mu.Lock()
+		_, gone := h.findLocked(idOrName)
+		h.mu.Unlock()
+		if cut && gone != nil {
+			return nil
+		}
+		if err := line(l); err != nil {
+			return err
+		}
+		if !pause(ctx, pace) {
+			return ctx.Err()
+		}
 	}
 	return err
 }

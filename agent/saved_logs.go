@@ -26,7 +26,8 @@ type SavedLog struct {
 type LogFiles interface {
 	// Since is from when on lines are worth saving.
 	Since() time.Time
-	// Save keeps the newest lines that read calls line with, or nothing where read fails.
+	// Save keeps the newest lines that read calls line with, in the place of what was saved of
+	// that container before. Where read fails, nothing changes.
 	Save(log SavedLog, read func(line func(LogLine) error) error) error
 	// Saved lists the logs of a deployment, oldest first.
 	Saved(deployment string) ([]SavedLog, error)
@@ -37,52 +38,109 @@ type LogFiles interface {
 }
 
 const (
-	// saveTimeout bounds what a removal waits for the log to be saved. Where that does not do,
-	// the last saveTail lines are tried for saveTailTimeout.
-	saveTimeout     = 8 * time.Second
+	// saveTail is how many of the last lines are saved before the container is removed, within
+	// saveTailTimeout.
 	saveTail        = 1000
-	saveTailTimeout = 2 * time.Second
-	// saveLines is how many of the last lines are read: an engine would hand out a log of many
-	// gigabytes from its beginning.
-	saveLines = 200_000
-	// savesAtOnce bounds the memory that logs take on their way.
+	saveTailTimeout = 8 * time.Second
+	// saveLines is how many are read of a longer log: an engine would hand out a log of many
+	// gigabytes from its beginning. The removal waits for the first of them, openTimeout at most;
+	// the others have until saveTimeout.
+	saveLines   = 200_000
+	openTimeout = 2 * time.Second
+	saveTimeout = time.Minute
+	// savesAtOnce bounds the memory that long logs take on their way.
 	savesAtOnce = 4
 	// pruneEvery is how long after its time a log may still be there.
 	pruneEvery = 30 * time.Minute
 )
 
-// saveLog saves the log of a container that is about to be removed. The removal does not depend
-// on it: a log that cannot be read is lost.
-func (x *executor) saveLog(ctx context.Context, c *Container) {
+// errLogCut says that an engine ended a log before its last line.
+var errLogCut = errors.New("the engine ended it early")
+
+// saveLog saves the log of a container, and returns when that may be removed. The removal does
+// not depend on it: a log that cannot be read is lost.
+//
+// An engine takes seconds to hand out a long log, and the next container on a volume waits for
+// the removal. So only its end is saved first. The whole takes the place of that later, read from
+// files that the engine has open; run bounds that.
+func (x *executor) saveLog(ctx, run context.Context, c *Container) {
 	if x.saved == nil || c.Labels[LabelReplica] == "" || c.StartedAt.IsZero() {
 		return
 	}
+	tail, err := call(ctx, saveTailTimeout, func(ctx context.Context) (logRead, error) {
+		return x.copyLog(ctx, c, saveTail, time.Time{}, func() error { return nil })
+	})
+	if err != nil && !errors.Is(err, ErrNotFound) && ctx.Err() == nil {
+		x.log.Info("the log of a container is lost with it", "replica", c.Labels[LabelReplica], "error", err)
+	}
+	if err != nil || tail.lines < saveTail/2 { // the engine counts a long line more than once
+		return
+	}
+	waiting, release := context.WithTimeout(ctx, openTimeout)
+	defer release()
+	x.wg.Go(func() {
+		defer release()
+		if err := x.saveLongLog(run, c, tail.last, release); err != nil && run.Err() == nil {
+			x.log.Info("only the end of a container's log is saved", "replica", c.Labels[LabelReplica], "lines", tail.lines, "error", err)
+		}
+	})
+	<-waiting.Done()
+}
+
+// saveLongLog saves a log that goes on until last. It calls opened before it waits for its turn.
+func (x *executor) saveLongLog(ctx context.Context, c *Container, last time.Time, opened func()) error {
+	ctx, cancel := context.WithTimeout(ctx, saveTimeout)
+	defer cancel()
+	leave := func() {}
+	defer func() { leave() }()
+	_, err := x.copyLog(ctx, c, saveLines, last, func() error {
+		opened()
+		select {
+		case x.saves <- struct{}{}:
+			leave = func() { <-x.saves }
+			return nil
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	})
+	return err
+}
+
+// logRead is what an engine handed out of a log.
+type logRead struct {
+	lines int
+	last  time.Time
+}
+
+// copyLog saves the last lines of a container, unless they end before until. It calls begin when
+// the first one has come.
+func (x *executor) copyLog(ctx context.Context, c *Container, tail int, until time.Time, begin func() error) (read logRead, err error) {
 	slot, _ := strconv.Atoi(c.Labels[LabelSlot]) // every replica's container has one
 	log := SavedLog{
 		Container: c.ID, Deployment: c.Labels[LabelDeployment], Service: c.Labels[LabelService], Slot: slot, Replica: c.Labels[LabelReplica],
 	}
-	save := func(ctx context.Context, tail int) error {
-		return x.saved.Save(log, func(line func(LogLine) error) error {
-			err := x.engine.Logs(ctx, c.ID, LogOptions{Since: x.saved.Since(), Tail: tail}, line)
-			for _, l := range healthLines(c) {
-				err = errors.Join(err, line(l))
+	err = x.saved.Save(log, func(line func(LogLine) error) error {
+		err := x.engine.Logs(ctx, c.ID, LogOptions{Since: x.saved.Since(), Tail: tail}, func(l LogLine) error {
+			if read.lines == 0 {
+				if err := begin(); err != nil {
+					return err
+				}
 			}
-			return err
+			read.lines++
+			if l.Time.After(read.last) {
+				read.last = l.Time
+			}
+			return line(l)
 		})
-	}
-	_, err := call(ctx, saveTimeout, func(ctx context.Context) (struct{}, error) {
-		return struct{}{}, x.saveSlot(ctx, func() error { return save(ctx, saveLines) })
+		if err == nil && read.last.Before(until) {
+			err = errLogCut
+		}
+		for _, l := range healthLines(c) {
+			err = errors.Join(err, line(l))
+		}
+		return err
 	})
-	if errors.Is(err, context.DeadlineExceeded) && ctx.Err() == nil {
-		_, err = call(ctx, saveTailTimeout, func(ctx context.Context) (struct{}, error) { return struct{}{}, save(ctx, saveTail) })
-	}
-	if err != nil && !errors.Is(err, ErrNotFound) && ctx.Err() == nil {
-		x.log.Info("the log of a container is lost with it", "replica", log.Replica, "error", err)
-	}
-}
-
-func (x *executor) saveSlot(ctx context.Context, f func() error) error {
-	return slot(ctx, x.saves, 0, f)
+	return read, err
 }
 
 // pruneLogs removes saved logs in time until ctx ends.

@@ -3,6 +3,7 @@ package agent
 import (
 	"context"
 	"errors"
+	"strconv"
 	"strings"
 	"sync"
 	"testing"
@@ -138,10 +139,101 @@ func TestRemovalDoesNotWaitForLogs(t *testing.T) {
 		w.state.stop("b")
 		w.pass(2 * time.Second)
 		w.state.stop("a")
-		w.pass(saveTimeout + saveTailTimeout + 2*time.Second)
+		w.pass(saveTailTimeout + 2*time.Second)
 		w.expect("a=Stopped b=Stopped")
 		if len(w.saved.saved) != 0 {
 			t.Errorf("there is %v", w.saved.saved)
 		}
 	})
+}
+
+// longLog is how many lines writeLongLogs gives each. The engine hands them out in 5 s.
+const longLog = 20 * saveTail
+
+func (w *world) writeLongLogs(ids ...string) {
+	lines := make([]LogLine, longLog)
+	for i := range lines {
+		lines[i] = LogLine{Text: strconv.Itoa(i + 1), Time: time.Now().Add(time.Duration(i))}
+	}
+	w.engine.set("all write much", func() {
+		w.engine.logPace = 5 * time.Second / longLog
+		for _, id := range ids {
+			w.engine.logs[id] = lines
+		}
+	})
+}
+
+// expectSaved wants the last n lines of a long log.
+func (w *world) expectSaved(id string, n int) {
+	w.t.Helper()
+	got := strings.Split(w.saved.texts(id+"-c"), "|")
+	if len(got) != n || got[n-1] != strconv.Itoa(longLog) {
+		w.t.Errorf("of %s there are %d lines up to %q, want the last %d", id, len(got), got[len(got)-1], n)
+	}
+}
+
+func (w *world) expectNoContainers() {
+	w.t.Helper()
+	w.engine.mu.Lock()
+	defer w.engine.mu.Unlock()
+	if n := len(w.engine.containers); n > 0 {
+		w.t.Errorf("%d containers are still there", n)
+	}
+}
+
+// TestLongLogsHoldNobodyUp: the next container on a volume waits for the removal, after a stop as
+// after a crash. That waits neither for a long log nor for those of others.
+func TestLongLogsHoldNobodyUp(t *testing.T) {
+	inWorld(t, "", func(w *world) {
+		w.saveLogs()
+		ids := []string{"a", "b", "c", "d", "e", "f"} // more than savesAtOnce
+		w.state.accept(accepted(rev1, shop("1", len(ids)), nil))
+		w.writeLongLogs(ids...)
+		w.state.assign(assigned(ids...)...)
+		w.pass(5 * time.Second)
+		w.engine.by("crash", "a", func(c *fakeContainer) { w.engine.dieLocked(c, 2) })
+		for _, id := range ids[1:] {
+			w.state.stop(id)
+		}
+		w.pass(1500 * time.Millisecond)
+		w.expect("a=Failed b=Stopped c=Stopped d=Stopped e=Stopped f=Stopped")
+		w.expectNoContainers()
+		for _, id := range ids {
+			w.expectSaved(id, saveTail)
+		}
+		w.pass(saveTimeout)
+		for _, id := range ids {
+			w.expectSaved(id, longLog)
+		}
+	})
+}
+
+// TestEndOfLongLogStays: where the whole does not come, its beginning does not take the place of
+// its end.
+func TestEndOfLongLogStays(t *testing.T) {
+	for name, interrupt := range map[string]func(*world){
+		"the engine ends it with the container": func(w *world) {
+			w.engine.set("logs are cut", func() { w.engine.logsCut = true })
+			w.state.stop("a")
+		},
+		"the agent ends": func(w *world) {
+			w.state.stop("a")
+			w.pass(2 * time.Second)
+			w.kill()
+			w.start()
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inWorld(t, "", func(w *world) {
+				w.saveLogs()
+				w.writeLongLogs("a")
+				w.state.assign(assigned("a")...)
+				w.pass(time.Second)
+				interrupt(w)
+				w.pass(saveTimeout)
+				w.expect("a=Stopped")
+				w.expectSaved("a", saveTail)
+			})
+		})
+	}
 }

@@ -2,7 +2,7 @@
 //
 // Its rules:
 //
-//   - A file is a container's log, and is written once. It is a series of gzip members, which
+//   - A file is a container's log, and is written whole. It is a series of gzip members, which
 //     zcat reads: a first line that says whose log it is, and then each line as Kubernetes'
 //     runtimes write it: time, stream, the tag F, text.
 //   - What is kept is bounded in time, for each container and as a whole; the oldest logs go

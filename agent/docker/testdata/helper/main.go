@@ -29,6 +29,11 @@ func main() {
 		fmt.Fprintln(os.Stderr, "reason: asked to")
 		code, _ := strconv.Atoi(os.Args[2])
 		os.Exit(code)
+	case "count": // up to the given number, in lines of a hundred bytes
+		last, _ := strconv.Atoi(os.Args[2])
+		for i := range last {
+			fmt.Printf("%099d\n", i+1)
+		}
 	case "exists": // a healthcheck: the file is there
 		if _, err := os.Stat(os.Args[2]); err != nil {
 			fmt.Println(err)
