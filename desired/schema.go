@@ -16,7 +16,7 @@ import (
 	"golang.org/x/text/message"
 )
 
-// composeSchema compiles compose-go's schema once: 10 ms that do not depend
+// composeSchema compiles compose-go's schema once: 10 to 40 ms that do not depend
 // on any input. compose-go's own Validate answers with one error, chosen by
 // map order and without a place, so its schema is used without it.
 var composeSchema = sync.OnceValues(func() (*jsonschema.Schema, error) {
@@ -30,6 +30,12 @@ var composeSchema = sync.OnceValues(func() (*jsonschema.Schema, error) {
 	}
 	return compiler.Compile("compose-spec.json")
 })
+
+// Prepare does the work that the first compose file of a process would have to wait for.
+// Nobody has to call it.
+func Prepare() {
+	_, _ = composeSchema() // validate reports its error
+}
 
 // validate checks a tree against compose's schema and reports every mismatch
 // with its line.

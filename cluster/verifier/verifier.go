@@ -10,6 +10,7 @@ import (
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/atomicfile"
+	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/signing"
 )
 
@@ -223,6 +224,7 @@ func (v *Verifier) options(at time.Time, tags []signing.Hash) signing.Options {
 // Run publishes the view of what was accepted before, then judges every claim
 // in its order, until ctx ends. It fails when the record cannot be kept.
 func (v *Verifier) Run(ctx context.Context) error {
+	desired.Prepare() // or a first deployment waits for it twice: on the leader, then on the others
 	for {
 		changed := v.config.State.Changed()
 		err := v.step()
