@@ -101,7 +101,7 @@ type hostConfig struct {
 	PidMode, IpcMode     string
 	NetworkMode, UTSMode string
 	Devices              []struct{ PathOnHost string }
-	Mounts               []struct{ Type, Source, Target string }
+	Binds                []string
 }
 
 func inspect(t *testing.T, s *stage.Stage, slot string) hostConfig {
@@ -196,7 +196,7 @@ func TestPlan(t *testing.T) {
 		}
 		h := inspect(t, s, "shop/api.1")
 		if h.PidMode != "host" || h.Privileged || !slices.ContainsFunc(h.CapAdd, func(c string) bool { return strings.TrimPrefix(c, "CAP_") == "SYS_TIME" }) ||
-			len(h.Devices) != 1 || h.Devices[0].PathOnHost != "/dev/null" || len(h.Mounts) != 1 || h.Mounts[0].Type != "bind" || h.Mounts[0].Source != "/usr/share" ||
+			len(h.Devices) != 1 || h.Devices[0].PathOnHost != "/dev/null" || !slices.Equal(h.Binds, []string{"/usr/share:/planned:ro"}) ||
 			!slices.Contains(h.SecurityOpt, "seccomp=unconfined") {
 			t.Errorf("the engine made %+v", h)
 		}
