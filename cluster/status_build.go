@@ -146,8 +146,9 @@ func syncStatus(in StatusInput) SyncStatus {
 	if stored.WaitsFor != nil && stored.State == SyncStalled {
 		s.Pending = append(s.Pending, pendingStatus(*stored.WaitsFor))
 	}
+	refused := refusedHead(in.Snapshot)
 	for _, r := range in.Snapshot.Refusals() {
-		if stored.State != SyncStalled || r.Head != stored.Head {
+		if r.Head != refused {
 			r.Advice = "" // it was for a branch that has gone on, and may harm that
 		}
 		s.Refused = append(s.Refused, RefusalStatus{
@@ -157,6 +158,18 @@ func syncStatus(in StatusInput) SyncStatus {
 	}
 	sort.SliceStable(s.Refused, func(i, j int) bool { return s.Refused[i].At.After(s.Refused[j].At) })
 	return s
+}
+
+// refusedHead is the head whose refusal holds now; zero when none does.
+func refusedHead(snapshot *Snapshot) signing.Hash {
+	stored := snapshot.Sync()
+	if last, ok := snapshot.LastRefusal(); ok && last.CreateIndex > stored.ModifyIndex {
+		return last.Head // the state that follows from it is the next entry
+	}
+	if stored.State == SyncStalled {
+		return stored.Head
+	}
+	return signing.Hash{}
 }
 
 func pendingStatus(p signing.Pending) PendingStatus {

@@ -255,6 +255,36 @@ func TestStatusSync(t *testing.T) {
 	}
 }
 
+// TestAdviceOfRefusal: the way out is there from the entry of its refusal on, which is when
+// "status --wait" ends, and until the branch goes on.
+func TestAdviceOfRefusal(t *testing.T) {
+	r := initialized(t)
+	refuse := func(head byte, advice string) Command {
+		return &RecordRefusal{Refusal: Refusal{Head: signing.Hash{head}, Reason: signing.ReasonUnsigned, Advice: advice}}
+	}
+	for _, step := range []struct {
+		command Command
+		want    string
+	}{
+		{&SetSync{State: SyncSynced, Head: signing.Hash{1}}, ""},
+		{refuse(2, "mend two"), "mend two"},
+		{&SetSync{State: SyncStalled, Reason: "unsigned", Head: signing.Hash{2}}, "mend two"},
+		{refuse(3, "mend three"), "mend three"},
+		{&SetSync{State: SyncStalled, Reason: "unsigned", Head: signing.Hash{3}}, "mend three"},
+		{&SetSync{State: SyncStalled, Reason: "unsigned", Head: signing.Hash{2}}, "mend two"},
+		{&SetSync{State: SyncSynced, Head: signing.Hash{4}}, ""},
+	} {
+		r.must(step.command)
+		got := ""
+		for _, refusal := range BuildStatus(StatusInput{Snapshot: r.state.Read()}).Sync.Refused {
+			got += refusal.Advice
+		}
+		if got != step.want {
+			t.Errorf("after %+v the advice is %q, want %q", step.command, got, step.want)
+		}
+	}
+}
+
 func TestStatusSoft(t *testing.T) {
 	r := initialized(t)
 	r.must(&SetSync{State: SyncSynced, Head: oldCommit})

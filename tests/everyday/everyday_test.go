@@ -94,7 +94,11 @@ func (l *live) refused() cluster.RefusalStatus {
 		}
 		return false, stage.Summary(status)
 	})
-	if out := l.Jaco("status", "sync"); !strings.Contains(out, strings.Split(found.Advice, "\n")[1]) {
+	lines := strings.Split(found.Advice, "\n")
+	if len(lines) < 2 {
+		l.t.Fatalf("the refusal has no command that mends it: %+v", found)
+	}
+	if out := l.Jaco("status", "sync"); !strings.Contains(out, lines[1]) {
 		l.t.Errorf("status sync does not print the advice\n%s\n%s", found.Advice, out)
 	}
 	return found
