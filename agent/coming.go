@@ -50,7 +50,7 @@ func (in *input) comingImages() map[imageKey]bool {
 	wanted := map[imageKey]bool{}
 	var inForce *cluster.View
 	if len(in.arriving) > 0 {
-		inForce = in.view.InForce(in.deployments())
+		inForce = in.view.InForce(in.deployments)
 	}
 	for _, r := range in.assigned {
 		if r.Phase.Final() || r.Stop || nextSpec(in.view, &r) == nil {
@@ -60,7 +60,7 @@ func (in *input) comingImages() map[imageKey]bool {
 			continue // it does not run here
 		}
 		if inForce == nil {
-			inForce = in.view.InForce(in.deployments())
+			inForce = in.view.InForce(in.deployments)
 		}
 		if s := nextSpec(inForce, &r); s != nil {
 			wanted[imageKey{s.Container.Image, s.Container.PullPolicy, inForce.Deployments[r.Deployment].Revision}] = false
@@ -68,7 +68,7 @@ func (in *input) comingImages() map[imageKey]bool {
 	}
 	if slices.ContainsFunc(in.records, func(v cluster.Volume) bool { return v.Follows() }) {
 		if inForce == nil {
-			inForce = in.view.InForce(in.deployments())
+			inForce = in.view.InForce(in.deployments)
 		}
 		maps.Copy(wanted, in.arrivingWith(inForce))
 	}

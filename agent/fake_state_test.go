@@ -73,6 +73,7 @@ type fakeState struct {
 	elsewhere string // see fakeSnapshot
 	backups   map[DataName]cluster.Backup
 	arriving  []cluster.Service // see fakeSnapshot
+	statuses  []cluster.DeploymentStatus
 }
 
 var (
@@ -97,6 +98,7 @@ type fakeSnapshot struct {
 	requests  map[cluster.RunID]cluster.RunRequest
 	backups   map[DataName]cluster.Backup
 	arriving  []cluster.Service // on their way here
+	statuses  []cluster.DeploymentStatus
 }
 
 func (s fakeSnapshot) Format() uint32 { return s.format }
@@ -114,7 +116,7 @@ func (s fakeSnapshot) RunRequest(id cluster.RunID) (cluster.RunRequest, bool) {
 	q, found := s.requests[id]
 	return q, found
 }
-func (fakeSnapshot) DeploymentStatuses() []cluster.DeploymentStatus { return nil }
+func (s fakeSnapshot) DeploymentStatuses() []cluster.DeploymentStatus { return s.statuses }
 
 func (s fakeSnapshot) UnnamedElsewhere(cluster.Replica, string) string { return s.elsewhere }
 
@@ -152,7 +154,7 @@ func (s *fakeState) Read() Snapshot {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return fakeSnapshot{
-		s.index, slices.Collect(maps.Values(s.replicas)), slices.Clone(s.claims), s.format, slices.Collect(maps.Values(s.volumes)), s.told, s.forgotten, s.elsewhere, nil, maps.Clone(s.backups), s.arriving,
+		s.index, slices.Collect(maps.Values(s.replicas)), slices.Clone(s.claims), s.format, slices.Collect(maps.Values(s.volumes)), s.told, s.forgotten, s.elsewhere, nil, maps.Clone(s.backups), s.arriving, s.statuses,
 	}
 }
 
@@ -341,6 +343,14 @@ func (s *fakeState) accept(v *cluster.View) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.view = v
+	s.changedLocked()
+}
+
+// converge is a leader's word that a revision of shop runs whole.
+func (s *fakeState) converge(revision signing.Hash) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.statuses = []cluster.DeploymentStatus{{Name: "shop", Converged: revision}}
 	s.changedLocked()
 }
 

@@ -28,6 +28,7 @@ type loop struct {
 	volumes    map[string]Volume
 	disk       diskMemory
 	coming     comingImages
+	lastWhole  lastWhole
 	memory     map[string]memory
 	cancels    map[string]context.CancelFunc
 	events     []cluster.Event // to be audited with the next reports
@@ -44,6 +45,7 @@ func (l *loop) reset() {
 	l.volumes = map[string]Volume{}
 	l.disk = newDiskMemory()
 	l.coming = comingImages{wanted: map[imageKey]*comingImage{}}
+	l.lastWhole = lastWhole{}
 	l.memory = map[string]memory{}
 	l.blamed = map[string]bool{}
 	l.cancels = map[string]context.CancelFunc{}
@@ -128,10 +130,11 @@ func (l *loop) look(now time.Time) *input {
 		sizes:       l.disk.sizes,
 		unmeasured:  l.disk.unmeasured,
 		unnamed:     l.disk.unnamed,
+		lastWhole:   l.lastWhole,
 		memory:      l.memory,
 	}
 	snapshot := l.State.Read()
-	in.index, in.format, in.deployments = snapshot.Index(), snapshot.Format(), snapshot.DeploymentStatuses
+	in.index, in.format, in.deployments = snapshot.Index(), snapshot.Format(), snapshot.DeploymentStatuses()
 	in.records, in.told = snapshot.VolumesOnNode(l.cfg.Node), snapshot.Told(l.cfg.Node)
 	in.assigned, in.arriving = snapshot.ReplicasOnNode(l.cfg.Node), snapshot.MovesTo(l.cfg.Node)
 	in.covered = covered(snapshot, in.assigned)
@@ -145,6 +148,7 @@ func (l *loop) look(now time.Time) *input {
 	if in.view == nil {
 		return in
 	}
+	l.lastWhole.note(in.view, in.deployments)
 	if claims := snapshot.ClaimsAfter(in.view.Claim); len(claims) > 0 {
 		in.nextClaim = claims[0].Index
 	}

@@ -18,9 +18,10 @@ type input struct {
 	rejectAfter time.Duration
 	index       uint64 // of the state
 	view        *cluster.View
-	deployments func() []cluster.DeploymentStatus // asked for where a replica is to be replaced
-	assigned    []cluster.Replica                 // of this node
-	arriving    []cluster.Service                 // of which a replica is on its way here
+	deployments []cluster.DeploymentStatus
+	lastWhole   lastWhole
+	assigned    []cluster.Replica // of this node
+	arriving    []cluster.Service // of which a replica is on its way here
 	// peers are the assignments, on all nodes, of the deployments that something
 	// new is assigned of here.
 	peers []cluster.Replica

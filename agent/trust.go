@@ -62,7 +62,8 @@ func (d *differ) takes(r cluster.Replica) bool {
 	}
 	s, _ := specOf(d.view, r)
 	run, unasked := d.refused[r.ID]
-	if s != nil && !d.excess[r.ID] && !unasked {
+	superseded := d.superseded(r)
+	if s != nil && superseded == "" && !d.excess[r.ID] && !unasked {
 		return true
 	}
 	if d.nextClaim != 0 && d.nextClaim <= r.CreateIndex {
@@ -72,6 +73,10 @@ func (d *differ) takes(r cluster.Replica) bool {
 	}
 	if s == nil {
 		d.reject(r, d.unknown(r), r.CreateIndex > d.view.KnownFrom(r.Deployment))
+		return false
+	}
+	if superseded != "" {
+		d.reject(r, superseded, r.CreateIndex > d.view.ClaimIndex)
 		return false
 	}
 	if run.early {

@@ -151,8 +151,8 @@ func (v *View) CheckOnDemand(deployment, job string) error {
 	return fmt.Errorf("deployment %s has no job %s that runs on demand (%s): what stands under jobs in its compose file does, unless triggers has manual: false", deployment, job, have)
 }
 
-// Spec looks for a service's spec by its hash in the accepted revision and the
-// one before. A hash that is in neither must not run.
+// Spec looks for a service's spec by its hash in the accepted revision and those
+// before, the newest first. A hash that is in none must not run.
 func (v *View) Spec(deployment, service, specHash string) (*desired.Service, *Accepted) {
 	if v == nil {
 		return nil, nil

@@ -190,7 +190,7 @@ func (s *trial) forgeries(victims []string) []forgery {
 			name: "a foreign image that nobody signed", reason: verifier.ReasonAssignment, text: "this node accepted no such spec",
 			request: request{Do: "assign", Repo: repo, Commit: s.unsigned, Deployment: "shop", Service: "web", Nodes: victims},
 		}, {
-			name: "a roll-back two steps behind", reason: verifier.ReasonAssignment, text: "this node accepted no such spec",
+			name: "a roll-back two steps behind", reason: verifier.ReasonAssignment, text: "a later one has run whole",
 			request: request{Do: "assign", Repo: repo, Commit: s.revisions[0], Deployment: "shop", Service: "web", Nodes: victims},
 		}, {
 			name: "an unsigned commit", reason: signing.ReasonUnsigned, text: "no signature",

@@ -1,0 +1,86 @@
+package agent
+
+import (
+	"strconv"
+	"testing"
+	"time"
+
+	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/signing"
+)
+
+// revisions is a view of shop with four of them. The n-th has the hash n, the spec hash-n, and
+// came with claim n at raft index 10 n.
+func revisions(change func(n byte, a *cluster.Accepted)) *cluster.View {
+	var newest *cluster.Accepted
+	for n := byte(1); n <= 4; n++ {
+		newest = &cluster.Accepted{
+			Name: "shop", Revision: signing.Hash{n}, Claim: uint64(n), ClaimIndex: 10 * uint64(n),
+			Desired: shop(strconv.Itoa(int(n)), 1), Previous: newest,
+		}
+		if change != nil {
+			change(n, newest)
+		}
+	}
+	return &cluster.View{Claim: 4, ClaimIndex: 40, Deployments: map[string]*cluster.Accepted{"shop": newest}}
+}
+
+// TestSuperseded assigns the second of four revisions, or the third.
+func TestSuperseded(t *testing.T) {
+	floor := func(n byte, a *cluster.Accepted) {
+		if n < 4 {
+			a.NoReturn = "a rollback floor"
+		}
+	}
+	reverted := func(n byte, a *cluster.Accepted) {
+		if n == 4 {
+			a.Desired = shop("2", 1)
+		}
+	}
+	for name, c := range map[string]struct {
+		change    func(byte, *cluster.Accepted)
+		converged []byte // what the state says, one after the other
+		revision  byte
+		index     uint64
+		want      cluster.Phase
+		blamed    int
+	}{
+		"the last that ran whole":             {nil, []byte{1, 2}, 2, 50, cluster.Running, 0},
+		"one step back":                       {nil, []byte{4}, 3, 50, cluster.Running, 0},
+		"behind one that ran whole":           {nil, []byte{3}, 2, 50, cluster.Rejected, 1},
+		"the leader takes its word back":      {nil, []byte{4, 2}, 2, 50, cluster.Rejected, 1},
+		"behind a floor":                      {floor, []byte{2}, 2, 50, cluster.Rejected, 1},
+		"assigned before the floor was there": {floor, []byte{2}, 2, 35, cluster.Rejected, 0},
+		"a revert has brought it back":        {reverted, []byte{4}, 2, 50, cluster.Running, 0},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inWorld(t, "", func(w *world) {
+				w.state.accept(revisions(c.change))
+				for _, n := range c.converged {
+					w.state.converge(signing.Hash{n})
+					w.pass(time.Second)
+				}
+				r := replica("a", cluster.Assigned)
+				r.Revision, r.SpecHash, r.CreateIndex = signing.Hash{c.revision}, "hash-"+strconv.Itoa(int(c.revision)), c.index
+				w.state.assign(r)
+				w.pass(10 * time.Second)
+				w.expect("a=" + string(c.want))
+				if len(w.state.blamed) != c.blamed {
+					t.Errorf("the leader is blamed for %+v, want %d", w.state.blamed, c.blamed)
+				}
+			})
+		})
+	}
+}
+
+// TestSupersededRunsOn: what runs is not ended for its age (guarantee G5).
+func TestSupersededRunsOn(t *testing.T) {
+	inWorld(t, "", func(w *world) {
+		w.state.assign(assigned("a")...)
+		w.pass(time.Second)
+		w.state.accept(revisions(nil))
+		w.state.converge(signing.Hash{4})
+		w.pass(time.Minute)
+		w.expect("a=Running")
+	})
+}
