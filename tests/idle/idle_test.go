@@ -18,9 +18,18 @@ func TestMain(m *testing.M) { rig.Main(m, "idle") }
 // idleTime is how long nothing may happen.
 const idleTime = 60 * time.Second
 
-// allowed are the requests of an idle node: its event stream, should it have to
-// be opened again.
-var allowed = []string{"GET /events"}
+// rounds are all that an idle node asks its engine: what no event tells of. Each has that many
+// requests, and is due that often.
+var rounds = map[string]struct {
+	requests int
+	every    time.Duration
+}{
+	"GET /containers/{id}/stats": {9, time.Minute}, // for jaco status usage
+	"GET /info":                  {1, time.Minute}, // which disk may be full
+	// The container from within which the node's one network is tried.
+	"GET /containers/json":      {1, 30 * time.Second},
+	"GET /containers/{id}/json": {1, 30 * time.Second},
+}
 
 func TestIdle(t *testing.T) {
 	var proxy *rig.Proxy
@@ -36,18 +45,21 @@ func TestIdle(t *testing.T) {
 	// Reports are coalesced: let the last one be written.
 	index := quiet(t, s)
 
+	began := time.Now()
 	proxy.Reset()
 	stage.Pass(t, idleTime)
 	if after := s.Status().Cluster.Index; after != index {
 		t.Errorf("%d raft entries in %s of idleness, want none:\n%s", after-index, idleTime, s.Jaco("audit", "--since", "70s", "-o", "wide"))
 	}
-	for request, n := range proxy.Counts() {
-		permitted := false
-		for _, a := range allowed {
-			permitted = permitted || strings.HasPrefix(request, a)
+	counts, watched := proxy.Counts(), time.Since(began)
+	delete(counts, "GET /events") // the stream, should it have to be opened again
+	for request, n := range counts {
+		most := 0
+		if round, ok := rounds[request]; ok {
+			most = round.requests * (int(watched/round.every) + 1)
 		}
-		if !permitted {
-			t.Errorf("%d × %s in %s of idleness", n, request, idleTime)
+		if n > most {
+			t.Errorf("%d × %s in %s of idleness, want %d at most", n, request, watched.Round(time.Second), most)
 		}
 	}
 }
