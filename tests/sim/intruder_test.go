@@ -8,6 +8,8 @@ import (
 	"path/filepath"
 	"time"
 
+	"github.com/jaco-sh/jaco/cluster/verifier"
+	"github.com/jaco-sh/jaco/cmd/jacod/datadir"
 	"github.com/jaco-sh/jaco/tests/forger"
 )
 
@@ -22,12 +24,31 @@ const (
 // and wants a commit that nobody signed to run on every machine. Then jacod is back.
 func (p *player) takeOver(m *machine) {
 	p.say("%s: an intruder takes the node over", m.name)
+	p.intruded = true
 	m.crash()
 	if err := p.lie(m); err != nil {
 		p.say("the intruder on %s gets no further: %v", m.name, err)
 	}
 	p.say("%s: the intruder is gone, and jacod is started", m.name)
 	m.start()
+}
+
+// blameless sees that no node holds an assignment against leaders that were all honest.
+func (p *player) blameless() {
+	if p.intruded {
+		return
+	}
+	for _, m := range p.machines {
+		entries, err := verifier.OpenJournal(filepath.Join(m.dir, datadir.TrustDirectory)).Read()
+		if err != nil {
+			p.fail("%s cannot read what it refused: %v", m.name, err)
+		}
+		for _, e := range entries {
+			if e.Reason == verifier.ReasonAssignment {
+				p.fail("%s blames an honest leader for replica %s: %s", m.name, e.Replica, e.Detail)
+			}
+		}
+	}
 }
 
 func (p *player) lie(m *machine) (err error) {

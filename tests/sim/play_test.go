@@ -36,6 +36,8 @@ type player struct {
 	// gone are the replicas that ended, as their replacement waits for their data, and that a name
 	// still led to at the last look.
 	gone map[string]bool
+	// intruded says that some leader may have lied.
+	intruded bool
 }
 
 // settleTime is how long a cluster may take to be whole after the last fault: a node that is
@@ -105,6 +107,7 @@ func (p *player) play(rounds int) {
 	default:
 		p.awaitBackups()
 	}
+	p.blameless()
 }
 
 // takeBack pushes a revision that fails: the cluster has to go on as it was, and to stay so.
