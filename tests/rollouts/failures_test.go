@@ -116,7 +116,10 @@ func (f *failures) fails(t *testing.T, web stage.Peers, says string) {
 	t.Logf("%d requests by name, %d failed", asked, len(lost))
 	if web.Monitor > 0 { // whoever ends by itself takes along what reaches it at that moment
 		const starts = 3
-		cut := slices.DeleteFunc(slices.Clone(lost), func(l string) bool { return strings.HasSuffix(l, ": EOF") })
+		cut := slices.DeleteFunc(slices.Clone(lost), func(l string) bool {
+			// The kernel resets a connection whose request was not read yet.
+			return strings.HasSuffix(l, ": EOF") || strings.HasSuffix(l, "read: connection reset by peer")
+		})
 		if len(lost)-len(cut) <= starts {
 			lost = cut
 		}
