@@ -7,7 +7,7 @@ import (
 )
 
 // A node keeps revisions behind the one before the newest for one purpose: to go back to the last
-// one that ran whole while several fail in a row. A leader gets nothing else of them.
+// one that ran whole while several fail in a row. No container of any other one begins.
 
 // lastWhole is, by deployment, the claim of the newest revision that the state was seen to call
 // converged. It only goes forward: a leader that begins to lie cannot take it back.
