@@ -140,9 +140,17 @@ func (r *replica) get(t *testing.T, path string) string {
 	t.Helper()
 	client := http.Client{Timeout: 10 * time.Second, Transport: &http.Transport{DisableKeepAlives: true, DialContext: r.node.NetNS.DialContext}}
 	request := rig.Must[*http.Request](t)(http.NewRequestWithContext(t.Context(), http.MethodGet, "http://"+r.address+path, nil))
-	response := rig.Must[*http.Response](t)(client.Do(request))
-	defer response.Body.Close()
-	return string(rig.Must[[]byte](t)(io.ReadAll(response.Body)))
+	var body []byte
+	rig.Eventually(t, settleTime, "the web server to answer", func(context.Context) (bool, string) {
+		response, err := client.Do(request)
+		if err != nil {
+			return false, err.Error()
+		}
+		defer response.Body.Close()
+		body, err = io.ReadAll(response.Body)
+		return err == nil, fmt.Sprint(err)
+	})
+	return string(body)
 }
 
 // orders adds one to the database, unless it is "", and lists them.

@@ -25,10 +25,40 @@ func (c *Cluster) Head() string {
 func (c *Cluster) Settle(within time.Duration) {
 	c.T.Helper()
 	head := c.Head()
-	c.Eventually(within, "all to be well at "+head[:12], func(status *cluster.Status) (bool, string) {
-		return well(status, head), Summary(status)
-	})
-	c.OneEach(within)
+	rig.Eventually(c.T, within, "all to be well at "+head[:12], func(ctx context.Context) (bool, string) {
+		if _, why := c.allWell(ctx, head); why != "" {
+			return false, why
+		}
+		placed, err := c.TryContainers(ctx)
+		if err != nil {
+			return false, err.Error()
+		}
+		// Once more: right after a quick reboot the first answers are those from before it.
+		answers, why := c.allWell(ctx, head)
+		if why != "" {
+			return false, why
+		}
+		names := map[string]string{}
+		for _, a := range answers {
+			names[a.member.Node.Name] = a.status.Cluster.Node
+		}
+		return equalSlots(answers[0].status, placed, names)
+	}, c)
+}
+
+// allWell asks all that run for their status, and says what is not well: "" for nothing.
+func (c *Cluster) allWell(ctx context.Context, head string) (answers []answer, why string) {
+	if answers = ask(ctx, c.Running()); len(answers) == 0 {
+		return nil, "no jacod runs"
+	}
+	for _, a := range answers {
+		if a.err != nil {
+			why += a.member.Name() + ": " + a.err.Error() + "\n"
+		} else if !well(a.status, head) {
+			why += a.member.Name() + ": " + Summary(a.status) + "\n"
+		}
+	}
+	return answers, why
 }
 
 // well reports whether the answering node accepted the head and everything runs.
@@ -65,36 +95,8 @@ func Whole(d *cluster.DeploymentState) bool {
 	return true
 }
 
-// OneEach waits until the engines hold exactly the containers that the status
-// names, one in each slot, all running. What did its work has none.
-func (c *Cluster) OneEach(within time.Duration) {
-	c.T.Helper()
-	rig.Eventually(c.T, within, "exactly one running container in each slot", func(ctx context.Context) (bool, string) {
-		status, err := c.Any().TryStatus(ctx)
-		if err != nil {
-			return false, err.Error()
-		}
-		placed, err := c.TryContainers(ctx)
-		if err != nil {
-			return false, err.Error()
-		}
-		return equalSlots(status, placed, memberNames(ctx, c.Running()))
-	}, c)
-}
-
-// memberNames maps the rig's names of nodes to those that they joined under.
-func memberNames(ctx context.Context, members []Member) map[string]string {
-	names := map[string]string{}
-	for _, a := range ask(ctx, members) {
-		if a.err == nil && a.status.Cluster.Node != "" {
-			names[a.member.Node.Name] = a.status.Cluster.Node
-		}
-	}
-	return names
-}
-
-// equalSlots compares the replicas of a status with the containers there are.
-// names are the members', by the rig's own.
+// equalSlots says whether the engines hold exactly the containers that a status names, one in
+// each slot, all running. What did its work has none. names are the members', by the rig's own.
 func equalSlots(status *cluster.Status, placed []Placed, names map[string]string) (bool, string) {
 	var want, have []string
 	for i := range status.Deployments {
