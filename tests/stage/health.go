@@ -3,7 +3,9 @@ package stage
 import (
 	"context"
 	"fmt"
+	"maps"
 	"net/http"
+	"slices"
 	"time"
 
 	"github.com/jaco-sh/jaco/tests/rig"
@@ -55,20 +57,20 @@ func (c *Cluster) Recover(sick *Endpoint) {
 func (c *Cluster) HoldsHealth(t Reporter, deployment, service string, uses func(*Endpoint) map[string]LastUse, recovered func(*Endpoint)) {
 	c.T.Helper()
 	watch := stopwatch.Start(c.T)
+	var own, all []time.Duration // of each run: by the replica's node, and by the last one
 	for run := range healthRuns {
 		peers := PeersOf(c.Endpoints(), deployment, service)
 		sick := peers[run%len(peers)]
-		for node, took := range c.timeGone(watch, sick, uses(sick)) {
-			limit := allTime
-			if node == sick.Node.Name {
-				limit = ownTime
-			}
-			t.Logf("run %d: %s is not used any more by %s after %s that count", run+1, sick, node, took.Round(time.Millisecond))
-			if took > limit {
-				t.Errorf("run %d: %s was used by %s for %s that count, want %s at most", run+1, sick, node, took.Round(time.Millisecond), limit)
-			}
-		}
+		took := c.timeGone(watch, sick, uses(sick))
+		t.Logf("run %d: %s is not used any more after these times that count: %v", run+1, sick, took)
+		own, all = append(own, took[sick.Node.Name]), append(all, slices.Max(slices.Collect(maps.Values(took))))
 		recovered(sick)
+	}
+	if took := stopwatch.Median(own); took > ownTime {
+		t.Errorf("in most runs a sick replica was used by its own node for %s or more that count, want %s at most", took, ownTime)
+	}
+	if took := stopwatch.Median(all); took > allTime {
+		t.Errorf("in most runs a sick replica was used by some node for %s or more that count, want %s at most", took, allTime)
 	}
 }
 

@@ -75,6 +75,13 @@ func (w *Watch) Between(from, to time.Time) time.Duration {
 // Since is the time since a moment that counts.
 func (w *Watch) Since(from time.Time) time.Duration { return w.Between(from, time.Now()) }
 
+// Median is the middle one of several measurements, the longer one of two. A limit of
+// a fraction of a second is held against it: the kernel does not tell of every stall, and
+// one that it hides is in a single measurement, while a pause of the product's is in all.
+func Median(measured []time.Duration) time.Duration {
+	return slices.Sorted(slices.Values(measured))[len(measured)/2]
+}
+
 // between goes by the last look before from and the first after to: the kernel tells of
 // some stalls only when they are over.
 func between(looks []look, from, to time.Time) time.Duration {

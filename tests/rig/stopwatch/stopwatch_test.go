@@ -48,3 +48,15 @@ func TestStalled(t *testing.T) {
 		t.Errorf("stalled for %s by a kernel that does not tell", got)
 	}
 }
+
+func TestMedian(t *testing.T) {
+	for want, measured := range map[time.Duration][]time.Duration{
+		1 * ms:   {1 * ms},
+		3 * ms:   {408 * ms, 0, 3 * ms, 2 * ms},
+		300 * ms: {300 * ms, 0, 301 * ms, 2 * ms},
+	} {
+		if got := Median(measured); got != want {
+			t.Errorf("the median of %v is %s, want %s", measured, got, want)
+		}
+	}
+}
