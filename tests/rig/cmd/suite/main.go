@@ -10,7 +10,8 @@
 // skipped whose reason does not start with "on purpose: ".
 //
 // With -at-once, several suites run at the same time: each waits for its engines
-// for much of it. What they print does not mix.
+// for much of it. What they print does not mix. The last messages of the tests that
+// failed are repeated at the very end.
 //
 //	go run ./tests/rig/cmd/suite [-short] [-run REGEXP] [-timeout 20m] [-count N] [-race] [-at-once N] NAME...
 package main
@@ -111,23 +112,30 @@ func all(ctx context.Context, opts options, bin string, out io.Writer) (bool, er
 	group, ctx := errgroup.WithContext(ctx)
 	group.SetLimit(opts.atOnce)
 	writers := newTurns(out, len(opts.names)).all
-	passed := make([]bool, len(opts.names))
+	passed, tallies := make([]bool, len(opts.names)), make([]*tally, len(opts.names))
 	for i, name := range opts.names {
+		tallies[i] = newTally(writers[i])
 		group.Go(func() (err error) {
 			defer func() { err = errors.Join(err, writers[i].Close()) }()
 			if ctx.Err() != nil {
 				return fmt.Errorf("run suite %s: %w", name, ctx.Err())
 			}
-			passed[i], err = suite(ctx, name, opts, bin, writers[i])
+			passed[i], err = suite(ctx, name, opts, bin, tallies[i])
 			return err
 		})
 	}
 	err := group.Wait()
+	// Whoever sees only the end of a long output learns there why it failed.
+	for i, t := range tallies {
+		for _, fault := range t.faults {
+			_, _ = fmt.Fprintf(out, "suite %s FAILED %s\n", opts.names[i], fault)
+		}
+	}
 	return err == nil && !slices.Contains(passed, false), err
 }
 
 // suite runs one suite and prints its last line.
-func suite(ctx context.Context, name string, opts options, bin string, out io.Writer) (bool, error) {
+func suite(ctx context.Context, name string, opts options, bin string, t *tally) (bool, error) {
 	begun := time.Now()
 	var id [3]byte
 	_, _ = rand.Read(id[:]) // never fails
@@ -144,15 +152,14 @@ func suite(ctx context.Context, name string, opts options, bin string, out io.Wr
 	if err != nil {
 		return false, err
 	}
-	t := newTally(out)
 	runErr := gotest.Command{
 		Dir: root, Env: []string{rig.BinEnv + "=" + bin, rig.RunEnv + "=" + runID}, Args: append(args, "./tests/"+name),
-	}.Run(ctx, out, t.take)
+	}.Run(ctx, t.out, t.take)
 	// The context may have ended: what is left is removed all the same.
 	clean, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Minute)
 	defer cancel()
 	if err := rig.Sweep(clean, runID); err != nil {
-		_, _ = fmt.Fprintf(out, "suite %s left something behind: %v\n", name, err)
+		_, _ = fmt.Fprintf(t.out, "suite %s left something behind: %v\n", name, err)
 	}
 	var exit *exec.ExitError
 	if runErr != nil && !errors.As(runErr, &exit) {

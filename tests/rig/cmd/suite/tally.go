@@ -16,6 +16,7 @@ type tally struct {
 	counts gotest.Counts
 	said   map[string][]string // output of each test that has not ended
 	gaps   []string            // tests that skipped, and not on purpose, with their reasons
+	faults []string            // the last words of tests that failed
 }
 
 func newTally(out io.Writer) *tally { return &tally{out: out, said: map[string][]string{}} }
@@ -33,6 +34,11 @@ func (t *tally) take(ev gotest.Event) {
 		}
 	case "pass", "fail", "skip":
 		reason := gotest.SkipReason(t.said[ev.Test])
+		if ev.Action == "fail" {
+			for _, words := range gotest.LastWords(t.said[ev.Test]) {
+				t.faults = append(t.faults, ev.Test+": "+words)
+			}
+		}
 		delete(t.said, ev.Test)
 		if ev.Action == "skip" && ev.Test != "" && !strings.HasPrefix(reason, gotest.OnPurpose) {
 			t.gaps = append(t.gaps, ev.Test+": "+cmp.Or(reason, "no reason given"))
