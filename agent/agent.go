@@ -168,9 +168,9 @@ type Config struct {
 	// Coalesce is the least time between two reports. Default 20 ms; the first
 	// one after a pause goes at once.
 	Coalesce time.Duration
-	// Transient is how long a replica may be Preparing or Starting before that
-	// is reported. Default 500 ms: a quick start is one entry in the log, not
-	// three.
+	// Transient is how long a replica may be Preparing, Starting or Stopping before
+	// that is reported. Default 1 s: a quick start is one entry in the log, not
+	// three, and so is a quick stop.
 	Transient time.Duration
 	// CallTimeout bounds one call of the engine except pulls; stopping adds the
 	// grace period. Default 30 s: an engine that answers otherwise, but does not
@@ -195,7 +195,7 @@ func DefaultConfig(node, clusterID string) Config {
 		Workers:     4,
 		RejectAfter: 30 * time.Second,
 		Coalesce:    20 * time.Millisecond,
-		Transient:   500 * time.Millisecond,
+		Transient:   time.Second,
 		CallTimeout: 30 * time.Second,
 		PullTimeout: 30 * time.Minute,
 		KeepImages:  time.Hour,

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/desired"
 )
 
 // diff decides what to do and what to report. It is called only when the state
@@ -228,7 +229,9 @@ func (d *differ) present(r cluster.Replica, c *Container) {
 			d.decide(r, c, outcome{phase: cluster.Failed, reason: what, event: cluster.EventDriftCorrected})
 			return
 		}
-		d.report(r, d.running(r, c))
+		if !d.awaitsFirstCheck(r, c) {
+			d.report(r, d.running(r, c))
+		}
 		d.recheck(r, c)
 		d.check(r, c)
 	case StatusRemoving: // its end will be an event
@@ -292,6 +295,26 @@ func (d *differ) check(r cluster.Replica, c *Container) {
 	default:
 		d.act(action{kind: actCheck, key: r.ID, container: c})
 	}
+}
+
+// firstCheckWait is for how long after a container's start the report that it runs waits for
+// the result of its first check.
+const firstCheckWait = 500 * time.Millisecond
+
+// awaitsFirstCheck reports whether nothing is said yet of a new container: when it passes its
+// check at once, that is one entry in the log and not two. What may write data, or must not
+// run again, is told of at once: after the loss of this node it counts whether it had begun.
+func (d *differ) awaitsFirstCheck(r cluster.Replica, c *Container) bool {
+	latest := c.StartedAt.Add(firstCheckWait)
+	if c.Health != HealthStarting || d.memory[r.ID].checks > 0 || !d.now.Before(latest) || d.now.Before(c.StartedAt) {
+		return false
+	}
+	s, _ := specOf(d.view, r)
+	if s == nil || s.Restart.Condition != desired.RestartAny || slices.ContainsFunc(c.Mounts, func(m Mount) bool { return m.Writable }) {
+		return false
+	}
+	d.wakeAt(latest)
+	return true
 }
 
 // maxChecks keeps the delay, which doubles, from running over.

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/desired"
 )
 
 // TestStartsComeBeforeChecks: a check waits for the start of another container, a second at
@@ -40,6 +41,52 @@ func TestStartsComeBeforeChecks(t *testing.T) {
 				t.Errorf("checked is %v:\n%s", checked, p)
 			}
 			if want := started.Add(startsFirstFor); !c.checked && !p.wake.Equal(want) {
+				t.Errorf("it looks again at %s, want %s", p.wake, want)
+			}
+		})
+	}
+}
+
+// TestFirstCheckComesBeforeReport: that a new container runs is said with the result of its first
+// check, unless that takes long, or something hangs on knowing that it has begun.
+func TestFirstCheckComesBeforeReport(t *testing.T) {
+	const young = 10 * time.Millisecond
+	for _, c := range []struct {
+		name    string
+		age     time.Duration
+		restart desired.RestartCondition
+		mounts  []Mount
+		memory  memory
+		want    cluster.Phase // "": no report
+	}{
+		{name: "not checked yet", age: young, restart: desired.RestartAny},
+		{name: "it only reads", age: young, restart: desired.RestartAny, mounts: []Mount{{Volume: "data"}}},
+		{name: "passed", age: young, restart: desired.RestartAny, memory: memory{checks: 1, passed: "c-a"}, want: cluster.Healthy},
+		{name: "failed", age: young, restart: desired.RestartAny, memory: memory{checks: 1}, want: cluster.Running},
+		{name: "the check takes long", age: firstCheckWait, restart: desired.RestartAny, memory: memory{busy: actCheck}, want: cluster.Running},
+		{name: "the clock was set back", age: -time.Hour, restart: desired.RestartAny, want: cluster.Running},
+		{name: "it may write", age: young, restart: desired.RestartAny, mounts: []Mount{{Volume: "data", Writable: true}}, want: cluster.Running},
+		{name: "it runs once", age: young, restart: desired.RestartNone, want: cluster.Running},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			s, deployment := newScene(), shop("1", 1)
+			deployment.Services[0].Restart.Condition = c.restart
+			s.view = accepted(rev1, deployment, nil)
+			s.assign(replica("a", cluster.Assigned))
+			s.remember("a", c.memory)
+			started := noon.Add(-c.age)
+			s.runs(altered(func(o *Container) {
+				o.Health, o.StartedAt, o.HealthDue, o.Mounts = HealthStarting, started, started.Add(30*time.Second), c.mounts
+			}))
+			p := diff(&s.input)
+			var got cluster.Phase
+			for _, r := range p.reports {
+				got = r.Phase
+			}
+			if got != c.want {
+				t.Errorf("it reports %q, want %q:\n%s", got, c.want, p)
+			}
+			if want := started.Add(firstCheckWait); got == "" && !p.wake.Equal(want) {
 				t.Errorf("it looks again at %s, want %s", p.wake, want)
 			}
 		})

@@ -213,8 +213,8 @@ func (r *reporter) dueNode() *NodeStatus {
 	return s
 }
 
-// dueReports returns the wishes that are due. That a replica is being prepared
-// or started is so only when it takes long; wait says how long that is.
+// dueReports returns the wishes that are due. That a replica is being prepared,
+// started or stopped is so only when it takes long; wait says how long that is.
 func (r *reporter) dueReports(now time.Time) (due []cluster.ReplicaReport, wait time.Duration) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -234,7 +234,7 @@ func (r *reporter) dueReports(now time.Time) (due []cluster.ReplicaReport, wait 
 }
 
 func transient(rep cluster.ReplicaReport) bool {
-	return (rep.Phase == cluster.Starting || rep.Phase == cluster.Preparing) && rep.Reason == ""
+	return (rep.Phase == cluster.Starting || rep.Phase == cluster.Preparing || rep.Phase == cluster.Stopping) && rep.Reason == ""
 }
 
 func (r *reporter) ackLocked(reports []cluster.ReplicaReport) {

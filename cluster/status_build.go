@@ -413,8 +413,11 @@ func replicaStatus(r *Replica, completed bool) ReplicaStatus {
 		at := r.StartedAt
 		s.StartedAt = &at
 	}
-	if completed {
+	switch {
+	case completed:
 		s.Phase = Complete
+	case r.Stop && r.Phase.Live(): // its node says so only when that takes long
+		s.Phase = Stopping
 	}
 	return s
 }

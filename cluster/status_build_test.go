@@ -180,7 +180,7 @@ func TestStatusService(t *testing.T) {
 	for _, replica := range got.Replicas {
 		order = append(order, string(rune('0'+replica.Slot))+" "+string(replica.Phase)+" "+replica.SpecHash)
 	}
-	want := []string{"1 Healthy 1", "1 Healthy 2", "2 Healthy 1", "2 Running 2", "2 Failed 2"}
+	want := []string{"1 Stopping 1", "1 Healthy 2", "2 Healthy 1", "2 Running 2", "2 Failed 2"}
 	if diff := cmp.Diff(want, order); diff != "" {
 		t.Errorf("replicas (-want +got):\n%s", diff)
 	}
