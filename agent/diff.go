@@ -106,8 +106,8 @@ func (d *differ) replica(r cluster.Replica) {
 	case m.busy == actAutopsy || m.busy == actRemove || m.busy == actRecheck:
 		// The result decides.
 	case m.busy == actStart:
-		if at := m.reached.phase; m.failed == actStart && (at == "" || order(at) <= order(r.Phase)) {
-			d.again(r) // it is not farther than the last time
+		if at := m.reached.phase; m.failed == actStart && (at == "" || at == cluster.Preparing || order(at) <= order(r.Phase)) {
+			d.again(r) // it is not farther than the last time, which the state may not know of yet
 			return
 		}
 		d.report(r, cluster.ReplicaReport{

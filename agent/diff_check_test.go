@@ -92,3 +92,15 @@ func TestFirstCheckComesBeforeReport(t *testing.T) {
 		})
 	}
 }
+
+// TestTroubleOutlastsRetry: a start that is tried again at once goes on saying why the last one
+// failed, also before the state has that.
+func TestTroubleOutlastsRetry(t *testing.T) {
+	s := newScene()
+	s.view = accepted(rev1, shop("1", 1), nil)
+	s.assign(replica("a", cluster.Assigned))
+	s.remember("a", memory{busy: actStart, reached: progress{phase: cluster.Preparing}, failed: actStart, trouble: "no firewall"})
+	if p := diff(&s.input); len(p.reports) != 1 || p.reports[0].Reason != "no firewall" {
+		t.Errorf("the plan does not say why:\n%s", p)
+	}
+}

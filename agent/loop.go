@@ -109,8 +109,7 @@ func (l *loop) pass(ctx context.Context) time.Time {
 		l.update(a.key, func(m *memory) { m.busy, m.reached = a.kind, progress{} })
 		l.cancels[a.key] = l.exec.begin(ctx, a)
 	}
-	l.reports.want(now, p.reports, assigned, l.events)
-	l.reports.wantVolumes(p.volumes)
+	l.reports.want(now, p.reports, p.volumes, assigned, l.events)
 	l.events = nil
 	return p.wake
 }
@@ -310,8 +309,8 @@ func (l *loop) onDone(d done) {
 	}
 	m := l.memory[d.action.key]
 	// What a start or a look missed: a container that was made after the start had given up, or
-	// the end of one that was seen running.
-	if looked := !d.at.IsZero(); (looked || d.action.kind == actStart) && m.seen.missed.After(d.at) {
+	// the end of one that was seen running. A look that was asked for above sees it too.
+	if looked := !d.at.IsZero(); (looked || d.action.kind == actStart) && m.seen.missed.After(d.at) && m.seen.container != d.touched {
 		l.inspect.look(m.seen.container)
 	}
 	m.seen.missed = time.Time{}

@@ -65,10 +65,10 @@ func newReporter(to Reporter, cfg Config, log *slog.Logger) *reporter {
 	}
 }
 
-// want replaces what is to be reported and adds events to be audited, which
-// never go ahead of the reports. assigned are the replicas that exist: what is
-// remembered of others is forgotten.
-func (r *reporter) want(now time.Time, reports []cluster.ReplicaReport, assigned map[string]bool, events []cluster.Event) {
+// want replaces what is to be reported of replicas and of volumes (nil: nothing), and adds
+// events to be audited, which never go ahead of the reports. assigned are the replicas that
+// exist: what is remembered of others is forgotten.
+func (r *reporter) want(now time.Time, reports []cluster.ReplicaReport, volumes *cluster.ReportVolumes, assigned map[string]bool, events []cluster.Event) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	wanted := make(map[string]wish, len(reports))
@@ -87,19 +87,9 @@ func (r *reporter) want(now time.Time, reports []cluster.ReplicaReport, assigned
 			delete(r.acked, id)
 		}
 	}
-	r.wanted = wanted
+	r.wanted, r.volumes = wanted, volumes
 	r.recordLocked(events)
-	if len(wanted)+len(events) > 0 {
-		poke(r.wake)
-	}
-}
-
-// wantVolumes replaces what is to be reported of volumes; nil: nothing.
-func (r *reporter) wantVolumes(report *cluster.ReportVolumes) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.volumes = report
-	if report != nil {
+	if len(wanted)+len(events) > 0 || volumes != nil {
 		poke(r.wake)
 	}
 }

@@ -33,7 +33,7 @@ func TestReportThatTheStateLacksIsSentAgain(t *testing.T) {
 				r := newReporter(leader, Config{}, slog.New(slog.DiscardHandler))
 				go func() { _ = r.run(t.Context()) }()
 				want := func(reports ...cluster.ReplicaReport) {
-					r.want(time.Now(), reports, map[string]bool{"a": true}, nil)
+					r.want(time.Now(), reports, nil, map[string]bool{"a": true}, nil)
 				}
 				taken := func(after time.Duration, n int64, when string) {
 					t.Helper()
