@@ -155,6 +155,10 @@ func (t *term) watch(ctx context.Context) error {
 	defer func() { _ = probes.Wait() }() // a probe has no error of its own
 	for {
 		changed := t.member.state.Changed()
+		select {
+		case <-t.wake: // heartbeats that came in the pause are seen by this look
+		default:
+		}
 		next, wanted, err := t.look(ctx)
 		if err != nil {
 			return err
