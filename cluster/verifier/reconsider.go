@@ -70,22 +70,21 @@ func recallUntimely(record *Record, journal []JournalEntry) []untimely {
 }
 
 // reconsider judges again what was refused for its time since the last accepted claim, once
-// this node's clock was set: the next claim may be days away. The newest comes first, as it
-// covers those before, unless it is to be refused for another reason too.
+// this node's clock was set: the next claim may be days away. The oldest comes first, so that
+// this node knows every revision that the others do: a rollback may go to any of them.
 func (v *Verifier) reconsider(snapshot *cluster.Snapshot) error {
-	for len(v.untimely) > 0 {
+	for {
 		last := v.Record()
-		u := v.untimely[len(v.untimely)-1]
-		if u.claim <= last.Accepted.Number {
-			v.untimely = nil
+		v.untimely = slices.DeleteFunc(v.untimely, func(u untimely) bool { return u.claim <= last.Accepted.Number })
+		i := slices.IndexFunc(v.untimely, func(u untimely) bool {
+			claim, found := snapshot.Claim(u.claim)
+			return found && v.wasTimely(&last, claim, u)
+		})
+		if i < 0 {
 			return nil
 		}
-		claims := snapshot.ClaimsAfter(u.claim - 1)
-		if len(claims) == 0 || claims[0].Number != u.claim || !v.wasTimely(&last, claims[0], u) {
-			return nil
-		}
-		v.untimely = v.untimely[:len(v.untimely)-1]
-		claim := claims[0]
+		claim, _ := snapshot.Claim(v.untimely[i].claim)
+		v.untimely = slices.Delete(v.untimely, i, i+1)
 		if err := v.noteClockRight(claim); err != nil {
 			return err
 		}
@@ -102,7 +101,6 @@ func (v *Verifier) reconsider(snapshot *cluster.Snapshot) error {
 			return err
 		}
 	}
-	return nil
 }
 
 // noteClockRight takes back that a claim was refused for its time.

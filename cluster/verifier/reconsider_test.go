@@ -59,6 +59,22 @@ func TestClockSetRight(t *testing.T) {
 	}
 }
 
+// TestClockSetRightMissesNoRevision: the cluster may be rolled back to one that came in between.
+func TestClockSetRightMissesNoRevision(t *testing.T) {
+	leader, node, _ := chain(t, "web:1")
+	right := node.now
+	node.now = right.Add(-time.Hour)
+	if node.accepts(leader, "web:2", right) || node.accepts(leader, "web:3", right) {
+		t.Fatal("a claim was taken by a wrong clock")
+	}
+	node.now = right
+	node.catchUp(leader)
+	newest := node.View().Deployments["shop"]
+	if node.image("shop") != "web:3" || newest.Previous.Claim != newest.Claim-1 || node.LastRefused() != nil {
+		t.Errorf("it runs %s of claim %d, after claim %d; last refusal %+v", node.image("shop"), newest.Claim, newest.Previous.Claim, node.LastRefused())
+	}
+}
+
 // TestStoppedBeforeItKept: a node that said that a claim's time is wrong, and was stopped before
 // it kept that, takes it back when it judges the claim with a clock that is right.
 func TestStoppedBeforeItKept(t *testing.T) {
