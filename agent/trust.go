@@ -105,10 +105,12 @@ func (d *differ) takes(r cluster.Replica) bool {
 }
 
 // reject ends an assignment that this node does not take. What an honest leader
-// may have assigned before it knew better is not held against it.
+// may have assigned before it knew better is not held against it, nor is anything while a
+// claim stands refused for its time: the wrong clock may be this node's, and that refusal is
+// on record already.
 func (d *differ) reject(r cluster.Replica, reason string, wrong bool) {
 	o := outcome{phase: cluster.Rejected, reason: reason}
-	if wrong {
+	if wrong && !d.view.Untimely() {
 		o.event = cluster.EventLeaderMisbehaviour
 	}
 	d.decide(r, nil, o)

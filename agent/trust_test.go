@@ -100,6 +100,14 @@ func TestDiffStartsOnlyWhatIsAccepted(t *testing.T) {
 // this node accepted more is refused in silence.
 func TestDiffBlamesForWhatIsWrong(t *testing.T) {
 	checkPlans(t, []diffCase{
+		{"the claim that may have brought it was refused for its time", func(s *scene) {
+			s.view.Refusal = &signing.Refusal{Reason: cluster.ReasonWrongTime}
+			s.assign(unknown(cluster.Assigned))
+		}, strings.ReplaceAll(rejected, "leader-misbehaviour", "")},
+		{"that claim was refused for its signature", func(s *scene) {
+			s.view.Refusal = &signing.Refusal{Reason: signing.ReasonUnsigned}
+			s.assign(unknown(cluster.Assigned))
+		}, rejected},
 		{"a deployment that nobody accepted", func(s *scene) {
 			r := replica("a", cluster.Assigned)
 			r.Deployment = "mine"

@@ -67,6 +67,9 @@ type Config struct {
 	Silences func() map[string]cluster.Silence
 	// News tells that what Images, Pressure or Silences says has changed. Default nil: it never does.
 	News <-chan struct{}
+	// Agreed tells whether the other nodes stand where a view does that refused the newest claim
+	// (cluster.Agreement). It is asked again after Retry. Default nil: they do.
+	Agreed func(*cluster.View) bool
 }
 
 // DefaultConfig returns the defaults.
@@ -137,6 +140,9 @@ func (s *Scheduler) plan(ctx context.Context) (time.Duration, error) {
 	in, ok := s.read()
 	if !ok {
 		return 0, ctx.Err()
+	}
+	if in.View.Refusal != nil && s.config.Agreed != nil && !s.config.Agreed(in.View) {
+		return s.config.Retry, ctx.Err()
 	}
 	defer func() { s.planned = time.Now() }()
 	result := Compute(in)
@@ -239,7 +245,7 @@ func (s *Scheduler) settle(ctx context.Context) error {
 // input reads everything that a plan follows from. A view that has not judged
 // the newest claim yet is not planned from: a node that has just become leader
 // would take the cluster back to what it last saw. A claim that this node
-// refused counts as judged and does not hold it up.
+// refused counts as judged; Config.Agreed says whether it holds it up.
 func (s *Scheduler) input() (Input, bool) {
 	view := s.views.View()
 	snap := s.state.Read()

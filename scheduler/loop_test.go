@@ -327,6 +327,28 @@ func TestStaleView(t *testing.T) {
 	})
 }
 
+// TestViewThatRefused plans from a view that refused the newest claim once the other nodes agree.
+func TestViewThatRefused(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l, v := newFakeLog(t), &fakeViews{changed: make(chan struct{}), view: webView(t)}
+		v.view.Refusal = &signing.Refusal{Reason: cluster.ReasonWrongTime}
+		config, agreed := DefaultConfig(), false
+		config.Agreed = func(*cluster.View) bool { return agreed }
+		s, err := New(l.state, v, l, slog.New(slog.DiscardHandler), config)
+		if err != nil {
+			t.Fatal(err)
+		}
+		before := l.count()
+		if again, err := s.plan(t.Context()); err != nil || again != config.Retry || l.count() != before {
+			t.Fatalf("%d plans though nobody agrees, and it asks again after %s: %v", l.count()-before, again, err)
+		}
+		agreed = true
+		if _, err := s.plan(t.Context()); err != nil || l.count() == before {
+			t.Errorf("no plan though all agree: %v", err)
+		}
+	})
+}
+
 // TestClock plans for the time of the clock that it was given.
 func TestClock(t *testing.T) {
 	l, v := newFakeLog(t), &fakeViews{changed: make(chan struct{}), view: webView(t)}

@@ -2,6 +2,7 @@ package sim
 
 import (
 	"math/rand/v2"
+	"slices"
 	"testing"
 	"time"
 )
@@ -41,5 +42,55 @@ func TestLeaderWithWrongClock(t *testing.T) {
 		}
 		leader.skew.Store(0)
 		p.until("the commit does not run", func() bool { return p.wrong() == "" })
+	})
+}
+
+// TestWrongClockComesToLead has a node lead that refused two commits for their time. It takes nothing
+// back to what it saw last, and nobody is blamed. Seed 1127 of TestSimulation found that it did.
+func TestWrongClockComesToLead(t *testing.T) {
+	f := newFleet(t, extras{})
+	three := func(*rand.Rand) int { return 3 }
+	playSeeds(t, f, 12, 4, three, func(p *player) {
+		p.at = 1
+		p.push(p.at)
+		p.until("the first commit does not run", func() bool { return p.differs() == "" })
+		late := p.machines[slices.IndexFunc(p.machines, func(m *machine) bool { return m != p.leader() })]
+		skew := []time.Duration{time.Hour, -time.Hour}[p.dice.IntN(2)]
+		p.say("%s: the clock is %s ahead", late.name, skew)
+		late.skew.Store(int64(skew))
+		for range 2 {
+			p.at++
+			p.push(p.at)
+			p.pass(2 * time.Minute)
+		}
+		newest := func() (count int) {
+			for _, m := range p.machines {
+				for _, c := range m.engine.running() {
+					if c.service == "shop/web" && c.image == p.fleet.steps[p.at].wants[c.service].image {
+						count++
+					}
+				}
+			}
+			return count
+		}
+		before := newest()
+		for end := time.Now().Add(10 * time.Minute); p.leader() != late && p.failed() == ""; p.pass(time.Second) {
+			if time.Now().After(end) {
+				p.fail("%s does not come to lead", late.name)
+			}
+			if leader := p.leader(); leader != nil && leader != late {
+				p.say("%s: jacod is killed, and started", leader.name)
+				leader.crash()
+				leader.start()
+			}
+		}
+		for range 60 {
+			if now := newest(); now < before || now == 0 {
+				p.fail("%d replicas of the newest revision run, and %d did", now, before)
+			}
+			p.pass(time.Second)
+		}
+		p.settle()
+		p.blameless()
 	})
 }

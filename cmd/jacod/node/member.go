@@ -238,6 +238,7 @@ func (m *member) Run(ctx context.Context) error {
 func (t *term) schedule(ctx context.Context) error {
 	m, config := t.member, scheduler.DefaultConfig()
 	config.Clock, config.MassLossUntil, config.Images, config.Pressure, config.Silences, config.News = m.clock, t.massLossUntil, t.images.all, t.pressure, t.silences, t.images.changed
+	config.Agreed = func(view *cluster.View) bool { return t.agreement(view).MayPlan(time.Since(t.elected)) }
 	s, err := scheduler.New(m.state, soundViews{m.sound}, proposer{m}, m.logger.With("component", "scheduler"), config)
 	if err != nil {
 		return err

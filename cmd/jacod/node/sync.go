@@ -148,15 +148,17 @@ func (m *member) fetch(ctx context.Context, repository gitsync.Repository) error
 // claimAgain is how often a node has what bears a wrong clock's time claimed anew.
 const claimAgain = 10 * time.Second
 
-// misdated reports whether others wait for the last claim to be made again.
+// misdated reports whether some node waits for the last claim to be made again.
 func (m *member) misdated() bool {
-	return m.verifier.Misdated(func() map[string]cluster.NodeSoft {
+	heard := func() map[string]cluster.NodeSoft {
 		leader, _ := m.consensus.Leader()
 		if status := m.fromLeader(leader); status != nil {
 			return status.Nodes
 		}
 		return nil
-	})
+	}
+	view := m.verifier.View()
+	return m.verifier.Misdated(heard) || view.Untimely() && cluster.ClocksAgreeAgain(view, m.info.Node, heard())
 }
 
 func (m *member) syncInterval() time.Duration {

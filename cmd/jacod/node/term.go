@@ -27,6 +27,7 @@ const (
 type term struct {
 	member     *member
 	begun      time.Time
+	elected    time.Time // the same moment, by a clock that nobody sets
 	wake       chan struct{}
 	second     chan struct{}      // holds a token once a second: with this node's own heartbeat
 	assessing  chan struct{}      // holds a token while somebody looks at the nodes and writes what it found
@@ -60,7 +61,7 @@ func newTerm(m *member, over <-chan struct{}) (*term, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &term{member: m, begun: now, over: over, liveness: liveness, wake: make(chan struct{}, 1), second: make(chan struct{}, 1), images: newComingImages(), assessing: make(chan struct{}, 1), heard: make(chan struct{}), quiet: cluster.NewSilences(time.Now())}, nil
+	return &term{member: m, begun: now, elected: time.Now(), over: over, liveness: liveness, wake: make(chan struct{}, 1), second: make(chan struct{}, 1), images: newComingImages(), assessing: make(chan struct{}, 1), heard: make(chan struct{}), quiet: cluster.NewSilences(time.Now())}, nil
 }
 
 // lead does the leader's work in each term of this node.
@@ -123,6 +124,11 @@ func (t *term) soft() map[string]cluster.NodeSoft {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.liveness.Soft(t.member.clock())
+}
+
+// agreement is how the other nodes stand to a claim that this one refused.
+func (t *term) agreement(view *cluster.View) cluster.Agreement {
+	return cluster.AgreementWith(view, t.member.info.Node, t.member.state.Read().Nodes(), t.soft())
 }
 
 // pressure is how nodes have fared for some minutes.

@@ -51,6 +51,9 @@ func (t *term) unfit() (why, to string) {
 	case apart != "":
 		return "node " + by + " reaches node " + apart + ", and this node does not", by
 	}
+	if view := t.member.verifier.View(); view != nil && view.Refusal != nil && t.agreement(view).Outvoted(time.Since(t.elected)) {
+		return "other nodes follow a claim that this node refused: " + view.RefusalText(), ""
+	}
 	syncer := t.member.syncer.Load()
 	if syncer == nil || t.member.state.Read().Meta().Repo.Owner != "" {
 		return "", ""
