@@ -110,7 +110,10 @@ func (d *differ) takes(r cluster.Replica) bool {
 // on record already.
 func (d *differ) reject(r cluster.Replica, reason string, wrong bool) {
 	o := outcome{phase: cluster.Rejected, reason: reason}
-	if wrong && !d.view.Untimely() {
+	switch {
+	case d.view.Untimely():
+		o.reason = cluster.ClocksDiffer + reason
+	case wrong:
 		o.event = cluster.EventLeaderMisbehaviour
 	}
 	d.decide(r, nil, o)

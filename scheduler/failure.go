@@ -143,7 +143,7 @@ func (p *pass) failure(s *service, sl *slot) string {
 		return p.overdue(s, sl)
 	}
 	r := sl.last
-	if !p.triedInRollout(s, r) || s.completed(sl) {
+	if !p.triedInRollout(s, r) || r.RejectedForTime() || s.completed(sl) {
 		return ""
 	}
 	if !p.restart(s, s.spec, r).never && (lasted(r, s.spec) || r.Attempt+1 < maxStarts) {

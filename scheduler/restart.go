@@ -16,6 +16,9 @@ const (
 	// healthyReset is how long a replica must have been healthy for the next
 	// start to count as the first again.
 	healthyReset = 10 * time.Minute
+	// clockBackOff follows a replica that was rejected for a wrong clock, which counts as no
+	// start. By then the leader has heard that the node does not follow.
+	clockBackOff = 10 * time.Second
 )
 
 // gaveUp starts every reason that says that a slot is not started again.
@@ -116,6 +119,8 @@ func (p *pass) restart(s *service, spec *desired.Service, last *cluster.Replica)
 		return verdict{why: "rollout"}
 	case last.Phase == cluster.Lost:
 		return verdict{attempt: last.Attempt, again: true, why: "lost" + because(last)}
+	case last.RejectedForTime():
+		return verdict{attempt: last.Attempt, at: last.FinishedAt.Add(clockBackOff), why: "rejected" + because(last)}
 	}
 	policy := spec.Restart
 	attempt := last.Attempt + 1
@@ -192,7 +197,7 @@ func (p *pass) create(s *service, sl *slot, spec *desired.Service, v verdict) bo
 		return false
 	}
 	p.useRoom(sl)
-	if s.rec.Rollout.State == cluster.RolloutProgressing && p.triedInRollout(s, sl.last) && !lasted(sl.last, s.spec) {
+	if s.rec.Rollout.State == cluster.RolloutProgressing && p.triedInRollout(s, sl.last) && !sl.last.RejectedForTime() && !lasted(sl.last, s.spec) {
 		s.rec.Rollout.Failures++
 	}
 	n := &p.nodes[i]

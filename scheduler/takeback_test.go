@@ -69,6 +69,36 @@ func TestTakeBack(t *testing.T) {
 	}
 }
 
+// TestWrongClockTakesNothingBack: a good revision is not held for what a node rejects that does not know it yet.
+func TestWrongClockTakesNothingBack(t *testing.T) {
+	m := newSim(t, "n1")
+	m.volumes.format = cluster.FormatNewest
+	m.accept("shop", svc("web", "v1", 1))
+	m.settled(t)
+	next := m.accept("shop", svc("web", "v2", 1))
+	rejected := 0
+	for range 20 * maxStarts {
+		m.plan()
+		for _, r := range byValue(m.replicas) {
+			switch {
+			case r.Stop && !r.Phase.Final():
+				m.report(r, cluster.Stopped, "", 0)
+			case r.Phase == cluster.Assigned:
+				m.report(r, cluster.Rejected, cluster.ClocksDiffer+"no such spec", 0)
+				rejected++
+			}
+		}
+		m.now = m.now.Add(time.Second)
+	}
+	if rejected <= maxStarts || rejected > 7 {
+		t.Errorf("it was assigned %d times in a minute", rejected)
+	}
+	m.settled(t)
+	if got := m.runs(); got != "v2-web:1" || m.statuses["shop"].Converged != next {
+		t.Errorf("once the clock is right: %s, %+v", got, m.statuses["shop"])
+	}
+}
+
 // TestTakeBackAgain: however many revisions fail in a row, what runs is the last good one.
 func TestTakeBackAgain(t *testing.T) {
 	m := newSim(t, "n1", "n2")
