@@ -36,6 +36,10 @@ type backupRun struct {
 	accepted *cluster.Accepted
 	target   *desired.BackupTarget
 	before   cluster.Backup
+
+	branch    uint64    // the Branch of the live copy's record
+	keepUntil time.Time // exempts the backup from retention until then; zero for a scheduled backup
+	reason    string    // the tag, or "before update"; empty for a scheduled backup
 }
 
 func (k *backupKeeper) lookLocked() backupInput {
