@@ -17,13 +17,20 @@ import (
 	"github.com/jaco-sh/jaco/desired"
 )
 
-// The engine follows links in the source of a bind mount, but none in the subpath of a volume.
-// So a folder out of which nothing may lead is a volume, and what is mounted a subpath of it.
+// The engine follows symbolic links in the source of a bind mount, but not out of a volume when it
+// resolves a subpath. A host directory that a mount must stay inside (a root) is therefore
+// declared as a volume, and the mount's source becomes a subpath of that volume.
 
-// rootVolume is the engine's name of the volume that stands for a folder of the node.
-func rootVolume(folder string) string {
-	sum := sha256.Sum256([]byte(folder))
-	return "jaco-host-" + hex.EncodeToString(sum[:8])
+// rootOptions are the mount options of a root volume. The engine unmounts the volume recursively
+// when its last container stops. Without rslave the volume's mounts are peers of the host's, and
+// that unmount would propagate to every file system that the host has mounted below the root.
+const rootOptions = "rbind,rslave"
+
+// rootVolume returns the name of the volume for a root. The engine never changes the options of
+// an existing volume, so the name must change whenever rootOptions does.
+func rootVolume(root string) string {
+	sum := sha256.Sum256([]byte(root))
+	return "jaco-root-" + hex.EncodeToString(sum[:8])
 }
 
 // belowRoot is a path as seen from the folder above it.
@@ -42,9 +49,9 @@ func rootedMount(m desired.Mount, root string) mount.Mount {
 	}
 }
 
-// prepareRoots makes the volumes that stand for folders, and the paths below them that are
-// not there, as the engine does for a bind mount. This process does not see all of the node:
-// where it can make none, the engine says at the start whether that matters.
+// prepareRoots creates the root volumes of a container and any missing source directories below
+// them, as the engine does for a bind mount. The daemon's sandbox hides parts of the host, so a
+// failure to create a directory is ignored: the engine reports a missing source at start.
 func (e *Engine) prepareRoots(ctx context.Context, spec agent.ContainerSpec) error {
 	for _, m := range spec.Container.Mounts {
 		root := spec.HostRoots[m.Source]
@@ -56,7 +63,7 @@ func (e *Engine) prepareRoots(ctx context.Context, spec agent.ContainerSpec) err
 				m.Source, root, e.api.ClientVersion(), m.Source)
 		}
 		_, err := e.api.VolumeCreate(ctx, client.VolumeCreateOptions{
-			Name: rootVolume(root), DriverOpts: map[string]string{"type": "none", "o": "rbind", "device": root},
+			Name: rootVolume(root), DriverOpts: map[string]string{"type": "none", "o": rootOptions, "device": root},
 		})
 		if err != nil {
 			return translate(err)

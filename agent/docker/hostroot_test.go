@@ -2,11 +2,17 @@ package docker
 
 import (
 	"context"
+	"encoding/json"
+	"fmt"
+	"net/http"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 
+	"github.com/moby/moby/api/types/volume"
+
+	"github.com/jaco-sh/jaco/agent"
 	"github.com/jaco-sh/jaco/desired"
 )
 
@@ -68,5 +74,32 @@ func TestLiveHostRoot(t *testing.T) {
 	}
 	if made, _ := os.ReadDir(outside); len(made) != 1 {
 		t.Errorf("something was made outside: %v", made)
+	}
+}
+
+// TestRootVolumeIsSlave checks that a root volume cannot propagate unmounts to the host, and that
+// it does not reuse the name of the volumes that earlier versions created without rslave.
+func TestRootVolumeIsSlave(t *testing.T) {
+	created := make(chan volume.CreateRequest, 1)
+	e := scripted(t, func(w http.ResponseWriter, r *http.Request) {
+		w.Header().Set("Api-Version", "1.45")
+		if strings.HasSuffix(r.URL.Path, "/volumes/create") {
+			var request volume.CreateRequest
+			if err := json.NewDecoder(r.Body).Decode(&request); err != nil {
+				t.Error(err)
+			}
+			created <- request
+		}
+		fmt.Fprint(w, "{}")
+	})
+	root := t.TempDir()
+	spec := agent.ContainerSpec{Name: "db", HostRoots: map[string]string{root + "/pg": root}}
+	spec.Container.Image = "db:1"
+	spec.Container.Mounts = []desired.Mount{{Kind: desired.BindMount, Source: root + "/pg", Target: "/data"}}
+	if _, err := e.Create(t.Context(), spec); err != nil {
+		t.Fatal(err)
+	}
+	if v := <-created; v.DriverOpts["o"] != "rbind,rslave" || strings.HasPrefix(v.Name, "jaco-host-") {
+		t.Errorf("created volume %s with options %v", v.Name, v.DriverOpts)
 	}
 }
