@@ -104,7 +104,7 @@ func dueBackups(in backupInput) (due []backupRun, wake time.Time) {
 				continue
 			}
 			engine := a.Desired.EngineVolume(v.Name)
-			holder := cluster.HolderOf(in.volumes, engine)
+			holder := cluster.LiveCopy(in.volumes, engine)
 			target, err := in.view.Cluster.BackupTarget(v.Backup.Target)
 			if err != nil || holder == nil || holder.Node != in.node {
 				continue // status says why

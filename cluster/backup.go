@@ -42,8 +42,22 @@ type Backup struct {
 	// Kept are the backups that can be restored, the newest first.
 	Kept []time.Time
 
+	// The fields below are written from FormatLineage on.
+
+	// Engine is the engine's name of the volume that was saved. Apply sets it.
+	Engine string
+	// Entries lists the backups in the repository, newest first.
+	Entries []BackupEntry
+	// Repository is the identity of the repository, and Place a fingerprint of its location.
+	Repository, Place string
+
 	CreateIndex uint64
 	ModifyIndex uint64
+}
+
+// hasDetails reports whether the record uses fields that need FormatLineage.
+func (b *Backup) hasDetails() bool {
+	return b.Engine != "" || len(b.Entries) > 0 || b.Repository != "" || b.Place != ""
 }
 
 // KindReportBackup is the kind of ReportBackup.
@@ -79,6 +93,14 @@ func (t *tx) reportBackup(c *ReportBackup) error {
 		return err
 	}
 	b := c.Backup
+	if b.hasDetails() {
+		if err := t.needFormat(FormatLineage); err != nil {
+			return err
+		}
+	}
+	if t.hasFormat(FormatLineage) {
+		b.Engine = c.Engine
+	}
 	if err := checkKey(ServiceKey{b.Deployment, b.Volume}); err != nil {
 		return fmt.Errorf("backup of a volume: %w", err)
 	}
@@ -148,6 +170,7 @@ func (w *encoder) backup(v Backup) *jacov1.Backup {
 		Deployment: w.text(v.Deployment), Volume: w.text(v.Volume), Node: v.Node, Target: w.text(v.Target), Began: w.time(v.Began), Ended: w.time(v.Ended),
 		Problem: w.text(v.Problem), Saved: w.time(v.Saved), Size: v.Size, Added: v.Added, Proved: w.time(v.Proved), Unproved: w.text(v.Unproved),
 		Kept: each(v.Kept, w.time), CreateIndex: v.CreateIndex, ModifyIndex: v.ModifyIndex,
+		Engine: w.text(v.Engine), Entries: each(v.Entries, w.backupEntry), Repository: w.text(v.Repository), Place: w.text(v.Place),
 	}
 }
 
@@ -156,5 +179,6 @@ func (r *decoder) backup(m *jacov1.Backup) Backup {
 		Deployment: m.GetDeployment(), Volume: m.GetVolume(), Node: m.GetNode(), Target: m.GetTarget(), Began: r.time(m.GetBegan()), Ended: r.time(m.GetEnded()),
 		Problem: m.GetProblem(), Saved: r.time(m.GetSaved()), Size: m.GetSize(), Added: m.GetAdded(), Proved: r.time(m.GetProved()), Unproved: m.GetUnproved(),
 		Kept: each(m.GetKept(), r.time), CreateIndex: m.GetCreateIndex(), ModifyIndex: m.GetModifyIndex(),
+		Engine: m.GetEngine(), Entries: each(m.GetEntries(), r.backupEntry), Repository: m.GetRepository(), Place: m.GetPlace(),
 	}
 }

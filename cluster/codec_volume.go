@@ -13,6 +13,7 @@ func (w *encoder) volume(v Volume) *jacov1.Volume {
 		Size: v.Size, GivenUp: w.hash(v.GivenUp), Heard: v.Heard, CreateIndex: v.CreateIndex, ModifyIndex: v.ModifyIndex, Begun: v.Begun,
 		Generation: v.Generation, Source: v.Source, Step: string(v.Step), SteppedAt: w.time(v.SteppedAt), Copied: v.Copied, Problem: w.text(v.Problem),
 		Fenced: v.Fenced, Restored: w.time(v.Restored),
+		Origin: string(v.Origin), Parent: w.text(v.Parent), AsOf: w.time(v.AsOf), Branch: v.Branch, Written: v.Written, Path: w.text(v.Path),
 	}
 }
 
@@ -25,6 +26,7 @@ func (r *decoder) volume(m *jacov1.Volume) Volume {
 			Generation: m.GetGeneration(), Source: m.GetSource(), Step: CopyStep(m.GetStep()), SteppedAt: r.time(m.GetSteppedAt()), Copied: m.GetCopied(), Problem: m.GetProblem(),
 			Restored: r.time(m.GetRestored()),
 		},
+		Lineage: Lineage{Origin: Origin(m.GetOrigin()), Parent: m.GetParent(), AsOf: r.time(m.GetAsOf()), Branch: m.GetBranch(), Written: m.GetWritten(), Path: m.GetPath()},
 	}
 }
 
@@ -48,6 +50,7 @@ func (w *encoder) volumeReport(v VolumeReport) *jacov1.VolumeReport {
 	return &jacov1.VolumeReport{
 		Engine: w.text(v.Engine), Deployment: w.text(v.Deployment), Name: w.text(v.Name), Service: w.text(v.Service), Slot: int64(v.Slot),
 		Target: w.text(v.Target), Size: v.Size, Generation: v.Generation, Partial: v.Partial, Restored: w.time(v.Restored),
+		Parent: w.text(v.Parent), AsOf: w.time(v.AsOf),
 	}
 }
 
@@ -55,6 +58,7 @@ func (r *decoder) volumeReport(m *jacov1.VolumeReport) VolumeReport {
 	return VolumeReport{
 		Engine: m.GetEngine(), Deployment: m.GetDeployment(), Name: m.GetName(), Service: m.GetService(), Slot: int(m.GetSlot()),
 		Target: m.GetTarget(), Size: m.GetSize(), Generation: m.GetGeneration(), Partial: m.GetPartial(), Restored: r.time(m.GetRestored()),
+		Parent: m.GetParent(), AsOf: r.time(m.GetAsOf()),
 	}
 }
 

@@ -30,8 +30,10 @@ const (
 	// FormatFailover adds ReportFencing, and what a Volume and a VolumeReport say of fencing and of
 	// backups that data goes on from.
 	FormatFailover uint32 = 8
+	// FormatLineage adds the lineage of volumes, and the details of each backup.
+	FormatLineage uint32 = 9
 	// FormatNewest is the newest that this build reads.
-	FormatNewest = FormatFailover
+	FormatNewest = FormatLineage
 )
 
 // KindSetFormat is the kind of SetFormat.
@@ -68,6 +70,9 @@ func (t *tx) needFormat(want uint32) error {
 	return nil
 }
 
+// hasFormat reports whether a format is in force.
+func (t *tx) hasFormat(want uint32) bool { return t.needFormat(want) == nil }
+
 // format is the one in force.
 func (m *Meta) format() uint32 { return max(m.Format, FormatFirst) }
 
@@ -87,6 +92,9 @@ func FormatOf(c Command) uint32 {
 	case *ReportCopy:
 		return FormatCopies
 	case *ReportBackup:
+		if c.Backup.hasDetails() {
+			return FormatLineage
+		}
 		return FormatBackups
 	case *RequestRun:
 		return FormatJobs
@@ -95,6 +103,9 @@ func FormatOf(c Command) uint32 {
 	case *SetFormat:
 		return FormatVolumes
 	case *ReportVolumes:
+		if slices.ContainsFunc(c.Volumes, func(v VolumeReport) bool { return v.Parent != "" || !v.AsOf.IsZero() }) {
+			return FormatLineage
+		}
 		if slices.ContainsFunc(c.Volumes, func(v VolumeReport) bool { return !v.Restored.IsZero() }) {
 			return FormatFailover
 		}
@@ -103,6 +114,9 @@ func FormatOf(c Command) uint32 {
 		}
 		return FormatVolumes
 	case *ApplyPlan:
+		if slices.ContainsFunc(c.Volumes, func(v Volume) bool { return v.Lineage != Lineage{} }) {
+			return FormatLineage
+		}
 		if slices.ContainsFunc(c.Volumes, func(v Volume) bool { return v.Fenced || !v.Restored.IsZero() }) {
 			return FormatFailover
 		}

@@ -81,7 +81,7 @@ func volumeBackupStatus(in StatusInput, deployment string, v *desired.Volume, en
 	record, _ := in.Snapshot.Backup(deployment, v.Name)
 	record.Deployment, record.Volume, record.Node = deployment, v.Name, ""
 	since := record.Saved
-	if holder := HolderOf(in.Snapshot.Volumes(), engine); holder != nil {
+	if holder := LiveCopy(in.Snapshot.Volumes(), engine); holder != nil {
 		record.Node, since = holder.Node, latestTime(since, holder.CreatedAt)
 	}
 	return backupStatus(in, &record, v.Backup, since)
@@ -129,22 +129,6 @@ func latestTime(a, b time.Time) time.Time {
 		return a
 	}
 	return b
-}
-
-// HolderOf is the data set that is in use of those with a name on the engine: the newest copy, or
-// else the one that was used last; nil when there is none.
-func HolderOf(all []Volume, engine string) *Volume {
-	var holder *Volume
-	for i := range all {
-		v := &all[i]
-		if v.Engine != engine || v.State != VolumeHeld || !v.Binds() {
-			continue
-		}
-		if holder == nil || v.Generation > holder.Generation || v.Generation == holder.Generation && v.UsedAt.After(holder.UsedAt) {
-			holder = v
-		}
-	}
-	return holder
 }
 
 // backupWarnings says which volumes have no backup that can be relied on.

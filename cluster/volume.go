@@ -42,6 +42,7 @@ type Volume struct {
 	// (ReportFencing).
 	Fenced bool
 	VolumeCopy
+	Lineage
 
 	CreateIndex uint64
 	ModifyIndex uint64
@@ -129,6 +130,10 @@ type VolumeReport struct {
 	// Restored is as in VolumeCopy, of a volume that was filled in the place of data that is lost. It
 	// is told from FormatFailover on.
 	Restored time.Time
+	// Parent and AsOf are the name and time of the backup that the volume was just restored
+	// from. They are reported from FormatLineage on.
+	Parent string
+	AsOf   time.Time
 }
 
 // Kind implements Command.
@@ -176,6 +181,11 @@ func (t *tx) putVolume(v Volume) error {
 	}
 	if v.Fenced || !v.Restored.IsZero() {
 		if err := t.needFormat(FormatFailover); err != nil {
+			return err
+		}
+	}
+	if v.Lineage != (Lineage{}) {
+		if err := t.needFormat(FormatLineage); err != nil {
 			return err
 		}
 	}

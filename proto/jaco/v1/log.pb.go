@@ -1243,7 +1243,10 @@ type VolumeReport struct {
 	Generation uint64 `protobuf:"varint,8,opt,name=generation,proto3" json:"generation,omitempty"`
 	Partial    bool   `protobuf:"varint,9,opt,name=partial,proto3" json:"partial,omitempty"`
 	// From format 8 on. Of a volume that was filled from a backup as its node was lost.
-	Restored      *timestamppb.Timestamp `protobuf:"bytes,10,opt,name=restored,proto3" json:"restored,omitempty"`
+	Restored *timestamppb.Timestamp `protobuf:"bytes,10,opt,name=restored,proto3" json:"restored,omitempty"`
+	// From format 9 on: the name and time of the backup that the volume was restored from.
+	Parent        string                 `protobuf:"bytes,11,opt,name=parent,proto3" json:"parent,omitempty"`
+	AsOf          *timestamppb.Timestamp `protobuf:"bytes,12,opt,name=as_of,json=asOf,proto3" json:"as_of,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1344,6 +1347,20 @@ func (x *VolumeReport) GetPartial() bool {
 func (x *VolumeReport) GetRestored() *timestamppb.Timestamp {
 	if x != nil {
 		return x.Restored
+	}
+	return nil
+}
+
+func (x *VolumeReport) GetParent() string {
+	if x != nil {
+		return x.Parent
+	}
+	return ""
+}
+
+func (x *VolumeReport) GetAsOf() *timestamppb.Timestamp {
+	if x != nil {
+		return x.AsOf
 	}
 	return nil
 }
@@ -3292,7 +3309,14 @@ type Volume struct {
 	// From format 8 on. The node stops who writes to it when it has lost the cluster.
 	Fenced bool `protobuf:"varint,24,opt,name=fenced,proto3" json:"fenced,omitempty"`
 	// When the backup was begun from which the data goes on after its node was lost.
-	Restored      *timestamppb.Timestamp `protobuf:"bytes,25,opt,name=restored,proto3" json:"restored,omitempty"`
+	Restored *timestamppb.Timestamp `protobuf:"bytes,25,opt,name=restored,proto3" json:"restored,omitempty"`
+	// From format 9 on: where the data of this copy came from.
+	Origin        string                 `protobuf:"bytes,26,opt,name=origin,proto3" json:"origin,omitempty"`
+	Parent        string                 `protobuf:"bytes,27,opt,name=parent,proto3" json:"parent,omitempty"`
+	AsOf          *timestamppb.Timestamp `protobuf:"bytes,28,opt,name=as_of,json=asOf,proto3" json:"as_of,omitempty"`
+	Branch        uint64                 `protobuf:"varint,29,opt,name=branch,proto3" json:"branch,omitempty"`
+	Written       bool                   `protobuf:"varint,30,opt,name=written,proto3" json:"written,omitempty"`
+	Path          string                 `protobuf:"bytes,31,opt,name=path,proto3" json:"path,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3500,6 +3524,48 @@ func (x *Volume) GetRestored() *timestamppb.Timestamp {
 		return x.Restored
 	}
 	return nil
+}
+
+func (x *Volume) GetOrigin() string {
+	if x != nil {
+		return x.Origin
+	}
+	return ""
+}
+
+func (x *Volume) GetParent() string {
+	if x != nil {
+		return x.Parent
+	}
+	return ""
+}
+
+func (x *Volume) GetAsOf() *timestamppb.Timestamp {
+	if x != nil {
+		return x.AsOf
+	}
+	return nil
+}
+
+func (x *Volume) GetBranch() uint64 {
+	if x != nil {
+		return x.Branch
+	}
+	return 0
+}
+
+func (x *Volume) GetWritten() bool {
+	if x != nil {
+		return x.Written
+	}
+	return false
+}
+
+func (x *Volume) GetPath() string {
+	if x != nil {
+		return x.Path
+	}
+	return ""
 }
 
 type Token struct {
@@ -4524,9 +4590,16 @@ type Backup struct {
 	Proved   *timestamppb.Timestamp `protobuf:"bytes,11,opt,name=proved,proto3" json:"proved,omitempty"`
 	Unproved string                 `protobuf:"bytes,12,opt,name=unproved,proto3" json:"unproved,omitempty"`
 	// Those that can be restored, the newest first.
-	Kept          []*timestamppb.Timestamp `protobuf:"bytes,13,rep,name=kept,proto3" json:"kept,omitempty"`
-	CreateIndex   uint64                   `protobuf:"varint,14,opt,name=create_index,json=createIndex,proto3" json:"create_index,omitempty"`
-	ModifyIndex   uint64                   `protobuf:"varint,15,opt,name=modify_index,json=modifyIndex,proto3" json:"modify_index,omitempty"`
+	Kept        []*timestamppb.Timestamp `protobuf:"bytes,13,rep,name=kept,proto3" json:"kept,omitempty"`
+	CreateIndex uint64                   `protobuf:"varint,14,opt,name=create_index,json=createIndex,proto3" json:"create_index,omitempty"`
+	ModifyIndex uint64                   `protobuf:"varint,15,opt,name=modify_index,json=modifyIndex,proto3" json:"modify_index,omitempty"`
+	// From format 9 on: the engine's name of the volume that was saved.
+	Engine string `protobuf:"bytes,16,opt,name=engine,proto3" json:"engine,omitempty"`
+	// From format 9 on: the backups in the repository, newest first.
+	Entries []*BackupEntry `protobuf:"bytes,17,rep,name=entries,proto3" json:"entries,omitempty"`
+	// From format 9 on: the identity of the repository, and a fingerprint of its location.
+	Repository    string `protobuf:"bytes,18,opt,name=repository,proto3" json:"repository,omitempty"`
+	Place         string `protobuf:"bytes,19,opt,name=place,proto3" json:"place,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4666,6 +4739,128 @@ func (x *Backup) GetModifyIndex() uint64 {
 	return 0
 }
 
+func (x *Backup) GetEngine() string {
+	if x != nil {
+		return x.Engine
+	}
+	return ""
+}
+
+func (x *Backup) GetEntries() []*BackupEntry {
+	if x != nil {
+		return x.Entries
+	}
+	return nil
+}
+
+func (x *Backup) GetRepository() string {
+	if x != nil {
+		return x.Repository
+	}
+	return ""
+}
+
+func (x *Backup) GetPlace() string {
+	if x != nil {
+		return x.Place
+	}
+	return ""
+}
+
+// BackupEntry describes one backup in a repository.
+type BackupEntry struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	At    *timestamppb.Timestamp `protobuf:"bytes,1,opt,name=at,proto3" json:"at,omitempty"`
+	Size  int64                  `protobuf:"varint,2,opt,name=size,proto3" json:"size,omitempty"`
+	// Empty for this cluster.
+	Cluster       string                 `protobuf:"bytes,3,opt,name=cluster,proto3" json:"cluster,omitempty"`
+	Branch        uint64                 `protobuf:"varint,4,opt,name=branch,proto3" json:"branch,omitempty"`
+	Verification  string                 `protobuf:"bytes,5,opt,name=verification,proto3" json:"verification,omitempty"`
+	KeepUntil     *timestamppb.Timestamp `protobuf:"bytes,6,opt,name=keep_until,json=keepUntil,proto3" json:"keep_until,omitempty"`
+	Reason        string                 `protobuf:"bytes,7,opt,name=reason,proto3" json:"reason,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *BackupEntry) Reset() {
+	*x = BackupEntry{}
+	mi := &file_jaco_v1_log_proto_msgTypes[49]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *BackupEntry) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*BackupEntry) ProtoMessage() {}
+
+func (x *BackupEntry) ProtoReflect() protoreflect.Message {
+	mi := &file_jaco_v1_log_proto_msgTypes[49]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use BackupEntry.ProtoReflect.Descriptor instead.
+func (*BackupEntry) Descriptor() ([]byte, []int) {
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{49}
+}
+
+func (x *BackupEntry) GetAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.At
+	}
+	return nil
+}
+
+func (x *BackupEntry) GetSize() int64 {
+	if x != nil {
+		return x.Size
+	}
+	return 0
+}
+
+func (x *BackupEntry) GetCluster() string {
+	if x != nil {
+		return x.Cluster
+	}
+	return ""
+}
+
+func (x *BackupEntry) GetBranch() uint64 {
+	if x != nil {
+		return x.Branch
+	}
+	return 0
+}
+
+func (x *BackupEntry) GetVerification() string {
+	if x != nil {
+		return x.Verification
+	}
+	return ""
+}
+
+func (x *BackupEntry) GetKeepUntil() *timestamppb.Timestamp {
+	if x != nil {
+		return x.KeepUntil
+	}
+	return nil
+}
+
+func (x *BackupEntry) GetReason() string {
+	if x != nil {
+		return x.Reason
+	}
+	return ""
+}
+
 type Service struct {
 	state       protoimpl.MessageState `protogen:"open.v1"`
 	Deployment  string                 `protobuf:"bytes,1,opt,name=deployment,proto3" json:"deployment,omitempty"`
@@ -4685,7 +4880,7 @@ type Service struct {
 
 func (x *Service) Reset() {
 	*x = Service{}
-	mi := &file_jaco_v1_log_proto_msgTypes[49]
+	mi := &file_jaco_v1_log_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4697,7 +4892,7 @@ func (x *Service) String() string {
 func (*Service) ProtoMessage() {}
 
 func (x *Service) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[49]
+	mi := &file_jaco_v1_log_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4710,7 +4905,7 @@ func (x *Service) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Service.ProtoReflect.Descriptor instead.
 func (*Service) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{49}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *Service) GetDeployment() string {
@@ -4791,7 +4986,7 @@ type Rollout struct {
 
 func (x *Rollout) Reset() {
 	*x = Rollout{}
-	mi := &file_jaco_v1_log_proto_msgTypes[50]
+	mi := &file_jaco_v1_log_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4803,7 +4998,7 @@ func (x *Rollout) String() string {
 func (*Rollout) ProtoMessage() {}
 
 func (x *Rollout) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[50]
+	mi := &file_jaco_v1_log_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4816,7 +5011,7 @@ func (x *Rollout) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Rollout.ProtoReflect.Descriptor instead.
 func (*Rollout) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{50}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *Rollout) GetState() string {
@@ -4878,7 +5073,7 @@ type ServiceKey struct {
 
 func (x *ServiceKey) Reset() {
 	*x = ServiceKey{}
-	mi := &file_jaco_v1_log_proto_msgTypes[51]
+	mi := &file_jaco_v1_log_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4890,7 +5085,7 @@ func (x *ServiceKey) String() string {
 func (*ServiceKey) ProtoMessage() {}
 
 func (x *ServiceKey) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[51]
+	mi := &file_jaco_v1_log_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4903,7 +5098,7 @@ func (x *ServiceKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ServiceKey.ProtoReflect.Descriptor instead.
 func (*ServiceKey) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{51}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *ServiceKey) GetDeployment() string {
@@ -4936,7 +5131,7 @@ type DeploymentStatus struct {
 
 func (x *DeploymentStatus) Reset() {
 	*x = DeploymentStatus{}
-	mi := &file_jaco_v1_log_proto_msgTypes[52]
+	mi := &file_jaco_v1_log_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4948,7 +5143,7 @@ func (x *DeploymentStatus) String() string {
 func (*DeploymentStatus) ProtoMessage() {}
 
 func (x *DeploymentStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[52]
+	mi := &file_jaco_v1_log_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4961,7 +5156,7 @@ func (x *DeploymentStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeploymentStatus.ProtoReflect.Descriptor instead.
 func (*DeploymentStatus) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{52}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *DeploymentStatus) GetName() string {
@@ -5024,7 +5219,7 @@ type Expectation struct {
 
 func (x *Expectation) Reset() {
 	*x = Expectation{}
-	mi := &file_jaco_v1_log_proto_msgTypes[53]
+	mi := &file_jaco_v1_log_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5036,7 +5231,7 @@ func (x *Expectation) String() string {
 func (*Expectation) ProtoMessage() {}
 
 func (x *Expectation) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[53]
+	mi := &file_jaco_v1_log_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5049,7 +5244,7 @@ func (x *Expectation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Expectation.ProtoReflect.Descriptor instead.
 func (*Expectation) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{53}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *Expectation) GetKind() ExpectKind {
@@ -5093,7 +5288,7 @@ type ReplicaReport struct {
 
 func (x *ReplicaReport) Reset() {
 	*x = ReplicaReport{}
-	mi := &file_jaco_v1_log_proto_msgTypes[54]
+	mi := &file_jaco_v1_log_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5105,7 +5300,7 @@ func (x *ReplicaReport) String() string {
 func (*ReplicaReport) ProtoMessage() {}
 
 func (x *ReplicaReport) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[54]
+	mi := &file_jaco_v1_log_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5118,7 +5313,7 @@ func (x *ReplicaReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplicaReport.ProtoReflect.Descriptor instead.
 func (*ReplicaReport) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{54}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *ReplicaReport) GetId() string {
@@ -5213,7 +5408,7 @@ type Event struct {
 
 func (x *Event) Reset() {
 	*x = Event{}
-	mi := &file_jaco_v1_log_proto_msgTypes[55]
+	mi := &file_jaco_v1_log_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5225,7 +5420,7 @@ func (x *Event) String() string {
 func (*Event) ProtoMessage() {}
 
 func (x *Event) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[55]
+	mi := &file_jaco_v1_log_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5238,7 +5433,7 @@ func (x *Event) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Event.ProtoReflect.Descriptor instead.
 func (*Event) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{55}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *Event) GetType() string {
@@ -5302,7 +5497,7 @@ type SealedItem struct {
 
 func (x *SealedItem) Reset() {
 	*x = SealedItem{}
-	mi := &file_jaco_v1_log_proto_msgTypes[56]
+	mi := &file_jaco_v1_log_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5314,7 +5509,7 @@ func (x *SealedItem) String() string {
 func (*SealedItem) ProtoMessage() {}
 
 func (x *SealedItem) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[56]
+	mi := &file_jaco_v1_log_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5327,7 +5522,7 @@ func (x *SealedItem) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SealedItem.ProtoReflect.Descriptor instead.
 func (*SealedItem) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{56}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *SealedItem) GetName() string {
@@ -5377,7 +5572,7 @@ type CertificateValue struct {
 
 func (x *CertificateValue) Reset() {
 	*x = CertificateValue{}
-	mi := &file_jaco_v1_log_proto_msgTypes[57]
+	mi := &file_jaco_v1_log_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5389,7 +5584,7 @@ func (x *CertificateValue) String() string {
 func (*CertificateValue) ProtoMessage() {}
 
 func (x *CertificateValue) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[57]
+	mi := &file_jaco_v1_log_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5402,7 +5597,7 @@ func (x *CertificateValue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CertificateValue.ProtoReflect.Descriptor instead.
 func (*CertificateValue) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{57}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *CertificateValue) GetKey() string {
@@ -5485,7 +5680,7 @@ type CertificateNote struct {
 
 func (x *CertificateNote) Reset() {
 	*x = CertificateNote{}
-	mi := &file_jaco_v1_log_proto_msgTypes[58]
+	mi := &file_jaco_v1_log_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5497,7 +5692,7 @@ func (x *CertificateNote) String() string {
 func (*CertificateNote) ProtoMessage() {}
 
 func (x *CertificateNote) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[58]
+	mi := &file_jaco_v1_log_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5510,7 +5705,7 @@ func (x *CertificateNote) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CertificateNote.ProtoReflect.Descriptor instead.
 func (*CertificateNote) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{58}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *CertificateNote) GetIssuer() string {
@@ -5569,7 +5764,7 @@ type CertificateLock struct {
 
 func (x *CertificateLock) Reset() {
 	*x = CertificateLock{}
-	mi := &file_jaco_v1_log_proto_msgTypes[59]
+	mi := &file_jaco_v1_log_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5581,7 +5776,7 @@ func (x *CertificateLock) String() string {
 func (*CertificateLock) ProtoMessage() {}
 
 func (x *CertificateLock) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[59]
+	mi := &file_jaco_v1_log_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5594,7 +5789,7 @@ func (x *CertificateLock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CertificateLock.ProtoReflect.Descriptor instead.
 func (*CertificateLock) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{59}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *CertificateLock) GetName() string {
@@ -5651,7 +5846,7 @@ type CertificateWriter struct {
 
 func (x *CertificateWriter) Reset() {
 	*x = CertificateWriter{}
-	mi := &file_jaco_v1_log_proto_msgTypes[60]
+	mi := &file_jaco_v1_log_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5663,7 +5858,7 @@ func (x *CertificateWriter) String() string {
 func (*CertificateWriter) ProtoMessage() {}
 
 func (x *CertificateWriter) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[60]
+	mi := &file_jaco_v1_log_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5676,7 +5871,7 @@ func (x *CertificateWriter) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CertificateWriter.ProtoReflect.Descriptor instead.
 func (*CertificateWriter) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{60}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *CertificateWriter) GetNode() string {
@@ -5705,7 +5900,7 @@ type Inventory struct {
 
 func (x *Inventory) Reset() {
 	*x = Inventory{}
-	mi := &file_jaco_v1_log_proto_msgTypes[61]
+	mi := &file_jaco_v1_log_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5717,7 +5912,7 @@ func (x *Inventory) String() string {
 func (*Inventory) ProtoMessage() {}
 
 func (x *Inventory) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[61]
+	mi := &file_jaco_v1_log_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5730,7 +5925,7 @@ func (x *Inventory) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Inventory.ProtoReflect.Descriptor instead.
 func (*Inventory) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{61}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *Inventory) GetNode() string {
@@ -5767,7 +5962,7 @@ type SnapshotHead struct {
 
 func (x *SnapshotHead) Reset() {
 	*x = SnapshotHead{}
-	mi := &file_jaco_v1_log_proto_msgTypes[62]
+	mi := &file_jaco_v1_log_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5779,7 +5974,7 @@ func (x *SnapshotHead) String() string {
 func (*SnapshotHead) ProtoMessage() {}
 
 func (x *SnapshotHead) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[62]
+	mi := &file_jaco_v1_log_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5792,7 +5987,7 @@ func (x *SnapshotHead) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotHead.ProtoReflect.Descriptor instead.
 func (*SnapshotHead) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{62}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *SnapshotHead) GetIndex() uint64 {
@@ -5836,7 +6031,7 @@ type AuditSegment struct {
 
 func (x *AuditSegment) Reset() {
 	*x = AuditSegment{}
-	mi := &file_jaco_v1_log_proto_msgTypes[63]
+	mi := &file_jaco_v1_log_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5848,7 +6043,7 @@ func (x *AuditSegment) String() string {
 func (*AuditSegment) ProtoMessage() {}
 
 func (x *AuditSegment) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[63]
+	mi := &file_jaco_v1_log_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5861,7 +6056,7 @@ func (x *AuditSegment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuditSegment.ProtoReflect.Descriptor instead.
 func (*AuditSegment) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{63}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *AuditSegment) GetFirst() uint64 {
@@ -5971,7 +6166,7 @@ const file_jaco_v1_log_proto_rawDesc = "" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12/\n" +
 	"\avolumes\x18\x02 \x03(\v2\x15.jaco.v1.VolumeReportR\avolumes\x12\x1a\n" +
 	"\bcomplete\x18\x03 \x01(\bR\bcomplete\x12\x18\n" +
-	"\aremoved\x18\x04 \x03(\tR\aremoved\"\xa6\x02\n" +
+	"\aremoved\x18\x04 \x03(\tR\aremoved\"\xef\x02\n" +
 	"\fVolumeReport\x12\x16\n" +
 	"\x06engine\x18\x01 \x01(\tR\x06engine\x12\x1e\n" +
 	"\n" +
@@ -5987,7 +6182,9 @@ const file_jaco_v1_log_proto_rawDesc = "" +
 	"generation\x12\x18\n" +
 	"\apartial\x18\t \x01(\bR\apartial\x126\n" +
 	"\brestored\x18\n" +
-	" \x01(\v2\x1a.google.protobuf.TimestampR\brestored\"\xb2\x01\n" +
+	" \x01(\v2\x1a.google.protobuf.TimestampR\brestored\x12\x16\n" +
+	"\x06parent\x18\v \x01(\tR\x06parent\x12/\n" +
+	"\x05as_of\x18\f \x01(\v2\x1a.google.protobuf.TimestampR\x04asOf\"\xb2\x01\n" +
 	"\n" +
 	"ReportCopy\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x16\n" +
@@ -6147,7 +6344,7 @@ const file_jaco_v1_log_proto_rawDesc = "" +
 	"\x06serial\x18\x03 \x01(\x03R\x06serial\x12\x16\n" +
 	"\x06prefix\x18\x04 \x01(\tR\x06prefix\x12!\n" +
 	"\fcreate_index\x18\x05 \x01(\x04R\vcreateIndex\x12!\n" +
-	"\fmodify_index\x18\x06 \x01(\x04R\vmodifyIndex\"\x90\x06\n" +
+	"\fmodify_index\x18\x06 \x01(\x04R\vmodifyIndex\"\xb7\a\n" +
 	"\x06Volume\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x16\n" +
 	"\x06engine\x18\x02 \x01(\tR\x06engine\x12\x1e\n" +
@@ -6180,7 +6377,13 @@ const file_jaco_v1_log_proto_rawDesc = "" +
 	"\x06copied\x18\x16 \x01(\x03R\x06copied\x12\x18\n" +
 	"\aproblem\x18\x17 \x01(\tR\aproblem\x12\x16\n" +
 	"\x06fenced\x18\x18 \x01(\bR\x06fenced\x126\n" +
-	"\brestored\x18\x19 \x01(\v2\x1a.google.protobuf.TimestampR\brestored\"\xf9\x01\n" +
+	"\brestored\x18\x19 \x01(\v2\x1a.google.protobuf.TimestampR\brestored\x12\x16\n" +
+	"\x06origin\x18\x1a \x01(\tR\x06origin\x12\x16\n" +
+	"\x06parent\x18\x1b \x01(\tR\x06parent\x12/\n" +
+	"\x05as_of\x18\x1c \x01(\v2\x1a.google.protobuf.TimestampR\x04asOf\x12\x16\n" +
+	"\x06branch\x18\x1d \x01(\x04R\x06branch\x12\x18\n" +
+	"\awritten\x18\x1e \x01(\bR\awritten\x12\x12\n" +
+	"\x04path\x18\x1f \x01(\tR\x04path\"\xf9\x01\n" +
 	"\x05Token\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04kind\x18\x02 \x01(\tR\x04kind\x12\x12\n" +
@@ -6288,7 +6491,7 @@ const file_jaco_v1_log_proto_rawDesc = "" +
 	"\fReportBackup\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x16\n" +
 	"\x06engine\x18\x02 \x01(\tR\x06engine\x12'\n" +
-	"\x06backup\x18\x03 \x01(\v2\x0f.jaco.v1.BackupR\x06backup\"\x8c\x04\n" +
+	"\x06backup\x18\x03 \x01(\v2\x0f.jaco.v1.BackupR\x06backup\"\x8a\x05\n" +
 	"\x06Backup\x12\x1e\n" +
 	"\n" +
 	"deployment\x18\x01 \x01(\tR\n" +
@@ -6307,7 +6510,22 @@ const file_jaco_v1_log_proto_rawDesc = "" +
 	"\bunproved\x18\f \x01(\tR\bunproved\x12.\n" +
 	"\x04kept\x18\r \x03(\v2\x1a.google.protobuf.TimestampR\x04kept\x12!\n" +
 	"\fcreate_index\x18\x0e \x01(\x04R\vcreateIndex\x12!\n" +
-	"\fmodify_index\x18\x0f \x01(\x04R\vmodifyIndex\"\xba\x02\n" +
+	"\fmodify_index\x18\x0f \x01(\x04R\vmodifyIndex\x12\x16\n" +
+	"\x06engine\x18\x10 \x01(\tR\x06engine\x12.\n" +
+	"\aentries\x18\x11 \x03(\v2\x14.jaco.v1.BackupEntryR\aentries\x12\x1e\n" +
+	"\n" +
+	"repository\x18\x12 \x01(\tR\n" +
+	"repository\x12\x14\n" +
+	"\x05place\x18\x13 \x01(\tR\x05place\"\xf6\x01\n" +
+	"\vBackupEntry\x12*\n" +
+	"\x02at\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\x02at\x12\x12\n" +
+	"\x04size\x18\x02 \x01(\x03R\x04size\x12\x18\n" +
+	"\acluster\x18\x03 \x01(\tR\acluster\x12\x16\n" +
+	"\x06branch\x18\x04 \x01(\x04R\x06branch\x12\"\n" +
+	"\fverification\x18\x05 \x01(\tR\fverification\x129\n" +
+	"\n" +
+	"keep_until\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\tkeepUntil\x12\x16\n" +
+	"\x06reason\x18\a \x01(\tR\x06reason\"\xba\x02\n" +
 	"\aService\x12\x1e\n" +
 	"\n" +
 	"deployment\x18\x01 \x01(\tR\n" +
@@ -6476,7 +6694,7 @@ func file_jaco_v1_log_proto_rawDescGZIP() []byte {
 }
 
 var file_jaco_v1_log_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_jaco_v1_log_proto_msgTypes = make([]protoimpl.MessageInfo, 64)
+var file_jaco_v1_log_proto_msgTypes = make([]protoimpl.MessageInfo, 65)
 var file_jaco_v1_log_proto_goTypes = []any{
 	(ObjectType)(0),               // 0: jaco.v1.ObjectType
 	(Phase)(0),                    // 1: jaco.v1.Phase
@@ -6530,25 +6748,26 @@ var file_jaco_v1_log_proto_goTypes = []any{
 	(*RunRequest)(nil),            // 49: jaco.v1.RunRequest
 	(*ReportBackup)(nil),          // 50: jaco.v1.ReportBackup
 	(*Backup)(nil),                // 51: jaco.v1.Backup
-	(*Service)(nil),               // 52: jaco.v1.Service
-	(*Rollout)(nil),               // 53: jaco.v1.Rollout
-	(*ServiceKey)(nil),            // 54: jaco.v1.ServiceKey
-	(*DeploymentStatus)(nil),      // 55: jaco.v1.DeploymentStatus
-	(*Expectation)(nil),           // 56: jaco.v1.Expectation
-	(*ReplicaReport)(nil),         // 57: jaco.v1.ReplicaReport
-	(*Event)(nil),                 // 58: jaco.v1.Event
-	(*SealedItem)(nil),            // 59: jaco.v1.SealedItem
-	(*CertificateValue)(nil),      // 60: jaco.v1.CertificateValue
-	(*CertificateNote)(nil),       // 61: jaco.v1.CertificateNote
-	(*CertificateLock)(nil),       // 62: jaco.v1.CertificateLock
-	(*CertificateWriter)(nil),     // 63: jaco.v1.CertificateWriter
-	(*Inventory)(nil),             // 64: jaco.v1.Inventory
-	(*SnapshotHead)(nil),          // 65: jaco.v1.SnapshotHead
-	(*AuditSegment)(nil),          // 66: jaco.v1.AuditSegment
-	(*timestamppb.Timestamp)(nil), // 67: google.protobuf.Timestamp
+	(*BackupEntry)(nil),           // 52: jaco.v1.BackupEntry
+	(*Service)(nil),               // 53: jaco.v1.Service
+	(*Rollout)(nil),               // 54: jaco.v1.Rollout
+	(*ServiceKey)(nil),            // 55: jaco.v1.ServiceKey
+	(*DeploymentStatus)(nil),      // 56: jaco.v1.DeploymentStatus
+	(*Expectation)(nil),           // 57: jaco.v1.Expectation
+	(*ReplicaReport)(nil),         // 58: jaco.v1.ReplicaReport
+	(*Event)(nil),                 // 59: jaco.v1.Event
+	(*SealedItem)(nil),            // 60: jaco.v1.SealedItem
+	(*CertificateValue)(nil),      // 61: jaco.v1.CertificateValue
+	(*CertificateNote)(nil),       // 62: jaco.v1.CertificateNote
+	(*CertificateLock)(nil),       // 63: jaco.v1.CertificateLock
+	(*CertificateWriter)(nil),     // 64: jaco.v1.CertificateWriter
+	(*Inventory)(nil),             // 65: jaco.v1.Inventory
+	(*SnapshotHead)(nil),          // 66: jaco.v1.SnapshotHead
+	(*AuditSegment)(nil),          // 67: jaco.v1.AuditSegment
+	(*timestamppb.Timestamp)(nil), // 68: google.protobuf.Timestamp
 }
 var file_jaco_v1_log_proto_depIdxs = []int32{
-	67,  // 0: jaco.v1.Entry.time:type_name -> google.protobuf.Timestamp
+	68,  // 0: jaco.v1.Entry.time:type_name -> google.protobuf.Timestamp
 	4,   // 1: jaco.v1.Entry.actor:type_name -> jaco.v1.Actor
 	5,   // 2: jaco.v1.Entry.init_cluster:type_name -> jaco.v1.InitCluster
 	6,   // 3: jaco.v1.Entry.update_node:type_name -> jaco.v1.UpdateNode
@@ -6580,86 +6799,91 @@ var file_jaco_v1_log_proto_depIdxs = []int32{
 	38,  // 29: jaco.v1.UpdateNode.node:type_name -> jaco.v1.Node
 	42,  // 30: jaco.v1.PutToken.token:type_name -> jaco.v1.Token
 	38,  // 31: jaco.v1.AdmitNode.node:type_name -> jaco.v1.Node
-	59,  // 32: jaco.v1.MoveRepo.credential:type_name -> jaco.v1.SealedItem
+	60,  // 32: jaco.v1.MoveRepo.credential:type_name -> jaco.v1.SealedItem
 	49,  // 33: jaco.v1.RequestRun.request:type_name -> jaco.v1.RunRequest
 	14,  // 34: jaco.v1.ReportVolumes.volumes:type_name -> jaco.v1.VolumeReport
-	67,  // 35: jaco.v1.VolumeReport.restored:type_name -> google.protobuf.Timestamp
-	20,  // 36: jaco.v1.WriteCertificates.fences:type_name -> jaco.v1.CertificateFence
-	60,  // 37: jaco.v1.WriteCertificates.put:type_name -> jaco.v1.CertificateValue
-	20,  // 38: jaco.v1.LockCertificates.renew:type_name -> jaco.v1.CertificateFence
-	20,  // 39: jaco.v1.LockCertificates.release:type_name -> jaco.v1.CertificateFence
-	20,  // 40: jaco.v1.CertificateDigests.fences:type_name -> jaco.v1.CertificateFence
-	22,  // 41: jaco.v1.CertificateDigests.put:type_name -> jaco.v1.CertificateDigest
-	61,  // 42: jaco.v1.CertificateDigest.note:type_name -> jaco.v1.CertificateNote
-	35,  // 43: jaco.v1.PutObjects.objects:type_name -> jaco.v1.StoredObject
-	43,  // 44: jaco.v1.AdvanceRevision.claim:type_name -> jaco.v1.Claim
-	45,  // 45: jaco.v1.RecordRefusal.refusal:type_name -> jaco.v1.Refusal
-	44,  // 46: jaco.v1.SetSync.awaits:type_name -> jaco.v1.Pending
-	56,  // 47: jaco.v1.ApplyPlan.expect:type_name -> jaco.v1.Expectation
-	47,  // 48: jaco.v1.ApplyPlan.create:type_name -> jaco.v1.Replica
-	52,  // 49: jaco.v1.ApplyPlan.services:type_name -> jaco.v1.Service
-	54,  // 50: jaco.v1.ApplyPlan.drop_service:type_name -> jaco.v1.ServiceKey
-	55,  // 51: jaco.v1.ApplyPlan.deployments:type_name -> jaco.v1.DeploymentStatus
-	28,  // 52: jaco.v1.ApplyPlan.blocks:type_name -> jaco.v1.NodeBlock
-	40,  // 53: jaco.v1.ApplyPlan.slices:type_name -> jaco.v1.Slice
-	29,  // 54: jaco.v1.ApplyPlan.drop_slices:type_name -> jaco.v1.SliceKey
-	41,  // 55: jaco.v1.ApplyPlan.volumes:type_name -> jaco.v1.Volume
-	57,  // 56: jaco.v1.ReportReplicas.reports:type_name -> jaco.v1.ReplicaReport
-	58,  // 57: jaco.v1.RecordEvents.events:type_name -> jaco.v1.Event
-	59,  // 58: jaco.v1.PutSealed.items:type_name -> jaco.v1.SealedItem
-	34,  // 59: jaco.v1.ObjectDigests.objects:type_name -> jaco.v1.ObjectDigest
-	0,   // 60: jaco.v1.ObjectDigest.type:type_name -> jaco.v1.ObjectType
-	0,   // 61: jaco.v1.StoredObject.type:type_name -> jaco.v1.ObjectType
-	37,  // 62: jaco.v1.Meta.repo:type_name -> jaco.v1.Repo
-	67,  // 63: jaco.v1.Meta.initialized_at:type_name -> google.protobuf.Timestamp
-	67,  // 64: jaco.v1.Node.since:type_name -> google.protobuf.Timestamp
-	67,  // 65: jaco.v1.Volume.since:type_name -> google.protobuf.Timestamp
-	67,  // 66: jaco.v1.Volume.used_at:type_name -> google.protobuf.Timestamp
-	67,  // 67: jaco.v1.Volume.created_at:type_name -> google.protobuf.Timestamp
-	67,  // 68: jaco.v1.Volume.stepped_at:type_name -> google.protobuf.Timestamp
-	67,  // 69: jaco.v1.Volume.restored:type_name -> google.protobuf.Timestamp
-	67,  // 70: jaco.v1.Token.expires_at:type_name -> google.protobuf.Timestamp
-	67,  // 71: jaco.v1.Claim.time:type_name -> google.protobuf.Timestamp
-	67,  // 72: jaco.v1.Refusal.time:type_name -> google.protobuf.Timestamp
-	67,  // 73: jaco.v1.Sync.since:type_name -> google.protobuf.Timestamp
-	44,  // 74: jaco.v1.Sync.awaits:type_name -> jaco.v1.Pending
-	67,  // 75: jaco.v1.Replica.created_at:type_name -> google.protobuf.Timestamp
-	1,   // 76: jaco.v1.Replica.phase:type_name -> jaco.v1.Phase
-	67,  // 77: jaco.v1.Replica.started_at:type_name -> google.protobuf.Timestamp
-	67,  // 78: jaco.v1.Replica.healthy_at:type_name -> google.protobuf.Timestamp
-	67,  // 79: jaco.v1.Replica.finished_at:type_name -> google.protobuf.Timestamp
-	67,  // 80: jaco.v1.Replica.due:type_name -> google.protobuf.Timestamp
-	48,  // 81: jaco.v1.Replica.restarts:type_name -> jaco.v1.Restarts
-	67,  // 82: jaco.v1.Restarts.since:type_name -> google.protobuf.Timestamp
-	67,  // 83: jaco.v1.RunRequest.signed_at:type_name -> google.protobuf.Timestamp
-	67,  // 84: jaco.v1.RunRequest.created_at:type_name -> google.protobuf.Timestamp
-	51,  // 85: jaco.v1.ReportBackup.backup:type_name -> jaco.v1.Backup
-	67,  // 86: jaco.v1.Backup.began:type_name -> google.protobuf.Timestamp
-	67,  // 87: jaco.v1.Backup.ended:type_name -> google.protobuf.Timestamp
-	67,  // 88: jaco.v1.Backup.saved:type_name -> google.protobuf.Timestamp
-	67,  // 89: jaco.v1.Backup.proved:type_name -> google.protobuf.Timestamp
-	67,  // 90: jaco.v1.Backup.kept:type_name -> google.protobuf.Timestamp
-	53,  // 91: jaco.v1.Service.rollout:type_name -> jaco.v1.Rollout
-	67,  // 92: jaco.v1.Service.decided:type_name -> google.protobuf.Timestamp
-	67,  // 93: jaco.v1.Rollout.started_at:type_name -> google.protobuf.Timestamp
-	67,  // 94: jaco.v1.Rollout.step_at:type_name -> google.protobuf.Timestamp
-	67,  // 95: jaco.v1.DeploymentStatus.converged_at:type_name -> google.protobuf.Timestamp
-	2,   // 96: jaco.v1.Expectation.kind:type_name -> jaco.v1.ExpectKind
-	1,   // 97: jaco.v1.ReplicaReport.phase:type_name -> jaco.v1.Phase
-	67,  // 98: jaco.v1.ReplicaReport.started_at:type_name -> google.protobuf.Timestamp
-	67,  // 99: jaco.v1.CertificateValue.modified:type_name -> google.protobuf.Timestamp
-	61,  // 100: jaco.v1.CertificateValue.note:type_name -> jaco.v1.CertificateNote
-	67,  // 101: jaco.v1.CertificateNote.not_before:type_name -> google.protobuf.Timestamp
-	67,  // 102: jaco.v1.CertificateNote.not_after:type_name -> google.protobuf.Timestamp
-	67,  // 103: jaco.v1.CertificateNote.next:type_name -> google.protobuf.Timestamp
-	67,  // 104: jaco.v1.CertificateLock.expires_at:type_name -> google.protobuf.Timestamp
-	67,  // 105: jaco.v1.Inventory.at:type_name -> google.protobuf.Timestamp
-	67,  // 106: jaco.v1.SnapshotHead.time:type_name -> google.protobuf.Timestamp
-	107, // [107:107] is the sub-list for method output_type
-	107, // [107:107] is the sub-list for method input_type
-	107, // [107:107] is the sub-list for extension type_name
-	107, // [107:107] is the sub-list for extension extendee
-	0,   // [0:107] is the sub-list for field type_name
+	68,  // 35: jaco.v1.VolumeReport.restored:type_name -> google.protobuf.Timestamp
+	68,  // 36: jaco.v1.VolumeReport.as_of:type_name -> google.protobuf.Timestamp
+	20,  // 37: jaco.v1.WriteCertificates.fences:type_name -> jaco.v1.CertificateFence
+	61,  // 38: jaco.v1.WriteCertificates.put:type_name -> jaco.v1.CertificateValue
+	20,  // 39: jaco.v1.LockCertificates.renew:type_name -> jaco.v1.CertificateFence
+	20,  // 40: jaco.v1.LockCertificates.release:type_name -> jaco.v1.CertificateFence
+	20,  // 41: jaco.v1.CertificateDigests.fences:type_name -> jaco.v1.CertificateFence
+	22,  // 42: jaco.v1.CertificateDigests.put:type_name -> jaco.v1.CertificateDigest
+	62,  // 43: jaco.v1.CertificateDigest.note:type_name -> jaco.v1.CertificateNote
+	35,  // 44: jaco.v1.PutObjects.objects:type_name -> jaco.v1.StoredObject
+	43,  // 45: jaco.v1.AdvanceRevision.claim:type_name -> jaco.v1.Claim
+	45,  // 46: jaco.v1.RecordRefusal.refusal:type_name -> jaco.v1.Refusal
+	44,  // 47: jaco.v1.SetSync.awaits:type_name -> jaco.v1.Pending
+	57,  // 48: jaco.v1.ApplyPlan.expect:type_name -> jaco.v1.Expectation
+	47,  // 49: jaco.v1.ApplyPlan.create:type_name -> jaco.v1.Replica
+	53,  // 50: jaco.v1.ApplyPlan.services:type_name -> jaco.v1.Service
+	55,  // 51: jaco.v1.ApplyPlan.drop_service:type_name -> jaco.v1.ServiceKey
+	56,  // 52: jaco.v1.ApplyPlan.deployments:type_name -> jaco.v1.DeploymentStatus
+	28,  // 53: jaco.v1.ApplyPlan.blocks:type_name -> jaco.v1.NodeBlock
+	40,  // 54: jaco.v1.ApplyPlan.slices:type_name -> jaco.v1.Slice
+	29,  // 55: jaco.v1.ApplyPlan.drop_slices:type_name -> jaco.v1.SliceKey
+	41,  // 56: jaco.v1.ApplyPlan.volumes:type_name -> jaco.v1.Volume
+	58,  // 57: jaco.v1.ReportReplicas.reports:type_name -> jaco.v1.ReplicaReport
+	59,  // 58: jaco.v1.RecordEvents.events:type_name -> jaco.v1.Event
+	60,  // 59: jaco.v1.PutSealed.items:type_name -> jaco.v1.SealedItem
+	34,  // 60: jaco.v1.ObjectDigests.objects:type_name -> jaco.v1.ObjectDigest
+	0,   // 61: jaco.v1.ObjectDigest.type:type_name -> jaco.v1.ObjectType
+	0,   // 62: jaco.v1.StoredObject.type:type_name -> jaco.v1.ObjectType
+	37,  // 63: jaco.v1.Meta.repo:type_name -> jaco.v1.Repo
+	68,  // 64: jaco.v1.Meta.initialized_at:type_name -> google.protobuf.Timestamp
+	68,  // 65: jaco.v1.Node.since:type_name -> google.protobuf.Timestamp
+	68,  // 66: jaco.v1.Volume.since:type_name -> google.protobuf.Timestamp
+	68,  // 67: jaco.v1.Volume.used_at:type_name -> google.protobuf.Timestamp
+	68,  // 68: jaco.v1.Volume.created_at:type_name -> google.protobuf.Timestamp
+	68,  // 69: jaco.v1.Volume.stepped_at:type_name -> google.protobuf.Timestamp
+	68,  // 70: jaco.v1.Volume.restored:type_name -> google.protobuf.Timestamp
+	68,  // 71: jaco.v1.Volume.as_of:type_name -> google.protobuf.Timestamp
+	68,  // 72: jaco.v1.Token.expires_at:type_name -> google.protobuf.Timestamp
+	68,  // 73: jaco.v1.Claim.time:type_name -> google.protobuf.Timestamp
+	68,  // 74: jaco.v1.Refusal.time:type_name -> google.protobuf.Timestamp
+	68,  // 75: jaco.v1.Sync.since:type_name -> google.protobuf.Timestamp
+	44,  // 76: jaco.v1.Sync.awaits:type_name -> jaco.v1.Pending
+	68,  // 77: jaco.v1.Replica.created_at:type_name -> google.protobuf.Timestamp
+	1,   // 78: jaco.v1.Replica.phase:type_name -> jaco.v1.Phase
+	68,  // 79: jaco.v1.Replica.started_at:type_name -> google.protobuf.Timestamp
+	68,  // 80: jaco.v1.Replica.healthy_at:type_name -> google.protobuf.Timestamp
+	68,  // 81: jaco.v1.Replica.finished_at:type_name -> google.protobuf.Timestamp
+	68,  // 82: jaco.v1.Replica.due:type_name -> google.protobuf.Timestamp
+	48,  // 83: jaco.v1.Replica.restarts:type_name -> jaco.v1.Restarts
+	68,  // 84: jaco.v1.Restarts.since:type_name -> google.protobuf.Timestamp
+	68,  // 85: jaco.v1.RunRequest.signed_at:type_name -> google.protobuf.Timestamp
+	68,  // 86: jaco.v1.RunRequest.created_at:type_name -> google.protobuf.Timestamp
+	51,  // 87: jaco.v1.ReportBackup.backup:type_name -> jaco.v1.Backup
+	68,  // 88: jaco.v1.Backup.began:type_name -> google.protobuf.Timestamp
+	68,  // 89: jaco.v1.Backup.ended:type_name -> google.protobuf.Timestamp
+	68,  // 90: jaco.v1.Backup.saved:type_name -> google.protobuf.Timestamp
+	68,  // 91: jaco.v1.Backup.proved:type_name -> google.protobuf.Timestamp
+	68,  // 92: jaco.v1.Backup.kept:type_name -> google.protobuf.Timestamp
+	52,  // 93: jaco.v1.Backup.entries:type_name -> jaco.v1.BackupEntry
+	68,  // 94: jaco.v1.BackupEntry.at:type_name -> google.protobuf.Timestamp
+	68,  // 95: jaco.v1.BackupEntry.keep_until:type_name -> google.protobuf.Timestamp
+	54,  // 96: jaco.v1.Service.rollout:type_name -> jaco.v1.Rollout
+	68,  // 97: jaco.v1.Service.decided:type_name -> google.protobuf.Timestamp
+	68,  // 98: jaco.v1.Rollout.started_at:type_name -> google.protobuf.Timestamp
+	68,  // 99: jaco.v1.Rollout.step_at:type_name -> google.protobuf.Timestamp
+	68,  // 100: jaco.v1.DeploymentStatus.converged_at:type_name -> google.protobuf.Timestamp
+	2,   // 101: jaco.v1.Expectation.kind:type_name -> jaco.v1.ExpectKind
+	1,   // 102: jaco.v1.ReplicaReport.phase:type_name -> jaco.v1.Phase
+	68,  // 103: jaco.v1.ReplicaReport.started_at:type_name -> google.protobuf.Timestamp
+	68,  // 104: jaco.v1.CertificateValue.modified:type_name -> google.protobuf.Timestamp
+	62,  // 105: jaco.v1.CertificateValue.note:type_name -> jaco.v1.CertificateNote
+	68,  // 106: jaco.v1.CertificateNote.not_before:type_name -> google.protobuf.Timestamp
+	68,  // 107: jaco.v1.CertificateNote.not_after:type_name -> google.protobuf.Timestamp
+	68,  // 108: jaco.v1.CertificateNote.next:type_name -> google.protobuf.Timestamp
+	68,  // 109: jaco.v1.CertificateLock.expires_at:type_name -> google.protobuf.Timestamp
+	68,  // 110: jaco.v1.Inventory.at:type_name -> google.protobuf.Timestamp
+	68,  // 111: jaco.v1.SnapshotHead.time:type_name -> google.protobuf.Timestamp
+	112, // [112:112] is the sub-list for method output_type
+	112, // [112:112] is the sub-list for method input_type
+	112, // [112:112] is the sub-list for extension type_name
+	112, // [112:112] is the sub-list for extension extendee
+	0,   // [0:112] is the sub-list for field type_name
 }
 
 func init() { file_jaco_v1_log_proto_init() }
@@ -6700,7 +6924,7 @@ func file_jaco_v1_log_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_jaco_v1_log_proto_rawDesc), len(file_jaco_v1_log_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   64,
+			NumMessages:   65,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -1,0 +1,92 @@
+package cluster
+
+import (
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/jaco-sh/jaco/desired"
+	jacov1 "github.com/jaco-sh/jaco/proto/jaco/v1"
+)
+
+// DataName is the name under which the backups of a volume are stored.
+type DataName struct{ Deployment, Volume string }
+
+// String returns the name as DEPLOYMENT/VOLUME.
+func (n DataName) String() string { return n.Deployment + "/" + n.Volume }
+
+// Verification is the result of verifying a backup.
+type Verification string
+
+// The results of verification. They are stored in the log and in repositories: never rename them.
+const (
+	NotVerified        Verification = ""
+	VerifiedReadBack   Verification = "read-back" // restored completely, but no check ran
+	VerifiedChecked    Verification = "checked"   // the service started on it and the check passed
+	VerificationFailed Verification = "failed"
+)
+
+// Passed reports whether the backup was verified successfully.
+func (v Verification) Passed() bool { return v == VerifiedReadBack || v == VerifiedChecked }
+
+// BackupEntry describes one backup in a repository.
+type BackupEntry struct {
+	At      time.Time // when it started
+	Size    int64     // bytes of data
+	Cluster string    // the id of the cluster that made it; "" is this cluster
+	// Branch is Lineage.Branch of the copy that was saved; 0 means unknown.
+	Branch       uint64
+	Verification Verification
+	// KeepUntil exempts the backup from retention until that time.
+	KeepUntil time.Time
+	// Reason is why a backup was made outside its schedule; "" for a scheduled one.
+	Reason string
+}
+
+// BackupNames returns the names under which the backups of a volume are stored: its own name
+// first, then the names that it had before a rename. A name that an accepted revision still
+// declares keeps its backups and is not included.
+func (v *View) BackupNames(records []Backup, deployment, volume string) []DataName {
+	names := []DataName{{deployment, volume}}
+	declared := v.declaredVolume(names[0])
+	if declared == nil {
+		return names
+	}
+	add := func(name DataName) {
+		if !slices.Contains(names, name) && v.declaredVolume(name) == nil {
+			names = append(names, name)
+		}
+	}
+	engine := v.Deployments[deployment].Desired.EngineVolume(volume)
+	for i := range records {
+		if b := &records[i]; b.Engine != "" && desired.BaseVolume(b.Engine) == desired.BaseVolume(engine) {
+			add(DataName{b.Deployment, b.Volume})
+		}
+	}
+	if from, name, ok := strings.Cut(desired.VolumeFrom(desired.BaseVolume(engine)), "/"); ok {
+		add(DataName{from, name})
+	}
+	return names
+}
+
+// declaredVolume returns a volume of a deployment's current revision, or nil.
+func (v *View) declaredVolume(name DataName) *desired.Volume {
+	if v == nil || v.Deployments[name.Deployment] == nil || v.Deployments[name.Deployment].Desired == nil {
+		return nil
+	}
+	return volumeOf(v.Deployments[name.Deployment].Desired, name.Volume)
+}
+
+func (w *encoder) backupEntry(v BackupEntry) *jacov1.BackupEntry {
+	return &jacov1.BackupEntry{
+		At: w.time(v.At), Size: v.Size, Cluster: w.text(v.Cluster), Branch: v.Branch, Verification: w.text(string(v.Verification)),
+		KeepUntil: w.time(v.KeepUntil), Reason: w.text(v.Reason),
+	}
+}
+
+func (r *decoder) backupEntry(m *jacov1.BackupEntry) BackupEntry {
+	return BackupEntry{
+		At: r.time(m.GetAt()), Size: m.GetSize(), Cluster: m.GetCluster(), Branch: m.GetBranch(), Verification: Verification(m.GetVerification()),
+		KeepUntil: r.time(m.GetKeepUntil()), Reason: m.GetReason(),
+	}
+}

@@ -1,0 +1,90 @@
+package cluster
+
+import (
+	"cmp"
+	"time"
+)
+
+// Origin is how a copy of a volume was created.
+type Origin string
+
+// The origins of a copy. Records written before FormatLineage have none.
+const (
+	OriginEmpty  Origin = "empty"
+	OriginBackup Origin = "backup" // restored by x-jaco-restore or by a failover
+	OriginMove   Origin = "move"
+	OriginFound  Origin = "found" // reported by a node; this cluster did not create it
+)
+
+// Lineage records where the data of one copy of a volume came from. It is written from
+// FormatLineage on.
+type Lineage struct {
+	Origin Origin
+	// Parent is the source of a move as NODE/ENGINE, or the name of a backup as
+	// DEPLOYMENT/VOLUME.
+	Parent string
+	// AsOf is when the backup was taken, or when the move completed.
+	AsOf time.Time
+	// Branch identifies one linear history of writes. A move keeps it. A restore, a failover
+	// and a return to a superseded copy each start a new branch. Only the scheduler assigns
+	// it, never a node's report; 0 means unknown.
+	Branch uint64
+	// Written reports that a replica may have written to the copy since it was created.
+	Written bool
+	// Path is where Volume.Service last mounted a named volume.
+	Path string
+}
+
+// Found reports whether the copy is known only from a node's report: no replica of this
+// cluster has used it.
+func (v *Volume) Found() bool {
+	return !v.Written && (v.Origin == OriginFound || v.UsedAt.IsZero())
+}
+
+// CompareCopies orders two copies of a volume; the greater one is live in preference to the
+// other. A copy that this cluster has used always outranks one that a node merely reported,
+// whatever generation the report claims.
+func CompareCopies(a, b *Volume) int {
+	return cmp.Or(cmp.Compare(a.rank(), b.rank()), cmp.Compare(a.Generation, b.Generation), a.UsedAt.Compare(b.UsedAt))
+}
+
+func (v *Volume) rank() int {
+	switch {
+	case !v.Binds():
+		return 0
+	case !v.Begun:
+		return 1
+	case v.Found():
+		return 2
+	}
+	return 3
+}
+
+// LiveCopy returns the copy of a volume that its services use, or nil if no node holds one.
+// If the live copy is missing from its node, no other copy takes its place.
+func LiveCopy(all []Volume, engine string) *Volume {
+	var live *Volume
+	for i := range all {
+		if v := &all[i]; v.Engine == engine && v.Binds() && (live == nil || CompareCopies(v, live) > 0) {
+			live = v
+		}
+	}
+	if live == nil || live.State != VolumeHeld {
+		return nil
+	}
+	return live
+}
+
+// Contains reports whether v is known to hold every write of another copy.
+func (v *Volume) Contains(other *Volume) bool {
+	switch {
+	case v.Engine != other.Engine || v.Node == other.Node || !v.GivenUp.IsZero() || !other.IsCopy():
+		return false
+	case other.Branch == 0:
+		// An unfinished copy from before FormatLineage holds part of the live copy.
+		return other.State == VolumeCopying && v.State == VolumeHeld
+	case other.Branch != v.Branch:
+		return false
+	}
+	return v.State == VolumeHeld || v.State == VolumeSuperseded && v.Generation > other.Generation
+}
