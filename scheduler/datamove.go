@@ -331,7 +331,8 @@ func (p *pass) callOff(m *dataMove) {
 	}
 }
 
-// advanceMove hands the services over once little is left to copy, and back when that fails.
+// advanceMove starts the final pass once little is left to copy and no job uses the data. It
+// cancels a final pass that fails.
 func (p *pass) advanceMove(m *dataMove) {
 	ready, last := 0, 0
 	var since time.Time
@@ -366,7 +367,9 @@ func (p *pass) advanceMove(m *dataMove) {
 			m.say(stuckVolume, why)
 			return
 		}
-		p.handOver(m)
+		if !p.moveWaitsForJob(m) {
+			p.handOver(m)
+		}
 	}
 }
 

@@ -1,0 +1,47 @@
+package scheduler
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/jaco-sh/jaco/cluster"
+)
+
+// moveWaitsForJob reports whether a job is using the data of a move that is ready for its final
+// pass. The final pass cannot finish while the job writes, so the services keep running until
+// the job ends. No new run starts meanwhile: overlapping runs would postpone the move for ever.
+func (p *pass) moveWaitsForJob(m *dataMove) bool {
+	run := p.runUsing(m.sets)
+	if run == nil {
+		return false
+	}
+	m.say(movesVolume, fmt.Sprintf("waiting for job %s/%s to finish on %s; services keep running, and no new run starts",
+		run.Deployment, run.Service, run.Node))
+	for _, s := range m.services {
+		for i := range s.slots {
+			if sl := &s.slots[i]; s.spec.Job && !sl.waits && sl.running() == nil && (s.triggered() || !s.completed(sl)) {
+				sl.waits, sl.why = true, s.reasons[reasonVolume]
+			}
+		}
+	}
+	return true
+}
+
+// runUsing returns an unfinished run of a job that mounts one of the volumes, or nil.
+func (p *pass) runUsing(sets []*dataSet) *cluster.Replica {
+	for _, s := range p.services {
+		for _, r := range s.replicas {
+			spec := s.likelySpecOf(r)
+			if !active(r) || r.Due.IsZero() && (spec == nil || !spec.Job) {
+				continue
+			}
+			engines := p.in.View.EngineVolumes(r)
+			if slices.ContainsFunc(sets, func(d *dataSet) bool {
+				return d.Node == r.Node && (slices.Contains(engines, d.Engine) || d.Unnamed() && p.owns(s, d))
+			}) {
+				return r
+			}
+		}
+	}
+	return nil
+}
