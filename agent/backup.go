@@ -5,61 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"sync"
 	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
-	"github.com/jaco-sh/jaco/desired"
 )
-
-// ErrTargetAway is wrapped by an Archive whose target does not answer, which may do so later.
-var ErrTargetAway = errors.New("the backup target does not answer")
-
-// Archive keeps backups of volumes outside of this node. Its methods may be called at the same
-// time. Their errors are for people, and say what to do.
-type Archive interface {
-	// Save keeps what is in a directory, or what a reader gives until io.EOF. When that fails,
-	// nothing is kept.
-	Save(ctx context.Context, to *desired.BackupTarget, of DataName, from Contents) (SavedData, error)
-	// List returns the backups of a volume, the oldest first, whichever cluster made them.
-	List(ctx context.Context, at *desired.BackupTarget, of DataName) ([]SavedData, error)
-	// Restore brings files back into an empty directory, or writes what a reader gave.
-	Restore(ctx context.Context, at *desired.BackupTarget, id string, to Destination) error
-	// Compare proves that a directory holds what a backup of files does.
-	Compare(ctx context.Context, at *desired.BackupTarget, id, directory string) error
-	// Forget removes the backups of a volume that are not to be kept any more.
-	Forget(ctx context.Context, at *desired.BackupTarget, of DataName, keep desired.BackupKeep) error
-}
-
-// DataName is whose data a backup holds.
-type DataName struct{ Deployment, Volume string }
-
-// String is the name as jaco status has it.
-func (n DataName) String() string { return n.Deployment + "/" + n.Volume }
-
-// Contents are a directory of this node, or else a stream.
-type Contents struct {
-	Directory string
-	Stream    io.Reader
-	// Draft has the directory read only so that the next Save is quick. It is no backup, and is
-	// not listed.
-	Draft bool
-}
-
-// Destination is a directory of this node, or else a stream.
-type Destination struct {
-	Directory string
-	Stream    io.Writer
-}
-
-// SavedData is one backup.
-type SavedData struct {
-	ID     string
-	At     time.Time // when it was begun
-	Size   int64     // bytes of data
-	Added  int64     // how many were new to the target
-	Stream bool      // it is what a command printed
-}
 
 // DataEngine is what backups and copies need of an engine beside Engine.
 type DataEngine interface {
@@ -194,12 +145,17 @@ func (k *backupKeeper) make(ctx context.Context, r *backupRun) cluster.Backup {
 	if ahead(b.Proved, saved.At) {
 		b.Proved = time.Time{}
 	}
-	if err := k.Archive.Forget(ctx, r.target, r.name, r.volume.Backup.Keep); err != nil {
-		b.Problem = problemText(fmt.Errorf("it was made, and the old ones stay: %w", err))
-	}
 	all, err := k.Archive.List(ctx, r.target, r.name)
-	if err != nil && b.Problem == "" {
+	if err != nil {
 		b.Problem = problemText(fmt.Errorf("it was made, and is not in the list: %w", err))
+	} else {
+		own := slices.DeleteFunc(slices.Clone(all), func(one SavedData) bool { return one.Cluster != saved.Cluster })
+		expired := expiredBackups(r.volume.Backup.Keep, own, time.Now())
+		if err := k.Archive.Remove(ctx, r.target, expired); err != nil {
+			b.Problem = problemText(fmt.Errorf("it was made, and the old ones stay: %w", err))
+		} else {
+			all = slices.DeleteFunc(all, func(one SavedData) bool { return slices.Contains(expired, one.ID) })
+		}
 	}
 	var times []time.Time
 	unproved := 0

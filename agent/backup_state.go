@@ -32,7 +32,7 @@ func stateBackup(in *backupInput) (backupRun, bool) {
 	if err != nil {
 		return backupRun{}, false // status says why
 	}
-	r := backupRun{name: DataName{cluster.StateBackup, in.node}, volume: &desired.Volume{Backup: settings.Cluster}, target: target}
+	r := backupRun{name: DataName{Deployment: cluster.StateBackup, Volume: in.node}, volume: &desired.Volume{Backup: settings.Cluster}, target: target}
 	r.before = in.last(r.name)
 	return r, true
 }

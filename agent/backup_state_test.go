@@ -52,7 +52,7 @@ func TestStateBackups(t *testing.T) {
 		own := func() cluster.Backup {
 			w.state.mu.Lock()
 			defer w.state.mu.Unlock()
-			return w.state.backups[DataName{cluster.StateBackup, "node-1"}]
+			return w.state.backups[DataName{Deployment: cluster.StateBackup, Volume: "node-1"}]
 		}
 		w.pass(time.Hour)
 		if b := own(); !b.Began.IsZero() {

@@ -57,7 +57,7 @@ func (a *fakeArchive) breaks(target string, err error) {
 func (w *world) backup() cluster.Backup {
 	w.state.mu.Lock()
 	defer w.state.mu.Unlock()
-	return w.state.backups[DataName{"shop", "data"}]
+	return w.state.backups[DataName{Deployment: "shop", Volume: "data"}]
 }
 
 func commands(b *desired.VolumeBackup) {
@@ -340,7 +340,7 @@ func TestDueBackups(t *testing.T) {
 	later.CreatedAt = at("14:00:00")
 	elsewhere := held
 	elsewhere.Node, elsewhere.UsedAt = "node-2", at("10:00:00")
-	jitter := (&backupRun{name: DataName{"shop", "data"}, volume: &desired.Volume{Backup: &desired.VolumeBackup{Jitter: time.Hour}}}).jitter()
+	jitter := (&backupRun{name: DataName{Deployment: "shop", Volume: "data"}, volume: &desired.Volume{Backup: &desired.VolumeBackup{Jitter: time.Hour}}}).jitter()
 	if jitter <= 0 || jitter >= time.Hour {
 		t.Fatalf("jitter %s", jitter)
 	}

@@ -2,6 +2,7 @@ package agent
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -11,6 +12,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/desired"
 )
 
@@ -55,7 +57,7 @@ func (a *fakeArchive) do(ctx context.Context, target string) error {
 }
 
 func (a *fakeArchive) Save(ctx context.Context, to *desired.BackupTarget, of DataName, from Contents) (SavedData, error) {
-	began, text := time.Now(), ""
+	began, text := cmp.Or(from.At, time.Now()), ""
 	if from.Stream != nil {
 		all, err := io.ReadAll(from.Stream)
 		if err != nil {
@@ -77,7 +79,10 @@ func (a *fakeArchive) Save(ctx context.Context, to *desired.BackupTarget, of Dat
 		}
 	}
 	a.serial++
-	b := fakeBackup{SavedData{ID: fmt.Sprint(a.serial), At: began, Size: int64(len(text)), Added: 1, Stream: from.Stream != nil}, of, text}
+	b := fakeBackup{SavedData{
+		ID: fmt.Sprint(a.serial), Name: of, Cluster: testCluster, At: began, Size: int64(len(text)), Added: 1, Files: 1, Stream: from.Stream != nil,
+		Branch: from.Branch, KeepUntil: from.KeepUntil, Reason: from.Reason,
+	}, of, text}
 	if !from.Draft {
 		a.saved[to.Name] = append(a.saved[to.Name], b)
 	}
@@ -138,21 +143,27 @@ func (a *fakeArchive) Compare(_ context.Context, at *desired.BackupTarget, id, d
 	return nil
 }
 
-func (a *fakeArchive) Forget(ctx context.Context, at *desired.BackupTarget, of DataName, keep desired.BackupKeep) error {
+func (a *fakeArchive) SetVerification(_ context.Context, at *desired.BackupTarget, id string, v cluster.Verification) error {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if err := a.faults[at.Name]; err != nil {
+		return err
+	}
+	i := slices.IndexFunc(a.saved[at.Name], func(b fakeBackup) bool { return b.ID == id })
+	if i < 0 {
+		return errors.New("no such backup")
+	}
+	a.saved[at.Name][i].Verification = v
+	return nil
+}
+
+func (a *fakeArchive) Remove(ctx context.Context, at *desired.BackupTarget, ids []string) error {
 	if err := a.do(ctx, at.Name); err != nil {
 		return err
 	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	var mine, rest []fakeBackup
-	for _, b := range a.saved[at.Name] {
-		if b.name == of {
-			mine = append(mine, b)
-		} else {
-			rest = append(rest, b)
-		}
-	}
-	a.saved[at.Name] = append(rest, mine[max(0, len(mine)-keep.Last):]...)
+	a.saved[at.Name] = slices.DeleteFunc(a.saved[at.Name], func(b fakeBackup) bool { return b.Cluster == testCluster && slices.Contains(ids, b.ID) })
 	return nil
 }
 

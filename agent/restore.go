@@ -59,7 +59,7 @@ func (x *executor) fill(ctx context.Context, a *action, v *Volume, record *clust
 	if s == nil {
 		return nil, &finalError{errors.New("this node can restore no backup")}
 	}
-	name := DataName{a.replica.Deployment, v.declared.Name}
+	name := DataName{Deployment: a.replica.Deployment, Volume: v.declared.Name}
 	from := v.declared.RestoreTarget()
 	if lost := !record.Restored.IsZero(); lost && v.declared.Backup != nil {
 		from = v.declared.Backup.Target

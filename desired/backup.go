@@ -2,11 +2,14 @@ package desired
 
 import (
 	"cmp"
+	"crypto/sha256"
+	"encoding/hex"
 	"fmt"
 	"net/url"
 	"path"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 )
 
@@ -48,6 +51,20 @@ type SFTPTarget struct {
 	Path    string
 	Key     string // the private key: an age file in armor
 	HostKey string // the server's, each on a line as ssh-keyscan prints it behind the host: "ssh-ed25519 AAAA…"
+}
+
+// Fingerprint identifies the target's location. It does not depend on the target's name or its
+// secrets. Fingerprints are stored in the cluster's state, so the encoding must not change.
+func (t *BackupTarget) Fingerprint() string {
+	parts := []string{"path", t.Path}
+	switch {
+	case t.S3 != nil:
+		parts = []string{"s3", t.S3.Endpoint, t.S3.Bucket, t.S3.Prefix}
+	case t.SFTP != nil:
+		parts = []string{"sftp", t.SFTP.Host, strconv.Itoa(t.SFTP.Port), t.SFTP.User, t.SFTP.Path}
+	}
+	sum := sha256.Sum256([]byte(strings.Join(parts, "\x00")))
+	return hex.EncodeToString(sum[:8])
 }
 
 // maxBackupTargets bounds backup.targets.

@@ -34,6 +34,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"io"
 	"net"
 	"path/filepath"
 	"strconv"
@@ -75,19 +76,39 @@ type SFTP struct {
 	KnownHosts string
 }
 
-// Source is whose data a snapshot holds.
+// Source identifies the volume that a snapshot belongs to.
 type Source struct{ Cluster, Deployment, Volume string }
 
-// Snapshot is one state of a source.
+// Input is the data to save: a stream if Stream is set, otherwise a directory.
+type Input struct {
+	Directory string
+	// Stream is read until io.EOF. If it is an io.Closer, Save closes it.
+	Stream io.Reader
+	// Draft uploads the directory only to speed up the next save, which removes the draft. A
+	// draft is never listed.
+	Draft bool
+	// Repair checks the stored data that the save would reuse, and uploads damaged parts again.
+	Repair bool
+	// At overrides the snapshot's start time unless it is zero.
+	At     time.Time
+	Labels Labels
+}
+
+// Snapshot describes one backup of a source.
 type Snapshot struct {
 	ID     string
 	Source Source
-	At     time.Time // when it was begun
+	At     time.Time // when the save started
 	Took   time.Duration
 	Size   int64 // bytes of data
-	Added  int64 // bytes that were new to the repository, as stored
+	Added  int64 // stored bytes that were new to the repository
 	Files  int
-	Stream bool // it is what a command printed, not files
+	Stream bool // the snapshot holds a stream instead of files
+	Labels Labels
+	// Verification is the last value given to SetVerification.
+	Verification string
+	// Repository is the identity of the repository that holds the snapshot.
+	Repository string
 }
 
 // The errors of this package that a caller may want to tell apart. Their texts say what to

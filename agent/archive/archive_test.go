@@ -178,3 +178,30 @@ func countOther(listing map[string]string) int {
 	}
 	return n
 }
+
+// TestLabelsAndVerification checks that another node sees a snapshot's labels and its latest
+// verification result, and that only the owning cluster can remove the snapshot.
+func TestLabelsAndVerification(t *testing.T) {
+	t.Parallel()
+	client, place := newClient(t), newPlace(t)
+	at := time.Date(2020, 1, 2, 3, 4, 5, 6, time.UTC)
+	labels := Labels{Branch: 1 << 63, KeepUntil: time.Date(2030, 1, 2, 3, 4, 5, 6, time.UTC), Reason: "backup/shop/v2"}
+	want, err := client.Save(t.Context(), place, volume, Input{Stream: strings.NewReader("dump"), At: at, Labels: labels})
+	must(t, err)
+	if want.Labels != labels || !want.At.Equal(at) || want.Repository == "" || !want.Stream {
+		t.Errorf("saved %+v", want)
+	}
+	for _, want.Verification = range []string{"failed", "checked"} {
+		must(t, client.SetVerification(t.Context(), place, want.ID, want.Verification))
+	}
+	must(t, client.Remove(t.Context(), place, "another cluster", []string{want.ID, "unknown"}))
+	listed, err := newClient(t).Snapshots(t.Context(), place, volume)
+	must(t, err)
+	if diff := cmp.Diff([]Snapshot{want}, listed); diff != "" {
+		t.Errorf("listed (-want +got):\n%s", diff)
+	}
+	must(t, client.Remove(t.Context(), place, volume.Cluster, []string{want.ID}))
+	if err := client.SetVerification(t.Context(), place, want.ID, "checked"); !errors.Is(err, ErrNoSnapshot) {
+		t.Errorf("after Remove: error %v, want ErrNoSnapshot", err)
+	}
+}

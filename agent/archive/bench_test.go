@@ -100,8 +100,7 @@ func BenchmarkMemory(b *testing.B) {
 	to := b.TempDir()
 	must(b, client.RestoreFiles(b.Context(), place, saved.ID, to))
 	must(b, client.Compare(b.Context(), place, saved.ID, to))
-	_, err = client.Forget(b.Context(), place, volume, Keep{Last: 1})
-	must(b, err)
+	must(b, client.Remove(b.Context(), place, volume.Cluster, []string{saved.ID}))
 	var usage syscall.Rusage
 	must(b, syscall.Getrusage(syscall.RUSAGE_CHILDREN, &usage))
 	b.ReportMetric(float64(usage.Maxrss)/1024, "MiB")

@@ -54,30 +54,16 @@ func New(program, directory string, config Config) *Client {
 	return &Client{program: program, directory: directory, config: config}
 }
 
-// SaveFiles saves what is in a directory. The first save makes the repository.
-func (c *Client) SaveFiles(ctx context.Context, place Place, source Source, directory string) (Snapshot, error) {
+// Save makes a snapshot. A failed save leaves no snapshot. The first save creates the repository.
+func (c *Client) Save(ctx context.Context, place Place, source Source, in Input) (Snapshot, error) {
 	if err := source.Validate(); err != nil {
 		return Snapshot{}, err
 	}
-	return one(c.run(ctx, request{Task: saveFiles, Place: place, Source: source, Directory: directory}, nil, nil))
-}
-
-// SaveDraft is SaveFiles for the next save's sake alone, which then reads only what has changed
-// since, and removes the draft. A draft is not listed.
-func (c *Client) SaveDraft(ctx context.Context, place Place, source Source, directory string) (Snapshot, error) {
-	if err := source.Validate(); err != nil {
-		return Snapshot{}, err
+	r := request{Task: saveFiles, Place: place, Source: source, Directory: in.Directory, Draft: in.Draft, Repair: in.Repair, At: in.At, Labels: in.Labels}
+	if in.Stream != nil {
+		r.Task = saveStream
 	}
-	return one(c.run(ctx, request{Task: saveFiles, Place: place, Source: source, Directory: directory, Draft: true}, nil, nil))
-}
-
-// SaveStream saves what it reads from r until io.EOF. When r fails, no snapshot is kept. If
-// r can be closed, it is when this returns.
-func (c *Client) SaveStream(ctx context.Context, place Place, source Source, r io.Reader) (Snapshot, error) {
-	if err := source.Validate(); err != nil {
-		return Snapshot{}, err
-	}
-	return one(c.run(ctx, request{Task: saveStream, Place: place, Source: source}, r, nil))
+	return one(c.run(ctx, r, in.Stream, nil))
 }
 
 // one is the only snapshot of an answer.
@@ -119,13 +105,18 @@ func (c *Client) Compare(ctx context.Context, place Place, id, directory string)
 	return err
 }
 
-// Forget removes the snapshots of a source, or of every source that it matches, that keep
-// does not keep, and returns how many those were. It tidies the repository up when that is
-// due, for which one node at a time is enough; the room of what was removed is free a day
+// SetVerification stores the verification result of a snapshot in the repository.
+func (c *Client) SetVerification(ctx context.Context, place Place, id, result string) error {
+	_, err := c.run(ctx, request{Task: setVerification, Place: place, ID: id, Verification: result}, nil, nil)
+	return err
+}
+
+// Remove deletes snapshots of one cluster, then runs maintenance if it is due. It skips unknown
+// IDs, snapshots of other clusters, and snapshots pinned with kopia's CLI. The space is freed a day
 // or two later.
-func (c *Client) Forget(ctx context.Context, place Place, source Source, keep Keep) (removed int, err error) {
-	a, err := c.run(ctx, request{Task: forget, Place: place, Source: source, Keep: keep}, nil, nil)
-	return a.Removed, err
+func (c *Client) Remove(ctx context.Context, place Place, cluster string, ids []string) error {
+	_, err := c.run(ctx, request{Task: remove, Place: place, Source: Source{Cluster: cluster}, IDs: ids}, nil, nil)
+	return err
 }
 
 // run has a worker do one request, with in as the stream to save and out for the restored

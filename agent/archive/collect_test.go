@@ -27,7 +27,7 @@ func TestCollect(t *testing.T) {
 	must(t, os.Symlink("small", filepath.Join(root, "stays/link")))
 	other := volume
 	other.Volume = "other"
-	_, err := client.SaveFiles(t.Context(), place, volume, root)
+	first, err := client.SaveFiles(t.Context(), place, volume, root)
 	must(t, err)
 	must(t, os.RemoveAll(filepath.Join(root, "goes")))
 	kept := map[Source]Snapshot{}
@@ -36,10 +36,7 @@ func TestCollect(t *testing.T) {
 		kept[source], err = client.SaveFiles(t.Context(), place, source, root)
 		must(t, err)
 	}
-	removed, err := client.Forget(t.Context(), place, volume, Keep{Last: 1})
-	if must(t, err); removed != 1 {
-		t.Fatalf("%d snapshots were removed", removed)
-	}
+	must(t, client.Remove(t.Context(), place, volume.Cluster, []string{first.ID}))
 
 	later := time.Now().Add(time.Minute)
 	var ours, theirs maintenancestats.SnapshotGCStats
@@ -66,7 +63,7 @@ func TestCollect(t *testing.T) {
 // direct works on a repository in this process.
 func direct(t *testing.T, place Place, work func(context.Context, *worker, repo.DirectRepositoryWriter) error) {
 	t.Helper()
-	w := &worker{request: request{Task: forget, Place: place, State: t.TempDir(), Cache: defaultCache}, target: newTarget(place, time.Minute, func(error) {})}
+	w := &worker{request: request{Task: remove, Place: place, State: t.TempDir(), Cache: defaultCache}, target: newTarget(place, time.Minute, func(error) {})}
 	repository, err := w.open(t.Context(), false)
 	must(t, err)
 	must(t, repo.DirectWriteSession(t.Context(), repository, repo.WriteSessionOptions{}, func(ctx context.Context, writer repo.DirectRepositoryWriter) error {

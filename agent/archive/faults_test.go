@@ -296,8 +296,8 @@ func TestNodes(t *testing.T) {
 			if _, err := client.SaveFiles(t.Context(), place, source, root); err != nil {
 				t.Errorf("%s: %v", name, err)
 			}
-			if removed, err := client.Forget(t.Context(), place, source, Keep{Last: 1}); err != nil || removed != 0 {
-				t.Errorf("%s: forgot %d %v, want none", name, removed, err)
+			if err := client.Remove(t.Context(), place, source.Cluster, nil); err != nil {
+				t.Errorf("%s: maintenance: %v", name, err)
 			}
 		})
 	}

@@ -180,20 +180,36 @@ func (w *worker) manifests(ctx context.Context, repository repo.Repository) ([]*
 	return snapshot.SortByTime(found, false), nil
 }
 
+// list describes the snapshots of all matching sources, oldest first.
 func (w *worker) list(ctx context.Context, repository repo.Repository) ([]Snapshot, error) {
 	found, err := w.manifests(ctx, repository)
+	if err != nil {
+		return nil, err
+	}
+	results, err := verifications(ctx, repository)
+	if err != nil {
+		return nil, err
+	}
 	snapshots := make([]Snapshot, 0, len(found))
 	for _, m := range found {
-		snapshots = append(snapshots, described(m))
+		s := described(m)
+		s.Verification = results[m.ID]
+		snapshots = append(snapshots, s)
 	}
-	return snapshots, err
+	return snapshots, nil
 }
 
-// described is a snapshot as callers see it.
+// identity returns a short form of the random ID that kopia gave the repository at its creation.
+func identity(repository repo.DirectRepository) string {
+	sum := sha256.Sum256(repository.UniqueID())
+	return hex.EncodeToString(sum[:8])
+}
+
+// described converts a manifest to a Snapshot.
 func described(m *snapshot.Manifest) Snapshot {
 	s := Snapshot{
 		ID: string(m.ID), Source: Source{Cluster: m.Source.Host, Deployment: m.Source.UserName, Volume: m.Source.Path},
-		At: m.StartTime.ToTime(), Took: m.EndTime.Sub(m.StartTime), Stream: m.Tags[streamTag] != "",
+		At: m.StartTime.ToTime(), Took: m.EndTime.Sub(m.StartTime), Stream: m.Tags[streamTag] != "", Labels: labelsOf(m.Tags),
 	}
 	if summary := m.RootEntry.DirSummary; summary != nil {
 		s.Size, s.Files = summary.TotalFileSize, int(summary.TotalFileCount)

@@ -1,7 +1,6 @@
 package archive
 
 import (
-	"context"
 	"errors"
 	"math/rand/v2"
 	"net"
@@ -129,8 +128,7 @@ func roundTrip(t *testing.T, place Place, random *rand.Rand) {
 	other := newClient(t)
 	must(t, other.RestoreFiles(t.Context(), place, second.ID, to))
 	must(t, other.Compare(t.Context(), place, second.ID, to))
-	_, err = other.Forget(context.WithoutCancel(t.Context()), place, volume, Keep{Last: 1})
-	must(t, err)
+	must(t, other.Remove(t.Context(), place, volume.Cluster, []string{first.ID}))
 	if listed, err = client.Snapshots(t.Context(), place, volume); err != nil || len(listed) != 1 || listed[0] != second {
 		t.Errorf("kept %+v %v", listed, err)
 	}

@@ -1,6 +1,7 @@
 package archive
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -50,7 +51,7 @@ func (w *worker) saveFiles(ctx context.Context, repository repo.Repository) ([]S
 	if err != nil {
 		return nil, as(ErrDamaged, fmt.Errorf("find the snapshot before: %w", err))
 	}
-	return w.save(ctx, repository, root, nil, previous)
+	return w.save(ctx, repository, root, w.Labels.tags(), previous)
 }
 
 // previous are the snapshots whose files need not be read again where they are unchanged: the
@@ -91,7 +92,9 @@ func dropDrafts(ctx context.Context, writer repo.RepositoryWriter, among []*snap
 
 func (w *worker) saveStream(ctx context.Context, repository repo.Repository) ([]Snapshot, error) {
 	file := virtualfs.StreamingFileFromReader(streamTag, w.data)
-	return w.save(ctx, repository, virtualfs.NewStaticDirectory("/", []fs.Entry{file}), map[string]string{streamTag: "yes"}, nil)
+	tags := w.Labels.tags()
+	tags[streamTag] = "yes"
+	return w.save(ctx, repository, virtualfs.NewStaticDirectory("/", []fs.Entry{file}), tags, nil)
 }
 
 // save makes a snapshot of a directory, and keeps it when all of it could be read.
@@ -108,6 +111,9 @@ func (w *worker) save(ctx context.Context, repository repo.Repository, root fs.D
 		uploader.ParallelUploads = runtime.GOMAXPROCS(0)
 		// kopia's checkpoints would apply its own rules on which snapshots stay.
 		uploader.CheckpointInterval = 0
+		if w.Repair {
+			uploader.ForceHashPercentage = 100
+		}
 		defer context.AfterFunc(ctx, uploader.Cancel)()
 		m, err := uploader.Upload(ctx, root, rules(), origin(w.Source), previous...)
 		if err := errors.Join(progress.failed(), context.Cause(ctx)); err != nil {
@@ -122,7 +128,7 @@ func (w *worker) save(ctx context.Context, repository repo.Repository, root fs.D
 		if err := writer.Flush(ctx); err != nil { // for added to be right
 			return fmt.Errorf("write to the repository: %w", err)
 		}
-		m.Tags, m.StartTime = tags, fs.UTCTimestampFromTime(w.Began)
+		m.Tags, m.StartTime = tags, fs.UTCTimestampFromTime(cmp.Or(w.At, w.Began))
 		m.StorageStats = &snapshot.StorageStats{NewData: snapshot.StorageUsageDetails{PackedContentBytes: added.Load()}}
 		if w.Draft {
 			m.IncompleteReason = draft

@@ -16,29 +16,34 @@ const answerFile = 3
 type task string
 
 const (
-	saveFiles     task = "save-files"
-	saveStream    task = "save-stream"
-	list          task = "list"
-	restoreFiles  task = "restore-files"
-	restoreStream task = "restore-stream"
-	compare       task = "compare"
-	forget        task = "forget"
+	saveFiles       task = "save-files"
+	saveStream      task = "save-stream"
+	list            task = "list"
+	restoreFiles    task = "restore-files"
+	restoreStream   task = "restore-stream"
+	compare         task = "compare"
+	remove          task = "remove"
+	setVerification task = "set-verification"
 )
 
 // request is the first line of a worker's standard input. After it comes, for saveStream,
 // the data in chunks as in HTTP, whose last one tells an end from a failure. The input stays
 // open until the worker has answered: its end means that nobody waits for the answer.
 type request struct {
-	Task      task
-	Place     Place
-	Source    Source
-	ID        string
-	Directory string // of files
-	Draft     bool   // they are saved as one
-	Keep      Keep
-	State     string // directory for kopia's configuration and cache
-	Cache     int64  // bytes
-	Stall     time.Duration
+	Task         task
+	Place        Place
+	Source       Source
+	ID           string
+	Directory    string // of files
+	Draft        bool   // they are saved as one
+	Repair       bool
+	At           time.Time
+	Labels       Labels
+	IDs          []string // snapshots to remove
+	Verification string
+	State        string // directory for kopia's configuration and cache
+	Cache        int64  // bytes
+	Stall        time.Duration
 	// Began is when the client was asked: what was written before is in the snapshot.
 	Began time.Time
 }
@@ -48,7 +53,6 @@ type answer struct {
 	Kind      string // in sentinels(), "" for other errors
 	Error     string // "" when all went well
 	Snapshots []Snapshot
-	Removed   int
 }
 
 // failure is an error as it came from a worker.

@@ -160,10 +160,15 @@ func (w *worker) do(ctx context.Context, a *answer) error {
 		err = w.restoreStream(ctx, repository)
 	case compare:
 		err = w.compare(ctx, repository)
-	case forget:
-		a.Removed, err = w.forget(ctx, repository)
+	case setVerification:
+		err = w.setVerification(ctx, repository)
+	case remove:
+		err = w.remove(ctx, repository)
 	default:
 		err = fmt.Errorf("unknown task %q: jacod was replaced while it ran", w.Task)
+	}
+	for i := range a.Snapshots {
+		a.Snapshots[i].Repository = identity(repository)
 	}
 	return err
 }

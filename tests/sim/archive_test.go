@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -13,6 +14,7 @@ import (
 	"time"
 
 	"github.com/jaco-sh/jaco/agent"
+	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/desired"
 )
 
@@ -42,7 +44,8 @@ func (a *archive) holds() int {
 // saver is what one machine has of the archive. The path of a volume is its name.
 type saver struct {
 	*archive
-	engine *engine
+	engine  *engine
+	cluster string
 }
 
 var (
@@ -70,10 +73,10 @@ func (s saver) do(ctx context.Context, effect func() error) error {
 	return effect()
 }
 
-func (s saver) Save(ctx context.Context, _ *desired.BackupTarget, _ agent.DataName, from agent.Contents) (saved agent.SavedData, err error) {
-	began := time.Now()
+func (s saver) Save(ctx context.Context, _ *desired.BackupTarget, of agent.DataName, from agent.Contents) (saved agent.SavedData, err error) {
+	began := cmp.Or(from.At, time.Now())
 	err = s.do(ctx, func() error {
-		saved = agent.SavedData{ID: fmt.Sprint(len(s.saved)), At: began}
+		saved = agent.SavedData{ID: fmt.Sprint(len(s.saved)), Name: of, Cluster: s.cluster, At: began, Branch: from.Branch, KeepUntil: from.KeepUntil, Reason: from.Reason}
 		s.saved = append(s.saved, backup{saved, filepath.Base(from.Directory), s.engine.written[filepath.Base(from.Directory)]})
 		return nil
 	})
@@ -114,7 +117,18 @@ func (s saver) Compare(ctx context.Context, _ *desired.BackupTarget, id, directo
 	})
 }
 
-func (s saver) Forget(ctx context.Context, _ *desired.BackupTarget, _ agent.DataName, _ desired.BackupKeep) error {
+func (s saver) SetVerification(ctx context.Context, _ *desired.BackupTarget, id string, v cluster.Verification) error {
+	return s.do(ctx, func() error {
+		i := slices.IndexFunc(s.saved, func(b backup) bool { return b.ID == id })
+		if i < 0 {
+			return errors.New("no such backup")
+		}
+		s.saved[i].Verification = v
+		return nil
+	})
+}
+
+func (s saver) Remove(ctx context.Context, _ *desired.BackupTarget, _ []string) error {
 	return s.do(ctx, func() error { return nil })
 }
 

@@ -17,7 +17,6 @@ import (
 
 	"github.com/jaco-sh/jaco/agent"
 	"github.com/jaco-sh/jaco/cluster/atomicfile"
-	"github.com/jaco-sh/jaco/cluster/identity"
 	"github.com/jaco-sh/jaco/cluster/rpc"
 	"github.com/jaco-sh/jaco/cmd/jacod/config"
 	"github.com/jaco-sh/jaco/cmd/jacod/host"
@@ -90,8 +89,8 @@ func (m *machine) jacod(process context.Context) *node.Node {
 			<-ctx.Done()
 			return nil
 		},
-		Archive: func(string, string, func(context.Context) (*identity.UnitKey, error)) agent.Archive {
-			return saver{m.world.archive, m.engine}
+		Archive: func(config node.ArchiveConfig) agent.Archive {
+			return saver{m.world.archive, m.engine, config.Cluster}
 		},
 		Memory:    func(string) agent.LineFiles { return m.memory },
 		Routes:    func(netip.Prefix) ([]string, error) { return nil, nil },

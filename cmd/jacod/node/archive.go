@@ -11,26 +11,35 @@ import (
 
 	"github.com/jaco-sh/jaco/agent"
 	"github.com/jaco-sh/jaco/agent/archive"
+	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/identity"
 	"github.com/jaco-sh/jaco/cluster/rpc"
 	"github.com/jaco-sh/jaco/desired"
 )
 
-// archiver is the agent's archive: it finds the targets of cluster.yaml, and opens their secrets.
+// ArchiveConfig holds what the agent's archive needs from its node.
+type ArchiveConfig struct {
+	Cluster   string // the cluster's ID
+	Directory string // for caches of repositories
+	// Key returns the identity that decrypts the secrets in cluster.yaml. It may call other nodes.
+	Key func(ctx context.Context) (*identity.UnitKey, error)
+	// Records returns the cluster's backup records, which hold the identity of each repository.
+	Records func() []cluster.Backup
+}
+
+// archiver adapts archive.Client to agent.Archive. It resolves the targets in cluster.yaml and
+// decrypts their secrets.
 type archiver struct {
-	client    *archive.Client
-	directory string
-	cluster   string
-	// key is the identity of cluster.yaml. It may ask other nodes.
-	key func(ctx context.Context) (*identity.UnitKey, error)
+	ArchiveConfig
+	client *archive.Client
 }
 
 var _ agent.Archive = (*archiver)(nil)
 
-// newArchiver has each backup made by a process of this very program.
-func newArchiver(cluster, directory string, key func(context.Context) (*identity.UnitKey, error)) agent.Archive {
-	_ = os.RemoveAll(filepath.Join(directory, "restore")) // of an earlier process
-	return &archiver{client: archive.New(thisProgram, directory, archive.Config{}), directory: directory, cluster: cluster, key: key}
+// newArchiver returns an archive that runs each operation in a child process of this program.
+func newArchiver(config ArchiveConfig) agent.Archive {
+	_ = os.RemoveAll(filepath.Join(config.Directory, "restore")) // left by an earlier process
+	return &archiver{ArchiveConfig: config, client: archive.New(thisProgram, config.Directory, archive.Config{})}
 }
 
 // thisProgram is the one that runs, also when its file has been replaced since.
@@ -42,17 +51,17 @@ func (a *archiver) Save(ctx context.Context, to *desired.BackupTarget, of agent.
 	if err != nil {
 		return agent.SavedData{}, err
 	}
-	source := archive.Source{Cluster: a.cluster, Deployment: of.Deployment, Volume: of.Volume}
-	var saved archive.Snapshot
-	switch {
-	case from.Stream != nil:
-		saved, err = a.client.SaveStream(ctx, place, source, from.Stream)
-	case from.Draft:
-		saved, err = a.client.SaveDraft(ctx, place, source, from.Directory)
-	default:
-		saved, err = a.client.SaveFiles(ctx, place, source, from.Directory)
+	source := archive.Source{Cluster: a.Cluster, Deployment: of.Deployment, Volume: of.Volume}
+	saved, err := a.client.Save(ctx, place, source, archive.Input{
+		Directory: from.Directory, Stream: from.Stream, Draft: from.Draft, Repair: from.Repair, At: from.At,
+		Labels: archive.Labels{Branch: from.Branch, KeepUntil: from.KeepUntil, Reason: from.Reason},
+	})
+	if err != nil {
+		return agent.SavedData{}, targetError(to, err)
 	}
-	return savedData(&saved), targetError(to, err)
+	data := savedData(&saved)
+	data.Repository, data.Place = saved.Repository, to.Fingerprint()
+	return data, nil
 }
 
 // List implements agent.Archive.
@@ -79,7 +88,7 @@ func (a *archiver) Restore(ctx context.Context, at *desired.BackupTarget, id str
 		return err
 	}
 	// What this node still has of it proves nothing: it is read as another node would.
-	fresh := filepath.Join(a.directory, "restore")
+	fresh := filepath.Join(a.Directory, "restore")
 	if err := os.MkdirAll(fresh, 0o700); err != nil {
 		return fmt.Errorf("make room to restore a backup: %w", err)
 	}
@@ -103,27 +112,41 @@ func (a *archiver) Compare(ctx context.Context, at *desired.BackupTarget, id, di
 	return targetError(at, a.client.Compare(ctx, place, id, directory))
 }
 
-// Forget implements agent.Archive. What another cluster saved is not this one's to remove.
-func (a *archiver) Forget(ctx context.Context, at *desired.BackupTarget, of agent.DataName, keep desired.BackupKeep) error {
+// SetVerification implements agent.Archive.
+func (a *archiver) SetVerification(ctx context.Context, at *desired.BackupTarget, id string, v cluster.Verification) error {
 	place, err := a.place(ctx, at)
 	if err != nil {
 		return err
 	}
-	_, err = a.client.Forget(ctx, place, archive.Source{Cluster: a.cluster, Deployment: of.Deployment, Volume: of.Volume}, archive.Keep(keep))
-	return targetError(at, err)
+	return targetError(at, a.client.SetVerification(ctx, place, id, string(v)))
+}
+
+// Remove implements agent.Archive.
+func (a *archiver) Remove(ctx context.Context, at *desired.BackupTarget, ids []string) error {
+	place, err := a.place(ctx, at)
+	if err != nil {
+		return err
+	}
+	return targetError(at, a.client.Remove(ctx, place, a.Cluster, ids))
 }
 
 func savedData(s *archive.Snapshot) agent.SavedData {
-	return agent.SavedData{ID: s.ID, At: s.At, Size: s.Size, Added: s.Added, Stream: s.Stream}
+	return agent.SavedData{
+		ID: s.ID, Name: agent.DataName{Deployment: s.Source.Deployment, Volume: s.Source.Volume}, Cluster: s.Source.Cluster,
+		At: s.At, Size: s.Size, Added: s.Added, Files: s.Files, Stream: s.Stream,
+		Branch: s.Labels.Branch, Verification: cluster.Verification(s.Verification), KeepUntil: s.Labels.KeepUntil, Reason: s.Labels.Reason,
+	}
 }
 
-// targetError names the target, and says of one that does not answer that it may later.
+// targetError adds the target's name to an error and wraps the matching error of package agent.
 func targetError(t *desired.BackupTarget, err error) error {
 	switch {
 	case err == nil:
 		return nil
 	case errors.Is(err, archive.ErrUnreachable):
 		return fmt.Errorf("target %s: %w: %w", t.Name, agent.ErrTargetAway, err)
+	case errors.Is(err, archive.ErrDamaged), errors.Is(err, archive.ErrDiffers):
+		return fmt.Errorf("target %s: %w: %w", t.Name, agent.ErrBackupDamaged, err)
 	}
 	return fmt.Errorf("target %s: %w", t.Name, err)
 }
@@ -173,7 +196,7 @@ func secretOf(key *identity.UnitKey, t *desired.BackupTarget, field string, err 
 
 // place is where a target is, with its secrets in clear.
 func (a *archiver) place(ctx context.Context, t *desired.BackupTarget) (archive.Place, error) {
-	key, err := a.key(ctx)
+	key, err := a.Key(ctx)
 	if err != nil {
 		return archive.Place{}, fmt.Errorf("the key to the backup target %s: %w", t.Name, err)
 	}

@@ -12,7 +12,6 @@ import (
 	"github.com/jaco-sh/jaco/agent/tmpfs"
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/atomicfile"
-	"github.com/jaco-sh/jaco/cluster/identity"
 	"github.com/jaco-sh/jaco/cluster/rpc"
 	"github.com/jaco-sh/jaco/cmd/jacod/host"
 	"github.com/jaco-sh/jaco/cmd/jacod/upgrade"
@@ -49,9 +48,8 @@ type Machine struct {
 	// Certificates answers what the node's edge asks of the cluster's certificate storage,
 	// until ctx ends or the edge goes away.
 	Certificates func(ctx context.Context, socket string, keeper rpc.StorageKeeper) error
-	// Archive keeps backups, and in a directory what it knows of their targets. Key returns the
-	// identity to which the secrets of cluster.yaml are encrypted.
-	Archive func(cluster, directory string, key func(context.Context) (*identity.UnitKey, error)) agent.Archive
+	// Archive returns the store for backups.
+	Archive func(ArchiveConfig) agent.Archive
 	// Memory keeps files that are never on a disk, at a path.
 	Memory func(path string) agent.LineFiles
 	// Routes names the routes that overlap with a prefix and are not JACO's own.

@@ -177,8 +177,10 @@ func (m *member) openAgent() (err error) {
 		Engine: m.engine, State: agentState{m.sound}, Views: soundViews{m.sound}, Reporter: &reporter{member: m}, Requested: m.checkRequest, Gate: m.feed, Traffic: releaser{m},
 		Keys: m.units, SecretFiles: m.machine.Memory(m.secretsDirectory()), Files: checkout.New(filepath.Join(m.config.DataDir, "files")),
 		LastLines: m.machine.Memory(m.linesDirectory()), SavedLogs: m.savedLogs(),
-		Archive: m.machine.Archive(m.info.Cluster, filepath.Join(m.config.DataDir, "backup"), func(ctx context.Context) (*identity.UnitKey, error) {
-			return m.units.key(ctx, identity.ClusterUnit)
+		Archive: m.machine.Archive(ArchiveConfig{
+			Cluster: m.info.Cluster, Directory: filepath.Join(m.config.DataDir, "backup"),
+			Key:     func(ctx context.Context) (*identity.UnitKey, error) { return m.units.key(ctx, identity.ClusterUnit) },
+			Records: func() []cluster.Backup { return m.sound.read().Backups() },
 		}), Data: m.engine, Cluster: stateKeeper{m}, Copies: copies{m.peers}, Contact: m.contact,
 		Images: m.engine, Pulled: pulledImages{m.config.DataDir}, TurnedOff: m.turnedOff(), Ready: m.current, Log: m.logger.With("component", "agent"), Misbehaviour: m.noteAssignment,
 		Coming: func(beat *cluster.ImageBeat) {

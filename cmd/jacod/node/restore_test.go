@@ -170,7 +170,7 @@ func spoilt(t *testing.T, from archive.Place, change func(string)) []byte {
 	copied, to := t.TempDir(), archive.Place{Path: filepath.Join(t.TempDir(), "repository"), Password: "other"}
 	check(t, client.RestoreFiles(t.Context(), from, all[0].ID, copied))
 	change(copied)
-	_, err = client.SaveFiles(t.Context(), to, all[0].Source, copied)
+	_, err = client.Save(t.Context(), to, all[0].Source, archive.Input{Directory: copied})
 	check(t, err)
 	return []byte("path: " + to.Path + "\npassword: other\n")
 }

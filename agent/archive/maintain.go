@@ -10,32 +10,36 @@ import (
 	"github.com/kopia/kopia/repo"
 	"github.com/kopia/kopia/repo/maintenance"
 	"github.com/kopia/kopia/repo/manifest"
+	"github.com/kopia/kopia/snapshot"
 )
 
-// forget removes snapshots, and has the repository tidied up.
-func (w *worker) forget(ctx context.Context, repository repo.DirectRepository) (int, error) {
-	found, err := w.manifests(ctx, repository)
-	if err != nil {
-		return 0, err
-	}
-	expired := w.Keep.expired(found, w.Began)
-	if len(expired) > 0 {
-		err = repo.WriteSession(ctx, repository, repo.WriteSessionOptions{Purpose: "forget"}, func(ctx context.Context, writer repo.RepositoryWriter) error {
-			for _, id := range expired {
-				if err := writer.DeleteManifest(ctx, id); err != nil && !errors.Is(err, manifest.ErrNotFound) { // another node was faster
-					return fmt.Errorf("remove snapshot %s: %w", id, err)
-				}
+// remove deletes the requested snapshots of the requesting cluster, then runs maintenance.
+func (w *worker) remove(ctx context.Context, repository repo.DirectRepository) error {
+	err := repo.WriteSession(ctx, repository, repo.WriteSessionOptions{Purpose: "remove"}, func(ctx context.Context, writer repo.RepositoryWriter) error {
+		for _, id := range w.IDs {
+			m, err := snapshot.LoadSnapshot(ctx, writer, manifest.ID(id))
+			if errors.Is(err, snapshot.ErrSnapshotNotFound) {
+				continue
 			}
-			return nil
-		})
-		if err != nil {
-			return 0, err
+			if err != nil {
+				return as(ErrDamaged, fmt.Errorf("read snapshot %s: %w", id, err))
+			}
+			if m.Source.Host != w.Source.Cluster || len(m.Pins) > 0 {
+				continue
+			}
+			if err := errors.Join(writer.DeleteManifest(ctx, m.ID), deleteVerifications(ctx, writer, m.ID)); err != nil {
+				return fmt.Errorf("remove snapshot %s: %w", id, err)
+			}
 		}
+		return nil
+	})
+	if err != nil {
+		return err
 	}
 	if err := w.maintain(ctx, repository); err != nil {
-		return len(expired), fmt.Errorf("tidy the repository up: %w", err)
+		return fmt.Errorf("repository maintenance: %w", err)
 	}
-	return len(expired), nil
+	return nil
 }
 
 // maintain runs kopia's maintenance when it is due and no other node is at it. kopia gives

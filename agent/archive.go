@@ -1,0 +1,89 @@
+package agent
+
+import (
+	"context"
+	"errors"
+	"io"
+	"time"
+
+	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/desired"
+)
+
+var (
+	// ErrTargetAway is wrapped by an Archive when the operation may succeed later: the target is
+	// unreachable, or its repository is missing, as when a file server is not mounted.
+	ErrTargetAway = errors.New("the backup target does not answer")
+	// ErrBackupDamaged is wrapped by an Archive when stored data is missing or wrong. A network
+	// error is never reported as damage.
+	ErrBackupDamaged = errors.New("the backup is damaged")
+)
+
+// Archive stores backups of volumes outside this node. It is safe for concurrent use. Its errors
+// include a remedy and can be shown to the operator.
+type Archive interface {
+	// Save backs up a directory, or a stream up to io.EOF. A failed Save leaves no backup.
+	Save(ctx context.Context, to *desired.BackupTarget, of DataName, from Contents) (SavedData, error)
+	// List returns the backups of a volume made by any cluster, oldest first.
+	List(ctx context.Context, at *desired.BackupTarget, of DataName) ([]SavedData, error)
+	// Restore writes a backup to an empty directory or to a stream. After an error the
+	// destination is incomplete.
+	Restore(ctx context.Context, at *desired.BackupTarget, id string, to Destination) error
+	// Compare verifies that a directory matches a backup of files.
+	Compare(ctx context.Context, at *desired.BackupTarget, id, directory string) error
+	// SetVerification stores a backup's verification result in the repository. The backup keeps
+	// its ID.
+	SetVerification(ctx context.Context, at *desired.BackupTarget, id string, v cluster.Verification) error
+	// Remove deletes backups, then runs repository maintenance if it is due, so call it even
+	// with no IDs. It skips unknown IDs and the backups of other clusters.
+	Remove(ctx context.Context, at *desired.BackupTarget, ids []string) error
+}
+
+// DataName identifies the volume that a backup belongs to.
+type DataName = cluster.DataName
+
+// Contents is the input of a backup: a stream if Stream is set, otherwise a local directory.
+type Contents struct {
+	Directory string
+	Stream    io.Reader
+	// Draft uploads the directory only to speed up the next Save. A draft is not a backup and is
+	// never listed.
+	Draft bool
+	// Repair is set when the previous backup failed verification. Save then checks the stored
+	// data that it would reuse, and uploads the damaged parts again. With a draft, set it on the
+	// draft only: it reads the whole previous backup.
+	Repair bool
+
+	// The fields below are stored with the backup; see SavedData.
+	At        time.Time // the backup's start time; zero means now
+	Branch    uint64
+	KeepUntil time.Time
+	Reason    string
+}
+
+// Destination is the output of a restore: a stream if Stream is set, otherwise a local directory.
+type Destination struct {
+	Directory string
+	Stream    io.Writer
+}
+
+// SavedData describes one backup.
+type SavedData struct {
+	ID      string
+	Name    DataName
+	Cluster string    // ID of the cluster that made the backup
+	At      time.Time // when the backup started
+	Size    int64     // bytes of data
+	Added   int64     // bytes that were new to the repository
+	Files   int       // number of regular files; 1 for a stream
+	Stream  bool      // the backup holds the output of a dump command
+
+	Branch       uint64 // Volume.Branch of the saved copy; 0 if unknown
+	Verification cluster.Verification
+	KeepUntil    time.Time // the backup is exempt from retention until then
+	Reason       string    // "" for a scheduled backup
+
+	// Repository is the repository's identity and Place a fingerprint of the target's location.
+	// Only Save sets them.
+	Repository, Place string
+}

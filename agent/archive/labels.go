@@ -1,0 +1,48 @@
+package archive
+
+import (
+	"strconv"
+	"time"
+)
+
+// Tags of a snapshot. These names are stored in repositories. kopia's CLI shows and filters the
+// tags that start with "tag:".
+const (
+	branchTag    = "tag:branch"
+	keepUntilTag = "tag:keep-until"
+	reasonTag    = "tag:reason"
+)
+
+// Labels are values that the caller stores with a snapshot. This package does not interpret them.
+type Labels struct {
+	Branch    uint64
+	KeepUntil time.Time
+	Reason    string
+}
+
+// tags encodes the labels that are set.
+func (l Labels) tags() map[string]string {
+	tags := map[string]string{}
+	if l.Branch != 0 {
+		tags[branchTag] = strconv.FormatUint(l.Branch, 10)
+	}
+	if !l.KeepUntil.IsZero() {
+		tags[keepUntilTag] = l.KeepUntil.UTC().Format(time.RFC3339Nano)
+	}
+	if l.Reason != "" {
+		tags[reasonTag] = l.Reason
+	}
+	return tags
+}
+
+// labelsOf decodes a snapshot's tags. A missing or malformed tag yields the zero value.
+func labelsOf(tags map[string]string) Labels {
+	l := Labels{Reason: tags[reasonTag]}
+	if branch, err := strconv.ParseUint(tags[branchTag], 10, 64); err == nil {
+		l.Branch = branch
+	}
+	if until, err := time.Parse(time.RFC3339Nano, tags[keepUntilTag]); err == nil {
+		l.KeepUntil = until
+	}
+	return l
+}
