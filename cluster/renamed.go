@@ -113,6 +113,9 @@ func (r Renaming) settled(l LeftVolume) bool {
 		return false
 	}
 	v := volumeOf(d, l.Volume)
+	if v != nil && v.From == "" && v.Restores() && v.Restore.Volume == "" && v.Restore.Cluster == "" {
+		return false // the restore line came along with the folder, and the backups have the old name
+	}
 	return v == nil || v.From != "" || v.Engine != ""
 }
 

@@ -22,19 +22,22 @@ type TakeOver struct {
 	Now    time.Time
 }
 
-// Requirement says whose approval of the deployment's file the need asks for, and
-// which of them the unit has. Nil: none, the volume is the deployment's already, so
-// that who approved it once is not asked again with every change.
+// Requirement returns the approvals that the need requires of the deployment's file, and which
+// of them the unit has. It returns nil if the deployment already has the volume, so that later
+// changes need no further approval. Restoring another backup of the source is a new need.
 func (t TakeOver) Requirement(deployment string, unit signing.Unit, need desired.Need) *signing.Requirement {
 	owner := need.From
+	if need.Into != "" && holdsVolume(t.Before[deployment], "volume:"+need.Into) {
+		return nil
+	}
 	for _, name := range slices.Sorted(maps.Keys(t.Before)) {
-		if !holdsVolume(t.Before[name], need.Privilege) {
+		if need.Into != "" || !holdsVolume(t.Before[name], need.Privilege) {
 			continue
 		}
 		if name == deployment {
 			return nil
 		}
-		owner = name // it had it from the one that the volume is named after
+		owner = name // it took the volume over from the deployment that the volume is named after
 	}
 	r := t.Trust.AlsoApproves("deployments/"+owner+"/compose.yaml", need.File, unit, t.Now)
 	return &r
@@ -43,7 +46,7 @@ func (t TakeOver) Requirement(deployment string, unit signing.Unit, need desired
 // holdsVolume reports whether a deployment has the volume that a privilege names.
 func holdsVolume(d *desired.Deployment, privilege string) bool {
 	return d != nil && slices.ContainsFunc(d.Volumes, func(v desired.Volume) bool {
-		return !v.External && "volume:"+d.EngineVolume(v.Name) == privilege
+		return !v.External && ("volume:"+d.EngineVolume(v.Name) == privilege || "volume:"+v.FromEngine() == privilege)
 	})
 }
 

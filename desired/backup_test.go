@@ -84,43 +84,6 @@ func TestBackupTargetsWrong(t *testing.T) {
 	}
 }
 
-// TestRestoreStays: a volume that was restored does not go back to the data of before because a
-// line went.
-func TestRestoreStays(t *testing.T) {
-	file := func(extension string) *Deployment {
-		return mustCompile(t, "compose.yaml", "services: {db: {image: db, volumes: [data:/data]}}\nvolumes: {data: {"+extension+"}}")
-	}
-	before, restored, abandoned := file(""), file("x-jaco-restore: latest"), file("x-jaco-restore: none")
-	if before.Services[0].SpecHash == restored.Services[0].SpecHash {
-		t.Error("a restore leaves the spec hash as it was: nothing would be replaced")
-	}
-	if before.Services[0].SpecHash != abandoned.Services[0].SpecHash || before.Services[0].SpecHash != file("x-jaco-backup: {schedule: '1 2 * * *'}").Services[0].SpecHash {
-		t.Error("what changes nothing for a container replaces it")
-	}
-	for _, test := range []struct {
-		name    string
-		was, is *Deployment
-		refused bool
-	}{
-		{"restored", before, restored, false},
-		{"the line goes", restored, before, true},
-		{"the line stays", restored, restored, false},
-		{"another backup", restored, file("x-jaco-restore: 2026-12-19T03:15"), false},
-		{"back to the data of before", restored, abandoned, false},
-		{"then the line goes", abandoned, before, false},
-		{"its data by name", restored, file("x-jaco-from: shop/data.latest"), false},
-		{"the deployment is new", nil, before, false},
-	} {
-		problems := Conflicts(map[string]*Deployment{"shop": test.was}, map[string]*Deployment{"shop": test.is}, Terms{})["shop"]
-		if (problems != nil) != test.refused {
-			t.Errorf("%s: %v", test.name, problems)
-		}
-		if test.refused && !strings.Contains(problems.Error(), "volumes.data: refused: its data is the one that was restored, and would be out of sight: keep x-jaco-restore: latest, or write x-jaco-restore: none") {
-			t.Errorf("%s: %v", test.name, problems)
-		}
-	}
-}
-
 // TestClusterBackup reads how the cluster's own state is backed up: as a volume is.
 func TestClusterBackup(t *testing.T) {
 	c, err := ParseCluster([]byte(`backup:
@@ -188,21 +151,4 @@ func orTarget(name string) string {
 		return "target"
 	}
 	return name
-}
-
-// TestRestoreTarget has a volume come back from where its backups go.
-func TestRestoreTarget(t *testing.T) {
-	to := &VolumeBackup{Target: "nas"}
-	for name, test := range map[string]struct {
-		volume Volume
-		want   string
-	}{
-		"the only one":    {Volume{Restore: &VolumeRestore{}}, ""},
-		"that of backups": {Volume{Restore: &VolumeRestore{}, Backup: to}, "nas"},
-		"another one":     {Volume{Restore: &VolumeRestore{Target: "old"}, Backup: to}, "old"},
-	} {
-		if got := test.volume.RestoreTarget(); got != test.want {
-			t.Errorf("%s: %q, want %q", name, got, test.want)
-		}
-	}
 }

@@ -76,6 +76,9 @@ func (d *Deployment) claims() map[claim]claimed {
 		if !v.External {
 			held[claim{claimVolume, d.EngineVolume(v.Name)}] = d.placeOfVolume(v)
 		}
+		if v.takesOver() {
+			held[claim{claimVolume, v.FromEngine()}] = d.placeOfVolume(v)
+		}
 	}
 	for _, n := range d.Networks {
 		if n.Engine != "" && !n.External {
@@ -97,10 +100,10 @@ func (d *Deployment) claims() map[claim]claimed {
 // placeOfVolume is where the deployment says which volume it has, as far as that is
 // known.
 func (d *Deployment) placeOfVolume(v Volume) claimed {
-	if v.Engine == "" || v.Restores() {
+	if v.Engine == "" || v.Restores() && !v.takesOver() {
 		return claimed{file: "deployments/" + d.Name, field: "volumes." + v.Name, own: true}
 	}
-	at := d.placeOfNeed(privilegeVolume + v.Engine)
+	at := d.placeOfNeed(privilegeVolume + cmp.Or(v.FromEngine(), v.Engine))
 	if v.From != "" {
 		at.field, at.from = "volumes."+v.Name+".x-jaco-from", v.From
 	}
@@ -150,7 +153,7 @@ func Conflicts(active, next map[string]*Deployment, terms Terms) map[string]Prob
 	c := newContest(active, next, terms)
 	c.misnamed(active, next)
 	for name, d := range next {
-		if problems := append(coveredData(active[name], d), leftRestored(active[name], d)...); problems != nil {
+		if problems := append(coveredData(active[name], d), unsafeRestores(active[name], d)...); problems != nil {
 			c.refused[name] = problems
 		}
 	}
@@ -235,6 +238,9 @@ func (c *contest) misnamed(active, next map[string]*Deployment) {
 			_, has := c.active[name][claim{claimVolume, v.Engine}]
 			if volume == "" || has || had == nil || had.EngineVolume(volume) == v.Engine {
 				continue
+			}
+			if v.Restore != nil && BaseVolume(had.EngineVolume(volume)) == BaseVolume(v.Engine) {
+				continue // x-jaco-restore selects among the copies of that volume
 			}
 			write := "name: " + had.EngineVolume(volume)
 			if from := VolumeFrom(had.EngineVolume(volume)); from != "" {

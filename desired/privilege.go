@@ -74,8 +74,11 @@ type Need struct {
 	Line      int
 	Field     string
 	Why       string // what it gives away, as a sentence's end
-	// From is the deployment whose volume is taken over (x-jaco-from); else "".
+	// From is the deployment whose volume is taken over (x-jaco-from) or whose backup is
+	// restored (x-jaco-restore); else "".
 	From string `json:",omitempty"`
+	// Into is the engine's name of the volume that such a backup is restored into.
+	Into string `json:",omitempty"`
 	// Below says that a privilege for everything below a folder gives it too.
 	Below bool `json:",omitempty"`
 }

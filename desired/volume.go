@@ -145,7 +145,7 @@ func (b *builder) volumeFrom(v *Volume, config types.VolumeConfig) {
 	}
 	deployment, volume, _ := strings.Cut(text, "/")
 	switch {
-	case text != FromNothing && (!isText || CheckName(deployment) != nil || len(volume) > MaxName || !objectName.MatchString(volume)):
+	case text != FromNothing && (!isText || !isVolumeReference(text)):
 		b.failf(place, "%s is no DEPLOYMENT/VOLUME: write the folder's old name and the volume's name in it, as in shop/data, "+
 			"or %s for a volume that begins empty", quoted(text), FromNothing)
 		return
@@ -167,12 +167,34 @@ func (b *builder) volumeFrom(v *Volume, config types.VolumeConfig) {
 	}
 }
 
+// maxVolumeSuffix bounds what JACO appends to the name of a restored or unnamed volume.
+const maxVolumeSuffix = 32
+
+// isVolumeReference reports whether text has the form DEPLOYMENT/VOLUME.
+func isVolumeReference(text string) bool {
+	deployment, volume, _ := strings.Cut(text, "/")
+	return CheckName(deployment) == nil && len(volume) <= MaxName+maxVolumeSuffix && objectName.MatchString(volume)
+}
+
+// takesOver reports whether x-jaco-from names another volume.
+func (v *Volume) takesOver() bool { return v.From != "" && v.From != FromNothing }
+
+// FromEngine returns the engine's name of the volume that x-jaco-from names, or "" if it names
+// none. It differs from Engine if the volume is also restored.
+func (v *Volume) FromEngine() string {
+	if !v.takesOver() {
+		return ""
+	}
+	deployment, volume, _ := strings.Cut(v.From, "/")
+	return ownVolume(deployment, volume)
+}
+
 // checkTwice refuses a volume of the deployment under two names, of which one is
 // given by x-jaco-from.
 func (b *builder) checkTwice(volumes []Volume) {
 	names := map[string]string{} // by the engine's
 	for _, v := range volumes {
-		if v.From == "" || v.From == FromNothing {
+		if !v.takesOver() {
 			engine := v.Engine
 			if engine == "" {
 				engine = ownVolume(b.name, v.Name)
@@ -181,7 +203,7 @@ func (b *builder) checkTwice(volumes []Volume) {
 		}
 	}
 	for _, v := range volumes {
-		if v.From == "" || v.From == FromNothing {
+		if !v.takesOver() {
 			continue
 		}
 		if other, twice := names[v.Engine]; twice {

@@ -1,49 +1,50 @@
 package desired
 
 import (
+	"crypto/sha256"
+	"encoding/hex"
 	"fmt"
 	"regexp"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/compose-spec/compose-go/v2/types"
 )
 
+// VolumeRestore selects the backup that a volume is restored from (x-jaco-restore).
+type VolumeRestore struct {
+	// At is the time as of which the data is restored; zero selects the newest backup.
+	At     time.Time
+	Target string `json:",omitempty"` // as VolumeBackup.Target
+	// Abandoned is set by "none": the volume returns to the data from before any restore.
+	Abandoned bool `json:",omitempty"`
+	// Volume names another volume, as DEPLOYMENT/VOLUME, whose backups are used.
+	Volume string `json:",omitempty"`
+	// Cluster is the id of another cluster whose backups are used.
+	Cluster string `json:",omitempty"`
+}
+
 const (
-	// restoreLatest and restoreNone are the values of x-jaco-restore that are no times.
+	// restoreLatest and restoreNone are the values of x-jaco-restore other than times.
 	restoreLatest = "latest"
 	restoreNone   = "none"
-	// restoredFormat ends the engine's name of a restored volume. Never change it: by it the
-	// data is found again.
+	// restoredFormat is part of the engine's name of a restored volume. Never change it:
+	// existing data is found by that name.
 	restoredFormat = "20060102T1504"
 )
 
-// restoredSuffix matches the end of the engine's name of a restored volume.
-var restoredSuffix = regexp.MustCompile(`\.(latest|\d{8}T\d{4})(-[0-9a-f]{8})?$`)
+var (
+	// restoredSuffix matches what VolumeRestore.suffix returns.
+	restoredSuffix = regexp.MustCompile(`\.(latest|\d{8}T\d{4})(-[0-9a-f]{8})?$`)
+	clusterID      = regexp.MustCompile(`^[0-9a-f]{16}$`)
+)
 
 // BaseVolume returns the engine's name that a restored volume had before any restore. Other
 // names are returned unchanged.
 func BaseVolume(engine string) string { return restoredSuffix.ReplaceAllString(engine, "") }
 
-func restoreFields() []field {
-	const restore = "volumes.*.x-jaco-restore"
-	return []field{
-		{path: restore, verdict: honoured, note: "the volume begins from a backup: `latest`, a time, or a mapping; see [backup.md](backup.md#how-do-i-restore)"},
-		{path: restore + ".backup", verdict: honoured, note: "`latest`, or as of which time: `\"2026-12-19T03:15\"`, in UTC without a zone"},
-		{path: restore + ".from", verdict: honoured, note: "a target of `cluster.yaml`; default: that of `x-jaco-backup`, or the only one"},
-	}
-}
-
-// VolumeRestore is the backup that a volume begins from (x-jaco-restore).
-type VolumeRestore struct {
-	// At is the time as of which the data is restored; zero: the newest backup.
-	At     time.Time
-	Target string `json:",omitempty"` // as VolumeBackup.Target
-	// Abandoned says that the volume goes on with the data of before it was restored.
-	Abandoned bool `json:",omitempty"`
-}
-
-// String is the restore as its file has it.
+// String returns "none", "latest" or the time.
 func (r *VolumeRestore) String() string {
 	switch {
 	case r.Abandoned:
@@ -54,11 +55,25 @@ func (r *VolumeRestore) String() string {
 	return r.At.UTC().Format("2006-01-02T15:04Z")
 }
 
-// Restores reports whether the volume begins from a backup.
+// suffix returns the end of the engine's name of the restored volume. Restores from different
+// sources get different volumes.
+func (r *VolumeRestore) suffix() string {
+	suffix := "." + restoreLatest
+	if !r.At.IsZero() {
+		suffix = "." + r.At.UTC().Format(restoredFormat)
+	}
+	if r.Volume == "" && r.Cluster == "" {
+		return suffix
+	}
+	sum := sha256.Sum256([]byte(r.Cluster + "/" + r.Volume))
+	return suffix + "-" + hex.EncodeToString(sum[:4])
+}
+
+// Restores reports whether the volume is created from a backup.
 func (v *Volume) Restores() bool { return v.Restore != nil && !v.Restore.Abandoned }
 
-// RestoreTarget names the target of that backup: where the volume's own backups go, unless the
-// file says another one; "" is the only one that there is.
+// RestoreTarget returns the target to restore from. It defaults to the target of the volume's
+// own backups; "" means the only target in cluster.yaml.
 func (v *Volume) RestoreTarget() string {
 	switch {
 	case v.Restore != nil && v.Restore.Target != "":
@@ -69,8 +84,19 @@ func (v *Volume) RestoreTarget() string {
 	return ""
 }
 
-// volumeRestore reads x-jaco-restore. A restored volume has a name of its own on the engine, so
-// that what was there before stays.
+func restoreFields() []field {
+	const restore = "volumes.*.x-jaco-restore"
+	return []field{
+		{path: restore, verdict: honoured, note: "restores a backup into a new volume: `latest`, a time, `none`, or a mapping; see [restore.md](restore.md)"},
+		{path: restore + ".backup", verdict: honoured, note: "`latest`, or a time in UTC such as `\"2026-12-19T03:15\"`"},
+		{path: restore + ".from", verdict: honoured, note: "a target of `cluster.yaml`; default: the target of `x-jaco-backup`, or the only one"},
+		{path: restore + ".volume", verdict: honoured, note: "`DEPLOYMENT/VOLUME`: restores a backup of another volume"},
+		{path: restore + ".cluster", verdict: honoured, note: "the id of another cluster that made the backup"},
+	}
+}
+
+// volumeRestore reads x-jaco-restore. A restored volume gets a new name on the engine, so that
+// the previous data is kept.
 func (b *builder) volumeRestore(v *Volume, config types.VolumeConfig) {
 	e := b.extension(v.Name, "x-jaco-restore")
 	if e == nil || e.value.isNull() {
@@ -79,10 +105,7 @@ func (b *builder) volumeRestore(v *Volume, config types.VolumeConfig) {
 	at, rep := "volumes."+v.Name+".x-jaco-restore", b.rep
 	r, text, ok := &VolumeRestore{}, e.value, true
 	if e.value.shape == mapping {
-		ok = rep.fields(e.value, at, map[string]func(entry, string){
-			"backup": func(entry, string) {},
-			"from":   func(e entry, name string) { r.Target, _ = rep.text(e.value, name) },
-		})
+		ok = rep.fields(e.value, at, r.fields(rep))
 		if text = e.value.child("backup"); text == nil {
 			rep.addf(e.line, join(at, "backup"), `must be set: %s, or a time of jaco status backups, such as "2026-12-19T03:15"`, restoreLatest)
 			return
@@ -95,8 +118,8 @@ func (b *builder) volumeRestore(v *Volume, config types.VolumeConfig) {
 	case written == restoreNone:
 		v.Restore = &VolumeRestore{Abandoned: true}
 		return
-	case config.Name != "" || bool(config.External) || v.From != "":
-		rep.addf(e.line, at, "cannot stand beside name, external or x-jaco-from, which say by themselves what volume it is; take one of the two away")
+	case config.Name != "" || bool(config.External):
+		rep.addf(e.line, at, "cannot be combined with name or external, because a restore creates a new volume; remove one of them")
 		return
 	case written != restoreLatest:
 		var err error
@@ -105,14 +128,42 @@ func (b *builder) volumeRestore(v *Volume, config types.VolumeConfig) {
 			return
 		}
 	}
-	v.Restore = r
-	v.Engine = ownVolume(b.name, v.Name) + "." + restoreLatest
-	if !r.At.IsZero() {
-		v.Engine = ownVolume(b.name, v.Name) + "." + r.At.UTC().Format(restoredFormat)
+	base := ownVolume(b.name, v.Name)
+	if v.takesOver() {
+		base = BaseVolume(v.Engine)
+	}
+	v.Restore, v.Engine = r, base+r.suffix()
+	if source, volume, _ := strings.Cut(r.Volume, "/"); source != "" && source != b.name {
+		b.need(privilegeVolume+ownVolume(source, volume), "it restores a backup of the volume "+quoted(r.Volume), "volumes", v.Name, "x-jaco-restore", "volume")
+		need := &b.needs[len(b.needs)-1]
+		need.From, need.Into = source, v.Engine
 	}
 }
 
-// parseMinute reads a time, in UTC where it names no zone. What is below a minute is cut off.
+// fields returns the readers of the mapping form, except for the value of backup.
+func (r *VolumeRestore) fields(rep *report) map[string]func(entry, string) {
+	return map[string]func(entry, string){
+		"backup": func(entry, string) {},
+		"from":   func(e entry, name string) { r.Target, _ = rep.text(e.value, name) },
+		"volume": func(e entry, name string) {
+			if text, ok := rep.text(e.value, name); ok && isVolumeReference(text) {
+				r.Volume = text
+			} else if ok {
+				rep.addf(e.line, name, "%s is not of the form DEPLOYMENT/VOLUME, such as shop/data", quoted(text))
+			}
+		},
+		"cluster": func(e entry, name string) {
+			// The raw text is used because an id may look like a number.
+			if e.value.shape != scalar || !clusterID.MatchString(e.value.text) {
+				rep.addf(e.line, name, "must be a cluster id of 16 hexadecimal digits, as jaco status backups DEPLOYMENT lists it")
+				return
+			}
+			r.Cluster = e.value.text
+		},
+	}
+}
+
+// parseMinute parses a time, which is in UTC unless it has a zone, and truncates it to the minute.
 func parseMinute(text string) (time.Time, error) {
 	var at time.Time
 	var err error
@@ -124,25 +175,32 @@ func parseMinute(text string) (time.Time, error) {
 	return at, err
 }
 
-// leftRestored refuses a revision by which a volume that was restored would go back to the data
-// of before without a word.
-func leftRestored(was, is *Deployment) Problems {
-	if was == nil || is == nil {
+// unsafeRestores returns the problems of a revision that drops x-jaco-restore from a restored
+// volume, or that adds a restore which would write into the existing data. These are not compile
+// errors, because revisions that were accepted earlier must keep compiling.
+func unsafeRestores(was, is *Deployment) Problems {
+	if is == nil {
 		return nil
 	}
 	var problems Problems
-	for _, old := range was.Volumes {
-		i := slices.IndexFunc(is.Volumes, func(v Volume) bool { return v.Name == old.Name })
-		if !old.Restores() || i < 0 {
+	for i := range is.Volumes {
+		v, old := &is.Volumes[i], &Volume{}
+		if was != nil {
+			if at := slices.IndexFunc(was.Volumes, func(o Volume) bool { return o.Name == v.Name }); at >= 0 {
+				old = &was.Volumes[at]
+			}
+		}
+		var message string
+		switch {
+		case old.Restores() && v.Restore == nil && (v.Engine == "" && v.From == "" || v.Engine == BaseVolume(old.Engine)):
+			message = fmt.Sprintf("refused: without x-jaco-restore the service would return to the data from before the restore; keep the x-jaco-restore line (%s), or write x-jaco-restore: %s to return on purpose",
+				old.Restore, restoreNone)
+		case v.Restores() && v.Engine != old.Engine && v.Driver == "" && len(v.Options) > 0:
+			message = "refused: x-jaco-restore creates a new volume, and these driver_opts would point it at the existing data; remove driver_opts to restore into a volume on the node"
+		default:
 			continue
 		}
-		if v := &is.Volumes[i]; v.Restore == nil && v.From == "" && v.Engine == "" {
-			problems = append(problems, Problem{
-				File: "deployments/" + is.Name, Field: clean("volumes." + v.Name),
-				Message: clean(fmt.Sprintf("refused: its data is the one that was restored, and would be out of sight: keep x-jaco-restore: %s, or write x-jaco-restore: %s to go on with what was there before",
-					old.Restore, restoreNone)),
-			})
-		}
+		problems = append(problems, Problem{File: "deployments/" + is.Name, Field: clean("volumes." + v.Name), Message: clean(message)})
 	}
 	return problems
 }

@@ -94,6 +94,26 @@ func TestTakeOver(t *testing.T) {
 	b.wantVolume("allowed by root", "new", "jaco_old_data")
 }
 
+// TestRestoreIntoAnotherDeployment checks that each restore of another team's backup needs that
+// team's approval, and that later changes to the file do not.
+func TestRestoreIntoAnotherDeployment(t *testing.T) {
+	const file = "deployments/new/compose.yaml"
+	restore := func(backup string) string {
+		return volumeFile("x-jaco-restore: {backup: " + backup + ", volume: old/data}")
+	}
+	b, bob := newTeams(t)
+	b.claim(b.commit(bob, map[string]string{file: restore("latest")}), nil)
+	b.wantVolume("by bob", "new", `refused: it restores a backup of the volume "old/data"`)
+	b.claim(b.commit(b.alice, map[string]string{file: restore("latest") + "# by alice\n"}), nil)
+	b.claim(b.commit(bob, map[string]string{file: strings.Replace(restore("latest"), "web:1", "web:2", 1)}), nil)
+	b.wantVolume("approved by alice, changed by bob", "new", "jaco_new_data.latest-")
+	if b.image("new") != "web:2" {
+		t.Errorf("new runs %s", b.image("new"))
+	}
+	b.claim(b.commit(bob, map[string]string{file: restore("2026-12-19T03:15")}), nil)
+	b.wantVolume("another backup by bob", "new", "refused")
+}
+
 // TestTakeOverOnward: who has the data hands it on, although it is named after
 // another team's folder.
 func TestTakeOverOnward(t *testing.T) {
