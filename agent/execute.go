@@ -145,6 +145,9 @@ func (x *executor) start(ctx, run context.Context, a action) (d done) {
 	if err == nil {
 		err = x.prepareVolumes(ctx, &a, volumes)
 	}
+	if err == nil {
+		err = x.checkSources(ctx, &spec)
+	}
 	if err == nil && a.again && a.container == nil { // it may have to go on waiting, and needs none for that
 		err = x.alone(ctx, &a, &spec, "")
 	}

@@ -83,19 +83,10 @@ func (e *Engine) MarkVolume(ctx context.Context, name string, mark agent.CopyMar
 	return atomicfile.Write(filepath.Join(filepath.Dir(path), markFile), data)
 }
 
-// isMounted reports whether something is mounted at a path.
+// isMounted reports whether a file system is mounted at a path.
 func isMounted(path string) bool {
-	table, err := os.ReadFile("/proc/self/mountinfo")
-	if err != nil {
-		return false
-	}
-	for line := range strings.Lines(string(table)) {
-		const mountPoint = 4
-		if fields := strings.Fields(line); len(fields) > mountPoint && fields[mountPoint] == path {
-			return true
-		}
-	}
-	return false
+	table, err := readMountTable()
+	return err == nil && table.has(path)
 }
 
 // Pause implements agent.DataEngine.

@@ -20,6 +20,7 @@ import (
 	"path"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	cerrdefs "github.com/containerd/errdefs"
@@ -39,6 +40,8 @@ const DefaultHost = "unix:///var/run/docker.sock"
 type Engine struct {
 	api     *client.Client
 	cluster string
+	// legacyRootsGone is set once the engine is known to have no legacy root volume.
+	legacyRootsGone atomic.Bool
 }
 
 var _ agent.Engine = (*Engine)(nil)
@@ -141,9 +144,10 @@ func (e *Engine) Start(ctx context.Context, id string) error {
 	return translate(err)
 }
 
-// Stop implements agent.Engine. Signal and grace period are the container's
-// own: this API version takes no signal.
+// Stop implements agent.Engine. It uses the signal and grace period that the container was
+// created with, because API 1.41 accepts no signal here.
 func (e *Engine) Stop(ctx context.Context, id string) error {
+	e.beforeUnmount(ctx)
 	_, err := e.api.ContainerStop(ctx, id, client.ContainerStopOptions{})
 	return translate(err)
 }
@@ -182,6 +186,7 @@ func (e *Engine) Remove(ctx context.Context, id string) error {
 
 // Destroy implements agent.Engine.
 func (e *Engine) Destroy(ctx context.Context, id string) error {
+	e.beforeUnmount(ctx)
 	err := e.remove(ctx, id, true)
 	if cerrdefs.IsConflict(err) {
 		return nil // as above

@@ -28,9 +28,12 @@ const rootOptions = "rbind,rslave"
 
 // rootVolume returns the name of the volume for a root. The engine never changes the options of
 // an existing volume, so the name must change whenever rootOptions does.
-func rootVolume(root string) string {
-	sum := sha256.Sum256([]byte(root))
-	return "jaco-root-" + hex.EncodeToString(sum[:8])
+func rootVolume(root string) string { return "jaco-root-" + pathHash(root) }
+
+// pathHash returns a short name for a path. Volume and file names on existing nodes depend on it.
+func pathHash(path string) string {
+	sum := sha256.Sum256([]byte(path))
+	return hex.EncodeToString(sum[:8])
 }
 
 // belowRoot is a path as seen from the folder above it.

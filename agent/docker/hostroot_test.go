@@ -3,7 +3,9 @@ package docker
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
+	"log/slog"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -11,6 +13,8 @@ import (
 	"testing"
 
 	"github.com/moby/moby/api/types/volume"
+	"github.com/moby/moby/client"
+	"golang.org/x/sys/unix"
 
 	"github.com/jaco-sh/jaco/agent"
 	"github.com/jaco-sh/jaco/desired"
@@ -101,5 +105,65 @@ func TestRootVolumeIsSlave(t *testing.T) {
 	}
 	if v := <-created; v.DriverOpts["o"] != "rbind,rslave" || strings.HasPrefix(v.Name, "jaco-host-") {
 		t.Errorf("created volume %s with options %v", v.Name, v.DriverOpts)
+	}
+}
+
+// TestLiveHostRootKeepsMounts stops a container that has a root volume, of this version and of an
+// earlier one, and checks that a disk below the root is still mounted on the host.
+func TestLiveHostRootKeepsMounts(t *testing.T) {
+	e := live(t)
+	if e.minor() < subpathSince {
+		t.Skip("on purpose: root volumes need Docker 26")
+	}
+	root := t.TempDir()
+	disk := filepath.Join(root, "disk")
+	for _, dir := range []string{root, disk} {
+		if err := errors.Join(os.MkdirAll(dir, 0o755), unix.Mount("test", dir, "tmpfs", 0, "")); err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() { unix.Unmount(dir, unix.MNT_DETACH) })
+		if err := unix.Mount("", dir, "", unix.MS_SHARED, ""); err != nil {
+			t.Fatal(err)
+		}
+	}
+	t.Cleanup(func() { _ = e.RemoveVolume(context.WithoutCancel(t.Context()), rootVolume(root)) })
+	network := e.network(t, "a")
+	stop := func(id string) {
+		t.Helper()
+		// Through the API, as docker stop does, so that Engine.Stop cannot help.
+		if _, err := e.api.ContainerStop(t.Context(), id, client.ContainerStopOptions{}); err != nil {
+			t.Fatal(err)
+		}
+		if err := e.Remove(t.Context(), id); err != nil || !isMounted(disk) {
+			t.Fatalf("the disk is mounted: %t; error %v", isMounted(disk), err)
+		}
+	}
+
+	spec := e.spec("current", network)
+	spec.Container.Mounts = []desired.Mount{{Kind: desired.BindMount, Source: disk + "/pg", Target: "/data"}}
+	spec.HostRoots = map[string]string{disk + "/pg": root}
+	stop(e.run(t, spec).ID)
+
+	legacy := legacyRootPrefix + pathHash(root)
+	_, err := e.api.VolumeCreate(t.Context(), client.VolumeCreateOptions{
+		Name: legacy, DriverOpts: map[string]string{"type": "none", "o": "rbind", "device": root},
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	spec = e.spec("legacy", network)
+	spec.Volumes = map[string]string{"root": legacy}
+	spec.Container.Mounts = []desired.Mount{{Kind: desired.VolumeMount, Volume: "root", Subpath: "disk/pg", NoCopy: true, Target: "/data"}}
+	id := e.run(t, spec).ID
+	if left, err := e.retireLegacyRoots(t.Context()); left != 1 || err != nil {
+		t.Fatalf("%d legacy volumes while one is in use, error %v", left, err)
+	}
+	stop(id)
+	e.RetireLegacyRoots(t.Context(), slog.New(slog.DiscardHandler))
+	if err := e.FindVolume(t.Context(), legacy); !errors.Is(err, agent.ErrNotFound) {
+		t.Errorf("the unused legacy volume: %v, want not found", err)
+	}
+	if _, err := os.Stat(disk + "/pg"); err != nil {
+		t.Error(err)
 	}
 }

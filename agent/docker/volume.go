@@ -5,8 +5,11 @@ import (
 	"errors"
 	"io"
 	"io/fs"
+	"maps"
 	"os"
 	"path/filepath"
+	"slices"
+	"strings"
 	"syscall"
 
 	cerrdefs "github.com/containerd/errdefs"
@@ -29,8 +32,23 @@ func (e *Engine) EnsureVolume(ctx context.Context, v agent.Volume) error {
 	if v.External {
 		return e.FindVolume(ctx, v.Name)
 	}
-	_, err := e.api.VolumeCreate(ctx, client.VolumeCreateOptions{Name: v.Name, Driver: v.Driver, DriverOpts: v.Options, Labels: v.Labels})
+	_, err := e.api.VolumeCreate(ctx, client.VolumeCreateOptions{Name: v.Name, Driver: v.Driver, DriverOpts: driverOptions(v), Labels: v.Labels})
 	return translate(err)
+}
+
+// driverOptions returns the options to create a volume with. A recursive bind that names no
+// propagation mode becomes a slave, for the reason given at rootOptions.
+func driverOptions(v agent.Volume) map[string]string {
+	options := strings.Split(v.Options["o"], ",")
+	namesPropagation := slices.ContainsFunc(options, func(option string) bool {
+		return slices.Contains([]string{"shared", "slave", "private", "unbindable"}, strings.TrimPrefix(option, "r"))
+	})
+	if v.Driver != "" && v.Driver != "local" || !slices.Contains(options, "rbind") || namesPropagation {
+		return v.Options
+	}
+	out := maps.Clone(v.Options)
+	out["o"] += ",rslave"
+	return out
 }
 
 // ListVolumes implements agent.Engine.

@@ -6,6 +6,8 @@ import (
 	"testing"
 
 	"github.com/moby/moby/api/types/volume"
+
+	"github.com/jaco-sh/jaco/agent"
 )
 
 func TestIsEmpty(t *testing.T) {
@@ -27,6 +29,21 @@ func TestIsEmpty(t *testing.T) {
 	for name, tt := range tests {
 		if got := isEmpty(tt.volume); got != tt.want {
 			t.Errorf("%s: empty is %t", name, got)
+		}
+	}
+}
+
+func TestDriverOptions(t *testing.T) {
+	for _, tt := range []struct{ driver, options, want string }{
+		{"", "rbind", "rbind,rslave"},
+		{"local", "ro,rbind", "ro,rbind,rslave"},
+		{"local", "rbind,rprivate", "rbind,rprivate"},
+		{"local", "bind", "bind"},
+		{"plugin", "rbind", "rbind"},
+	} {
+		v := agent.Volume{Driver: tt.driver, Options: map[string]string{"o": tt.options}}
+		if got := driverOptions(v)["o"]; got != tt.want || v.Options["o"] != tt.options {
+			t.Errorf("driver %q, o=%s: got %s, want %s; the input is now %s", tt.driver, tt.options, got, tt.want, v.Options["o"])
 		}
 	}
 }

@@ -174,7 +174,7 @@ func (m *member) openAgent() (err error) {
 		return err
 	}
 	m.agent, err = agent.New(agent.Deps{
-		Engine: m.engine, State: agentState{m.sound}, Views: soundViews{m.sound}, Reporter: &reporter{member: m}, Requested: m.checkRequest, Gate: m.feed, Traffic: releaser{m},
+		Engine: m.agentEngine(), State: agentState{m.sound}, Views: soundViews{m.sound}, Reporter: &reporter{member: m}, Requested: m.checkRequest, Gate: m.feed, Traffic: releaser{m},
 		Keys: m.units, SecretFiles: m.machine.Memory(m.secretsDirectory()), Files: checkout.New(filepath.Join(m.config.DataDir, "files")),
 		LastLines: m.machine.Memory(m.linesDirectory()), SavedLogs: m.savedLogs(),
 		Archive: m.machine.Archive(ArchiveConfig{
@@ -216,7 +216,7 @@ func (m *member) Run(ctx context.Context) error {
 	for _, part := range []func(context.Context) error{
 		m.control.Run, m.peers.Run, m.consensus.Run, m.verifier.Run, m.agent.Run, m.serveMembers, m.lead,
 		(&heartbeats{member: m}).run, m.awaitCurrent, m.watchMembers, m.syncOwn, m.passPokes, m.fetchSegments, m.renew, m.reportMisbehaviour, m.feed.run,
-		m.certificates.serve, m.certificates.keepSealed, m.awaitReopen, m.tellLost, m.upgrade, m.recordUsage,
+		m.certificates.serve, m.certificates.keepSealed, m.awaitReopen, m.tellLost, m.upgrade, m.recordUsage, m.adoptHostMounts,
 	} {
 		group.Go(func() error { return part(partsContext) })
 	}

@@ -1,0 +1,93 @@
+package docker
+
+import (
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+)
+
+// mountEntry is one line of the kernel's mount table.
+type mountEntry struct {
+	point  string
+	shared bool // mounts and unmounts below it propagate to its peers
+}
+
+type mountTable []mountEntry
+
+// unescapePath decodes a path in mountinfo or fstab.
+var unescapePath = strings.NewReplacer(`\040`, " ", `\011`, "\t", `\012`, "\n", `\134`, `\`).Replace
+
+// readMountTable returns the mounts of the calling thread's namespace.
+func readMountTable() (mountTable, error) {
+	text, err := os.ReadFile("/proc/thread-self/mountinfo")
+	if err != nil {
+		return nil, err
+	}
+	const pointField, firstOptionalField = 4, 6
+	var table mountTable
+	for line := range strings.Lines(string(text)) {
+		head, _, _ := strings.Cut(line, " - ")
+		fields := strings.Split(head, " ")
+		if len(fields) < firstOptionalField {
+			continue
+		}
+		table = append(table, mountEntry{
+			point:  unescapePath(fields[pointField]),
+			shared: slices.ContainsFunc(fields[firstOptionalField:], func(f string) bool { return strings.HasPrefix(f, "shared:") }),
+		})
+	}
+	return table, nil
+}
+
+// has reports whether a file system is mounted at exactly this path.
+func (t mountTable) has(point string) bool {
+	return slices.ContainsFunc(t, func(m mountEntry) bool { return m.point == point })
+}
+
+// isWithin reports whether path is dir or lies below it. Both must be clean and absolute.
+func isWithin(path, dir string) bool {
+	return path == dir || dir == "/" || strings.HasPrefix(path, dir+"/")
+}
+
+// readFstab returns the mount points that an fstab file declares. A missing file declares none.
+func readFstab(path string) ([]string, error) {
+	text, err := os.ReadFile(path)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	}
+	var points []string
+	for line := range strings.Lines(string(text)) {
+		fields := strings.Fields(line)
+		if len(fields) >= 3 && !strings.HasPrefix(fields[0], "#") && filepath.IsAbs(fields[1]) && fields[2] != "swap" && fields[2] != "ignore" {
+			points = append(points, filepath.Clean(unescapePath(fields[1])))
+		}
+	}
+	return points, err
+}
+
+// maxLinks is the kernel's limit on symbolic links in one path.
+const maxLinks = 40
+
+// resolvePath follows the symbolic links in an absolute path and returns the result, and the
+// location of each link. Unlike filepath.EvalSymlinks it accepts a path that does not exist.
+func resolvePath(path string) (resolved string, links []string) {
+	resolved = "/"
+	for rest := strings.Split(path, "/"); len(rest) > 0; {
+		next := filepath.Join(resolved, rest[0])
+		rest = rest[1:]
+		target, err := os.Readlink(next)
+		if err != nil || len(links) == maxLinks {
+			resolved = next
+			continue
+		}
+		links = append(links, next)
+		if filepath.IsAbs(target) {
+			resolved = "/"
+		}
+		rest = append(strings.Split(target, "/"), rest...)
+	}
+	return resolved, links
+}

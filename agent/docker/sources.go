@@ -1,0 +1,280 @@
+package docker
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	cerrdefs "github.com/containerd/errdefs"
+	"github.com/moby/moby/api/types/volume"
+	"github.com/moby/moby/client"
+
+	"github.com/jaco-sh/jaco/agent"
+	"github.com/jaco-sh/jaco/cluster/atomicfile"
+	"github.com/jaco-sh/jaco/desired"
+)
+
+// Sources checks that the disks under the bind sources of a container are mounted. Without the
+// check, the engine would start the container on an empty directory of the disk below.
+//
+// A path counts as a mount point if /etc/fstab lists it, or if it was a mount point above a bind
+// source at an earlier start. Each remembered mount point is a file that an operator can remove.
+type Sources struct {
+	engine *Engine
+	dir    string // holds the remembered mount points
+	fstab  string
+}
+
+var _ agent.SourceChecker = (*Sources)(nil)
+
+// Sources returns a checker that remembers mount points in dir.
+func (e *Engine) Sources(dir string) *Sources {
+	return &Sources{engine: e, dir: dir, fstab: "/etc/fstab"}
+}
+
+// CheckSources implements agent.SourceChecker.
+func (s *Sources) CheckSources(ctx context.Context, spec agent.ContainerSpec) error {
+	var sources []string
+	for _, m := range spec.Container.Mounts {
+		switch {
+		case m.Kind == desired.BindMount:
+			sources = append(sources, m.Source)
+		case m.Kind == desired.VolumeMount && m.Volume != "":
+			// The options of the existing volume apply, and they may differ from the file's.
+			res, err := s.engine.api.VolumeInspect(ctx, spec.Volumes[m.Volume], client.VolumeInspectOptions{})
+			if err != nil {
+				return fmt.Errorf("inspect volume %s: %w", spec.Volumes[m.Volume], translate(err))
+			}
+			if device := boundPath(res.Volume); device != "" {
+				sources = append(sources, device)
+			}
+		}
+	}
+	if len(sources) == 0 {
+		return nil
+	}
+	host, err := s.inspectHost(ctx, sources)
+	if err != nil {
+		return err
+	}
+	remembered, err := s.remembered()
+	if err != nil {
+		return err
+	}
+	for _, source := range sources {
+		missing := func(point string) bool { return host.dependsOn(source, point) && !host.mounts.has(point) }
+		if i := slices.IndexFunc(host.fstab, missing); i >= 0 {
+			return fmt.Errorf("bind source %s is on %s, which is not mounted: mount it, or if the data has moved, remove that entry from %s",
+				source, host.fstab[i], s.fstab)
+		}
+		if i := slices.IndexFunc(remembered, missing); i >= 0 {
+			return fmt.Errorf("bind source %s is on %s, which is not mounted: mount it, or if the data has moved, run rm %s",
+				source, remembered[i], s.fileOf(remembered[i]))
+		}
+	}
+	for _, source := range sources {
+		if root := spec.HostRoots[source]; root != "" {
+			if err := s.checkRootVolume(ctx, source, root); err != nil {
+				return err
+			}
+		}
+	}
+	return s.remember(host, sources, remembered)
+}
+
+// checkRootVolume checks that a root volume that is already mounted shows the disk of a source. On
+// a host whose mounts are not shared, it lacks the disks that were mounted after it.
+func (s *Sources) checkRootVolume(ctx context.Context, source, root string) error {
+	res, err := s.engine.api.VolumeInspect(ctx, rootVolume(root), client.VolumeInspectOptions{})
+	if cerrdefs.IsNotFound(err) {
+		return nil
+	}
+	if err != nil {
+		return fmt.Errorf("inspect volume %s: %w", rootVolume(root), translate(err))
+	}
+	host, err := s.inspectHost(ctx, []string{source, root, res.Volume.Mountpoint})
+	if err != nil {
+		return err
+	}
+	root, mirror := host.resolved(root), host.resolved(res.Volume.Mountpoint)
+	if !host.mounts.has(mirror) {
+		return nil
+	}
+	for _, m := range host.mounts {
+		if isWithin(m.point, root) && host.dependsOn(source, m.point) && !host.mounts.has(filepath.Join(mirror, belowRoot(m.point, root))) {
+			return fmt.Errorf("bind source %s is on %s, which was mounted after volume %s and is not visible in it: stop the containers that use the volume (docker ps --filter volume=%[3]s)",
+				source, m.point, res.Volume.Name)
+		}
+	}
+	return nil
+}
+
+// RememberRunning remembers the mount points under the bind sources of the cluster's running
+// containers, which an earlier version may have started.
+func (s *Sources) RememberRunning(ctx context.Context) error {
+	containers, err := s.engine.Mounted(ctx)
+	if err != nil {
+		return err
+	}
+	volumes, err := s.engine.api.VolumeList(ctx, client.VolumeListOptions{})
+	if err != nil {
+		return translate(err)
+	}
+	devices := map[string]string{}
+	for _, v := range volumes.Items {
+		devices[v.Name] = boundPath(v)
+	}
+	var sources []string
+	for _, c := range containers {
+		if c.Labels[agent.LabelCluster] != s.engine.cluster || c.Status != agent.StatusRunning {
+			continue
+		}
+		for _, m := range c.Mounts {
+			switch device := devices[m.Volume]; {
+			case m.Volume == "":
+				sources = append(sources, m.Source)
+			case device != "":
+				subpath, err := s.engine.subpathAt(ctx, c.ID, m.Target)
+				if err != nil {
+					return err
+				}
+				sources = append(sources, filepath.Join(device, subpath))
+			}
+		}
+	}
+	if len(sources) == 0 {
+		return nil
+	}
+	host, err := s.inspectHost(ctx, sources)
+	if err != nil {
+		return err
+	}
+	remembered, err := s.remembered()
+	if err != nil {
+		return err
+	}
+	return s.remember(host, sources, remembered)
+}
+
+// subpathAt returns the subpath of the volume that a container has mounted at target, if any.
+func (e *Engine) subpathAt(ctx context.Context, id, target string) (string, error) {
+	res, err := e.api.ContainerInspect(ctx, id, client.ContainerInspectOptions{})
+	if err != nil || res.Container.HostConfig == nil {
+		return "", translate(err)
+	}
+	for _, m := range res.Container.HostConfig.Mounts {
+		if m.Target == target && m.VolumeOptions != nil {
+			return m.VolumeOptions.Subpath, nil
+		}
+	}
+	return "", nil
+}
+
+// boundPath returns the host path that a volume binds with driver_opts, or "" for other volumes.
+func boundPath(v volume.Volume) string {
+	options := strings.Split(v.Options["o"], ",")
+	if v.Driver != "local" || !filepath.IsAbs(v.Options["device"]) || !slices.Contains(options, "bind") && !slices.Contains(options, "rbind") {
+		return ""
+	}
+	return v.Options["device"]
+}
+
+// hostState is a snapshot of the host's mounts as the engine sees them.
+type hostState struct {
+	mounts mountTable
+	fstab  []string
+	// paths has, for each source, the symbolic links on its way and then its resolved path.
+	paths map[string][]string
+}
+
+// resolved returns the path of a source without symbolic links.
+func (h *hostState) resolved(source string) string {
+	paths := h.paths[source]
+	return paths[len(paths)-1]
+}
+
+// dependsOn reports whether a source is reached through a mount point.
+func (h *hostState) dependsOn(source, point string) bool {
+	return point != "/" && slices.ContainsFunc(h.paths[source], func(path string) bool { return isWithin(path, point) })
+}
+
+// inspectHost resolves the sources and reads the mount tables. If the engine's namespace is not
+// accessible it uses the daemon's, which receives the host's mounts too.
+func (s *Sources) inspectHost(ctx context.Context, sources []string) (*hostState, error) {
+	inspect := func() (host *hostState, err error) {
+		host = &hostState{paths: map[string][]string{}}
+		for _, source := range sources { // first, because it triggers automounts
+			resolved, links := resolvePath(source)
+			host.paths[source] = append(links, resolved)
+		}
+		if host.mounts, err = readMountTable(); err != nil {
+			return nil, err
+		}
+		host.fstab, err = readFstab(s.fstab)
+		for i, point := range host.fstab {
+			if !host.mounts.has(point) { // do not touch unrelated network file systems, which may hang
+				host.fstab[i], _ = resolvePath(point)
+			}
+		}
+		return host, err
+	}
+	host, err := inEngineNamespace(ctx, s.engine, inspect)
+	if errors.Is(err, errNamespace) {
+		host, err = onNewThread(ctx, inspect)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("check that the disk of bind source %s is mounted: %w", strings.Join(sources, ", "), err)
+	}
+	return host, nil
+}
+
+// mountFileSuffix distinguishes the files of mount points from unfinished writes.
+const mountFileSuffix = ".path"
+
+func (s *Sources) fileOf(point string) string {
+	return filepath.Join(s.dir, pathHash(point)+mountFileSuffix)
+}
+
+// remembered returns the mount points that held a bind source at an earlier start.
+func (s *Sources) remembered() ([]string, error) {
+	files, err := os.ReadDir(s.dir)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return nil, fmt.Errorf("read the remembered mount points: %w", err)
+	}
+	var points []string
+	for _, file := range files {
+		if !strings.HasSuffix(file.Name(), mountFileSuffix) {
+			continue
+		}
+		text, err := os.ReadFile(filepath.Join(s.dir, file.Name()))
+		if err != nil {
+			return nil, fmt.Errorf("read the remembered mount points: %w", err)
+		}
+		if point := strings.TrimSuffix(string(text), "\n"); filepath.IsAbs(point) {
+			points = append(points, point)
+		}
+	}
+	return points, nil
+}
+
+// remember stores the mount points that the sources depend on and that are not known yet.
+func (s *Sources) remember(host *hostState, sources, known []string) error {
+	for _, m := range host.mounts {
+		if slices.Contains(known, m.point) || !slices.ContainsFunc(sources, func(source string) bool { return host.dependsOn(source, m.point) }) {
+			continue
+		}
+		err := os.MkdirAll(s.dir, 0o700)
+		if err == nil {
+			err = atomicfile.Write(s.fileOf(m.point), []byte(m.point+"\n"))
+		}
+		if err != nil {
+			return fmt.Errorf("remember mount point %s: %w", m.point, err)
+		}
+	}
+	return nil
+}

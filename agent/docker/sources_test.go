@@ -1,0 +1,145 @@
+package docker
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/moby/moby/api/types/container"
+	"github.com/moby/moby/api/types/mount"
+
+	"github.com/jaco-sh/jaco/agent"
+	"github.com/jaco-sh/jaco/desired"
+)
+
+const mountDisk = "mount -t tmpfs disk 'mnt/my disk' && mkdir 'mnt/my disk/pg'"
+
+// sourcesHost returns a host with a disk at "mnt/my disk", and a checker for it.
+func sourcesHost(t *testing.T) (*fakeHost, *Sources) {
+	t.Helper()
+	h := newFakeHost(t)
+	h.sh("mkdir -p 'mnt/my disk' && " + mountDisk)
+	s := h.Sources(filepath.Join(t.TempDir(), "mounts"))
+	s.fstab = filepath.Join(h.dir, "fstab")
+	return h, s
+}
+
+// bind returns a container that binds a path below dir, through a root unless that is empty.
+func (h *fakeHost) bind(source, root string) agent.ContainerSpec {
+	var spec agent.ContainerSpec
+	source = filepath.Join(h.dir, source)
+	spec.Container.Mounts = []desired.Mount{{Kind: desired.BindMount, Source: source, Target: "/data"}}
+	if root != "" {
+		spec.HostRoots = map[string]string{source: filepath.Join(h.dir, root)}
+	}
+	return spec
+}
+
+// wantCheck checks the sources and returns the error's text, which must contain want. An empty
+// want expects no error.
+func wantCheck(t *testing.T, s *Sources, spec agent.ContainerSpec, want string) string {
+	t.Helper()
+	var got string
+	if err := s.CheckSources(t.Context(), spec); err != nil {
+		got = err.Error()
+	}
+	if (got == "") != (want == "") || !strings.Contains(got, want) {
+		t.Fatalf("error %q, want %q", got, want)
+	}
+	return got
+}
+
+func TestUnmountedDisk(t *testing.T) {
+	for name, build := range map[string]func(*fakeHost) agent.ContainerSpec{
+		"bind":        func(h *fakeHost) agent.ContainerSpec { return h.bind("mnt/my disk/pg", "") },
+		"mount point": func(h *fakeHost) agent.ContainerSpec { return h.bind("mnt/my disk", "") },
+		"below root":  func(h *fakeHost) agent.ContainerSpec { return h.bind("mnt/my disk/pg", "mnt") },
+		"link to the disk": func(h *fakeHost) agent.ContainerSpec {
+			h.sh(`ln -s "$PWD/mnt/my disk/pg" link`)
+			return h.bind("link", "")
+		},
+		"link on the disk": func(h *fakeHost) agent.ContainerSpec {
+			h.sh("mkdir other && ln -s ../../other 'mnt/my disk/link'")
+			return h.bind("mnt/my disk/link", "")
+		},
+		"driver_opts": func(h *fakeHost) agent.ContainerSpec {
+			spec := agent.ContainerSpec{Volumes: map[string]string{"data": h.addVolume("jaco_shop_data", "bind", "mnt/my disk").Name}}
+			spec.Container.Mounts = []desired.Mount{{Kind: desired.VolumeMount, Volume: "data", Target: "/data"}}
+			return spec
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			h, s := sourcesHost(t)
+			spec := build(h)
+			wantCheck(t, s, spec, "")
+			h.sh("umount 'mnt/my disk'")
+			s = &Sources{engine: s.engine, dir: s.dir, fstab: s.fstab} // as after a reboot
+			wantCheck(t, s, spec, "/mnt/my disk, which is not mounted")
+			wantCheck(t, s, h.bind("mnt/my disk2", ""), "")
+			wantCheck(t, s, h.bind("mnt", ""), "")
+			h.sh(mountDisk)
+			wantCheck(t, s, spec, "")
+
+			// The operator moves the data for good, and follows the advice.
+			h.sh("umount 'mnt/my disk'")
+			_, file, _ := strings.Cut(wantCheck(t, s, spec, "run rm "), "run rm ")
+			if err := os.Remove(file); err != nil {
+				t.Fatal(err)
+			}
+			wantCheck(t, s, spec, "")
+		})
+	}
+}
+
+// TestUnmountedDiskInFstab covers a first start, for which nothing is remembered.
+func TestUnmountedDiskInFstab(t *testing.T) {
+	h, s := sourcesHost(t)
+	h.sh(`umount 'mnt/my disk' && ln -s mnt link && printf '%s\n' "#/dev/sdc $PWD/old ext4" "/dev/sda / ext4" "/dev/sdd $PWD/old swap" "/dev/sdb $PWD/link/my\\040disk/ ext4 nofail 0 2" >fstab`)
+	spec := h.bind("mnt/my disk/pg", "")
+	wantCheck(t, s, spec, "remove that entry from "+s.fstab)
+	wantCheck(t, s, h.bind("old/pg", ""), "")
+	h.sh(mountDisk)
+	wantCheck(t, s, spec, "")
+}
+
+func TestDiskMountedAfterRootVolume(t *testing.T) {
+	for propagation, want := range map[string]string{"shared": "", "private": "is not visible in it"} {
+		t.Run(propagation, func(t *testing.T) {
+			h, s := sourcesHost(t)
+			h.sh("umount 'mnt/my disk' && mount --make-" + propagation + " .")
+			v := h.addVolume(rootVolume(filepath.Join(h.dir, "mnt")), rootOptions, "mnt")
+			h.mountVolume(v)
+			h.sh(mountDisk)
+			spec := h.bind("mnt/my disk", "mnt")
+			wantCheck(t, s, spec, want)
+			h.unmountVolume(v)
+			wantCheck(t, s, spec, "")
+		})
+	}
+}
+
+// TestRememberRunning covers containers that were started before the daemon remembered mount points.
+func TestRememberRunning(t *testing.T) {
+	h, s := sourcesHost(t)
+	h.sh("for disk in rooted foreign; do mkdir mnt/$disk && mount -t tmpfs disk mnt/$disk; done")
+	root := h.addVolume("root", "rbind", "mnt")
+	ours := &container.Config{Labels: map[string]string{agent.LabelCluster: h.cluster}}
+	h.mu.Lock()
+	h.containers = []container.InspectResponse{
+		{ID: "plain", Config: ours, Mounts: []container.MountPoint{{Type: mount.TypeBind, Source: h.dir + "/mnt/my disk/pg"}}},
+		{ID: "foreign", Config: &container.Config{}, Mounts: []container.MountPoint{{Type: mount.TypeBind, Source: h.dir + "/mnt/foreign"}}},
+		{
+			ID: "rooted", Config: ours, Mounts: []container.MountPoint{{Type: mount.TypeVolume, Name: root.Name, Destination: "/data"}},
+			HostConfig: &container.HostConfig{Mounts: []mount.Mount{{Target: "/data", VolumeOptions: &mount.VolumeOptions{Subpath: "rooted/pg"}}}},
+		},
+	}
+	h.mu.Unlock()
+	if err := s.RememberRunning(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	h.sh("umount mnt/*")
+	wantCheck(t, s, h.bind("mnt/my disk/pg", ""), "not mounted")
+	wantCheck(t, s, h.bind("mnt/rooted/pg", "mnt"), "not mounted")
+	wantCheck(t, s, h.bind("mnt/foreign", ""), "")
+}

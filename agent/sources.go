@@ -1,0 +1,29 @@
+package agent
+
+import (
+	"context"
+	"time"
+)
+
+// SourceChecker is implemented by an Engine that can check the host paths of a container.
+type SourceChecker interface {
+	// CheckSources returns an error with a remedy if a bind source of the container, or the path
+	// that one of its volumes binds, is on a disk that is not mounted. The volumes must exist.
+	CheckSources(ctx context.Context, spec ContainerSpec) error
+}
+
+// mountRetryDelay is how long a replica waits before its bind sources are checked again.
+const mountRetryDelay = 5 * time.Second
+
+// checkSources makes a start wait while the disk of a bind source is not mounted. The replica does
+// not fail, so it keeps its node and starts as soon as the disk is back.
+func (x *executor) checkSources(ctx context.Context, spec *ContainerSpec) error {
+	checker, ok := x.engine.(SourceChecker)
+	if !ok {
+		return nil
+	}
+	if err := x.do(ctx, 0, func(ctx context.Context) error { return checker.CheckSources(ctx, *spec) }); err != nil {
+		return &laterError{at: time.Now().Add(mountRetryDelay), err: &closedError{err}}
+	}
+	return nil
+}

@@ -1,0 +1,58 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"path/filepath"
+	"sync"
+	"time"
+
+	"github.com/jaco-sh/jaco/agent"
+	"github.com/jaco-sh/jaco/agent/docker"
+)
+
+// engineRetryDelay is the time between attempts to reach an engine that has not started yet.
+const engineRetryDelay = 5 * time.Second
+
+// mountPointsDirectory holds the mount points that bind sources were on.
+func (m *member) mountPointsDirectory() string { return filepath.Join(m.config.DataDir, "mounts") }
+
+// checkedEngine is a Docker engine that also implements agent.SourceChecker.
+type checkedEngine struct {
+	*docker.Engine
+	agent.SourceChecker
+}
+
+// agentEngine returns the engine for the agent. A real engine gets the check for unmounted disks.
+func (m *member) agentEngine() agent.Engine {
+	if engine, ok := m.engine.(*docker.Engine); ok {
+		return checkedEngine{engine, engine.Sources(m.mountPointsDirectory())}
+	}
+	return m.engine
+}
+
+// adoptHostMounts protects the host mounts of containers that an earlier version started. It
+// returns when that is done.
+func (m *member) adoptHostMounts(ctx context.Context) error {
+	engine, ok := m.engine.(*docker.Engine)
+	if !ok {
+		return nil
+	}
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	wg.Go(func() { engine.RetireLegacyRoots(ctx, m.logger) })
+	for {
+		err := engine.Sources(m.mountPointsDirectory()).RememberRunning(ctx)
+		if err == nil || ctx.Err() != nil {
+			return nil
+		}
+		// ErrNotFound means that a container was removed in the meantime.
+		if !errors.Is(err, agent.ErrUnavailable) && !errors.Is(err, agent.ErrNotFound) {
+			m.logger.Warn("cannot record the mount points of running containers; they are recorded at each container's next start", "error", err)
+			return nil
+		}
+		if !pause(ctx, engineRetryDelay) {
+			return nil
+		}
+	}
+}
