@@ -22,6 +22,7 @@ type Memory struct {
 	files map[string]*jacov1.CopyEntry
 	// hashes are those of all blocks of large files, as this node has them.
 	hashes map[string][]byte
+	stalls int // passes that ended with ErrStalled
 }
 
 const (
@@ -51,10 +52,11 @@ type Pass struct {
 	Received int64 // bytes that had changed
 }
 
-// Pull makes one pass into a directory that nobody else uses. open begins the stream, which ends with its
-// context. told is called with how many bytes are done, and with all that there are.
+// Pull makes one pass into a directory that nothing else uses. open starts the stream, which must end
+// with its context. told receives the bytes done and the total. Pull returns when the stream breaks
+// or stalls (ErrStalled), and when ctx ends.
 //
-// What an error leaves behind is no copy of anything, but a good start for the next pass.
+// After a failed pass the directory is incomplete, and the next pass continues from it.
 func Pull(ctx context.Context, directory string, of Of, open func(context.Context) (Requests, error), memory *Memory, told func(done, all int64)) (Pass, error) {
 	t, err := openTree(directory)
 	if err != nil {
@@ -66,13 +68,29 @@ func Pull(ctx context.Context, directory string, of Of, open func(context.Contex
 		return Pass{}, fmt.Errorf("open the copy: %w", err)
 	}
 	defer func() { _ = root.Close() }() // it only read names
-	group, ctx := errgroup.WithContext(ctx)
+	watched, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	timeout := pullTimeout << min(memory.stalls, maxDoublings)
+	dog := newWatchdog(timeout+firstResponseDelay, cancel)
+	explain := func(err error) error {
+		switch cause := context.Cause(watched); {
+		case errors.Is(cause, ErrStalled):
+			memory.stalls++
+			return cause
+		case errors.Is(err, unix.ENOSPC) || errors.Is(err, unix.EDQUOT):
+			return fmt.Errorf("%w: %w", ErrNoSpace, err)
+		}
+		return err
+	}
+	group, ctx := errgroup.WithContext(watched)
+	dog.enter()
 	stream, err := open(ctx)
+	dog.leave()
 	if err != nil {
-		return Pass{}, err
+		return Pass{}, explain(err)
 	}
 	p := &puller{
-		tree: t, root: root, stream: stream, still: of.Last, told: told,
+		tree: t, root: root, stream: watchedRequests{stream, dog, timeout}, watchdog: dog, still: of.Last, told: told,
 		was: memory.files, files: map[string]*jacov1.CopyEntry{}, here: map[string]*jacov1.CopyEntry{}, asked: make(chan *question, listBatch),
 		hadHashes: memory.hashes, hashes: map[string][]byte{},
 	}
@@ -81,14 +99,11 @@ func Pull(ctx context.Context, directory string, of Of, open func(context.Contex
 		if err := p.prepare(&jacov1.CopyBegin{Volume: of.Volume, Generation: of.Generation, Last: of.Last}); err != nil {
 			return err
 		}
-		group.Go(p.ask)
+		group.Go(func() error { return p.ask(ctx) })
 		return p.receive()
 	})
 	if err := group.Wait(); err != nil {
-		if errors.Is(err, unix.ENOSPC) || errors.Is(err, unix.EDQUOT) {
-			err = fmt.Errorf("%w: %w", ErrNoSpace, err)
-		}
-		return Pass{Size: p.size, Received: p.received}, err
+		return Pass{Size: p.size, Received: p.received}, explain(err)
 	}
 	memory.files, memory.hashes = p.files, p.hashes
 	return Pass{Size: p.size, Received: p.received}, nil
@@ -96,11 +111,12 @@ func Pull(ctx context.Context, directory string, of Of, open func(context.Contex
 
 // puller is one pass.
 type puller struct {
-	tree   *tree
-	root   *os.Root
-	stream Requests
-	still  bool
-	told   func(done, all int64)
+	tree     *tree
+	root     *os.Root
+	stream   Requests
+	watchdog *watchdog
+	still    bool
+	told     func(done, all int64)
 
 	list  []*jacov1.CopyEntry          // of the other node
 	named map[string]*jacov1.CopyEntry // the same, by path
@@ -292,16 +308,20 @@ func (p *puller) remember(e *jacov1.CopyEntry) {
 	}
 }
 
-// ask asks for all that may have changed, and says which blocks of it this node has.
-func (p *puller) ask() error {
+// ask requests every file that may have changed, and queues it for receive.
+func (p *puller) ask(ctx context.Context) error {
 	defer close(p.asked)
 	for _, e := range p.list {
 		if p.isFurtherLink(e) || p.isUnchanged(e) {
 			continue
 		}
 		q := &question{CopyEntry: e}
-		p.asked <- q
-		if err := p.askFor(q); err != nil {
+		select {
+		case p.asked <- q:
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+		if err := p.askFor(ctx, q); err != nil {
 			if errors.Is(err, io.EOF) {
 				return nil // the reason comes with what is received
 			}
@@ -311,9 +331,9 @@ func (p *puller) ask() error {
 	return p.stream.CloseSend()
 }
 
-// askFor asks for one file.
-func (p *puller) askFor(q *question) error {
-	hashes, err := p.hashesOf(q)
+// askFor requests one file, with the hashes of the blocks that this node already has.
+func (p *puller) askFor(ctx context.Context, q *question) error {
+	hashes, err := p.hashesOf(ctx, q)
 	if err != nil {
 		return err
 	}
@@ -330,8 +350,8 @@ func (p *puller) askFor(q *question) error {
 	return p.stream.Send(&jacov1.CopyRequest{Want: &jacov1.CopyWant{Path: q.GetPath(), First: first, Hashes: hashes, End: true}})
 }
 
-// hashesOf are those of the blocks that this node has of a file.
-func (p *puller) hashesOf(q *question) ([]byte, error) {
+// hashesOf returns the block hashes of this node's copy of a file.
+func (p *puller) hashesOf(ctx context.Context, q *question) ([]byte, error) {
 	name := string(q.GetPath())
 	has := p.here[name]
 	if kindOf(q.CopyEntry) != unix.S_IFREG || has == nil || has.GetSize() == 0 {
@@ -348,6 +368,10 @@ func (p *puller) hashesOf(q *question) ([]byte, error) {
 	var hashes []byte
 	b := newBlocks(file)
 	for offset := int64(0); ; offset += blockSize {
+		if err := ctx.Err(); err != nil {
+			return nil, err
+		}
+		p.watchdog.progress() // the source cannot respond before it has these hashes
 		block, _, err := b.at(offset, has.GetSize())
 		if err != nil {
 			return nil, fmt.Errorf("read the copy: %w", err)

@@ -2,6 +2,7 @@ package transfer
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -17,12 +18,31 @@ import (
 	jacov1 "github.com/jaco-sh/jaco/proto/jaco/v1"
 )
 
-// Serve answers one pass over the files of a directory: first it lists them all, then it gives
-// what is wanted of each. The first message of the stream has been read. It returns nil once
-// the other node wants no more.
+// Serve answers one pass over the files of a directory: it lists them, then sends the blocks that
+// the other node requests. The caller has read the first message, and must end the stream when
+// Serve returns. Serve returns nil once the other node has no more requests.
 //
-// With still, nobody writes to the files any more.
+// still means that the volume's writers have stopped. Serve then returns ErrStalled if the other
+// node stops responding, so that they can start again.
 func Serve(directory string, still bool, stream Answers) error {
+	if !still {
+		return serve(directory, still, stream)
+	}
+	ctx, cancel := context.WithCancelCause(context.Background())
+	defer cancel(nil)
+	done := make(chan error, 1)
+	go func() { // only the end of the stream can interrupt a blocked call
+		done <- serve(directory, still, watchedAnswers{stream, newWatchdog(serveTimeout, cancel)})
+	}()
+	select {
+	case err := <-done:
+		return err
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+}
+
+func serve(directory string, still bool, stream Answers) error {
 	t, err := openTree(directory)
 	if err != nil {
 		return fmt.Errorf("open the volume: %w", err)
@@ -31,7 +51,7 @@ func Serve(directory string, still bool, stream Answers) error {
 	if err := list(t, still, stream); err != nil {
 		return err
 	}
-	s := &server{tree: t, stream: stream}
+	s := &server{tree: t, stream: stream, keptAlive: time.Now()}
 	defer s.done()
 	for {
 		request, err := stream.Recv()
@@ -84,8 +104,9 @@ func list(t *tree, still bool, stream Answers) error {
 
 // server has the file in hand that is asked for in parts.
 type server struct {
-	tree   *tree
-	stream Answers
+	tree      *tree
+	stream    Answers
+	keptAlive time.Time // when compare last sent a block regardless of its hash
 
 	path   string
 	entry  *jacov1.CopyEntry // nil: there is no file in hand, or it is gone
@@ -128,14 +149,18 @@ func (s *server) answer(want *jacov1.CopyWant) error {
 	return s.end()
 }
 
-// compare sends the blocks that differ from those of the other node. While the last difference is
-// copied a service stands still, so all processors look for it, also those that an idle jacod did not
-// use until now.
+// compare sends the blocks whose hashes differ from the other node's. It uses every processor,
+// because the service is stopped during the last pass. Once per keepAliveInterval it also sends an
+// identical block, so that a large file without changes does not look like a stalled stream.
 func (s *server) compare(hashes []byte) error {
 	first, n := s.next, len(hashes)/hashSize
 	s.next += uint64(n) //nolint:gosec // bounded by wantBlocks
 	if s.blocks == nil || n == 0 {
 		return nil
+	}
+	keepAlive := time.Since(s.keptAlive) >= keepAliveInterval
+	if keepAlive {
+		s.keptAlive = time.Now()
 	}
 	differ := make([]*jacov1.CopyBlock, n)
 	workers := min(runtime.NumCPU(), n)
@@ -149,7 +174,7 @@ func (s *server) compare(hashes []byte) error {
 				if err != nil {
 					return fmt.Errorf("read %q: %w", s.path, err)
 				}
-				if len(block) > 0 && hashOf(block) != [hashSize]byte(hashes[i*hashSize:]) {
+				if len(block) > 0 && (keepAlive && i == 0 || hashOf(block) != [hashSize]byte(hashes[i*hashSize:])) {
 					differ[i] = newBlock(offset, bytes.Clone(block), hole)
 				}
 			}
