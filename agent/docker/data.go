@@ -10,6 +10,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"time"
 
 	cerrdefs "github.com/containerd/errdefs"
 	"github.com/moby/moby/api/pkg/stdcopy"
@@ -107,31 +108,41 @@ func (e *Engine) Unpause(ctx context.Context, id string) error {
 // maxProblems bounds, in bytes, what is kept of a command's standard error.
 const maxProblems = 4096
 
-// Pipe implements agent.DataEngine.
+// Pipe implements agent.DataEngine. out may block for any length of time: it receives the whole
+// output, or Pipe returns an error (see readAhead).
 func (e *Engine) Pipe(ctx context.Context, id string, command []string, in io.Reader, out io.Writer) (status int, problems string, err error) {
 	made, err := e.api.ExecCreate(ctx, id, client.ExecCreateOptions{Cmd: command, AttachStdin: in != nil, AttachStdout: true, AttachStderr: true})
 	if err != nil {
 		return 0, "", translate(err)
 	}
+	started := time.Now()
 	attached, err := e.api.ExecAttach(ctx, made.ID, client.ExecAttachOptions{})
 	if err != nil {
 		return 0, "", translate(err)
 	}
 	defer attached.Close()
-	// Its output ends when it does; the connection knows nothing of ctx.
+	// The hijacked connection does not observe ctx.
 	defer context.AfterFunc(ctx, attached.Close)()
 	fed := make(chan error, 1)
 	if in != nil {
-		go func() { // ends when the command does not read on, or attached is closed
+		go func() { // ends when the command stops reading or attached is closed
 			_, err := io.Copy(attached.Conn, in)
 			fed <- errors.Join(err, attached.CloseWrite())
 		}()
 	}
+	var stream io.Reader = attached.Reader
 	if out == nil {
 		out = io.Discard
+	} else {
+		buffered := newReadAhead(ctx, stream, started, func(ctx context.Context) bool {
+			res, err := e.api.ExecInspect(ctx, made.ID, client.ExecInspectOptions{})
+			return err == nil && res.Running
+		})
+		defer buffered.close()
+		stream = buffered
 	}
 	kept := &tail{most: maxProblems}
-	if _, err := stdcopy.StdCopy(out, kept, attached.Reader); err != nil || ctx.Err() != nil {
+	if _, err := stdcopy.StdCopy(out, kept, stream); err != nil || ctx.Err() != nil {
 		return 0, string(kept.data), first(ctx.Err(), translate(err))
 	}
 	ran, err := e.api.ExecInspect(ctx, made.ID, client.ExecInspectOptions{})
@@ -139,7 +150,7 @@ func (e *Engine) Pipe(ctx context.Context, id string, command []string, in io.Re
 	case err != nil:
 		return 0, string(kept.data), translate(err)
 	case ran.Running:
-		return 0, string(kept.data), errors.New("the command closed its output and runs on")
+		return 0, string(kept.data), errors.New("the command closed its output but is still running")
 	}
 	return ran.ExitCode, string(kept.data), nil
 }
