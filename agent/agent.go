@@ -51,10 +51,18 @@ type Snapshot interface {
 	Volumes() []cluster.Volume
 	// Backup returns what is known of the backups of a volume.
 	Backup(deployment, volume string) (cluster.Backup, bool)
+	// Backups lists the backup records of all volumes.
+	Backups() []cluster.Backup
 	// HasObject reports whether the log has ever brought a commit.
 	HasObject(id signing.Hash) bool
 	// RunRequest returns a request for a run of a job.
 	RunRequest(id cluster.RunID) (cluster.RunRequest, bool)
+	// RunRequests lists the run and backup tags, oldest first.
+	RunRequests() []cluster.RunRequest
+	// BackupResults lists the outcomes of unscheduled backups.
+	BackupResults() []cluster.BackupResult
+	// Services lists the scheduler's service records.
+	Services() []cluster.Service
 }
 
 var _ Snapshot = (*cluster.Snapshot)(nil)
@@ -82,6 +90,9 @@ type Reporter interface {
 	Volumes(ctx context.Context, r *cluster.ReportVolumes) error
 	// Backup proposes what came of a backup. It may be called at the same time as the others.
 	Backup(ctx context.Context, r *cluster.ReportBackup) error
+	// BackupResult proposes the outcome of an unscheduled backup. It may be called at the same time
+	// as the others.
+	BackupResult(ctx context.Context, r *cluster.ReportBackupResult) error
 	// Copy proposes how a copy gets on that this node gets of a volume, and returns once the state
 	// that the agent reads has it. It may be called at the same time as the others.
 	Copy(ctx context.Context, r *cluster.ReportCopy) error
@@ -107,8 +118,8 @@ type Deps struct {
 	State    State
 	Views    Views
 	Reporter Reporter
-	// Requested says why a request for a run counts for nothing by this node's own trust.
-	// Default: none counts.
+	// Requested verifies a run or backup tag under this node's own trust. By default, every tag
+	// is refused.
 	Requested func(*cluster.RunRequest) error
 	// Gate is the mesh, which holds containers back.
 	Gate Gate
@@ -225,6 +236,8 @@ func (c Config) Validate() error {
 
 // Agent runs this node's replicas.
 type Agent struct {
+	demands *demands // set by Run if the node can make backups
+
 	Deps
 	cfg     Config
 	clean   atomic.Uint64 // index, of Clean
@@ -264,6 +277,8 @@ func (a *Agent) Run(ctx context.Context) error {
 		g.Go(func() error { return images.run(ctx) })
 	}
 	if backups := newBackupKeeper(a, l.exec); backups != nil {
+		a.demands = newDemands(a)
+		g.Go(func() error { return a.demands.report(ctx) })
 		g.Go(func() error { return backups.run(ctx) })
 	}
 	if a.SavedLogs != nil {

@@ -11,13 +11,13 @@ import (
 )
 
 const (
-	// One that failed is tried again after as long as it has been due, within these bounds.
+	// retryBackupMin and retryBackupMax bound the delay before a failed backup is retried.
 	retryBackupMin, retryBackupMax = time.Minute, 15 * time.Minute
-	// missedBackup is how late a backup begins without counting as missed.
+	// missedBackup is how late a backup may begin without counting as missed.
 	missedBackup = 30 * time.Minute
 )
 
-// backupInput is all that says which backups are due on a node.
+// backupInput holds everything that determines which backups are due on a node.
 type backupInput struct {
 	node    string
 	now     time.Time
@@ -26,37 +26,54 @@ type backupInput struct {
 	volumes []cluster.Volume
 	whole   bool // the node has all of the cluster's state
 	last    func(DataName) cluster.Backup
+
+	holds   map[string]*cluster.BackupHold // by deployment
+	open    map[DataName][]demand
+	demands *demands
 }
 
 // backupRun is a backup that is due.
 type backupRun struct {
 	name     DataName
 	volume   *desired.Volume
-	engine   string // the volume's name there
+	engine   string // the volume's name on the engine
 	accepted *cluster.Accepted
 	target   *desired.BackupTarget
 	before   cluster.Backup
+	branch   uint64 // the Branch of the live copy's record
 
-	branch    uint64    // the Branch of the live copy's record
-	keepUntil time.Time // exempts the backup from retention until then; zero for a scheduled backup
-	reason    string    // the tag, or "before update"; empty for a scheduled backup
+	// The fields below are zero for a scheduled backup.
+	cause     cluster.BackupCause
+	keepUntil time.Time // exempts the backup from retention until then
+	reason    string    // the tag, or cluster.BeforeUpdate
 }
 
+// lookLocked reads the input of dueBackups from the current state and view.
 func (k *backupKeeper) lookLocked() backupInput {
 	snapshot, view := k.State.Read(), k.Views.View()
-	in := backupInput{node: k.cfg.Node, now: time.Now(), format: snapshot.Format()}
+	in := backupInput{node: k.cfg.Node, now: time.Now(), format: snapshot.Format(), demands: k.demands}
 	if view == nil || in.format < cluster.FormatBackups || !backsUp(view) {
+		k.demands.forgetClosed(nil)
 		return in
 	}
-	in.view, in.volumes = view.InForce(snapshot.DeploymentStatuses()), snapshot.Volumes()
+	statuses := snapshot.DeploymentStatuses()
+	in.view, in.volumes = view.InForce(statuses), snapshot.Volumes()
 	in.whole = k.Cluster != nil && k.Cluster.Whole()
 	in.last = func(name DataName) cluster.Backup {
 		known, _ := snapshot.Backup(name.Deployment, name.Volume)
-		if own := k.last[name]; own.Began.After(known.Began) || !own.Began.IsZero() && ahead(known.Began, in.now) { // the cluster could not be told
+		if own := k.last[name]; own.Began.After(known.Began) || !own.Began.IsZero() && ahead(known.Began, in.now) { // the report failed
 			return own
 		}
 		return known
 	}
+	if in.format >= cluster.FormatLineage {
+		results := snapshot.BackupResults()
+		if view.BacksUpBeforeUpdate() {
+			in.holds = view.BackupHolds(cluster.HoldState{Format: in.format, Statuses: statuses, Services: snapshot.Services(), Volumes: in.volumes, Results: results})
+		}
+		in.open = openDemands(snapshot, in.holds, results, in.now)
+	}
+	k.demands.forgetClosed(in.open)
 	return in
 }
 
@@ -73,25 +90,31 @@ func backsUp(view *cluster.View) bool {
 	return false
 }
 
-// dueBackups lists the backups that this node is to make now, by deployment and volume, and
-// says when the next one will be due; zero: never. A volume is backed up by the node that has
-// it, and by that alone.
+// dueBackups returns the backups that this node must make now, at most one per volume, and the
+// time when the next is due, or zero. Only the node with the live copy backs up a volume. Requested
+// backups come first, and they also satisfy the schedule.
 func dueBackups(in backupInput) (due []backupRun, wake time.Time) {
 	if in.view == nil {
 		return nil, wake
 	}
-	take := func(r backupRun, made time.Time) {
-		at := r.dueAt(in.now, made)
-		switch {
-		case at.IsZero():
-		case !at.After(in.now):
-			due = append(due, r)
-		case wake.IsZero() || at.Before(wake):
-			wake = at
+	var scheduled []backupRun
+	add := func(r backupRun, created time.Time) {
+		if open := in.open[r.name]; len(open) > 0 {
+			retryAt := in.demands.assign(&r, open, in.now)
+			if r.requested() {
+				due = append(due, r)
+				return
+			}
+			wake = earliest(wake, retryAt)
+		}
+		if at := r.dueAt(in.now, created); !at.IsZero() && !at.After(in.now) {
+			scheduled = append(scheduled, r)
+		} else {
+			wake = earliest(wake, at)
 		}
 	}
 	if r, found := stateBackup(&in); found {
-		take(r, time.Unix(0, 0)) // the first one is due at once
+		add(r, time.Unix(0, 0)) // the first backup is due immediately
 	}
 	for _, name := range slices.Sorted(maps.Keys(in.view.Deployments)) {
 		a := in.view.Deployments[name]
@@ -107,14 +130,25 @@ func dueBackups(in backupInput) (due []backupRun, wake time.Time) {
 			holder := cluster.LiveCopy(in.volumes, engine)
 			target, err := in.view.Cluster.BackupTarget(v.Backup.Target)
 			if err != nil || holder == nil || holder.Node != in.node {
-				continue // status says why
+				continue // status reports why
 			}
-			r := backupRun{name: DataName{name, v.Name}, volume: v, engine: engine, accepted: a, target: target}
+			r := backupRun{name: DataName{Deployment: name, Volume: v.Name}, volume: v, engine: engine, accepted: a, target: target, branch: holder.Branch}
 			r.before = in.last(r.name)
-			take(r, holder.CreatedAt)
+			if hold := in.holds[name]; hold != nil && hold.Running != nil {
+				r.useRunning(hold.Running)
+			}
+			add(r, holder.CreatedAt)
 		}
 	}
-	return due, wake
+	return append(due, scheduled...), wake
+}
+
+// earliest returns the earlier of two times, where zero means never.
+func earliest(a, b time.Time) time.Time {
+	if a.IsZero() || !b.IsZero() && b.Before(a) {
+		return b
+	}
+	return a
 }
 
 // ahead reports whether a time was told by a clock that has been put back since. Nothing may

@@ -69,6 +69,7 @@ type fakeState struct {
 	backups   map[DataName]cluster.Backup
 	arriving  []cluster.Service // see fakeSnapshot
 	statuses  []cluster.DeploymentStatus
+	demanded  fakeDemands
 }
 
 var (
@@ -94,6 +95,7 @@ type fakeSnapshot struct {
 	backups   map[DataName]cluster.Backup
 	arriving  []cluster.Service // on their way here
 	statuses  []cluster.DeploymentStatus
+	fakeDemands
 }
 
 func (s fakeSnapshot) Format() uint32 { return s.format }
@@ -102,9 +104,10 @@ func (s fakeSnapshot) VolumesOnNode(string) []cluster.Volume {
 }
 func (s fakeSnapshot) Volumes() []cluster.Volume { return s.volumes }
 func (s fakeSnapshot) Backup(deployment, volume string) (cluster.Backup, bool) {
-	b, found := s.backups[DataName{deployment, volume}]
+	b, found := s.backups[DataName{Deployment: deployment, Volume: volume}]
 	return b, found
 }
+func (s fakeSnapshot) Backups() []cluster.Backup      { return slices.Collect(maps.Values(s.backups)) }
 func (s fakeSnapshot) Told(string) bool               { return s.told }
 func (s fakeSnapshot) HasObject(id signing.Hash) bool { return !s.forgotten[id] }
 func (s fakeSnapshot) RunRequest(id cluster.RunID) (cluster.RunRequest, bool) {
@@ -149,7 +152,7 @@ func (s *fakeState) Read() Snapshot {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return fakeSnapshot{
-		s.index, slices.Collect(maps.Values(s.replicas)), slices.Clone(s.claims), s.format, slices.Collect(maps.Values(s.volumes)), s.told, s.forgotten, s.elsewhere, nil, maps.Clone(s.backups), s.arriving, s.statuses,
+		s.index, slices.Collect(maps.Values(s.replicas)), slices.Clone(s.claims), s.format, slices.Collect(maps.Values(s.volumes)), s.told, s.forgotten, s.elsewhere, nil, maps.Clone(s.backups), s.arriving, s.statuses, s.demanded,
 	}
 }
 
@@ -285,7 +288,7 @@ func (s *fakeState) Backup(_ context.Context, r *cluster.ReportBackup) error {
 	if s.backups == nil {
 		s.backups = map[DataName]cluster.Backup{}
 	}
-	s.backups[DataName{r.Backup.Deployment, r.Backup.Volume}] = r.Backup
+	s.backups[DataName{Deployment: r.Backup.Deployment, Volume: r.Backup.Volume}] = r.Backup
 	s.changedLocked()
 	return nil
 }

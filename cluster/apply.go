@@ -72,6 +72,8 @@ func (t *tx) apply(e Entry) error {
 		return t.reportCopy(c)
 	case *ReportBackup:
 		return t.reportBackup(c)
+	case *ReportBackupResult:
+		return t.reportBackupResult(c)
 	}
 	return fmt.Errorf("%w: %T", ErrUnknownCommand, e.Command)
 }

@@ -114,6 +114,8 @@ func (r *AuditRecord) describe(c Command) {
 		r.Message = c.describe()
 	case *RequestRun:
 		r.describeRequest(&c.Request)
+	case *ReportBackupResult:
+		r.describeBackupResult(&c.Result)
 	case *ReportBackup:
 		r.Deployment, r.Node, r.Message = c.Backup.Deployment, c.Node, c.describe()
 	case *certificateDigests:

@@ -64,6 +64,8 @@ func (w *encoder) command(m *jacov1.Entry, c Command) {
 		m.Command = &jacov1.Entry_MoveRepo{MoveRepo: w.moveRepo(c)}
 	case *RequestRun:
 		m.Command = &jacov1.Entry_RequestRun{RequestRun: &jacov1.RequestRun{Request: w.runRequest(c.Request)}}
+	case *ReportBackupResult:
+		m.Command = &jacov1.Entry_ReportBackupResult{ReportBackupResult: &jacov1.ReportBackupResult{Engine: w.text(c.Engine), Result: w.backupResult(c.Result)}}
 	case *ReportFencing:
 		m.Command = &jacov1.Entry_ReportFencing{ReportFencing: &jacov1.ReportFencing{Node: c.Node, Volumes: each(c.Volumes, w.text)}}
 	case *ReportCopy:
@@ -124,6 +126,8 @@ func (r *decoder) command(m *jacov1.Entry) Command {
 		return r.moveRepo(c.MoveRepo)
 	case *jacov1.Entry_RequestRun:
 		return &RequestRun{Request: r.runRequest(c.RequestRun.GetRequest())}
+	case *jacov1.Entry_ReportBackupResult:
+		return &ReportBackupResult{Engine: c.ReportBackupResult.GetEngine(), Result: r.backupResult(c.ReportBackupResult.GetResult())}
 	case *jacov1.Entry_ReportFencing:
 		return &ReportFencing{Node: c.ReportFencing.GetNode(), Volumes: c.ReportFencing.GetVolumes()}
 	case *jacov1.Entry_ReportCopy:

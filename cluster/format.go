@@ -30,7 +30,7 @@ const (
 	// FormatFailover adds ReportFencing, and what a Volume and a VolumeReport say of fencing and of
 	// backups that data goes on from.
 	FormatFailover uint32 = 8
-	// FormatLineage adds the lineage of volumes, and the details of each backup.
+	// FormatLineage adds the lineage of volumes, the details of each backup, and backups on demand.
 	FormatLineage uint32 = 9
 	// FormatNewest is the newest that this build reads.
 	FormatNewest = FormatLineage
@@ -96,7 +96,12 @@ func FormatOf(c Command) uint32 {
 			return FormatLineage
 		}
 		return FormatBackups
+	case *ReportBackupResult:
+		return FormatLineage
 	case *RequestRun:
+		if len(c.Request.Volumes) > 0 {
+			return FormatLineage
+		}
 		return FormatJobs
 	case *MoveRepo:
 		return FormatMoves

@@ -180,6 +180,8 @@ func (l *loader) record(kind recordKind, body []byte) error {
 		return loadRecord(l, body, &jacov1.RunRequest{}, d.runRequest, runRequests())
 	case recordBackup:
 		return loadRecord(l, body, &jacov1.Backup{}, d.backup, backups())
+	case recordBackupResult:
+		return loadRecord(l, body, &jacov1.BackupResult{}, d.backupResult, backupResults())
 	case recordSegment:
 		return loadRecord(l, body, &jacov1.AuditSegment{}, d.segment, segments())
 	case recordObject:

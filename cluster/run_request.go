@@ -22,20 +22,23 @@ const (
 // RunID tells one request for a run from another (signing.RunTag.ID). The zero id is none.
 type RunID [32]byte
 
-// RunRequest is a signed tag that asks for a run of a job. State remembers it, so that it has
-// one run whoever leads, and however often the tag is pushed.
+// RunRequest is a signed tag that requests a job run or a backup. The state keeps it so that the
+// request is served once, across leader changes and repeated pushes.
 type RunRequest struct {
 	ID         RunID
-	Tag        string // "run/shop/report/2026-12-21"
+	Tag        string // "run/shop/report/2026-12-21" or "backup/shop/2026-12-21"
 	Deployment string
-	Job        string
-	Signer     string
-	SignedAt   time.Time // in the tag
-	// Content is the tag's raw content: each node judges it before it starts the run.
+	Job        string // empty for a backup tag
+	// Volumes lists the volumes that had x-jaco-backup when a backup tag was accepted. From
+	// FormatLineage on.
+	Volumes  []string
+	Signer   string
+	SignedAt time.Time // in the tag
+	// Content is the raw tag. Each node verifies it before it starts the run or backup.
 	Content []byte
-	// Refused is why it has no run, with what to do; "" when it has one, or will.
+	// Refused is why the tag was refused, with the remedy; "" if it was accepted.
 	Refused string
-	// Replica is its run; of several, as nodes were lost, the last.
+	// Replica is the job's latest run for this request.
 	Replica string
 
 	CreatedAt   time.Time
@@ -43,7 +46,7 @@ type RunRequest struct {
 	ModifyIndex uint64
 }
 
-// Waits reports whether its run can still begin.
+// Waits reports whether the run or backup can still begin.
 func (q *RunRequest) Waits(now time.Time) bool {
 	return q.Refused == "" && q.Replica == "" && !now.After(q.SignedAt.Add(RunRequestAge))
 }
@@ -51,10 +54,10 @@ func (q *RunRequest) Waits(now time.Time) bool {
 // KindRequestRun is the kind of RequestRun.
 const KindRequestRun CommandKind = "run-requested"
 
-// RequestRun records a request for a run, or why it was refused. One that is known changes
-// nothing. Whoever proposes it has judged the tag; what Refused, CreatedAt and indexes become is
-// set by Apply. ErrInvalid: no id or tag, or, of one that is not refused, a bad name, no signer,
-// no time, or no content or more than signing.MaxApprovalTag.
+// RequestRun records a run or backup tag that the proposer has accepted or refused. A known id
+// changes nothing. Apply sets CreatedAt and the indexes, and may set Refused. ErrInvalid: no id
+// or tag; or, for an accepted tag, a bad name, no signer, no time, or content that is empty or
+// larger than signing.MaxApprovalTag.
 type RequestRun struct {
 	Request RunRequest
 }
@@ -70,7 +73,7 @@ func (t *tx) requestRun(c *RequestRun) error {
 	if err := t.initialized(); err != nil {
 		return err
 	}
-	if err := t.needFormat(FormatJobs); err != nil {
+	if err := t.needFormat(FormatOf(c)); err != nil {
 		return err
 	}
 	q := c.Request
@@ -81,7 +84,7 @@ func (t *tx) requestRun(c *RequestRun) error {
 		return nil
 	}
 	if q.Refused == "" {
-		if err := checkKey(ServiceKey{q.Deployment, q.Job}); err != nil {
+		if err := q.checkNames(); err != nil {
 			return fmt.Errorf("tag %s: %w", q.Tag, err)
 		}
 		if q.Signer == "" || q.SignedAt.IsZero() || len(q.Content) == 0 || len(q.Content) > signing.MaxApprovalTag {
@@ -99,9 +102,9 @@ func (t *tx) requestRun(c *RequestRun) error {
 	return runRequests().put(t.Txn, q)
 }
 
-// makeRoom forgets the oldest request where there are too many. What was forgotten must not run
-// again: so the oldest goes by the time in its tag, and a tag that is no newer than all that are
-// remembered is refused. No clock of a node has a say in that.
+// makeRoom drops the oldest request when there are too many. A dropped request must not be served
+// again, so requests are ordered by the time in their tags, and a tag that is no newer than every
+// kept request is refused. Node clocks play no part.
 func (t *tx) makeRoom(q *RunRequest) error {
 	var taken, refused []RunRequest
 	for _, known := range runRequests().list(t.Txn, keyIndex) {
@@ -110,7 +113,7 @@ func (t *tx) makeRoom(q *RunRequest) error {
 			refused = append(refused, known)
 		case q.Refused == "" && known.SignedAt.Sub(q.SignedAt) > 2*RunRequestAge:
 			// No honest node took both. A leader that lied must not have the last word on what is old.
-			if err := runRequests().drop(t.Txn, string(known.ID[:])); err != nil {
+			if err := t.dropRequest(&known); err != nil {
 				return err
 			}
 		default:
@@ -122,13 +125,13 @@ func (t *tx) makeRoom(q *RunRequest) error {
 			return cmp.Or(a.SignedAt.Compare(b.SignedAt), cmp.Compare(a.CreateIndex, b.CreateIndex))
 		})
 		if q.SignedAt.After(oldest.SignedAt) {
-			return runRequests().drop(t.Txn, string(oldest.ID[:]))
+			return t.dropRequest(&oldest)
 		}
 		q.Refused = fmt.Sprintf("it is older than the %d requests that are remembered, and may have run: make a new tag", maxRunRequests)
 	}
 	if q.Refused != "" && len(refused) >= maxRefusedRuns {
 		oldest := slices.MinFunc(refused, func(a, b RunRequest) int { return cmp.Compare(a.CreateIndex, b.CreateIndex) })
-		return runRequests().drop(t.Txn, string(oldest.ID[:]))
+		return t.dropRequest(&oldest)
 	}
 	return nil
 }
@@ -168,6 +171,10 @@ func (s *Snapshot) RunRequests() []RunRequest {
 
 func (r *AuditRecord) describeRequest(q *RunRequest) {
 	r.Deployment, r.Service = q.Deployment, q.Job
+	if q.IsBackup() {
+		r.describeBackupRequest(q)
+		return
+	}
 	r.Message = fmt.Sprintf("%s asks for a run of %s/%s by the tag %s", q.Signer, q.Deployment, q.Job, q.Tag)
 	if q.Refused != "" {
 		r.Type = string(EventRunRefused)
@@ -178,7 +185,7 @@ func (r *AuditRecord) describeRequest(q *RunRequest) {
 func (w *encoder) runRequest(v RunRequest) *jacov1.RunRequest {
 	return &jacov1.RunRequest{
 		Id: w.digest(v.ID), Tag: w.text(v.Tag), Deployment: w.text(v.Deployment), Job: w.text(v.Job), Signer: v.Signer,
-		SignedAt: w.time(v.SignedAt), Content: v.Content, Refused: w.text(v.Refused), Replica: v.Replica,
+		SignedAt: w.time(v.SignedAt), Content: v.Content, Refused: w.text(v.Refused), Replica: v.Replica, Volumes: each(v.Volumes, w.text),
 		CreatedAt: w.time(v.CreatedAt), CreateIndex: v.CreateIndex, ModifyIndex: v.ModifyIndex,
 	}
 }
@@ -186,7 +193,7 @@ func (w *encoder) runRequest(v RunRequest) *jacov1.RunRequest {
 func (r *decoder) runRequest(m *jacov1.RunRequest) RunRequest {
 	return RunRequest{
 		ID: r.digest(m.GetId()), Tag: m.GetTag(), Deployment: m.GetDeployment(), Job: m.GetJob(), Signer: m.GetSigner(),
-		SignedAt: r.time(m.GetSignedAt()), Content: r.bytes(m.GetContent()), Refused: m.GetRefused(), Replica: m.GetReplica(),
+		SignedAt: r.time(m.GetSignedAt()), Content: r.bytes(m.GetContent()), Refused: m.GetRefused(), Replica: m.GetReplica(), Volumes: m.GetVolumes(),
 		CreatedAt: r.time(m.GetCreatedAt()), CreateIndex: m.GetCreateIndex(), ModifyIndex: m.GetModifyIndex(),
 	}
 }

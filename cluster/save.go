@@ -52,7 +52,9 @@ const (
 	recordRunRequest recordKind = 22
 	// From FormatBackups on.
 	recordBackup recordKind = 23
-	recordEnd    recordKind = 255
+	// From FormatLineage on.
+	recordBackupResult recordKind = 24
+	recordEnd          recordKind = 255
 )
 
 // maxRecord bounds a record, so that a damaged length cannot ask for all
@@ -105,6 +107,7 @@ func (s *Snapshot) saveTables(rw *recordWriter) {
 	saveTable(s, rw, recordInventory, inventories(), rw.encoder.inventory)
 	saveTable(s, rw, recordRunRequest, runRequests(), rw.encoder.runRequest)
 	saveTable(s, rw, recordBackup, backups(), rw.encoder.backup)
+	saveTable(s, rw, recordBackupResult, backupResults(), rw.encoder.backupResult)
 }
 
 func saveTable[T any, M proto.Message](s *Snapshot, rw *recordWriter, kind recordKind, t table[T], convert func(T) M) {

@@ -14,6 +14,8 @@ type Status struct {
 	Volumes      []VolumeStatus      `json:"volumes"`
 	Jobs         []JobStatus         `json:"jobs"`
 	Backups      []BackupStatus      `json:"backups"`
+	// BackupRequests lists the backups that tags and before_update requested.
+	BackupRequests []BackupRequestStatus `json:"backup_requests"`
 }
 
 // ClusterStatus is the cluster as a whole, as the answering node sees it.

@@ -81,6 +81,8 @@ func BuildStatus(in StatusInput) *Status {
 		Volumes:      uses.statuses(),
 		Jobs:         jobStatuses(in),
 		Backups:      backupStatuses(in),
+
+		BackupRequests: backupRequestStatuses(in),
 	}
 	noteFailovers(in, status.Deployments)
 	status.Cluster = ClusterStatus{

@@ -149,10 +149,13 @@ const (
 	refusedShown  = 3
 )
 
-// refusedRunTexts says which tags started no run: whoever made them waits for one.
+// refusedRunTexts warns of the run tags that were refused or expired within the last day.
 func refusedRunTexts(in StatusInput) []string {
 	var out []string
 	for _, q := range slices.Backward(in.Snapshot.RunRequests()) {
+		if q.IsBackup() {
+			continue
+		}
 		why, since := q.Refused, q.CreatedAt
 		if why == "" && q.Replica == "" && !q.Waits(in.Now) {
 			why, since = "it could not begin within "+RunRequestAge.String()+": see jaco status jobs, and make a new tag", q.SignedAt.Add(RunRequestAge)

@@ -27,6 +27,7 @@ func warnings(in StatusInput, nodes []NodeStatus) []string {
 	}
 	out = append(out, giveUpTexts(in)...)
 	out = append(out, refusedRunTexts(in)...)
+	out = append(out, backupTagWarnings(in)...)
 	out = append(out, backupWarnings(in)...)
 	if !in.Soft.Quorum {
 		if removesItself(in) {

@@ -152,7 +152,7 @@ func newDB() (*memdb.MemDB, error) {
 		refusals().schema(), sealedItems().schema(), tokens().schema(), knownObjects().schema(),
 		segments().schema(), auditEntries().schema(), meshNodes().schema(), meshSlices().schema(),
 		certificates().schema(), certificateSums().schema(), certificateLocks().schema(), certificateWriters().schema(),
-		volumes().schema(), inventories().schema(), runRequests().schema(), backups().schema(),
+		volumes().schema(), inventories().schema(), runRequests().schema(), backups().schema(), backupResults().schema(),
 	} {
 		schema.Tables[s.Name] = s
 	}

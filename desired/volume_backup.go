@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 )
@@ -29,6 +30,16 @@ type VolumeBackup struct {
 	Check []string `json:",omitempty"`
 	// Every is after how many backups one is restored to prove it.
 	Every int `json:",omitempty"`
+	// BeforeUpdate holds a revision that could change the volume's data until it is backed up.
+	BeforeUpdate bool `json:",omitempty"`
+	// KeepOnDemand overrides the default of OnDemandRetention if it is not zero.
+	KeepOnDemand time.Duration `json:",omitempty"`
+}
+
+// OnDemandRetention returns how long a backup requested by a tag or by BeforeUpdate is exempt
+// from Keep.
+func (p *VolumeBackup) OnDemandRetention() time.Duration {
+	return cmp.Or(p.KeepOnDemand, defaultKeepOnDemand)
 }
 
 // BackupKeep is how many backups stay: the newest ones, and the newest of each of so many hours,
@@ -41,6 +52,9 @@ const (
 	maxKeep      = 10_000
 	maxProveEach = 1000
 	maxJitter    = 24 * time.Hour
+
+	defaultKeepOnDemand = 14 * 24 * time.Hour
+	maxKeepOnDemandDays = 3650
 )
 
 func backupFields() []field {
@@ -58,6 +72,8 @@ func backupFields() []field {
 		{"pause", "`true`: containers that write to the volume are frozen while files are read"},
 		{"keep", "default `{daily: 7, weekly: 4, monthly: 6}`"}, {"keep.last", ""}, {"keep.hourly", ""}, {"keep.daily", ""},
 		{"keep.weekly", ""}, {"keep.monthly", ""}, {"keep.yearly", ""},
+		{"before_update", "`true`: a rollout that could change the data waits for a backup; see [backup-on-demand.md](backup-on-demand.md)"},
+		{"keep_on_demand", "how long a backup requested by a tag or by `before_update` is exempt from `keep`, such as `30d` or `12h`; default `14d`"},
 		{"verify", "how a restored backup is proved"}, {"verify.service", "default: the one that writes to the volume"},
 		{"verify.restore", "reads a dump from its standard input"}, {"verify.restore.[]", ""},
 		{"verify.check", "succeeds when the restored data is right"}, {"verify.check.[]", ""},
@@ -84,7 +100,9 @@ func (b *builder) volumeBackup(v *Volume) {
 	var service *value
 	fields := plan.fields(rep)
 	maps.Copy(fields, map[string]func(entry, string){
-		"pause": func(e entry, name string) { plan.Pause = rep.boolean(e.value, name) },
+		"pause":          func(e entry, name string) { plan.Pause = rep.boolean(e.value, name) },
+		"before_update":  func(e entry, name string) { plan.BeforeUpdate = rep.boolean(e.value, name) },
+		"keep_on_demand": func(e entry, name string) { plan.KeepOnDemand = readKeepOnDemand(e.value, name, rep) },
 		"dump": func(e entry, name string) {
 			rep.fields(e.value, name, map[string]func(entry, string){
 				"service": func(e entry, name string) { plan.Service, _ = rep.text(e.value, name); service = e.value },
@@ -165,6 +183,22 @@ func readJitter(v *value, name string, rep *report) time.Duration {
 	d, err := time.ParseDuration(v.text)
 	if v.shape != scalar || err != nil || d < 0 || d > maxJitter {
 		rep.addf(v.line, name, "must be a duration such as 10m, at most %s", maxJitter)
+		return 0
+	}
+	return d
+}
+
+// readKeepOnDemand reads a number of days such as 30d, or a duration such as 12h.
+func readKeepOnDemand(v *value, name string, rep *report) time.Duration {
+	const day = 24 * time.Hour
+	d, err := time.ParseDuration(v.text)
+	if number, found := strings.CutSuffix(v.text, "d"); found {
+		var days uint64
+		days, err = strconv.ParseUint(number, 10, 16)
+		d = time.Duration(days) * day
+	}
+	if v.shape != scalar || err != nil || d < time.Hour || d > maxKeepOnDemandDays*day {
+		rep.addf(v.line, name, "must be a duration such as 30d or 12h, between 1h and %dd", maxKeepOnDemandDays)
 		return 0
 	}
 	return d

@@ -51,7 +51,8 @@ type Limits struct {
 	// Tags is the number of approval tags (refs/tags/approve/…) that the
 	// repository may have, default 10,000. More than that stop the sync: those
 	// that have approved something are evidence in the log and may be deleted.
-	// More that ask for runs (refs/tags/run/…) stop runs on demand alone.
+	// The same limit applies separately to refs/tags/run/… and refs/tags/backup/…;
+	// exceeding it there disables only that kind of request.
 	Tags int
 	// ObjectBytes is the size of one object that can be read from the mirror,
 	// default 16 MiB: the bound of all files of one revision.

@@ -93,12 +93,12 @@ type Log interface {
 	Refuse(ctx context.Context, refusal Refusal) error
 	// Transition records a change of state or reason.
 	Transition(ctx context.Context, transition Transition) error
-	// RequestRun records what becomes of a tag that asks for a run. False: the log does not take
-	// it yet, and is asked again in the next round.
+	// RequestRun records a run or backup tag as accepted or refused. If it returns false, the tag
+	// is offered again in the next round.
 	RequestRun(ctx context.Context, tag RunTag) (bool, error)
 }
 
-// RunTag is a tag below run/.
+// RunTag is a tag below run/ or backup/.
 type RunTag struct {
 	Name string // "run/shop/report/2026-12-21"
 	ID   signing.Hash

@@ -19,7 +19,7 @@ type memory struct {
 	settled announcement      // the outcome of the head last judged to its end
 	tags    [sha256.Size]byte // that it was judged with
 	refused map[refusalKey]bool
-	runs    []tagRef // the tags below run/ that the log was told of, as far as they are there
+	runs    []tagRef // the existing run and backup tags that the log has taken
 	began   bool     // a round has told of those that were there
 }
 

@@ -4,10 +4,12 @@ import (
 	"context"
 	"fmt"
 	"slices"
+
+	"github.com/jaco-sh/jaco/signing"
 )
 
-// requestRuns tells the log of the tags that ask for runs and that it was not told of since this
-// Run began. The log knows what it has dealt with before that.
+// requestRuns offers the log each run and backup tag that it has not taken since this Run began.
+// The log itself recognises tags that it handled before that.
 func (s *Syncer) requestRuns(ctx context.Context, m *memory) error {
 	tags := s.mirror.runTags()
 	if slices.Equal(tags, m.runs) {
@@ -41,12 +43,16 @@ func (s *Syncer) requestRuns(ctx context.Context, m *memory) error {
 	return nil
 }
 
-// runTag reads what a ref below run/ points to.
+// runTag reads the object of a run or backup tag.
 func (s *Syncer) runTag(tag tagRef) (RunTag, error) {
 	request := RunTag{Name: tag.name, ID: tag.id}
 	switch {
 	case tag.id.IsZero():
-		request.Problem = fmt.Sprintf("the repository has more than %d tags that ask for runs, and none is looked at: delete old ones (git push --delete origin TAG)", s.config.Limits.Tags)
+		action := "runs"
+		if tag.name == signing.BackupPrefix {
+			action = "backups"
+		}
+		request.Problem = fmt.Sprintf("the repository has more than %d tags that ask for %s, so all of them are ignored: delete old tags (git push --delete origin TAG)", s.config.Limits.Tags, action)
 	case tag.light:
 		request.Problem = "it is a lightweight tag, which carries no signature: delete it, and make it with git tag -s"
 	default:

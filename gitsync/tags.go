@@ -11,15 +11,16 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// Annotated tags below approveRefs are approvals, those below runRefs ask for runs of jobs; the
-// name of a tag is that of its ref without tagRefs.
+// Annotated tags below approveRefs are approvals. Tags below runRefs and backupRefs request job
+// runs and backups. A tag's name is its ref without tagRefs.
 const (
 	tagRefs     = "refs/tags/"
 	approveRefs = tagRefs + "approve/"
-	runRefs     = tagRefs + "run/"
+	runRefs     = tagRefs + signing.RunPrefix
+	backupRefs  = tagRefs + signing.BackupPrefix
 )
 
-// tagRef is one ref below approveRefs or runRefs.
+// tagRef is one ref below approveRefs, runRefs or backupRefs.
 type tagRef struct {
 	name string // "approve/…"
 	id   signing.Hash
@@ -28,30 +29,35 @@ type tagRef struct {
 	light bool
 }
 
-// isRun reports whether the tag asks for a run.
-func (r tagRef) isRun() bool { return strings.HasPrefix(tagRefs+r.name, runRefs) }
-
-// isMeant reports whether a ref is one of those that are looked at.
-func isMeant(ref string) bool {
-	return strings.HasPrefix(ref, approveRefs) || strings.HasPrefix(ref, runRefs)
+// isRequest reports whether the tag requests a job run or a backup.
+func (r tagRef) isRequest() bool {
+	return strings.HasPrefix(r.name, signing.RunPrefix) || strings.HasPrefix(r.name, signing.BackupPrefix)
 }
 
-// sortTags puts tags into an order that does not depend on how they were
-// listed, and bounds their number. Too many that ask for runs stop runs alone: one
-// without an id stands for them.
+// isMeant reports whether a ref is an approval or a request.
+func isMeant(ref string) bool {
+	return strings.HasPrefix(ref, approveRefs) || strings.HasPrefix(ref, runRefs) || strings.HasPrefix(ref, backupRefs)
+}
+
+// sortTags sorts tags by name and limits the number of each kind. Too many approvals are an
+// error. Too many requests of one kind disable only that kind: they are replaced by a single
+// placeholder that has their prefix as its name, and no id.
 func sortTags(tags []tagRef, most int) ([]tagRef, error) {
-	runs := 0
+	counts := map[string]int{}
 	for _, tag := range tags {
-		if tag.isRun() {
-			runs++
-		}
+		kind, _, _ := strings.Cut(tag.name, "/")
+		counts[kind+"/"]++
 	}
-	if n := len(tags) - runs; n > most {
+	approvals := strings.TrimPrefix(approveRefs, tagRefs)
+	if n := counts[approvals]; n > most {
 		return nil, fmt.Errorf("%w: it has %d tags below %s, more than %d; those that have approved something may be deleted",
-			ErrTooLarge, n, strings.TrimPrefix(approveRefs, tagRefs), most)
+			ErrTooLarge, n, approvals, most)
 	}
-	if runs > most {
-		tags = append(slices.DeleteFunc(tags, tagRef.isRun), tagRef{name: strings.TrimPrefix(runRefs, tagRefs)})
+	for _, prefix := range []string{signing.RunPrefix, signing.BackupPrefix} {
+		if counts[prefix] > most {
+			tags = slices.DeleteFunc(tags, func(tag tagRef) bool { return strings.HasPrefix(tag.name, prefix) })
+			tags = append(tags, tagRef{name: prefix})
+		}
 	}
 	slices.SortFunc(tags, func(a, b tagRef) int { return strings.Compare(a.name, b.name) })
 	return tags, nil
@@ -65,7 +71,7 @@ func (a *advertised) tags(most int) ([]tagRef, error) {
 			tags = append(tags, tagRef{name: strings.TrimPrefix(ref, tagRefs), id: signing.Hash(id), light: !annotated})
 		}
 	}
-	return sortTags(slices.DeleteFunc(tags, func(tag tagRef) bool { return tag.light && !tag.isRun() }), most)
+	return sortTags(slices.DeleteFunc(tags, func(tag tagRef) bool { return tag.light && !tag.isRequest() }), most)
 }
 
 // missingTags returns the tags whose objects are not here, each once. Those that
@@ -148,7 +154,7 @@ func (m *Mirror) offer(tags []tagRef) {
 		}
 		kinds[tag] = kind
 		switch {
-		case kind != tagUseless && tag.isRun():
+		case kind != tagUseless && tag.isRequest():
 			tag.light = kind == tagLight
 			runs = append(runs, tag)
 		case kind == tagGenuine && !slices.Contains(ids, tag.id):
@@ -197,7 +203,7 @@ func (m *Mirror) Tags() []signing.Hash {
 	return m.offered
 }
 
-// runTags returns the tags that asked for runs at the last Fetch, in the order of their names.
+// runTags returns the run and backup tags of the last Fetch, sorted by name.
 // The slice must not be changed.
 func (m *Mirror) runTags() []tagRef {
 	m.mu.Lock()

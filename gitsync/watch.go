@@ -138,11 +138,11 @@ func (w *refWatcher) directories() []string {
 // others are found by the poll.
 const maxTagDirectories = 1000
 
-// tagDirectories are refs/tags and, at any depth, the directories of tags that are looked at
-// and there now. Approvals come first: nobody can push them out.
+// tagDirectories returns refs/tags and the existing directories of approval and request tags, at
+// any depth. Approvals come first, so that other tags cannot use up the limit.
 func tagDirectories(git string) []string {
 	dirs := []string{filepath.Join(git, "refs", "tags")}
-	for _, refs := range []string{approveRefs, runRefs} {
+	for _, refs := range []string{approveRefs, runRefs, backupRefs} {
 		root := filepath.Join(git, filepath.FromSlash(strings.TrimSuffix(refs, "/")))
 		_ = filepath.WalkDir(root, func(path string, entry fs.DirEntry, err error) error {
 			switch {

@@ -64,6 +64,8 @@ type Input struct {
 	Silences map[string]cluster.Silence
 	// Backups is what is known of the backups of volumes.
 	Backups []cluster.Backup
+	// BackupResults are the outcomes of unscheduled backups.
+	BackupResults []cluster.BackupResult
 	// Limit bounds the replicas that one plan creates, so that a log entry
 	// stays small; 0 means no bound. What is left over sets Result.More.
 	Limit int

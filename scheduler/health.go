@@ -67,6 +67,7 @@ func Health(in Input) []DeploymentHealth {
 		if d.State == cluster.HealthSuspended && p.hasTriggers(name) {
 			d.State = cluster.HealthHealthy
 		}
+		p.reportHold(d)
 		if why := taken[name]; why != "" {
 			d.State, d.Reason = cluster.HealthDegraded, why
 		}

@@ -299,6 +299,7 @@ func inputOf(snap *cluster.Snapshot, view *cluster.View, now time.Time, dates *d
 		Now: now, Logged: snap.Time(), Index: snap.Index(), View: view, Nodes: snap.Nodes(), Replicas: dates.mend(snap.Replicas(), now),
 		Services: snap.Services(), Deployments: snap.DeploymentStatuses(), Mesh: snap.MeshNodes(), Slices: snap.Slices(),
 		Volumes: snap.Volumes(), Inventories: snap.Inventories(), Format: snap.Format(), Requests: snap.RunRequests(), Backups: snap.Backups(),
+		BackupResults: snap.BackupResults(),
 	}
 	if meta := snap.Meta(); meta != nil {
 		in.ClusterID, in.Pool = meta.ID, meta.Pool

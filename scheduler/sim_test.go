@@ -58,6 +58,7 @@ type sim struct {
 	pressure   map[string]cluster.Pressure
 	silences   map[string]cluster.Silence
 	backups    []cluster.Backup
+	results    []cluster.BackupResult
 	gap        Gap
 	logged     time.Time // of the last entry: it never goes back
 	created    []string  // the specs of all replicas that were made
@@ -125,7 +126,7 @@ func (m *sim) accept(name string, services ...desired.Service) signing.Hash {
 }
 
 func (m *sim) input() Input {
-	in := Input{ClusterID: "0123456789abcdef", Now: m.now, Logged: m.logged, Index: m.dropped, View: m.view, MassLossUntil: m.pause, Images: m.images, Pressure: m.pressure, Gap: m.gap, Requests: slices.Clone(m.requests), Silences: m.silences, Backups: m.backups}
+	in := Input{ClusterID: "0123456789abcdef", Now: m.now, Logged: m.logged, Index: m.dropped, View: m.view, MassLossUntil: m.pause, Images: m.images, Pressure: m.pressure, Gap: m.gap, Requests: slices.Clone(m.requests), Silences: m.silences, Backups: m.backups, BackupResults: m.results}
 	m.joinMesh()
 	m.volumes.into(m, &in)
 	in.Pool, in.Mesh, in.Slices = m.mesh.pool, m.mesh.list(), m.mesh.slices

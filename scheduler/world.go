@@ -35,6 +35,8 @@ type pass struct {
 	volumes volumePass
 	// blamed are the services for whose sake a revision was taken back, with the spec that failed.
 	blamed map[cluster.ServiceKey]string
+	// backupHolds are the deployments whose newest revision waits for a backup.
+	backupHolds map[string]*cluster.BackupHold
 	// joined are the services that have another one's network, by that one.
 	joined map[cluster.ServiceKey][]*service
 	least  *int // of leastLoad; nil before it is first asked
@@ -86,8 +88,8 @@ type service struct {
 	accepted *cluster.Accepted // nil when the deployment is retired
 	spec     *desired.Service  // nil when the service is retired
 	previous *desired.Service  // of the accepted revision before, when it differs from spec
-	// untouchable services belong to a deployment that is accepted but never
-	// compiled: what is wanted of them is not known.
+	// untouchable services are left as they are: their deployment never compiled, or their
+	// change waits for a backup (freezeHeld).
 	untouchable bool
 
 	old       *cluster.Service   // nil when nothing is recorded
@@ -113,19 +115,22 @@ type service struct {
 
 func newPass(in Input) *pass {
 	blamed := blamedServices(in)
-	in.View = in.View.InForce(in.Deployments)
+	holds := activeHolds(in)
+	in.View = withoutHeld(in.View.InForce(in.Deployments), holds)
 	p := &pass{
-		in:         &in,
-		now:        in.Now,
-		nodeAt:     make(map[string]int, len(in.Nodes)),
-		byKey:      make(map[cluster.ServiceKey]*service, len(in.Services)),
-		eligible:   map[string][]bool{},
-		topologies: map[string]*topology{},
-		out:        newBuilder(in.Limit),
-		blamed:     blamed,
+		in:          &in,
+		now:         in.Now,
+		nodeAt:      make(map[string]int, len(in.Nodes)),
+		byKey:       make(map[cluster.ServiceKey]*service, len(in.Services)),
+		eligible:    map[string][]bool{},
+		topologies:  map[string]*topology{},
+		out:         newBuilder(in.Limit),
+		blamed:      blamed,
+		backupHolds: holds,
 	}
 	p.indexNodes()
 	p.indexServices()
+	p.freezeHeld()
 	p.indexJoined()
 	p.indexVolumes()
 	p.indexMesh()

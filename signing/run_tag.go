@@ -8,50 +8,66 @@ import (
 	"time"
 )
 
-// runPrefix begins the name of every tag that asks for a run.
-const runPrefix = "run/"
+// RunPrefix and BackupPrefix begin the names of tags that request a job run or a backup.
+const (
+	RunPrefix    = "run/"
+	BackupPrefix = "backup/"
+)
 
-// RunTag is an annotated tag run/<deployment>/<job>/<anything>: it asks for one run of a job.
+// RunTag is an annotated tag that requests one action: run/<deployment>/<job>/<anything> runs a
+// job, and backup/<deployment>/<anything> backs up a deployment's volumes.
 type RunTag struct {
-	// ID is the SHA-256 of what the signature covers, the name and the time among it. The
-	// tag's object id does not do: some signatures can be spelled in two ways, so that who
-	// cannot sign could make a second object of a signed one.
+	// ID is the SHA-256 of the signed payload, which includes the name and the time. The tag's
+	// object id is not unique enough: some signatures have two encodings, so anyone could derive
+	// a second valid object from a signed tag.
 	ID         [sha256.Size]byte
 	Name       string // "run/shop/report/2026-12-21"
 	Deployment string
-	Job        string
-	Commit     Hash      // that the tag names
-	Time       time.Time // by the clock of whoever made it
+	Job        string    // empty for a backup tag
+	Commit     Hash      // the tagged commit
+	Time       time.Time // by the tagger's clock
 	tag        *Tag
 }
 
-// ReadRunTag decodes the raw content of a tag that asks for a run. It does not look at the
-// signature: Trust.SignedRun does.
-func ReadRunTag(data []byte) (*RunTag, error) {
+// ReadRunTag decodes a tag that requests a job run. It does not verify the signature: use
+// Trust.SignedRun.
+func ReadRunTag(data []byte) (*RunTag, error) { return readRequestTag(data, false) }
+
+// ReadBackupTag decodes a tag that requests a backup. It does not verify the signature: use
+// Trust.SignedRun.
+func ReadBackupTag(data []byte) (*RunTag, error) { return readRequestTag(data, true) }
+
+func readRequestTag(data []byte, backup bool) (*RunTag, error) {
 	if len(data) > MaxApprovalTag {
-		return nil, malformed("tag of %d bytes: one that asks for a run has at most %d", len(data), MaxApprovalTag)
+		return nil, malformed("tag of %d bytes: a tag that requests a run or a backup has at most %d", len(data), MaxApprovalTag)
 	}
 	tag, err := DecodeTag(data)
 	if err != nil {
 		return nil, err
 	}
-	rest, is := strings.CutPrefix(tag.Name, runPrefix)
-	parts := strings.SplitN(rest, "/", 3)
-	if !is || len(parts) != 3 || slices.Contains(parts, "") {
-		return nil, malformed("tag %q: want the name run/DEPLOYMENT/JOB/ANYTHING", clip([]byte(tag.Name)))
+	prefix, pattern := RunPrefix, "DEPLOYMENT/JOB/ANYTHING"
+	if backup {
+		prefix, pattern = BackupPrefix, "DEPLOYMENT/ANYTHING"
+	}
+	rest, found := strings.CutPrefix(tag.Name, prefix)
+	want := strings.Count(pattern, "/") + 1
+	parts := strings.SplitN(rest, "/", want)
+	if !found || len(parts) != want || slices.Contains(parts, "") {
+		return nil, malformed("tag %q: want the name %s%s", clip([]byte(tag.Name)), prefix, pattern)
 	}
 	if tag.Type != CommitObject {
 		return nil, malformed("tag %q names a %s, not a commit", clip([]byte(tag.Name)), tag.Type)
 	}
-	return &RunTag{
-		ID: sha256.Sum256(tag.Payload), Name: tag.Name, Deployment: parts[0], Job: parts[1],
-		Commit: tag.Object, Time: tag.Tagger.Time.UTC(), tag: tag,
-	}, nil
+	r := &RunTag{ID: sha256.Sum256(tag.Payload), Name: tag.Name, Deployment: parts[0], Commit: tag.Object, Time: tag.Tagger.Time.UTC(), tag: tag}
+	if !backup {
+		r.Job = parts[1]
+	}
+	return r, nil
 }
 
-// SignedRun returns who asks for a run, when his signature alone would count for the
-// deployment's compose file: a run changes nothing, so that one who could is enough. Folder is
-// the deployment's tree. Now is what the expiry of keys and signers is judged by.
+// SignedRun verifies a run or backup tag and returns its signer, who must be allowed to approve
+// the deployment's compose file. One signature is enough, because the request changes no
+// configuration. Folder is the deployment's tree; keys and signers must be valid at now.
 func (t *Trust) SignedRun(r *RunTag, src Source, folder Hash, now time.Time) (signer string, err error) {
 	who, err := t.signature(r.tag.Payload, r.tag.Signature, now)
 	if err != nil {
@@ -62,7 +78,11 @@ func (t *Trust) SignedRun(r *RunTag, src Source, folder Hash, now time.Time) (si
 		return "", err
 	}
 	if t.isForge(who.Signer) || !t.mayApprove(path, who.Signer) {
-		return "", fmt.Errorf("%s may not approve %s, and so not ask for runs; who may: %s", who.Signer, path, strings.Join(t.approvers(path, now), ", "))
+		action := "runs"
+		if r.Job == "" {
+			action = "backups"
+		}
+		return "", fmt.Errorf("%s may not approve %s, and so not ask for %s; who may: %s", who.Signer, path, action, strings.Join(t.approvers(path, now), ", "))
 	}
 	return who.Signer, nil
 }

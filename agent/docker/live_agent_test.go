@@ -60,6 +60,10 @@ func (s liveSnapshot) HasObject(signing.Hash) bool                     { return 
 func (s liveSnapshot) RunRequest(cluster.RunID) (cluster.RunRequest, bool) {
 	return cluster.RunRequest{}, false
 }
+func (liveSnapshot) RunRequests() []cluster.RunRequest              { return nil }
+func (liveSnapshot) BackupResults() []cluster.BackupResult          { return nil }
+func (liveSnapshot) Backups() []cluster.Backup                      { return nil }
+func (liveSnapshot) Services() []cluster.Service                    { return nil }
 func (liveSnapshot) DeploymentStatuses() []cluster.DeploymentStatus { return nil }
 
 func (s *liveState) Changed() <-chan struct{} {
@@ -94,9 +98,11 @@ func (s *liveState) Record(_ context.Context, events []cluster.Event) error {
 	return nil
 }
 
-func (s *liveState) Volumes(context.Context, *cluster.ReportVolumes) error { return nil }
-func (s *liveState) Backup(context.Context, *cluster.ReportBackup) error   { return nil }
-func (s *liveState) Copy(context.Context, *cluster.ReportCopy) error       { return nil }
+func (s *liveState) Volumes(context.Context, *cluster.ReportVolumes) error           { return nil }
+func (s *liveState) Backup(context.Context, *cluster.ReportBackup) error             { return nil }
+func (s *liveState) Copy(context.Context, *cluster.ReportCopy) error                 { return nil }
+func (s *liveState) BackupResult(context.Context, *cluster.ReportBackupResult) error { return nil }
+
 func (s *liveState) Fencing(context.Context, *cluster.ReportFencing) error { return nil }
 
 func (s *liveState) NodeState(context.Context, agent.NodeStatus) error { return nil }

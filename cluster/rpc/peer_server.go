@@ -168,6 +168,10 @@ func mayPropose(node string, entry cluster.Entry) error {
 		if command.Node != node {
 			return forbidden("node %s reports on the backups of node %q", node, command.Node)
 		}
+	case *cluster.ReportBackupResult:
+		if command.Result.Node != node {
+			return forbidden("node %s reports on the backups of node %q", node, command.Result.Node)
+		}
 	case *cluster.WriteCertificates:
 		if command.Node != node {
 			return forbidden("node %s writes certificates as node %q", node, command.Node)

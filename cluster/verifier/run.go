@@ -20,14 +20,14 @@ var (
 // than that do not come within cluster.RunRequestAge.
 const runDepth = 1000
 
-// JudgeRun returns who asks for a run, by the trust that this node has in force; or why that
-// counts for nothing, and what to do. The tag names a commit that was accepted, so that it is
-// good for no other repository; what runs is what is accepted now. Slack is by how much this
-// node's clock may differ from the one that took the tag.
+// JudgeRun verifies a run or backup tag under this node's trust and returns its signer. The
+// error includes the remedy. The tag must point to an accepted commit, which prevents its replay
+// from another repository; the request itself applies to the current revision. Slack is the
+// allowed difference between this node's clock and that of the node that accepted the tag.
 //
-// The node that follows the repository asks before it records a request, the leader before it
-// takes that into the log, and every node before it starts the run: no leader can have a job
-// run that has no schedule and that nobody asked for (G1).
+// The node that follows the repository verifies a tag before it proposes the request, the leader
+// before it appends it, and each node before it starts the run or backup. A leader therefore
+// cannot forge a request (G1).
 func (v *Verifier) JudgeRun(tag *signing.RunTag, slack time.Duration) (signer string, err error) {
 	now, record := v.config.Now(), v.Record()
 	if now.Sub(tag.Time) > cluster.RunRequestAge+slack {

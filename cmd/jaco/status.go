@@ -47,6 +47,7 @@ func newStatus(global *globals) *cobra.Command {
 		newStatusPart(global, &flags, "certs", "The certificates of the routes: who issued them, until when, and what went wrong", renderCertificates, func(s *cluster.Status) any { return s.Certificates }),
 		newVolumes(global, &flags),
 		newBackups(global, &flags),
+		newBackupRequests(global, &flags),
 		newJobs(global, &flags),
 		newEvents(global, &flags),
 		newLogs(global, &flags),

@@ -392,6 +392,7 @@ func (p *planner) effects(ctx context.Context) {
 	before, said, volumes := w.running(), w.reasons(), maps.Clone(w.records.volumes)
 	view := p.view()
 	p.data(view)
+	p.backupsBeforeUpdate(w, view)
 	p.plan.Settled = w.settle(ctx, view) && settled
 	p.emptyVolumes(view, volumes, w.records.volumes)
 	p.movedVolumes(volumes, w.records.volumes)

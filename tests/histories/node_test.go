@@ -254,8 +254,10 @@ func (r reporter) Report(ctx context.Context, report *cluster.ReportReplicas) er
 	return r.n.propose(ctx, report)
 }
 
-func (reporter) Backup(context.Context, *cluster.ReportBackup) error   { return nil }
-func (reporter) Copy(context.Context, *cluster.ReportCopy) error       { return nil }
+func (reporter) Backup(context.Context, *cluster.ReportBackup) error             { return nil }
+func (reporter) Copy(context.Context, *cluster.ReportCopy) error                 { return nil }
+func (reporter) BackupResult(context.Context, *cluster.ReportBackupResult) error { return nil }
+
 func (reporter) Fencing(context.Context, *cluster.ReportFencing) error { return nil }
 
 func (r reporter) Volumes(ctx context.Context, report *cluster.ReportVolumes) error {

@@ -52,11 +52,13 @@ type quiet struct {
 	agent.Keys
 }
 
-func (quiet) Report(context.Context, *cluster.ReportReplicas) error { return nil }
-func (quiet) Record(context.Context, []cluster.Event) error         { return nil }
-func (quiet) Volumes(context.Context, *cluster.ReportVolumes) error { return nil }
-func (quiet) Backup(context.Context, *cluster.ReportBackup) error   { return nil }
-func (quiet) Copy(context.Context, *cluster.ReportCopy) error       { return nil }
+func (quiet) Report(context.Context, *cluster.ReportReplicas) error           { return nil }
+func (quiet) Record(context.Context, []cluster.Event) error                   { return nil }
+func (quiet) Volumes(context.Context, *cluster.ReportVolumes) error           { return nil }
+func (quiet) Backup(context.Context, *cluster.ReportBackup) error             { return nil }
+func (quiet) Copy(context.Context, *cluster.ReportCopy) error                 { return nil }
+func (quiet) BackupResult(context.Context, *cluster.ReportBackupResult) error { return nil }
+
 func (quiet) Fencing(context.Context, *cluster.ReportFencing) error { return nil }
 func (quiet) NodeState(context.Context, agent.NodeStatus) error     { return nil }
 func (quiet) Release(context.Context, cluster.ReleaseRequest) error { return nil }

@@ -256,6 +256,7 @@ type Entry struct {
 	//	*Entry_ReportBackup
 	//	*Entry_ReportCopy
 	//	*Entry_ReportFencing
+	//	*Entry_ReportBackupResult
 	//	*Entry_ObjectDigests
 	//	*Entry_CertificateDigests
 	Command       isEntry_Command `protobuf_oneof:"command"`
@@ -521,6 +522,15 @@ func (x *Entry) GetReportFencing() *ReportFencing {
 	return nil
 }
 
+func (x *Entry) GetReportBackupResult() *ReportBackupResult {
+	if x != nil {
+		if x, ok := x.Command.(*Entry_ReportBackupResult); ok {
+			return x.ReportBackupResult
+		}
+	}
+	return nil
+}
+
 func (x *Entry) GetObjectDigests() *ObjectDigests {
 	if x != nil {
 		if x, ok := x.Command.(*Entry_ObjectDigests); ok {
@@ -641,6 +651,11 @@ type Entry_ReportFencing struct {
 	ReportFencing *ReportFencing `protobuf:"bytes,38,opt,name=report_fencing,json=reportFencing,proto3,oneof"`
 }
 
+type Entry_ReportBackupResult struct {
+	// From format 9 on.
+	ReportBackupResult *ReportBackupResult `protobuf:"bytes,39,opt,name=report_backup_result,json=reportBackupResult,proto3,oneof"`
+}
+
 type Entry_ObjectDigests struct {
 	// Never in the log: what the audit log keeps of put_objects.
 	ObjectDigests *ObjectDigests `protobuf:"bytes,15,opt,name=object_digests,json=objectDigests,proto3,oneof"`
@@ -696,6 +711,8 @@ func (*Entry_ReportBackup) isEntry_Command() {}
 func (*Entry_ReportCopy) isEntry_Command() {}
 
 func (*Entry_ReportFencing) isEntry_Command() {}
+
+func (*Entry_ReportBackupResult) isEntry_Command() {}
 
 func (*Entry_ObjectDigests) isEntry_Command() {}
 
@@ -4371,7 +4388,7 @@ func (x *Restarts) GetExitCode() int64 {
 	return 0
 }
 
-// RunRequest is a signed tag that asks for a run of a job.
+// RunRequest is a signed tag that requests a job run or a backup.
 type RunRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// SHA-256 of what the tag's signature covers.
@@ -4387,10 +4404,12 @@ type RunRequest struct {
 	// Why it is not run; such a request has no content.
 	Refused string `protobuf:"bytes,8,opt,name=refused,proto3" json:"refused,omitempty"`
 	// The replica that is its run.
-	Replica       string                 `protobuf:"bytes,9,opt,name=replica,proto3" json:"replica,omitempty"`
-	CreatedAt     *timestamppb.Timestamp `protobuf:"bytes,10,opt,name=created_at,json=createdAt,proto3" json:"created_at,omitempty"`
-	CreateIndex   uint64                 `protobuf:"varint,11,opt,name=create_index,json=createIndex,proto3" json:"create_index,omitempty"`
-	ModifyIndex   uint64                 `protobuf:"varint,12,opt,name=modify_index,json=modifyIndex,proto3" json:"modify_index,omitempty"`
+	Replica     string                 `protobuf:"bytes,9,opt,name=replica,proto3" json:"replica,omitempty"`
+	CreatedAt   *timestamppb.Timestamp `protobuf:"bytes,10,opt,name=created_at,json=createdAt,proto3" json:"created_at,omitempty"`
+	CreateIndex uint64                 `protobuf:"varint,11,opt,name=create_index,json=createIndex,proto3" json:"create_index,omitempty"`
+	ModifyIndex uint64                 `protobuf:"varint,12,opt,name=modify_index,json=modifyIndex,proto3" json:"modify_index,omitempty"`
+	// From format 9 on: the volumes that a backup tag covers.
+	Volumes       []string `protobuf:"bytes,13,rep,name=volumes,proto3" json:"volumes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4509,6 +4528,180 @@ func (x *RunRequest) GetModifyIndex() uint64 {
 	return 0
 }
 
+func (x *RunRequest) GetVolumes() []string {
+	if x != nil {
+		return x.Volumes
+	}
+	return nil
+}
+
+// ReportBackupResult records the outcome of an unscheduled backup. From format 9 on.
+type ReportBackupResult struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The volume's name on the node's engine.
+	Engine        string        `protobuf:"bytes,1,opt,name=engine,proto3" json:"engine,omitempty"`
+	Result        *BackupResult `protobuf:"bytes,2,opt,name=result,proto3" json:"result,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReportBackupResult) Reset() {
+	*x = ReportBackupResult{}
+	mi := &file_jaco_v1_log_proto_msgTypes[47]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReportBackupResult) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReportBackupResult) ProtoMessage() {}
+
+func (x *ReportBackupResult) ProtoReflect() protoreflect.Message {
+	mi := &file_jaco_v1_log_proto_msgTypes[47]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReportBackupResult.ProtoReflect.Descriptor instead.
+func (*ReportBackupResult) Descriptor() ([]byte, []int) {
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{47}
+}
+
+func (x *ReportBackupResult) GetEngine() string {
+	if x != nil {
+		return x.Engine
+	}
+	return ""
+}
+
+func (x *ReportBackupResult) GetResult() *BackupResult {
+	if x != nil {
+		return x.Result
+	}
+	return nil
+}
+
+// BackupResult is the outcome of the latest attempt to back up one volume for a tag or
+// before an update.
+type BackupResult struct {
+	state      protoimpl.MessageState `protogen:"open.v1"`
+	Deployment string                 `protobuf:"bytes,1,opt,name=deployment,proto3" json:"deployment,omitempty"`
+	Volume     string                 `protobuf:"bytes,2,opt,name=volume,proto3" json:"volume,omitempty"`
+	// The id of the tag's RunRequest; empty for a backup before an update.
+	Request []byte `protobuf:"bytes,3,opt,name=request,proto3" json:"request,omitempty"`
+	// The revision that waits for the backup; empty for a tag.
+	Revision []byte `protobuf:"bytes,4,opt,name=revision,proto3" json:"revision,omitempty"`
+	Node     string `protobuf:"bytes,5,opt,name=node,proto3" json:"node,omitempty"`
+	// Unset if the attempt failed.
+	Saved         *timestamppb.Timestamp `protobuf:"bytes,6,opt,name=saved,proto3" json:"saved,omitempty"`
+	KeepUntil     *timestamppb.Timestamp `protobuf:"bytes,7,opt,name=keep_until,json=keepUntil,proto3" json:"keep_until,omitempty"`
+	Problem       string                 `protobuf:"bytes,8,opt,name=problem,proto3" json:"problem,omitempty"`
+	ModifyIndex   uint64                 `protobuf:"varint,9,opt,name=modify_index,json=modifyIndex,proto3" json:"modify_index,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *BackupResult) Reset() {
+	*x = BackupResult{}
+	mi := &file_jaco_v1_log_proto_msgTypes[48]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *BackupResult) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*BackupResult) ProtoMessage() {}
+
+func (x *BackupResult) ProtoReflect() protoreflect.Message {
+	mi := &file_jaco_v1_log_proto_msgTypes[48]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use BackupResult.ProtoReflect.Descriptor instead.
+func (*BackupResult) Descriptor() ([]byte, []int) {
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{48}
+}
+
+func (x *BackupResult) GetDeployment() string {
+	if x != nil {
+		return x.Deployment
+	}
+	return ""
+}
+
+func (x *BackupResult) GetVolume() string {
+	if x != nil {
+		return x.Volume
+	}
+	return ""
+}
+
+func (x *BackupResult) GetRequest() []byte {
+	if x != nil {
+		return x.Request
+	}
+	return nil
+}
+
+func (x *BackupResult) GetRevision() []byte {
+	if x != nil {
+		return x.Revision
+	}
+	return nil
+}
+
+func (x *BackupResult) GetNode() string {
+	if x != nil {
+		return x.Node
+	}
+	return ""
+}
+
+func (x *BackupResult) GetSaved() *timestamppb.Timestamp {
+	if x != nil {
+		return x.Saved
+	}
+	return nil
+}
+
+func (x *BackupResult) GetKeepUntil() *timestamppb.Timestamp {
+	if x != nil {
+		return x.KeepUntil
+	}
+	return nil
+}
+
+func (x *BackupResult) GetProblem() string {
+	if x != nil {
+		return x.Problem
+	}
+	return ""
+}
+
+func (x *BackupResult) GetModifyIndex() uint64 {
+	if x != nil {
+		return x.ModifyIndex
+	}
+	return 0
+}
+
 // ReportBackup is what the node that has a volume says of its backups.
 type ReportBackup struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -4522,7 +4715,7 @@ type ReportBackup struct {
 
 func (x *ReportBackup) Reset() {
 	*x = ReportBackup{}
-	mi := &file_jaco_v1_log_proto_msgTypes[47]
+	mi := &file_jaco_v1_log_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4534,7 +4727,7 @@ func (x *ReportBackup) String() string {
 func (*ReportBackup) ProtoMessage() {}
 
 func (x *ReportBackup) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[47]
+	mi := &file_jaco_v1_log_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4547,7 +4740,7 @@ func (x *ReportBackup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportBackup.ProtoReflect.Descriptor instead.
 func (*ReportBackup) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{47}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *ReportBackup) GetNode() string {
@@ -4606,7 +4799,7 @@ type Backup struct {
 
 func (x *Backup) Reset() {
 	*x = Backup{}
-	mi := &file_jaco_v1_log_proto_msgTypes[48]
+	mi := &file_jaco_v1_log_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4618,7 +4811,7 @@ func (x *Backup) String() string {
 func (*Backup) ProtoMessage() {}
 
 func (x *Backup) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[48]
+	mi := &file_jaco_v1_log_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4631,7 +4824,7 @@ func (x *Backup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Backup.ProtoReflect.Descriptor instead.
 func (*Backup) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{48}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *Backup) GetDeployment() string {
@@ -4784,7 +4977,7 @@ type BackupEntry struct {
 
 func (x *BackupEntry) Reset() {
 	*x = BackupEntry{}
-	mi := &file_jaco_v1_log_proto_msgTypes[49]
+	mi := &file_jaco_v1_log_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4796,7 +4989,7 @@ func (x *BackupEntry) String() string {
 func (*BackupEntry) ProtoMessage() {}
 
 func (x *BackupEntry) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[49]
+	mi := &file_jaco_v1_log_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4809,7 +5002,7 @@ func (x *BackupEntry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupEntry.ProtoReflect.Descriptor instead.
 func (*BackupEntry) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{49}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *BackupEntry) GetAt() *timestamppb.Timestamp {
@@ -4880,7 +5073,7 @@ type Service struct {
 
 func (x *Service) Reset() {
 	*x = Service{}
-	mi := &file_jaco_v1_log_proto_msgTypes[50]
+	mi := &file_jaco_v1_log_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4892,7 +5085,7 @@ func (x *Service) String() string {
 func (*Service) ProtoMessage() {}
 
 func (x *Service) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[50]
+	mi := &file_jaco_v1_log_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4905,7 +5098,7 @@ func (x *Service) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Service.ProtoReflect.Descriptor instead.
 func (*Service) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{50}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *Service) GetDeployment() string {
@@ -4986,7 +5179,7 @@ type Rollout struct {
 
 func (x *Rollout) Reset() {
 	*x = Rollout{}
-	mi := &file_jaco_v1_log_proto_msgTypes[51]
+	mi := &file_jaco_v1_log_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4998,7 +5191,7 @@ func (x *Rollout) String() string {
 func (*Rollout) ProtoMessage() {}
 
 func (x *Rollout) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[51]
+	mi := &file_jaco_v1_log_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5011,7 +5204,7 @@ func (x *Rollout) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Rollout.ProtoReflect.Descriptor instead.
 func (*Rollout) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{51}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *Rollout) GetState() string {
@@ -5073,7 +5266,7 @@ type ServiceKey struct {
 
 func (x *ServiceKey) Reset() {
 	*x = ServiceKey{}
-	mi := &file_jaco_v1_log_proto_msgTypes[52]
+	mi := &file_jaco_v1_log_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5085,7 +5278,7 @@ func (x *ServiceKey) String() string {
 func (*ServiceKey) ProtoMessage() {}
 
 func (x *ServiceKey) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[52]
+	mi := &file_jaco_v1_log_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5098,7 +5291,7 @@ func (x *ServiceKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ServiceKey.ProtoReflect.Descriptor instead.
 func (*ServiceKey) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{52}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *ServiceKey) GetDeployment() string {
@@ -5131,7 +5324,7 @@ type DeploymentStatus struct {
 
 func (x *DeploymentStatus) Reset() {
 	*x = DeploymentStatus{}
-	mi := &file_jaco_v1_log_proto_msgTypes[53]
+	mi := &file_jaco_v1_log_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5143,7 +5336,7 @@ func (x *DeploymentStatus) String() string {
 func (*DeploymentStatus) ProtoMessage() {}
 
 func (x *DeploymentStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[53]
+	mi := &file_jaco_v1_log_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5156,7 +5349,7 @@ func (x *DeploymentStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeploymentStatus.ProtoReflect.Descriptor instead.
 func (*DeploymentStatus) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{53}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *DeploymentStatus) GetName() string {
@@ -5219,7 +5412,7 @@ type Expectation struct {
 
 func (x *Expectation) Reset() {
 	*x = Expectation{}
-	mi := &file_jaco_v1_log_proto_msgTypes[54]
+	mi := &file_jaco_v1_log_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5231,7 +5424,7 @@ func (x *Expectation) String() string {
 func (*Expectation) ProtoMessage() {}
 
 func (x *Expectation) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[54]
+	mi := &file_jaco_v1_log_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5244,7 +5437,7 @@ func (x *Expectation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Expectation.ProtoReflect.Descriptor instead.
 func (*Expectation) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{54}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *Expectation) GetKind() ExpectKind {
@@ -5288,7 +5481,7 @@ type ReplicaReport struct {
 
 func (x *ReplicaReport) Reset() {
 	*x = ReplicaReport{}
-	mi := &file_jaco_v1_log_proto_msgTypes[55]
+	mi := &file_jaco_v1_log_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5300,7 +5493,7 @@ func (x *ReplicaReport) String() string {
 func (*ReplicaReport) ProtoMessage() {}
 
 func (x *ReplicaReport) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[55]
+	mi := &file_jaco_v1_log_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5313,7 +5506,7 @@ func (x *ReplicaReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplicaReport.ProtoReflect.Descriptor instead.
 func (*ReplicaReport) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{55}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *ReplicaReport) GetId() string {
@@ -5408,7 +5601,7 @@ type Event struct {
 
 func (x *Event) Reset() {
 	*x = Event{}
-	mi := &file_jaco_v1_log_proto_msgTypes[56]
+	mi := &file_jaco_v1_log_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5420,7 +5613,7 @@ func (x *Event) String() string {
 func (*Event) ProtoMessage() {}
 
 func (x *Event) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[56]
+	mi := &file_jaco_v1_log_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5433,7 +5626,7 @@ func (x *Event) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Event.ProtoReflect.Descriptor instead.
 func (*Event) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{56}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *Event) GetType() string {
@@ -5497,7 +5690,7 @@ type SealedItem struct {
 
 func (x *SealedItem) Reset() {
 	*x = SealedItem{}
-	mi := &file_jaco_v1_log_proto_msgTypes[57]
+	mi := &file_jaco_v1_log_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5509,7 +5702,7 @@ func (x *SealedItem) String() string {
 func (*SealedItem) ProtoMessage() {}
 
 func (x *SealedItem) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[57]
+	mi := &file_jaco_v1_log_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5522,7 +5715,7 @@ func (x *SealedItem) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SealedItem.ProtoReflect.Descriptor instead.
 func (*SealedItem) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{57}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *SealedItem) GetName() string {
@@ -5572,7 +5765,7 @@ type CertificateValue struct {
 
 func (x *CertificateValue) Reset() {
 	*x = CertificateValue{}
-	mi := &file_jaco_v1_log_proto_msgTypes[58]
+	mi := &file_jaco_v1_log_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5584,7 +5777,7 @@ func (x *CertificateValue) String() string {
 func (*CertificateValue) ProtoMessage() {}
 
 func (x *CertificateValue) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[58]
+	mi := &file_jaco_v1_log_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5597,7 +5790,7 @@ func (x *CertificateValue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CertificateValue.ProtoReflect.Descriptor instead.
 func (*CertificateValue) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{58}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *CertificateValue) GetKey() string {
@@ -5680,7 +5873,7 @@ type CertificateNote struct {
 
 func (x *CertificateNote) Reset() {
 	*x = CertificateNote{}
-	mi := &file_jaco_v1_log_proto_msgTypes[59]
+	mi := &file_jaco_v1_log_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5692,7 +5885,7 @@ func (x *CertificateNote) String() string {
 func (*CertificateNote) ProtoMessage() {}
 
 func (x *CertificateNote) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[59]
+	mi := &file_jaco_v1_log_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5705,7 +5898,7 @@ func (x *CertificateNote) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CertificateNote.ProtoReflect.Descriptor instead.
 func (*CertificateNote) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{59}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *CertificateNote) GetIssuer() string {
@@ -5764,7 +5957,7 @@ type CertificateLock struct {
 
 func (x *CertificateLock) Reset() {
 	*x = CertificateLock{}
-	mi := &file_jaco_v1_log_proto_msgTypes[60]
+	mi := &file_jaco_v1_log_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5776,7 +5969,7 @@ func (x *CertificateLock) String() string {
 func (*CertificateLock) ProtoMessage() {}
 
 func (x *CertificateLock) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[60]
+	mi := &file_jaco_v1_log_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5789,7 +5982,7 @@ func (x *CertificateLock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CertificateLock.ProtoReflect.Descriptor instead.
 func (*CertificateLock) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{60}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *CertificateLock) GetName() string {
@@ -5846,7 +6039,7 @@ type CertificateWriter struct {
 
 func (x *CertificateWriter) Reset() {
 	*x = CertificateWriter{}
-	mi := &file_jaco_v1_log_proto_msgTypes[61]
+	mi := &file_jaco_v1_log_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5858,7 +6051,7 @@ func (x *CertificateWriter) String() string {
 func (*CertificateWriter) ProtoMessage() {}
 
 func (x *CertificateWriter) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[61]
+	mi := &file_jaco_v1_log_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5871,7 +6064,7 @@ func (x *CertificateWriter) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CertificateWriter.ProtoReflect.Descriptor instead.
 func (*CertificateWriter) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{61}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *CertificateWriter) GetNode() string {
@@ -5900,7 +6093,7 @@ type Inventory struct {
 
 func (x *Inventory) Reset() {
 	*x = Inventory{}
-	mi := &file_jaco_v1_log_proto_msgTypes[62]
+	mi := &file_jaco_v1_log_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5912,7 +6105,7 @@ func (x *Inventory) String() string {
 func (*Inventory) ProtoMessage() {}
 
 func (x *Inventory) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[62]
+	mi := &file_jaco_v1_log_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5925,7 +6118,7 @@ func (x *Inventory) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Inventory.ProtoReflect.Descriptor instead.
 func (*Inventory) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{62}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *Inventory) GetNode() string {
@@ -5962,7 +6155,7 @@ type SnapshotHead struct {
 
 func (x *SnapshotHead) Reset() {
 	*x = SnapshotHead{}
-	mi := &file_jaco_v1_log_proto_msgTypes[63]
+	mi := &file_jaco_v1_log_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5974,7 +6167,7 @@ func (x *SnapshotHead) String() string {
 func (*SnapshotHead) ProtoMessage() {}
 
 func (x *SnapshotHead) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[63]
+	mi := &file_jaco_v1_log_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5987,7 +6180,7 @@ func (x *SnapshotHead) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotHead.ProtoReflect.Descriptor instead.
 func (*SnapshotHead) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{63}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *SnapshotHead) GetIndex() uint64 {
@@ -6031,7 +6224,7 @@ type AuditSegment struct {
 
 func (x *AuditSegment) Reset() {
 	*x = AuditSegment{}
-	mi := &file_jaco_v1_log_proto_msgTypes[64]
+	mi := &file_jaco_v1_log_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6043,7 +6236,7 @@ func (x *AuditSegment) String() string {
 func (*AuditSegment) ProtoMessage() {}
 
 func (x *AuditSegment) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[64]
+	mi := &file_jaco_v1_log_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6056,7 +6249,7 @@ func (x *AuditSegment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuditSegment.ProtoReflect.Descriptor instead.
 func (*AuditSegment) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{64}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *AuditSegment) GetFirst() uint64 {
@@ -6091,7 +6284,7 @@ var File_jaco_v1_log_proto protoreflect.FileDescriptor
 
 const file_jaco_v1_log_proto_rawDesc = "" +
 	"\n" +
-	"\x11jaco/v1/log.proto\x12\ajaco.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"\xcc\f\n" +
+	"\x11jaco/v1/log.proto\x12\ajaco.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"\x9d\r\n" +
 	"\x05Entry\x12.\n" +
 	"\x04time\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\x12$\n" +
 	"\x05actor\x18\x02 \x01(\v2\x0e.jaco.v1.ActorR\x05actor\x129\n" +
@@ -6127,7 +6320,8 @@ const file_jaco_v1_log_proto_rawDesc = "" +
 	"\rreport_backup\x18$ \x01(\v2\x15.jaco.v1.ReportBackupH\x00R\freportBackup\x126\n" +
 	"\vreport_copy\x18% \x01(\v2\x13.jaco.v1.ReportCopyH\x00R\n" +
 	"reportCopy\x12?\n" +
-	"\x0ereport_fencing\x18& \x01(\v2\x16.jaco.v1.ReportFencingH\x00R\rreportFencing\x12?\n" +
+	"\x0ereport_fencing\x18& \x01(\v2\x16.jaco.v1.ReportFencingH\x00R\rreportFencing\x12O\n" +
+	"\x14report_backup_result\x18' \x01(\v2\x1b.jaco.v1.ReportBackupResultH\x00R\x12reportBackupResult\x12?\n" +
 	"\x0eobject_digests\x18\x0f \x01(\v2\x16.jaco.v1.ObjectDigestsH\x00R\robjectDigests\x12N\n" +
 	"\x13certificate_digests\x18\x0e \x01(\v2\x1b.jaco.v1.CertificateDigestsH\x00R\x12certificateDigestsB\t\n" +
 	"\acommand\"/\n" +
@@ -6469,7 +6663,7 @@ const file_jaco_v1_log_proto_rawDesc = "" +
 	"\x05count\x18\x01 \x01(\x03R\x05count\x120\n" +
 	"\x05since\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x05since\x12\x16\n" +
 	"\x06reason\x18\x03 \x01(\tR\x06reason\x12\x1b\n" +
-	"\texit_code\x18\x04 \x01(\x03R\bexitCode\"\x80\x03\n" +
+	"\texit_code\x18\x04 \x01(\x03R\bexitCode\"\x9a\x03\n" +
 	"\n" +
 	"RunRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\fR\x02id\x12\x10\n" +
@@ -6487,7 +6681,24 @@ const file_jaco_v1_log_proto_rawDesc = "" +
 	"created_at\x18\n" +
 	" \x01(\v2\x1a.google.protobuf.TimestampR\tcreatedAt\x12!\n" +
 	"\fcreate_index\x18\v \x01(\x04R\vcreateIndex\x12!\n" +
-	"\fmodify_index\x18\f \x01(\x04R\vmodifyIndex\"c\n" +
+	"\fmodify_index\x18\f \x01(\x04R\vmodifyIndex\x12\x18\n" +
+	"\avolumes\x18\r \x03(\tR\avolumes\"[\n" +
+	"\x12ReportBackupResult\x12\x16\n" +
+	"\x06engine\x18\x01 \x01(\tR\x06engine\x12-\n" +
+	"\x06result\x18\x02 \x01(\v2\x15.jaco.v1.BackupResultR\x06result\"\xba\x02\n" +
+	"\fBackupResult\x12\x1e\n" +
+	"\n" +
+	"deployment\x18\x01 \x01(\tR\n" +
+	"deployment\x12\x16\n" +
+	"\x06volume\x18\x02 \x01(\tR\x06volume\x12\x18\n" +
+	"\arequest\x18\x03 \x01(\fR\arequest\x12\x1a\n" +
+	"\brevision\x18\x04 \x01(\fR\brevision\x12\x12\n" +
+	"\x04node\x18\x05 \x01(\tR\x04node\x120\n" +
+	"\x05saved\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\x05saved\x129\n" +
+	"\n" +
+	"keep_until\x18\a \x01(\v2\x1a.google.protobuf.TimestampR\tkeepUntil\x12\x18\n" +
+	"\aproblem\x18\b \x01(\tR\aproblem\x12!\n" +
+	"\fmodify_index\x18\t \x01(\x04R\vmodifyIndex\"c\n" +
 	"\fReportBackup\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x16\n" +
 	"\x06engine\x18\x02 \x01(\tR\x06engine\x12'\n" +
@@ -6694,7 +6905,7 @@ func file_jaco_v1_log_proto_rawDescGZIP() []byte {
 }
 
 var file_jaco_v1_log_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_jaco_v1_log_proto_msgTypes = make([]protoimpl.MessageInfo, 65)
+var file_jaco_v1_log_proto_msgTypes = make([]protoimpl.MessageInfo, 67)
 var file_jaco_v1_log_proto_goTypes = []any{
 	(ObjectType)(0),               // 0: jaco.v1.ObjectType
 	(Phase)(0),                    // 1: jaco.v1.Phase
@@ -6746,28 +6957,30 @@ var file_jaco_v1_log_proto_goTypes = []any{
 	(*Replica)(nil),               // 47: jaco.v1.Replica
 	(*Restarts)(nil),              // 48: jaco.v1.Restarts
 	(*RunRequest)(nil),            // 49: jaco.v1.RunRequest
-	(*ReportBackup)(nil),          // 50: jaco.v1.ReportBackup
-	(*Backup)(nil),                // 51: jaco.v1.Backup
-	(*BackupEntry)(nil),           // 52: jaco.v1.BackupEntry
-	(*Service)(nil),               // 53: jaco.v1.Service
-	(*Rollout)(nil),               // 54: jaco.v1.Rollout
-	(*ServiceKey)(nil),            // 55: jaco.v1.ServiceKey
-	(*DeploymentStatus)(nil),      // 56: jaco.v1.DeploymentStatus
-	(*Expectation)(nil),           // 57: jaco.v1.Expectation
-	(*ReplicaReport)(nil),         // 58: jaco.v1.ReplicaReport
-	(*Event)(nil),                 // 59: jaco.v1.Event
-	(*SealedItem)(nil),            // 60: jaco.v1.SealedItem
-	(*CertificateValue)(nil),      // 61: jaco.v1.CertificateValue
-	(*CertificateNote)(nil),       // 62: jaco.v1.CertificateNote
-	(*CertificateLock)(nil),       // 63: jaco.v1.CertificateLock
-	(*CertificateWriter)(nil),     // 64: jaco.v1.CertificateWriter
-	(*Inventory)(nil),             // 65: jaco.v1.Inventory
-	(*SnapshotHead)(nil),          // 66: jaco.v1.SnapshotHead
-	(*AuditSegment)(nil),          // 67: jaco.v1.AuditSegment
-	(*timestamppb.Timestamp)(nil), // 68: google.protobuf.Timestamp
+	(*ReportBackupResult)(nil),    // 50: jaco.v1.ReportBackupResult
+	(*BackupResult)(nil),          // 51: jaco.v1.BackupResult
+	(*ReportBackup)(nil),          // 52: jaco.v1.ReportBackup
+	(*Backup)(nil),                // 53: jaco.v1.Backup
+	(*BackupEntry)(nil),           // 54: jaco.v1.BackupEntry
+	(*Service)(nil),               // 55: jaco.v1.Service
+	(*Rollout)(nil),               // 56: jaco.v1.Rollout
+	(*ServiceKey)(nil),            // 57: jaco.v1.ServiceKey
+	(*DeploymentStatus)(nil),      // 58: jaco.v1.DeploymentStatus
+	(*Expectation)(nil),           // 59: jaco.v1.Expectation
+	(*ReplicaReport)(nil),         // 60: jaco.v1.ReplicaReport
+	(*Event)(nil),                 // 61: jaco.v1.Event
+	(*SealedItem)(nil),            // 62: jaco.v1.SealedItem
+	(*CertificateValue)(nil),      // 63: jaco.v1.CertificateValue
+	(*CertificateNote)(nil),       // 64: jaco.v1.CertificateNote
+	(*CertificateLock)(nil),       // 65: jaco.v1.CertificateLock
+	(*CertificateWriter)(nil),     // 66: jaco.v1.CertificateWriter
+	(*Inventory)(nil),             // 67: jaco.v1.Inventory
+	(*SnapshotHead)(nil),          // 68: jaco.v1.SnapshotHead
+	(*AuditSegment)(nil),          // 69: jaco.v1.AuditSegment
+	(*timestamppb.Timestamp)(nil), // 70: google.protobuf.Timestamp
 }
 var file_jaco_v1_log_proto_depIdxs = []int32{
-	68,  // 0: jaco.v1.Entry.time:type_name -> google.protobuf.Timestamp
+	70,  // 0: jaco.v1.Entry.time:type_name -> google.protobuf.Timestamp
 	4,   // 1: jaco.v1.Entry.actor:type_name -> jaco.v1.Actor
 	5,   // 2: jaco.v1.Entry.init_cluster:type_name -> jaco.v1.InitCluster
 	6,   // 3: jaco.v1.Entry.update_node:type_name -> jaco.v1.UpdateNode
@@ -6789,101 +7002,105 @@ var file_jaco_v1_log_proto_depIdxs = []int32{
 	13,  // 19: jaco.v1.Entry.report_volumes:type_name -> jaco.v1.ReportVolumes
 	11,  // 20: jaco.v1.Entry.move_repo:type_name -> jaco.v1.MoveRepo
 	12,  // 21: jaco.v1.Entry.request_run:type_name -> jaco.v1.RequestRun
-	50,  // 22: jaco.v1.Entry.report_backup:type_name -> jaco.v1.ReportBackup
+	52,  // 22: jaco.v1.Entry.report_backup:type_name -> jaco.v1.ReportBackup
 	15,  // 23: jaco.v1.Entry.report_copy:type_name -> jaco.v1.ReportCopy
 	16,  // 24: jaco.v1.Entry.report_fencing:type_name -> jaco.v1.ReportFencing
-	33,  // 25: jaco.v1.Entry.object_digests:type_name -> jaco.v1.ObjectDigests
-	21,  // 26: jaco.v1.Entry.certificate_digests:type_name -> jaco.v1.CertificateDigests
-	36,  // 27: jaco.v1.InitCluster.meta:type_name -> jaco.v1.Meta
-	38,  // 28: jaco.v1.InitCluster.node:type_name -> jaco.v1.Node
-	38,  // 29: jaco.v1.UpdateNode.node:type_name -> jaco.v1.Node
-	42,  // 30: jaco.v1.PutToken.token:type_name -> jaco.v1.Token
-	38,  // 31: jaco.v1.AdmitNode.node:type_name -> jaco.v1.Node
-	60,  // 32: jaco.v1.MoveRepo.credential:type_name -> jaco.v1.SealedItem
-	49,  // 33: jaco.v1.RequestRun.request:type_name -> jaco.v1.RunRequest
-	14,  // 34: jaco.v1.ReportVolumes.volumes:type_name -> jaco.v1.VolumeReport
-	68,  // 35: jaco.v1.VolumeReport.restored:type_name -> google.protobuf.Timestamp
-	68,  // 36: jaco.v1.VolumeReport.as_of:type_name -> google.protobuf.Timestamp
-	20,  // 37: jaco.v1.WriteCertificates.fences:type_name -> jaco.v1.CertificateFence
-	61,  // 38: jaco.v1.WriteCertificates.put:type_name -> jaco.v1.CertificateValue
-	20,  // 39: jaco.v1.LockCertificates.renew:type_name -> jaco.v1.CertificateFence
-	20,  // 40: jaco.v1.LockCertificates.release:type_name -> jaco.v1.CertificateFence
-	20,  // 41: jaco.v1.CertificateDigests.fences:type_name -> jaco.v1.CertificateFence
-	22,  // 42: jaco.v1.CertificateDigests.put:type_name -> jaco.v1.CertificateDigest
-	62,  // 43: jaco.v1.CertificateDigest.note:type_name -> jaco.v1.CertificateNote
-	35,  // 44: jaco.v1.PutObjects.objects:type_name -> jaco.v1.StoredObject
-	43,  // 45: jaco.v1.AdvanceRevision.claim:type_name -> jaco.v1.Claim
-	45,  // 46: jaco.v1.RecordRefusal.refusal:type_name -> jaco.v1.Refusal
-	44,  // 47: jaco.v1.SetSync.awaits:type_name -> jaco.v1.Pending
-	57,  // 48: jaco.v1.ApplyPlan.expect:type_name -> jaco.v1.Expectation
-	47,  // 49: jaco.v1.ApplyPlan.create:type_name -> jaco.v1.Replica
-	53,  // 50: jaco.v1.ApplyPlan.services:type_name -> jaco.v1.Service
-	55,  // 51: jaco.v1.ApplyPlan.drop_service:type_name -> jaco.v1.ServiceKey
-	56,  // 52: jaco.v1.ApplyPlan.deployments:type_name -> jaco.v1.DeploymentStatus
-	28,  // 53: jaco.v1.ApplyPlan.blocks:type_name -> jaco.v1.NodeBlock
-	40,  // 54: jaco.v1.ApplyPlan.slices:type_name -> jaco.v1.Slice
-	29,  // 55: jaco.v1.ApplyPlan.drop_slices:type_name -> jaco.v1.SliceKey
-	41,  // 56: jaco.v1.ApplyPlan.volumes:type_name -> jaco.v1.Volume
-	58,  // 57: jaco.v1.ReportReplicas.reports:type_name -> jaco.v1.ReplicaReport
-	59,  // 58: jaco.v1.RecordEvents.events:type_name -> jaco.v1.Event
-	60,  // 59: jaco.v1.PutSealed.items:type_name -> jaco.v1.SealedItem
-	34,  // 60: jaco.v1.ObjectDigests.objects:type_name -> jaco.v1.ObjectDigest
-	0,   // 61: jaco.v1.ObjectDigest.type:type_name -> jaco.v1.ObjectType
-	0,   // 62: jaco.v1.StoredObject.type:type_name -> jaco.v1.ObjectType
-	37,  // 63: jaco.v1.Meta.repo:type_name -> jaco.v1.Repo
-	68,  // 64: jaco.v1.Meta.initialized_at:type_name -> google.protobuf.Timestamp
-	68,  // 65: jaco.v1.Node.since:type_name -> google.protobuf.Timestamp
-	68,  // 66: jaco.v1.Volume.since:type_name -> google.protobuf.Timestamp
-	68,  // 67: jaco.v1.Volume.used_at:type_name -> google.protobuf.Timestamp
-	68,  // 68: jaco.v1.Volume.created_at:type_name -> google.protobuf.Timestamp
-	68,  // 69: jaco.v1.Volume.stepped_at:type_name -> google.protobuf.Timestamp
-	68,  // 70: jaco.v1.Volume.restored:type_name -> google.protobuf.Timestamp
-	68,  // 71: jaco.v1.Volume.as_of:type_name -> google.protobuf.Timestamp
-	68,  // 72: jaco.v1.Token.expires_at:type_name -> google.protobuf.Timestamp
-	68,  // 73: jaco.v1.Claim.time:type_name -> google.protobuf.Timestamp
-	68,  // 74: jaco.v1.Refusal.time:type_name -> google.protobuf.Timestamp
-	68,  // 75: jaco.v1.Sync.since:type_name -> google.protobuf.Timestamp
-	44,  // 76: jaco.v1.Sync.awaits:type_name -> jaco.v1.Pending
-	68,  // 77: jaco.v1.Replica.created_at:type_name -> google.protobuf.Timestamp
-	1,   // 78: jaco.v1.Replica.phase:type_name -> jaco.v1.Phase
-	68,  // 79: jaco.v1.Replica.started_at:type_name -> google.protobuf.Timestamp
-	68,  // 80: jaco.v1.Replica.healthy_at:type_name -> google.protobuf.Timestamp
-	68,  // 81: jaco.v1.Replica.finished_at:type_name -> google.protobuf.Timestamp
-	68,  // 82: jaco.v1.Replica.due:type_name -> google.protobuf.Timestamp
-	48,  // 83: jaco.v1.Replica.restarts:type_name -> jaco.v1.Restarts
-	68,  // 84: jaco.v1.Restarts.since:type_name -> google.protobuf.Timestamp
-	68,  // 85: jaco.v1.RunRequest.signed_at:type_name -> google.protobuf.Timestamp
-	68,  // 86: jaco.v1.RunRequest.created_at:type_name -> google.protobuf.Timestamp
-	51,  // 87: jaco.v1.ReportBackup.backup:type_name -> jaco.v1.Backup
-	68,  // 88: jaco.v1.Backup.began:type_name -> google.protobuf.Timestamp
-	68,  // 89: jaco.v1.Backup.ended:type_name -> google.protobuf.Timestamp
-	68,  // 90: jaco.v1.Backup.saved:type_name -> google.protobuf.Timestamp
-	68,  // 91: jaco.v1.Backup.proved:type_name -> google.protobuf.Timestamp
-	68,  // 92: jaco.v1.Backup.kept:type_name -> google.protobuf.Timestamp
-	52,  // 93: jaco.v1.Backup.entries:type_name -> jaco.v1.BackupEntry
-	68,  // 94: jaco.v1.BackupEntry.at:type_name -> google.protobuf.Timestamp
-	68,  // 95: jaco.v1.BackupEntry.keep_until:type_name -> google.protobuf.Timestamp
-	54,  // 96: jaco.v1.Service.rollout:type_name -> jaco.v1.Rollout
-	68,  // 97: jaco.v1.Service.decided:type_name -> google.protobuf.Timestamp
-	68,  // 98: jaco.v1.Rollout.started_at:type_name -> google.protobuf.Timestamp
-	68,  // 99: jaco.v1.Rollout.step_at:type_name -> google.protobuf.Timestamp
-	68,  // 100: jaco.v1.DeploymentStatus.converged_at:type_name -> google.protobuf.Timestamp
-	2,   // 101: jaco.v1.Expectation.kind:type_name -> jaco.v1.ExpectKind
-	1,   // 102: jaco.v1.ReplicaReport.phase:type_name -> jaco.v1.Phase
-	68,  // 103: jaco.v1.ReplicaReport.started_at:type_name -> google.protobuf.Timestamp
-	68,  // 104: jaco.v1.CertificateValue.modified:type_name -> google.protobuf.Timestamp
-	62,  // 105: jaco.v1.CertificateValue.note:type_name -> jaco.v1.CertificateNote
-	68,  // 106: jaco.v1.CertificateNote.not_before:type_name -> google.protobuf.Timestamp
-	68,  // 107: jaco.v1.CertificateNote.not_after:type_name -> google.protobuf.Timestamp
-	68,  // 108: jaco.v1.CertificateNote.next:type_name -> google.protobuf.Timestamp
-	68,  // 109: jaco.v1.CertificateLock.expires_at:type_name -> google.protobuf.Timestamp
-	68,  // 110: jaco.v1.Inventory.at:type_name -> google.protobuf.Timestamp
-	68,  // 111: jaco.v1.SnapshotHead.time:type_name -> google.protobuf.Timestamp
-	112, // [112:112] is the sub-list for method output_type
-	112, // [112:112] is the sub-list for method input_type
-	112, // [112:112] is the sub-list for extension type_name
-	112, // [112:112] is the sub-list for extension extendee
-	0,   // [0:112] is the sub-list for field type_name
+	50,  // 25: jaco.v1.Entry.report_backup_result:type_name -> jaco.v1.ReportBackupResult
+	33,  // 26: jaco.v1.Entry.object_digests:type_name -> jaco.v1.ObjectDigests
+	21,  // 27: jaco.v1.Entry.certificate_digests:type_name -> jaco.v1.CertificateDigests
+	36,  // 28: jaco.v1.InitCluster.meta:type_name -> jaco.v1.Meta
+	38,  // 29: jaco.v1.InitCluster.node:type_name -> jaco.v1.Node
+	38,  // 30: jaco.v1.UpdateNode.node:type_name -> jaco.v1.Node
+	42,  // 31: jaco.v1.PutToken.token:type_name -> jaco.v1.Token
+	38,  // 32: jaco.v1.AdmitNode.node:type_name -> jaco.v1.Node
+	62,  // 33: jaco.v1.MoveRepo.credential:type_name -> jaco.v1.SealedItem
+	49,  // 34: jaco.v1.RequestRun.request:type_name -> jaco.v1.RunRequest
+	14,  // 35: jaco.v1.ReportVolumes.volumes:type_name -> jaco.v1.VolumeReport
+	70,  // 36: jaco.v1.VolumeReport.restored:type_name -> google.protobuf.Timestamp
+	70,  // 37: jaco.v1.VolumeReport.as_of:type_name -> google.protobuf.Timestamp
+	20,  // 38: jaco.v1.WriteCertificates.fences:type_name -> jaco.v1.CertificateFence
+	63,  // 39: jaco.v1.WriteCertificates.put:type_name -> jaco.v1.CertificateValue
+	20,  // 40: jaco.v1.LockCertificates.renew:type_name -> jaco.v1.CertificateFence
+	20,  // 41: jaco.v1.LockCertificates.release:type_name -> jaco.v1.CertificateFence
+	20,  // 42: jaco.v1.CertificateDigests.fences:type_name -> jaco.v1.CertificateFence
+	22,  // 43: jaco.v1.CertificateDigests.put:type_name -> jaco.v1.CertificateDigest
+	64,  // 44: jaco.v1.CertificateDigest.note:type_name -> jaco.v1.CertificateNote
+	35,  // 45: jaco.v1.PutObjects.objects:type_name -> jaco.v1.StoredObject
+	43,  // 46: jaco.v1.AdvanceRevision.claim:type_name -> jaco.v1.Claim
+	45,  // 47: jaco.v1.RecordRefusal.refusal:type_name -> jaco.v1.Refusal
+	44,  // 48: jaco.v1.SetSync.awaits:type_name -> jaco.v1.Pending
+	59,  // 49: jaco.v1.ApplyPlan.expect:type_name -> jaco.v1.Expectation
+	47,  // 50: jaco.v1.ApplyPlan.create:type_name -> jaco.v1.Replica
+	55,  // 51: jaco.v1.ApplyPlan.services:type_name -> jaco.v1.Service
+	57,  // 52: jaco.v1.ApplyPlan.drop_service:type_name -> jaco.v1.ServiceKey
+	58,  // 53: jaco.v1.ApplyPlan.deployments:type_name -> jaco.v1.DeploymentStatus
+	28,  // 54: jaco.v1.ApplyPlan.blocks:type_name -> jaco.v1.NodeBlock
+	40,  // 55: jaco.v1.ApplyPlan.slices:type_name -> jaco.v1.Slice
+	29,  // 56: jaco.v1.ApplyPlan.drop_slices:type_name -> jaco.v1.SliceKey
+	41,  // 57: jaco.v1.ApplyPlan.volumes:type_name -> jaco.v1.Volume
+	60,  // 58: jaco.v1.ReportReplicas.reports:type_name -> jaco.v1.ReplicaReport
+	61,  // 59: jaco.v1.RecordEvents.events:type_name -> jaco.v1.Event
+	62,  // 60: jaco.v1.PutSealed.items:type_name -> jaco.v1.SealedItem
+	34,  // 61: jaco.v1.ObjectDigests.objects:type_name -> jaco.v1.ObjectDigest
+	0,   // 62: jaco.v1.ObjectDigest.type:type_name -> jaco.v1.ObjectType
+	0,   // 63: jaco.v1.StoredObject.type:type_name -> jaco.v1.ObjectType
+	37,  // 64: jaco.v1.Meta.repo:type_name -> jaco.v1.Repo
+	70,  // 65: jaco.v1.Meta.initialized_at:type_name -> google.protobuf.Timestamp
+	70,  // 66: jaco.v1.Node.since:type_name -> google.protobuf.Timestamp
+	70,  // 67: jaco.v1.Volume.since:type_name -> google.protobuf.Timestamp
+	70,  // 68: jaco.v1.Volume.used_at:type_name -> google.protobuf.Timestamp
+	70,  // 69: jaco.v1.Volume.created_at:type_name -> google.protobuf.Timestamp
+	70,  // 70: jaco.v1.Volume.stepped_at:type_name -> google.protobuf.Timestamp
+	70,  // 71: jaco.v1.Volume.restored:type_name -> google.protobuf.Timestamp
+	70,  // 72: jaco.v1.Volume.as_of:type_name -> google.protobuf.Timestamp
+	70,  // 73: jaco.v1.Token.expires_at:type_name -> google.protobuf.Timestamp
+	70,  // 74: jaco.v1.Claim.time:type_name -> google.protobuf.Timestamp
+	70,  // 75: jaco.v1.Refusal.time:type_name -> google.protobuf.Timestamp
+	70,  // 76: jaco.v1.Sync.since:type_name -> google.protobuf.Timestamp
+	44,  // 77: jaco.v1.Sync.awaits:type_name -> jaco.v1.Pending
+	70,  // 78: jaco.v1.Replica.created_at:type_name -> google.protobuf.Timestamp
+	1,   // 79: jaco.v1.Replica.phase:type_name -> jaco.v1.Phase
+	70,  // 80: jaco.v1.Replica.started_at:type_name -> google.protobuf.Timestamp
+	70,  // 81: jaco.v1.Replica.healthy_at:type_name -> google.protobuf.Timestamp
+	70,  // 82: jaco.v1.Replica.finished_at:type_name -> google.protobuf.Timestamp
+	70,  // 83: jaco.v1.Replica.due:type_name -> google.protobuf.Timestamp
+	48,  // 84: jaco.v1.Replica.restarts:type_name -> jaco.v1.Restarts
+	70,  // 85: jaco.v1.Restarts.since:type_name -> google.protobuf.Timestamp
+	70,  // 86: jaco.v1.RunRequest.signed_at:type_name -> google.protobuf.Timestamp
+	70,  // 87: jaco.v1.RunRequest.created_at:type_name -> google.protobuf.Timestamp
+	51,  // 88: jaco.v1.ReportBackupResult.result:type_name -> jaco.v1.BackupResult
+	70,  // 89: jaco.v1.BackupResult.saved:type_name -> google.protobuf.Timestamp
+	70,  // 90: jaco.v1.BackupResult.keep_until:type_name -> google.protobuf.Timestamp
+	53,  // 91: jaco.v1.ReportBackup.backup:type_name -> jaco.v1.Backup
+	70,  // 92: jaco.v1.Backup.began:type_name -> google.protobuf.Timestamp
+	70,  // 93: jaco.v1.Backup.ended:type_name -> google.protobuf.Timestamp
+	70,  // 94: jaco.v1.Backup.saved:type_name -> google.protobuf.Timestamp
+	70,  // 95: jaco.v1.Backup.proved:type_name -> google.protobuf.Timestamp
+	70,  // 96: jaco.v1.Backup.kept:type_name -> google.protobuf.Timestamp
+	54,  // 97: jaco.v1.Backup.entries:type_name -> jaco.v1.BackupEntry
+	70,  // 98: jaco.v1.BackupEntry.at:type_name -> google.protobuf.Timestamp
+	70,  // 99: jaco.v1.BackupEntry.keep_until:type_name -> google.protobuf.Timestamp
+	56,  // 100: jaco.v1.Service.rollout:type_name -> jaco.v1.Rollout
+	70,  // 101: jaco.v1.Service.decided:type_name -> google.protobuf.Timestamp
+	70,  // 102: jaco.v1.Rollout.started_at:type_name -> google.protobuf.Timestamp
+	70,  // 103: jaco.v1.Rollout.step_at:type_name -> google.protobuf.Timestamp
+	70,  // 104: jaco.v1.DeploymentStatus.converged_at:type_name -> google.protobuf.Timestamp
+	2,   // 105: jaco.v1.Expectation.kind:type_name -> jaco.v1.ExpectKind
+	1,   // 106: jaco.v1.ReplicaReport.phase:type_name -> jaco.v1.Phase
+	70,  // 107: jaco.v1.ReplicaReport.started_at:type_name -> google.protobuf.Timestamp
+	70,  // 108: jaco.v1.CertificateValue.modified:type_name -> google.protobuf.Timestamp
+	64,  // 109: jaco.v1.CertificateValue.note:type_name -> jaco.v1.CertificateNote
+	70,  // 110: jaco.v1.CertificateNote.not_before:type_name -> google.protobuf.Timestamp
+	70,  // 111: jaco.v1.CertificateNote.not_after:type_name -> google.protobuf.Timestamp
+	70,  // 112: jaco.v1.CertificateNote.next:type_name -> google.protobuf.Timestamp
+	70,  // 113: jaco.v1.CertificateLock.expires_at:type_name -> google.protobuf.Timestamp
+	70,  // 114: jaco.v1.Inventory.at:type_name -> google.protobuf.Timestamp
+	70,  // 115: jaco.v1.SnapshotHead.time:type_name -> google.protobuf.Timestamp
+	116, // [116:116] is the sub-list for method output_type
+	116, // [116:116] is the sub-list for method input_type
+	116, // [116:116] is the sub-list for extension type_name
+	116, // [116:116] is the sub-list for extension extendee
+	0,   // [0:116] is the sub-list for field type_name
 }
 
 func init() { file_jaco_v1_log_proto_init() }
@@ -6915,6 +7132,7 @@ func file_jaco_v1_log_proto_init() {
 		(*Entry_ReportBackup)(nil),
 		(*Entry_ReportCopy)(nil),
 		(*Entry_ReportFencing)(nil),
+		(*Entry_ReportBackupResult)(nil),
 		(*Entry_ObjectDigests)(nil),
 		(*Entry_CertificateDigests)(nil),
 	}
@@ -6924,7 +7142,7 @@ func file_jaco_v1_log_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_jaco_v1_log_proto_rawDesc), len(file_jaco_v1_log_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   65,
+			NumMessages:   67,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -1,0 +1,179 @@
+package cluster
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/jaco-sh/jaco/desired"
+	"github.com/jaco-sh/jaco/signing"
+)
+
+// BackupHold is an accepted revision that waits for before_update backups. The scheduler, the
+// agents and status each derive it from their own view and the shared state.
+//
+// A node backs up a volume for a revision only after it has accepted that revision, and the result
+// names the revision. This orders the backup after the commit without comparing clocks.
+type BackupHold struct {
+	Revision signing.Hash
+	// Running is the earlier revision that the deployment runs meanwhile. It is nil if the view
+	// no longer contains that revision.
+	Running *Accepted
+	// Pending lists the volumes that still need their backup. It is never empty.
+	Pending []PendingBackup
+}
+
+// PendingBackup is an unscheduled backup of one volume that has not succeeded yet.
+type PendingBackup struct {
+	Volume string
+	Node   string // has the live copy; "" if no node does
+	// Problem is why the backup failed or cannot start; "" while it is queued or running.
+	Problem string
+}
+
+// HoldState is the part of the shared state that BackupHolds reads.
+type HoldState struct {
+	Format   uint32
+	Statuses []DeploymentStatus
+	Services []Service
+	Volumes  []Volume
+	Results  []BackupResult
+	Nodes    []Node // optional; only used for PendingBackup.Problem
+}
+
+// Reason explains the hold, and reports whether a backup is failing.
+func (h *BackupHold) Reason(deployment string) (reason string, failing bool) {
+	for _, b := range h.Pending {
+		if b.Problem != "" {
+			return fmt.Sprintf("revision %s waits for a backup of %s/%s, which is failing: %s; the backup is retried, or commit before_update: false to deploy without it",
+				h.Revision.Short(), deployment, b.Volume, b.Problem), true
+		}
+	}
+	b := h.Pending[0]
+	return fmt.Sprintf("revision %s waits for a backup of %s/%s on %s (before_update)", h.Revision.Short(), deployment, b.Volume, b.Node), false
+}
+
+// BackupHolds returns the deployments whose newest revision waits for a backup. The receiver must
+// be the accepted view, not the result of InForce.
+func (v *View) BackupHolds(s HoldState) map[string]*BackupHold {
+	holds := map[string]*BackupHold{}
+	var deployed map[ServiceKey]string
+	for name, a := range v.Deployments {
+		if a.Desired == nil || a.Previous == nil || a.Previous.Desired == nil || !slices.ContainsFunc(a.Desired.Volumes, backsUpBeforeUpdate) {
+			continue
+		}
+		if slices.ContainsFunc(s.Statuses, func(d DeploymentStatus) bool { return d.Name == name && a.TakenBack(d) }) {
+			continue // an automatic rollback never waits
+		}
+		if deployed == nil {
+			deployed = make(map[ServiceKey]string, len(s.Services))
+			for i := range s.Services {
+				record := &s.Services[i]
+				deployed[ServiceKey{record.Deployment, record.Name}] = record.Rollout.SpecHash
+			}
+		}
+		if hold := s.backupHold(a, deployed); hold != nil {
+			holds[name] = hold
+		}
+	}
+	return holds
+}
+
+// BacksUpBeforeUpdate reports whether any volume has before_update, so that a hold is possible.
+func (v *View) BacksUpBeforeUpdate() bool {
+	for _, a := range v.Deployments {
+		if a.Desired != nil && slices.ContainsFunc(a.Desired.Volumes, backsUpBeforeUpdate) {
+			return true
+		}
+	}
+	return false
+}
+
+func backsUpBeforeUpdate(v desired.Volume) bool { return v.Backup != nil && v.Backup.BeforeUpdate }
+
+// backupHold returns the hold on revision a, or nil. Deployed maps each service to the spec that
+// the scheduler last began to roll out, so a hold cannot return once the rollout has begun.
+func (s *HoldState) backupHold(a *Accepted, deployed map[ServiceKey]string) *BackupHold {
+	changed := changedServices(a, deployed)
+	if len(changed) == 0 {
+		return nil
+	}
+	hold := &BackupHold{Revision: a.Revision, Running: s.runningRevision(a, deployed)}
+	for _, v := range a.Desired.Volumes {
+		if !backsUpBeforeUpdate(v) || !slices.ContainsFunc(changed, func(spec *desired.Service) bool { return mayWrite(spec, v.Name) }) {
+			continue
+		}
+		engine := a.Desired.EngineVolume(v.Name)
+		if !slices.ContainsFunc(s.Volumes, func(c Volume) bool { return c.Engine == engine && c.Binds() && c.Begun }) {
+			continue // there is no data yet
+		}
+		if hold.Running != nil && hold.Running.VolumeOf(engine) == nil {
+			continue // the revision switches to another copy and leaves the current copy untouched
+		}
+		if result := FindBackupResult(s.Results, DataName{a.Name, v.Name}, BackupCause{Revision: a.Revision}); !result.Done() {
+			hold.Pending = append(hold.Pending, s.pendingBackup(v.Name, engine, &result))
+		}
+	}
+	if len(hold.Pending) == 0 {
+		return nil
+	}
+	return hold
+}
+
+// changedServices returns the services of a revision whose rollout has not begun. Jobs with
+// triggers have no rollout.
+func changedServices(a *Accepted, deployed map[ServiceKey]string) []*desired.Service {
+	var changed []*desired.Service
+	for i := range a.Desired.Services {
+		if spec := &a.Desired.Services[i]; !spec.Triggered() && deployed[ServiceKey{a.Name, spec.Name}] != spec.SpecHash {
+			changed = append(changed, spec)
+		}
+	}
+	return changed
+}
+
+// mayWrite reports whether rolling out a service can change a volume's data. Every one-shot job
+// counts, because a migration usually reaches its database over the network.
+func mayWrite(spec *desired.Service, volume string) bool {
+	return spec.Job || slices.ContainsFunc(spec.Container.Mounts, func(m desired.Mount) bool { return m.Volume == volume && !m.ReadOnly })
+}
+
+// runningRevision returns the newest revision before a that the scheduler has rolled out, with
+// any automatic rollback applied, or nil.
+func (s *HoldState) runningRevision(a *Accepted, deployed map[ServiceKey]string) *Accepted {
+	for earlier := a.Previous; earlier != nil && earlier.Desired != nil; earlier = earlier.Previous {
+		view := &View{Deployments: map[string]*Accepted{a.Name: earlier}}
+		inForce := view.InForce(s.Statuses).Deployments[a.Name]
+		if len(changedServices(earlier, deployed)) == 0 || len(changedServices(inForce, deployed)) == 0 {
+			return inForce
+		}
+	}
+	return nil
+}
+
+// VolumeOf returns the volume that the revision declares for an engine volume, or nil.
+func (a *Accepted) VolumeOf(engine string) *desired.Volume {
+	for i := range a.Desired.Volumes {
+		if v := &a.Desired.Volumes[i]; a.Desired.EngineVolume(v.Name) == engine {
+			return v
+		}
+	}
+	return nil
+}
+
+// pendingBackup describes a backup that has not succeeded, given its latest result.
+func (s *HoldState) pendingBackup(volume, engine string, result *BackupResult) PendingBackup {
+	b := PendingBackup{Volume: volume, Problem: result.Problem}
+	live := LiveCopy(s.Volumes, engine)
+	if live != nil {
+		b.Node = live.Node
+	}
+	switch {
+	case s.Format < FormatLineage:
+		b.Problem = "some nodes run a version without backups on demand: upgrade every node (jaco status nodes)"
+	case live == nil:
+		b.Problem = "no node has the volume (jaco status volumes)"
+	case slices.ContainsFunc(s.Nodes, func(n Node) bool { return n.Name == live.Node && n.State == NodeDown }):
+		b.Problem = fmt.Sprintf("node %s has the volume and is down: bring it back, or restore a backup with x-jaco-restore", live.Node)
+	}
+	return b
+}

@@ -1,0 +1,197 @@
+package cluster
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	jacov1 "github.com/jaco-sh/jaco/proto/jaco/v1"
+	"github.com/jaco-sh/jaco/signing"
+)
+
+// BeforeUpdate is the BackupEntry.Reason of a backup that before_update requested.
+const BeforeUpdate = "before update"
+
+const (
+	// KindRequestBackup is the audit type of a RequestRun for a backup tag.
+	KindRequestBackup CommandKind = "backup-requested"
+	// KindReportBackupResult is the kind of ReportBackupResult.
+	KindReportBackupResult CommandKind = "backup-result-reported"
+	// EventBackupRefused reports why a backup tag starts no backup.
+	EventBackupRefused EventType = "backup-refused"
+)
+
+// IsBackup reports whether the tag requests a backup instead of a job run.
+func (q *RunRequest) IsBackup() bool { return strings.HasPrefix(q.Tag, signing.BackupPrefix) }
+
+// checkNames validates the names in a request that was not refused.
+func (q *RunRequest) checkNames() error {
+	if len(q.Volumes) == 0 {
+		return checkKey(ServiceKey{q.Deployment, q.Job})
+	}
+	if !q.IsBackup() || q.Job != "" {
+		return fmt.Errorf("%w: only a backup tag lists volumes", ErrInvalid)
+	}
+	for _, volume := range q.Volumes {
+		if err := checkKey(ServiceKey{q.Deployment, volume}); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// BackupVolumes returns the volumes that a backup tag for the deployment covers. The error
+// includes the remedy.
+func (v *View) BackupVolumes(deployment string) ([]string, error) {
+	a := v.Deployments[deployment]
+	if a == nil || a.Desired == nil {
+		return nil, fmt.Errorf("no deployment %s runs: see jaco status, and make a new tag", deployment)
+	}
+	var names []string
+	for i := range a.Desired.Volumes {
+		if volume := &a.Desired.Volumes[i]; volume.Backup != nil {
+			names = append(names, volume.Name)
+		}
+	}
+	if len(names) == 0 {
+		return nil, fmt.Errorf("deployment %s has no volume with x-jaco-backup: add it to the compose file, and make a new tag", deployment)
+	}
+	return names, nil
+}
+
+// BackupCause identifies why an unscheduled backup is needed. Exactly one field is set.
+type BackupCause struct {
+	Request  RunID        // a backup tag
+	Revision signing.Hash // a revision that waits for before_update
+}
+
+// BackupResult is the outcome of the latest attempt to back up one volume for one cause. The
+// state keeps one result per volume and tag, and one per volume for before_update.
+type BackupResult struct {
+	DataName
+	BackupCause
+	Node string // made the attempt
+	// Saved is the time of the backup and KeepUntil the end of its exemption from retention.
+	// Both are zero if the attempt failed.
+	Saved, KeepUntil time.Time
+	// Problem is why the attempt failed.
+	Problem string
+
+	ModifyIndex uint64
+}
+
+// Done reports whether the backup was saved and did not fail verification.
+func (r *BackupResult) Done() bool { return !r.Saved.IsZero() }
+
+// FindBackupResult returns the result for a volume and cause, or the zero value if there is none.
+func FindBackupResult(all []BackupResult, name DataName, cause BackupCause) BackupResult {
+	if i := slices.IndexFunc(all, func(r BackupResult) bool { return r.BackupCause == cause && r.DataName == name }); i >= 0 {
+		return all[i]
+	}
+	return BackupResult{}
+}
+
+// ReportBackupResult records a BackupResult. A success is final: later reports for the same
+// cause change nothing. It needs FormatLineage. ErrInvalid: a bad name, not exactly one cause, or
+// not exactly one of Saved and Problem. ErrConflict: the node does not have the volume, or the tag
+// does not cover it.
+type ReportBackupResult struct {
+	Engine string // the volume's name on the node's engine
+	Result BackupResult
+}
+
+// Kind implements Command.
+func (*ReportBackupResult) Kind() CommandKind { return KindReportBackupResult }
+
+func backupResults() table[BackupResult] {
+	return table[BackupResult]{name: "backup result", key: (*BackupResult).key}
+}
+
+func (r *BackupResult) key() string {
+	if r.Deployment == "" {
+		return ""
+	}
+	return fmt.Sprintf("%s/%s/%x", r.Deployment, r.Volume, r.Request[:])
+}
+
+func (t *tx) reportBackupResult(c *ReportBackupResult) error {
+	if err := t.initialized(); err != nil {
+		return err
+	}
+	if err := t.needFormat(FormatLineage); err != nil {
+		return err
+	}
+	r := c.Result
+	if err := checkKey(ServiceKey{r.Deployment, r.Volume}); err != nil {
+		return fmt.Errorf("backup result: %w", err)
+	}
+	tagged := r.Request != RunID{}
+	if tagged != r.Revision.IsZero() || r.Done() != (r.Problem == "") {
+		return fmt.Errorf("%w: the backup result of %s/%s needs one cause and one outcome", ErrInvalid, r.Deployment, r.Volume)
+	}
+	if v := volumes().get(t.Txn, VolumeKey(r.Node, c.Engine)); v == nil || v.State != VolumeHeld || v.Deployment != "" && v.Deployment != r.Deployment {
+		return fmt.Errorf("%w: node %s does not have the volume %s of %s", ErrConflict, r.Node, c.Engine, r.Deployment)
+	}
+	if tagged {
+		if q := runRequests().get(t.Txn, string(r.Request[:])); q == nil || q.Refused != "" || q.Deployment != r.Deployment || !slices.Contains(q.Volumes, r.Volume) {
+			return fmt.Errorf("%w: no tag requests this backup of %s/%s", ErrConflict, r.Deployment, r.Volume)
+		}
+	}
+	if old := backupResults().get(t.Txn, r.key()); old != nil && old.BackupCause == r.BackupCause && old.Done() {
+		return nil
+	}
+	r.ModifyIndex, t.changed = t.index, true
+	return backupResults().put(t.Txn, r)
+}
+
+// dropRequest removes a request and its backup results.
+func (t *tx) dropRequest(q *RunRequest) error {
+	for _, volume := range q.Volumes {
+		r := BackupResult{DataName: DataName{q.Deployment, volume}, BackupCause: BackupCause{Request: q.ID}}
+		if err := backupResults().drop(t.Txn, r.key()); err != nil {
+			return err
+		}
+	}
+	return runRequests().drop(t.Txn, string(q.ID[:]))
+}
+
+// BackupResults lists the results of unscheduled backups, by deployment and volume.
+func (s *Snapshot) BackupResults() []BackupResult { return backupResults().list(s.tx, keyIndex) }
+
+func (r *AuditRecord) describeBackupRequest(q *RunRequest) {
+	r.Type = string(KindRequestBackup)
+	r.Message = fmt.Sprintf("%s requests a backup of %s (%s) with the tag %s", q.Signer, q.Deployment, some(q.Volumes), q.Tag)
+	if q.Refused != "" {
+		r.Type = string(EventBackupRefused)
+		r.Message = fmt.Sprintf("the tag %s starts no backup: %s", q.Tag, q.Refused)
+	}
+}
+
+func (r *AuditRecord) describeBackupResult(result *BackupResult) {
+	r.Deployment, r.Node, r.Revision = result.Deployment, result.Node, revisionText(result.Revision)
+	cause := "requested by a tag"
+	if !result.Revision.IsZero() {
+		cause = "before the update to " + result.Revision.Short()
+	}
+	outcome := "failed: " + result.Problem
+	if result.Done() {
+		outcome = "is done and kept until " + result.KeepUntil.UTC().Format(time.RFC3339)
+	}
+	r.Message = fmt.Sprintf("the backup of %s/%s %s %s", result.Deployment, result.Volume, cause, outcome)
+}
+
+func (w *encoder) backupResult(v BackupResult) *jacov1.BackupResult {
+	return &jacov1.BackupResult{
+		Deployment: w.text(v.Deployment), Volume: w.text(v.Volume), Request: w.digest(v.Request), Revision: w.hash(v.Revision),
+		Node: v.Node, Saved: w.time(v.Saved), KeepUntil: w.time(v.KeepUntil), Problem: w.text(v.Problem), ModifyIndex: v.ModifyIndex,
+	}
+}
+
+func (r *decoder) backupResult(m *jacov1.BackupResult) BackupResult {
+	return BackupResult{
+		DataName:    DataName{m.GetDeployment(), m.GetVolume()},
+		BackupCause: BackupCause{Request: r.digest(m.GetRequest()), Revision: r.hash(m.GetRevision())},
+		Node:        m.GetNode(), Saved: r.time(m.GetSaved()), KeepUntil: r.time(m.GetKeepUntil()), Problem: m.GetProblem(), ModifyIndex: m.GetModifyIndex(),
+	}
+}

@@ -1,0 +1,35 @@
+package main
+
+import (
+	"fmt"
+	"io"
+
+	"github.com/spf13/cobra"
+
+	"github.com/jaco-sh/jaco/cluster"
+)
+
+// newBackupRequests returns the command "status backup-requests".
+func newBackupRequests(global *globals, flags *statusFlags) *cobra.Command {
+	return newLaterPart(global, flags, "backup-requests", "The backups requested by a tag or by before_update: waiting, done or failed", renderBackupRequests,
+		func(s *cluster.Status) any { return s.BackupRequests })
+}
+
+// renderBackupRequests prints one line per request and volume.
+func renderBackupRequests(out io.Writer, status *cluster.Status, wide bool) error {
+	if len(status.BackupRequests) == 0 {
+		_, err := fmt.Fprintln(out, "No backup was requested: push a signed tag backup/DEPLOYMENT/ANYTHING, or set before_update: true (docs/backup-on-demand.md).")
+		return err
+	}
+	t := newTable(out, "VOLUME", "REQUEST", "SIGNER", "NODE", "STATE", "SAVED", "KEPT UNTIL", "REASON")
+	for i := range status.BackupRequests {
+		b := &status.BackupRequests[i]
+		request := b.Tag
+		if request == "" {
+			request = fmt.Sprintf("%s %.12s", cluster.BeforeUpdate, b.Revision)
+		}
+		t.add(text(b.Deployment+"/"+b.Volume), text(request), text(b.Signer), text(b.Node), text(string(b.State)),
+			text(timeText(b.SavedAt)), text(timeText(b.KeepUntil)), reasonCell(b.Reason, wide))
+	}
+	return t.flush()
+}

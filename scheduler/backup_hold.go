@@ -1,0 +1,81 @@
+package scheduler
+
+import (
+	"maps"
+
+	"github.com/jaco-sh/jaco/cluster"
+)
+
+// While a revision waits for its before_update backups, the whole deployment is scheduled from
+// the revision that it already runs. Restarts, drains and failover therefore work as they did
+// before the commit, and nothing of the new revision starts.
+
+// BackupHolds returns the deployments whose newest revision waits for a backup.
+func BackupHolds(in Input) map[string]*cluster.BackupHold {
+	return in.View.BackupHolds(cluster.HoldState{
+		Format: in.Format, Statuses: in.Deployments, Services: in.Services, Volumes: in.Volumes, Results: in.BackupResults, Nodes: in.Nodes,
+	})
+}
+
+// activeHolds returns the holds that apply to a pass. A preview assumes that backups succeed.
+func activeHolds(in Input) map[string]*cluster.BackupHold {
+	if in.Still {
+		return nil
+	}
+	return BackupHolds(in)
+}
+
+// canRestart reports whether new replicas of the running revision may start.
+func canRestart(hold *cluster.BackupHold) bool {
+	return hold.Running != nil && hold.Running.NoReturn == ""
+}
+
+// withoutHeld returns the view with each held revision replaced by the running revision.
+func withoutHeld(view *cluster.View, holds map[string]*cluster.BackupHold) *cluster.View {
+	if len(holds) == 0 {
+		return view
+	}
+	out := *view
+	out.Deployments = maps.Clone(view.Deployments)
+	for name, hold := range holds {
+		if canRestart(hold) {
+			out.Deployments[name] = hold.Running
+		}
+	}
+	return &out
+}
+
+// freezeHeld handles the held deployments whose running revision is forgotten or may not start
+// again. Their unchanged services are scheduled as usual, and all others are left as they are.
+func (p *pass) freezeHeld() {
+	if len(p.backupHolds) == 0 {
+		return
+	}
+	for _, s := range p.services {
+		if hold := p.backupHolds[s.key.Deployment]; hold != nil && !canRestart(hold) && (s.spec == nil || s.rec.Rollout.SpecHash != s.spec.SpecHash) {
+			s.spec, s.previous, s.untouchable = nil, nil, true
+		}
+	}
+}
+
+// reportHold adds a deployment's hold to its health.
+func (p *pass) reportHold(d *DeploymentHealth) {
+	hold := p.backupHolds[d.Deployment]
+	if hold == nil {
+		return
+	}
+	reason, failing := hold.Reason(d.Deployment)
+	for i := range d.Services {
+		if h := &d.Services[i]; p.byKey[cluster.ServiceKey{Deployment: d.Deployment, Service: h.Service}].untouchable {
+			h.State, h.Reason = cluster.HealthProgressing, reason
+		}
+	}
+	switch state, trouble := combine(d.Services); {
+	case state == cluster.HealthDegraded, state == cluster.HealthMissing:
+		d.State, d.Reason = state, reason+"; "+trouble
+	case failing:
+		d.State, d.Reason = cluster.HealthDegraded, reason
+	default:
+		d.State, d.Reason = cluster.HealthProgressing, reason
+	}
+}
