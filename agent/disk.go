@@ -1,23 +1,14 @@
 package agent
 
 import (
-	"context"
 	"maps"
 	"strconv"
 	"time"
-
-	"github.com/jaco-sh/jaco/cluster"
 )
-
-// measureEvery is the least time between two looks at how much a volume holds: that reads
-// all of its directories.
-const measureEvery = 10 * time.Minute
 
 // diskMemory is what is remembered of volumes beside the state.
 type diskMemory struct {
-	sizes      map[string]int64
-	at         map[string]time.Time // when it was measured
-	unmeasured map[string]bool      // has been used since
+	sizes sizeMemory
 	// made is when this agent made or found a volume: a listing that began before may
 	// lack it.
 	made map[string]time.Time
@@ -29,6 +20,19 @@ type diskMemory struct {
 	shownBy map[slotKey]Container // that has them, or had
 }
 
+// saw schedules measurements for the volumes of a container that was just inspected.
+func (d *diskMemory) saw(c *Container) {
+	for _, m := range c.Mounts {
+		if m.Volume == "" {
+			continue
+		}
+		d.sizes.used(m.Volume)
+		if m.Writable && c.Status == StatusRunning {
+			d.sizes.writerStarted(m.Volume, c.StartedAt)
+		}
+	}
+}
+
 // slotKey is a slot as the labels of its containers tell it.
 type slotKey struct {
 	deployment, service string
@@ -37,17 +41,8 @@ type slotKey struct {
 
 func newDiskMemory() diskMemory {
 	return diskMemory{
-		sizes: map[string]int64{}, at: map[string]time.Time{}, unmeasured: map[string]bool{}, made: map[string]time.Time{}, gone: map[string]time.Time{},
+		sizes: newSizeMemory(), made: map[string]time.Time{}, gone: map[string]time.Time{},
 		unnamed: map[slotKey]map[string]string{}, shownBy: map[slotKey]Container{},
-	}
-}
-
-// saw notes which volumes a container uses.
-func (d *diskMemory) saw(c *Container) {
-	for _, m := range c.Mounts {
-		if m.Volume != "" {
-			d.used(m.Volume)
-		}
 	}
 }
 
@@ -73,22 +68,7 @@ func (l *loop) noteUnnamed() {
 	}
 }
 
-// used notes that a volume may hold more or less than it did.
-func (d *diskMemory) used(name string) {
-	if time.Since(d.at[name]) >= measureEvery {
-		d.unmeasured[name] = true
-	}
-}
-
-func (d *diskMemory) measured(name string, size int64) {
-	delete(d.unmeasured, name)
-	d.at[name] = time.Now()
-	if size > 0 {
-		d.sizes[name] = size
-	}
-}
-
-// onVolumes takes in a listing that began at a time.
+// onVolumes applies a listing of the engine's volumes that began at the given time.
 func (l *loop) onVolumes(volumes []Volume, at time.Time) {
 	old := l.volumes
 	l.volumes = make(map[string]Volume, len(volumes))
@@ -105,33 +85,8 @@ func (l *loop) onVolumes(volumes []Volume, at time.Time) {
 			continue
 		}
 		l.volumes[v.Name] = v
-		if _, known := l.disk.sizes[v.Name]; !known && v.Labels[LabelDeployment] != "" {
-			l.disk.used(v.Name)
+		if _, known := l.disk.sizes.bytes[v.Name]; !known && v.Labels[LabelDeployment] != "" {
+			l.disk.sizes.used(v.Name)
 		}
 	}
-}
-
-// measure has the size of volumes found out that are recorded and were used.
-func (d *differ) measure() {
-	if d.format < cluster.FormatVolumes {
-		return
-	}
-	for _, name := range sortedKeys(d.unmeasured) {
-		if _, present := d.volumes[name]; present && d.recorded[name] != nil {
-			d.act(action{kind: actMeasure, key: "size:" + name, volume: cluster.PrunedVolume{Engine: name}})
-		}
-	}
-}
-
-// measureTimeout bounds one measurement. A volume that takes longer keeps its last size.
-const measureTimeout = time.Minute
-
-// measure finds out how much a volume holds, one at a time.
-func (x *executor) measure(ctx context.Context, a action) (d done) {
-	_ = slot(ctx, x.measuring, 0, func() error { // without an answer there is no size
-		var err error
-		d.size, err = call(ctx, measureTimeout, func(ctx context.Context) (int64, error) { return x.engine.VolumeSize(ctx, a.volume.Engine) })
-		return err
-	})
-	return d
 }

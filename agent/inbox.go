@@ -64,7 +64,8 @@ type done struct {
 	retryAt     time.Time // with trouble; zero: after the usual back-off
 	writer      string    // with trouble: see laterError
 	digest      string
-	size        int64 // with measure
+	size        int64         // with measure
+	took        time.Duration // with measure
 }
 
 // volumesListed says which volumes there are; at is when the listing began.

@@ -108,13 +108,6 @@ func namedVolumes(v *cluster.View) map[string]bool {
 	return named
 }
 
-// sizeDiffers reports whether a size has changed by so much that the log should know.
-func sizeDiffers(a, b int64) bool {
-	const least = 64 << 20
-	change := max(a, b) - min(a, b)
-	return a == 0 || change > least && change > a/10
-}
-
 // unnamed maps the paths of a container at which volumes are that the engine named to
 // those names.
 func (c *Container) unnamed() map[string]string {

@@ -126,8 +126,8 @@ func (l *loop) look(now time.Time) *input {
 		view:        l.Views.View(),
 		containers:  make(map[string]Container, len(l.containers)),
 		volumes:     l.volumes,
-		sizes:       l.disk.sizes,
-		unmeasured:  l.disk.unmeasured,
+		sizes:       l.disk.sizes.bytes,
+		measureAt:   l.disk.sizes.due,
 		unnamed:     l.disk.unnamed,
 		lastWhole:   l.lastWhole,
 		memory:      l.memory,
@@ -305,7 +305,7 @@ func (l *loop) onDone(d done) {
 		l.inspect.look(d.touched)
 	}
 	if d.action.kind == actMeasure {
-		l.disk.measured(d.action.volume.Engine, d.size)
+		l.onMeasured(d.action.volume.Engine, d.size, d.took)
 	}
 	m := l.memory[d.action.key]
 	// What a start or a look missed: a container that was made after the start had given up, or

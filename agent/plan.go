@@ -33,9 +33,9 @@ type input struct {
 	// covered are the assignments that are to stop while others of their service serve.
 	covered    map[string]bool
 	containers map[string]Container
-	volumes    map[string]Volume // the engine's, by name
-	sizes      map[string]int64  // of volumes, as far as they were measured
-	unmeasured map[string]bool   // volumes whose size may have changed
+	volumes    map[string]Volume    // the engine's, by name
+	sizes      map[string]int64     // of volumes, as far as they were measured
+	measureAt  map[string]time.Time // when each volume is to be measured next
 	// unnamed are the unnamed volumes that containers showed, by slot and path.
 	unnamed map[slotKey]map[string]string
 	// records are the volumes that the state has of this node; told says that it has all,

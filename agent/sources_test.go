@@ -30,7 +30,7 @@ func TestStartWaitsForDisk(t *testing.T) {
 	inWorld(t, "", func(w *world) {
 		disk := &fakeDisk{}
 		w.kill()
-		w.sources = disk
+		w.wrap = func(e Engine) Engine { return checkedEngine{e, disk} }
 		w.start()
 		w.state.assign(assigned("a")...)
 		w.pass(time.Hour)

@@ -29,14 +29,14 @@ type world struct {
 	saved   *fakeLogFiles
 	mounted *checkout.Directory
 	ready   chan struct{}
-	images  Images        // with pulled, of the agents that are started from now on
-	pulled  PulledImages  // both nil: they remove none
-	archive *fakeArchive  // likewise; nil: there are no backups
-	copies  *fakeCopies   // likewise; nil: no volume comes here
-	whole   *fakeCluster  // likewise; nil: the node has no part of the cluster's state
-	contact *fakeContact  // likewise; nil: nobody knows of one
-	sources SourceChecker // likewise; nil: bind sources are not checked
-	agent   *Agent        // that was started last
+	images  Images              // with pulled, of the agents that are started from now on
+	pulled  PulledImages        // both nil: they remove none
+	archive *fakeArchive        // likewise; nil: there are no backups
+	copies  *fakeCopies         // likewise; nil: no volume comes here
+	whole   *fakeCluster        // likewise; nil: the node has no part of the cluster's state
+	contact *fakeContact        // likewise; nil: nobody knows of one
+	wrap    func(Engine) Engine // likewise; nil: the agent uses the fake engine directly
+	agent   *Agent              // that was started last
 	coming  func(*cluster.ImageBeat)
 	// turnedOff is what the next one is told of the machine's last end.
 	turnedOff []string
@@ -92,8 +92,8 @@ func (w *world) start() {
 			deps.Cluster = w.whole
 		}
 	}
-	if w.sources != nil {
-		deps.Engine = checkedEngine{handle, w.sources}
+	if w.wrap != nil {
+		deps.Engine = w.wrap(handle)
 	}
 	if w.contact != nil {
 		deps.Contact = w.contact
