@@ -38,6 +38,8 @@ type world struct {
 	wrap    func(Engine) Engine // likewise; nil: the agent uses the fake engine directly
 	agent   *Agent              // that was started last
 	coming  func(*cluster.ImageBeat)
+	// requested verifies tags for the agents that are started from now on; nil refuses all.
+	requested func(*cluster.RunRequest) error
 	// turnedOff is what the next one is told of the machine's last end.
 	turnedOff []string
 	kill      func() // the agent that runs, as kill -9 does; nil when none does
@@ -79,7 +81,7 @@ func inWorld(t *testing.T, name string, scenario func(w *world)) {
 func (w *world) start() {
 	handle := &fakeHandle{fakeEngine: w.engine, dead: make(chan struct{})}
 	deps := Deps{Engine: handle, State: w.state, Views: w.state, Reporter: w.state, Gate: w.gate, Traffic: w.traffic,
-		Keys: w.keys, SecretFiles: w.files, Files: w.mounted, LastLines: w.written, Images: w.images, Pulled: w.pulled, TurnedOff: w.turnedOff, Ready: w.ready, Log: slog.New(slog.DiscardHandler), Misbehaviour: w.state.blame, Coming: w.coming}
+		Keys: w.keys, SecretFiles: w.files, Files: w.mounted, LastLines: w.written, Images: w.images, Pulled: w.pulled, TurnedOff: w.turnedOff, Ready: w.ready, Log: slog.New(slog.DiscardHandler), Misbehaviour: w.state.blame, Coming: w.coming, Requested: w.requested}
 	if w.saved != nil {
 		deps.SavedLogs = w.saved
 	}
