@@ -1,7 +1,6 @@
 package agent
 
 import (
-	"errors"
 	"fmt"
 	"strings"
 	"testing"
@@ -209,7 +208,7 @@ func TestRestore(t *testing.T) {
 				if got := w.archive.data["jaco_shop_data"]; got != "nothing" {
 					t.Errorf("the old volume holds %q", got)
 				}
-				if mark := w.mark("jaco_shop_data.latest"); mark != (CopyMark{}) {
+				if mark := w.mark("jaco_shop_data.latest"); mark != (CopyMark{Restored: true}) {
 					t.Errorf("once it is whole it is marked as %+v", mark)
 				}
 				w.archive.write("jaco_shop_data.latest", "4 orders")
@@ -320,7 +319,7 @@ func TestRestoreWithoutBackup(t *testing.T) {
 		}
 		w.archive.breaks("main", nil)
 		w.pass(2 * time.Minute)
-		if r := w.state.get("a"); r.Phase != cluster.Failed || !strings.Contains(r.Reason, "main has 0 backups of it") {
+		if r := w.state.get("a"); r.Phase != cluster.Failed || !strings.Contains(r.Reason, "none of its 0 backups") {
 			t.Errorf("without a backup: %s %q", r.Phase, r.Reason)
 		}
 	})
@@ -386,28 +385,5 @@ func TestSaysNo(t *testing.T) {
 		if got := saysNo(answer); got != want {
 			t.Errorf("%q: %t", answer, got)
 		}
-	}
-}
-
-// TestAsOf finds the backup of a time.
-func TestAsOf(t *testing.T) {
-	all := []SavedData{{ID: "1", At: noon.Add(7 * time.Second)}, {ID: "2", At: noon.Add(time.Hour)}}
-	for minute, want := range map[time.Time]string{noon: "1", noon.Add(-time.Minute): "", noon.Add(59 * time.Minute): "1", noon.Add(time.Hour): "2", {}: "2"} {
-		got := ""
-		if saved := asOf(all, minute, noon.Add(2*time.Hour)); saved != nil {
-			got = saved.ID
-		}
-		if got != want {
-			t.Errorf("as of %s: %q, want %q", minute, got, want)
-		}
-	}
-	if saved := asOf(all, time.Time{}, noon.Add(time.Minute)); saved.ID != "1" {
-		t.Errorf("the newest is %s, whose clock was an hour ahead", saved.ID)
-	}
-	if saved := asOf(all[1:], time.Time{}, noon); saved.ID != "2" {
-		t.Errorf("the only one is left out")
-	}
-	if errors.Is(restoreError(t.Context(), DataName{}, ErrTargetAway), &finalError{}) {
-		t.Error("a target that is away is final")
 	}
 }

@@ -29,30 +29,6 @@ type Follower interface {
 	Pass(ctx context.Context, generation uint64, last bool, told func(done, all int64)) (size int64, err error)
 }
 
-// CopyMark says beside the files of a volume what they are a copy of, and whether they are all there: a
-// cluster that is formed anew knows nothing else of it. The zero value is a volume that was never copied.
-type CopyMark struct {
-	Generation uint64 `json:"generation"` // as cluster.VolumeCopy
-	// Partial says that nothing may start on it. With Whole all is there, and only the
-	// cluster has not said yet that it is the data from now on.
-	Partial bool `json:"partial,omitempty"`
-	Whole   bool `json:"whole,omitempty"`
-	// Restoring says, with Partial, that a backup was on its way into it. Nobody has used it yet.
-	Restoring bool `json:"restoring,omitempty"`
-}
-
-// LabelCopy is on volumes that were made for a copy. There is a moment before they are marked, in
-// which they must not pass for data.
-const LabelCopy = "sh.jaco.copy"
-
-// MarkOf is what a volume is a copy of, given its labels and the mark beside its files.
-func MarkOf(labels map[string]string, mark CopyMark) CopyMark {
-	if mark == (CopyMark{}) && labels[LabelCopy] != "" {
-		mark.Partial = true
-	}
-	return mark
-}
-
 const (
 	// copyClose is how long a pass may take that is the last but one: the service will stand still
 	// for about as long.
@@ -243,6 +219,9 @@ func (k *copyKeeper) tell(ctx context.Context, r *cluster.ReportCopy) bool {
 func (f *following) open(ctx context.Context, v *cluster.Volume) error {
 	made, err := f.newVolume(v)
 	if err != nil {
+		return err
+	}
+	if err := f.checkTarget(ctx, v.Engine); err != nil {
 		return err
 	}
 	made.Labels[LabelCopy] = v.Source

@@ -45,6 +45,7 @@ func (a *Agent) GiveVolume(ctx context.Context, node, engine string, generation 
 		if err := a.awaitWriters(ctx, node, engine, generation); err != nil {
 			return err
 		}
+		a.markHandedOn(ctx, engine)
 	}
 	path, err := a.Data.VolumePath(ctx, engine)
 	if err != nil {
@@ -159,8 +160,8 @@ func (x *executor) movedAway(volumes []string) string {
 	for _, v := range x.state.Read().Volumes() {
 		switch here := v.Node == x.cfg.Node; {
 		case !named[v.Engine]:
-		case here && v.State == cluster.VolumeSuperseded:
-			return fmt.Sprintf("volume %s is an old copy: its data was moved to another node", v.Engine)
+		case here && (v.State == cluster.VolumeSuperseded || v.FailingOver()):
+			return fmt.Sprintf("volume %s on this node is not the live copy", v.Engine)
 		case here && v.State == cluster.VolumeCopying:
 			return fmt.Sprintf("volume %s is not whole: its data is on its way here", v.Engine)
 		case v.Follows() && v.Source == x.cfg.Node && (v.Step == cluster.CopyLast || v.Step == cluster.CopyWhole):
@@ -168,27 +169,4 @@ func (x *executor) movedAway(volumes []string) string {
 		}
 	}
 	return ""
-}
-
-// markData sees to it that what is beside the files of a volume says what they are, before
-// anybody writes to them. A copy that is not whole by this node's own knowledge is refused.
-func (x *executor) markData(ctx context.Context, record *cluster.Volume) error {
-	if record == nil || record.Generation == 0 || x.data == nil {
-		return nil
-	}
-	mark, err := x.data.VolumeMark(ctx, record.Engine)
-	if err != nil {
-		return fmt.Errorf("read what volume %s is: %w", record.Engine, err)
-	}
-	whole := CopyMark{Generation: record.Generation}
-	switch {
-	case mark == whole:
-		return nil
-	case mark.Partial && (!mark.Whole || mark.Generation != record.Generation):
-		return &laterError{at: time.Now().Add(x.cfg.BackoffMin), err: &closedError{fmt.Errorf("volume %s is a copy that is not whole: remove it (docker volume rm %s)", record.Engine, record.Engine)}}
-	}
-	if err := x.data.MarkVolume(ctx, record.Engine, whole); err != nil {
-		return fmt.Errorf("mark volume %s: %w", record.Engine, err)
-	}
-	return nil
 }

@@ -178,7 +178,7 @@ func TestCopyIsNotBelieved(t *testing.T) {
 		w.record(cluster.Volume{Node: "node-1", State: cluster.VolumeHeld, Begun: true, VolumeCopy: cluster.VolumeCopy{Generation: 7}})
 		w.state.assign(of("web", "a", 1))
 		w.pass(time.Minute)
-		if r := w.state.get("a"); r.Phase != cluster.Preparing || !strings.Contains(r.Reason, "is a copy that is not whole") {
+		if r := w.state.get("a"); r.Phase != cluster.Preparing || !strings.Contains(r.Reason, "is an incomplete copy") {
 			t.Errorf("it is %s: %q", r.Phase, r.Reason)
 		}
 	})

@@ -40,6 +40,7 @@ func diff(in *input) *plan {
 		d.stray(c)
 	}
 	d.prunedVolumes()
+	d.abandonedRestores()
 	d.measure()
 	d.plan.volumes = d.inventory()
 	d.giveUp(assigned)

@@ -103,6 +103,8 @@ func (x *executor) begin(run context.Context, a action) context.CancelFunc {
 			d = x.recheck(ctx, a)
 		case actMeasure:
 			d = x.measure(ctx, a)
+		case actDiscard:
+			d.trouble = x.discard(ctx, a.volume.Engine)
 		case actVolume:
 			d.trouble = x.rest.do(ctx, a.volume.Deployment, func() error {
 				return x.do(ctx, 0, func(ctx context.Context) error { return x.engine.RemoveVolume(ctx, a.volume.Engine) })

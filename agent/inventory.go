@@ -54,8 +54,8 @@ func (d *differ) relevant() map[string]cluster.VolumeReport {
 	named := namedVolumes(d.view)
 	for name, v := range d.volumes {
 		r := d.recorded[name]
-		if unused(r) && (v.Mark.Restoring || r != nil && v.Labels[LabelRestored] != "") {
-			continue // who restores it tells when it is whole; nobody may: then a start removes it
+		if awaitsRestore(v, r) {
+			continue
 		}
 		if v.Mark.Partial && d.format < cluster.FormatCopies {
 			continue // nobody could be told that it is not whole
@@ -90,6 +90,16 @@ func (d *differ) relevant() map[string]cluster.VolumeReport {
 		}
 	}
 	return told
+}
+
+// awaitsRestore reports whether a volume must be left out of the inventory because it is not known
+// to hold a complete restore. The start that restores it reports it.
+func awaitsRestore(v Volume, record *cluster.Volume) bool {
+	if record == nil || !unused(record) {
+		return record == nil && v.Mark.Restoring
+	}
+	planned := record.Origin == cluster.OriginBackup || !record.Restored.IsZero() || v.Labels[LabelRestored] != ""
+	return planned || v.Mark.discardable()
 }
 
 // namedVolumes are the engine's names of all volumes that accepted files name.

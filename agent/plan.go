@@ -130,14 +130,15 @@ type actionKind string
 
 // The kinds of actions.
 const (
-	actStart   actionKind = "start"         // prepare, create, start; or take up a created container
-	actLeave   actionKind = "leave"         // wait until nobody uses it any more
-	actRemove  actionKind = "remove"        // stop if it runs, and remove
-	actAutopsy actionKind = "autopsy"       // read the last lines of a container that ended
-	actCheck   actionKind = "check"         // run a healthcheck before the engine does
-	actRecheck actionKind = "recheck"       // see that a healthcheck is being run
-	actVolume  actionKind = "remove-volume" // remove a volume that a signed commit gave up
-	actMeasure actionKind = "measure"       // find out how much a volume holds
+	actStart   actionKind = "start"          // prepare, create, start; or take up a created container
+	actLeave   actionKind = "leave"          // wait until nobody uses it any more
+	actRemove  actionKind = "remove"         // stop if it runs, and remove
+	actAutopsy actionKind = "autopsy"        // read the last lines of a container that ended
+	actCheck   actionKind = "check"          // run a healthcheck before the engine does
+	actRecheck actionKind = "recheck"        // see that a healthcheck is being run
+	actDiscard actionKind = "discard-volume" // remove the volume of an abandoned restore
+	actVolume  actionKind = "remove-volume"  // remove a volume that a signed commit gave up
+	actMeasure actionKind = "measure"        // find out how much a volume holds
 )
 
 // action is one thing to do on the engine.

@@ -122,7 +122,7 @@ func TestDiffKeepsItsRules(t *testing.T) {
 				if !given || v.Labels[LabelDeployment] != a.volume.Deployment || a.volume.Volume == "data" {
 					t.Fatalf("removed a volume that nobody gave up:\n%s", p)
 				}
-			case actAutopsy, actRecheck, actCheck, actMeasure:
+			case actAutopsy, actRecheck, actCheck, actMeasure, actDiscard:
 			}
 		}
 		for service, n := range begun {

@@ -12,20 +12,28 @@ import (
 	"github.com/jaco-sh/jaco/desired"
 )
 
-// LabelRestored is on volumes that begin from a backup, and says which one was asked for.
+// LabelRestored is on volumes that were created from a backup. Its value is the backup's time.
 const LabelRestored = "sh.jaco.restored"
 
-// begins reports whether a volume is still to be filled from a backup, as its file says, or because
-// the node with its data was lost: its record says that it is planned until a start has done that.
-// One that nothing is recorded of is taken as it is, as after a cluster was formed anew, unless it is
-// not whole (dropPart).
-func begins(v *desired.Volume, record *cluster.Volume) bool {
+// needsRestore reports whether a volume still has to be filled from a backup, because of
+// x-jaco-restore or a failover. Its record stays planned until a start has done that.
+func needsRestore(v *desired.Volume, record *cluster.Volume) bool {
 	return v != nil && record != nil && unused(record) && (v.Restores() || !record.Restored.IsZero())
 }
 
-// unused reports whether nobody has begun with a volume yet, as far as the cluster knows.
+// unused reports whether, according to the cluster, no replica has used a volume yet.
 func unused(record *cluster.Volume) bool {
 	return record == nil || record.State == cluster.VolumePlanned
+}
+
+// recordOf returns the current record of one of this node's volumes, or nil.
+func (x *executor) recordOf(name string) *cluster.Volume {
+	for _, v := range x.state.Read().VolumesOnNode(x.cfg.Node) {
+		if v.Engine == name {
+			return &v
+		}
+	}
+	return nil
 }
 
 // lockToFill lets one replica at a time prepare the volumes that nobody has used. Whoever had to wait
@@ -52,146 +60,100 @@ func (x *executor) lockToFill(ctx context.Context, a *action, volumes []Volume) 
 	return unlock, nil
 }
 
-// fill makes a volume from the backup that its file or its record names, and returns that one.
-// What an attempt before left is thrown away: nobody has used it.
-func (x *executor) fill(ctx context.Context, a *action, v *Volume, record *cluster.Volume) (saved *SavedData, err error) {
-	s := x.scratch
-	if s == nil {
-		return nil, &finalError{errors.New("this node can restore no backup")}
-	}
+// restoreVolume creates a volume from the backup that its file or its record selects, and returns
+// that backup. It returns nil if this node has restored and used the volume already, so that its
+// record is out of date. After a failure the volume does not exist.
+func (x *executor) restoreVolume(ctx context.Context, a *action, v *Volume, record *cluster.Volume) (*SavedData, error) {
 	name := DataName{Deployment: a.replica.Deployment, Volume: v.declared.Name}
-	from := v.declared.RestoreTarget()
-	if lost := !record.Restored.IsZero(); lost && v.declared.Backup != nil {
-		from = v.declared.Backup.Target
+	switch {
+	case x.scratch == nil:
+		return nil, &finalError{errors.New("this node cannot restore backups")}
+	case v.Driver == "" && len(v.Options) > 0:
+		return nil, &finalError{fmt.Errorf("restore volume %s: its driver_opts point at the existing data; remove them to restore into a volume on the node", name)}
 	}
-	target, err := a.view.Cluster.BackupTarget(from)
-	if err != nil {
-		return nil, &finalError{fmt.Errorf("volume %s is to be restored: %w", name, err)}
-	}
-	tell := func(what string) {
-		x.put(progressed{key: a.key, progress: progress{phase: cluster.Preparing, reason: cluster.Restoring + what}})
-	}
-	tell(fmt.Sprintf("%s from %s", name, target.Name))
-	all, err := s.archive.List(ctx, target, name)
-	if err != nil {
-		return nil, restoreError(ctx, name, err)
-	}
-	saved = x.chosen(all, name, v.declared, record)
-	if saved == nil {
-		return nil, &finalError{fmt.Errorf("volume %s is to be restored as of %s, and %s has %d backups of it, none that is meant: jaco status backups -o wide lists them",
-			name, restoredAs(v.declared, record), target.Name, len(all))}
-	}
-	tell(fmt.Sprintf("%s from the backup of %s", name, saved.At.UTC().Format(time.RFC3339)))
-	if err := x.clearToFill(ctx, v.Name); err != nil {
+	if inUse, err := x.clearForRestore(ctx, v.Name, record); err != nil || inUse {
 		return nil, err
 	}
-	v.Labels[LabelRestored] = saved.At.UTC().Format(time.RFC3339)
-	if err := x.engine.EnsureVolume(ctx, *v); err != nil {
-		return nil, fmt.Errorf("make volume %s: %w", v.Name, err)
+	report := func(what string) {
+		x.put(progressed{key: a.key, progress: progress{phase: cluster.Preparing, reason: cluster.Restoring + what}})
 	}
-	// Where the files are elsewhere there is no place for a mark.
-	_, elsewhere := s.data.VolumePath(ctx, v.Name)
-	mark := CopyMark{Generation: record.Generation, Partial: true, Restoring: true}
-	if elsewhere == nil {
-		err = s.data.MarkVolume(ctx, v.Name, mark)
-	}
-	if err == nil {
-		err = s.restore(ctx, &restoration{
-			name: name, target: target, volume: v.declared, accepted: a.accepted, into: v.Name, container: "jaco-restore_" + name.Deployment + "_" + name.Volume,
-		}, saved)
-	}
-	if err == nil && elsewhere == nil {
-		err = s.data.MarkVolume(ctx, v.Name, CopyMark{Generation: record.Generation})
-	}
+	report(name.String() + " from a backup")
+	target, saved, err := x.chooseBackup(ctx, a, v.declared, record)
 	if err != nil {
 		return nil, restoreError(ctx, name, err)
 	}
-	x.log.Info("volume restored", "volume", v.Name, "backup", saved.At)
+	source := "the backup of " + saved.At.UTC().Format(time.RFC3339)
+	if saved.Cluster != x.cluster {
+		source += " made by cluster " + saved.Cluster
+	}
+	report(name.String() + " from " + source)
+	r := &restoration{
+		name: name, target: target, volume: v.declared, accepted: a.accepted, into: v.Name, container: "jaco-restore_" + name.Deployment + "_" + name.Volume,
+	}
+	if err := x.fill(ctx, v, record.Generation, r, saved); err != nil {
+		x.discardRestore(ctx, v.Name)
+		return nil, restoreError(ctx, name, err)
+	}
+	x.log.Info("volume restored", "volume", v.Name, "backup", saved.At, "cluster", saved.Cluster)
 	return saved, nil
 }
 
-// clearToFill removes what an earlier attempt to restore a volume left, and nothing else.
-func (x *executor) clearToFill(ctx context.Context, name string) error {
+// fill creates a volume and restores a backup into it. The volume's mark says at every moment
+// whether the restore is complete. A volume with a driver has no place for a mark.
+func (x *executor) fill(ctx context.Context, v *Volume, generation uint64, r *restoration, saved *SavedData) error {
+	mark := func(m CopyMark) error {
+		if v.Driver != "" {
+			return nil
+		}
+		v.Mark = m
+		return x.data.MarkVolume(ctx, v.Name, m)
+	}
+	v.Labels[LabelRestored] = saved.At.UTC().Format(time.RFC3339)
+	if v.Driver == "" {
+		v.Labels[LabelRestoring] = "true"
+		v.Mark = MarkOf(v.Labels, CopyMark{})
+	}
+	if err := x.engine.EnsureVolume(ctx, *v); err != nil {
+		return fmt.Errorf("create volume %s: %w", v.Name, err)
+	}
+	if err := mark(CopyMark{Generation: generation, Partial: true, Restoring: true}); err != nil {
+		return err
+	}
+	if err := x.scratch.restore(ctx, r, saved); err != nil {
+		return err
+	}
+	return mark(CopyMark{Generation: generation, Restored: true, Unused: true})
+}
+
+// clearForRestore removes what an earlier attempt left of a volume. It removes only a volume that
+// is empty or whose own mark says that no replica ever started on it. inUse reports that the
+// restore which the record asks for has succeeded before, and that a replica has used the result.
+func (x *executor) clearForRestore(ctx context.Context, name string, record *cluster.Volume) (inUse bool, err error) {
 	all, err := call(ctx, x.cfg.CallTimeout, x.engine.ListVolumes)
 	if err != nil {
-		return fmt.Errorf("look for volume %s: %w", name, err)
+		return false, fmt.Errorf("look for volume %s: %w", name, err)
 	}
-	if at := slices.IndexFunc(all, func(v Volume) bool { return v.Name == name }); at >= 0 && all[at].Labels[LabelRestored] == "" {
-		return &finalError{fmt.Errorf("volume %s is to be restored, and this node has one already that is none of the cluster's data: remove it (docker volume rm %s)", name, name)}
-	}
-	if err := x.engine.RemoveVolume(ctx, name); err != nil {
-		return fmt.Errorf("remove what an earlier restore left: %w", err)
-	}
-	return nil
-}
-
-// dropPart removes a volume into which a backup was on its way when its cluster was lost, and which
-// this one does not restore: what is in it must not pass for data.
-func (x *executor) dropPart(ctx context.Context, name string) error {
-	if x.data == nil {
-		return nil
-	}
-	mark, err := x.data.VolumeMark(ctx, name)
+	at := slices.IndexFunc(all, func(v Volume) bool { return v.Name == name })
 	switch {
-	case errors.Is(err, ErrNotFound) || err == nil && !mark.Restoring:
-		return nil
-	case err != nil:
-		return fmt.Errorf("read what volume %s is: %w", name, err)
+	case at < 0:
+		return false, nil
+	case all[at].Mark.discardable() || all[at].Empty:
+		if err := x.engine.RemoveVolume(ctx, name); err != nil {
+			return false, fmt.Errorf("remove what an earlier restore left in volume %s: %w", name, err)
+		}
+		return false, nil
+	case all[at].Mark.Restored && (record.Restored.IsZero() || all[at].Mark.Generation == record.Generation):
+		return true, nil
 	}
-	x.log.Warn("a volume that an earlier cluster restored in part is removed", "volume", name)
-	if err := x.engine.RemoveVolume(ctx, name); err != nil {
-		return fmt.Errorf("remove volume %s, which is restored in part: %w", name, err)
-	}
-	return nil
+	return false, &finalError{fmt.Errorf("cannot restore into volume %s: it exists on node %s and may hold data that exists nowhere else; "+
+		"inspect it there, or restore another backup, which gets a new volume", name, x.cfg.Node)}
 }
 
-// restoreError is final, unless the target or the engine may answer later.
+// restoreError makes an error final, unless the target or the engine may answer later.
 func restoreError(ctx context.Context, name DataName, err error) error {
 	err = fmt.Errorf("restore volume %s: %w", name, err)
 	if ctx.Err() != nil || errors.Is(err, ErrTargetAway) || errors.Is(err, ErrUnavailable) {
 		return err
 	}
 	return &finalError{err}
-}
-
-// asOf is the newest backup that was begun in a minute or before it; of all for the zero time, but
-// for those of a clock that was ahead, unless there are no others. Nil: there is none.
-func asOf(all []SavedData, minute, now time.Time) *SavedData {
-	var early *SavedData
-	for i, saved := range slices.Backward(all) {
-		switch {
-		case !minute.IsZero() && !saved.At.Before(minute.Add(time.Minute)):
-		case minute.IsZero() && ahead(saved.At, now):
-			if early == nil {
-				early = &all[i]
-			}
-		default:
-			return &all[i]
-		}
-	}
-	return early
-}
-
-// chosen is the backup that a volume begins from. In the place of data that is lost it is the newest: their
-// node may have made one more before it stopped, for which the one that the cluster knows was removed. Where
-// the last one is known to be wrong, it is that which the cluster has decided on.
-func (x *executor) chosen(all []SavedData, name DataName, v *desired.Volume, record *cluster.Volume) *SavedData {
-	if record.Restored.IsZero() {
-		return asOf(all, v.Restore.At, time.Now())
-	}
-	known, _ := x.state.Read().Backup(name.Deployment, name.Volume)
-	for i, saved := range slices.Backward(all) {
-		late := saved.At.Sub(record.Restored)
-		if late.Abs() < time.Second || late > 0 && known.Unproved == "" && !ahead(saved.At, time.Now()) {
-			return &all[i]
-		}
-	}
-	return nil
-}
-
-func restoredAs(v *desired.Volume, record *cluster.Volume) string {
-	if record.Restored.IsZero() {
-		return v.Restore.String()
-	}
-	return record.Restored.UTC().Format(time.RFC3339)
 }

@@ -104,60 +104,33 @@ func (in *input) slotVolumes() map[slotKey]map[string]string {
 	return found
 }
 
-// prepareVolumes makes the volumes that a start needs. One that held data and is gone
-// is not made anew, unless it was given up: that would be an empty one. A new one is
-// recorded before anything can be written to it, so that nobody looks for its data
-// elsewhere.
+// prepareVolumes creates or restores the volumes that a start needs. A new volume is recorded in
+// the log before anything can write to it, so that no data is unknown to the cluster.
 func (x *executor) prepareVolumes(ctx context.Context, a *action, volumes []Volume) error {
-	report := &cluster.ReportVolumes{Node: x.cfg.Node}
 	unlock, err := x.lockToFill(ctx, a, volumes)
 	if err != nil {
 		return err
 	}
 	defer unlock()
-	for _, v := range volumes {
-		record := a.records[v.Name]
-		if record != nil && record.IsCopy() {
-			return &laterError{at: time.Now().Add(x.cfg.BackoffMin), err: &closedError{fmt.Errorf("volume %s is not the data of %s/%s on this node", v.Name, a.replica.Deployment, a.replica.Service)}}
-		}
-		var restored time.Time // in the place of data that is lost
-		if begins(v.declared, record) {
-			saved, err := x.fill(ctx, a, &v, record)
-			if err != nil {
-				return err
-			}
-			if !record.Restored.IsZero() {
-				restored = saved.At
-			}
-		} else if unused(record) {
-			if err := x.dropPart(ctx, v.Name); err != nil {
-				return err
-			}
-		}
-		err := x.do(ctx, 0, func(ctx context.Context) error { return x.engine.FindVolume(ctx, v.Name) })
-		switch {
-		case errors.Is(err, ErrNotFound) && record != nil && record.Binds():
-			return &laterError{at: time.Now().Add(x.cfg.BackoffMin), err: &closedError{
-				fmt.Errorf("volume %s is gone from this node, and with it its data: nothing begins on an empty one by itself", v.Name)}}
-		case errors.Is(err, ErrNotFound) && !v.External:
-			if why := x.elsewhere(a, v); why != "" {
-				return &laterError{at: time.Now().Add(x.cfg.BackoffMin), err: &closedError{errors.New(why)}}
-			}
-			err = x.do(ctx, 0, func(ctx context.Context) error { return x.engine.EnsureVolume(ctx, v) })
-		}
+	report := &cluster.ReportVolumes{Node: x.cfg.Node}
+	var restored []string
+	for i := range volumes {
+		v, record := &volumes[i], a.records[volumes[i].Name]
+		saved, err := x.prepareVolume(ctx, a, v, record)
 		if err != nil {
-			return fmt.Errorf("volume %s: %w", v.Name, err)
-		}
-		if err := x.markData(ctx, record); err != nil {
+			for _, name := range restored {
+				x.discardRestore(ctx, name)
+			}
 			return err
 		}
+		if saved != nil {
+			restored = append(restored, v.Name)
+		}
 		if record == nil || record.State != cluster.VolumeHeld {
-			report.Volumes = append(report.Volumes, cluster.VolumeReport{
-				Engine: v.Name, Deployment: v.Labels[LabelDeployment], Name: v.Labels[LabelVolume], Service: a.replica.Service, Slot: a.replica.Slot, Target: v.target, Restored: restored,
-			})
+			report.Volumes = append(report.Volumes, a.reportOf(v, record, saved))
 		}
 	}
-	// Before the state has them, so that nobody takes them for gone.
+	// The loop learns of them before the state does, so that it does not report them as missing.
 	x.put(volumesMade{at: time.Now(), volumes: volumes})
 	if len(report.Volumes) == 0 || a.format < cluster.FormatVolumes {
 		return nil
@@ -165,14 +138,86 @@ func (x *executor) prepareVolumes(ctx context.Context, a *action, volumes []Volu
 	if err := x.volumesKnown(ctx, report); err != nil {
 		return fmt.Errorf("record volume %s: %w", report.Volumes[0].Engine, err)
 	}
+	return x.confirmRestores(ctx, a, restored)
+}
+
+// prepareVolume makes sure that one volume exists, and returns the backup that it was restored
+// from, if any. A volume that held data and is gone is not created again unless it was given up.
+func (x *executor) prepareVolume(ctx context.Context, a *action, v *Volume, record *cluster.Volume) (*SavedData, error) {
+	switch {
+	case record != nil && (record.IsCopy() || record.FailingOver()):
+		return nil, x.retryLater(fmt.Errorf("volume %s is not the data of %s/%s on this node", v.Name, a.replica.Deployment, a.replica.Service))
+	case needsRestore(v.declared, record):
+		if saved, err := x.restoreVolume(ctx, a, v, record); err != nil || saved != nil {
+			return saved, err
+		}
+	case unused(record):
+		if err := x.dropPartialRestore(ctx, v.Name); err != nil {
+			return nil, err
+		}
+	}
+	err := x.do(ctx, 0, func(ctx context.Context) error { return x.engine.FindVolume(ctx, v.Name) })
+	switch {
+	case errors.Is(err, ErrNotFound) && record != nil && record.Binds():
+		return nil, x.retryLater(fmt.Errorf("volume %s is gone from this node, and with it its data: nothing begins on an empty one by itself", v.Name))
+	case errors.Is(err, ErrNotFound) && !v.External:
+		if why := x.mustNotCreate(a, v, record); why != "" {
+			return nil, x.retryLater(errors.New(why))
+		}
+		err = x.do(ctx, 0, func(ctx context.Context) error { return x.engine.EnsureVolume(ctx, *v) })
+	}
+	if err != nil {
+		return nil, fmt.Errorf("volume %s: %w", v.Name, err)
+	}
+	return nil, x.markInUse(ctx, record)
+}
+
+// reportOf returns the report on a volume that a start has prepared.
+func (a *action) reportOf(v *Volume, record *cluster.Volume, saved *SavedData) cluster.VolumeReport {
+	r := cluster.VolumeReport{
+		Engine: v.Name, Deployment: v.Labels[LabelDeployment], Name: v.Labels[LabelVolume], Service: a.replica.Service, Slot: a.replica.Slot, Target: v.target,
+	}
+	if saved != nil && !record.Restored.IsZero() {
+		r.Restored = saved.At
+	}
+	if saved != nil && a.format >= cluster.FormatLineage {
+		r.Parent, r.AsOf = saved.Name.String(), saved.At
+		if saved.Cluster != v.Labels[LabelCluster] {
+			r.Parent += " of cluster " + saved.Cluster
+		}
+	}
+	return r
+}
+
+// confirmRestores marks restored volumes as in use once the log has accepted them. The log may
+// have cancelled a failover before the report arrived.
+func (x *executor) confirmRestores(ctx context.Context, a *action, restored []string) error {
+	for _, name := range restored {
+		record := x.recordOf(name)
+		if record == nil || !record.Binds() || record.Generation != a.records[name].Generation {
+			return x.retryLater(fmt.Errorf("the failover of volume %s was cancelled", name))
+		}
+		if err := x.markInUse(ctx, record); err != nil {
+			return err
+		}
+	}
 	return nil
 }
 
-// elsewhere says why a volume that no file names must not be made here. Of the others the
-// leader knows; what an image declares is known to nodes alone.
-func (x *executor) elsewhere(a *action, v Volume) string {
-	if v.target == "" || a.format < cluster.FormatVolumes || a.service.Mode == desired.Global {
-		return ""
+// mustNotCreate returns why a volume must not be created empty on this node, or "" if it may.
+func (x *executor) mustNotCreate(a *action, v *Volume, record *cluster.Volume) string {
+	switch {
+	case a.format < cluster.FormatVolumes:
+	case v.target != "" && a.service.Mode != desired.Global:
+		// Only nodes know which volumes an image declares.
+		return x.state.Read().UnnamedElsewhere(a.replica, v.target)
+	case v.declared != nil && record == nil && (v.declared.Restores() || v.declared.Failover != nil):
+		return fmt.Sprintf("volume %s is not planned on this node, and would start empty", v.Name)
 	}
-	return x.state.Read().UnnamedElsewhere(a.replica, v.target)
+	return ""
+}
+
+// retryLater makes a start wait with a reason, instead of failing.
+func (x *executor) retryLater(reason error) error {
+	return &laterError{at: time.Now().Add(x.cfg.BackoffMin), err: &closedError{reason}}
 }

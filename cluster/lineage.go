@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"cmp"
+	"slices"
 	"time"
 )
 
@@ -21,7 +22,7 @@ const (
 type Lineage struct {
 	Origin Origin
 	// Parent is the source of a move as NODE/ENGINE, or the name of a backup as
-	// DEPLOYMENT/VOLUME.
+	// DEPLOYMENT/VOLUME, followed by its cluster if another cluster made it. It is for display.
 	Parent string
 	// AsOf is when the backup was taken, or when the move completed.
 	AsOf time.Time
@@ -75,8 +76,18 @@ func LiveCopy(all []Volume, engine string) *Volume {
 	return live
 }
 
-// Contains reports whether v is known to hold every write of another copy.
-func (v *Volume) Contains(other *Volume) bool {
+// Redundant reports whether every write of a copy is known to exist elsewhere. Only such a copy
+// may be overwritten, or recommended for removal, without a signed request. all includes the
+// other copies of the volume; available reports whether a node is a member that is not down.
+func (v *Volume) Redundant(all []Volume, available func(node string) bool) bool {
+	if v.State == VolumeCopying && v.Origin == OriginBackup {
+		return true // a restore that was cancelled before any replica started on it
+	}
+	return slices.ContainsFunc(all, func(o Volume) bool { return o.contains(v) && available(o.Node) })
+}
+
+// contains reports whether v is known to hold every write of another copy.
+func (v *Volume) contains(other *Volume) bool {
 	switch {
 	case v.Engine != other.Engine || v.Node == other.Node || !v.GivenUp.IsZero() || !other.IsCopy():
 		return false

@@ -140,15 +140,19 @@ func missingFolders(there, here map[string]signing.Unit) []string {
 	return names
 }
 
-// Advice says what the deployment's file can say of the volume.
+// Advice returns the lines that resolve the wait, for the deployment's compose file.
 func (l LeftVolume) Advice() string {
-	line := "name: " + l.Engine
-	if from := desired.VolumeFrom(l.Engine); from != "" {
-		line = "x-jaco-from: " + from
-	}
 	return fmt.Sprintf("volume %s would begin empty, and deployment %s, which went with the commit that brought this one, left one of that name; "+
 		"below volumes.%s in deployments/%s/compose.yaml, write `%s` to go on with its data, or `x-jaco-from: %s` to begin empty",
-		l.Volume, l.From, l.Volume, l.Deployment, line, desired.FromNothing)
+		l.Volume, l.From, l.Volume, l.Deployment, TakeOverLine(l.Engine), desired.FromNothing)
+}
+
+// TakeOverLine returns the line with which a volume in a compose file takes over an existing volume.
+func TakeOverLine(engine string) string {
+	if from := desired.VolumeFrom(engine); from != "" {
+		return "x-jaco-from: " + from
+	}
+	return "name: " + engine
 }
 
 // volumeOf is a volume of a deployment by its declared name, or nil.

@@ -70,6 +70,7 @@ type SoftStatus struct {
 func BuildStatus(in StatusInput) *Status {
 	uses := newVolumeUses(VolumeInput{
 		View: in.View, Nodes: in.Snapshot.Nodes(), Replicas: in.Snapshot.Replicas(), Volumes: in.Snapshot.Volumes(), Format: in.Snapshot.Format(),
+		Deployments: in.Snapshot.DeploymentStatuses(),
 	})
 	nodes := nodeStatuses(in, uses)
 	status := &Status{

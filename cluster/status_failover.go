@@ -6,12 +6,14 @@ import (
 	"time"
 )
 
-// leftBehind reports whether the volume was superseded by a backup, as its node was lost: what was
-// written to it since is nowhere else.
-func (v *Volume) leftBehind() bool { return v.State == VolumeSuperseded && !v.Restored.IsZero() }
+// leftBehind reports whether a completed failover superseded the copy, so that its writes since
+// the backup exist nowhere else.
+func (v *Volume) leftBehind() bool {
+	return v.State == VolumeSuperseded && !v.Restored.IsZero() && !v.FailingOver()
+}
 
-// noteFailovers says at each service from which backup its data goes on, for as long as what was left
-// behind is there.
+// noteFailovers adds a note to each service whose volume failed over, for as long as the
+// superseded copy exists.
 func noteFailovers(in StatusInput, deployments []DeploymentState) {
 	for _, v := range in.Snapshot.Volumes() {
 		i := slices.IndexFunc(deployments, func(d DeploymentState) bool { return d.Name == v.Deployment })
@@ -24,7 +26,7 @@ func noteFailovers(in StatusInput, deployments []DeploymentState) {
 			if files == nil || !slices.ContainsFunc(VolumesOf(files, files.Service(s.Name)), func(u VolumeUse) bool { return u.Engine == v.Engine }) {
 				continue
 			}
-			s.Note = joinReasons(s.Note, fmt.Sprintf("volume %s goes on from the backup of %s, as node %s was lost: what was written there since is on that node alone",
+			s.Note = joinReasons(s.Note, fmt.Sprintf("volume %s was restored from the backup of %s after node %s was lost; later writes exist only on that node",
 				v.Name, v.Restored.UTC().Format(time.DateTime), v.Node))
 		}
 	}

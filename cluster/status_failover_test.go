@@ -20,14 +20,14 @@ func TestStatusAfterFailover(t *testing.T) {
 	r.must(&ApplyPlan{Volumes: []Volume{left, next}})
 	status := r.status(viewOf(a))
 	services := status.Deployments[0].Services
-	if want := "volume data goes on from the backup of 2026-03-01 12:00:00, as node node-2 was lost: what was written there since is on that node alone"; services[0].Note != want || services[1].Note != "" {
+	if want := "volume data was restored from the backup of 2026-03-01 12:00:00 after node node-2 was lost; later writes exist only on that node"; services[0].Note != want || services[1].Note != "" {
 		t.Errorf("notes %q and %q", services[0].Note, services[1].Note)
 	}
 	for _, v := range status.Volumes {
 		if v.RestoredFrom == nil || !v.RestoredFrom.Equal(start) {
 			t.Errorf("%s on %s: restored from %v", v.Engine, v.Node, v.RestoredFrom)
 		}
-		if v.Node == "node-2" && (!strings.Contains(v.Reason, "name this node with x-jaco-home") || !strings.Contains(v.Reason, "docker volume rm jaco_shop_data")) {
+		if v.Node == "node-2" && (!strings.Contains(v.Reason, "x-jaco-home: node-2") || strings.Contains(v.Reason, "docker volume rm jaco_shop_data")) {
 			t.Errorf("what was left behind: %q", v.Reason)
 		}
 	}

@@ -39,6 +39,16 @@ type VolumeStatus struct {
 	// RestoredFrom is when the backup was begun from which the data goes on, as its node was lost: of
 	// the volume that began from it, and of the one that was left behind. Absent of any other.
 	RestoredFrom *time.Time `json:"restored_from,omitempty"`
+	// Origin, Parent, AsOf and Written are those of Lineage.
+	Origin  Origin     `json:"origin,omitempty"` // empty | backup | move | found
+	Parent  string     `json:"parent,omitempty"`
+	AsOf    *time.Time `json:"as_of,omitempty"`
+	Written bool       `json:"written"`
+	// Live reports that the services of the revision in force use this copy.
+	Live bool `json:"live"`
+	// Removable reports that removing the copy loses nothing: all its writes exist elsewhere, or
+	// a signed commit gave it up.
+	Removable bool `json:"removable"`
 	// Orphan says that no accepted revision declares it, and that nobody uses it.
 	Orphan bool   `json:"orphan"`
 	Reason string `json:"reason"` // what is to be known of it, and what to do
@@ -50,6 +60,8 @@ type VolumeInput struct {
 	Nodes    []Node
 	Replicas []Replica
 	Volumes  []Volume
+	// Deployments says which revisions were rolled back.
+	Deployments []DeploymentStatus
 	// Format is that of the log: before FormatVolumes it has no records, and replicas
 	// tell which volumes there are.
 	Format uint32
@@ -84,7 +96,7 @@ func (in *VolumeInput) volumes() []Volume {
 type volumeUses struct {
 	VolumeInput
 	all   []Volume
-	users map[string][]string  // by VolumeKey, or unnamedKey
+	users map[string][]string  // by VolumeKey
 	ended map[string]time.Time // when the last one ended, likewise
 	// declared maps the engine's names in all revisions that may still run to the first
 	// deployment that has them: the revision before the present one counts too, as a
@@ -117,9 +129,22 @@ func newVolumeUses(in VolumeInput) *volumeUses {
 			}
 		}
 	}
+	unnamed := map[string][]*Volume{}
+	for i := range u.all {
+		if v := &u.all[i]; v.Unnamed() {
+			key := unnamedKey(v.Node, v.Deployment, v.Service, v.Slot)
+			unnamed[key] = append(unnamed[key], v)
+		}
+	}
 	for i := range in.Replicas {
 		r := &in.Replicas[i]
-		keys := []string{unnamedKey(r.Node, r.Deployment, r.Service, r.Slot)}
+		var keys []string
+		spec, _ := view.Spec(r.Deployment, r.Service, r.SpecHash)
+		for _, v := range unnamed[unnamedKey(r.Node, r.Deployment, r.Service, r.Slot)] {
+			if spec == nil || !v.CoveredBy(spec) {
+				keys = append(keys, VolumeKey(v.Node, v.Engine))
+			}
+		}
 		for _, engine := range view.EngineVolumes(r) {
 			keys = append(keys, VolumeKey(r.Node, engine))
 		}
@@ -139,14 +164,6 @@ func newVolumeUses(in VolumeInput) *volumeUses {
 	return u
 }
 
-// keyOf is where the users of a volume are found.
-func (u *volumeUses) keyOf(v *Volume) string {
-	if v.Unnamed() {
-		return unnamedKey(v.Node, v.Deployment, v.Service, v.Slot)
-	}
-	return VolumeKey(v.Node, v.Engine)
-}
-
 // revisions lists what may run of a deployment, the newest first.
 func (a *Accepted) revisions() iter.Seq[*desired.Deployment] {
 	return func(yield func(*desired.Deployment) bool) {
@@ -161,14 +178,11 @@ func (a *Accepted) revisions() iter.Seq[*desired.Deployment] {
 // wanted reports whether a revision that may still run has the volume. Of an unnamed
 // one that is so as long as its service mounts nothing else in its place.
 func (u *volumeUses) wanted(v *Volume) bool {
-	if u.View == nil || !v.Unnamed() {
-		return u.View == nil || u.declared[v.Engine] != declaration{}
+	if u.View == nil || u.declared[v.Engine] != (declaration{}) {
+		return true
 	}
 	for d := range u.View.Deployments[v.Deployment].revisions() {
-		s := d.Service(v.Service)
-		if s != nil && !slices.ContainsFunc(s.Container.Mounts, func(m desired.Mount) bool {
-			return m.Target == v.Target && (m.Kind != desired.VolumeMount || m.Volume != "")
-		}) {
+		if s := d.Service(v.Service); v.Unnamed() && s != nil && !v.CoveredBy(s) {
 			return true
 		}
 	}
@@ -182,13 +196,10 @@ func VolumeStatuses(in VolumeInput) []VolumeStatus {
 }
 
 func (u *volumeUses) statuses() []VolumeStatus {
-	states := make(map[string]NodeState, len(u.Nodes))
-	for i := range u.Nodes {
-		states[u.Nodes[i].Name] = u.Nodes[i].State
-	}
+	copies := newVolumeCopies(u)
 	out := []VolumeStatus{}
 	for _, v := range u.all {
-		key := u.keyOf(&v)
+		key := VolumeKey(v.Node, v.Engine)
 		s := VolumeStatus{
 			Node: v.Node, Engine: v.Engine, Deployment: v.Deployment, Name: v.Name, Service: v.Service, Slot: v.Slot, Path: v.Target,
 			State: v.State, GivenUp: hashText(v.GivenUp), Since: v.Since, UsedBy: emptyNotNil(u.users[key]),
@@ -202,7 +213,10 @@ func (u *volumeUses) statuses() []VolumeStatus {
 		if v.Size > 0 {
 			s.Size = &v.Size
 		}
-		if !v.Restored.IsZero() {
+		if v.FailingOver() && v.State == VolumeSuperseded {
+			s.State = VolumeHeld // how a log before FormatLineage records a failover in progress
+		}
+		if !v.Restored.IsZero() && !v.FailingOver() && v.State != VolumePlanned {
 			s.RestoredFrom = &v.Restored
 		}
 		if v.Follows() {
@@ -216,51 +230,15 @@ func (u *volumeUses) statuses() []VolumeStatus {
 			s.UsedAt = &used
 		}
 		s.Orphan = !u.wanted(&v) && len(s.UsedBy) == 0 && !v.IsCopy()
-		s.Reason = volumeReason(states[v.Node], &v, s.Orphan)
+		s.Origin, s.Parent, s.AsOf, s.Written = v.Origin, v.Parent, known(v.AsOf), v.Written
+		s.Live, s.Removable = copies.live(&v, len(s.UsedBy) > 0), copies.removable(&v)
+		s.Reason = copies.reason(&v, &s)
 		out = append(out, s)
 	}
 	slices.SortStableFunc(out, func(a, b VolumeStatus) int {
 		return cmp.Or(cmp.Compare(a.Engine, b.Engine), cmp.Compare(a.Node, b.Node))
 	})
 	return out
-}
-
-// volumeReason says why nothing starts on a volume, or why nobody misses it, and what
-// to do about it. Node is the state of its node, "" when that is no member.
-func volumeReason(node NodeState, v *Volume, orphan bool) string {
-	where := map[NodeState]string{"": "its node is no member any more", NodeDown: "its node is down"}[node]
-	switch {
-	case v.IsCopy():
-		return joinReasons(where, v.copyReason())
-	case v.State == VolumePlanned && v.GivenUp.IsZero():
-		return where
-	case !v.GivenUp.IsZero() && v.State == VolumeMissing:
-		return joinReasons(where, "commit "+v.GivenUp.Short()+" gave it up")
-	case !v.GivenUp.IsZero():
-		return joinReasons(where, fmt.Sprintf("commit %s gave it up: remove it on its node (docker volume rm %s)", v.GivenUp.Short(), v.Engine))
-	case v.State == VolumeMissing:
-		return joinReasons(where, "it is gone from its node: restore it there, or "+v.GiveUpAdvice())
-	case orphan:
-		return joinReasons(where, fmt.Sprintf("no accepted revision declares it: if nobody needs it, %s, and remove it on its node (docker volume rm %s)",
-			v.GiveUpAdvice(), v.Engine))
-	}
-	return where
-}
-
-// copyReason says what a copy is that is not the data.
-func (v *Volume) copyReason() string {
-	switch {
-	case v.leftBehind():
-		return fmt.Sprintf("its node was lost, and its data went on from the backup of %s: what was written here since is nowhere else. "+
-			"To go back to it, name this node with x-jaco-home; if nobody needs it, remove it (docker volume rm %s)", v.Restored.UTC().Format(time.DateTime), v.Engine)
-	case v.State == VolumeSuperseded:
-		return fmt.Sprintf("an old copy: its data was moved to another node. Nothing needs it: remove it on its node (docker volume rm %s)", v.Engine)
-	case !v.Follows():
-		return fmt.Sprintf("a copy that was never finished. Nothing needs it: remove it on its node (docker volume rm %s)", v.Engine)
-	case v.Problem != "":
-		return "does not get on, and is tried again: " + v.Problem
-	}
-	return "its service runs on node " + v.Source + " until the copy is whole"
 }
 
 // GiveUpAdvice says how the data of a volume is given up.
@@ -277,7 +255,7 @@ func (v *Volume) giveUpTrailer() string {
 func (u *volumeUses) bound(node string) []Volume {
 	var out []Volume
 	for _, v := range u.all {
-		if v.Node == node && v.Binds() && (len(u.users[u.keyOf(&v)]) > 0 || u.wanted(&v)) {
+		if v.Node == node && v.Binds() && (len(u.users[VolumeKey(v.Node, v.Engine)]) > 0 || u.wanted(&v)) {
 			out = append(out, v)
 		}
 	}

@@ -2,9 +2,11 @@ package cluster
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
+	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/signing"
 )
 
@@ -66,10 +68,15 @@ const (
 	VolumeSuperseded VolumeState = "superseded"
 )
 
-// Binds reports whether a service that declares the volume has to run where it is.
+// Binds reports whether a service that declares the volume has to run where this copy is.
 func (v *Volume) Binds() bool {
-	return (v.State == VolumeHeld || v.State == VolumeMissing) && v.GivenUp.IsZero()
+	return (v.State == VolumeHeld || v.State == VolumeMissing) && v.GivenUp.IsZero() && !v.FailingOver()
 }
+
+// FailingOver reports whether the node of this copy was lost and a backup is being restored on
+// another node. Nothing starts on the copy meanwhile. It is superseded once the restore has
+// succeeded, and used again if its node returns first.
+func (v *Volume) FailingOver() bool { return v.Step == CopyLost }
 
 // IsCopy reports whether the volume is a copy that is not the data: not yet, or no more.
 func (v *Volume) IsCopy() bool { return v.State == VolumeCopying || v.State == VolumeSuperseded }
@@ -77,6 +84,13 @@ func (v *Volume) IsCopy() bool { return v.State == VolumeCopying || v.State == V
 // Unnamed reports whether no file names the volume: it is of one slot of a service,
 // and of one path there.
 func (v *Volume) Unnamed() bool { return v.Target != "" }
+
+// CoveredBy reports whether a service mounts something else at the path of an unnamed volume.
+func (v *Volume) CoveredBy(s *desired.Service) bool {
+	return slices.ContainsFunc(s.Container.Mounts, func(m desired.Mount) bool {
+		return m.Target == v.Target && (m.Kind != desired.VolumeMount || m.Volume != "")
+	})
+}
 
 // VolumeKey is a volume's key in its table and in Expectation.
 func VolumeKey(node, engine string) string { return node + "/" + engine }
@@ -161,6 +175,8 @@ func (v *Volume) check() error {
 		return fmt.Errorf("%w: volume name of %d characters on node %q", ErrInvalid, len(v.Engine), v.Node)
 	case len(v.Target) > maxVolumeTarget:
 		return fmt.Errorf("%w: volume %s: path of %d characters", ErrInvalid, v.Engine, len(v.Target))
+	case len(v.Path) > maxVolumeTarget || len(v.Parent) > 2*maxVolumeName:
+		return fmt.Errorf("%w: volume %s: its path or parent is too long", ErrInvalid, v.Engine)
 	case v.Slot < 0 || v.Size < 0:
 		return fmt.Errorf("%w: volume %s: slot %d, size %d", ErrInvalid, v.Engine, v.Slot, v.Size)
 	case v.State != VolumePlanned && v.State != VolumeHeld && v.State != VolumeMissing && !v.IsCopy():
@@ -238,35 +254,52 @@ func (t *tx) reportVolumes(c *ReportVolumes) error {
 	return t.putInventory(c.Node)
 }
 
-// reported is the record of a volume that a node tells of. Who used it last is
-// known from what was planned; its labels say who made it, which counts only while
-// nothing else does. One that is told of by itself is about to be used. One that comes
-// with all others was used nobody knows when: it must not seem newer than what runs.
+// reported returns the record of a volume after a node's report. The labels in the report name
+// its owner only if there is no record yet. A new volume that is reported on its own is about to
+// be used; one in a complete inventory was used at an unknown time, and must not seem newer than
+// a copy in use.
 func (t *tx) reported(c *ReportVolumes, r *VolumeReport) Volume {
+	lineage := t.hasFormat(FormatLineage)
 	v := Volume{
 		Node: c.Node, Engine: r.Engine, Deployment: r.Deployment, Name: r.Name, Service: r.Service, Slot: r.Slot, Target: r.Target,
 	}
-	// What a file names is recorded before a node makes it: this one somebody else made.
+	// The scheduler records a named volume before a node creates it, so this one has another creator.
 	v.Begun = c.Complete || r.Target == ""
 	if !c.Complete {
 		v.UsedAt = t.now
 	}
 	if inventories().get(t.Txn, c.Node) != nil {
-		v.Heard = t.index // it was not there before: no commit until now meant it
+		v.Heard = t.index // it is new, so no earlier Give-Up refers to it
 	}
-	if old := volumes().get(t.Txn, VolumeKey(c.Node, r.Engine)); old != nil {
+	if lineage {
+		v.Origin = OriginFound
+		if !v.Begun && r.Generation == 0 {
+			v.Origin = OriginEmpty
+		}
+	}
+	old := volumes().get(t.Txn, VolumeKey(c.Node, r.Engine))
+	if old != nil {
 		v = *old
 	}
+	planned := v.State == VolumePlanned
 	switch {
 	case v.IsCopy():
+	case old == nil && lineage && !r.Restored.IsZero():
+		v.State, v.Origin = VolumeCopying, OriginBackup // its failover was cancelled
 	case r.Partial && v.State != VolumeHeld:
 		v.State = VolumeCopying
 	default:
 		v.State = VolumeHeld
 	}
-	v.Generation = max(v.Generation, r.Generation)
-	if !r.Restored.IsZero() && !v.IsCopy() {
+	// From FormatLineage on a report cannot change the history of a copy that is recorded.
+	if old == nil || !lineage {
+		v.Generation = max(v.Generation, r.Generation)
+	}
+	if !r.Restored.IsZero() && !v.IsCopy() && (planned || !lineage) {
 		v.Restored = r.Restored
+	}
+	if planned && !r.AsOf.IsZero() {
+		v.Origin, v.Parent, v.AsOf = OriginBackup, r.Parent, r.AsOf
 	}
 	if r.Size != 0 && !v.Follows() {
 		v.Size = r.Size
@@ -282,6 +315,9 @@ func (t *tx) missVolumes(node string, told map[string]bool) error {
 		switch {
 		case told[v.Engine] || v.State == VolumePlanned && v.GivenUp.IsZero() || v.Follows():
 			continue
+		case v.FailingOver() && v.GivenUp.IsZero() && t.hasFormat(FormatLineage):
+			v.State = VolumeMissing // the record stays, or the replacement would start empty
+			err = t.putVolume(v)
 		case !v.GivenUp.IsZero() || v.IsCopy():
 			err = t.forgetVolume(node, v.Engine)
 		default:

@@ -15,8 +15,8 @@ const (
 	CopyReady CopyStep = "ready" // little is left to copy
 	CopyLast  CopyStep = "last"  // nobody writes any more: the last difference is copied
 	CopyWhole CopyStep = "whole" // all is there
-	// CopyLost is of a superseded volume whose node was lost: the next one of that name begins from
-	// the backup Restored.
+	// CopyLost marks a copy whose node was lost, while its replacement is restored from the backup
+	// Restored (Volume.FailingOver).
 	CopyLost CopyStep = "lost"
 )
 

@@ -17,7 +17,14 @@ type VolumeUse struct {
 	Home     string // x-jaco-home
 	Node     string // x-jaco-node
 	From     string // x-jaco-from, where it takes data over
+	Restore  *desired.VolumeRestore
+	// Explicit reports that the file states which data the volume starts with.
+	Explicit bool
+	Path     string // the first path at which the service mounts it
 }
+
+// Restores reports whether the volume is created from a backup.
+func (u *VolumeUse) Restores() bool { return u.Restore != nil && !u.Restore.Abandoned }
 
 // VolumesOf lists the volumes that a service of d mounts by name, each once.
 func VolumesOf(d *desired.Deployment, s *desired.Service) []VolumeUse {
@@ -29,7 +36,7 @@ func VolumesOf(d *desired.Deployment, s *desired.Service) []VolumeUse {
 		if m.Kind != desired.VolumeMount || m.Volume == "" {
 			continue
 		}
-		u := VolumeUse{Engine: d.EngineVolume(m.Volume), Name: m.Volume, ReadOnly: m.ReadOnly}
+		u := VolumeUse{Engine: d.EngineVolume(m.Volume), Name: m.Volume, ReadOnly: m.ReadOnly, Path: m.Target}
 		if i := slices.IndexFunc(uses, func(o VolumeUse) bool { return o.Engine == u.Engine }); i >= 0 {
 			uses[i].ReadOnly = uses[i].ReadOnly && u.ReadOnly
 			continue
@@ -37,6 +44,7 @@ func VolumesOf(d *desired.Deployment, s *desired.Service) []VolumeUse {
 		for i := range d.Volumes {
 			if v := &d.Volumes[i]; v.Name == m.Volume {
 				u.Shared, u.External, u.Home, u.Node = v.Shared, v.External, v.Home, v.Node
+				u.Restore, u.Explicit = v.Restore, v.Engine != "" || v.From != "" || v.Restore != nil
 				if v.From != desired.FromNothing {
 					u.From = v.From
 				}

@@ -69,8 +69,8 @@ func (p *pass) nextGeneration() uint64 {
 	return p.volumes.generation
 }
 
-// settleCopies lets copies that are whole take the place of the data, and takes for stale what an
-// older copy is: a cluster that was formed anew knows no more of them than that.
+// settleCopies completes the moves whose final pass has ended, cancels those that no file asks
+// for any more, and supersedes older copies.
 func (p *pass) settleCopies() {
 	if !slices.ContainsFunc(p.in.Volumes, func(v cluster.Volume) bool { return v.Generation > 0 }) {
 		return // nothing ever moved
@@ -88,20 +88,22 @@ func (p *pass) settleCopies() {
 		switch {
 		case !unfinished[d.Generation]:
 			d.State, d.Begun, d.UsedAt, d.changed = cluster.VolumeHeld, true, p.now, true
+			p.inherit(d, p.now)
 			d.VolumeCopy = cluster.VolumeCopy{Generation: d.Generation}
 		case !p.wantsCopy(d) || !p.hasSource(d):
 			d.VolumeCopy, d.changed = cluster.VolumeCopy{Generation: d.Generation}, true
 		}
 	}
-	for _, d := range p.eachSet() {
-		if d.Generation == 0 || d.State != cluster.VolumeHeld || !d.GivenUp.IsZero() {
-			continue
-		}
-		for _, o := range p.all(d.Engine) {
-			if o != d && o.Generation < d.Generation && (o.State == cluster.VolumeHeld || o.State == cluster.VolumePlanned) && o.GivenUp.IsZero() {
-				o.State, o.Restored, o.used, o.changed = cluster.VolumeSuperseded, time.Time{}, false, true
-			}
-		}
+	p.supersedeOlder()
+}
+
+// inherit gives the target of a move the lineage of its source. completed is zero until the
+// final pass has ended.
+func (p *pass) inherit(c *dataSet, completed time.Time) {
+	if source := p.onNode(c.Engine, c.Source); source != nil {
+		p.setLineage(c, cluster.Lineage{
+			Origin: cluster.OriginMove, Parent: cluster.VolumeKey(source.Node, source.Engine), AsOf: completed, Branch: source.Branch, Path: source.Path,
+		})
 	}
 }
 
@@ -115,7 +117,7 @@ func (p *pass) eachSet() []*dataSet {
 		all = append(all, sets...)
 	}
 	slices.SortFunc(all, compareSets)
-	return all
+	return slices.Compact(all)
 }
 
 // hasSource reports whether there is still something to copy.
@@ -251,11 +253,8 @@ func (p *pass) cannotMove(m *dataMove) string {
 		return "a commit removes it; correct x-jaco-node"
 	}
 	for i, d := range m.sets {
-		if c := m.copies[i]; c != nil && c.State == cluster.VolumeHeld && c.Begun && c.GivenUp.IsZero() {
-			return fmt.Sprintf("that node has data of its own in %s, and nothing tells which are newer: name the right node with x-jaco-home first, or give the others up", d.Engine)
-		}
-		if c := m.copies[i]; c != nil && c.State == cluster.VolumeSuperseded && !c.Restored.IsZero() {
-			return fmt.Sprintf("that node was lost, and has what was written there after the backup from which the data went on: remove it there (docker volume rm %s), or go back to it with x-jaco-home", d.Engine)
+		if why := p.protects(m.copies[i]); why != "" {
+			return why
 		}
 		if d.Unnamed() && !strings.HasPrefix(d.Engine, "jaco_") {
 			return fmt.Sprintf("its volume at %s has no name and was made by an earlier version: name it in the file, so that it goes along", d.Target)
@@ -277,6 +276,19 @@ func (p *pass) cannotMove(m *dataMove) string {
 				return fmt.Sprintf("service %s shares a network with it, and its volume %s would stay behind: write x-jaco-node: %s there too", o.key.Service, d.Engine, m.to)
 			}
 		}
+	}
+	return ""
+}
+
+// protects returns why a move must not overwrite the copy on its target node, or "" if it may.
+func (p *pass) protects(c *dataSet) string {
+	switch {
+	case c == nil || c.Follows() || !c.GivenUp.IsZero():
+		return ""
+	case c.State == cluster.VolumeHeld && c.Begun:
+		return fmt.Sprintf("that node has data of its own in %s, and JACO cannot tell which is newer: use it with x-jaco-home, or %s", c.Engine, c.GiveUpAdvice())
+	case c.IsCopy() && !p.redundant(c):
+		return fmt.Sprintf("the copy of %s on that node may hold writes that exist nowhere else: return to it with x-jaco-home, or %s", c.Engine, c.GiveUpAdvice())
 	}
 	return ""
 }
@@ -314,6 +326,7 @@ func (p *pass) beginCopies(m *dataMove) bool {
 		c.Deployment, c.Name, c.Service, c.Slot, c.Target, c.Size = d.Deployment, d.Name, d.Service, d.Slot, d.Target, d.Size
 		c.State, c.GivenUp, c.changed = cluster.VolumeCopying, signing.Hash{}, true
 		c.VolumeCopy = cluster.VolumeCopy{Generation: generation, Source: d.Node, SteppedAt: p.now}
+		p.inherit(c, time.Time{})
 	}
 	return true
 }

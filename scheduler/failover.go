@@ -11,17 +11,20 @@ import (
 	"github.com/jaco-sh/jaco/desired"
 )
 
-// Data whose node is lost begins on another one from its newest backup, where its file says so
-// (x-jaco-failover). What keeps two nodes from writing to it:
+// With x-jaco-failover, the newest backup of a volume is restored on another node when its own
+// node is lost. Three things keep two nodes from writing to it:
 //
-//   - Its node has promised in the log to stop who writes to it once it has lost the cluster for
-//     desired.FenceAfter. It counts from when it sent the last heartbeat that a leader took who led a
-//     majority; the leader counts from when a heartbeat came last, and for longer.
-//   - A machine that answers while its jacod does not is not lost: nobody stops anything there.
-//   - That the old data is superseded stands in the log before anything begins elsewhere. A node that
-//     is back starts nothing before it has applied all that was decided without it.
+//   - The node has promised in the log to stop the volume's writers once it has had no contact
+//     with the cluster for desired.FenceAfter. It counts from when it sent the last heartbeat
+//     that a leader with a majority accepted. The leader counts from when that heartbeat arrived,
+//     and waits longer.
+//   - A machine that answers while its jacod does not is not lost, because nothing would stop its
+//     containers.
+//   - The lost copy is suspended in the log (cluster.Volume.FailingOver) before the restore starts.
+//     A node that returns starts nothing before it has applied the entries that it missed.
 //
-// It happens once: the record of the old data says what the next one begins from, until there is one.
+// The lost copy is superseded only when the restore has succeeded. If its node returns first, the
+// failover is cancelled. The order of the log decides which of the two happened.
 
 // stranded is data on a node that is lost, with all who would leave something behind without it.
 type stranded struct {
@@ -44,7 +47,7 @@ func (p *pass) failOver(services []*service) {
 		done = append(done, l.sets...)
 		why := p.keepsWaiting(l)
 		if why == "" {
-			why = p.supersede(l)
+			why = p.suspend(l)
 		}
 		for _, o := range l.services {
 			for i := range o.slots {
@@ -127,7 +130,7 @@ func (p *pass) keepsWaiting(l *stranded) string {
 		case !d.Fenced:
 			return fmt.Sprintf("%snode %s had not heard of x-jaco-failover yet: bring it back, or restore a backup with x-jaco-restore", stays, l.node.name)
 		}
-		if why := p.unfitBackup(l, d, v); why != "" {
+		if _, why := p.usableBackup(l, d, v); why != "" {
 			return stays + why + ": bring the node back, or restore what there is with x-jaco-restore"
 		}
 	}
@@ -146,41 +149,45 @@ func (p *pass) keepsWaiting(l *stranded) string {
 	return p.noOtherNode(l)
 }
 
-// backupOf is what is known of the backups of a volume.
-func (p *pass) backupOf(d *dataSet) *cluster.Backup {
-	i := slices.IndexFunc(p.in.Backups, func(b cluster.Backup) bool { return b.Deployment == d.Deployment && b.Volume == d.Name })
-	if i < 0 {
-		return &cluster.Backup{}
+// failoverBackup returns the time of the backup that would replace a lost copy, or zero.
+func (p *pass) failoverBackup(d *dataSet, target string) time.Time {
+	record := p.in.View.BackupsOf(p.in.Backups, cluster.DataName{Deployment: d.Deployment, Volume: d.Name})
+	if record.Target != target {
+		return time.Time{}
 	}
-	return &p.in.Backups[i]
-}
-
-// unfitBackup says why the newest backup cannot take the place of the data; "" when it can.
-func (p *pass) unfitBackup(l *stranded, d *dataSet, v *desired.Volume) string {
-	b := p.backupOf(d)
-	begun := d.CreatedAt // whatever is older is of other data
+	created := d.CreatedAt // an older backup of unknown branch is of other data
 	for _, o := range p.all(d.Engine) {
 		at := o.CreatedAt
-		if !o.Restored.IsZero() && o.Step != cluster.CopyLost {
+		if !o.Restored.IsZero() && !o.FailingOver() {
 			at = o.Restored
 		}
-		if at.Before(begun) {
-			begun = at
+		if at.Before(created) {
+			created = at
 		}
 	}
+	entries := record.Listed()
+	if i := cluster.ChooseFailover(entries, &d.Volume, created, p.now); i >= 0 {
+		return entries[i].At
+	}
+	return time.Time{}
+}
+
+// usableBackup returns the time of the backup that replaces a lost copy, or why there is none.
+func (p *pass) usableBackup(l *stranded, d *dataSet, v *desired.Volume) (at time.Time, why string) {
 	if v.Backup == nil {
-		return fmt.Sprintf("volume %s has no x-jaco-backup", d.Engine)
+		return at, fmt.Sprintf("volume %s has no x-jaco-backup", d.Engine)
 	}
 	target, err := p.in.View.Cluster.BackupTarget(v.Backup.Target)
-	switch good := b.Good(); {
-	case err != nil:
-		return err.Error()
-	case good.IsZero() || good.Before(begun) || b.Target != target.Name:
-		return fmt.Sprintf("there is no good backup of %s at %s", d.Engine, target.Name)
-	case l.node.since.Sub(good) > v.Failover.MaxAge:
-		return fmt.Sprintf("the newest backup of %s, of %s, is older than its max_age of %s", d.Engine, good.UTC().Format(time.DateTime), v.Failover.MaxAge)
+	if err != nil {
+		return at, err.Error()
 	}
-	return ""
+	switch at = p.failoverBackup(d, target.Name); {
+	case at.IsZero():
+		why = fmt.Sprintf("there is no good backup of %s at %s", d.Engine, target.Name)
+	case l.node.since.Sub(at) > v.Failover.MaxAge:
+		why = fmt.Sprintf("the newest backup of %s, of %s, is older than its max_age of %s", d.Engine, at.UTC().Format(time.DateTime), v.Failover.MaxAge)
+	}
+	return at, why
 }
 
 // safeAfter is how long the node must have been silent: as long as the files say, and until it has
@@ -222,36 +229,32 @@ func (p *pass) noOtherNode(l *stranded) string {
 	return why
 }
 
-// supersede gives the old data up for the backups, and says so.
-func (p *pass) supersede(l *stranded) string {
+// suspend starts a failover, and returns the reason for the waiting slots.
+func (p *pass) suspend(l *stranded) string {
 	var from []string
 	for _, d := range l.sets {
-		good := p.backupOf(d).Good()
-		d.State, d.used, d.changed = cluster.VolumeSuperseded, false, true
-		d.VolumeCopy = cluster.VolumeCopy{Generation: d.Generation, Step: cluster.CopyLost, SteppedAt: p.now, Restored: good}
-		from = append(from, fmt.Sprintf("%s from the backup of %s or a newer one", d.Engine, good.UTC().Format(time.DateTime)))
+		at, _ := p.usableBackup(l, d, p.failoverOf(l, d))
+		d.VolumeCopy = cluster.VolumeCopy{Generation: d.Generation, Step: cluster.CopyLost, SteppedAt: p.now, Restored: at}
+		d.used, d.changed = false, true
+		if !p.hasLineage() {
+			d.State = cluster.VolumeSuperseded // the only state in which older members leave it alone
+		}
+		from = append(from, fmt.Sprintf("%s from the backup of %s or a newer one", d.Engine, at.UTC().Format(time.DateTime)))
 	}
-	text := "begins on another node: " + strings.Join(from, ", ")
-	s := l.services[0]
-	p.out.events = append(p.out.events, cluster.Event{
-		Type: cluster.EventFailedOver, Node: l.node.name, Deployment: s.key.Deployment, Service: s.key.Service, Revision: s.accepted.Revision,
-		Message: fmt.Sprintf("node %s is lost%s, and its data %s; what was written there since is on that node alone", l.node.name, sinceText(l.node.since), text),
-	})
-	return text
+	return "failover restores " + strings.Join(from, ", ")
 }
 
-// lostData is what a volume of that name on the engine goes on from, as its node was lost; nil: it
-// begins empty.
+// lostData returns the copy of a volume that a failover is replacing, or nil.
 func (p *pass) lostData(engine string) *dataSet {
 	for _, d := range p.volumes.sets[engine] {
-		if d.State == cluster.VolumeSuperseded && d.Step == cluster.CopyLost {
+		if d.FailingOver() {
 			return d
 		}
 	}
 	return nil
 }
 
-// beginFrom says what a volume that is still to be made begins from.
+// beginFrom records which backup a planned copy is restored from if it replaces a lost one.
 func (p *pass) beginFrom(d *dataSet) {
 	lost := p.lostData(d.Engine)
 	switch {
@@ -263,20 +266,72 @@ func (p *pass) beginFrom(d *dataSet) {
 	}
 }
 
-// settleLost notes that there is data again in the place of what was lost: nothing begins from a backup any
-// more, and what was left behind says which one it was.
-func (p *pass) settleLost() {
-	for _, sets := range p.volumes.sets {
-		for _, d := range sets {
-			if d.State != cluster.VolumeSuperseded || d.Step != cluster.CopyLost {
-				continue
-			}
-			if i := slices.IndexFunc(sets, func(o *dataSet) bool { return o.State == cluster.VolumeHeld && o.Generation > d.Generation }); i >= 0 {
-				d.Step, d.changed = cluster.CopyRuns, true
-				if from := sets[i].Restored; !from.IsZero() {
-					d.Restored = from
-				}
-			}
+// settleFailovers ends the failovers whose restore has succeeded, and cancels those that are no
+// longer needed or enabled.
+func (p *pass) settleFailovers() {
+	if !slices.ContainsFunc(p.in.Volumes, func(v cluster.Volume) bool { return v.FailingOver() }) {
+		return
+	}
+	for _, lost := range p.eachSet() {
+		if !lost.FailingOver() {
+			continue
+		}
+		replacement := newest(p.all(lost.Engine), func(o *dataSet) bool {
+			return o.Binds() && !o.Found() && o.Generation > lost.Generation
+		})
+		returned := p.acts(lost.Node) && p.volumes.told[lost.Node] && lost.State != cluster.VolumeMissing && lost.GivenUp.IsZero()
+		switch v := p.declaration(lost.Engine); {
+		case replacement != nil:
+			p.completeFailover(lost, replacement)
+		case returned || v == nil || v.Failover == nil:
+			p.cancelFailover(lost)
+		}
+	}
+}
+
+// completeFailover supersedes a lost copy and records which writes were left behind.
+func (p *pass) completeFailover(lost, replacement *dataSet) {
+	lost.State, lost.Step, lost.changed = cluster.VolumeSuperseded, cluster.CopyRuns, true
+	if !replacement.Restored.IsZero() {
+		lost.Restored = replacement.Restored
+	}
+	event := cluster.Event{
+		Type: cluster.EventFailedOver, Node: lost.Node, Deployment: replacement.Deployment, Service: replacement.Service,
+		Message: fmt.Sprintf("node %s was lost, and volume %s was restored on node %s from the backup of %s; later writes exist only on node %s",
+			lost.Node, lost.Engine, replacement.Node, lost.Restored.UTC().Format(time.DateTime), lost.Node),
+	}
+	if a := p.in.View.Deployments[event.Deployment]; a != nil {
+		event.Revision = a.Revision
+	}
+	p.out.events = append(p.out.events, event)
+}
+
+// cancelFailover makes a lost copy the live one again. Its planned replacements become
+// unfinished copies, so that no replica starts on one even if its restore still succeeds.
+func (p *pass) cancelFailover(lost *dataSet) {
+	if lost.State == cluster.VolumeSuperseded {
+		lost.State = cluster.VolumeHeld
+	}
+	lost.VolumeCopy, lost.changed = cluster.VolumeCopy{Generation: lost.Generation}, true
+	for _, d := range p.all(lost.Engine) {
+		if d.State == cluster.VolumePlanned {
+			d.State, d.VolumeCopy = cluster.VolumeCopying, cluster.VolumeCopy{Generation: d.Generation}
+			d.used, d.changed = false, true
+		}
+	}
+}
+
+// stopCancelledRestore stops a replica that was placed to restore a backup for a cancelled failover.
+func (p *pass) stopCancelledRestore(s *service, sl *slot) {
+	for _, r := range []*cluster.Replica{sl.old, sl.current} {
+		if r == nil || !r.StartedAt.IsZero() {
+			continue
+		}
+		if slices.ContainsFunc(s.usesOf(s.specOf(r)), func(u volumeUse) bool {
+			d := p.setOn(u.Engine, r.Node)
+			return d != nil && d.State == cluster.VolumeCopying
+		}) {
+			p.halt(s, sl, r, "its failover was cancelled")
 		}
 	}
 }

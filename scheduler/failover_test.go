@@ -131,7 +131,7 @@ func TestFailoverOfNamedNode(t *testing.T) {
 	}
 	m.node(lost, cluster.NodeReady)
 	m.settle(20)
-	if v := m.record(lost, "jaco_shop_data"); v.State != cluster.VolumeSuperseded || !strings.Contains(m.reasonOf("shop/db"), "has what was written there after the backup") {
+	if v := m.record(lost, "jaco_shop_data"); v.State != cluster.VolumeSuperseded || !strings.Contains(m.reasonOf("shop/db"), "may hold writes that exist nowhere else") {
 		t.Errorf("what it alone has is %s: %s", v.State, m.reasonOf("shop/db"))
 	}
 	delete(m.volumes.records, cluster.VolumeKey(lost, "jaco_shop_data"))

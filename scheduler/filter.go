@@ -188,7 +188,7 @@ func describe(spec *desired.Service, r refusal, nodes int) string {
 	case refusedLeftover:
 		return "where a commit gave its data up, and they are still there (docker volume rm removes them)"
 	case refusedCopy:
-		return "with an old copy of its volume (docker volume rm removes it)"
+		return "with another copy of its volume (see jaco status volumes)"
 	case refusedConstraint:
 		return describeConstraint(spec.Placement.Constraints[r.at])
 	case refusedHosts:

@@ -19,6 +19,10 @@ func (p *pass) house(s *service) {
 	if len(uses) == 0 && p.volumes.unnamed[s.key] == nil {
 		return
 	}
+	if why := p.unintendedSwitch(s, uses); why != "" {
+		p.refuseSwitch(s, why)
+		return
+	}
 	global := s.spec.Mode == desired.Global
 	allotted := make([]map[int]*dataSet, len(uses))
 	for i, u := range uses {
@@ -119,15 +123,16 @@ func (p *pass) settle(s *service, sl *slot, homes []*dataSet) {
 // x-jaco-home there is one, on that node.
 func (p *pass) divide(s *service, u volumeUse) map[int]*dataSet {
 	var sets []*dataSet
+	failingOver := p.lostData(u.Engine) != nil // then only the replacement counts
 	for _, d := range p.volumes.sets[u.Engine] {
-		if d.binds() && (u.Home == "" || u.Home == d.Node) {
+		if d.binds() && (u.Home == "" || u.Home == d.Node) && (!failingOver || d.State == cluster.VolumePlanned) {
 			sets = append(sets, d)
 		}
 	}
 	if u.Home != "" && len(sets) == 0 {
 		d := p.setOn(u.Engine, u.Home)
-		if d != nil && d.State == cluster.VolumeSuperseded { // its file wants the old data back
-			d.State, d.VolumeCopy, d.changed = cluster.VolumeHeld, cluster.VolumeCopy{Generation: p.nextGeneration()}, true
+		if d != nil && d.State == cluster.VolumeSuperseded {
+			p.revive(d)
 		}
 		if d != nil && d.State == cluster.VolumeHeld {
 			if !d.GivenUp.IsZero() { // named all the same: its file takes that back
@@ -212,21 +217,11 @@ func setOf(sets []*dataSet, node string) *dataSet {
 	return nil
 }
 
-// newest is the data set that was used last of those that qualify; one that holds
-// something comes before one that is still to be made, or that nobody has begun to write.
+// newest returns the qualifying copy that ranks highest by cluster.CompareCopies, or nil.
 func newest(sets []*dataSet, qualifies func(*dataSet) bool) *dataSet {
-	holds := func(d *dataSet) int {
-		switch {
-		case !d.Binds():
-			return 0
-		case !d.Begun:
-			return 1
-		}
-		return 2
-	}
 	var best *dataSet
 	for _, d := range sets {
-		if qualifies(d) && (best == nil || cmp.Or(cmp.Compare(holds(d), holds(best)), d.UsedAt.Compare(best.UsedAt)) > 0) {
+		if qualifies(d) && (best == nil || cluster.CompareCopies(&d.Volume, &best.Volume) > 0) {
 			best = d
 		}
 	}
@@ -241,7 +236,7 @@ func (p *pass) unnamedOf(s *service, spec *desired.Service, sl *slot) *dataSet {
 		return nil
 	}
 	qualifies := func(d *dataSet) bool {
-		return d.Slot == sl.number && d.binds() && !covers(spec, d) && (s.spec.Mode != desired.Global || d.Node == sl.pin)
+		return d.Slot == sl.number && d.binds() && !d.CoveredBy(spec) && (s.spec.Mode != desired.Global || d.Node == sl.pin)
 	}
 	for _, r := range slices.Backward(sl.replicas) {
 		d := newest(sets, func(d *dataSet) bool { return d.Node == r.Node && qualifies(d) })
@@ -253,13 +248,6 @@ func (p *pass) unnamedOf(s *service, spec *desired.Service, sl *slot) *dataSet {
 		}
 	}
 	return newest(sets, qualifies)
-}
-
-// covers reports whether spec mounts something else in the place of an unnamed volume.
-func covers(spec *desired.Service, d *dataSet) bool {
-	return slices.ContainsFunc(spec.Container.Mounts, func(m desired.Mount) bool {
-		return m.Target == d.Target && (m.Kind != desired.VolumeMount || m.Volume != "")
-	})
 }
 
 // mayBegin says why a service may not begin with an empty volume yet: there may be
@@ -279,7 +267,7 @@ func (p *pass) mayBegin(s *service, u volumeUse) string {
 	case p.volumes.silent != "":
 		return p.untold(u.Engine)
 	}
-	if u.From != "" && p.lostData(u.Engine) == nil && !slices.ContainsFunc(p.volumes.sets[u.Engine], (*dataSet).binds) { // else it is one more replica
+	if u.From != "" && !u.Restores() && p.lostData(u.Engine) == nil && !slices.ContainsFunc(p.volumes.sets[u.Engine], (*dataSet).binds) { // else it is one more replica
 		return fmt.Sprintf("%s%s, which x-jaco-from: %s means, is on no node: correct that line, or take it away to begin empty", itsVolume, u.Engine, u.From)
 	}
 	for _, l := range p.in.View.LeftVolumes {
@@ -328,6 +316,7 @@ const itsVolume = "its volume "
 func (p *pass) leaveBehind(s *service) {
 	for i := range s.slots {
 		sl := &s.slots[i]
+		p.stopCancelledRestore(s, sl)
 		if !sl.waits || sl.home == nil || sl.home.node == nil {
 			continue
 		}
@@ -372,12 +361,12 @@ func (p *pass) othersData(q *request, n *node) *dataSet {
 		return nil
 	}
 	for _, d := range p.volumes.unnamed[q.service.key] {
-		if d.Node == n.name && d.Slot == q.slot.number && (d.isLeftover() || d.IsCopy()) && !covers(q.spec, d) {
+		if d.Node == n.name && d.Slot == q.slot.number && (d.isLeftover() || d.IsCopy()) && !d.CoveredBy(q.spec) {
 			return d
 		}
 	}
 	for _, u := range q.service.usesOf(q.spec) {
-		if d := p.setOn(u.Engine, n.name); d != nil && !slices.Contains(q.slot.data, d) && (d.IsCopy() || !u.together && (d.binds() || d.isLeftover())) {
+		if d := p.setOn(u.Engine, n.name); d != nil && !slices.Contains(q.slot.data, d) && (d.IsCopy() || d.FailingOver() || (!u.together || p.lostData(u.Engine) != nil) && (d.binds() || d.isLeftover())) {
 			return d
 		}
 	}

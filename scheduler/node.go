@@ -164,7 +164,7 @@ func (p *pass) pinned(s *service, r *cluster.Replica) bool {
 		}
 	}
 	return slices.ContainsFunc(p.volumes.unnamed[s.key], func(d *dataSet) bool {
-		return d.Slot == r.Slot && d.Node == r.Node && p.holdsData(d) && !covers(s.spec, d)
+		return d.Slot == r.Slot && d.Node == r.Node && p.holdsData(d) && !d.CoveredBy(s.spec)
 	})
 }
 

@@ -20,12 +20,18 @@ type dataSet struct {
 	changed bool
 	// guessed says that no record can tell whether it holds something.
 	guessed bool
+	// named is set for an unnamed volume that a file has taken over with x-jaco-from. Its record
+	// keeps its Target, so that a rollback to the revision before finds it again.
+	named bool
 }
+
+// Unnamed reports whether no revision in force names the volume.
+func (d *dataSet) Unnamed() bool { return d.Volume.Unnamed() && !d.named }
 
 // binds reports whether a service that declares the volume has to go where it is: it
 // holds something, or somebody begins to fill it there.
 func (d *dataSet) binds() bool {
-	if d.IsCopy() {
+	if d.IsCopy() || d.FailingOver() {
 		return false
 	}
 	return d.Binds() || d.used && d.GivenUp.IsZero() && (d.guessed || d.node != nil && d.node.standing.keeps())
@@ -65,6 +71,13 @@ type volumePass struct {
 	records bool
 	// generation is the newest of a copy, as far as this plan needed to know.
 	generation uint64
+	// branch is the newest branch id, likewise.
+	branch uint64
+	// These indexes are built on first use: declarations by the engine's name, and copies by
+	// desired.BaseVolume and by the service that used them last.
+	declared map[string]*desired.Volume
+	families map[string][]*dataSet
+	owned    map[cluster.ServiceKey][]*dataSet
 }
 
 // indexVolumes takes in the records, and what replicas say that the records do not.
@@ -95,8 +108,9 @@ func (p *pass) indexVolumes() {
 	for _, sets := range v.unnamed {
 		slices.SortFunc(sets, compareSets)
 	}
+	p.assignBranches()
+	p.settleFailovers()
 	p.settleCopies()
-	p.settleLost()
 	p.hear()
 }
 
@@ -109,7 +123,9 @@ func (p *pass) addSet(v cluster.Volume) *dataSet {
 	if v.Unnamed() {
 		key := cluster.ServiceKey{Deployment: v.Deployment, Service: v.Service}
 		p.volumes.unnamed[key] = append(p.volumes.unnamed[key], d)
-		return d
+		if d.named = p.declared(v.Engine); !d.named {
+			return d
+		}
 	}
 	p.volumes.sets[v.Engine] = append(p.volumes.sets[v.Engine], d)
 	return d
@@ -161,7 +177,8 @@ func (p *pass) learn(s *service) {
 				d.Service, d.Slot, d.changed = r.Service, r.Slot, true
 			}
 			if d != nil {
-				d.noteBegun(r)
+				p.noteWrites(d, r)
+				p.notePath(s, d, u)
 			}
 		}
 	}
@@ -181,9 +198,9 @@ func (p *pass) use(s *service, r *cluster.Replica) {
 		}
 	}
 	for _, d := range p.volumes.unnamed[s.key] {
-		if d.Slot == r.Slot && d.Node == r.Node {
+		if spec := s.specOf(r); d.Slot == r.Slot && d.Node == r.Node && (spec == nil || !d.CoveredBy(spec)) {
 			d.used = true
-			d.noteBegun(r)
+			p.noteWrites(d, r)
 		}
 	}
 }
@@ -291,10 +308,13 @@ func (p *pass) occupyVolumes(s *service, sl *slot, spec *desired.Service, node s
 			slices.SortFunc(p.volumes.sets[u.Engine], compareSets)
 		}
 		d.renew() // only what is gone, or what its file names as the home, was given up
+		p.adopt(d)
 		p.beginFrom(d)
+		p.planOrigin(d, u)
 		if p.owns(s, d) || !p.mounts(d) {
 			d.Deployment, d.Name, d.Service, d.Slot = s.key.Deployment, u.Name, s.key.Service, sl.number
 		}
+		p.notePath(s, d, u)
 		d.used, d.changed, d.UsedAt = true, true, p.now
 		sl.data = append(sl.data, d)
 		if sl.home == nil {
@@ -302,7 +322,7 @@ func (p *pass) occupyVolumes(s *service, sl *slot, spec *desired.Service, node s
 		}
 	}
 	for _, d := range p.volumes.unnamed[s.key] {
-		if d.Slot == sl.number && d.Node == node {
+		if d.Slot == sl.number && d.Node == node && !d.CoveredBy(spec) {
 			d.renew()
 			d.used, d.changed, d.UsedAt = true, true, p.now
 		}
@@ -314,7 +334,9 @@ func (p *pass) occupyVolumes(s *service, sl *slot, spec *desired.Service, node s
 func (p *pass) peerGeneration(engine string) uint64 {
 	var newest uint64
 	for _, d := range p.volumes.sets[engine] {
-		newest = max(newest, d.Generation)
+		if !d.Found() || d.used {
+			newest = max(newest, d.Generation)
+		}
 	}
 	return newest
 }
@@ -326,7 +348,7 @@ func (d *dataSet) renew() {
 		return
 	}
 	if d.State == cluster.VolumeMissing {
-		d.State = cluster.VolumePlanned
+		d.State, d.Lineage = cluster.VolumePlanned, cluster.Lineage{}
 	}
 	d.GivenUp = signing.Hash{}
 }
@@ -373,6 +395,7 @@ func (p *pass) recordVolumes() {
 		changed = appendChanged(changed, sets)
 	}
 	slices.SortFunc(changed, compareSets)
+	changed = slices.Compact(changed) // a volume that a file has named is in both indexes
 	for i, d := range changed {
 		if i == maxVolumeWrites {
 			p.out.more = true

@@ -186,7 +186,11 @@ func renderVolumeChanges(out io.Writer, p *preview.Plan, _ bool) error {
 		if v.To != "" {
 			data = append(data, "to "+v.To)
 		}
-		t.add(text(v.Engine), cell{string(v.Action), colour}, text(strings.Join(data, ", ")), cell{volumeNote(v.Action), grey})
+		note := volumeNote(v.Action)
+		if v.Restored {
+			note = "new, restored from a backup"
+		}
+		t.add(text(v.Engine), cell{string(v.Action), colour}, text(strings.Join(data, ", ")), cell{note, grey})
 	}
 	return t.flush()
 }

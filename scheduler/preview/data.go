@@ -9,6 +9,7 @@ import (
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/desired"
+	"github.com/jaco-sh/jaco/scheduler"
 )
 
 // DataSet is what one node has of a volume.
@@ -80,10 +81,12 @@ func goes(view *cluster.View, node string) bool {
 	return view.Cluster.Nodes[node].Availability == desired.NodeRemoved
 }
 
-// volumesNow is what is recorded of volumes as the cluster is.
-func (p *planner) volumesNow() []cluster.VolumeStatus {
+// volumesNow returns the status of the volumes before the change.
+func (p *planner) volumesNow() []cluster.VolumeStatus { return volumeStatuses(*p.State) }
+
+func volumeStatuses(in scheduler.Input) []cluster.VolumeStatus {
 	return cluster.VolumeStatuses(cluster.VolumeInput{
-		View: p.State.View, Nodes: p.State.Nodes, Replicas: p.State.Replicas, Volumes: p.State.Volumes, Format: p.State.Format,
+		View: in.View, Nodes: in.Nodes, Replicas: in.Replicas, Volumes: in.Volumes, Deployments: in.Deployments, Format: in.Format,
 	})
 }
 
@@ -120,12 +123,12 @@ func (p *planner) emptyVolumes(next *cluster.View, before, after map[string]clus
 		for i := range now {
 			s := &now[i]
 			sets := dataSets(now[i:i+1], func(*cluster.VolumeStatus) bool {
-				return s.Name == v.Name && unwanted[cluster.VolumeKey(s.Node, s.Engine)]
+				return s.Name == v.Name && unwanted[cluster.VolumeKey(s.Node, s.Engine)] && (s.Deployment == v.Deployment || next.Deployments[s.Deployment] == nil)
 			})
 			if len(sets) > 0 {
 				p.plan.Warnings = append(p.plan.Warnings, fmt.Sprintf("%s, while %s on %s has data that no deployment declares: "+
-					"to go on with that, write `x-jaco-from: %s/%s` below volumes.%s in deployments/%s/compose.yaml",
-					place, s.Engine, join(sets), s.Deployment, s.Name, v.Name, v.Deployment))
+					"to go on with that, write `%s` below volumes.%s in deployments/%s/compose.yaml",
+					place, s.Engine, join(sets), cluster.TakeOverLine(s.Engine), v.Name, v.Deployment))
 			}
 		}
 	}
@@ -140,11 +143,11 @@ func saidEmpty(view *cluster.View, v *cluster.Volume) bool {
 }
 
 // movedVolumes names the volumes whose data goes to another node, with what is copied.
-func (p *planner) movedVolumes(before, after map[string]cluster.Volume) {
-	now := p.volumesNow()
+func (p *planner) movedVolumes(before map[string]cluster.Volume, r records) {
+	now, after := p.volumesNow(), r.volumes
 	for _, key := range slices.Sorted(maps.Keys(before)) {
 		old := before[key]
-		if !old.Binds() || after[key].State != cluster.VolumeSuperseded {
+		if !old.Binds() || !r.moved[key] {
 			continue
 		}
 		moved := Volume{

@@ -25,6 +25,8 @@ type Plan struct {
 	Deployments []Deployment `json:"deployments"`
 	Replicas    []Replica    `json:"replicas"`
 	Volumes     []Volume     `json:"volumes"`
+	// HiddenWrites lists the writes that services will no longer see.
+	HiddenWrites []HiddenWrites `json:"hidden_writes"`
 	// Settled says that the replicas were followed to the end of the rollout.
 	Settled  bool     `json:"settled"`
 	Warnings []string `json:"warnings"`
@@ -121,8 +123,9 @@ type Volume struct {
 	Name       string       `json:"name"`   // "" for one that no file names
 	Engine     string       `json:"engine"` // its name on the engine
 	Action     VolumeAction `json:"action"`
-	Data       []DataSet    `json:"data"`         // what the nodes have of it, by node
-	To         string       `json:"to,omitempty"` // the node that a moved one goes to
+	Data       []DataSet    `json:"data"`               // what the nodes have of it, by node
+	To         string       `json:"to,omitempty"`       // the node that a moved one goes to
+	Restored   bool         `json:"restored,omitempty"` // a new volume is created from a backup
 }
 
 // VolumeAction is what happens to a volume.

@@ -31,8 +31,6 @@ type Input struct {
 	// ClusterName and State are those of the cluster; nil State: offline.
 	ClusterName string
 	State       *scheduler.Input
-	// Backups finds what is known of the backups of a volume; nil: nothing.
-	Backups func(deployment, volume string) (cluster.Backup, bool)
 	// Stalled says why the cluster follows the branch no further at the moment;
 	// "" when it does.
 	Stalled string
@@ -43,7 +41,7 @@ type Input struct {
 func Compute(ctx context.Context, in Input) (*Plan, error) {
 	p := &planner{Input: in, source: layers{in.Tree}, plan: &Plan{
 		Cluster: in.ClusterName, Against: in.Against, TrustVersion: in.Trust.Version, Offline: in.State == nil,
-		Refused: []Refusal{}, Units: []Unit{}, Deployments: []Deployment{}, Replicas: []Replica{}, Volumes: []Volume{}, Warnings: []string{},
+		Refused: []Refusal{}, Units: []Unit{}, Deployments: []Deployment{}, Replicas: []Replica{}, Volumes: []Volume{}, HiddenWrites: []HiddenWrites{}, Warnings: []string{},
 		Settled: true,
 	}}
 	if in.Stalled != "" {
@@ -390,12 +388,15 @@ func (p *planner) effects(ctx context.Context) {
 	w := newWorld(*p.State)
 	settled := w.settle(ctx, p.State.View)
 	before, said, volumes := w.running(), w.reasons(), maps.Clone(w.records.volumes)
-	view := p.view()
+	view, live := p.view(), liveCopies(w.input(p.State.View))
 	p.data(view)
 	p.backupsBeforeUpdate(w, view)
+	p.restores(view)
 	p.plan.Settled = w.settle(ctx, view) && settled
 	p.emptyVolumes(view, volumes, w.records.volumes)
-	p.movedVolumes(volumes, w.records.volumes)
+	p.movedVolumes(volumes, w.records)
+	p.hiddenWrites(view, live, w)
+	p.heldRevisions(w)
 	p.drains(w, view)
 	p.upgrades(view)
 	p.plan.Replicas = append(p.plan.Replicas, changes(before, w.running())...)
@@ -439,10 +440,10 @@ func (p *planner) view() *cluster.View {
 		}
 	}
 	for name, d := range p.next {
-		a := &cluster.Accepted{Name: name, Revision: p.Tree.Root, Claim: next.Claim, ClaimIndex: p.State.Index, Desired: d}
+		a := &cluster.Accepted{Name: name, Revision: p.Tree.Root, Claim: next.Claim, ClaimIndex: p.State.Index + 1, Desired: d}
 		if old := next.Deployments[name]; old != nil && old.Desired != nil {
 			previous := *old
-			previous.Previous, previous.Invalid = nil, nil
+			previous.Invalid = nil
 			a.Previous = &previous
 		}
 		next.Deployments[name] = a

@@ -12,10 +12,11 @@ type records struct {
 	format  uint32
 	told    []cluster.Inventory
 	volumes map[string]cluster.Volume // by VolumeKey
+	moved   map[string]bool           // the copies that a move has read completely, by VolumeKey
 }
 
 func newRecords(in scheduler.Input) records {
-	v := records{format: in.Format, told: in.Inventories, volumes: map[string]cluster.Volume{}}
+	v := records{format: in.Format, told: in.Inventories, volumes: map[string]cluster.Volume{}, moved: map[string]bool{}}
 	for _, r := range in.Volumes {
 		v.volumes[cluster.VolumeKey(r.Node, r.Engine)] = r
 	}
@@ -34,8 +35,15 @@ func (v *records) into(in *scheduler.Input) {
 func (v *records) apply(p *cluster.ApplyPlan, now time.Time, index uint64) {
 	for _, r := range p.Volumes {
 		key := cluster.VolumeKey(r.Node, r.Engine)
-		if old, known := v.volumes[key]; !known || old.State != r.State {
+		old, known := v.volumes[key]
+		if !known || old.State != r.State {
 			r.Since = now
+		}
+		if !known {
+			r.CreateIndex = index
+		}
+		if old.Follows() && r.State == cluster.VolumeHeld {
+			v.moved[cluster.VolumeKey(old.Source, old.Engine)] = true
 		}
 		r.ModifyIndex = index
 		v.volumes[key] = r

@@ -8,24 +8,61 @@ import (
 	"github.com/jaco-sh/jaco/desired"
 )
 
-// restored says what is lost with a volume that begins from a backup, and for how long its
-// services stand still.
-func (p *planner) restored(deployment string, v *desired.Volume) string {
+// chooseBackup returns the record of the backups that x-jaco-restore selects from, and the backup
+// that it would select now.
+func (p *planner) chooseBackup(view *cluster.View, deployment string, v *desired.Volume) (cluster.Backup, cluster.BackupEntry, error) {
+	record := view.BackupsOf(p.State.Backups, cluster.RestoreSource(deployment, v))
+	entries := record.Listed()
+	i, err := cluster.ChooseRestore(entries, v.Restore, p.State.ClusterID, p.Now)
+	if err != nil {
+		return record, cluster.BackupEntry{}, err
+	}
+	return record, entries[i], nil
+}
+
+// restores adds a warning for each volume that the change creates from a backup. That includes a
+// restore line from an earlier commit whose restore has not succeeded yet.
+func (p *planner) restores(view *cluster.View) {
+	for name, d := range p.next {
+		for i := range d.Volumes {
+			if v := &d.Volumes[i]; v.Restores() && !p.holdsData(v.Engine) {
+				p.plan.Warnings = append(p.plan.Warnings, p.describeRestore(view, name, v))
+			}
+		}
+	}
+}
+
+// describeRestore names the backup that a volume is restored from, and the expected downtime.
+func (p *planner) describeRestore(view *cluster.View, deployment string, v *desired.Volume) string {
 	name := deployment + "/" + v.Name
-	known := cluster.Backup{}
-	if p.Backups != nil {
-		known, _ = p.Backups(deployment, v.Name)
+	record, chosen, err := p.chooseBackup(view, deployment, v)
+	if err != nil {
+		return fmt.Sprintf("%s is to be restored, but as far as this cluster knows %v; if the target has no such backup either, the restore fails", name, err)
 	}
-	for _, at := range known.Kept { // the newest first
-		if !v.Restore.At.IsZero() && !at.Before(v.Restore.At.Add(time.Minute)) {
-			continue
-		}
-		lost := fmt.Sprintf("%s begins from the backup of %s: what was written in the %s since then stays in the old volume", name,
-			at.UTC().Format(time.RFC3339), p.Now.Sub(at).Round(time.Second))
-		if took := known.Ended.Sub(known.Began); took > 0 && !known.Proved.IsZero() {
-			lost += fmt.Sprintf("; its services stand still until it is restored, which with the backup before took %s the last time", took.Round(time.Second))
-		}
-		return lost
+	text := fmt.Sprintf("%s is restored into the new volume %s from the backup of %s, which is %s old", name, v.Engine,
+		chosen.At.UTC().Format(time.RFC3339), p.Now.Sub(chosen.At).Round(time.Second))
+	if chosen.Cluster != "" {
+		text += " and was made by cluster " + chosen.Cluster
 	}
-	return fmt.Sprintf("%s is to begin from a backup (%s), and none as old is known here: without one in its target its services do not start (jaco status backups)", name, v.Restore)
+	if chosen.Verification == cluster.VerificationFailed {
+		text += " and FAILED VERIFICATION"
+	}
+	if took := record.Ended.Sub(record.Began); took > 0 && !record.Proved.IsZero() {
+		text += fmt.Sprintf("; its services are down during the restore (the last backup and its verification took %s)", took.Round(time.Second))
+	}
+	return text
+}
+
+// declaredIn returns a volume of a deployment's newest revision in a view, or nil.
+func declaredIn(view *cluster.View, deployment, name string) *desired.Volume {
+	a := view.Deployments[deployment]
+	if a == nil || a.Desired == nil {
+		return nil
+	}
+	for i := range a.Desired.Volumes {
+		if a.Desired.Volumes[i].Name == name {
+			return &a.Desired.Volumes[i]
+		}
+	}
+	return nil
 }

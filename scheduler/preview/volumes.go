@@ -1,6 +1,7 @@
 package preview
 
 import (
+	"fmt"
 	"maps"
 	"slices"
 
@@ -100,6 +101,11 @@ func (p *planner) takenOver(name, engine string) bool {
 	return false
 }
 
+// holdsData reports whether a node holds a usable copy of a volume.
+func (p *planner) holdsData(engine string) bool {
+	return p.State != nil && cluster.LiveCopy(p.State.Volumes, engine) != nil
+}
+
 // volumes fills in what becomes of a deployment's volumes.
 func (p *planner) volumes(name string, before, after *desired.Deployment) {
 	if before == nil {
@@ -121,19 +127,19 @@ func (p *planner) volumes(name string, before, after *desired.Deployment) {
 		}
 	}
 	add := func(v desired.Volume, engine string, action VolumeAction) {
-		p.plan.Volumes = append(p.plan.Volumes, Volume{Deployment: name, Name: v.Name, Engine: engine, Action: action, Data: []DataSet{}})
+		p.plan.Volumes = append(p.plan.Volumes, Volume{Deployment: name, Name: v.Name, Engine: engine, Action: action, Data: []DataSet{}, Restored: action == VolumeMake && v.Restores()})
 	}
 	for _, v := range after.Volumes {
 		engine := after.EngineVolume(v.Name)
 		_, known := had[engine]
 		delete(had, engine)
 		switch {
-		case !known && !v.External && v.From != "" && v.From != desired.FromNothing:
+		case !known && !v.External && (p.holdsData(engine) || v.FromEngine() != "" && !v.Restores()):
 			add(v, engine, VolumeUse)
 		case !known && !v.External:
 			add(v, engine, VolumeMake)
-			if v.Restores() {
-				p.plan.Warnings = append(p.plan.Warnings, p.restored(name, &v))
+			if v.Restores() && p.State == nil {
+				p.plan.Warnings = append(p.plan.Warnings, fmt.Sprintf("%s/%s is to be restored (%s); run the plan against the cluster to see which writes that hides", name, v.Name, v.Restore))
 			}
 		case replaced[v.Name]:
 			add(v, engine, VolumeUse)

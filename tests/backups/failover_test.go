@@ -82,8 +82,8 @@ func TestFailover(t *testing.T) {
 		t.Errorf("once all nodes are there the database runs on %v", at)
 	}
 	said := c.Any().Jaco("status")
-	if !strings.Contains(said, "goes on from the backup of") {
-		t.Error("jaco status does not say from which backup it goes on")
+	if !strings.Contains(said, "was restored from the backup of") {
+		t.Error("jaco status does not say which backup was restored")
 	}
 	t.Log("\n" + said + "\n" + c.Any().Jaco("status", "volumes") + "\n" + c.Any().Jaco("audit", "--type", "failed-over"))
 }

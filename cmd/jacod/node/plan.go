@@ -78,6 +78,6 @@ func (m *member) planInput() (preview.Input, error) {
 	return preview.Input{
 		Trust: trust, Accepted: m.objects, Against: record.Position.Commit, Base: commit.Tree, Units: record.Position.Units, Now: now,
 		ClusterName: meta.Name, Stalled: stalled,
-		State: &state, Backups: snapshot.Backup,
+		State: &state,
 	}, nil
 }

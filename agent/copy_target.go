@@ -1,0 +1,43 @@
+package agent
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+
+	"github.com/jaco-sh/jaco/cluster"
+)
+
+// checkTarget returns an error unless a move may overwrite this node's volume. The record that
+// asks for the move is not enough: the volume must be absent, empty, already a partial copy, handed
+// on by this node and unused since, or discarded by a signed commit.
+func (a *Agent) checkTarget(ctx context.Context, engine string) error {
+	if err := a.Engine.FindVolume(ctx, engine); errors.Is(err, ErrNotFound) {
+		return nil
+	} else if err != nil {
+		return fmt.Errorf("look for volume %s: %w", engine, err)
+	}
+	if writer, _, err := a.writerOf(ctx, engine); err != nil {
+		return err
+	} else if writer != "" {
+		return fmt.Errorf("container %s on node %s can write to volume %s, which the move would overwrite", writer, a.cfg.Node, engine)
+	}
+	mark, err := a.Data.VolumeMark(ctx, engine)
+	if err != nil {
+		return fmt.Errorf("read the mark of volume %s: %w", engine, err)
+	}
+	givenUp := func(g cluster.GiveUp) bool { return g.Node == a.cfg.Node && g.Volume == engine }
+	if mark.Partial || mark.HandedOn || mark.Unused || slices.ContainsFunc(a.Views.View().GiveUps, givenUp) {
+		return nil
+	}
+	if path, err := a.Data.VolumePath(ctx, engine); err == nil {
+		if files, err := os.ReadDir(path); err == nil && len(files) == 0 {
+			return nil
+		}
+	}
+	existing := cluster.Volume{Node: a.cfg.Node, Engine: engine}
+	return fmt.Errorf("volume %s on node %s holds data that was never moved away, and the move would overwrite it: to discard that data, %s",
+		engine, a.cfg.Node, existing.GiveUpAdvice())
+}

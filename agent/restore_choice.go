@@ -1,0 +1,96 @@
+package agent
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/desired"
+)
+
+// candidates are the backups that a volume may be restored from, newest first.
+type candidates struct {
+	saved   []SavedData
+	entries []cluster.BackupEntry // the same backups, in the same order
+}
+
+// chooseBackup returns the target and the backup that a planned volume is restored from.
+func (x *executor) chooseBackup(ctx context.Context, a *action, v *desired.Volume, record *cluster.Volume) (*desired.BackupTarget, *SavedData, error) {
+	failover := !record.Restored.IsZero()
+	name, from := DataName{Deployment: a.replica.Deployment, Volume: v.Name}, v.RestoreTarget()
+	switch {
+	case failover && (v.Failover == nil || v.Backup == nil):
+		return nil, nil, errors.New("the leader planned a failover, but the accepted revision has no x-jaco-failover for this volume")
+	case failover:
+		from = v.Backup.Target
+	default:
+		name = cluster.RestoreSource(a.replica.Deployment, v)
+	}
+	target, err := a.view.Cluster.BackupTarget(from)
+	if err != nil {
+		return nil, nil, err
+	}
+	c, err := x.listCandidates(ctx, a.view, target, name)
+	if err != nil {
+		return nil, nil, err
+	}
+	var i int
+	if failover {
+		i, err = x.chooseForFailover(c.entries, v.Failover, record)
+	} else {
+		i, err = cluster.ChooseRestore(c.entries, v.Restore, x.cluster, time.Now())
+	}
+	if err != nil {
+		return nil, nil, fmt.Errorf("%s at target %s: %w; list the backups with jaco status backups %s", name, target.Name, err, name.Deployment)
+	}
+	return target, &c.saved[i], nil
+}
+
+// listCandidates lists the backups of a volume under its current and former names. A backup
+// counts as failed if either the repository or the cluster's record says so.
+func (x *executor) listCandidates(ctx context.Context, view *cluster.View, target *desired.BackupTarget, name DataName) (candidates, error) {
+	var c candidates
+	records := x.state.Read().Backups()
+	for _, n := range view.BackupNames(records, name.Deployment, name.Volume) {
+		saved, err := x.scratch.archive.List(ctx, target, n)
+		if err != nil {
+			return c, err
+		}
+		c.saved = append(c.saved, saved...)
+	}
+	slices.SortStableFunc(c.saved, func(a, b SavedData) int { return b.At.Compare(a.At) })
+	record := view.BackupsOf(records, name)
+	known := record.Listed()
+	for _, s := range c.saved {
+		e := cluster.BackupEntry{At: s.At, Cluster: s.Cluster, Branch: s.Branch, Verification: s.Verification}
+		if e.Cluster == x.cluster {
+			e.Cluster = ""
+		}
+		if e.Verification == cluster.NotVerified && slices.ContainsFunc(known, func(k cluster.BackupEntry) bool {
+			return k.Cluster == e.Cluster && k.At.Equal(e.At) && k.Verification == cluster.VerificationFailed
+		}) {
+			e.Verification = cluster.VerificationFailed
+		}
+		c.entries = append(c.entries, e)
+	}
+	return c, nil
+}
+
+// chooseForFailover returns the index of the backup that replaces a lost copy. The lost node may
+// have made a newer backup than the one that the leader knew, or found that one to be damaged.
+func (x *executor) chooseForFailover(entries []cluster.BackupEntry, f *desired.VolumeFailover, record *cluster.Volume) (int, error) {
+	all := x.state.Read().Volumes()
+	at := slices.IndexFunc(all, func(v cluster.Volume) bool { return v.Engine == record.Engine && v.FailingOver() })
+	if at < 0 {
+		return -1, errors.New("the failover was cancelled")
+	}
+	lost, planned := &all[at], record.Restored.Add(-time.Second)
+	i := cluster.ChooseFailover(entries, lost, planned, time.Now())
+	if i < 0 || entries[i].At.Before(planned) && lost.SteppedAt.Sub(entries[i].At) > f.MaxAge {
+		return -1, fmt.Errorf("the backup of %s is missing or failed verification, and no other backup of this cluster can replace it", record.Restored.UTC().Format(time.RFC3339))
+	}
+	return i, nil
+}

@@ -1,0 +1,93 @@
+package agent
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/jaco-sh/jaco/cluster"
+)
+
+// discardRestore removes a volume that this very start created from a backup and never reported.
+// It also runs when the start was cancelled, because the volume may fill the disk.
+func (x *executor) discardRestore(ctx context.Context, name string) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), x.cfg.CallTimeout)
+	defer cancel()
+	if err := x.engine.RemoveVolume(ctx, name); err != nil {
+		x.log.Warn("cannot remove the volume of a failed restore", "volume", name, "error", err)
+	}
+}
+
+// dropPartialRestore removes a volume whose restore was interrupted and is no longer planned, as
+// after the loss of a cluster. Its content must not pass for data.
+func (x *executor) dropPartialRestore(ctx context.Context, name string) error {
+	if x.data == nil {
+		return nil
+	}
+	mark, err := x.data.VolumeMark(ctx, name)
+	switch {
+	case errors.Is(err, ErrNotFound) || err == nil && !mark.Restoring:
+		return nil
+	case err != nil:
+		return fmt.Errorf("read the mark of volume %s: %w", name, err)
+	}
+	x.log.Warn("removing a partly restored volume", "volume", name)
+	if err := x.engine.RemoveVolume(ctx, name); err != nil {
+		return fmt.Errorf("remove the partly restored volume %s: %w", name, err)
+	}
+	return nil
+}
+
+// abandonedRestore reports whether a volume was left by a restore that a crash interrupted, or by
+// a failover that was cancelled.
+func abandonedRestore(mark CopyMark, record *cluster.Volume) bool {
+	switch {
+	case record == nil || record.Follows():
+		return false
+	case record.State == cluster.VolumePlanned:
+		return mark.Restoring
+	}
+	return record.State == cluster.VolumeCopying && mark.discardable()
+}
+
+// abandonedRestores removes the volumes of abandoned restores that no replica here is waiting for.
+func (d *differ) abandonedRestores() {
+	for _, name := range sortedKeys(d.recorded) {
+		v, present := d.volumes[name]
+		if !present || !abandonedRestore(v.Mark, d.recorded[name]) {
+			continue
+		}
+		if !slices.ContainsFunc(d.assigned, func(r cluster.Replica) bool {
+			return !r.Phase.Final() && slices.Contains(d.view.EngineVolumes(&r), name)
+		}) {
+			d.act(action{kind: actDiscard, key: "volume:" + name, volume: cluster.PrunedVolume{Engine: name}, why: "its restore was abandoned"})
+		}
+	}
+}
+
+// discard removes the volume of an abandoned restore. It reads the mark and the record again under
+// the volume's lock, because the loop's listing may be out of date.
+func (x *executor) discard(ctx context.Context, name string) error {
+	unlock, err := x.volumes.lock(ctx, []string{name})
+	if err != nil {
+		return err
+	}
+	defer unlock()
+	at := time.Now()
+	all, err := call(ctx, x.cfg.CallTimeout, x.engine.ListVolumes)
+	if err != nil {
+		return err
+	}
+	i := slices.IndexFunc(all, func(v Volume) bool { return v.Name == name })
+	if i >= 0 && abandonedRestore(all[i].Mark, x.recordOf(name)) {
+		if err := x.do(ctx, 0, func(ctx context.Context) error { return x.engine.RemoveVolume(ctx, name) }); err != nil {
+			return err
+		}
+		x.log.Info("removed the volume of an abandoned restore", "volume", name)
+		all = slices.Delete(all, i, i+1)
+	}
+	x.put(volumesListed{at: at, volumes: all})
+	return nil
+}

@@ -1,0 +1,123 @@
+package cluster
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/jaco-sh/jaco/desired"
+)
+
+// futureSlack is how far in the future a backup may be dated before its clock counts as wrong.
+const futureSlack = 5 * time.Minute
+
+// BackupsOf returns the record of a volume's backups. After a rename that is the record of the
+// old name, until the first backup under the new name. The record is empty if there is none.
+func (v *View) BackupsOf(records []Backup, name DataName) Backup {
+	var found Backup
+	for _, n := range v.BackupNames(records, name.Deployment, name.Volume) {
+		i := slices.IndexFunc(records, func(b Backup) bool { return b.Deployment == n.Deployment && b.Volume == n.Volume })
+		if i >= 0 && records[i].Saved.After(found.Saved) {
+			found = records[i]
+		}
+	}
+	return found
+}
+
+// Listed returns the backups that the record knows, newest first. For a record from before
+// FormatLineage it derives them from the times.
+func (b *Backup) Listed() []BackupEntry {
+	if len(b.Entries) > 0 {
+		return b.Entries
+	}
+	times := b.Kept
+	if len(times) == 0 && !b.Saved.IsZero() {
+		times = []time.Time{b.Saved}
+	}
+	entries := make([]BackupEntry, len(times))
+	for i, at := range times {
+		entries[i].At = at
+		switch {
+		case at.Equal(b.Proved):
+			entries[i].Verification = VerifiedReadBack
+		case b.Unproved != "" && at.After(b.Proved):
+			entries[i].Verification = VerificationFailed
+		}
+	}
+	return entries
+}
+
+// RestoreSource returns the name of the volume whose backups x-jaco-restore selects from.
+func RestoreSource(deployment string, v *desired.Volume) DataName {
+	if source, volume, ok := strings.Cut(v.Restore.Volume, "/"); ok {
+		return DataName{source, volume}
+	}
+	return DataName{deployment, v.Name}
+}
+
+// ChooseRestore returns the index of the backup that x-jaco-restore selects from entries, which
+// are sorted newest first. self is this cluster's id.
+//
+// Only this cluster's backups count, unless the file names another cluster, or this cluster has
+// no backup of the volume at all and exactly one other cluster has: the case of a cluster that
+// was rebuilt. A backup that failed verification counts only if the file names its very minute.
+func ChooseRestore(entries []BackupEntry, r *desired.VolumeRestore, self string, now time.Time) (int, error) {
+	var clusters []string
+	for _, e := range entries {
+		clusters = append(clusters, e.Cluster)
+	}
+	clusters = slices.Compact(slices.Sorted(slices.Values(clusters)))
+	from := r.Cluster
+	switch {
+	case from == self:
+		from = ""
+	case from == "" && len(clusters) == 1:
+		from = clusters[0]
+	}
+	chosen, count, failed := -1, 0, 0
+	for i, e := range entries {
+		if e.Cluster != from {
+			continue
+		}
+		count++
+		switch {
+		case !r.At.IsZero() && !e.At.Before(r.At.Add(time.Minute)):
+		case e.Verification == VerificationFailed && (r.At.IsZero() || e.At.Before(r.At)):
+			failed++
+		case r.At.IsZero() && e.At.After(now.Add(futureSlack)):
+			if chosen < 0 {
+				chosen = i // taken only if no backup has a plausible time
+			}
+		default:
+			return i, nil
+		}
+	}
+	if chosen >= 0 {
+		return chosen, nil
+	}
+	text := fmt.Sprintf("none of its %d backups matches %s", count, r)
+	if failed > 0 {
+		text += fmt.Sprintf(" (%d failed verification; name the exact minute to restore one anyway)", failed)
+	}
+	if others := slices.DeleteFunc(clusters, func(id string) bool { return id == from || id == "" }); len(others) > 0 {
+		text += "; to restore a backup of another cluster, add `cluster: ID` to x-jaco-restore, where ID is one of " + some(others)
+	}
+	return -1, fmt.Errorf("%s", text)
+}
+
+// ChooseFailover returns the index of the backup that replaces a lost copy, or -1. Entries are
+// sorted newest first. The backup is the newest of this cluster that did not fail verification
+// and that was taken of this copy's history, or that the copy was itself restored from. Backups
+// that do not record their branch count from notBefore on.
+func ChooseFailover(entries []BackupEntry, lost *Volume, notBefore, now time.Time) int {
+	return slices.IndexFunc(entries, func(e BackupEntry) bool {
+		switch {
+		case e.Cluster != "" || e.Verification == VerificationFailed || e.At.After(now.Add(futureSlack)):
+			return false
+		case e.Branch == 0:
+			return !e.At.Before(notBefore)
+		}
+		return e.Branch == lost.Branch || lost.Origin == OriginBackup && e.At.Equal(lost.AsOf)
+	})
+}

@@ -1,0 +1,116 @@
+package cluster
+
+import (
+	"fmt"
+	"time"
+)
+
+// volumeCopies decides for status which copies of volumes are live and which may be removed.
+type volumeCopies struct {
+	byEngine map[string][]Volume
+	nodes    map[string]NodeState
+	view     *View           // in force; nil if not known yet
+	declared map[string]bool // the engine's names that the revisions in force declare
+}
+
+func newVolumeCopies(u *volumeUses) *volumeCopies {
+	c := &volumeCopies{byEngine: map[string][]Volume{}, nodes: map[string]NodeState{}, view: u.View.InForce(u.Deployments), declared: map[string]bool{}}
+	for _, v := range u.all {
+		c.byEngine[v.Engine] = append(c.byEngine[v.Engine], v)
+	}
+	for i := range u.Nodes {
+		c.nodes[u.Nodes[i].Name] = u.Nodes[i].State
+	}
+	if c.view == nil {
+		return c
+	}
+	for _, a := range c.view.Deployments {
+		if a.Desired == nil {
+			continue
+		}
+		for i := range a.Desired.Volumes {
+			c.declared[a.Desired.EngineVolume(a.Desired.Volumes[i].Name)] = true
+		}
+	}
+	return c
+}
+
+// live reports whether services use a copy, or will when they can run again. A copy whose
+// failover has not completed is still the live one.
+func (c *volumeCopies) live(v *Volume, used bool) bool {
+	switch {
+	case v.FailingOver():
+		return c.declared[v.Engine] && v.GivenUp.IsZero()
+	case v.State != VolumeHeld || !v.Binds():
+		return false
+	case used:
+		return true
+	}
+	live := LiveCopy(c.byEngine[v.Engine], v.Engine)
+	return live != nil && live.Node == v.Node && (c.declared[v.Engine] || c.mountedUnnamed(v))
+}
+
+// mountedUnnamed reports whether the service of an unnamed volume still mounts it.
+func (c *volumeCopies) mountedUnnamed(v *Volume) bool {
+	if !v.Unnamed() || c.view == nil || !c.view.Wants(ServiceKey{v.Deployment, v.Service}) {
+		return false
+	}
+	return !v.CoveredBy(c.view.Deployments[v.Deployment].Desired.Service(v.Service))
+}
+
+// removable reports whether a copy exists and removing it loses nothing that is wanted.
+func (c *volumeCopies) removable(v *Volume) bool {
+	if v.Follows() || v.State == VolumePlanned || v.State == VolumeMissing {
+		return false
+	}
+	return !v.GivenUp.IsZero() || v.Redundant(c.byEngine[v.Engine], func(node string) bool {
+		state, member := c.nodes[node]
+		return member && state != NodeDown
+	})
+}
+
+// reason explains the state of a copy and what to do about it. It recommends removal only for a
+// removable copy.
+func (c *volumeCopies) reason(v *Volume, s *VolumeStatus) string {
+	where := map[NodeState]string{"": "its node is no member any more", NodeDown: "its node is down"}[c.nodes[v.Node]]
+	remove := fmt.Sprintf("remove it on its node (docker volume rm %s)", v.Engine)
+	what := ""
+	switch {
+	case v.Follows() && v.Problem != "":
+		what = "the copy failed and is retried: " + v.Problem
+	case v.Follows():
+		what = "its service runs on node " + v.Source + " until the copy is whole"
+	case !v.GivenUp.IsZero() && !s.Removable:
+		what = "commit " + v.GivenUp.Short() + " gave it up"
+	case !v.GivenUp.IsZero():
+		what = "commit " + v.GivenUp.Short() + " gave it up: " + remove
+	case v.FailingOver():
+		what = "a failover is restoring a backup on another node; the service returns to this copy if its node is back first"
+	case v.State == VolumeMissing:
+		what = "it is gone from its node: restore it there, or " + v.GiveUpAdvice()
+	case s.Removable && v.State == VolumeCopying:
+		what = "an unfinished copy of data that exists elsewhere: " + remove
+	case s.Removable:
+		what = "its data was moved, and all its writes exist on another node: " + remove
+	case !s.Live && v.State != VolumePlanned && c.view != nil:
+		what = c.unusedReason(v, s.Orphan) + ". To discard its data, " + v.GiveUpAdvice()
+	}
+	return joinReasons(where, what)
+}
+
+// unusedReason describes a copy that no service uses and that may hold writes of its own.
+func (c *volumeCopies) unusedReason(v *Volume, orphan bool) string {
+	const unique = "may hold writes that exist nowhere else"
+	home := ". To use it, write `x-jaco-home: " + v.Node + "` in place of any x-jaco-node or x-jaco-failover"
+	switch {
+	case v.leftBehind():
+		return fmt.Sprintf("its node was lost and the backup of %s was restored; later writes exist only in this copy%s", v.Restored.UTC().Format(time.DateTime), home)
+	case v.State == VolumeCopying:
+		return "an unfinished copy whose source is not available; it " + unique
+	case v.State == VolumeSuperseded || c.declared[v.Engine]:
+		return "not the live copy, and it " + unique + home
+	case orphan:
+		return fmt.Sprintf("no accepted revision declares it, and it %s. To use it, write `%s`", unique, TakeOverLine(v.Engine))
+	}
+	return fmt.Sprintf("the revision in force does not use it, and it %s. To use it, write `%s`", unique, TakeOverLine(v.Engine))
+}

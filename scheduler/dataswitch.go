@@ -1,0 +1,135 @@
+package scheduler
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/desired"
+)
+
+// A revision can switch a service to other data without meaning to: it renames a volume, names
+// an unnamed one, drops a restore line or repeats one. Such a revision is refused with the line
+// that says what is meant, and the previous revision stays in force.
+
+// unintendedSwitch returns why a service must not start on the volumes that its spec names, or
+// "" if it may.
+func (p *pass) unintendedSwitch(s *service, uses []volumeUse) string {
+	for _, u := range uses {
+		why := ""
+		if d := newest(p.volumes.sets[u.Engine], (*dataSet).binds); d != nil {
+			why = p.staleCopy(s, u, d)
+		} else if p.lostData(u.Engine) == nil {
+			why = p.replacedMount(s, u)
+		}
+		if why != "" {
+			return itsVolume + u.Name + " " + why
+		}
+	}
+	return ""
+}
+
+// staleCopy detects a file that selects a copy from before the latest restore or switch, without
+// naming that copy explicitly by a time, by `x-jaco-restore: none` or by x-jaco-from.
+func (p *pass) staleCopy(s *service, u volumeUse, d *dataSet) string {
+	latest := u.Restores() && u.Restore.At.IsZero()
+	implicit := u.Restore == nil && u.Engine == desired.BaseVolume(u.Engine)
+	if !latest && !implicit || d.used || d.State != cluster.VolumeHeld || d.CreateIndex >= s.accepted.ClaimIndex {
+		return ""
+	}
+	var live *dataSet
+	for _, o := range p.siblings(u.Engine) {
+		same := o.Deployment == d.Deployment && o.Name == d.Name || o.Deployment == s.key.Deployment && o.Name == u.Name
+		if same && o.Begun && o.GivenUp.IsZero() && !o.IsCopy() && o.UsedAt.After(d.UsedAt) && (live == nil || o.UsedAt.After(live.UsedAt)) {
+			live = o
+		}
+	}
+	if live == nil || p.declared(live.Engine) {
+		return ""
+	}
+	stale := fmt.Sprintf("%s, last used %s, while %s has newer data", d.Engine, d.UsedAt.UTC().Format(time.DateTime), live.Engine)
+	if latest {
+		return fmt.Sprintf("was restored from `latest` before, so the service would start on %s: to restore again, write the time of a backup (jaco status backups %s); "+
+			"to return to that volume, replace the line with `x-jaco-from: %s`", stale, s.key.Deployment, desired.VolumeFrom(d.Engine))
+	}
+	return fmt.Sprintf("would start on %s: write `x-jaco-from: %s` to continue with the newer data, or `x-jaco-restore: none` to return to the older",
+		stale, desired.VolumeFrom(live.Engine))
+}
+
+// siblings returns the copies of the other volumes that restores of the same volume created or
+// replaced, in a fixed order.
+func (p *pass) siblings(engine string) []*dataSet {
+	if p.volumes.families == nil {
+		p.volumes.families = map[string][]*dataSet{}
+		for _, d := range p.eachSet() {
+			base := desired.BaseVolume(d.Engine)
+			p.volumes.families[base] = append(p.volumes.families[base], d)
+		}
+	}
+	return slices.DeleteFunc(slices.Clone(p.volumes.families[desired.BaseVolume(engine)]), func(d *dataSet) bool { return d.Engine == engine })
+}
+
+// replacedMount detects a new, empty volume at a path where the service has kept data in another
+// volume that no file declares any more.
+func (p *pass) replacedMount(s *service, u volumeUse) string {
+	if u.Explicit {
+		return ""
+	}
+	var old *dataSet
+	for _, d := range p.setsOf(s.key) {
+		atPath := d.Unnamed() && d.Target == u.Path || d.Path == u.Path
+		if atPath && d.Begun && d.Binds() && !p.declared(d.Engine) && (old == nil || d.UsedAt.After(old.UsedAt)) {
+			old = d
+		}
+	}
+	if old == nil {
+		return ""
+	}
+	return fmt.Sprintf("would start empty, but the service has kept its data at %s in %s on node %s: below volumes.%s write `%s` to continue with that data, or `x-jaco-from: %s` to start empty",
+		u.Path, old.Engine, old.Node, u.Name, cluster.TakeOverLine(old.Engine), desired.FromNothing)
+}
+
+// setsOf returns the copies that a service used last, in a fixed order.
+func (p *pass) setsOf(key cluster.ServiceKey) []*dataSet {
+	if p.volumes.owned == nil {
+		p.volumes.owned = map[cluster.ServiceKey][]*dataSet{}
+		for _, d := range p.eachSet() {
+			owner := cluster.ServiceKey{Deployment: d.Deployment, Service: d.Service}
+			p.volumes.owned[owner] = append(p.volumes.owned[owner], d)
+		}
+	}
+	return p.volumes.owned[key]
+}
+
+// declared reports whether a revision in force declares a volume, by the engine's name.
+func (p *pass) declared(engine string) bool { return p.declaration(engine) != nil }
+
+// declaration returns the volume that a revision in force declares under an engine's name, or nil.
+func (p *pass) declaration(engine string) *desired.Volume {
+	if p.volumes.declared == nil {
+		p.volumes.declared = map[string]*desired.Volume{}
+		for _, a := range p.in.View.Deployments {
+			if a.Desired == nil {
+				continue
+			}
+			for i := range a.Desired.Volumes {
+				v := &a.Desired.Volumes[i]
+				if engine := a.Desired.EngineVolume(v.Name); !v.External || p.volumes.declared[engine] == nil {
+					p.volumes.declared[engine] = v
+				}
+			}
+		}
+	}
+	return p.volumes.declared[engine]
+}
+
+// refuseSwitch holds a revision that would switch the data of a service unintentionally. If no
+// earlier revision can stay in force, the slots wait instead.
+func (p *pass) refuseSwitch(s *service, why string) {
+	p.takeBack(s, strings.TrimPrefix(why, "its "))
+	for i := range s.slots {
+		s.slots[i].waits, s.slots[i].why = true, why
+	}
+}

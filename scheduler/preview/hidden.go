@@ -1,0 +1,147 @@
+package preview
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/desired"
+	"github.com/jaco-sh/jaco/scheduler"
+)
+
+// HiddenWrites names writes that services see now and will no longer see after the change. The
+// writes stay in their copy, unless the plan also prunes it.
+type HiddenWrites struct {
+	Deployment string `json:"deployment"`
+	Volume     string `json:"volume"` // "" for an unnamed volume
+	Engine     string `json:"engine"`
+	Node       string `json:"node"`
+	// Since is the time after which writes to the copy are hidden; null means any of its writes.
+	Since *time.Time `json:"since"`
+}
+
+// liveCopies returns the copies that jaco status volumes shows as live, by cluster.VolumeKey.
+func liveCopies(in scheduler.Input) map[string]cluster.Volume {
+	records := map[string]cluster.Volume{}
+	for _, v := range in.Volumes {
+		records[cluster.VolumeKey(v.Node, v.Engine)] = v
+	}
+	live := map[string]cluster.Volume{}
+	for _, s := range volumeStatuses(in) {
+		if key := cluster.VolumeKey(s.Node, s.Engine); s.Live && records[key].Engine != "" {
+			live[key] = records[key]
+		}
+	}
+	return live
+}
+
+// hiddenWrites compares the live copies before and after the change. settled holds the live
+// copies once the changes that are already accepted have taken effect.
+func (p *planner) hiddenWrites(view *cluster.View, settled map[string]cluster.Volume, w *world) {
+	before, after := maps.Clone(settled), liveCopies(w.input(view))
+	// The change may overtake a restore or failover that is in progress.
+	for key, v := range liveCopies(*p.State) {
+		if _, changed := p.changed[v.Deployment]; changed {
+			before[key] = v
+		}
+	}
+	for _, key := range slices.Sorted(maps.Keys(before)) {
+		old := before[key]
+		if _, stays := after[key]; stays || w.records.moved[key] && slices.ContainsFunc(slices.Collect(maps.Values(after)), func(v cluster.Volume) bool {
+			return v.Engine == old.Engine && v.Branch == w.records.volumes[key].Branch
+		}) {
+			continue
+		}
+		next := successor(&old, after)
+		if next != nil && !old.Written && old.Origin == cluster.OriginMove && old.Parent == cluster.VolumeKey(next.Node, next.Engine) {
+			continue // it returns to the source of a move before anything was written
+		}
+		hidden := HiddenWrites{Deployment: old.Deployment, Volume: old.Name, Engine: old.Engine, Node: old.Node, Since: p.divergence(view, &old, next)}
+		p.plan.HiddenWrites = append(p.plan.HiddenWrites, hidden)
+		if next != nil {
+			p.plan.Warnings = append(p.plan.Warnings, p.describeHidden(hidden, next))
+		}
+	}
+}
+
+// successor returns the live copy that takes the place of old, or nil.
+func successor(old *cluster.Volume, live map[string]cluster.Volume) *cluster.Volume {
+	for _, key := range slices.Sorted(maps.Keys(live)) {
+		v := live[key]
+		sameName := v.Deployment == old.Deployment && v.Name == old.Name && v.Name != ""
+		if v.Slot == old.Slot && (sameName || desired.BaseVolume(v.Engine) == desired.BaseVolume(old.Engine)) {
+			return &v
+		}
+	}
+	return nil
+}
+
+// existing returns the record that a copy has in the real cluster, or nil if the change creates it.
+func (p *planner) existing(v *cluster.Volume) *cluster.Volume {
+	i := slices.IndexFunc(p.State.Volumes, func(o cluster.Volume) bool {
+		return o.Node == v.Node && o.Engine == v.Engine && o.State != cluster.VolumePlanned
+	})
+	if i < 0 {
+		return nil
+	}
+	return &p.State.Volumes[i]
+}
+
+// divergence returns the time up to which next is known to hold the writes of old, or nil.
+func (p *planner) divergence(view *cluster.View, old, next *cluster.Volume) *time.Time {
+	if next == nil {
+		return nil
+	}
+	was := p.existing(next)
+	if was == nil {
+		v := declaredIn(view, next.Deployment, next.Name)
+		if v == nil || !v.Restores() || v.Restore.Volume != "" {
+			return nil
+		}
+		_, chosen, err := p.chooseBackup(view, next.Deployment, v)
+		if err != nil || chosen.Cluster != "" || chosen.Branch != old.Branch && (chosen.Branch != 0 || old.Origin != "") {
+			return nil
+		}
+		return &chosen.At
+	}
+	if old.AsOf.IsZero() {
+		return nil
+	}
+	// The change returns to the copy that old was moved from, or whose backup it was restored from.
+	record := view.BackupsOf(p.State.Backups, cluster.DataName{Deployment: next.Deployment, Volume: next.Name})
+	restoredFrom := func(e cluster.BackupEntry) bool {
+		return e.At.Equal(old.AsOf) && e.Cluster == "" && e.Branch == was.Branch
+	}
+	if old.Origin == cluster.OriginMove && old.Parent == cluster.VolumeKey(was.Node, was.Engine) && old.Branch == was.Branch ||
+		old.Origin == cluster.OriginBackup && slices.ContainsFunc(record.Entries, restoredFrom) {
+		return &old.AsOf
+	}
+	return nil
+}
+
+// describeHidden returns the warning for a service that switches to another copy.
+func (p *planner) describeHidden(h HiddenWrites, next *cluster.Volume) string {
+	which := "writes that exist only in"
+	if h.Since != nil {
+		which = "writes made since " + h.Since.UTC().Format(time.RFC3339) + " to"
+	}
+	text := fmt.Sprintf("%s/%s: %s %s on node %s will no longer be visible; that copy is kept", next.Deployment, next.Name, which, h.Engine, h.Node)
+	if was := p.existing(next); was != nil {
+		text += fmt.Sprintf(". Nothing is restored or copied: the service starts on the existing volume %s on node %s", was.Engine, was.Node)
+		if !was.UsedAt.IsZero() {
+			text += fmt.Sprintf(", last used %s ago", p.Now.Sub(was.UsedAt).Round(time.Second))
+		}
+	}
+	return text
+}
+
+// heldRevisions warns of each new revision that the scheduler would hold at once.
+func (p *planner) heldRevisions(w *world) {
+	for name := range p.next {
+		if status := w.statuses[name]; status.TakenBack == p.Tree.Root {
+			p.plan.Warnings = append(p.plan.Warnings, fmt.Sprintf("%s would be held, and the previous revision would stay in force: %s", name, status.Failure))
+		}
+	}
+}

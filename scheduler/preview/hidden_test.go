@@ -1,0 +1,180 @@
+package preview
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"testing/fstest"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/desired"
+	"github.com/jaco-sh/jaco/scheduler"
+	"github.com/jaco-sh/jaco/signing"
+)
+
+// history plans a series of commits to the deployment shop, and applies each one with the real scheduler.
+type history struct {
+	t       *testing.T
+	tree    *Tree
+	view    *cluster.View
+	world   *world
+	backups []cluster.BackupEntry // of shop/data, newest first
+}
+
+func shopTree(t *testing.T, file string) *Tree {
+	return fileTree(t, "trust.yaml", trust1, "deployments/shop/compose.yaml", file)
+}
+
+func newHistory(t *testing.T, file string) *history {
+	in := scheduler.Input{ClusterID: "0123456789abcdef", Now: time.Date(2026, 12, 20, 12, 0, 0, 0, time.UTC), Format: cluster.FormatNewest}
+	for _, name := range []string{"node-1", "node-2", "node-3"} {
+		in.Nodes = append(in.Nodes, cluster.Node{Name: name, State: cluster.NodeReady, CPU: 4e9, Memory: 8 << 30})
+		in.Inventories = append(in.Inventories, cluster.Inventory{Node: name})
+	}
+	h := &history{t: t, view: &cluster.View{Deployments: map[string]*cluster.Accepted{}}, world: newWorld(in)}
+	h.apply(file)
+	return h
+}
+
+// apply accepts a revision, runs the scheduler to the end, and lets an hour pass.
+func (h *history) apply(file string) {
+	h.t.Helper()
+	h.tree = shopTree(h.t, file)
+	d, err := desired.Compile(fstest.MapFS{"compose.yaml": {Data: []byte(file)}}, "shop", "deployments/shop")
+	if err != nil {
+		h.t.Fatal(err)
+	}
+	h.world.index++
+	h.view.Claim++
+	h.view.Deployments["shop"] = &cluster.Accepted{
+		Name: "shop", Revision: signing.Hash{byte(h.view.Claim)}, Claim: h.view.Claim, ClaimIndex: h.world.index, Desired: d, Previous: h.view.Deployments["shop"],
+	}
+	if !h.world.settle(h.t.Context(), h.view) {
+		h.t.Fatal("the scheduler does not finish")
+	}
+	h.world.now = h.world.now.Truncate(time.Hour).Add(time.Hour)
+}
+
+// push returns the plan of a commit, and then applies the commit.
+func (h *history) push(file string) *Plan {
+	h.t.Helper()
+	p := offline(h.t, h.tree, shopTree(h.t, file), func(in *Input) {
+		state := h.world.input(h.view)
+		if len(h.backups) > 0 {
+			state.Backups = []cluster.Backup{{Deployment: "shop", Volume: "data", Saved: h.backups[0].At, Entries: h.backups}}
+		}
+		in.State, in.Now = &state, state.Now
+	})
+	if p.WouldRefuse() {
+		h.t.Fatalf("refused: %+v", p.Refused)
+	}
+	h.apply(file)
+	return p
+}
+
+// live returns the only live copy.
+func (h *history) live() cluster.Volume {
+	h.t.Helper()
+	live := liveCopies(h.world.input(h.view))
+	for _, v := range live {
+		if len(live) == 1 {
+			return v
+		}
+	}
+	h.t.Fatalf("live copies: %+v", live)
+	return cluster.Volume{}
+}
+
+// backUp records a backup of the live copy, and lets an hour pass.
+func (h *history) backUp(result cluster.Verification) {
+	h.backups = slices.Insert(h.backups, 0, cluster.BackupEntry{At: h.world.now, Branch: h.live().Branch, Verification: result})
+	h.world.now = h.world.now.Add(time.Hour)
+}
+
+// want checks the hidden writes and warnings of a plan, and which copy is live after its commit.
+func (h *history) want(p *Plan, live, hidden string, warnings ...string) {
+	h.t.Helper()
+	var got []string
+	for _, w := range p.HiddenWrites {
+		since := "any"
+		if w.Since != nil {
+			since = w.Since.Format("15:04")
+		}
+		got = append(got, fmt.Sprintf("%s/%s %s", w.Node, w.Engine, since))
+	}
+	v := h.live()
+	if diff := cmp.Diff([]string{live, hidden}, []string{cluster.VolumeKey(v.Node, v.Engine), strings.Join(got, ", ")}); diff != "" {
+		h.t.Errorf("live copy and hidden writes (-want +got):\n%s", diff)
+	}
+	all := strings.Join(p.Warnings, "\n")
+	for _, want := range warnings {
+		if !strings.Contains(all, want) {
+			h.t.Errorf("no warning contains %q:\n%s", want, all)
+		}
+	}
+	if len(warnings) == 0 && all != "" {
+		h.t.Errorf("unexpected warnings:\n%s", all)
+	}
+}
+
+func TestPlanOfRestores(t *testing.T) {
+	h := newHistory(t, database(1, ""))
+	h.backUp(cluster.VerifiedChecked)
+	h.backUp(cluster.VerificationFailed)
+	h.want(h.push(database(1, "x-jaco-restore: latest")), "node-1/jaco_shop_data.latest", "node-1/jaco_shop_data 13:00",
+		"from the backup of 2026-12-20T13:00:00Z, which is 2h0m0s old",
+		"writes made since 2026-12-20T13:00:00Z to jaco_shop_data on node node-1 will no longer be visible")
+	h.want(h.push(database(1, "x-jaco-restore: none")), "node-1/jaco_shop_data", "node-1/jaco_shop_data.latest any",
+		"the service starts on the existing volume jaco_shop_data on node node-1, last used 1h0m0s ago")
+
+	// A second latest would start on the volume of the first.
+	h.backUp(cluster.VerifiedChecked)
+	h.want(h.push(database(1, "x-jaco-restore: latest")), "node-1/jaco_shop_data", "",
+		"shop would be held", "was restored from `latest` before", "write the time of a backup")
+	h.want(h.push(database(1, "x-jaco-from: shop/data.latest")), "node-1/jaco_shop_data.latest", "node-1/jaco_shop_data any",
+		"the existing volume jaco_shop_data.latest")
+
+	// Without any line the service would return to the data from before the restore.
+	h.want(h.push(database(1, "")), "node-1/jaco_shop_data.latest", "", "shop would be held", "write `x-jaco-from: shop/data.latest` to continue")
+}
+
+func TestPlanOfReturnToOldCopy(t *testing.T) {
+	h := newHistory(t, database(1, ""))
+	h.want(h.push(database(1, "x-jaco-node: node-2")), "node-2/jaco_shop_data", "")
+	p := h.push(database(1, "x-jaco-home: node-1"))
+	h.want(p, "node-1/jaco_shop_data", "node-2/jaco_shop_data 13:00", "Nothing is restored or copied")
+	if slices.ContainsFunc(p.Volumes, func(v Volume) bool { return v.Action == VolumeMove }) {
+		t.Errorf("the plan calls it a move: %+v", p.Volumes)
+	}
+	h.want(h.push(database(1, "x-jaco-node: node-2")), "node-1/jaco_shop_data", "", "may hold writes that exist nowhere else")
+}
+
+func TestVolumeAtSamePathWaits(t *testing.T) {
+	const unnamed = "services: {db: {image: \"db:1\"}}\n"
+	t.Run("a renamed key", func(t *testing.T) {
+		h := newHistory(t, strings.ReplaceAll(strings.ReplaceAll(database(1, ""), "data:/", "old:/"), "{data:", "{old:"))
+		h.want(h.push(database(1, "")), "node-1/jaco_shop_old", "", "shop would be held", "write `x-jaco-from: shop/old`")
+		h.want(h.push(database(1, "x-jaco-from: shop/old")), "node-1/jaco_shop_old", "")
+	})
+	withUnnamed := func(t *testing.T) *history {
+		h := newHistory(t, unnamed)
+		h.world.records.volumes["node-1/jaco_shop_db.1_x"] = cluster.Volume{
+			Node: "node-1", Engine: "jaco_shop_db.1_x", Deployment: "shop", Service: "db", Slot: 1, Target: "/data", State: cluster.VolumeHeld, Begun: true, UsedAt: h.world.now,
+		}
+		return h
+	}
+	t.Run("an unnamed volume is named", func(t *testing.T) {
+		h := withUnnamed(t)
+		h.want(h.push(database(1, "")), "node-1/jaco_shop_db.1_x", "", "shop would be held", "write `x-jaco-from: shop/db.1_x`")
+		h.want(h.push(database(1, "x-jaco-from: shop/db.1_x")), "node-1/jaco_shop_db.1_x", "")
+		h.want(h.push(database(1, "x-jaco-from: shop/db.1_x, x-jaco-node: node-3")), "node-3/jaco_shop_db.1_x", "")
+	})
+	t.Run("it starts empty on request", func(t *testing.T) {
+		h := withUnnamed(t)
+		h.want(h.push(database(1, "x-jaco-from: none")), "node-1/jaco_shop_data", "node-1/jaco_shop_db.1_x any")
+	})
+}
