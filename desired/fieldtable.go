@@ -375,7 +375,7 @@ func volumeFields() []field {
 		{path: v + ".x-jaco-from", verdict: honoured, note: "`OLD/data`: goes on with the volume `data` of the deployment that was called OLD; `none`: begins empty"},
 		{path: v + ".x-jaco-shared", verdict: honoured, note: "`true`: several replicas of one service may write to it on one node"},
 		{path: v + ".x-jaco-home", verdict: honoured, note: "the node whose data is used when several have the volume"},
-		{path: v + ".x-jaco-node", verdict: honoured, note: "the node that its data is moved to: see [data.md](data.md#how-do-i-move-a-volume-to-another-node)"},
+		{path: v + ".x-jaco-node", verdict: honoured, note: "the node that its data is moved to: see [data.md](data.md#move-a-volume)"},
 		{path: v + ".name", verdict: honoured, note: "needs `allow: volume:NAME`"},
 		{path: v + ".external", verdict: honoured, note: "must be on the node; needs `allow: volume:NAME`"},
 		{path: v + ".external.name", verdict: honoured, note: "as `name` beside `external: true`"},

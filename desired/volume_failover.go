@@ -44,7 +44,7 @@ func (d *Deployment) FencedAfter(volume string) time.Duration {
 func failoverFields() []field {
 	const failover = "volumes.*.x-jaco-failover"
 	return []field{
-		{path: failover, verdict: honoured, note: "`restore`: begins on another node from its newest backup when its own is lost; or a mapping: see [backup.md](backup.md#what-if-its-node-is-lost)"},
+		{path: failover, verdict: honoured, note: "`restore`: begins on another node from its newest backup when its own is lost; or a mapping: see [restore.md](restore.md#failover)"},
 		{path: failover + ".max_age", verdict: honoured, note: "how old that backup may be; default 25h"},
 		{path: failover + ".after", verdict: honoured, note: "how long the node must be away; default: as long as it takes to be safe"},
 	}

@@ -98,7 +98,7 @@ func (c *client) connect(ctx context.Context) (*pgx.Conn, error) {
 		if node.Off() {
 			continue
 		}
-		containers, err := node.Engine.Containers(ctx, "sh.jaco.deployment=shop", "sh.jaco.service=db")
+		containers, err := node.Engine.Containers(ctx, "sh.jaco.service=db")
 		if err != nil {
 			tried = err
 		}

@@ -254,7 +254,7 @@ func (d *Node) awaitRestored(ctx context.Context) ([]string, error) {
 				return []string{
 					fmt.Sprintf("Node %s leads the cluster, in epoch %d.", m.info.Node, r.Epoch),
 					"Add nodes until `jaco status` warns of no loss any more: jaco bootstrap token",
-					"Volumes come back by a signed commit with x-jaco-restore: latest (docs/backup.md).",
+					"Volumes come back by a signed commit with x-jaco-restore: latest (docs/restore.md).",
 				}, nil
 			}
 		}
