@@ -2,8 +2,6 @@ package agent
 
 import (
 	"context"
-	"errors"
-	"fmt"
 	"io"
 	"slices"
 	"sync"
@@ -12,24 +10,24 @@ import (
 	"github.com/jaco-sh/jaco/cluster"
 )
 
-// DataEngine is what backups and copies need of an engine beside Engine.
+// DataEngine is the part of a container engine that backups and copies need in addition to Engine.
 type DataEngine interface {
-	// VolumePath is where the files of a volume are on this node. ErrNotFound: there is no such
-	// volume. Any other error says why they cannot be seen.
+	// VolumePath returns the directory of a volume's files on this node. It returns ErrNotFound if
+	// the volume does not exist, and another error if its files are not accessible.
 	VolumePath(ctx context.Context, name string) (string, error)
-	// VolumeMark reads, and MarkVolume writes, what a volume is a copy of. It goes with the volume.
+	// VolumeMark reads, and MarkVolume writes, a volume's copy mark. The mark is removed with the volume.
 	VolumeMark(ctx context.Context, name string) (CopyMark, error)
 	MarkVolume(ctx context.Context, name string, mark CopyMark) error
-	// Pause freezes a container, and Unpause lets it go on; one that does is left alone.
+	// Pause freezes a container. Unpause resumes it, and does nothing if it is not paused.
 	Pause(ctx context.Context, id string) error
 	Unpause(ctx context.Context, id string) error
-	// Pipe runs a command in a container, with its input and output, either of which may be
-	// nil. It returns the exit status and the end of what was written to standard error.
+	// Pipe runs a command in a container; in and out may be nil. It returns the exit status and
+	// the end of the command's standard error.
 	Pipe(ctx context.Context, id string, command []string, in io.Reader, out io.Writer) (status int, problems string, err error)
 }
 
-// backupKeeper makes the backups of the volumes that this node has, and of what it has of the
-// cluster, by its own clock: whoever leads has no part in it.
+// backupKeeper backs up this node's volumes and its copy of the cluster's state. It uses the node's
+// own clock and works without a leader.
 type backupKeeper struct {
 	*Agent
 	scratch *scratch
@@ -38,11 +36,11 @@ type backupKeeper struct {
 	ended chan struct{} // holds a token when a run has ended
 
 	mu   sync.Mutex                  // guards the fields below
-	busy map[string]bool             // by backupRun.lane: whether a run is under way
-	last map[DataName]cluster.Backup // what came of the runs of this process
+	busy map[string]bool             // the lanes with a run in progress; see backupRun.lane
+	last map[DataName]cluster.Backup // the results of this process's runs
 }
 
-// newBackupKeeper returns nil where there is nothing to make backups with.
+// newBackupKeeper returns nil if the agent cannot make backups.
 func newBackupKeeper(a *Agent, x *executor) *backupKeeper {
 	if a.Archive == nil || a.Data == nil {
 		return nil
@@ -80,221 +78,69 @@ func (k *backupKeeper) run(ctx context.Context) error {
 	}
 }
 
-// begin starts the runs that are due, and returns when to look again by the clock alone.
+// begin starts the runs that are due, and returns when it must be called again, or zero.
 func (k *backupKeeper) begin(ctx context.Context) time.Time {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	due, wake := dueBackups(k.lookLocked())
-	for i := range due {
-		r := &due[i]
-		if k.busy[r.lane()] {
-			continue // its end wakes
+	in := k.lookLocked()
+	due, wake := dueBackups(in)
+	for _, set := range groupBackups(&in, due) {
+		if slices.ContainsFunc(set.runs, func(r *backupRun) bool { return k.busy[r.lane()] }) {
+			continue // the end of that run wakes the loop
 		}
-		if k.scratch.fence.bars([]string{r.engine}) != "" { // its data may be elsewhere by now
+		if slices.ContainsFunc(set.runs, func(r *backupRun) bool { return k.scratch.fence.bars([]string{r.engine}) != "" }) {
+			// The volume may have failed over to another node.
 			if again := time.Now().Add(fenceLook); wake.IsZero() || again.Before(wake) {
 				wake = again
 			}
 			continue
 		}
-		k.busy[r.lane()] = true
-		k.wg.Add(1)
-		go func() {
-			defer k.wg.Done()
-			k.finish(ctx, r, k.make(ctx, r))
-		}()
+		for _, r := range set.runs {
+			k.busy[r.lane()] = true
+			if own := k.last[r.name]; own.Began.Equal(r.before.Began) && len(r.before.Entries) == 0 && len(own.Entries) > 0 {
+				r.before = own // before FormatLineage, the reported record lacks the details
+			}
+		}
+		k.wg.Go(func() {
+			k.runSet(ctx, set)
+			k.release(set)
+		})
 	}
 	return wake
 }
 
-// finish notes what came of a run, and has the cluster know.
-func (k *backupKeeper) finish(ctx context.Context, r *backupRun, b cluster.Backup) {
-	if ctx.Err() == nil {
-		if b.Problem+b.Unproved != "" {
-			k.Log.Error("a backup needs a look", "volume", r.name.String(), "target", r.target.Name, "problem", b.Problem, "unproved", b.Unproved)
-		}
-		report, cancel := context.WithTimeout(ctx, time.Minute)
-		if err := k.Reporter.Backup(report, &cluster.ReportBackup{Node: k.cfg.Node, Engine: r.engine, Backup: b}); err != nil {
-			k.Log.Warn("the cluster was not told of a backup", "volume", r.name.String(), "error", err)
-		}
-		cancel()
-	}
+// release frees the lanes of a set and wakes the loop.
+func (k *backupKeeper) release(set backupSet) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if ctx.Err() == nil {
-		k.last[r.name] = b
+	for _, r := range set.runs {
+		delete(k.busy, r.lane())
 	}
-	delete(k.busy, r.lane())
 	select {
 	case k.ended <- struct{}{}:
 	default:
 	}
 }
 
-// make makes one backup, removes those that are not kept any more, and proves it where that is
-// due.
-func (k *backupKeeper) make(ctx context.Context, r *backupRun) cluster.Backup {
-	b := r.before
-	b.Deployment, b.Volume, b.Target = r.name.Deployment, r.name.Volume, r.target.Name
-	b.Began, b.Problem = time.Now(), ""
-	saved, err := k.save(ctx, r)
-	if err != nil {
-		b.Problem, b.Ended = problemText(err), time.Now()
-		return b
+// finish reports the result of a run to the cluster, and remembers it in case the report fails.
+func (k *backupKeeper) finish(ctx context.Context, r *backupRun, b cluster.Backup) {
+	if ctx.Err() != nil {
+		return
 	}
-	b.Saved, b.Size, b.Added = saved.At, saved.Size, saved.Added
-	if ahead(b.Proved, saved.At) {
-		b.Proved = time.Time{}
+	if b.Problem+b.Unproved != "" {
+		k.Log.Error("backup failed", "volume", r.name.String(), "target", r.target.Name, "problem", b.Problem, "unproved", b.Unproved)
 	}
-	all, err := k.Archive.List(ctx, r.target, r.name)
-	if err != nil {
-		b.Problem = problemText(fmt.Errorf("it was made, and is not in the list: %w", err))
-	} else {
-		own := slices.DeleteFunc(slices.Clone(all), func(one SavedData) bool { return one.Cluster != saved.Cluster })
-		expired := expiredBackups(r.volume.Backup.Keep, own, time.Now())
-		if err := k.Archive.Remove(ctx, r.target, expired); err != nil {
-			b.Problem = problemText(fmt.Errorf("it was made, and the old ones stay: %w", err))
-		} else {
-			all = slices.DeleteFunc(all, func(one SavedData) bool { return slices.Contains(expired, one.ID) })
-		}
+	report := &cluster.ReportBackup{Node: k.cfg.Node, Engine: r.engine, Backup: b}
+	if k.State.Read().Format() < cluster.FormatLineage {
+		report.Backup = b.WithoutDetails()
 	}
-	var times []time.Time
-	unproved := 0
-	for _, one := range all {
-		times = append(times, one.At)
-		if one.At.After(b.Proved) {
-			unproved++
-		}
+	ctx, cancel := context.WithTimeout(ctx, time.Minute)
+	defer cancel()
+	if err := k.Reporter.Backup(ctx, report); err != nil {
+		k.Log.Warn("cannot report a backup to the cluster", "volume", r.name.String(), "error", err)
 	}
-	b.Keep(times)
-	due, prove := unproved >= r.volume.Backup.Every, k.scratch.prove
-	if r.ofState() {
-		due, prove = saved.At.Sub(b.Proved) >= proveStateEvery, k.proveState
-	}
-	if due || b.Unproved != "" {
-		if b.Unproved = problemText(prove(ctx, r, &saved)); b.Unproved == "" {
-			b.Proved = saved.At
-		}
-	}
-	b.Ended = time.Now()
-	return b
-}
-
-func problemText(err error) string {
-	if err == nil {
-		return ""
-	}
-	return clip(clean(err.Error()), reasonBytes)
-}
-
-// save reads the data and keeps it.
-func (k *backupKeeper) save(ctx context.Context, r *backupRun) (SavedData, error) {
-	if r.ofState() {
-		return k.saveState(ctx, r)
-	}
-	if r.volume.Backup.Dump != nil {
-		return k.dump(ctx, r)
-	}
-	path, err := k.Data.VolumePath(ctx, r.engine)
-	if err != nil {
-		return SavedData{}, fmt.Errorf("volume %s: %w", r.engine, err)
-	}
-	saved, err := k.Archive.Save(ctx, r.target, r.name, Contents{Directory: path, Draft: r.volume.Backup.Pause})
-	if err != nil || !r.volume.Backup.Pause {
-		return saved, err
-	}
-	// Most of it is there now, so that its writers stand still for the rest alone.
-	thaw, err := k.freeze(ctx, r.engine)
-	defer thaw()
-	if err != nil {
-		return saved, err
-	}
-	added := saved.Added
-	saved, err = k.Archive.Save(ctx, r.target, r.name, Contents{Directory: path})
-	saved.Added += added
-	return saved, err
-}
-
-// freeze pauses the replicas that can write to a volume. What it returns lets them go on,
-// whatever became of the caller.
-func (k *backupKeeper) freeze(ctx context.Context, volume string) (thaw func(), err error) {
-	var frozen []Container
-	thaw = func() {
-		for _, c := range frozen {
-			ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), k.cfg.CallTimeout)
-			if err := k.Data.Unpause(ctx, c.ID); err != nil && !errors.Is(err, ErrNotFound) {
-				k.Log.Error("a container stays frozen until somebody looks", "container", c.Name, "error", err)
-			}
-			cancel()
-			k.scratch.put(frozenChanged{c.Labels[LabelReplica], false})
-		}
-	}
-	all, err := k.Engine.Mounted(ctx)
-	if err != nil {
-		return thaw, fmt.Errorf("ask who has the volume: %w", err)
-	}
-	for _, c := range all {
-		if c.Status != StatusRunning || !c.writesTo(volume) {
-			continue
-		}
-		k.scratch.put(frozenChanged{c.Labels[LabelReplica], true})
-		frozen = append(frozen, c)
-		if err := k.Data.Pause(ctx, c.ID); err != nil {
-			return thaw, fmt.Errorf("pause %s: %w", c.Name, err)
-		}
-	}
-	return thaw, nil
-}
-
-func (c *Container) writesTo(volume string) bool {
-	for _, m := range c.Mounts {
-		if m.Volume == volume && m.Writable {
-			return true
-		}
-	}
-	return false
-}
-
-// dump keeps what a command of the running service prints.
-func (k *backupKeeper) dump(ctx context.Context, r *backupRun) (SavedData, error) {
-	all, err := k.Engine.Mounted(ctx)
-	if err != nil {
-		return SavedData{}, fmt.Errorf("look for the containers of %s: %w", r.volume.Backup.Service, err)
-	}
-	id := ""
-	for _, c := range all {
-		if c.Status == StatusRunning && c.Labels[LabelCluster] == k.cfg.Cluster && c.Labels[LabelDeployment] == r.name.Deployment && c.Labels[LabelService] == r.volume.Backup.Service {
-			id = c.ID
-		}
-	}
-	if id == "" {
-		return SavedData{}, fmt.Errorf("service %s does not run here, and so cannot dump its data", r.volume.Backup.Service)
-	}
-	if c, err := call(ctx, k.cfg.CallTimeout, func(ctx context.Context) (Container, error) { return k.Engine.Inspect(ctx, id) }); err != nil {
-		return SavedData{}, fmt.Errorf("look at the container of %s: %w", r.volume.Backup.Service, err)
-	} else if c.Health == HealthStarting || c.Health == HealthUnhealthy {
-		return SavedData{}, fmt.Errorf("service %s is not healthy, and so cannot dump its data", r.volume.Backup.Service)
-	}
-	d := &dump{run: func(out io.Writer) error {
-		status, problems, err := k.Data.Pipe(ctx, id, r.volume.Backup.Dump, nil, out)
-		return commandError(r.volume.Backup.Dump, status, problems, err)
-	}}
-	d.PipeReader, d.writer = io.Pipe()
-	defer func() { _ = d.Close() }() // it cannot fail
-	return k.Archive.Save(ctx, r.target, r.name, Contents{Stream: d})
-}
-
-// dump is what a command prints, which begins with the first Read: what was written before the
-// backup was begun is in it.
-type dump struct {
-	*io.PipeReader
-	run    func(io.Writer) error
-	writer *io.PipeWriter
-	begin  sync.Once
-}
-
-func (d *dump) Read(p []byte) (int, error) {
-	d.begin.Do(func() {
-		go func() { d.writer.CloseWithError(d.run(d.writer)) }() // ends when the reader is closed
-	})
-	return d.PipeReader.Read(p)
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.last[r.name] = b
+	k.demands.finish(r, &b)
 }

@@ -61,6 +61,9 @@ func (k *backupKeeper) lookLocked() backupInput {
 	in.whole = k.Cluster != nil && k.Cluster.Whole()
 	in.last = func(name DataName) cluster.Backup {
 		known, _ := snapshot.Backup(name.Deployment, name.Volume)
+		if a := in.view.Deployments[name.Deployment]; a != nil && a.Desired != nil && !known.Describes(a.Desired.EngineVolume(name.Volume)) {
+			known = cluster.Backup{}
+		}
 		if own := k.last[name]; own.Began.After(known.Began) || !own.Began.IsZero() && ahead(known.Began, in.now) { // the report failed
 			return own
 		}

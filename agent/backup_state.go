@@ -8,21 +8,20 @@ import (
 	"github.com/jaco-sh/jaco/desired"
 )
 
-// ClusterState is what this node has of the cluster: enough to bring it back from that alone.
+// ClusterState is this node's copy of the cluster's state, from which the whole cluster can be recovered.
 type ClusterState interface {
-	// Whole reports whether this node has all of it. Only a voter has.
+	// Whole reports whether this node has the complete state, as only a voter does.
 	Whole() bool
-	// Save has a directory saved that holds all of it, as of one moment.
+	// Save writes a consistent copy of the state to a directory and calls save with it.
 	Save(ctx context.Context, save func(directory string) error) error
-	// Prove has an empty directory filled from a backup, and checks what is there then.
+	// Prove calls restore with an empty directory and verifies the state that it wrote there.
 	Prove(ctx context.Context, restore func(directory string) error) error
 }
 
-// proveStateEvery is after how long the cluster's own state is restored again to prove that it
-// can be. Of a volume the compose file says it.
-const proveStateEvery = 24 * time.Hour
+// verifyStateInterval is how often a backup of the cluster's state is verified.
+const verifyStateInterval = 24 * time.Hour
 
-// stateBackup is the run that keeps the cluster's own state; false where there is to be none.
+// stateBackup returns the run that backs up the cluster's state, or false if this node makes none.
 func stateBackup(in *backupInput) (backupRun, bool) {
 	settings := in.view.Cluster.Backup
 	if !in.whole || settings == nil || settings.Cluster == nil {
@@ -30,18 +29,18 @@ func stateBackup(in *backupInput) (backupRun, bool) {
 	}
 	target, err := in.view.Cluster.BackupTarget(settings.Cluster.Target)
 	if err != nil {
-		return backupRun{}, false // status says why
+		return backupRun{}, false // status reports the error
 	}
 	r := backupRun{name: DataName{Deployment: cluster.StateBackup, Volume: in.node}, volume: &desired.Volume{Backup: settings.Cluster}, target: target}
 	r.before = in.last(r.name)
 	return r, true
 }
 
-// ofState reports whether a run is about the cluster's own state.
+// ofState reports whether a run backs up the cluster's state.
 func (r *backupRun) ofState() bool { return r.name.Deployment == cluster.StateBackup }
 
-// lane names the runs of which there is one at a time: those to one target. The cluster's own
-// state is small, and does not wait for a large volume.
+// lane returns the key that serializes runs: one at a time per target. The cluster's state has its
+// own lane, so that it does not wait for a large volume.
 func (r *backupRun) lane() string {
 	if r.ofState() {
 		return ""
@@ -51,15 +50,24 @@ func (r *backupRun) lane() string {
 
 func (k *backupKeeper) saveState(ctx context.Context, r *backupRun) (saved SavedData, err error) {
 	err = k.Cluster.Save(ctx, func(directory string) (err error) {
-		saved, err = k.Archive.Save(ctx, r.target, r.name, Contents{Directory: directory})
+		contents := r.contents()
+		contents.Directory = directory
+		saved, err = k.Archive.Save(ctx, r.target, r.name, contents)
 		return err
 	})
 	return saved, err
 }
 
-// proveState restores the cluster's own state beside what there is, and has it read.
-func (k *backupKeeper) proveState(ctx context.Context, r *backupRun, saved *SavedData) error {
-	return k.Cluster.Prove(ctx, func(directory string) error {
-		return k.Archive.Restore(ctx, r.target, saved.ID, Destination{Directory: directory})
+// verifyState restores a backup of the cluster's state into a temporary directory and checks it.
+func (k *backupKeeper) verifyState(ctx context.Context, r *backupRun, saved *SavedData) error {
+	restored := false
+	err := k.Cluster.Prove(ctx, func(directory string) error {
+		err := k.Archive.Restore(ctx, r.target, saved.ID, Destination{Directory: directory})
+		restored = err == nil
+		return err
 	})
+	if err != nil && restored {
+		return badBackupError{err}
+	}
+	return err
 }

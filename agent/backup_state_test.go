@@ -67,7 +67,7 @@ func TestStateBackups(t *testing.T) {
 			t.Fatalf("the first one: %+v", first)
 		}
 		w.pass(2 * time.Hour)
-		if b := own(); len(b.Kept) != 2 || b.Saved.Minute()%30 != 0 || !b.Proved.Equal(first.Saved) {
+		if b := own(); len(b.Kept) != 3 || !b.Kept[2].Equal(first.Saved) || b.Saved.Minute()%30 != 0 || !b.Proved.Equal(first.Saved) { // two, and the verified one
 			t.Errorf("after two hours: %+v", b)
 		}
 		w.archive.mu.Lock()

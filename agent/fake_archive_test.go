@@ -29,6 +29,9 @@ type fakeArchive struct {
 	serial  int
 	spoilt  bool // what is restored is not what was saved
 	restore int  // calls of Restore
+	repairs int  // calls of Save with Repair
+	freezes int  // calls of Pause
+	fakeInspection
 }
 
 type fakeBackup struct {
@@ -79,6 +82,9 @@ func (a *fakeArchive) Save(ctx context.Context, to *desired.BackupTarget, of Dat
 		}
 	}
 	a.serial++
+	if from.Repair {
+		a.repairs++
+	}
 	b := fakeBackup{SavedData{
 		ID: fmt.Sprint(a.serial), Name: of, Cluster: testCluster, At: began, Size: int64(len(text)), Added: 1, Files: 1, Stream: from.Stream != nil,
 		Branch: from.Branch, KeepUntil: from.KeepUntil, Reason: from.Reason,
@@ -137,7 +143,7 @@ func (a *fakeArchive) Compare(_ context.Context, at *desired.BackupTarget, id, d
 	defer a.mu.Unlock()
 	for _, b := range a.saved[at.Name] {
 		if b.ID == id && b.text != a.data[directory] {
-			return errors.New("the directory differs")
+			return fmt.Errorf("%w: the directory differs", ErrBackupDamaged)
 		}
 	}
 	return nil
@@ -218,10 +224,13 @@ func (d fakeData) freeze(id string, on bool) error {
 	d.archive.mu.Lock()
 	defer d.archive.mu.Unlock()
 	d.archive.paused[c.Labels[LabelReplica]] = on
+	if on {
+		d.archive.freezes++
+	}
 	return nil
 }
 
-// Pipe knows the commands dump, load, count and fail. They are about the volume "data" of the
+// Pipe knows the commands dump, print, load, count and fail. They are about the volume "data" of the
 // container.
 func (d fakeData) Pipe(ctx context.Context, id string, command []string, in io.Reader, out io.Writer) (int, string, error) {
 	c, err := d.Inspect(ctx, id)
@@ -239,7 +248,13 @@ func (d fakeData) Pipe(ctx context.Context, id string, command []string, in io.R
 		d.archive.mu.Unlock()
 		_, err := io.Copy(out, strings.NewReader("dump of "+text))
 		return 0, "", err
+	case "print":
+		_, err := io.WriteString(out, command[1])
+		return 0, "no such database", err
 	case "load":
+		if err := d.beforeLoad(ctx, id); err != nil {
+			return 0, "", err
+		}
 		all, err := io.ReadAll(in)
 		if err != nil {
 			return 1, "the input broke off", nil

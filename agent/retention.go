@@ -5,60 +5,79 @@ import (
 	"slices"
 	"time"
 
+	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/desired"
 )
 
-// retentionRule keeps the newest backup in each of the most recent periods that have a backup.
-type retentionRule struct {
-	periods int
-	period  func(*SavedData) string
-}
+// failedBackupWindow limits failed backups: one is deleted once this many newer backups exist. It is
+// kept until then because the fault may be in verify.check rather than in the data.
+const failedBackupWindow = 3
 
-// retentionRules returns the rules that keep at least one backup. Periods are in UTC.
-func retentionRules(k desired.BackupKeep) []retentionRule {
-	by := func(layout string) func(*SavedData) string {
-		return func(b *SavedData) string { return b.At.UTC().Format(layout) }
-	}
-	return slices.DeleteFunc([]retentionRule{
-		{k.Last, func(b *SavedData) string { return b.ID }},
-		{k.Hourly, by("2006-01-02 15")},
-		{k.Daily, by(time.DateOnly)},
-		{k.Weekly, func(b *SavedData) string { return fmt.Sprint(b.At.UTC().ISOWeek()) }},
-		{k.Monthly, by("2006-01")},
-		{k.Yearly, by("2006")},
-	}, func(r retentionRule) bool { return r.periods <= 0 })
-}
-
-// expiredBackups returns the IDs of the backups of one volume that no rule keeps. Without rules,
-// nothing expires. A backup dated after now is kept and counts for no rule, because either clock
-// may be the wrong one.
-func expiredBackups(keep desired.BackupKeep, all []SavedData, now time.Time) []string {
-	rules := retentionRules(keep)
-	if len(rules) == 0 {
+// expiredBackups returns the IDs of the backups that retention deletes. backups are this cluster's
+// backups of one volume, oldest first.
+//
+// The newest verified backup is always kept. Held, failed and future-dated backups do not count
+// towards keep; with a date in the future, either clock may be the wrong one. A zero keep keeps all.
+func expiredBackups(backups []SavedData, keep desired.BackupKeep, now time.Time) []string {
+	if keep == (desired.BackupKeep{}) {
 		return nil
 	}
-	newestFirst := slices.DeleteFunc(slices.Clone(all), func(b SavedData) bool { return b.At.After(now) })
-	slices.SortStableFunc(newestFirst, func(a, b SavedData) int { return b.At.Compare(a.At) })
+	past := slices.DeleteFunc(slices.Clone(backups), func(b SavedData) bool { return b.At.After(now) })
 	kept := map[string]bool{}
-	for _, r := range rules {
-		r.mark(newestFirst, kept)
+	if verified := newestVerified(past); verified != nil {
+		kept[verified.ID] = true
 	}
-	var ids []string
-	for i := range newestFirst {
-		if id := newestFirst[i].ID; !kept[id] {
-			ids = append(ids, id)
+	rules := retentionRules(keep)
+	for i, b := range slices.Backward(past) {
+		switch {
+		case b.Verification == cluster.VerificationFailed:
+			// A requested backup is retried until it passes, so only its last attempt stays held.
+			retried := slices.ContainsFunc(past[i+1:], func(later SavedData) bool { return later.Reason == b.Reason })
+			kept[b.ID] = len(past)-i <= failedBackupWindow || b.KeepUntil.After(now) && !retried
+		case b.KeepUntil.After(now):
+			kept[b.ID] = true
+		default:
+			for _, rule := range rules {
+				if period := rule.period(b.At.UTC()); !rule.seen[period] && len(rule.seen) < rule.count {
+					rule.seen[period], kept[b.ID] = true, true
+				}
+			}
 		}
 	}
-	return ids
+	var expired []string
+	for _, b := range past {
+		if !kept[b.ID] {
+			expired = append(expired, b.ID)
+		}
+	}
+	return expired
 }
 
-// mark adds the backups that the rule keeps to kept.
-func (r retentionRule) mark(newestFirst []SavedData, kept map[string]bool) {
-	seen := map[string]bool{}
-	for i := range newestFirst {
-		b := &newestFirst[i]
-		if period := r.period(b); !seen[period] && len(seen) < r.periods {
-			seen[period], kept[b.ID] = true, true
+// retentionRule keeps the newest backup of each of the last count periods that have a backup.
+// Periods without a backup do not count, so an outage does not expire old backups.
+type retentionRule struct {
+	count  int
+	period func(time.Time) string
+	seen   map[string]bool
+}
+
+func retentionRules(keep desired.BackupKeep) []retentionRule {
+	by := func(count int, layout string) retentionRule {
+		return retentionRule{count, func(at time.Time) string { return at.Format(layout) }, map[string]bool{}}
+	}
+	return []retentionRule{
+		by(keep.Last, time.RFC3339Nano), by(keep.Hourly, "2006-01-02 15"), by(keep.Daily, time.DateOnly),
+		{keep.Weekly, func(at time.Time) string { return fmt.Sprint(at.ISOWeek()) }, map[string]bool{}},
+		by(keep.Monthly, "2006-01"), by(keep.Yearly, "2006"),
+	}
+}
+
+// newestVerified returns the last backup that passed verification, or nil.
+func newestVerified(backups []SavedData) *SavedData {
+	for i := range slices.Backward(backups) {
+		if backups[i].Verification.Passed() {
+			return &backups[i]
 		}
 	}
+	return nil
 }

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/desired"
 )
 
@@ -24,6 +25,17 @@ func TestExpiredBackups(t *testing.T) {
 	steady := agedBackups(now, 0, 0, 1, 2, 3, day, day+1, 2*day, 7*day, 14*day, 31*day, 62*day, 365*day, 730*day)
 	paused := agedBackups(now, 0, 300*day, 301*day, 302*day)
 	early := agedBackups(now, -400*day, 0, day, 2*day, 3*day)
+	// marked has one backup per letter, newest first: verified, failed, held, with a hold that
+	// ended, or requested, held and failed.
+	marked := func(marks string) []SavedData {
+		all := agedBackups(now, make([]int, len(marks))...)
+		for i, mark := range marks {
+			all[i].Verification = map[rune]cluster.Verification{'v': cluster.VerifiedReadBack, 'f': cluster.VerificationFailed, 'r': cluster.VerificationFailed}[mark]
+			all[i].KeepUntil = map[rune]time.Time{'h': now.Add(time.Hour), 'e': now.Add(-time.Hour), 'r': now.Add(time.Hour)}[mark]
+			all[i].Reason = map[rune]string{'r': cluster.BeforeUpdate}[mark]
+		}
+		return all
+	}
 	for _, test := range []struct {
 		name string
 		all  []SavedData
@@ -39,15 +51,22 @@ func TestExpiredBackups(t *testing.T) {
 		{"months", steady, desired.BackupKeep{Monthly: 3}, "akl"},
 		{"years", steady, desired.BackupKeep{Yearly: 2}, "am"},
 		{"several rules", steady, desired.BackupKeep{Last: 1, Daily: 2, Monthly: 2}, "afk"},
-		{"a negative number", steady, desired.BackupKeep{Last: -1, Daily: 1}, "a"},
-		{"only a negative number", paused, desired.BackupKeep{Last: -1}, "abcd"},
 		{"days without one do not count", paused, desired.BackupKeep{Daily: 3}, "abc"},
 		{"one from the future is not the last", early, desired.BackupKeep{Last: 1}, "ab"},
 		{"one from the future takes no day", early, desired.BackupKeep{Daily: 3}, "abcd"},
+		{"unverified backups do not evict the verified one", marked("---vv"), desired.BackupKeep{Last: 1}, "ad"},
+		{"a failed backup takes no place", marked("fvvv"), desired.BackupKeep{Last: 2}, "abc"},
+		{"a failed backup does not stand for its day", marked("f--"), desired.BackupKeep{Daily: 7}, "ab"},
+		{"failed backups do not pile up", marked("fffffv"), desired.BackupKeep{Last: 9}, "abcf"},
+		{"a held backup takes no place", marked("hvvh"), desired.BackupKeep{Last: 1}, "abd"},
+		{"only the last failed attempt is held", marked("vvvrrr"), desired.BackupKeep{Last: 1}, "ad"},
+		{"a hold ends", marked("ve"), desired.BackupKeep{Last: 1}, "a"},
 		{"this clock is behind all others", agedBackups(now, -2*day, -day, 0, 1), desired.BackupKeep{Last: 1}, "abc"},
 	} {
 		var kept strings.Builder
-		expired := expiredBackups(test.keep, test.all, now)
+		oldestFirst := slices.Clone(test.all)
+		slices.Reverse(oldestFirst)
+		expired := expiredBackups(oldestFirst, test.keep, now)
 		for _, m := range test.all {
 			if !slices.Contains(expired, m.ID) {
 				kept.WriteString(m.ID)

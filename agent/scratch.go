@@ -15,33 +15,51 @@ import (
 	"github.com/jaco-sh/jaco/desired"
 )
 
-// LabelScratch is on containers and volumes that are there for one restore, and names the node.
+// LabelScratch marks the temporary containers and volumes of a restore. Its value is the node's name.
 const LabelScratch = "sh.jaco.scratch"
 
 const (
-	// scratchPatience is how long a service may take until what it is to restore into runs.
-	scratchPatience = 10 * time.Minute
-	// scratchLook is how often it is looked at, and scratchPasses how often in a row it has to be
-	// well: databases restart once while they set up their files.
-	scratchLook   = time.Second
-	scratchPasses = 3
-	// scratchUp is how long a container without a healthcheck has to be up.
-	scratchUp = 10 * time.Second
+	// scratchStartTimeout is how long a temporary container may take to become ready.
+	scratchStartTimeout = 10 * time.Minute
+	// scratchPollInterval is the time between readiness checks, and scratchPasses is how many must
+	// pass in a row: some databases restart while they set up their files.
+	scratchPollInterval = time.Second
+	scratchPasses       = 3
+	// scratchReadyDelay is how long a container without a healthcheck must run to count as ready.
+	scratchReadyDelay = 10 * time.Second
+	// scratchStopTimeout is the shortest stop grace period after a dump was loaded: the database
+	// must write all of it to disk first.
+	scratchStopTimeout = time.Minute
+	// exitKilled is the exit status of a container that was killed by SIGKILL.
+	exitKilled = 128 + 9
 )
 
-// scratch restores backups: into a volume that a replica is about to begin with, or into one
-// that is thrown away, to prove that it can be done. What has to be read by a service's own
-// program is read by one that nobody reaches, in a container without a network.
+// badBackupError marks an error that shows that a backup is unusable. Any other error of a
+// verification only shows that the verification could not run.
+type badBackupError struct{ error }
+
+func (e badBackupError) Unwrap() error { return e.error }
+
+// isBadBackup reports whether a verification error shows that the backup is unusable.
+func isBadBackup(err error) bool {
+	if errors.Is(err, ErrTargetAway) || errors.Is(err, ErrUnavailable) {
+		return false
+	}
+	return errors.Is(err, ErrBackupDamaged) || errors.As(err, new(badBackupError))
+}
+
+// scratch restores backups, either into a service's new volume or into a temporary volume for
+// verification. Dumps are loaded and checked in a temporary container without a network.
 type scratch struct {
 	*executor
 	archive Archive
 	data    DataEngine
 
 	mu    sync.Mutex      // guards the field below
-	names map[string]bool // what is in use, by the name of its container
+	names map[string]bool // the temporary containers in use
 }
 
-// holds reports whether files of a replica of that id are needed: it is none of the agent's.
+// holds reports whether a temporary container of that name is in use, so that its files must stay.
 func (s *scratch) holds(replica string) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -59,7 +77,7 @@ func (s *scratch) use(name string) (release func()) {
 	}
 }
 
-// sweep removes what an earlier process left.
+// sweep removes the temporary containers and volumes that an earlier process left behind.
 func (s *scratch) sweep(ctx context.Context) {
 	containers, err := call(ctx, s.cfg.CallTimeout, s.engine.Mounted)
 	for _, c := range containers {
@@ -74,113 +92,135 @@ func (s *scratch) sweep(ctx context.Context) {
 		}
 	}
 	if err = errors.Join(err, listed); err != nil && ctx.Err() == nil {
-		s.log.Warn("what was restored to prove a backup is still there", "error", err)
+		s.log.Warn("cannot remove the temporary data of a backup verification", "error", err)
 	}
 }
 
-// prove restores a backup into a volume of its own, and checks it there.
-func (s *scratch) prove(ctx context.Context, r *backupRun, saved *SavedData) error {
+// verify restores a backup into a temporary volume, checks it there, and removes the volume.
+func (s *scratch) verify(ctx context.Context, r *backupRun, saved *SavedData) error {
 	name := "jaco-scratch_" + r.name.Deployment + "_" + r.name.Volume
-	clear := func(ctx context.Context) error {
+	remove := func(ctx context.Context) error {
 		return errors.Join(s.engine.Destroy(ctx, name), s.engine.RemoveVolume(ctx, name))
 	}
-	if err := clear(ctx); err != nil {
-		return fmt.Errorf("make room to restore it: %w", err)
-	}
-	if err := s.engine.EnsureVolume(ctx, Volume{Name: name, Labels: map[string]string{LabelScratch: s.cfg.Node}}); err != nil {
-		return fmt.Errorf("make a volume to restore it: %w", err)
+	if err := remove(ctx); err != nil {
+		return fmt.Errorf("remove the old temporary volume %s: %w", name, err)
 	}
 	defer func() {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), s.cfg.CallTimeout)
 		defer cancel()
-		if left := clear(ctx); left != nil {
-			s.log.Warn("what was restored to prove a backup is still there", "volume", name, "error", left)
+		if err := remove(ctx); err != nil {
+			s.log.Warn("cannot remove the temporary data of a backup verification", "volume", name, "error", err)
 		}
 	}()
+	if err := s.engine.EnsureVolume(ctx, Volume{Name: name, Labels: map[string]string{LabelScratch: s.cfg.Node}}); err != nil {
+		return fmt.Errorf("create the temporary volume %s: %w", name, err)
+	}
 	to := restoration{name: r.name, target: r.target, volume: r.volume, accepted: r.accepted, into: name, container: name, checks: true}
 	return s.restore(ctx, &to, saved)
 }
 
-// restoration is a backup on its way into a volume.
+// restoration describes one restore of a backup into a volume.
 type restoration struct {
 	name      DataName
 	target    *desired.BackupTarget
 	volume    *desired.Volume // as the deployment declares it
 	accepted  *cluster.Accepted
-	into      string // the volume's name on the engine, which is there and empty
-	container string // name for one to read it with
-	checks    bool   // whether it is also to be right
+	into      string // the engine's name of an existing, empty volume
+	container string // the name for the temporary container
+	checks    bool   // whether to verify the restored data
 }
 
-// restore fills a volume.
+// restore fills a volume from a backup. It fails rather than use the disk's reserve. The caller
+// removes the volume after a failure.
 func (s *scratch) restore(ctx context.Context, r *restoration, saved *SavedData) error {
 	plan := r.volume.Backup
 	if saved.Stream && (plan == nil || plan.Restore == nil) {
 		return fmt.Errorf("the backup of %s is a dump, and x-jaco-backup of the volume has no command that reads it: add verify.restore", r.name)
 	}
-	if !saved.Stream {
-		path, err := s.data.VolumePath(ctx, r.into)
-		if err == nil {
-			err = s.archive.Restore(ctx, r.target, saved.ID, Destination{Directory: path})
-		}
-		if err == nil && r.checks {
-			err = s.archive.Compare(ctx, r.target, saved.ID, path)
-		}
-		if err != nil {
-			return err
-		}
+	if err := s.checkSpace(ctx, r.into, saved.Size); err != nil {
+		return err
 	}
-	if !saved.Stream && (!r.checks || plan == nil || plan.Check == nil) {
-		return nil
-	}
-	return s.within(ctx, r, func(id string) error {
-		if saved.Stream {
-			if err := s.load(ctx, r, saved, id); err != nil {
+	return s.watchSpace(ctx, r.into, func(ctx context.Context) error {
+		checks := r.checks && plan != nil && plan.Check != nil
+		if !saved.Stream {
+			if err := s.restoreFiles(ctx, r, saved); err != nil || !checks {
 				return err
 			}
 		}
-		if !r.checks || plan.Check == nil {
-			return nil
-		}
-		answer := &strings.Builder{}
-		status, problems, err := s.data.Pipe(ctx, id, plan.Check, nil, &head{Builder: answer, left: maxAnswer})
-		if err := commandError(plan.Check, status, problems, err); err != nil {
-			return err
-		}
-		if saysNo(answer.String()) {
-			return fmt.Errorf("%s answers %s", commandText(plan.Check), clip(clean(strings.Join(strings.Fields(answer.String()), " ")), maxQuoted))
-		}
-		return nil
+		return s.withContainer(ctx, r, saved.Stream, func(id string) error {
+			if saved.Stream {
+				if err := s.load(ctx, r, saved, id); err != nil || !checks {
+					return err
+				}
+			}
+			return s.check(ctx, plan.Check, id)
+		})
 	})
 }
 
-// load has the service's own program read a dump.
+func (s *scratch) restoreFiles(ctx context.Context, r *restoration, saved *SavedData) error {
+	path, err := s.data.VolumePath(ctx, r.into)
+	if err != nil {
+		return err
+	}
+	if err := s.archive.Restore(ctx, r.target, saved.ID, Destination{Directory: path}); err != nil || !r.checks {
+		return err
+	}
+	return s.archive.Compare(ctx, r.target, saved.ID, path)
+}
+
+// check runs verify.check in a container.
+func (s *scratch) check(ctx context.Context, command []string, id string) error {
+	answer := &strings.Builder{}
+	if err := s.runOnBackup(ctx, id, command, nil, &head{Builder: answer, left: maxAnswer}); err != nil {
+		return err
+	}
+	if saysNo(answer.String()) {
+		return badBackupError{fmt.Errorf("%s answers %s", commandText(command), clip(clean(strings.Join(strings.Fields(answer.String()), " ")), maxQuoted))}
+	}
+	return nil
+}
+
+// load feeds a dump to verify.restore in a container.
 func (s *scratch) load(ctx context.Context, r *restoration, saved *SavedData, id string) error {
 	reader, writer := io.Pipe()
 	read := make(chan error, 1)
-	go func() { // ends when the command does not read on
+	go func() { // ends when the reader is closed
 		err := s.archive.Restore(ctx, r.target, saved.ID, Destination{Stream: writer})
 		writer.CloseWithError(err)
 		read <- err
 	}()
-	command := r.volume.Backup.Restore
-	status, problems, err := s.data.Pipe(ctx, id, command, reader, nil)
+	err := s.runOnBackup(ctx, id, r.volume.Backup.Restore, reader, nil)
 	reader.CloseWithError(errReadEnough)
 	if lost := <-read; lost != nil && !errors.Is(lost, errReadEnough) {
 		return lost
 	}
-	return commandError(command, status, problems, err)
+	return err
 }
 
-// errReadEnough ends a dump of which a command needs no more.
-var errReadEnough = errors.New("the command reads no more of it")
+// errReadEnough stops the download of a dump after the command that loads it has exited.
+var errReadEnough = errors.New("the command stopped reading the dump")
 
-// within runs the service of a volume on it, without a network and without anything else that it
-// could write to, and has f use the container.
-func (s *scratch) within(ctx context.Context, r *restoration, f func(id string) error) error {
+// runOnBackup runs verify.restore or verify.check. A non-zero exit status is a badBackupError.
+func (s *scratch) runOnBackup(ctx context.Context, id string, command []string, in io.Reader, out io.Writer) error {
+	strict := withPipefail(command)
+	status, stderr, err := s.data.Pipe(ctx, id, strict, in, out)
+	if status == exitBrokenPipe && !slices.Equal(strict, command) {
+		status = 0 // a later command succeeded without reading all its input, as grep -q does
+	}
+	failure := commandError(command, status, stderr, err)
+	if failure != nil && err == nil {
+		return badBackupError{failure}
+	}
+	return failure
+}
+
+// withContainer starts the volume's service in an isolated temporary container, and calls use when it
+// is ready. If use loads a dump, the container must also stop cleanly, or the data may be incomplete.
+func (s *scratch) withContainer(ctx context.Context, r *restoration, loadsDump bool, use func(id string) error) error {
 	service := r.accepted.Desired.Service(r.volume.Backup.Service)
 	if service == nil {
-		return fmt.Errorf("there is no service %s to read it", r.volume.Backup.Service)
+		return fmt.Errorf("service %s, which reads the backup, does not exist", r.volume.Backup.Service)
 	}
 	defer s.use(r.container)()
 	a := action{replica: cluster.Replica{ID: r.container, Deployment: r.name.Deployment, Service: service.Name}, service: service, accepted: r.accepted}
@@ -189,39 +229,66 @@ func (s *scratch) within(ctx context.Context, r *restoration, f func(id string) 
 		return err
 	}
 	spec := s.spec(r, &a, img)
+	if loadsDump {
+		spec.Container.StopGrace = max(spec.Container.StopGrace, scratchStopTimeout)
+	}
 	defer func() {
 		if err := errors.Join(s.secrets.drop(r.container), s.files.drop(r.container)); err != nil {
-			s.log.Error("files of a container that is gone are still there", "container", r.container, "error", err)
+			s.log.Error("cannot remove the files of a temporary container", "container", r.container, "error", err)
 		}
 	}()
 	if err := errors.Join(s.secrets.provide(ctx, a, &spec), s.files.provide(a, &spec)); err != nil {
 		return err
 	}
-	if err := s.engine.Destroy(ctx, spec.Name); err != nil { // of an earlier process
+	if err := s.engine.Destroy(ctx, spec.Name); err != nil { // left by an earlier process
 		return fmt.Errorf("remove container %s: %w", spec.Name, err)
 	}
 	id, err := s.engine.Create(ctx, spec)
 	if err != nil {
-		return fmt.Errorf("make a container to read it: %w", err)
+		return fmt.Errorf("create container %s: %w", spec.Name, err)
 	}
 	defer func() {
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), s.cfg.CallTimeout+service.Container.StopGrace)
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), s.cfg.CallTimeout)
 		defer cancel()
-		_ = s.engine.Stop(ctx, id) // so that its program leaves whole files
 		if err := s.engine.Destroy(ctx, id); err != nil {
-			s.log.Warn("a container that restored a backup is still there", "container", spec.Name, "error", err)
+			s.log.Warn("cannot remove a temporary container", "container", spec.Name, "error", err)
 		}
 	}()
 	if err := s.engine.Start(ctx, id); err != nil {
-		return fmt.Errorf("start a container to read it: %w", err)
+		return fmt.Errorf("start container %s: %w", spec.Name, err)
 	}
-	if err := s.ready(ctx, id); err != nil {
-		return fmt.Errorf("%s did not start on it: %w", service.Name, err)
+	if err := s.waitReady(ctx, id); err != nil {
+		if loadsDump {
+			return fmt.Errorf("service %s did not start on an empty volume: %w", service.Name, err)
+		}
+		return badBackupError{fmt.Errorf("service %s did not start on the restored files: %w", service.Name, err)}
 	}
-	return f(id)
+	if err := use(id); err != nil || !loadsDump {
+		return err
+	}
+	return s.stopCleanly(ctx, id, service.Name, spec.Container.StopGrace)
 }
 
-// spec is the service's own container, but for what reaches anything outside of it.
+// stopCleanly stops a container that loaded a dump, and fails if the container had to be killed.
+func (s *scratch) stopCleanly(ctx context.Context, id, service string, grace time.Duration) error {
+	c, err := call(ctx, s.cfg.CallTimeout+grace, func(ctx context.Context) (Container, error) {
+		if err := s.engine.Stop(ctx, id); err != nil {
+			return Container{}, err
+		}
+		return s.engine.Inspect(ctx, id)
+	})
+	switch {
+	case err != nil:
+		return fmt.Errorf("stop service %s after loading the dump: %w", service, err)
+	case c.ExitCode == exitKilled && c.OOMKilled:
+		return fmt.Errorf("service %s ran out of memory after loading the dump, so its data may be incomplete: raise its memory limit", service)
+	case c.ExitCode == exitKilled:
+		return fmt.Errorf("service %s was killed %s after its stop signal, so the loaded dump may be incomplete: raise stop_grace_period, or set init: true if the service ignores the signal", service, grace)
+	}
+	return nil
+}
+
+// spec returns the service's container without its network, ports, hooks and other writable mounts.
 func (s *scratch) spec(r *restoration, a *action, img Image) ContainerSpec {
 	spec := containerSpec(s.cluster, a.replica, a.service, a.accepted)
 	spec.Name, spec.Labels = r.container, map[string]string{LabelScratch: s.cfg.Node}
@@ -249,19 +316,25 @@ func (s *scratch) spec(r *restoration, a *action, img Image) ContainerSpec {
 	return spec
 }
 
-// ready waits until a container is well.
-func (s *scratch) ready(ctx context.Context, id string) error {
-	ctx, cancel := context.WithTimeoutCause(ctx, scratchPatience, fmt.Errorf("it was not healthy within %s", scratchPatience))
+// waitReady waits until a container has finished its first-time initialization and is healthy.
+func (s *scratch) waitReady(ctx context.Context, id string) error {
+	polling, cancel := context.WithTimeout(ctx, scratchStartTimeout)
 	defer cancel()
+	var initializingAt time.Time // when the entrypoint script was last seen running
+	timeout := fmt.Errorf("its healthcheck did not pass within %s", scratchStartTimeout)
 	for passes := 0; ; {
 		c, err := call(ctx, s.cfg.CallTimeout, func(ctx context.Context) (Container, error) { return s.engine.Inspect(ctx, id) })
-		switch {
-		case err != nil:
+		if err != nil {
 			return first(context.Cause(ctx), err)
-		case c.Status != StatusRunning:
-			return fmt.Errorf("it ended with exit status %d: %s", c.ExitCode, s.lastWords(ctx, id))
+		}
+		if c.Status != StatusRunning {
+			return fmt.Errorf("the container exited with status %d: %s", c.ExitCode, s.lastWords(ctx, id))
+		}
+		switch {
+		case s.initializing(ctx, id):
+			passes, initializingAt = 0, time.Now()
 		case c.Health == HealthNone:
-			if time.Since(c.StartedAt) >= scratchUp {
+			if time.Since(c.StartedAt) >= scratchReadyDelay && time.Since(initializingAt) >= scratchReadyDelay {
 				return nil
 			}
 		default:
@@ -274,11 +347,24 @@ func (s *scratch) ready(ctx context.Context, id string) error {
 			}
 		}
 		select {
-		case <-ctx.Done():
-			return context.Cause(ctx)
-		case <-time.After(scratchLook):
+		case <-polling.Done():
+			if time.Since(initializingAt) < scratchReadyDelay {
+				timeout = fmt.Errorf("its entrypoint script was still running after %s: the script must start the server with exec", scratchStartTimeout)
+			}
+			return first(context.Cause(ctx), timeout)
+		case <-time.After(scratchPollInterval):
 		}
 	}
+}
+
+// initializing reports whether a container's first-time initialization may still be running.
+func (s *scratch) initializing(ctx context.Context, id string) bool {
+	inspector, ok := s.data.(Inspector)
+	if !ok {
+		return false
+	}
+	running, err := call(ctx, s.cfg.CallTimeout, func(ctx context.Context) (bool, error) { return inspector.Initializing(ctx, id) })
+	return running || err != nil
 }
 
 func first(errs ...error) error {
@@ -290,11 +376,11 @@ func first(errs ...error) error {
 	return nil
 }
 
-// lastWords is what a container wrote last.
+// lastWords returns the last lines of a container's log.
 func (s *scratch) lastWords(ctx context.Context, id string) string {
 	const lines = 3
 	var words []string
-	_ = s.engine.Logs(ctx, id, LogOptions{Tail: lines}, func(l LogLine) error { // or it said nothing
+	_ = s.engine.Logs(ctx, id, LogOptions{Tail: lines}, func(l LogLine) error { // the log is optional
 		words = append(words, strings.TrimSpace(l.Text))
 		return nil
 	})
@@ -302,12 +388,12 @@ func (s *scratch) lastWords(ctx context.Context, id string) string {
 }
 
 const (
-	// maxQuoted and maxAnswer bound what is told, and what is read, of a command's output.
+	// maxQuoted and maxAnswer bound how much of a command's output is quoted in errors, and is read.
 	maxQuoted = 300
 	maxAnswer = 4 << 10
 )
 
-// head keeps the beginning of what is written to it.
+// head is a writer that keeps only the first bytes.
 type head struct {
 	*strings.Builder
 	left int
@@ -320,8 +406,8 @@ func (h *head) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// saysNo reports whether a check that succeeded answers with a plain no, as a query of a
-// database does that finds nothing: its client ends well whatever it found.
+// saysNo reports whether the output of a check ends with a false value. Database clients exit
+// with status 0 whatever a query returns.
 func saysNo(answer string) bool {
 	var values []string
 	for line := range strings.Lines(answer) {
@@ -340,7 +426,7 @@ func saysNo(answer string) bool {
 
 func commandText(command []string) string { return clip(clean(strings.Join(command, " ")), 80) }
 
-// commandError says how a command failed; nil: it did not.
+// commandError describes the failure of a command, or returns nil if it succeeded.
 func commandError(command []string, status int, problems string, err error) error {
 	switch {
 	case err != nil:

@@ -2,44 +2,38 @@ package cluster
 
 import (
 	"fmt"
-	"slices"
 	"time"
 
 	jacov1 "github.com/jaco-sh/jaco/proto/jaco/v1"
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// StateBackup stands for the deployment in the name of a backup of the cluster's own state, with
-// the name of the node in the place of the volume's: no deployment can be called that.
+// StateBackup is the deployment name for backups of the cluster's own state, whose volume name is
+// the node's name. No deployment can have this name.
 const StateBackup = signing.ClusterUnit
 
-// maxKeptBackups bounds how many backups of a volume are remembered. The repository has them all.
-const maxKeptBackups = 64
-
-// Restoring begins the reason of a replica that waits for its data to be restored, which takes as
-// long as it takes.
+// Restoring is the prefix of a replica's reason while its data is restored. No deadline applies then.
 const Restoring = "restores "
 
-// Backup is what is known of the backups of one volume, whichever node has it, or of what one
-// node keeps of the cluster (StateBackup). The backups are in their repository: this is for
-// status, and for the node that has the volume next.
+// Backup is the backup record of one volume, or of one node's copy of the cluster's state
+// (StateBackup). It serves status, failover, and the next node that holds the volume.
 type Backup struct {
 	Deployment string
-	Volume     string // as its file calls it
-	Node       string // that made the last one
-	Target     string // of cluster.yaml
-	// Began and Ended are of the newest run, Problem is why it failed; "": it did not.
+	Volume     string // the name in the compose file
+	Node       string // made the last backup
+	Target     string // the name in cluster.yaml
+	// Began and Ended describe the last run. Problem is why it failed, or "".
 	Began, Ended time.Time
 	Problem      string
-	// Saved is when the newest backup was begun. Size is what it holds, in bytes, and Added how
-	// much of that was new to its repository.
+	// Saved is when the newest backup started. Size is its size in bytes, and Added is how many of
+	// them were new to the repository.
 	Saved       time.Time
 	Size, Added int64
-	// Proved is the newest backup that was restored and found right, Unproved why a later one
-	// was not.
+	// Proved is the time of the newest verified backup. Unproved is why a later backup failed
+	// verification, or "".
 	Proved   time.Time
 	Unproved string
-	// Kept are the backups that can be restored, the newest first.
+	// Kept lists the times of this cluster's backups, newest first.
 	Kept []time.Time
 
 	// The fields below are written from FormatLineage on.
@@ -50,6 +44,8 @@ type Backup struct {
 	Entries []BackupEntry
 	// Repository is the identity of the repository, and Place a fingerprint of its location.
 	Repository, Place string
+	// Warnings are doubts about the newest backup.
+	Warnings []BackupWarning
 
 	CreateIndex uint64
 	ModifyIndex uint64
@@ -57,16 +53,16 @@ type Backup struct {
 
 // hasDetails reports whether the record uses fields that need FormatLineage.
 func (b *Backup) hasDetails() bool {
-	return b.Engine != "" || len(b.Entries) > 0 || b.Repository != "" || b.Place != ""
+	return b.Engine != "" || len(b.Entries) > 0 || b.Repository != "" || b.Place != "" || len(b.Warnings) > 0
 }
 
 // KindReportBackup is the kind of ReportBackup.
 const KindReportBackup CommandKind = "backup-reported"
 
-// ReportBackup is what the node that has a volume says of its backups; it takes the place of what
-// was known. Of the cluster's own state each node speaks for itself. Backup.Node and the indexes
-// are set by Apply. ErrInvalid: a bad name, a run that ended before it began, or too many
-// backups. ErrConflict: that node has no such volume.
+// ReportBackup replaces the backup record of a volume. Only the node with the volume's live copy may
+// send it; for the cluster's own state, each node reports its own record. Apply sets Backup.Node,
+// Backup.Engine and the indexes. ErrInvalid: a bad name, a run that ended before it began, or a list
+// that is too long. ErrConflict: the node does not have that volume.
 type ReportBackup struct {
 	Node   string
 	Engine string // the volume's name on the node's engine
@@ -107,9 +103,16 @@ func (t *tx) reportBackup(c *ReportBackup) error {
 	if b.Began.IsZero() || b.Ended.Before(b.Began) || len(b.Kept) > maxKeptBackups || b.Size < 0 || b.Added < 0 {
 		return fmt.Errorf("%w: backup of %s/%s: began %s, ended %s, %d kept", ErrInvalid, b.Deployment, b.Volume, b.Began, b.Ended, len(b.Kept))
 	}
+	if len(b.Entries) > maxKeptBackups+maxForeignBackups || len(b.Warnings) > maxBackupWarnings {
+		return fmt.Errorf("%w: backup of %s/%s: %d entries, %d warnings", ErrInvalid, b.Deployment, b.Volume, len(b.Entries), len(b.Warnings))
+	}
 	if b.Deployment == StateBackup {
 		if b.Volume != c.Node || nodes().get(t.Txn, c.Node) == nil {
 			return fmt.Errorf("%w: node %s does not have what node %s keeps of the cluster", ErrConflict, c.Node, b.Volume)
+		}
+	} else if t.hasFormat(FormatLineage) {
+		if err := t.checkBackupOwner(c.Node, c.Engine, DataName{b.Deployment, b.Volume}); err != nil {
+			return err
 		}
 	} else if v := volumes().get(t.Txn, VolumeKey(c.Node, c.Engine)); v == nil || v.State != VolumeHeld || v.Deployment != "" && v.Deployment != b.Deployment {
 		return fmt.Errorf("%w: node %s does not have the volume %s of %s", ErrConflict, c.Node, c.Engine, b.Deployment)
@@ -122,20 +125,20 @@ func (t *tx) reportBackup(c *ReportBackup) error {
 	return backups().put(t.Txn, b)
 }
 
-// leaveBackups forgets how the backups of a node that is gone stood.
+// leaveBackups deletes the state backup record of a removed node.
 func (t *tx) leaveBackups(node string) error {
 	return backups().drop(t.Txn, StateBackup+"/"+node)
 }
 
-// Backup returns what is known of the backups of a volume.
+// Backup returns the backup record of a volume.
 func (s *Snapshot) Backup(deployment, volume string) (Backup, bool) {
 	return find(s, backups(), deployment+"/"+volume)
 }
 
-// Backups lists what is known of backups, by deployment and volume.
+// Backups lists the backup records by deployment and volume.
 func (s *Snapshot) Backups() []Backup { return backups().list(s.tx, keyIndex) }
 
-// Good is when the newest backup was begun that is not known to be wrong; zero: there is none.
+// Good returns the time of the newest backup that is not known to be bad, or zero.
 func (b *Backup) Good() time.Time {
 	if b.Unproved != "" {
 		return b.Proved
@@ -143,14 +146,7 @@ func (b *Backup) Good() time.Time {
 	return b.Saved
 }
 
-// Keep sets which backups there are, given the times of all.
-func (b *Backup) Keep(all []time.Time) {
-	b.Kept = slices.Clone(all)
-	slices.SortFunc(b.Kept, func(x, y time.Time) int { return y.Compare(x) })
-	b.Kept = b.Kept[:min(len(b.Kept), maxKeptBackups)]
-}
-
-// describe says for the audit log how a run ended.
+// describe returns the audit message for a run. The audit chain hashes it: never change its text.
 func (c *ReportBackup) describe() string {
 	b := &c.Backup
 	name := b.Deployment + "/" + b.Volume
@@ -171,6 +167,7 @@ func (w *encoder) backup(v Backup) *jacov1.Backup {
 		Problem: w.text(v.Problem), Saved: w.time(v.Saved), Size: v.Size, Added: v.Added, Proved: w.time(v.Proved), Unproved: w.text(v.Unproved),
 		Kept: each(v.Kept, w.time), CreateIndex: v.CreateIndex, ModifyIndex: v.ModifyIndex,
 		Engine: w.text(v.Engine), Entries: each(v.Entries, w.backupEntry), Repository: w.text(v.Repository), Place: w.text(v.Place),
+		Warnings: each(v.Warnings, w.backupWarning),
 	}
 }
 
@@ -180,5 +177,6 @@ func (r *decoder) backup(m *jacov1.Backup) Backup {
 		Problem: m.GetProblem(), Saved: r.time(m.GetSaved()), Size: m.GetSize(), Added: m.GetAdded(), Proved: r.time(m.GetProved()), Unproved: m.GetUnproved(),
 		Kept: each(m.GetKept(), r.time), CreateIndex: m.GetCreateIndex(), ModifyIndex: m.GetModifyIndex(),
 		Engine: m.GetEngine(), Entries: each(m.GetEntries(), r.backupEntry), Repository: m.GetRepository(), Place: m.GetPlace(),
+		Warnings: each(m.GetWarnings(), r.backupWarning),
 	}
 }

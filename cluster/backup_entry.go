@@ -29,6 +29,20 @@ const (
 // Passed reports whether the backup was verified successfully.
 func (v Verification) Passed() bool { return v == VerifiedReadBack || v == VerifiedChecked }
 
+// Describe returns the result in words.
+func (v Verification) Describe() string {
+	switch v {
+	case NotVerified:
+		return "not verified"
+	case VerifiedReadBack:
+		return "read back"
+	case VerifiedChecked:
+		return "started and checked"
+	default:
+		return string(v)
+	}
+}
+
 // BackupEntry describes one backup in a repository.
 type BackupEntry struct {
 	At      time.Time // when it started
@@ -41,6 +55,8 @@ type BackupEntry struct {
 	KeepUntil time.Time
 	// Reason is why a backup was made outside its schedule; "" for a scheduled one.
 	Reason string
+	// FormerName is the DEPLOYMENT/VOLUME under which a backup from before a rename is stored.
+	FormerName string
 }
 
 // BackupNames returns the names under which the backups of a volume are stored: its own name
@@ -80,13 +96,13 @@ func (v *View) declaredVolume(name DataName) *desired.Volume {
 func (w *encoder) backupEntry(v BackupEntry) *jacov1.BackupEntry {
 	return &jacov1.BackupEntry{
 		At: w.time(v.At), Size: v.Size, Cluster: w.text(v.Cluster), Branch: v.Branch, Verification: w.text(string(v.Verification)),
-		KeepUntil: w.time(v.KeepUntil), Reason: w.text(v.Reason),
+		KeepUntil: w.time(v.KeepUntil), Reason: w.text(v.Reason), FormerName: w.text(v.FormerName),
 	}
 }
 
 func (r *decoder) backupEntry(m *jacov1.BackupEntry) BackupEntry {
 	return BackupEntry{
 		At: r.time(m.GetAt()), Size: m.GetSize(), Cluster: m.GetCluster(), Branch: m.GetBranch(), Verification: Verification(m.GetVerification()),
-		KeepUntil: r.time(m.GetKeepUntil()), Reason: m.GetReason(),
+		KeepUntil: r.time(m.GetKeepUntil()), Reason: m.GetReason(), FormerName: m.GetFormerName(),
 	}
 }

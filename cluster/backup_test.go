@@ -44,6 +44,7 @@ func TestReportBackup(t *testing.T) {
 	s.must(report("node-1", "jaco_shop_data", nil))
 	got, found := s.state.Read().Backup("shop", "data")
 	want := report("node-1", "jaco_shop_data", nil).Backup
+	want.Engine = "jaco_shop_data"
 	want.Node, want.CreateIndex, want.ModifyIndex = "node-1", got.CreateIndex, got.ModifyIndex
 	if diff := cmp.Diff(want, got); !found || diff != "" {
 		t.Errorf("(-want +got):\n%s", diff)

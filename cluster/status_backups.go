@@ -9,58 +9,77 @@ import (
 	"github.com/jaco-sh/jaco/desired"
 )
 
-// BackupStatus is a volume that is to be backed up. Of the cluster's own state, which each voter
-// backs up, Deployment is StateBackup and Volume the node.
+// BackupStatus describes the backups of one volume. For the cluster's own state, which each voter
+// backs up, Deployment is StateBackup and Volume is the node.
 type BackupStatus struct {
 	Deployment string     `json:"deployment"`
 	Volume     string     `json:"volume"`
-	Node       string     `json:"node"`   // that has the data; "" when none does
-	Target     string     `json:"target"` // of cluster.yaml
+	Node       string     `json:"node"`   // has the live copy; "" if no node does
+	Target     string     `json:"target"` // the name in cluster.yaml
 	Schedule   string     `json:"schedule"`
 	Next       *time.Time `json:"next"`
-	// BeganAt and EndedAt are of the last run, whatever came of it; null before the first.
+	// BeganAt and EndedAt describe the last run, successful or not; null before the first.
 	BeganAt *time.Time `json:"began_at"`
 	EndedAt *time.Time `json:"ended_at"`
-	// SavedAt is when the newest backup was begun: what was written since is in none.
+	// SavedAt is when the newest backup started. Later writes are in no backup.
 	SavedAt *time.Time `json:"saved_at"`
-	Size    int64      `json:"size"`  // bytes of data in it
-	Added   int64      `json:"added"` // how many of them were new to the target
-	// ProvedAt is when the newest backup was begun that was restored and found right.
-	ProvedAt *time.Time  `json:"proved_at"`
-	Kept     []time.Time `json:"kept"` // those that can be restored, the newest first
-	State    BackupState `json:"state"`
-	Reason   string      `json:"reason"`
+	Size    int64      `json:"size"`  // bytes of data in the newest backup
+	Added   int64      `json:"added"` // bytes that were new to the target
+	// ProvedAt is when the newest verified backup started, and Verification is how it was verified.
+	ProvedAt     *time.Time   `json:"proved_at"`
+	Verification Verification `json:"verification"`
+	Kept         []time.Time  `json:"kept"` // this cluster's backups, newest first
+	State        BackupState  `json:"state"`
+	Reason       string       `json:"reason"`
+	// Warnings are doubts about the newest backup. Only BackupNotVerified affects State.
+	Warnings []BackupWarning `json:"warnings"`
+	// Entries lists the backups of all clusters in the repository, newest first.
+	Entries []BackupEntryStatus `json:"entries"`
 }
 
-// BackupState is how the backups of a volume stand.
+// BackupEntryStatus describes one backup; see BackupEntry.
+type BackupEntryStatus struct {
+	At           time.Time    `json:"at"`
+	Size         int64        `json:"size"`
+	Cluster      string       `json:"cluster"` // "" is this cluster
+	Verification Verification `json:"verification"`
+	KeepUntil    *time.Time   `json:"keep_until"` // null unless the backup is held now
+	Reason       string       `json:"reason,omitempty"`
+	FormerName   string       `json:"former_name,omitempty"`
+	// Restore is the line that restores this backup. Only jaco status backups fills it in.
+	Restore string `json:"restore,omitempty"`
+}
+
+// BackupState summarizes the backups of a volume.
 type BackupState string
 
-// The states of backups. Of several that hold, the first is told.
+// The backup states. If several apply, the first is reported.
 const (
-	BackupFailed   BackupState = "failed"   // the last run made none
-	BackupOverdue  BackupState = "overdue"  // none was made when it was due
-	BackupUnproved BackupState = "unproved" // the last one could not be restored
-	BackupWaits    BackupState = "waits"    // none was due yet
+	BackupFailed   BackupState = "failed"   // the last run failed
+	BackupOverdue  BackupState = "overdue"  // a backup that was due has not been made
+	BackupUnproved BackupState = "unproved" // the last verification failed or could not run
+	BackupWaits    BackupState = "waits"    // no backup has been due yet
 	BackupOK       BackupState = "ok"
 )
 
-// backupPatience is how long after it was due a backup may take before it counts as overdue.
+// backupPatience is how long after its due time a missing backup counts as overdue.
 const backupPatience = time.Hour
 
-// backupStatuses lists the volumes that are to be backed up, and what each voter keeps of the
-// cluster, by deployment and name.
+// backupStatuses describes every volume with x-jaco-backup and each voter's state backups, ordered by
+// deployment and volume.
 func backupStatuses(in StatusInput) []BackupStatus {
 	out := []BackupStatus{}
 	if in.View == nil {
 		return out
 	}
-	for name, a := range in.View.InForce(in.Snapshot.DeploymentStatuses()).Deployments {
+	view := in.View.InForce(in.Snapshot.DeploymentStatuses())
+	for name, a := range view.Deployments {
 		if a.Desired == nil {
 			continue
 		}
 		for i := range a.Desired.Volumes {
 			if v := &a.Desired.Volumes[i]; v.Backup != nil {
-				out = append(out, volumeBackupStatus(in, name, v, a.Desired.EngineVolume(v.Name)))
+				out = append(out, volumeBackupStatus(in, view, name, v, a.Desired.EngineVolume(v.Name)))
 			}
 		}
 	}
@@ -77,8 +96,14 @@ func backupStatuses(in StatusInput) []BackupStatus {
 	return out
 }
 
-func volumeBackupStatus(in StatusInput, deployment string, v *desired.Volume, engine string) BackupStatus {
-	record, _ := in.Snapshot.Backup(deployment, v.Name)
+func volumeBackupStatus(in StatusInput, view *View, deployment string, v *desired.Volume, engine string) BackupStatus {
+	record, found := in.Snapshot.Backup(deployment, v.Name)
+	if !found || !record.Describes(engine) {
+		record = Backup{}
+	}
+	if record.Saved.IsZero() {
+		record.inherit(in, view.BackupNames(in.Snapshot.Backups(), deployment, v.Name)[1:], engine)
+	}
 	record.Deployment, record.Volume, record.Node = deployment, v.Name, ""
 	since := record.Saved
 	if holder := LiveCopy(in.Snapshot.Volumes(), engine); holder != nil {
@@ -87,18 +112,45 @@ func volumeBackupStatus(in StatusInput, deployment string, v *desired.Volume, en
 	return backupStatus(in, &record, v.Backup, since)
 }
 
+// inherit fills in the backups from before a rename, for a volume that has none under its new name yet.
+func (b *Backup) inherit(in StatusInput, formerNames []DataName, engine string) {
+	var newest Backup
+	for _, name := range formerNames {
+		if former, _ := in.Snapshot.Backup(name.Deployment, name.Volume); former.Describes(engine) && former.Saved.After(newest.Saved) {
+			newest = former
+		}
+	}
+	entries := slices.Clone(newest.ListEntries())
+	for i := range entries {
+		entries[i].FormerName = cmp.Or(entries[i].FormerName, DataName{newest.Deployment, newest.Volume}.String())
+	}
+	b.Saved, b.Size, b.Added, b.Proved, b.Unproved, b.Warnings = newest.Saved, newest.Size, newest.Added, newest.Proved, newest.Unproved, newest.Warnings
+	b.SetEntries(entries, in.Now)
+}
+
 func stateBackupStatus(in StatusInput, node string, plan *desired.VolumeBackup) BackupStatus {
 	record, _ := in.Snapshot.Backup(StateBackup, node)
 	record.Deployment, record.Volume, record.Node = StateBackup, node, node
 	return backupStatus(in, &record, plan, record.Saved)
 }
 
-// backupStatus says how the backups of a volume stand, which has what is to be kept since a time.
+// backupStatus converts a record. The first backup after the time since determines whether it is overdue.
 func backupStatus(in StatusInput, record *Backup, plan *desired.VolumeBackup, since time.Time) BackupStatus {
 	s := BackupStatus{
 		Deployment: record.Deployment, Volume: record.Volume, Node: record.Node, Target: cmp.Or(plan.Target, record.Target), Schedule: plan.Schedule.String(), State: BackupOK,
 		BeganAt: known(record.Began), EndedAt: known(record.Ended), SavedAt: known(record.Saved), Size: record.Size, Added: record.Added,
 		ProvedAt: known(record.Proved), Kept: append([]time.Time{}, record.Kept...),
+		Warnings: append([]BackupWarning{}, record.Warnings...), Entries: []BackupEntryStatus{},
+	}
+	for _, e := range record.ListEntries() {
+		entry := BackupEntryStatus{At: e.At, Size: e.Size, Cluster: e.Cluster, Verification: e.Verification, Reason: e.Reason, FormerName: e.FormerName}
+		if e.KeepUntil.After(in.Now) {
+			entry.KeepUntil = known(e.KeepUntil)
+		}
+		if e.Cluster == "" && e.At.Equal(record.Proved) {
+			s.Verification = e.Verification
+		}
+		s.Entries = append(s.Entries, entry)
 	}
 	s.Next = known(plan.Schedule.Next(in.Now))
 	due := plan.Schedule.Last(since, in.Now.Add(-plan.Jitter-backupPatience))
@@ -118,6 +170,8 @@ func backupStatus(in StatusInput, record *Backup, plan *desired.VolumeBackup, si
 		}
 	case record.Unproved != "":
 		s.State, s.Reason = BackupUnproved, record.Unproved
+	case record.Warning(BackupNotVerified) != nil:
+		s.State, s.Reason = BackupUnproved, record.Warning(BackupNotVerified).Message
 	case record.Saved.IsZero():
 		s.State = BackupWaits
 	}
@@ -131,21 +185,30 @@ func latestTime(a, b time.Time) time.Time {
 	return b
 }
 
-// backupWarnings says which volumes have no backup that can be relied on.
+// Doubts returns the warnings that State and Reason do not already report.
+func (s *BackupStatus) Doubts() []BackupWarning {
+	return slices.DeleteFunc(slices.Clone(s.Warnings), func(w BackupWarning) bool { return w.Message == s.Reason })
+}
+
+// backupWarnings returns the status warnings about backups, failures first.
 func backupWarnings(in StatusInput) []string {
-	var out []string
+	var out, doubts []string
 	for _, s := range backupStatuses(in) {
 		if s.State == BackupFailed || s.State == BackupOverdue || s.State == BackupUnproved {
 			last := "there is none"
 			if s.SavedAt != nil {
-				last = "the last one is of " + s.SavedAt.UTC().Format(time.RFC3339)
+				last = "the last one is from " + s.SavedAt.UTC().Format(time.RFC3339)
 			}
 			out = append(out, fmt.Sprintf("backup of %s/%s %s, %s: %s", s.Deployment, s.Volume, s.State, last, s.Reason))
 		}
+		for _, w := range s.Doubts() {
+			doubts = append(doubts, fmt.Sprintf("backup of %s/%s: %s", s.Deployment, s.Volume, w))
+		}
 	}
+	out = append(out, doubts...)
 	const most = 5
 	if more := len(out) - most; more > 0 {
-		out = append(out[:most], fmt.Sprintf("%d more backups need a look: jaco status backups", more))
+		out = append(out[:most], fmt.Sprintf("%d more backup warnings: run jaco status backups", more))
 	}
 	return out
 }

@@ -2,27 +2,37 @@ package notify
 
 import (
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/desired"
 )
 
-// backupFact says when a volume has no backup that can be relied on, and when it has one again.
+// backupFact reports when the backups of a volume fail or get a warning, and when they recover.
 func backupFact(b *cluster.BackupStatus) (fact, bool) {
 	name := b.Deployment + "/" + b.Volume
 	f := fact{subject: "backup/" + name, notice: notice{Kind: desired.NoticeBackup, Deployment: b.Deployment, Node: b.Node}}
 	if b.State == cluster.BackupWaits {
 		return f, false
 	}
+	if b.State == cluster.BackupOK && len(b.Warnings) > 0 {
+		var kinds, texts []string
+		for _, w := range b.Warnings {
+			kinds, texts = append(kinds, string(w.Kind)), append(texts, w.String())
+		}
+		f.value = "warning " + strings.Join(kinds, ",") // the messages change with every backup
+		f.notice.Text = fmt.Sprintf("the backup of %s may not bring its service back: %s", name, strings.Join(texts, "; also, "))
+		return f, true
+	}
 	if b.State == cluster.BackupOK {
-		f.value, f.fine, f.relief = string(b.State), true, true // not each of them is news
+		f.value, f.fine, f.relief = string(b.State), true, true // reported only after a problem
 		f.notice.Text = fmt.Sprintf("%s is backed up again", name)
 		return f, true
 	}
 	last := "there is none"
 	if b.SavedAt != nil {
-		last = "the last one is of " + b.SavedAt.UTC().Format(time.RFC3339)
+		last = "the last one is from " + b.SavedAt.UTC().Format(time.RFC3339)
 	}
 	f.value = string(b.State)
 	f.notice.Text = fmt.Sprintf("the backup of %s is %s, %s: %s", name, b.State, last, b.Reason)

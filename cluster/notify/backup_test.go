@@ -24,3 +24,16 @@ func TestFailoverNotice(t *testing.T) {
 		t.Errorf("got %+v", facts)
 	}
 }
+
+// TestBackupWarningNotice reports a warning once, even though its details change with each backup.
+func TestBackupWarningNotice(t *testing.T) {
+	warned := func(message string) fact {
+		f, _ := backupFact(&cluster.BackupStatus{Deployment: "shop", Volume: "data", State: cluster.BackupOK,
+			Warnings: []cluster.BackupWarning{{Kind: cluster.BackupFilesChanged, Message: message, Remedy: "add pause"}}})
+		return f
+	}
+	first, second := warned("2 files changed"), warned("3 files changed")
+	if first.fine || first.relief || first.value != second.value || !strings.Contains(first.notice.Text, "2 files changed; add pause") {
+		t.Errorf("got %+v, then %+v", first, second)
+	}
+}

@@ -1,8 +1,10 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
 	"io"
+	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -11,32 +13,95 @@ import (
 	"github.com/jaco-sh/jaco/cluster/rpc"
 )
 
-// newBackups is the part for backups.
+// newBackups returns the command "status backups".
 func newBackups(global *globals, flags *statusFlags) *cobra.Command {
-	return newLaterPart(global, flags, "backups", "The backups of volumes, and of the cluster's own state: the newest ones, the last that was restored to prove it, and when the next is due", renderBackups,
-		func(s *cluster.Status) any { return s.Backups })
+	cmd := newLaterPart(global, flags, "backups", "The backups of volumes and of the cluster's own state; with a deployment, each of its backups", renderBackups,
+		func(s *cluster.Status) any { return withRestoreLines(s.Backups) })
+	cmd.Use, cmd.Args = "backups [DEPLOYMENT]", usageArgs(cobra.MaximumNArgs(1))
+	summarize := cmd.RunE
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		if len(args) == 0 {
+			return summarize(cmd, args)
+		}
+		if flags.watch || flags.wait || flags.exitCode || flags.revision != "" {
+			return usagef("status backups %s takes no flag but --output", args[0])
+		}
+		if err := checkOutput(flags.output); err != nil {
+			return err
+		}
+		return withClient(global, func(client *rpc.Client) error {
+			status, err := client.Status(cmd.Context())
+			if err != nil {
+				return err
+			}
+			return listBackups(cmd.OutOrStdout(), status, args[0], flags.output)
+		})
+	}
+	return cmd
 }
 
-// renderBackups prints a line for each volume; with wide also what can be restored.
-func renderBackups(out io.Writer, status *cluster.Status, wide bool) error {
-	if len(status.Backups) == 0 {
-		_, err := fmt.Fprintln(out, "No backup: a volume has them by `x-jaco-backup` in its compose file, the cluster's own state by `backup.cluster` in cluster.yaml (docs/backup.md).")
+// withRestoreLines fills in the restore line of each backup.
+func withRestoreLines(volumes []cluster.BackupStatus) []cluster.BackupStatus {
+	for i := range volumes {
+		for k := range volumes[i].Entries {
+			e := &volumes[i].Entries[k]
+			e.Restore = restoreLine(&volumes[i], e.At, e.Cluster)
+		}
+	}
+	return volumes
+}
+
+// restoreLine returns the compose line, or for the cluster's state the command, that restores a backup.
+func restoreLine(b *cluster.BackupStatus, at time.Time, clusterID string) string {
+	minute := at.UTC().Format(rpc.MinuteFormat)
+	switch {
+	case b.Deployment == cluster.StateBackup && clusterID != "":
+		return "jaco bootstrap restore --before " + minute + " --cluster " + clusterID + " --target FILE"
+	case b.Deployment == cluster.StateBackup:
+		return "jaco bootstrap restore --before " + minute + " --target FILE"
+	case clusterID != "":
+		return fmt.Sprintf("x-jaco-restore: {backup: %q, from: %s, cluster: %q}", minute, b.Target, clusterID)
+	}
+	return fmt.Sprintf("x-jaco-restore: {backup: %q, from: %s}", minute, b.Target)
+}
+
+// listBackups prints every backup of one deployment.
+func listBackups(out io.Writer, status *cluster.Status, deployment, format string) error {
+	volumes := withRestoreLines(slices.DeleteFunc(status.Backups, func(b cluster.BackupStatus) bool { return b.Deployment != deployment }))
+	if len(volumes) == 0 {
+		if _, err := selectTarget(status, target{deployment: deployment}); err != nil && deployment != cluster.StateBackup {
+			return err
+		}
+		volumes = []cluster.BackupStatus{}
+	}
+	if encoded, err := encodeOutput(out, format, volumes); encoded {
 		return err
 	}
-	t := newTable(out, "VOLUME", "NODE", "TO", "STATE", "LAST", "TOOK", "SIZE", "ADDED", "PROVED", "NEXT", "REASON")
-	for i := range status.Backups {
-		b := &status.Backups[i]
-		took, size, added := "", "", ""
-		if b.BeganAt != nil && b.EndedAt != nil {
-			took = b.EndedAt.Sub(*b.BeganAt).Round(time.Second).String()
-		}
-		if b.SavedAt != nil {
-			size, added = sizeText(&b.Size), sizeText(&b.Added)
-		}
-		t.add(text(b.Deployment+"/"+b.Volume), text(b.Node), text(b.Target), text(string(b.State)), text(timeText(b.SavedAt)), text(took),
-			text(size), text(added), text(timeText(b.ProvedAt)), text(timeText(b.Next)), reasonCell(b.Reason, wide))
+	if err := renderBackupSummary(out, volumes, format == "wide"); err != nil {
+		return err
 	}
-	if err := t.flush(); err != nil || !wide {
+	if !slices.ContainsFunc(volumes, func(b cluster.BackupStatus) bool { return len(b.Entries) > 0 }) {
+		return nil
+	}
+	fmt.Fprintln(out)
+	t := newTable(out, "VOLUME", "TIME", "SIZE", "CLUSTER", "VERIFICATION", "HELD UNTIL", "REASON", "RESTORE")
+	for i := range volumes {
+		b := &volumes[i]
+		for _, e := range b.Entries {
+			size := "" // unknown in the records of earlier releases
+			if e.Size > 0 {
+				size = sizeText(&e.Size)
+			}
+			t.add(text(cmp.Or(e.FormerName, b.Deployment+"/"+b.Volume)), text(timeText(&e.At)), text(size), text(cmp.Or(e.Cluster, "this")),
+				text(e.Verification.Describe()), text(timeText(e.KeepUntil)), text(e.Reason), text(e.Restore))
+		}
+	}
+	return t.flush()
+}
+
+// renderBackups prints one line per volume, and with wide also the restore lines.
+func renderBackups(out io.Writer, status *cluster.Status, wide bool) error {
+	if err := renderBackupSummary(out, status.Backups, wide); err != nil || !wide {
 		return err
 	}
 	for i := range status.Backups {
@@ -45,11 +110,47 @@ func renderBackups(out io.Writer, status *cluster.Status, wide bool) error {
 			if k == 0 {
 				fmt.Fprintf(out, "\n%s/%s can be restored as of:\n", b.Deployment, b.Volume)
 			}
-			line := fmt.Sprintf("x-jaco-restore: {backup: %q, from: %s}", at.UTC().Format(rpc.MinuteFormat), b.Target)
-			if b.Deployment == cluster.StateBackup {
-				line = "jaco bootstrap restore --before " + at.UTC().Format(rpc.MinuteFormat) + " --target FILE"
+			line := restoreLine(b, at, "")
+			if slices.ContainsFunc(b.Entries, func(e cluster.BackupEntryStatus) bool {
+				return e.Cluster == "" && e.At.Equal(at) && e.Verification == cluster.VerificationFailed
+			}) {
+				line += "  # failed verification"
 			}
 			fmt.Fprintln(out, "  "+line)
+		}
+	}
+	return nil
+}
+
+// renderBackupSummary prints one line per volume, followed by the warnings.
+func renderBackupSummary(out io.Writer, volumes []cluster.BackupStatus, wide bool) error {
+	if len(volumes) == 0 {
+		_, err := fmt.Fprintln(out, "No backups are configured: add `x-jaco-backup` to a volume, or `backup.cluster` to cluster.yaml (docs/backup.md).")
+		return err
+	}
+	t := newTable(out, "VOLUME", "NODE", "TO", "STATE", "LAST", "TOOK", "SIZE", "ADDED", "VERIFIED", "NEXT", "REASON")
+	for i := range volumes {
+		b := &volumes[i]
+		took, size, added, verified := "", "", "", timeText(b.ProvedAt)
+		if b.BeganAt != nil && b.EndedAt != nil {
+			took = b.EndedAt.Sub(*b.BeganAt).Round(time.Second).String()
+		}
+		if b.SavedAt != nil {
+			size, added = sizeText(&b.Size), sizeText(&b.Added)
+		}
+		if b.Verification.Passed() {
+			verified += " (" + b.Verification.Describe() + ")"
+		}
+		t.add(text(b.Deployment+"/"+b.Volume), text(b.Node), text(b.Target), text(string(b.State)), text(timeText(b.SavedAt)), text(took),
+			text(size), text(added), text(verified), text(timeText(b.Next)), reasonCell(b.Reason, wide))
+	}
+	if err := t.flush(); err != nil {
+		return err
+	}
+	for i := range volumes {
+		b := &volumes[i]
+		for _, w := range b.Doubts() {
+			fmt.Fprintln(out, text(fmt.Sprintf("warning: %s/%s: %s", b.Deployment, b.Volume, w)).text)
 		}
 	}
 	return nil

@@ -17,7 +17,13 @@ func withBackups(s *cluster.Status) {
 		{
 			Deployment: "shop", Volume: "data", Node: "node-1", Target: "main", Schedule: "15 * * * * UTC", Next: at(15 * time.Minute), State: cluster.BackupOK,
 			BeganAt: at(-45 * time.Minute), EndedAt: at(-44 * time.Minute), SavedAt: at(-45 * time.Minute), Size: 1610612736, Added: 12 << 20, ProvedAt: at(-45 * time.Minute),
-			Kept: []time.Time{*at(-45 * time.Minute), *at(-105 * time.Minute)},
+			Kept: []time.Time{*at(-45 * time.Minute), *at(-105 * time.Minute)}, Verification: cluster.VerifiedChecked,
+			Warnings: []cluster.BackupWarning{{Kind: cluster.BackupShrank, Message: "the backup shrank\x1b[2J", Remedy: "restore an earlier one"}},
+			Entries: []cluster.BackupEntryStatus{
+				{At: *at(-45 * time.Minute), Size: 1610612736, Verification: cluster.VerifiedChecked, KeepUntil: at(48 * time.Hour), Reason: "before update"},
+				{At: *at(-50 * time.Minute), Size: 1 << 20, Cluster: "0123456789abcdef", Verification: cluster.VerifiedReadBack},
+				{At: *at(-105 * time.Minute), Size: 4 << 30, Verification: cluster.VerificationFailed, FormerName: "store/data"},
+			},
 		},
 		{Deployment: "shop", Volume: "files", Target: "nas", Schedule: "0 3 * * * UTC", Next: at(15 * time.Hour), State: cluster.BackupFailed, Reason: "target nas: the target is full\x1b[2J", Kept: []time.Time{}},
 	}

@@ -77,7 +77,8 @@ func example(t testing.TB) *source {
 	}
 	at := noon.Add(-time.Hour)
 	s.status.Jobs = []cluster.JobStatus{{Deployment: "shop", Job: "report", Schedule: []string{"0 2 * * * UTC"}, Next: &at, Runs: []cluster.RunStatus{{ID: "x", Due: &at, Phase: cluster.Complete, Node: "node-1", StartedAt: &at, EndedAt: &at}}}}
-	s.status.Backups = []cluster.BackupStatus{{Deployment: "shop", Volume: "data", Target: "main", State: cluster.BackupOK, SavedAt: &at, ProvedAt: &at, Next: &at, Size: 5 << 30}}
+	s.status.Backups = []cluster.BackupStatus{{Deployment: "shop", Volume: "data", Target: "main", State: cluster.BackupOK, SavedAt: &at, ProvedAt: &at, Next: &at, Size: 5 << 30,
+		Verification: cluster.VerifiedReadBack, Warnings: []cluster.BackupWarning{{Kind: cluster.BackupShrank, Message: "it shrank", Remedy: "restore it"}}}}
 	s.records = []cluster.AuditRecord{{Number: 7, Time: at, Type: "converged", Actor: "node-1", Deployment: "shop", Message: "runs whole and healthy"}}
 	commit := signing.Hash{0xb2}
 	signed := []signing.Approval{{Signer: "alice", Key: "SHA256:key"}, {Signer: "bob", Key: "SHA256:key"}}
@@ -133,7 +134,7 @@ func TestPages(t *testing.T) {
 		"/deployments/shop": {"Give the shop more room", "environment.LOG_LEVEL", "shop.example.com", "runs whole and healthy", "report", "5 GiB"},
 		"/nodes":            {"node-2", "0.25"},
 		"/routes":           {"shop.example.com", "ACME"},
-		"/data":             {"jaco_shop_data", "proved", "60 min ago"},
+		"/data":             {"jaco_shop_data", "read back", "it shrank; restore it", "60 min ago"},
 		"/jobs":             {"report", "0 2 * * * UTC", "Complete"},
 		"/audit?type=x":     {`name="type" value="x"`, "converged"},
 	} {

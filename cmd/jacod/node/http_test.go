@@ -26,7 +26,8 @@ func metricsStatus() *cluster.Status {
 	at := noTime.AddDate(2026, 0, 0)
 	return &cluster.Status{
 		Backups: []cluster.BackupStatus{
-			{Deployment: "shop", Volume: "data", State: cluster.BackupOK, SavedAt: &at, ProvedAt: &at, Size: 5},
+			{Deployment: "shop", Volume: "data", State: cluster.BackupOK, SavedAt: &at, ProvedAt: &at, Size: 5, Verification: cluster.VerifiedReadBack,
+				Warnings: []cluster.BackupWarning{{Kind: cluster.BackupShrank}}},
 			{Deployment: "shop", Volume: "files", State: cluster.BackupFailed},
 		},
 		Cluster: cluster.ClusterStatus{Node: "n1", Leader: "n1", Term: 3, Index: 42, Nodes: 2, Ready: 1},
@@ -125,11 +126,13 @@ func TestMetrics(t *testing.T) {
 	if code != http.StatusOK || !strings.Contains(text, "go_goroutines") {
 		t.Errorf("/metrics answers %d without the runtime's own", code)
 	}
-	want := `jaco_backup_ok{deployment="shop",volume="data"} 1
+	want := `jaco_backup_checked{deployment="shop",volume="data"} 0
+jaco_backup_ok{deployment="shop",volume="data"} 1
 jaco_backup_ok{deployment="shop",volume="files"} 0
 jaco_backup_proved_timestamp_seconds{deployment="shop",volume="data"} 1.7987616e+09
 jaco_backup_saved_timestamp_seconds{deployment="shop",volume="data"} 1.7987616e+09
 jaco_backup_size_bytes{deployment="shop",volume="data"} 5
+jaco_backup_warning{deployment="shop",kind="shrank",volume="data"} 1
 jaco_certificate_expires_timestamp_seconds{domain="a.example",issuer="Test CA"} 1.7987616e+09
 jaco_certificate_expires_timestamp_seconds{domain="b.example",issuer="Test CA"} 1.7987616e+09
 jaco_certificate_problem{domain="b.example",state="expiring"} 1

@@ -38,10 +38,12 @@ var (
 	descPeerBroken    = describe("mesh_peer_broken", "1 when something is wrong with the connection to a peer.", "peer")
 	descCertificate   = describe("certificate_expires_timestamp_seconds", "When a route's certificate expires.", "domain", "issuer")
 	descNoCertificate = describe("certificate_problem", "1 when a route has no certificate, or one that should have been renewed.", "domain", "state")
-	descBackup        = describe("backup_ok", "1 when the volume's last backup was made when it was due, and nothing is wrong with it.", "deployment", "volume")
-	descBackupSaved   = describe("backup_saved_timestamp_seconds", "When the newest backup of the volume was begun.", "deployment", "volume")
-	descBackupProved  = describe("backup_proved_timestamp_seconds", "When the newest backup was begun that was restored and found right.", "deployment", "volume")
-	descBackupBytes   = describe("backup_size_bytes", "What the newest backup holds.", "deployment", "volume")
+	descBackup        = describe("backup_ok", "1 when the volume's backup state is ok.", "deployment", "volume")
+	descBackupSaved   = describe("backup_saved_timestamp_seconds", "When the newest backup of the volume started.", "deployment", "volume")
+	descBackupProved  = describe("backup_proved_timestamp_seconds", "When the newest verified backup of the volume started.", "deployment", "volume")
+	descBackupChecked = describe("backup_checked", "1 when the service was started and checked on the newest verified backup, 0 when it was only read back.", "deployment", "volume")
+	descBackupWarning = describe("backup_warning", "1 for each kind of warning about the newest backup.", "deployment", "volume", "kind")
+	descBackupBytes   = describe("backup_size_bytes", "The size of the newest backup.", "deployment", "volume")
 	descReplicas      = describe("replicas", "The number of replicas in a phase.", "deployment", "service", "phase")
 )
 
@@ -116,6 +118,14 @@ func (c *statusCollector) collectBackups(s *cluster.Status, gauge func(*promethe
 		}
 		if b.ProvedAt != nil {
 			gauge(descBackupProved, float64(b.ProvedAt.Unix()), b.Deployment, b.Volume)
+			gauge(descBackupChecked, truth(b.Verification == cluster.VerifiedChecked), b.Deployment, b.Volume)
+		}
+		seen := map[cluster.BackupWarningKind]bool{} // a duplicate series would fail the whole scrape
+		for _, w := range b.Warnings {
+			if !seen[w.Kind] {
+				seen[w.Kind] = true
+				gauge(descBackupWarning, 1, b.Deployment, b.Volume, string(w.Kind))
+			}
 		}
 	}
 }

@@ -4791,8 +4791,10 @@ type Backup struct {
 	// From format 9 on: the backups in the repository, newest first.
 	Entries []*BackupEntry `protobuf:"bytes,17,rep,name=entries,proto3" json:"entries,omitempty"`
 	// From format 9 on: the identity of the repository, and a fingerprint of its location.
-	Repository    string `protobuf:"bytes,18,opt,name=repository,proto3" json:"repository,omitempty"`
-	Place         string `protobuf:"bytes,19,opt,name=place,proto3" json:"place,omitempty"`
+	Repository string `protobuf:"bytes,18,opt,name=repository,proto3" json:"repository,omitempty"`
+	Place      string `protobuf:"bytes,19,opt,name=place,proto3" json:"place,omitempty"`
+	// From format 9 on: doubts about the newest backup.
+	Warnings      []*BackupWarning `protobuf:"bytes,20,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4960,24 +4962,111 @@ func (x *Backup) GetPlace() string {
 	return ""
 }
 
+func (x *Backup) GetWarnings() []*BackupWarning {
+	if x != nil {
+		return x.Warnings
+	}
+	return nil
+}
+
+// BackupWarning explains why a backup may not bring its service back.
+type BackupWarning struct {
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Kind    string                 `protobuf:"bytes,1,opt,name=kind,proto3" json:"kind,omitempty"`
+	Message string                 `protobuf:"bytes,2,opt,name=message,proto3" json:"message,omitempty"`
+	Remedy  string                 `protobuf:"bytes,3,opt,name=remedy,proto3" json:"remedy,omitempty"`
+	Path    string                 `protobuf:"bytes,4,opt,name=path,proto3" json:"path,omitempty"`
+	// For a backup that shrank: the time of the larger backup.
+	Baseline      *timestamppb.Timestamp `protobuf:"bytes,5,opt,name=baseline,proto3" json:"baseline,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *BackupWarning) Reset() {
+	*x = BackupWarning{}
+	mi := &file_jaco_v1_log_proto_msgTypes[51]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *BackupWarning) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*BackupWarning) ProtoMessage() {}
+
+func (x *BackupWarning) ProtoReflect() protoreflect.Message {
+	mi := &file_jaco_v1_log_proto_msgTypes[51]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use BackupWarning.ProtoReflect.Descriptor instead.
+func (*BackupWarning) Descriptor() ([]byte, []int) {
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{51}
+}
+
+func (x *BackupWarning) GetKind() string {
+	if x != nil {
+		return x.Kind
+	}
+	return ""
+}
+
+func (x *BackupWarning) GetMessage() string {
+	if x != nil {
+		return x.Message
+	}
+	return ""
+}
+
+func (x *BackupWarning) GetRemedy() string {
+	if x != nil {
+		return x.Remedy
+	}
+	return ""
+}
+
+func (x *BackupWarning) GetPath() string {
+	if x != nil {
+		return x.Path
+	}
+	return ""
+}
+
+func (x *BackupWarning) GetBaseline() *timestamppb.Timestamp {
+	if x != nil {
+		return x.Baseline
+	}
+	return nil
+}
+
 // BackupEntry describes one backup in a repository.
 type BackupEntry struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	At    *timestamppb.Timestamp `protobuf:"bytes,1,opt,name=at,proto3" json:"at,omitempty"`
 	Size  int64                  `protobuf:"varint,2,opt,name=size,proto3" json:"size,omitempty"`
 	// Empty for this cluster.
-	Cluster       string                 `protobuf:"bytes,3,opt,name=cluster,proto3" json:"cluster,omitempty"`
-	Branch        uint64                 `protobuf:"varint,4,opt,name=branch,proto3" json:"branch,omitempty"`
-	Verification  string                 `protobuf:"bytes,5,opt,name=verification,proto3" json:"verification,omitempty"`
-	KeepUntil     *timestamppb.Timestamp `protobuf:"bytes,6,opt,name=keep_until,json=keepUntil,proto3" json:"keep_until,omitempty"`
-	Reason        string                 `protobuf:"bytes,7,opt,name=reason,proto3" json:"reason,omitempty"`
+	Cluster      string                 `protobuf:"bytes,3,opt,name=cluster,proto3" json:"cluster,omitempty"`
+	Branch       uint64                 `protobuf:"varint,4,opt,name=branch,proto3" json:"branch,omitempty"`
+	Verification string                 `protobuf:"bytes,5,opt,name=verification,proto3" json:"verification,omitempty"`
+	KeepUntil    *timestamppb.Timestamp `protobuf:"bytes,6,opt,name=keep_until,json=keepUntil,proto3" json:"keep_until,omitempty"`
+	Reason       string                 `protobuf:"bytes,7,opt,name=reason,proto3" json:"reason,omitempty"`
+	// DEPLOYMENT/VOLUME, for a backup from before a rename.
+	FormerName    string `protobuf:"bytes,8,opt,name=former_name,json=formerName,proto3" json:"former_name,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *BackupEntry) Reset() {
 	*x = BackupEntry{}
-	mi := &file_jaco_v1_log_proto_msgTypes[51]
+	mi := &file_jaco_v1_log_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4989,7 +5078,7 @@ func (x *BackupEntry) String() string {
 func (*BackupEntry) ProtoMessage() {}
 
 func (x *BackupEntry) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[51]
+	mi := &file_jaco_v1_log_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5002,7 +5091,7 @@ func (x *BackupEntry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupEntry.ProtoReflect.Descriptor instead.
 func (*BackupEntry) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{51}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *BackupEntry) GetAt() *timestamppb.Timestamp {
@@ -5054,6 +5143,13 @@ func (x *BackupEntry) GetReason() string {
 	return ""
 }
 
+func (x *BackupEntry) GetFormerName() string {
+	if x != nil {
+		return x.FormerName
+	}
+	return ""
+}
+
 type Service struct {
 	state       protoimpl.MessageState `protogen:"open.v1"`
 	Deployment  string                 `protobuf:"bytes,1,opt,name=deployment,proto3" json:"deployment,omitempty"`
@@ -5073,7 +5169,7 @@ type Service struct {
 
 func (x *Service) Reset() {
 	*x = Service{}
-	mi := &file_jaco_v1_log_proto_msgTypes[52]
+	mi := &file_jaco_v1_log_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5085,7 +5181,7 @@ func (x *Service) String() string {
 func (*Service) ProtoMessage() {}
 
 func (x *Service) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[52]
+	mi := &file_jaco_v1_log_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5098,7 +5194,7 @@ func (x *Service) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Service.ProtoReflect.Descriptor instead.
 func (*Service) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{52}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *Service) GetDeployment() string {
@@ -5179,7 +5275,7 @@ type Rollout struct {
 
 func (x *Rollout) Reset() {
 	*x = Rollout{}
-	mi := &file_jaco_v1_log_proto_msgTypes[53]
+	mi := &file_jaco_v1_log_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5191,7 +5287,7 @@ func (x *Rollout) String() string {
 func (*Rollout) ProtoMessage() {}
 
 func (x *Rollout) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[53]
+	mi := &file_jaco_v1_log_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5204,7 +5300,7 @@ func (x *Rollout) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Rollout.ProtoReflect.Descriptor instead.
 func (*Rollout) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{53}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *Rollout) GetState() string {
@@ -5266,7 +5362,7 @@ type ServiceKey struct {
 
 func (x *ServiceKey) Reset() {
 	*x = ServiceKey{}
-	mi := &file_jaco_v1_log_proto_msgTypes[54]
+	mi := &file_jaco_v1_log_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5278,7 +5374,7 @@ func (x *ServiceKey) String() string {
 func (*ServiceKey) ProtoMessage() {}
 
 func (x *ServiceKey) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[54]
+	mi := &file_jaco_v1_log_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5291,7 +5387,7 @@ func (x *ServiceKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ServiceKey.ProtoReflect.Descriptor instead.
 func (*ServiceKey) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{54}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *ServiceKey) GetDeployment() string {
@@ -5324,7 +5420,7 @@ type DeploymentStatus struct {
 
 func (x *DeploymentStatus) Reset() {
 	*x = DeploymentStatus{}
-	mi := &file_jaco_v1_log_proto_msgTypes[55]
+	mi := &file_jaco_v1_log_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5336,7 +5432,7 @@ func (x *DeploymentStatus) String() string {
 func (*DeploymentStatus) ProtoMessage() {}
 
 func (x *DeploymentStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[55]
+	mi := &file_jaco_v1_log_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5349,7 +5445,7 @@ func (x *DeploymentStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeploymentStatus.ProtoReflect.Descriptor instead.
 func (*DeploymentStatus) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{55}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *DeploymentStatus) GetName() string {
@@ -5412,7 +5508,7 @@ type Expectation struct {
 
 func (x *Expectation) Reset() {
 	*x = Expectation{}
-	mi := &file_jaco_v1_log_proto_msgTypes[56]
+	mi := &file_jaco_v1_log_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5424,7 +5520,7 @@ func (x *Expectation) String() string {
 func (*Expectation) ProtoMessage() {}
 
 func (x *Expectation) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[56]
+	mi := &file_jaco_v1_log_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5437,7 +5533,7 @@ func (x *Expectation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Expectation.ProtoReflect.Descriptor instead.
 func (*Expectation) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{56}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *Expectation) GetKind() ExpectKind {
@@ -5481,7 +5577,7 @@ type ReplicaReport struct {
 
 func (x *ReplicaReport) Reset() {
 	*x = ReplicaReport{}
-	mi := &file_jaco_v1_log_proto_msgTypes[57]
+	mi := &file_jaco_v1_log_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5493,7 +5589,7 @@ func (x *ReplicaReport) String() string {
 func (*ReplicaReport) ProtoMessage() {}
 
 func (x *ReplicaReport) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[57]
+	mi := &file_jaco_v1_log_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5506,7 +5602,7 @@ func (x *ReplicaReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplicaReport.ProtoReflect.Descriptor instead.
 func (*ReplicaReport) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{57}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *ReplicaReport) GetId() string {
@@ -5601,7 +5697,7 @@ type Event struct {
 
 func (x *Event) Reset() {
 	*x = Event{}
-	mi := &file_jaco_v1_log_proto_msgTypes[58]
+	mi := &file_jaco_v1_log_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5613,7 +5709,7 @@ func (x *Event) String() string {
 func (*Event) ProtoMessage() {}
 
 func (x *Event) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[58]
+	mi := &file_jaco_v1_log_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5626,7 +5722,7 @@ func (x *Event) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Event.ProtoReflect.Descriptor instead.
 func (*Event) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{58}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *Event) GetType() string {
@@ -5690,7 +5786,7 @@ type SealedItem struct {
 
 func (x *SealedItem) Reset() {
 	*x = SealedItem{}
-	mi := &file_jaco_v1_log_proto_msgTypes[59]
+	mi := &file_jaco_v1_log_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5702,7 +5798,7 @@ func (x *SealedItem) String() string {
 func (*SealedItem) ProtoMessage() {}
 
 func (x *SealedItem) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[59]
+	mi := &file_jaco_v1_log_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5715,7 +5811,7 @@ func (x *SealedItem) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SealedItem.ProtoReflect.Descriptor instead.
 func (*SealedItem) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{59}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *SealedItem) GetName() string {
@@ -5765,7 +5861,7 @@ type CertificateValue struct {
 
 func (x *CertificateValue) Reset() {
 	*x = CertificateValue{}
-	mi := &file_jaco_v1_log_proto_msgTypes[60]
+	mi := &file_jaco_v1_log_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5777,7 +5873,7 @@ func (x *CertificateValue) String() string {
 func (*CertificateValue) ProtoMessage() {}
 
 func (x *CertificateValue) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[60]
+	mi := &file_jaco_v1_log_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5790,7 +5886,7 @@ func (x *CertificateValue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CertificateValue.ProtoReflect.Descriptor instead.
 func (*CertificateValue) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{60}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *CertificateValue) GetKey() string {
@@ -5873,7 +5969,7 @@ type CertificateNote struct {
 
 func (x *CertificateNote) Reset() {
 	*x = CertificateNote{}
-	mi := &file_jaco_v1_log_proto_msgTypes[61]
+	mi := &file_jaco_v1_log_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5885,7 +5981,7 @@ func (x *CertificateNote) String() string {
 func (*CertificateNote) ProtoMessage() {}
 
 func (x *CertificateNote) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[61]
+	mi := &file_jaco_v1_log_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5898,7 +5994,7 @@ func (x *CertificateNote) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CertificateNote.ProtoReflect.Descriptor instead.
 func (*CertificateNote) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{61}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *CertificateNote) GetIssuer() string {
@@ -5957,7 +6053,7 @@ type CertificateLock struct {
 
 func (x *CertificateLock) Reset() {
 	*x = CertificateLock{}
-	mi := &file_jaco_v1_log_proto_msgTypes[62]
+	mi := &file_jaco_v1_log_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5969,7 +6065,7 @@ func (x *CertificateLock) String() string {
 func (*CertificateLock) ProtoMessage() {}
 
 func (x *CertificateLock) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[62]
+	mi := &file_jaco_v1_log_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5982,7 +6078,7 @@ func (x *CertificateLock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CertificateLock.ProtoReflect.Descriptor instead.
 func (*CertificateLock) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{62}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *CertificateLock) GetName() string {
@@ -6039,7 +6135,7 @@ type CertificateWriter struct {
 
 func (x *CertificateWriter) Reset() {
 	*x = CertificateWriter{}
-	mi := &file_jaco_v1_log_proto_msgTypes[63]
+	mi := &file_jaco_v1_log_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6051,7 +6147,7 @@ func (x *CertificateWriter) String() string {
 func (*CertificateWriter) ProtoMessage() {}
 
 func (x *CertificateWriter) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[63]
+	mi := &file_jaco_v1_log_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6064,7 +6160,7 @@ func (x *CertificateWriter) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CertificateWriter.ProtoReflect.Descriptor instead.
 func (*CertificateWriter) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{63}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *CertificateWriter) GetNode() string {
@@ -6093,7 +6189,7 @@ type Inventory struct {
 
 func (x *Inventory) Reset() {
 	*x = Inventory{}
-	mi := &file_jaco_v1_log_proto_msgTypes[64]
+	mi := &file_jaco_v1_log_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6105,7 +6201,7 @@ func (x *Inventory) String() string {
 func (*Inventory) ProtoMessage() {}
 
 func (x *Inventory) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[64]
+	mi := &file_jaco_v1_log_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6118,7 +6214,7 @@ func (x *Inventory) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Inventory.ProtoReflect.Descriptor instead.
 func (*Inventory) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{64}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *Inventory) GetNode() string {
@@ -6155,7 +6251,7 @@ type SnapshotHead struct {
 
 func (x *SnapshotHead) Reset() {
 	*x = SnapshotHead{}
-	mi := &file_jaco_v1_log_proto_msgTypes[65]
+	mi := &file_jaco_v1_log_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6167,7 +6263,7 @@ func (x *SnapshotHead) String() string {
 func (*SnapshotHead) ProtoMessage() {}
 
 func (x *SnapshotHead) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[65]
+	mi := &file_jaco_v1_log_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6180,7 +6276,7 @@ func (x *SnapshotHead) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotHead.ProtoReflect.Descriptor instead.
 func (*SnapshotHead) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{65}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *SnapshotHead) GetIndex() uint64 {
@@ -6224,7 +6320,7 @@ type AuditSegment struct {
 
 func (x *AuditSegment) Reset() {
 	*x = AuditSegment{}
-	mi := &file_jaco_v1_log_proto_msgTypes[66]
+	mi := &file_jaco_v1_log_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6236,7 +6332,7 @@ func (x *AuditSegment) String() string {
 func (*AuditSegment) ProtoMessage() {}
 
 func (x *AuditSegment) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[66]
+	mi := &file_jaco_v1_log_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6249,7 +6345,7 @@ func (x *AuditSegment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuditSegment.ProtoReflect.Descriptor instead.
 func (*AuditSegment) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{66}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *AuditSegment) GetFirst() uint64 {
@@ -6702,7 +6798,7 @@ const file_jaco_v1_log_proto_rawDesc = "" +
 	"\fReportBackup\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x16\n" +
 	"\x06engine\x18\x02 \x01(\tR\x06engine\x12'\n" +
-	"\x06backup\x18\x03 \x01(\v2\x0f.jaco.v1.BackupR\x06backup\"\x8a\x05\n" +
+	"\x06backup\x18\x03 \x01(\v2\x0f.jaco.v1.BackupR\x06backup\"\xbe\x05\n" +
 	"\x06Backup\x12\x1e\n" +
 	"\n" +
 	"deployment\x18\x01 \x01(\tR\n" +
@@ -6727,7 +6823,14 @@ const file_jaco_v1_log_proto_rawDesc = "" +
 	"\n" +
 	"repository\x18\x12 \x01(\tR\n" +
 	"repository\x12\x14\n" +
-	"\x05place\x18\x13 \x01(\tR\x05place\"\xf6\x01\n" +
+	"\x05place\x18\x13 \x01(\tR\x05place\x122\n" +
+	"\bwarnings\x18\x14 \x03(\v2\x16.jaco.v1.BackupWarningR\bwarnings\"\xa1\x01\n" +
+	"\rBackupWarning\x12\x12\n" +
+	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x18\n" +
+	"\amessage\x18\x02 \x01(\tR\amessage\x12\x16\n" +
+	"\x06remedy\x18\x03 \x01(\tR\x06remedy\x12\x12\n" +
+	"\x04path\x18\x04 \x01(\tR\x04path\x126\n" +
+	"\bbaseline\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\bbaseline\"\x97\x02\n" +
 	"\vBackupEntry\x12*\n" +
 	"\x02at\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\x02at\x12\x12\n" +
 	"\x04size\x18\x02 \x01(\x03R\x04size\x12\x18\n" +
@@ -6736,7 +6839,9 @@ const file_jaco_v1_log_proto_rawDesc = "" +
 	"\fverification\x18\x05 \x01(\tR\fverification\x129\n" +
 	"\n" +
 	"keep_until\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\tkeepUntil\x12\x16\n" +
-	"\x06reason\x18\a \x01(\tR\x06reason\"\xba\x02\n" +
+	"\x06reason\x18\a \x01(\tR\x06reason\x12\x1f\n" +
+	"\vformer_name\x18\b \x01(\tR\n" +
+	"formerName\"\xba\x02\n" +
 	"\aService\x12\x1e\n" +
 	"\n" +
 	"deployment\x18\x01 \x01(\tR\n" +
@@ -6905,7 +7010,7 @@ func file_jaco_v1_log_proto_rawDescGZIP() []byte {
 }
 
 var file_jaco_v1_log_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_jaco_v1_log_proto_msgTypes = make([]protoimpl.MessageInfo, 67)
+var file_jaco_v1_log_proto_msgTypes = make([]protoimpl.MessageInfo, 68)
 var file_jaco_v1_log_proto_goTypes = []any{
 	(ObjectType)(0),               // 0: jaco.v1.ObjectType
 	(Phase)(0),                    // 1: jaco.v1.Phase
@@ -6961,26 +7066,27 @@ var file_jaco_v1_log_proto_goTypes = []any{
 	(*BackupResult)(nil),          // 51: jaco.v1.BackupResult
 	(*ReportBackup)(nil),          // 52: jaco.v1.ReportBackup
 	(*Backup)(nil),                // 53: jaco.v1.Backup
-	(*BackupEntry)(nil),           // 54: jaco.v1.BackupEntry
-	(*Service)(nil),               // 55: jaco.v1.Service
-	(*Rollout)(nil),               // 56: jaco.v1.Rollout
-	(*ServiceKey)(nil),            // 57: jaco.v1.ServiceKey
-	(*DeploymentStatus)(nil),      // 58: jaco.v1.DeploymentStatus
-	(*Expectation)(nil),           // 59: jaco.v1.Expectation
-	(*ReplicaReport)(nil),         // 60: jaco.v1.ReplicaReport
-	(*Event)(nil),                 // 61: jaco.v1.Event
-	(*SealedItem)(nil),            // 62: jaco.v1.SealedItem
-	(*CertificateValue)(nil),      // 63: jaco.v1.CertificateValue
-	(*CertificateNote)(nil),       // 64: jaco.v1.CertificateNote
-	(*CertificateLock)(nil),       // 65: jaco.v1.CertificateLock
-	(*CertificateWriter)(nil),     // 66: jaco.v1.CertificateWriter
-	(*Inventory)(nil),             // 67: jaco.v1.Inventory
-	(*SnapshotHead)(nil),          // 68: jaco.v1.SnapshotHead
-	(*AuditSegment)(nil),          // 69: jaco.v1.AuditSegment
-	(*timestamppb.Timestamp)(nil), // 70: google.protobuf.Timestamp
+	(*BackupWarning)(nil),         // 54: jaco.v1.BackupWarning
+	(*BackupEntry)(nil),           // 55: jaco.v1.BackupEntry
+	(*Service)(nil),               // 56: jaco.v1.Service
+	(*Rollout)(nil),               // 57: jaco.v1.Rollout
+	(*ServiceKey)(nil),            // 58: jaco.v1.ServiceKey
+	(*DeploymentStatus)(nil),      // 59: jaco.v1.DeploymentStatus
+	(*Expectation)(nil),           // 60: jaco.v1.Expectation
+	(*ReplicaReport)(nil),         // 61: jaco.v1.ReplicaReport
+	(*Event)(nil),                 // 62: jaco.v1.Event
+	(*SealedItem)(nil),            // 63: jaco.v1.SealedItem
+	(*CertificateValue)(nil),      // 64: jaco.v1.CertificateValue
+	(*CertificateNote)(nil),       // 65: jaco.v1.CertificateNote
+	(*CertificateLock)(nil),       // 66: jaco.v1.CertificateLock
+	(*CertificateWriter)(nil),     // 67: jaco.v1.CertificateWriter
+	(*Inventory)(nil),             // 68: jaco.v1.Inventory
+	(*SnapshotHead)(nil),          // 69: jaco.v1.SnapshotHead
+	(*AuditSegment)(nil),          // 70: jaco.v1.AuditSegment
+	(*timestamppb.Timestamp)(nil), // 71: google.protobuf.Timestamp
 }
 var file_jaco_v1_log_proto_depIdxs = []int32{
-	70,  // 0: jaco.v1.Entry.time:type_name -> google.protobuf.Timestamp
+	71,  // 0: jaco.v1.Entry.time:type_name -> google.protobuf.Timestamp
 	4,   // 1: jaco.v1.Entry.actor:type_name -> jaco.v1.Actor
 	5,   // 2: jaco.v1.Entry.init_cluster:type_name -> jaco.v1.InitCluster
 	6,   // 3: jaco.v1.Entry.update_node:type_name -> jaco.v1.UpdateNode
@@ -7013,94 +7119,96 @@ var file_jaco_v1_log_proto_depIdxs = []int32{
 	38,  // 30: jaco.v1.UpdateNode.node:type_name -> jaco.v1.Node
 	42,  // 31: jaco.v1.PutToken.token:type_name -> jaco.v1.Token
 	38,  // 32: jaco.v1.AdmitNode.node:type_name -> jaco.v1.Node
-	62,  // 33: jaco.v1.MoveRepo.credential:type_name -> jaco.v1.SealedItem
+	63,  // 33: jaco.v1.MoveRepo.credential:type_name -> jaco.v1.SealedItem
 	49,  // 34: jaco.v1.RequestRun.request:type_name -> jaco.v1.RunRequest
 	14,  // 35: jaco.v1.ReportVolumes.volumes:type_name -> jaco.v1.VolumeReport
-	70,  // 36: jaco.v1.VolumeReport.restored:type_name -> google.protobuf.Timestamp
-	70,  // 37: jaco.v1.VolumeReport.as_of:type_name -> google.protobuf.Timestamp
+	71,  // 36: jaco.v1.VolumeReport.restored:type_name -> google.protobuf.Timestamp
+	71,  // 37: jaco.v1.VolumeReport.as_of:type_name -> google.protobuf.Timestamp
 	20,  // 38: jaco.v1.WriteCertificates.fences:type_name -> jaco.v1.CertificateFence
-	63,  // 39: jaco.v1.WriteCertificates.put:type_name -> jaco.v1.CertificateValue
+	64,  // 39: jaco.v1.WriteCertificates.put:type_name -> jaco.v1.CertificateValue
 	20,  // 40: jaco.v1.LockCertificates.renew:type_name -> jaco.v1.CertificateFence
 	20,  // 41: jaco.v1.LockCertificates.release:type_name -> jaco.v1.CertificateFence
 	20,  // 42: jaco.v1.CertificateDigests.fences:type_name -> jaco.v1.CertificateFence
 	22,  // 43: jaco.v1.CertificateDigests.put:type_name -> jaco.v1.CertificateDigest
-	64,  // 44: jaco.v1.CertificateDigest.note:type_name -> jaco.v1.CertificateNote
+	65,  // 44: jaco.v1.CertificateDigest.note:type_name -> jaco.v1.CertificateNote
 	35,  // 45: jaco.v1.PutObjects.objects:type_name -> jaco.v1.StoredObject
 	43,  // 46: jaco.v1.AdvanceRevision.claim:type_name -> jaco.v1.Claim
 	45,  // 47: jaco.v1.RecordRefusal.refusal:type_name -> jaco.v1.Refusal
 	44,  // 48: jaco.v1.SetSync.awaits:type_name -> jaco.v1.Pending
-	59,  // 49: jaco.v1.ApplyPlan.expect:type_name -> jaco.v1.Expectation
+	60,  // 49: jaco.v1.ApplyPlan.expect:type_name -> jaco.v1.Expectation
 	47,  // 50: jaco.v1.ApplyPlan.create:type_name -> jaco.v1.Replica
-	55,  // 51: jaco.v1.ApplyPlan.services:type_name -> jaco.v1.Service
-	57,  // 52: jaco.v1.ApplyPlan.drop_service:type_name -> jaco.v1.ServiceKey
-	58,  // 53: jaco.v1.ApplyPlan.deployments:type_name -> jaco.v1.DeploymentStatus
+	56,  // 51: jaco.v1.ApplyPlan.services:type_name -> jaco.v1.Service
+	58,  // 52: jaco.v1.ApplyPlan.drop_service:type_name -> jaco.v1.ServiceKey
+	59,  // 53: jaco.v1.ApplyPlan.deployments:type_name -> jaco.v1.DeploymentStatus
 	28,  // 54: jaco.v1.ApplyPlan.blocks:type_name -> jaco.v1.NodeBlock
 	40,  // 55: jaco.v1.ApplyPlan.slices:type_name -> jaco.v1.Slice
 	29,  // 56: jaco.v1.ApplyPlan.drop_slices:type_name -> jaco.v1.SliceKey
 	41,  // 57: jaco.v1.ApplyPlan.volumes:type_name -> jaco.v1.Volume
-	60,  // 58: jaco.v1.ReportReplicas.reports:type_name -> jaco.v1.ReplicaReport
-	61,  // 59: jaco.v1.RecordEvents.events:type_name -> jaco.v1.Event
-	62,  // 60: jaco.v1.PutSealed.items:type_name -> jaco.v1.SealedItem
+	61,  // 58: jaco.v1.ReportReplicas.reports:type_name -> jaco.v1.ReplicaReport
+	62,  // 59: jaco.v1.RecordEvents.events:type_name -> jaco.v1.Event
+	63,  // 60: jaco.v1.PutSealed.items:type_name -> jaco.v1.SealedItem
 	34,  // 61: jaco.v1.ObjectDigests.objects:type_name -> jaco.v1.ObjectDigest
 	0,   // 62: jaco.v1.ObjectDigest.type:type_name -> jaco.v1.ObjectType
 	0,   // 63: jaco.v1.StoredObject.type:type_name -> jaco.v1.ObjectType
 	37,  // 64: jaco.v1.Meta.repo:type_name -> jaco.v1.Repo
-	70,  // 65: jaco.v1.Meta.initialized_at:type_name -> google.protobuf.Timestamp
-	70,  // 66: jaco.v1.Node.since:type_name -> google.protobuf.Timestamp
-	70,  // 67: jaco.v1.Volume.since:type_name -> google.protobuf.Timestamp
-	70,  // 68: jaco.v1.Volume.used_at:type_name -> google.protobuf.Timestamp
-	70,  // 69: jaco.v1.Volume.created_at:type_name -> google.protobuf.Timestamp
-	70,  // 70: jaco.v1.Volume.stepped_at:type_name -> google.protobuf.Timestamp
-	70,  // 71: jaco.v1.Volume.restored:type_name -> google.protobuf.Timestamp
-	70,  // 72: jaco.v1.Volume.as_of:type_name -> google.protobuf.Timestamp
-	70,  // 73: jaco.v1.Token.expires_at:type_name -> google.protobuf.Timestamp
-	70,  // 74: jaco.v1.Claim.time:type_name -> google.protobuf.Timestamp
-	70,  // 75: jaco.v1.Refusal.time:type_name -> google.protobuf.Timestamp
-	70,  // 76: jaco.v1.Sync.since:type_name -> google.protobuf.Timestamp
+	71,  // 65: jaco.v1.Meta.initialized_at:type_name -> google.protobuf.Timestamp
+	71,  // 66: jaco.v1.Node.since:type_name -> google.protobuf.Timestamp
+	71,  // 67: jaco.v1.Volume.since:type_name -> google.protobuf.Timestamp
+	71,  // 68: jaco.v1.Volume.used_at:type_name -> google.protobuf.Timestamp
+	71,  // 69: jaco.v1.Volume.created_at:type_name -> google.protobuf.Timestamp
+	71,  // 70: jaco.v1.Volume.stepped_at:type_name -> google.protobuf.Timestamp
+	71,  // 71: jaco.v1.Volume.restored:type_name -> google.protobuf.Timestamp
+	71,  // 72: jaco.v1.Volume.as_of:type_name -> google.protobuf.Timestamp
+	71,  // 73: jaco.v1.Token.expires_at:type_name -> google.protobuf.Timestamp
+	71,  // 74: jaco.v1.Claim.time:type_name -> google.protobuf.Timestamp
+	71,  // 75: jaco.v1.Refusal.time:type_name -> google.protobuf.Timestamp
+	71,  // 76: jaco.v1.Sync.since:type_name -> google.protobuf.Timestamp
 	44,  // 77: jaco.v1.Sync.awaits:type_name -> jaco.v1.Pending
-	70,  // 78: jaco.v1.Replica.created_at:type_name -> google.protobuf.Timestamp
+	71,  // 78: jaco.v1.Replica.created_at:type_name -> google.protobuf.Timestamp
 	1,   // 79: jaco.v1.Replica.phase:type_name -> jaco.v1.Phase
-	70,  // 80: jaco.v1.Replica.started_at:type_name -> google.protobuf.Timestamp
-	70,  // 81: jaco.v1.Replica.healthy_at:type_name -> google.protobuf.Timestamp
-	70,  // 82: jaco.v1.Replica.finished_at:type_name -> google.protobuf.Timestamp
-	70,  // 83: jaco.v1.Replica.due:type_name -> google.protobuf.Timestamp
+	71,  // 80: jaco.v1.Replica.started_at:type_name -> google.protobuf.Timestamp
+	71,  // 81: jaco.v1.Replica.healthy_at:type_name -> google.protobuf.Timestamp
+	71,  // 82: jaco.v1.Replica.finished_at:type_name -> google.protobuf.Timestamp
+	71,  // 83: jaco.v1.Replica.due:type_name -> google.protobuf.Timestamp
 	48,  // 84: jaco.v1.Replica.restarts:type_name -> jaco.v1.Restarts
-	70,  // 85: jaco.v1.Restarts.since:type_name -> google.protobuf.Timestamp
-	70,  // 86: jaco.v1.RunRequest.signed_at:type_name -> google.protobuf.Timestamp
-	70,  // 87: jaco.v1.RunRequest.created_at:type_name -> google.protobuf.Timestamp
+	71,  // 85: jaco.v1.Restarts.since:type_name -> google.protobuf.Timestamp
+	71,  // 86: jaco.v1.RunRequest.signed_at:type_name -> google.protobuf.Timestamp
+	71,  // 87: jaco.v1.RunRequest.created_at:type_name -> google.protobuf.Timestamp
 	51,  // 88: jaco.v1.ReportBackupResult.result:type_name -> jaco.v1.BackupResult
-	70,  // 89: jaco.v1.BackupResult.saved:type_name -> google.protobuf.Timestamp
-	70,  // 90: jaco.v1.BackupResult.keep_until:type_name -> google.protobuf.Timestamp
+	71,  // 89: jaco.v1.BackupResult.saved:type_name -> google.protobuf.Timestamp
+	71,  // 90: jaco.v1.BackupResult.keep_until:type_name -> google.protobuf.Timestamp
 	53,  // 91: jaco.v1.ReportBackup.backup:type_name -> jaco.v1.Backup
-	70,  // 92: jaco.v1.Backup.began:type_name -> google.protobuf.Timestamp
-	70,  // 93: jaco.v1.Backup.ended:type_name -> google.protobuf.Timestamp
-	70,  // 94: jaco.v1.Backup.saved:type_name -> google.protobuf.Timestamp
-	70,  // 95: jaco.v1.Backup.proved:type_name -> google.protobuf.Timestamp
-	70,  // 96: jaco.v1.Backup.kept:type_name -> google.protobuf.Timestamp
-	54,  // 97: jaco.v1.Backup.entries:type_name -> jaco.v1.BackupEntry
-	70,  // 98: jaco.v1.BackupEntry.at:type_name -> google.protobuf.Timestamp
-	70,  // 99: jaco.v1.BackupEntry.keep_until:type_name -> google.protobuf.Timestamp
-	56,  // 100: jaco.v1.Service.rollout:type_name -> jaco.v1.Rollout
-	70,  // 101: jaco.v1.Service.decided:type_name -> google.protobuf.Timestamp
-	70,  // 102: jaco.v1.Rollout.started_at:type_name -> google.protobuf.Timestamp
-	70,  // 103: jaco.v1.Rollout.step_at:type_name -> google.protobuf.Timestamp
-	70,  // 104: jaco.v1.DeploymentStatus.converged_at:type_name -> google.protobuf.Timestamp
-	2,   // 105: jaco.v1.Expectation.kind:type_name -> jaco.v1.ExpectKind
-	1,   // 106: jaco.v1.ReplicaReport.phase:type_name -> jaco.v1.Phase
-	70,  // 107: jaco.v1.ReplicaReport.started_at:type_name -> google.protobuf.Timestamp
-	70,  // 108: jaco.v1.CertificateValue.modified:type_name -> google.protobuf.Timestamp
-	64,  // 109: jaco.v1.CertificateValue.note:type_name -> jaco.v1.CertificateNote
-	70,  // 110: jaco.v1.CertificateNote.not_before:type_name -> google.protobuf.Timestamp
-	70,  // 111: jaco.v1.CertificateNote.not_after:type_name -> google.protobuf.Timestamp
-	70,  // 112: jaco.v1.CertificateNote.next:type_name -> google.protobuf.Timestamp
-	70,  // 113: jaco.v1.CertificateLock.expires_at:type_name -> google.protobuf.Timestamp
-	70,  // 114: jaco.v1.Inventory.at:type_name -> google.protobuf.Timestamp
-	70,  // 115: jaco.v1.SnapshotHead.time:type_name -> google.protobuf.Timestamp
-	116, // [116:116] is the sub-list for method output_type
-	116, // [116:116] is the sub-list for method input_type
-	116, // [116:116] is the sub-list for extension type_name
-	116, // [116:116] is the sub-list for extension extendee
-	0,   // [0:116] is the sub-list for field type_name
+	71,  // 92: jaco.v1.Backup.began:type_name -> google.protobuf.Timestamp
+	71,  // 93: jaco.v1.Backup.ended:type_name -> google.protobuf.Timestamp
+	71,  // 94: jaco.v1.Backup.saved:type_name -> google.protobuf.Timestamp
+	71,  // 95: jaco.v1.Backup.proved:type_name -> google.protobuf.Timestamp
+	71,  // 96: jaco.v1.Backup.kept:type_name -> google.protobuf.Timestamp
+	55,  // 97: jaco.v1.Backup.entries:type_name -> jaco.v1.BackupEntry
+	54,  // 98: jaco.v1.Backup.warnings:type_name -> jaco.v1.BackupWarning
+	71,  // 99: jaco.v1.BackupWarning.baseline:type_name -> google.protobuf.Timestamp
+	71,  // 100: jaco.v1.BackupEntry.at:type_name -> google.protobuf.Timestamp
+	71,  // 101: jaco.v1.BackupEntry.keep_until:type_name -> google.protobuf.Timestamp
+	57,  // 102: jaco.v1.Service.rollout:type_name -> jaco.v1.Rollout
+	71,  // 103: jaco.v1.Service.decided:type_name -> google.protobuf.Timestamp
+	71,  // 104: jaco.v1.Rollout.started_at:type_name -> google.protobuf.Timestamp
+	71,  // 105: jaco.v1.Rollout.step_at:type_name -> google.protobuf.Timestamp
+	71,  // 106: jaco.v1.DeploymentStatus.converged_at:type_name -> google.protobuf.Timestamp
+	2,   // 107: jaco.v1.Expectation.kind:type_name -> jaco.v1.ExpectKind
+	1,   // 108: jaco.v1.ReplicaReport.phase:type_name -> jaco.v1.Phase
+	71,  // 109: jaco.v1.ReplicaReport.started_at:type_name -> google.protobuf.Timestamp
+	71,  // 110: jaco.v1.CertificateValue.modified:type_name -> google.protobuf.Timestamp
+	65,  // 111: jaco.v1.CertificateValue.note:type_name -> jaco.v1.CertificateNote
+	71,  // 112: jaco.v1.CertificateNote.not_before:type_name -> google.protobuf.Timestamp
+	71,  // 113: jaco.v1.CertificateNote.not_after:type_name -> google.protobuf.Timestamp
+	71,  // 114: jaco.v1.CertificateNote.next:type_name -> google.protobuf.Timestamp
+	71,  // 115: jaco.v1.CertificateLock.expires_at:type_name -> google.protobuf.Timestamp
+	71,  // 116: jaco.v1.Inventory.at:type_name -> google.protobuf.Timestamp
+	71,  // 117: jaco.v1.SnapshotHead.time:type_name -> google.protobuf.Timestamp
+	118, // [118:118] is the sub-list for method output_type
+	118, // [118:118] is the sub-list for method input_type
+	118, // [118:118] is the sub-list for extension type_name
+	118, // [118:118] is the sub-list for extension extendee
+	0,   // [0:118] is the sub-list for field type_name
 }
 
 func init() { file_jaco_v1_log_proto_init() }
@@ -7142,7 +7250,7 @@ func file_jaco_v1_log_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_jaco_v1_log_proto_rawDesc), len(file_jaco_v1_log_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   67,
+			NumMessages:   68,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -1,0 +1,89 @@
+package agent
+
+import (
+	"bytes"
+	"compress/gzip"
+	"context"
+	"fmt"
+	"io"
+	"regexp"
+	"strings"
+	"sync"
+)
+
+// saveDump backs up the output of the dump command, which runs in the service's container.
+func (k *backupKeeper) saveDump(ctx context.Context, r *backupRun, contents Contents) (SavedData, error) {
+	plan := r.volume.Backup
+	all, err := call(ctx, k.cfg.CallTimeout, k.Engine.Mounted)
+	if err != nil {
+		return SavedData{}, fmt.Errorf("list the containers of service %s: %w", plan.Service, err)
+	}
+	id := ""
+	for _, c := range all {
+		if c.Status == StatusRunning && c.Labels[LabelCluster] == k.cfg.Cluster && c.Labels[LabelDeployment] == r.name.Deployment && c.Labels[LabelService] == plan.Service {
+			id = c.ID
+		}
+	}
+	if id == "" {
+		return SavedData{}, fmt.Errorf("service %s does not run here, so it cannot dump its data", plan.Service)
+	}
+	if c, err := call(ctx, k.cfg.CallTimeout, func(ctx context.Context) (Container, error) { return k.Engine.Inspect(ctx, id) }); err != nil {
+		return SavedData{}, fmt.Errorf("inspect the container of service %s: %w", plan.Service, err)
+	} else if c.Health == HealthStarting || c.Health == HealthUnhealthy {
+		return SavedData{}, fmt.Errorf("service %s is not healthy, so it cannot dump its data", plan.Service)
+	}
+	d := &dump{run: func(out io.Writer) error {
+		start := &strings.Builder{}
+		status, stderr, err := k.Data.Pipe(ctx, id, withPipefail(plan.Dump), nil, io.MultiWriter(out, &head{Builder: start, left: maxEmptyDump + 1}))
+		if err := commandError(plan.Dump, status, stderr, err); err != nil || !isEmptyDump(start.String()) {
+			return err
+		}
+		if stderr = clip(clean(strings.TrimSpace(stderr)), maxQuoted); stderr != "" {
+			return fmt.Errorf("%s: the dump is empty: %s", commandText(plan.Dump), stderr)
+		}
+		return fmt.Errorf("%s: the dump is empty: dump.command must write the dump to its standard output", commandText(plan.Dump))
+	}}
+	d.PipeReader, d.writer = io.Pipe()
+	defer func() { _ = d.Close() }() // cannot fail
+	contents.Stream = d
+	return k.Archive.Save(ctx, r.target, r.name, contents)
+}
+
+// dump reads the output of a command. The command starts at the first Read, after the backup's
+// timestamp was taken, so the dump includes every write from before that timestamp.
+type dump struct {
+	*io.PipeReader
+	run    func(io.Writer) error
+	writer *io.PipeWriter
+	begin  sync.Once
+}
+
+func (d *dump) Read(p []byte) (int, error) {
+	d.begin.Do(func() {
+		go func() { d.writer.CloseWithError(d.run(d.writer)) }() // ends when the reader is closed
+	})
+	return d.PipeReader.Read(p)
+}
+
+// maxEmptyDump is more than the size of any compressed empty stream.
+const maxEmptyDump = 512
+
+// emptyStream matches, in hexadecimal, a compressed stream whose header is followed by its end marker.
+var emptyStream = regexp.MustCompile(`^(` + strings.Join([]string{
+	`425a68..177245385090.{8}`,                // bzip2
+	`fd377a585a00.{12}0000.*`,                 // xz
+	`28b52ffd.{4}010000(.{8})?`,               // zstd
+	`04224d18.{6}(0{16})?00000000(055dcc02)?`, // lz4
+}, "|") + `)$`)
+
+// isEmptyDump reports whether output holds no data: it is blank, or it decompresses to nothing.
+func isEmptyDump(output string) bool {
+	if len(output) > maxEmptyDump {
+		return false
+	}
+	if reader, err := gzip.NewReader(strings.NewReader(output)); err == nil {
+		plain, err := io.ReadAll(reader)
+		return err == nil && len(bytes.TrimSpace(plain)) == 0
+	}
+	return strings.TrimSpace(output) == "" || emptyStream.MatchString(fmt.Sprintf("%x", output))
+}

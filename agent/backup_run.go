@@ -1,0 +1,168 @@
+package agent
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/jaco-sh/jaco/cluster"
+)
+
+// runSet saves the volumes of a set, then verifies, applies retention to, and reports each of them.
+func (k *backupKeeper) runSet(ctx context.Context, set backupSet) {
+	began := time.Now()
+	for i, result := range k.save(ctx, set) {
+		r := set.runs[i]
+		b := r.before
+		b.Deployment, b.Volume, b.Target, b.Began = r.name.Deployment, r.name.Volume, r.target.Name, began
+		if result.err == nil {
+			result.err = k.complete(ctx, r, &result.saved, &b)
+		}
+		b.Problem, b.Ended = problemText(result.err), time.Now()
+		k.finish(ctx, r, b)
+	}
+}
+
+func problemText(err error) string {
+	if err == nil {
+		return ""
+	}
+	return clip(clean(err.Error()), reasonBytes)
+}
+
+// save saves the volumes of a set, and returns the results in the order of its runs.
+func (k *backupKeeper) save(ctx context.Context, set backupSet) []saveResult {
+	var result saveResult
+	switch r := set.runs[0]; {
+	case r.ofState():
+		result.saved, result.err = k.saveState(ctx, r)
+	case r.volume.Backup.Dump != nil:
+		result.saved, result.err = k.saveDump(ctx, r, r.contents())
+	case r.volume.Backup.Pause:
+		return k.savePaused(ctx, set)
+	default:
+		result.saved, result.err = k.saveFiles(ctx, r, r.contents())
+	}
+	return []saveResult{result}
+}
+
+// contents returns the options for saving a run's backup.
+func (r *backupRun) contents() Contents {
+	return Contents{Repair: r.before.Unproved != "", Branch: r.branch, KeepUntil: r.keepUntil, Reason: r.reason}
+}
+
+func (k *backupKeeper) saveFiles(ctx context.Context, r *backupRun, contents Contents) (saved SavedData, err error) {
+	if contents.Directory, err = k.Data.VolumePath(ctx, r.engine); err != nil {
+		return SavedData{}, fmt.Errorf("volume %s: %w", r.engine, err)
+	}
+	saved, err = k.Archive.Save(ctx, r.target, r.name, contents)
+	if errors.Is(err, ErrBackupDamaged) && !contents.Repair { // the previous backup is damaged
+		contents.Repair = true
+		return k.Archive.Save(ctx, r.target, r.name, contents)
+	}
+	return saved, err
+}
+
+// complete verifies a new backup, applies retention after that, and updates the record b.
+func (k *backupKeeper) complete(ctx context.Context, r *backupRun, saved *SavedData, b *cluster.Backup) error {
+	b.Saved, b.Size, b.Added, b.Repository, b.Place = saved.At, saved.Size, saved.Added, saved.Repository, saved.Place
+	if ahead(b.Proved, saved.At) {
+		b.Proved = time.Time{}
+	}
+	b.Warnings = k.inspectSource(ctx, r, saved)
+	h, err := k.readHistory(ctx, r)
+	if err == nil && !slices.ContainsFunc(h.own, func(o SavedData) bool { return o.ID == saved.ID }) {
+		err = fmt.Errorf("target %s does not list it", r.target.Name)
+	}
+	if err != nil {
+		if w := r.before.Warning(cluster.BackupShrank); w != nil {
+			b.Warnings = append(b.Warnings, *w)
+		}
+		entry := cluster.BackupEntry{At: saved.At, Size: saved.Size, Branch: r.branch, KeepUntil: r.keepUntil, Reason: r.reason}
+		b.SetEntries(append(slices.Clone(r.before.ListEntries()), entry), time.Now())
+		return fmt.Errorf("the backup was saved, but not verified: %w", err)
+	}
+	b.Proved = time.Time{} // an earlier release may have deleted that backup
+	if verified := newestVerified(h.before(saved.At)); verified != nil {
+		b.Proved = verified.At
+	}
+	if r.verificationDue(h, saved, b.Proved) {
+		saved.Verification = k.verify(ctx, r, saved, b)
+		if saved.Verification != cluster.NotVerified {
+			h.own[slices.IndexFunc(h.own, func(o SavedData) bool { return o.ID == saved.ID })].Verification = saved.Verification
+			h.unstored = append(h.unstored, *saved)
+		}
+	}
+	if !r.ofState() { // the state shrinks whenever its log is compacted
+		b.Warnings = append(b.Warnings, h.checkShrinkage(saved, r.before.Warnings)...)
+	}
+	err = k.applyRetention(ctx, r, h)
+	b.SetEntries(h.entries(r.name), time.Now())
+	return err
+}
+
+// verificationDue reports whether a new backup must be verified. verifiedAt is the time of the newest
+// verified backup.
+func (r *backupRun) verificationDue(h *backupHistory, saved *SavedData, verifiedAt time.Time) bool {
+	switch {
+	case r.before.Unproved != "" || r.before.Warning(cluster.BackupNotVerified) != nil || r.reason != "":
+		return true
+	case r.ofState():
+		return saved.At.Sub(verifiedAt) >= verifyStateInterval
+	}
+	// Retention may have deleted backups since then, so count the runs of the schedule too.
+	schedule, at, scheduled := &r.volume.Backup.Schedule, verifiedAt, 0
+	for ; scheduled < r.volume.Backup.Every; scheduled++ {
+		if at = schedule.Next(at); verifiedAt.IsZero() || at.IsZero() || at.After(saved.At) {
+			break
+		}
+	}
+	listed := len(h.before(saved.At)) - len(h.before(verifiedAt.Add(time.Nanosecond))) + 1
+	return verifiedAt.IsZero() || max(listed, scheduled) >= r.volume.Backup.Every
+}
+
+// verify verifies a backup and records the outcome in b. It returns NotVerified if the verification
+// could not run.
+func (k *backupKeeper) verify(ctx context.Context, r *backupRun, saved *SavedData, b *cluster.Backup) cluster.Verification {
+	verify := k.scratch.verify
+	if r.ofState() {
+		verify = k.verifyState
+	}
+	b.Unproved = ""
+	switch err := verify(ctx, r, saved); {
+	case err == nil && r.volume.Backup.Check != nil:
+		b.Proved = saved.At
+		return cluster.VerifiedChecked
+	case err == nil:
+		b.Proved = saved.At
+		return cluster.VerifiedReadBack
+	case isBadBackup(err) && ctx.Err() == nil:
+		b.Unproved = problemText(err)
+		return cluster.VerificationFailed
+	default:
+		b.Warnings = append(b.Warnings, cluster.BackupWarning{
+			Kind: cluster.BackupNotVerified, Message: "the verification could not run: " + problemText(err),
+			Remedy: "once that is fixed, the next backup is verified",
+		})
+		return cluster.NotVerified
+	}
+}
+
+// applyRetention stores new verification results, then deletes expired backups from the repository and from h.
+func (k *backupKeeper) applyRetention(ctx context.Context, r *backupRun, h *backupHistory) error {
+	for _, b := range h.unstored {
+		if err := k.Archive.SetVerification(ctx, r.target, b.ID, b.Verification); err != nil {
+			return fmt.Errorf("the backup was saved, but storing a verification result failed: %w", err)
+		}
+	}
+	expired := expiredBackups(h.own, r.volume.Backup.Keep, time.Now())
+	err := k.Archive.Remove(ctx, r.target, expired)
+	// After an error they may be gone all the same, and a failover must not choose one of them.
+	h.own = slices.DeleteFunc(h.own, func(b SavedData) bool { return slices.Contains(expired, b.ID) })
+	if err != nil {
+		return fmt.Errorf("the backup was saved, but deleting old backups failed: %w", err)
+	}
+	return nil
+}

@@ -1,0 +1,361 @@
+package agent
+
+import (
+	"context"
+	"encoding/hex"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/desired"
+)
+
+// withBackupDetails is withBackups at the newest log format, five minutes after the hour, so that
+// w.pass(time.Hour) covers exactly one backup.
+func withBackupDetails(t *testing.T, view *cluster.View, scenario func(*world)) {
+	t.Helper()
+	withBackups(t, view, func(w *world) {
+		w.state.mu.Lock()
+		w.state.format = cluster.FormatNewest
+		w.state.mu.Unlock()
+		w.pass(5 * time.Minute)
+		scenario(w)
+	})
+}
+
+// expectStored compares the repository, oldest first, with a list of CONTENT:VERIFICATION.
+func (w *world) expectStored(want ...string) {
+	w.t.Helper()
+	var got []string
+	w.archive.set(func() {
+		for _, b := range w.archive.saved["main"] {
+			got = append(got, fmt.Sprintf("%.20s:%s", strings.TrimPrefix(b.text, "dump of "), b.Verification))
+		}
+	})
+	if !slices.Equal(got, want) {
+		w.t.Errorf("the repository has %q, want %q", got, want)
+	}
+}
+
+func (w *world) expectNoScratch() {
+	w.t.Helper()
+	w.engine.mu.Lock()
+	defer w.engine.mu.Unlock()
+	_, volume := w.engine.volumes["jaco-scratch_shop_data"]
+	if _, err := w.engine.findLocked("jaco-scratch_shop_data"); volume || err == nil {
+		w.t.Errorf("left behind: temporary volume %t, temporary container %t", volume, err == nil)
+	}
+}
+
+// storeBackup adds a backup to the repository.
+func (w *world) storeBackup(clusterID string, name DataName, at time.Time, text string, v cluster.Verification) {
+	w.archive.set(func() {
+		saved := SavedData{ID: "stored " + text, Name: name, Cluster: clusterID, At: at, Size: int64(len(text)), Verification: v}
+		w.archive.saved["main"] = append(w.archive.saved["main"], fakeBackup{SavedData: saved, name: name, text: text})
+	})
+}
+
+func keepOne(change func(*desired.VolumeBackup)) *cluster.View {
+	return backedUp(func(b *desired.VolumeBackup) {
+		if b.Keep = (desired.BackupKeep{Last: 1}); change != nil {
+			change(b)
+		}
+	})
+}
+
+func TestFailedBackupsDoNotEvictVerified(t *testing.T) {
+	withBackupDetails(t, keepOne(commands), func(w *world) {
+		w.pass(time.Hour)
+		good := w.backup().Saved
+		w.archive.write("jaco_shop_data", "truncated")
+		w.pass(time.Hour)
+		w.expectStored("3 orders:checked", "truncated:failed")
+		w.pass(6 * time.Hour)
+		w.expectStored("3 orders:checked", "truncated:failed", "truncated:failed", "truncated:failed")
+		b := w.backup()
+		if len(b.Entries) != 4 || b.Entries[0].Verification != cluster.VerificationFailed || !b.Entries[3].At.Equal(good) || !b.Good().Equal(good) {
+			t.Errorf("record: %+v", b)
+		}
+		w.expectNoScratch()
+	})
+}
+
+func TestRepairAfterDamage(t *testing.T) {
+	withBackupDetails(t, keepOne(nil), func(w *world) {
+		w.pass(time.Hour)
+		w.archive.set(func() { w.archive.spoilt = true })
+		w.pass(time.Hour)
+		w.expectStored("3 orders:read-back", "3 orders:failed")
+		w.archive.set(func() { w.archive.spoilt = false })
+		w.pass(2 * time.Hour)
+		if b := w.backup(); w.archive.repairs != 1 || b.Unproved != "" {
+			t.Errorf("%d saves with Repair, want 1; record %+v", w.archive.repairs, b)
+		}
+	})
+}
+
+// TestResultsOfEarlierRelease starts from a record whose results are not in the repository.
+func TestResultsOfEarlierRelease(t *testing.T) {
+	withBackupDetails(t, keepOne(commands), func(w *world) {
+		name, good, bad := DataName{Deployment: "shop", Volume: "data"}, time.Now().Add(-2*time.Hour), time.Now().Add(-time.Minute)
+		w.storeBackup(testCluster, name, good, "good", cluster.NotVerified)
+		w.storeBackup(testCluster, name, bad, "bad", cluster.NotVerified)
+		w.state.Backup(t.Context(), &cluster.ReportBackup{Backup: cluster.Backup{
+			Deployment: "shop", Volume: "data", Began: bad, Ended: bad, Saved: bad, Proved: good, Unproved: "no orders", Kept: []time.Time{bad, good},
+		}})
+		w.archive.write("jaco_shop_data", "truncated")
+		w.pass(time.Hour)
+		w.expectStored("good:read-back", "bad:failed", "truncated:failed")
+	})
+}
+
+func TestRetentionCoversFormerNamesOfThisCluster(t *testing.T) {
+	view := backedUp(func(b *desired.VolumeBackup) { b.Keep.Last = 2 })
+	withBackupDetails(t, view, func(w *world) {
+		former, now := DataName{Deployment: "store", Volume: "data"}, time.Now()
+		w.state.Backup(t.Context(), &cluster.ReportBackup{Engine: "jaco_shop_data", Backup: cluster.Backup{Deployment: "store", Volume: "data", Engine: "jaco_shop_data"}})
+		w.storeBackup(testCluster, former, now.Add(-3*time.Hour), "oldest", cluster.VerifiedReadBack)
+		w.storeBackup(testCluster, former, now.Add(-2*time.Hour), "renamed", cluster.VerifiedReadBack)
+		w.storeBackup("staging", DataName{Deployment: "shop", Volume: "data"}, now, "staging", cluster.VerifiedChecked)
+		w.pass(time.Hour)
+		w.expectStored("renamed:read-back", "staging:checked", "3 orders:read-back")
+		if b := w.backup(); len(b.Kept) != 2 || len(b.Entries) != 3 || b.Entries[0].Cluster != "" || b.Entries[1].Cluster != "staging" || b.Entries[2].FormerName != "store/data" {
+			t.Errorf("record: %+v", b)
+		}
+	})
+}
+
+// TestVerifyEvery verifies every fourth backup although retention keeps fewer than four.
+func TestVerifyEvery(t *testing.T) {
+	withBackupDetails(t, keepOne(func(b *desired.VolumeBackup) { b.Every = 4 }), func(w *world) {
+		w.pass(4 * time.Hour)
+		w.expectStored("3 orders:read-back", "3 orders:")
+		w.pass(time.Hour)
+		w.expectStored("3 orders:read-back")
+	})
+}
+
+func TestVerificationChecksSpace(t *testing.T) {
+	for _, format := range []uint32{cluster.FormatFailover, cluster.FormatLineage} {
+		withBackupDetails(t, keepOne(nil), func(w *world) {
+			w.state.mu.Lock()
+			w.state.format = format
+			w.state.mu.Unlock()
+			w.pass(time.Hour)
+			w.archive.write("jaco_shop_data", "4 orders")
+			w.archive.set(func() { w.archive.diskUsed, w.archive.restore = fakeDiskSize-diskReserve(fakeDiskSize)-5, 0 })
+			w.pass(3 * time.Hour)
+			w.expectStored("3 orders:read-back", "4 orders:")
+			b := w.backup()
+			if w.archive.restore != 0 || !strings.Contains(b.WithoutDetails().Unproved, "not enough free disk space") || b.Problem != "" {
+				t.Errorf("format %d: %d restores, record %+v", format, w.archive.restore, b)
+			}
+			if got := cluster.FormatOf(&cluster.ReportBackup{Backup: b}); got > format || (b.Unproved == "") != (format == cluster.FormatLineage) {
+				t.Errorf("format %d: the record needs format %d: %+v", format, got, b)
+			}
+			w.expectNoScratch()
+			w.archive.set(func() { w.archive.diskUsed = 0 })
+			w.pass(time.Hour)
+			if b := w.backup(); b.Unproved != "" || len(b.Warnings) > 0 || !b.Proved.Equal(b.Saved) {
+				t.Errorf("format %d, with space again: %+v", format, b)
+			}
+		})
+	}
+}
+
+func TestLoadStopsWhenDiskRunsLow(t *testing.T) {
+	withBackupDetails(t, keepOne(commands), func(w *world) {
+		w.archive.set(func() {
+			w.archive.onLoad = func(ctx context.Context, _ string) error {
+				w.archive.set(func() { w.archive.diskUsed = fakeDiskSize - 1<<30 })
+				pause(ctx, time.Second)
+				return ctx.Err()
+			}
+		})
+		w.pass(time.Hour)
+		w.expectStored("3 orders:")
+		if b := w.backup(); !strings.Contains(fmt.Sprint(b.Warnings), "stopped with 1024 MiB left") {
+			t.Errorf("record: %+v", b)
+		}
+		w.expectNoScratch()
+	})
+}
+
+func TestDumpWaitsForInitialization(t *testing.T) {
+	withBackupDetails(t, keepOne(commands), func(w *world) {
+		var loadedAt time.Time
+		w.archive.set(func() {
+			w.archive.initTime = 2 * time.Minute
+			w.archive.onLoad = func(context.Context, string) error { loadedAt = time.Now(); return nil }
+		})
+		w.pass(time.Hour)
+		w.expectStored("3 orders:checked")
+		if after := loadedAt.Sub(w.backup().Saved); after < 2*time.Minute {
+			t.Errorf("the dump was loaded after %s, during initialization", after)
+		}
+		w.archive.set(func() { w.archive.initTime = time.Hour })
+		w.pass(time.Hour + scratchStartTimeout)
+		if b := w.backup(); !strings.Contains(fmt.Sprint(b.Warnings), "must start the server with exec") {
+			t.Errorf("with an entrypoint that never ends: %+v", b)
+		}
+	})
+}
+
+func TestKilledContainerFailsRestore(t *testing.T) {
+	withBackupDetails(t, keepOne(func(b *desired.VolumeBackup) { commands(b); b.Check = nil }), func(w *world) {
+		w.archive.set(func() {
+			w.archive.onLoad = func(_ context.Context, id string) error {
+				w.engine.mu.Lock()
+				defer w.engine.mu.Unlock()
+				w.engine.dieLocked(w.engine.containers[id], exitKilled)
+				return nil
+			}
+		})
+		w.pass(time.Hour)
+		if b := w.backup(); !b.Proved.IsZero() || !strings.Contains(fmt.Sprint(b.Warnings), "service web was killed") {
+			t.Errorf("record: %+v", b)
+		}
+		w.expectNoScratch()
+	})
+}
+
+func TestEmptyDumpFails(t *testing.T) {
+	withBackupDetails(t, keepOne(func(b *desired.VolumeBackup) { commands(b); b.Dump, b.Check = []string{"print", ""}, nil }), func(w *world) {
+		w.pass(time.Hour)
+		w.expectStored()
+		if b := w.backup(); !strings.Contains(b.Problem, "the dump is empty: no such database") {
+			t.Errorf("record: %+v", b)
+		}
+	})
+}
+
+func TestIsEmptyDump(t *testing.T) {
+	for name, streams := range map[string][2]string{ // no input, and the input "x"
+		"plain": {"0a", "78"},
+		"gzip":  {"1f8b080000000000000303000000000000000000", "1f8b0800000000000003ab00008316dc8c01000000"},
+		"bzip2": {"425a683917724538509000000000", "425a6839314159265359774bb01400000000800040200021184682ee48a70a120ee9760280"},
+		"xz": {
+			"fd377a585a000004e6d6b446000000001cdf44211fb6f37d010000000004595a",
+			"fd377a585a000004e6d6b4460200210116000000742fe5a3010000780000000045aeef83f8ee160a00011901a52c81cc1fb6f37d010000000004595a",
+		},
+		"zstd": {"28b52ffd240001000099e9d851", "28b52ffd04580900007823110483"},
+		"lz4":  {"04224d186440a700000000055dcc02", "04224d186440a7010000807800000000ea30c42e"},
+	} {
+		for i, stream := range streams {
+			if data, err := hex.DecodeString(stream); err != nil || isEmptyDump(string(data)) != (i == 0) {
+				t.Errorf("%s, %d bytes of input: wrong result, error %v", name, i, err)
+			}
+		}
+	}
+}
+
+func TestShrunkenBackupHoldsLastGood(t *testing.T) {
+	withBackupDetails(t, keepOne(nil), func(w *world) {
+		w.archive.write("jaco_shop_data", strings.Repeat("many ", 1000))
+		w.pass(time.Hour)
+		good := w.backup().Saved
+		w.archive.write("jaco_shop_data", "few")
+		w.pass(2 * time.Hour)
+		w.kill() // the hold is in the cluster's record
+		w.start()
+		w.pass(shrinkHold - 2*time.Hour)
+		w.expectStored("many many many many :read-back", "few:read-back")
+		if b := w.backup(); len(b.Warnings) != 1 || b.Warnings[0].Kind != cluster.BackupShrank || !b.Warnings[0].Baseline.Equal(good) {
+			t.Errorf("record: %+v", b)
+		}
+		w.pass(2 * time.Hour)
+		w.expectStored("few:read-back")
+		if b := w.backup(); len(b.Warnings) > 0 {
+			t.Errorf("after the hold: %+v", b.Warnings)
+		}
+	})
+}
+
+func TestSourceWarnings(t *testing.T) {
+	const volume, unnamed = "jaco_shop_data", "unnamed"
+	paused := func(b *desired.VolumeBackup) { b.Pause = true }
+	sqlite := fakeInspection{scans: map[string]FileScan{volume: {Bytes: 1 << 20, Database: "SQLite", DatabaseFile: "app.db", Changed: 2}}}
+	misplaced := fakeInspection{scans: map[string]FileScan{unnamed: {Bytes: 100}}}
+	for _, test := range []struct {
+		name   string
+		change func(*desired.VolumeBackup)
+		found  fakeInspection
+		want   string
+	}{
+		{"plain files", nil, fakeInspection{}, ""},
+		{"live database", nil, sqlite, "live-database app.db"},
+		{"paused database", paused, sqlite, ""},
+		{"dumped database", commands, sqlite, ""},
+		{"changed files", nil, fakeInspection{scans: map[string]FileScan{volume: {Changed: 1, ChangedFile: "index"}}}, "files-changed index"},
+		{"data in an unnamed volume", paused, misplaced, "misses-path /var/lib/app"},
+		{"a dump that would be loaded into an unnamed volume", commands, misplaced, "misses-path /var/lib/app"},
+		{"a cache in an unnamed volume", nil, fakeInspection{scans: map[string]FileScan{volume: {Bytes: 1 << 20}, unnamed: {Bytes: 1 << 30}}}, ""},
+		{"data in the layer", nil, fakeInspection{layerSize: 1 << 20, layerPaths: []string{"/data", "/srv/app/db", "/srv/app", "/srv/app.log"}}, "misses-path /srv/app/db"},
+		{"temporary files in the layer", nil, fakeInspection{layerSize: 1 << 20, layerPaths: []string{"/data", "/tmp/upload", "/var/lib", "/var/lib/app"}}, ""},
+	} {
+		withBackupDetails(t, keepOne(test.change), func(w *world) {
+			w.archive.set(func() { w.archive.fakeInspection = test.found })
+			w.engine.by("mounts", "a", func(c *fakeContainer) {
+				w.engine.volumes[unnamed] = Volume{Name: unnamed}
+				c.Mounts = slices.Insert(c.Mounts, 0, Mount{Volume: unnamed, Target: "/var/lib/app", Writable: true})
+			})
+			w.pass(time.Hour)
+			var got []string
+			b := w.backup()
+			for _, warning := range b.Warnings {
+				got = append(got, string(warning.Kind)+" "+warning.Path)
+			}
+			if strings.Join(got, ", ") != test.want || b.Proved.IsZero() {
+				t.Errorf("%s: warnings %q, want %q; record %+v", test.name, got, test.want, b)
+			}
+		})
+	}
+}
+
+// withSecondPausedVolume adds the volume "wal", which has another schedule and target, to the service.
+func withSecondPausedVolume() *cluster.View {
+	view := backedUp(func(b *desired.VolumeBackup) { b.Pause, b.Target = true, "main" })
+	d := view.Deployments["shop"].Desired
+	plan := *d.Volumes[0].Backup
+	plan.Schedule, plan.Target = desired.Schedule{Cron: "0 0 1 6 *", Timezone: "UTC"}, "nas"
+	d.Volumes = append(d.Volumes, desired.Volume{Name: "wal", Backup: &plan})
+	d.Services[0].Container.Mounts = append(d.Services[0].Container.Mounts, desired.Mount{Kind: desired.VolumeMount, Volume: "wal", Target: "/wal"})
+	view.Cluster.Backup.Targets = append(view.Cluster.Backup.Targets, desired.BackupTarget{Name: "nas", Path: "/nas"})
+	return view
+}
+
+func TestPausedVolumesShareOneFreeze(t *testing.T) {
+	withBackupDetails(t, withSecondPausedVolume(), func(w *world) {
+		w.pass(time.Hour)
+		data := w.backup()
+		wal, _ := w.state.Read().Backup("shop", "wal")
+		if data.Saved.IsZero() || !wal.Saved.Equal(data.Saved) || !wal.Proved.Equal(data.Proved) {
+			t.Errorf("data %+v, wal %+v", data, wal)
+		}
+		if len(w.archive.frozen) != 2 || w.archive.freezes != 1 {
+			t.Errorf("%d volumes were read during %d freezes, want 2 during 1", len(w.archive.frozen), w.archive.freezes)
+		}
+		w.archive.breaks("main", ErrTargetAway)
+		w.pass(time.Hour)
+		if later, _ := w.state.Read().Backup("shop", "wal"); w.backup().Problem == "" || !later.Began.Equal(wal.Began) || w.archive.freezes != 1 {
+			t.Errorf("retries for the failing volume disturbed the other: %+v", later)
+		}
+		w.expect("a=Running")
+	})
+}
+
+// TestRecordOfAnotherVolumeIsIgnored does not let a record about other data postpone a backup.
+func TestRecordOfAnotherVolumeIsIgnored(t *testing.T) {
+	withBackupDetails(t, keepOne(nil), func(w *world) {
+		w.kill()
+		w.pass(time.Hour)
+		now := time.Now()
+		w.state.Backup(t.Context(), &cluster.ReportBackup{Engine: "other", Backup: cluster.Backup{Deployment: "shop", Volume: "data", Engine: "other", Began: now, Ended: now, Saved: now}})
+		w.start()
+		w.pass(time.Minute)
+		w.expectStored("3 orders:read-back")
+	})
+}

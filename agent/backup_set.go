@@ -1,0 +1,166 @@
+package agent
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/desired"
+)
+
+// backupSet is a group of runs that save their volumes at the same moment. Only volumes with pause
+// form a set of more than one.
+type backupSet struct {
+	runs []*backupRun
+	due  int // the first due runs are due; the others are included so that the set is complete
+}
+
+// groupBackups groups the runs that are due. A run with pause takes along the other paused volumes of
+// its services on this node, whatever their own schedules are.
+func groupBackups(in *backupInput, due []backupRun) []backupSet {
+	var sets []backupSet
+	grouped := map[DataName]bool{}
+	for i := range due {
+		r := &due[i]
+		if grouped[r.name] {
+			continue
+		}
+		set := backupSet{runs: []*backupRun{r}, due: 1}
+		for _, v := range pausedWith(r) {
+			name := DataName{Deployment: r.name.Deployment, Volume: v.Name}
+			if at := slices.IndexFunc(due, func(o backupRun) bool { return o.name == name }); at >= 0 && !grouped[name] {
+				set.runs = slices.Insert(set.runs, set.due, &due[at])
+				set.due++
+			} else if other := companionRun(in, r, v); other != nil && !grouped[name] {
+				set.runs = append(set.runs, other)
+			}
+			grouped[name] = true
+		}
+		grouped[r.name] = true
+		sets = append(sets, set)
+	}
+	return sets
+}
+
+// pausedWith returns the other paused volumes that share a service with a run's volume, directly or
+// through one another.
+func pausedWith(r *backupRun) []*desired.Volume {
+	if !r.volume.Backup.Pause {
+		return nil
+	}
+	d := r.accepted.Desired
+	mounts := func(s *desired.Service, v *desired.Volume) bool {
+		return slices.ContainsFunc(s.Container.Mounts, func(m desired.Mount) bool { return m.Kind == desired.VolumeMount && m.Volume == v.Name })
+	}
+	found := []*desired.Volume{r.volume}
+	for next := 0; next < len(found); next++ {
+		for i := range d.Volumes {
+			v := &d.Volumes[i]
+			if v.Backup != nil && v.Backup.Pause && !slices.ContainsFunc(found, func(f *desired.Volume) bool { return f.Name == v.Name }) &&
+				slices.ContainsFunc(d.Services, func(s desired.Service) bool { return mounts(&s, found[next]) && mounts(&s, v) }) {
+				found = append(found, v)
+			}
+		}
+	}
+	return found[1:]
+}
+
+// companionRun returns a run for a volume that is saved together with r, or nil if this node cannot save it.
+func companionRun(in *backupInput, r *backupRun, v *desired.Volume) *backupRun {
+	engine := r.accepted.Desired.EngineVolume(v.Name)
+	live := cluster.LiveCopy(in.volumes, engine)
+	target, err := in.view.Cluster.BackupTarget(v.Backup.Target)
+	if err != nil || live == nil || live.Node != in.node {
+		return nil
+	}
+	name := DataName{Deployment: r.name.Deployment, Volume: v.Name}
+	return &backupRun{
+		name: name, volume: v, engine: engine, accepted: r.accepted, target: target, before: in.last(name),
+		branch: live.Branch, keepUntil: r.keepUntil, reason: r.reason,
+	}
+}
+
+// saveResult is the outcome of saving one volume.
+type saveResult struct {
+	saved SavedData
+	err   error
+}
+
+// savePaused saves a set of volumes under one freeze and with one timestamp. It uploads drafts first, so
+// that the writers are frozen only while the latest changes are read. If every due volume fails its
+// draft, it freezes nothing and returns the results of the due runs only.
+func (k *backupKeeper) savePaused(ctx context.Context, set backupSet) []saveResult {
+	results := make([]saveResult, len(set.runs))
+	var volumes []string
+	for i, r := range set.runs {
+		if i == set.due && len(volumes) == 0 {
+			break
+		}
+		draft := r.contents()
+		draft.Draft = true
+		if results[i].saved, results[i].err = k.saveFiles(ctx, r, draft); results[i].err == nil {
+			volumes = append(volumes, r.engine)
+		}
+	}
+	if len(volumes) == 0 {
+		return results[:set.due]
+	}
+	thaw, err := k.freeze(ctx, volumes)
+	defer thaw()
+	frozenAt := time.Now()
+	for i, r := range set.runs {
+		result := &results[i]
+		if result.err = first(result.err, err); result.err != nil {
+			continue
+		}
+		contents, added := r.contents(), result.saved.Added
+		contents.At, contents.Repair = frozenAt, false // the draft made the repair
+		result.saved, result.err = k.saveFiles(ctx, r, contents)
+		result.saved.Added += added
+	}
+	return results
+}
+
+// freeze pauses the containers that can write to any of the volumes. The caller must call thaw even
+// after an error; thaw works after ctx has ended.
+func (k *backupKeeper) freeze(ctx context.Context, volumes []string) (thaw func(), err error) {
+	var frozen []Container
+	thaw = func() {
+		for _, c := range frozen {
+			ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), k.cfg.CallTimeout)
+			if err := k.Data.Unpause(ctx, c.ID); err != nil && !errors.Is(err, ErrNotFound) {
+				k.Log.Error("cannot unpause a container after a backup; run docker unpause", "container", c.Name, "error", err)
+			}
+			cancel()
+			k.scratch.put(frozenChanged{c.Labels[LabelReplica], false})
+		}
+	}
+	writers, err := k.runningWriters(ctx, volumes...)
+	if err != nil {
+		return thaw, err
+	}
+	for _, c := range writers {
+		k.scratch.put(frozenChanged{c.Labels[LabelReplica], true})
+		frozen = append(frozen, c)
+		if err := k.Data.Pause(ctx, c.ID); err != nil {
+			return thaw, fmt.Errorf("pause %s: %w", c.Name, err)
+		}
+	}
+	return thaw, nil
+}
+
+// runningWriters returns the running containers that can write to any of the volumes.
+func (k *backupKeeper) runningWriters(ctx context.Context, volumes ...string) ([]Container, error) {
+	all, err := call(ctx, k.cfg.CallTimeout, k.Engine.Mounted)
+	if err != nil {
+		return nil, fmt.Errorf("list the containers that use the volume: %w", err)
+	}
+	return slices.DeleteFunc(all, func(c Container) bool { return c.Status != StatusRunning || !slices.ContainsFunc(volumes, c.writesTo) }), nil
+}
+
+func (c *Container) writesTo(volume string) bool {
+	return slices.ContainsFunc(c.Mounts, func(m Mount) bool { return m.Volume == volume && m.Writable })
+}

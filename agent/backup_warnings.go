@@ -1,0 +1,196 @@
+package agent
+
+import (
+	"context"
+	"fmt"
+	"path"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/desired"
+)
+
+const (
+	// shrinkHold is how long the last good backup is exempt from retention after a backup shrank to
+	// less than half its size. At most maxShrinkHolds backups of a volume are held for this reason.
+	shrinkHold     = 7 * 24 * time.Hour
+	maxShrinkHolds = 3
+	// minShrinkSize is the size below which a backup is too small for a comparison.
+	minShrinkSize = 1 << 10
+
+	// A volume with fewer than nearlyEmptyBytes is suspected of being mounted at the wrong path.
+	nearlyEmptyBytes = 16 << 10
+	// minLayerBytes ignores the few small files that most programs write to their container's layer.
+	minLayerBytes = 8 << 10
+	// sourceCheckTimeout bounds the search for warnings after a backup.
+	sourceCheckTimeout = 2 * time.Minute
+)
+
+// transientPaths are directories that do not hold a service's data.
+var transientPaths = []string{"/tmp", "/var/tmp", "/run", "/var/run", "/var/log", "/var/cache", "/dev", "/etc", "/usr/sbin", "/sbin"}
+
+// checkShrinkage returns a warning if a new backup is less than half the size of the last good one, and
+// holds that backup in the history. The warning lasts until the size recovers or the hold ends.
+func (h *backupHistory) checkShrinkage(saved *SavedData, previous []cluster.BackupWarning) []cluster.BackupWarning {
+	shrankFrom := func(b *SavedData) bool {
+		return b != nil && b.Stream == saved.Stream && b.Size >= minShrinkSize && saved.Size < b.Size/2
+	}
+	var warned *SavedData
+	if i := slices.IndexFunc(previous, func(w cluster.BackupWarning) bool { return w.Kind == cluster.BackupShrank }); i >= 0 {
+		warned = h.find(previous[i].Baseline)
+	}
+	baseline := lastGood(h.before(saved.At))
+	if shrankFrom(baseline) {
+		if until := saved.At.Add(shrinkHold); until.After(baseline.KeepUntil) {
+			baseline.KeepUntil = until
+		}
+		h.limitShrinkHolds(saved.At)
+	} else if baseline = warned; !shrankFrom(baseline) || !baseline.KeepUntil.After(saved.At) {
+		return nil
+	}
+	return []cluster.BackupWarning{{
+		Kind: cluster.BackupShrank, Baseline: baseline.At,
+		Message: fmt.Sprintf("the backup shrank from %d to %d bytes", baseline.Size, saved.Size),
+		Remedy: fmt.Sprintf("if data was lost, restore the backup of %s, which is kept until %s",
+			baseline.At.UTC().Format(time.RFC3339), baseline.KeepUntil.UTC().Format(time.RFC3339)),
+	}}
+}
+
+// lastGood returns the newest verified backup or, if there is none, the newest that did not fail.
+func lastGood(backups []SavedData) *SavedData {
+	if verified := newestVerified(backups); verified != nil {
+		return verified
+	}
+	for i := range slices.Backward(backups) {
+		if backups[i].Verification != cluster.VerificationFailed {
+			return &backups[i]
+		}
+	}
+	return nil
+}
+
+// limitShrinkHolds releases the oldest holds on scheduled backups, so that a volume that is emptied
+// regularly does not accumulate them.
+func (h *backupHistory) limitShrinkHolds(now time.Time) {
+	holds := 0
+	for i := range slices.Backward(h.own) {
+		if b := &h.own[i]; b.Reason == "" && b.KeepUntil.After(now) {
+			if holds++; holds > maxShrinkHolds {
+				b.KeepUntil = time.Time{}
+			}
+		}
+	}
+}
+
+// inspectSource returns warnings about the volume that was just saved and the containers that write
+// to it. A check that cannot run gives no warning.
+func (k *backupKeeper) inspectSource(ctx context.Context, r *backupRun, saved *SavedData) []cluster.BackupWarning {
+	inspector, ok := k.Data.(Inspector)
+	if !ok || r.ofState() {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, sourceCheckTimeout)
+	defer cancel()
+	writers, err := k.runningWriters(ctx, r.engine)
+	if err != nil || len(writers) == 0 {
+		return nil
+	}
+	scan := FileScan{Bytes: saved.Size}
+	if !r.volume.Backup.Pause {
+		if scan, err = k.scanVolume(ctx, inspector, r.engine, saved.At); err != nil {
+			return nil
+		}
+	}
+	var warnings []cluster.BackupWarning
+	switch {
+	case saved.Stream:
+	case scan.Database != "":
+		warnings = append(warnings, cluster.BackupWarning{
+			Kind: cluster.BackupLiveDatabase, Path: scan.DatabaseFile,
+			Message: fmt.Sprintf("the files of a running %s database (%s) were copied, so the backup may be corrupt", scan.Database, scan.DatabaseFile),
+			Remedy:  "add dump or pause: true to x-jaco-backup",
+		})
+	case scan.Changed > 0:
+		warnings = append(warnings, cluster.BackupWarning{
+			Kind: cluster.BackupFilesChanged, Path: scan.ChangedFile,
+			Message: fmt.Sprintf("files changed during the backup (%d, such as %s), so they may be inconsistent", scan.Changed, scan.ChangedFile),
+			Remedy:  "add pause: true to x-jaco-backup",
+		})
+	}
+	for i := range writers {
+		if where, kind := k.missedPath(ctx, inspector, r, &writers[i], scan.Bytes); where != "" {
+			warnings = append(warnings, cluster.BackupWarning{
+				Kind: cluster.BackupMissesPath, Path: where,
+				Message: fmt.Sprintf("service %s writes to %s, which is in %s and not in this volume", writers[i].Labels[LabelService], where, kind),
+				Remedy:  "mount a named volume with x-jaco-backup there; copy files out of a container's layer first, because an update discards them",
+			})
+			break
+		}
+	}
+	for i := range warnings { // file names come from containers
+		w := &warnings[i]
+		w.Path, w.Message = clip(clean(w.Path), reasonBytes), clip(clean(w.Message), reasonBytes)
+	}
+	return warnings
+}
+
+func (k *backupKeeper) scanVolume(ctx context.Context, inspector Inspector, volume string, since time.Time) (FileScan, error) {
+	directory, err := k.Data.VolumePath(ctx, volume)
+	if err != nil {
+		return FileScan{}, err
+	}
+	return inspector.ScanFiles(ctx, directory, since)
+}
+
+// missedPath returns a path where a container appears to keep its data outside its named volumes, and
+// the kind of storage at that path. volumeBytes is the size of the volume that was saved.
+func (k *backupKeeper) missedPath(ctx context.Context, inspector Inspector, r *backupRun, c *Container, volumeBytes int64) (where, kind string) {
+	service := r.accepted.Desired.Service(c.Labels[LabelService])
+	if service == nil || c.Labels[LabelDeployment] != r.name.Deployment {
+		return "", ""
+	}
+	for _, m := range c.Mounts {
+		declared := slices.ContainsFunc(service.Container.Mounts, func(d desired.Mount) bool {
+			return d.Target == m.Target && (d.Kind != desired.VolumeMount || d.Volume != "")
+		})
+		if declared || m.Volume == "" || !m.Writable || isTransient(m.Target) {
+			continue
+		}
+		scan, err := k.scanVolume(ctx, inspector, m.Volume, time.Now())
+		if err == nil && (scan.Database != "" || volumeBytes < nearlyEmptyBytes && scan.Bytes > volumeBytes) {
+			return m.Target, "an unnamed volume"
+		}
+	}
+	if volumeBytes >= nearlyEmptyBytes {
+		return "", ""
+	}
+	size, added, err := inspector.LayerWrites(ctx, c.ID)
+	if err != nil || size < minLayerBytes || size <= volumeBytes {
+		return "", ""
+	}
+	slices.Sort(added)
+	for i, name := range added {
+		// The engine adds mount points, and the directories above them, to the layer.
+		mountPoint := slices.ContainsFunc(c.Mounts, func(m Mount) bool { return isBelow(m.Target, name) }) ||
+			slices.ContainsFunc(service.Container.Mounts, func(m desired.Mount) bool { return isBelow(m.Target, name) })
+		next, _ := slices.BinarySearch(added[i:], name+"/")
+		parent := i+next < len(added) && isBelow(added[i+next], name)
+		if !mountPoint && !parent && !isTransient(name) {
+			return name, "the container's own layer"
+		}
+	}
+	return "", ""
+}
+
+// isTransient reports whether a path in a container holds temporary files, logs or caches.
+func isTransient(name string) bool {
+	return slices.ContainsFunc(transientPaths, func(directory string) bool { return isBelow(name, directory) }) ||
+		strings.Contains(name, "/__pycache__") || strings.Contains(name, "/.cache") || slices.Contains([]string{".log", ".pid", ".sock", ".lock"}, path.Ext(name))
+}
+
+// isBelow reports whether name is directory or is inside it.
+func isBelow(name, directory string) bool {
+	return name == directory || strings.HasPrefix(name, directory+"/")
+}

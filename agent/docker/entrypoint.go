@@ -1,0 +1,75 @@
+package docker
+
+import (
+	"context"
+	"errors"
+	"path"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/jaco-sh/jaco/agent"
+)
+
+const (
+	// listProcesses prints the command line of each process, with NUL between its arguments.
+	listProcesses = `for p in /proc/[0-9]*; do cat "$p/cmdline" && printf '\001'; done`
+	// maxProbeOutput bounds, in bytes, the output that is read from a probe.
+	maxProbeOutput = 1 << 20
+)
+
+// execStatement matches a shell statement that replaces the shell with another program.
+var execStatement = regexp.MustCompile(`(?m)^([^#\n]*([;&|)]|\bthen|\belse))?[ \t]*exec[ \t]+[^0-9<>{\s]`)
+
+// Initializing implements agent.Inspector.
+//
+// The official PostgreSQL, MySQL, MariaDB and MongoDB images initialize an empty volume with a temporary
+// server that passes most healthchecks. Their entrypoint script then stops it and execs the real server.
+func (e *Engine) Initializing(ctx context.Context, id string) (bool, error) {
+	var failed error
+	initializing := entrypointRuns(func(command ...string) string {
+		out := &tail{most: maxProbeOutput}
+		// Other errors are expected: an image without a shell has no entrypoint script.
+		if _, _, err := e.Pipe(ctx, id, command, nil, out); errors.Is(err, agent.ErrUnavailable) {
+			failed = err
+		}
+		return string(out.data)
+	})
+	return initializing, errors.Join(failed, ctx.Err())
+}
+
+// entrypointRuns reports whether a shell script that will exec another program is still running. A script
+// may also stay as the server's parent, so a server that accepts remote connections counts as started;
+// temporary servers never do. probe runs a command in the container and returns its output.
+func entrypointRuns(probe func(command ...string) string) bool {
+	for process := range strings.SplitSeq(probe("/bin/sh", "-c", listProcesses), "\x01") {
+		args := strings.Split(process, "\x00")
+		if !slices.Contains([]string{"sh", "ash", "dash", "bash"}, path.Base(args[0])) {
+			continue
+		}
+		at := slices.IndexFunc(args[1:], func(arg string) bool { return arg != "" && !strings.HasPrefix(arg, "-") }) + 1
+		if at == 0 {
+			continue
+		}
+		script := args[at]
+		if flag := args[at-1]; !strings.HasPrefix(flag, "-") || !strings.HasSuffix(flag, "c") {
+			script = probe("cat", script)
+		}
+		if execStatement.MatchString(script) {
+			return !listensRemotely(probe("cat", "/proc/net/tcp", "/proc/net/tcp6"))
+		}
+	}
+	return false
+}
+
+// listensRemotely reports whether a table in the format of /proc/net/tcp has a socket that listens on
+// all addresses.
+func listensRemotely(table string) bool {
+	const localAddress, state, listening = 1, 3, "0A"
+	for line := range strings.Lines(table) {
+		if fields := strings.Fields(line); len(fields) > state && fields[state] == listening && strings.HasPrefix(strings.TrimLeft(fields[localAddress], "0"), ":") {
+			return true
+		}
+	}
+	return false
+}

@@ -1,0 +1,48 @@
+package cluster
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/jaco-sh/jaco/desired"
+)
+
+// checkBackupOwner returns an error that wraps ErrConflict unless a node has the live copy of the
+// volume that it reports a backup for. It applies from FormatLineage on.
+//
+// The state machine cannot read compose files, so it cannot always know which volume a name stands for.
+// Readers have the files, and check Backup.Describes as well.
+func (t *tx) checkBackupOwner(node, engine string, name DataName) error {
+	live := t.liveCopy(engine)
+	if live == nil || live.Node != node {
+		return fmt.Errorf("%w: node %s does not have the live copy of volume %s", ErrConflict, node, engine)
+	}
+	if !t.isVolumeOf(live, name) {
+		return fmt.Errorf("%w: volume %s on node %s is not the volume %s", ErrConflict, engine, node, name)
+	}
+	return nil
+}
+
+func (t *tx) liveCopy(engine string) *Volume {
+	return LiveCopy(volumes().list(t.Txn, "engine", engine), engine)
+}
+
+// isVolumeOf reports whether a live copy can be the volume with the given name. Any node can report a
+// volume with any labels, so labels count only for a volume that the scheduler has used.
+func (t *tx) isVolumeOf(v *Volume, name DataName) bool {
+	old := backups().get(t.Txn, name.String())
+	switch {
+	case v.Engine == desired.BaseVolume(v.Engine) && desired.VolumeFrom(v.Engine) == name.String(),
+		old != nil && old.Engine == v.Engine,
+		v.Origin != OriginFound && v.Origin != "" && (DataName{v.Deployment, v.Name}) == name:
+		return true
+	case slices.ContainsFunc(replicas().list(t.Txn, "node", v.Node), func(r Replica) bool { return r.Deployment == name.Deployment }):
+		// After a rename, or with an external volume, only the placement of the deployment shows the owner.
+		return true
+	case v.Deployment != "" && v.Deployment != name.Deployment, old != nil && old.Engine != "" && t.liveCopy(old.Engine) != nil:
+		return false
+	}
+	return !slices.ContainsFunc(volumes().list(t.Txn, keyIndex), func(other Volume) bool {
+		return other.Node != v.Node && other.Engine != v.Engine && other.Binds() && (DataName{other.Deployment, other.Name}) == name
+	})
+}
