@@ -103,7 +103,8 @@ func (s *HoldState) backupHold(a *Accepted, deployed map[ServiceKey]string) *Bac
 			continue
 		}
 		engine := a.Desired.EngineVolume(v.Name)
-		if !slices.ContainsFunc(s.Volumes, func(c Volume) bool { return c.Engine == engine && c.Binds() && c.Begun }) {
+		// A copy in any state counts, so that the hold lasts through a failover.
+		if !slices.ContainsFunc(s.Volumes, func(c Volume) bool { return c.Engine == engine && c.Begun && c.GivenUp.IsZero() }) {
 			continue // there is no data yet
 		}
 		if hold.Running != nil && hold.Running.VolumeOf(engine) == nil {

@@ -195,7 +195,7 @@ func readKeepOnDemand(v *value, name string, rep *report) time.Duration {
 	if number, found := strings.CutSuffix(v.text, "d"); found {
 		var days uint64
 		days, err = strconv.ParseUint(number, 10, 16)
-		d = time.Duration(days) * day
+		d = time.Duration(days) * day // 16 bits cannot overflow
 	}
 	if v.shape != scalar || err != nil || d < time.Hour || d > maxKeepOnDemandDays*day {
 		rep.addf(v.line, name, "must be a duration such as 30d or 12h, between 1h and %dd", maxKeepOnDemandDays)

@@ -105,3 +105,33 @@ func TestTooManyRunTags(t *testing.T) {
 		one = two
 	}
 }
+
+// TestBackupTags checks that backup tags reach the log, and that too many do not disable run tags.
+func TestBackupTags(t *testing.T) {
+	for _, local := range []bool{false, true} {
+		p := newPeer(t)
+		c := httpConfig(t, p.serve())
+		if local {
+			c = testConfig(t, p.bare)
+		}
+		c.Limits.Tags, c.PollOnly, c.Interval = 2, true, func() time.Duration { return time.Hour }
+		one := p.push("one")
+		j, l := newFakes()
+		s := start(t, c, j, l)
+		wantRefresh(t, s, one)
+		l.take()
+		p.tag("backup/shop/1", one.String())
+		p.run("tag", "backup/shop/light", one.String())
+		wantRefresh(t, s, one)
+		wantTranscript(t, l, `
+backup/shop/1: signed
+backup/shop/light: it is a lightweight tag, which carries no signature: delete it, and make it with git tag -s`)
+
+		p.tag("backup/shop/2", one.String())
+		p.tag("run/shop/report/1", one.String())
+		wantRefresh(t, s, one)
+		if got := l.take(); !strings.Contains(got, "backup/: the repository has more than 2 tags that ask for backups") || !strings.Contains(got, "run/shop/report/1: signed") {
+			t.Errorf("with too many backup tags, the log received\n%s", got)
+		}
+	}
+}

@@ -107,3 +107,29 @@ func FuzzRunTag(f *testing.F) {
 		}
 	})
 }
+
+func TestSignedBackupTag(t *testing.T) {
+	r, trust, tip, folder := runJudge(t)
+	for _, tt := range []struct{ signer, name, want string }{
+		{"bob", "backup/shop/monday", ""},
+		{"bob", "backup/shop/a/b", ""},
+		{"", "backup/shop/monday", "it carries no signature"},
+		{"ci", "backup/shop/monday", "not ask for backups; who may: alice, bob, carol"},
+		{"bob", "backup/shop", "want the name backup/DEPLOYMENT/ANYTHING"},
+		{"bob", "run/shop/report/1", "want the name backup/"},
+	} {
+		tag, err := ReadBackupTag(r.tagData(tt.signer, tt.name, tip, "why"))
+		if err == nil {
+			_, err = trust.SignedRun(tag, r, folder, testNow)
+		}
+		switch {
+		case tt.want == "" && (err != nil || tag.Deployment != "shop" || tag.Job != ""):
+			t.Errorf("%s: %+v, %v", tt.name, tag, err)
+		case tt.want != "" && (err == nil || !strings.Contains(err.Error(), tt.want)):
+			t.Errorf("%s by %q: got %v, want %q", tt.name, tt.signer, err, tt.want)
+		}
+	}
+	if _, err := ReadRunTag(r.tagData("bob", "backup/shop/report/1", tip, "why")); err == nil {
+		t.Error("a backup tag is accepted as a run tag")
+	}
+}

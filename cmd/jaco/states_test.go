@@ -51,6 +51,8 @@ func fullStatus() *cluster.Status {
 		Volumes:      fullVolumes(at),
 		Jobs:         []cluster.JobStatus{},
 		Backups:      []cluster.BackupStatus{},
+
+		BackupRequests: []cluster.BackupRequestStatus{},
 	}
 }
 

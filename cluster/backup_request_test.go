@@ -1,0 +1,109 @@
+package cluster
+
+import (
+	"errors"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/jaco-sh/jaco/desired"
+	"github.com/jaco-sh/jaco/signing"
+)
+
+func backupTag() *RequestRun {
+	return &RequestRun{Request: RunRequest{
+		ID: RunID{7, 7, 7}, Tag: "backup/shop/1", Deployment: "shop", Volumes: []string{"data"}, Signer: "alice", SignedAt: start, Content: []byte("tag"),
+	}}
+}
+
+// tagResult reports the backup for backupTag; it succeeded if problem is empty.
+func tagResult(problem string) *ReportBackupResult {
+	r := BackupResult{DataName: DataName{"shop", "data"}, BackupCause: BackupCause{Request: backupTag().Request.ID}, Node: "node-1", Problem: problem}
+	if problem == "" {
+		r.Saved, r.KeepUntil = start, start.Add(100*time.Hour)
+	}
+	return &ReportBackupResult{Engine: "jaco_shop_data", Result: r}
+}
+
+func shopData() *ReportVolumes {
+	return &ReportVolumes{Node: "node-1", Volumes: []VolumeReport{{Engine: "jaco_shop_data", Deployment: "shop", Name: "data"}}, Complete: true}
+}
+
+func TestBackupRequestsNeedFormat9(t *testing.T) {
+	r := initialized(t)
+	r.must(&SetFormat{Format: FormatFailover})
+	for _, c := range []Command{backupTag(), tagResult("")} {
+		if err := r.apply(c).Err; FormatOf(c) != FormatLineage || err == nil || !strings.Contains(err.Error(), "format 9") {
+			t.Errorf("%s has format %d: %v", c.Kind(), FormatOf(c), err)
+		}
+	}
+}
+
+func TestReportBackupResult(t *testing.T) {
+	r := initialized(t)
+	r.must(&SetFormat{Format: FormatNewest})
+	r.must(shopData())
+	r.must(backupTag())
+	for name, test := range map[string]struct {
+		change func(*BackupResult)
+		want   error
+	}{
+		"another node":   {func(b *BackupResult) { b.Node = "node-2" }, ErrConflict},
+		"an unknown tag": {func(b *BackupResult) { b.Request = RunID{1} }, ErrConflict},
+		"another volume": {func(b *BackupResult) { b.Volume = "files" }, ErrConflict},
+		"no cause":       {func(b *BackupResult) { b.Request = RunID{} }, ErrInvalid},
+		"two causes":     {func(b *BackupResult) { b.Revision = signing.Hash{1} }, ErrInvalid},
+		"two outcomes":   {func(b *BackupResult) { b.Problem = "failed" }, ErrInvalid},
+	} {
+		c := tagResult("")
+		test.change(&c.Result)
+		if err := r.apply(c).Err; !errors.Is(err, test.want) {
+			t.Errorf("%s: got %v, want %v", name, err, test.want)
+		}
+	}
+	for _, problem := range []string{"first", "", "late"} {
+		r.must(tagResult(problem))
+	}
+	if got := r.state.Read().BackupResults(); len(got) != 1 || !got[0].Done() {
+		t.Errorf("a success is not final: %+v", got)
+	}
+	r.must(asked(1, -3*RunRequestAge)) // drops the backup tag as too far ahead
+	if got := r.state.Read().BackupResults(); len(got) != 0 {
+		t.Errorf("results outlive their request: %+v", got)
+	}
+}
+
+func TestBackupRequestStatus(t *testing.T) {
+	r := initialized(t)
+	r.must(&SetFormat{Format: FormatNewest})
+	r.must(shopData())
+	view := &View{Deployments: map[string]*Accepted{"shop": {Name: "shop", Desired: &desired.Deployment{
+		Name: "shop", Volumes: []desired.Volume{{Name: "cache"}, {Name: "data", Backup: &desired.VolumeBackup{}}},
+	}}}}
+	if got, err := view.BackupVolumes("shop"); err != nil || len(got) != 1 || got[0] != "data" {
+		t.Errorf("BackupVolumes = %v, %v", got, err)
+	}
+	expect := func(after time.Duration, state BackupRequestState, warning string) {
+		t.Helper()
+		in := StatusInput{Snapshot: r.state.Read(), View: view, Now: start.Add(after)}
+		var got BackupRequestState
+		for _, s := range backupRequestStatuses(in) {
+			got += s.State
+		}
+		warnings := strings.Join(append(backupTagWarnings(in), refusedRunTexts(in)...), "\n")
+		if got != state || !strings.Contains(warnings, warning) || warning == "" && warnings != "" {
+			t.Errorf("after %s: state %q and warnings %q, want %q and %q", after, got, warnings, state, warning)
+		}
+	}
+	r.must(&RequestRun{Request: RunRequest{ID: RunID{1}, Tag: "backup/shop/1", Refused: "upgrade every node"}})
+	expect(0, "", "the tag backup/shop/1 starts no backup: upgrade every node")
+	r.must(backupTag())
+	expect(0, BackupRequestWaiting, "")
+	expect(25*time.Hour, BackupRequestFailed, "the tag has expired: make a new tag")
+	expect(49*time.Hour, "", "")
+	r.must(tagResult("the target is full"))
+	expect(0, BackupRequestFailed, "the target is full; the backup is retried until")
+	r.must(tagResult(""))
+	expect(25*time.Hour, BackupRequestDone, "")
+	expect(101*time.Hour, "", "")
+}

@@ -1,0 +1,83 @@
+package node
+
+import (
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/rpc"
+	"github.com/jaco-sh/jaco/tests/rig"
+)
+
+// TestBackupTags pushes backup tags to a daemon without an engine, and reads their status.
+func TestBackupTags(t *testing.T) {
+	n := newTestNode(t)
+	n.start(t)
+	git := rig.StartGit(t)
+	alice := rig.Must[*rig.Key](t)(git.NewSSHKey(t.Context(), "alice", "ed25519"))
+	stranger := rig.Must[*rig.Key](t)(git.NewSSHKey(t.Context(), "stranger", "ed25519"))
+	result, err := n.client.Init(t.Context(), &rpc.InitRequest{ClusterName: "test", Signers: []rpc.Signer{{Name: "alice", Key: []byte(alice.Public)}}})
+	check(t, err)
+	n.leads(t)
+	repo := rig.Must[*rig.Repo](t)(git.Clone(t.Context(), result.Repo, ""))
+	commit := rig.Must[string](t)(repo.CommitFiles(t.Context(), map[string]string{
+		"cluster.yaml":                  "backup:\n  targets: {main: {path: " + t.TempDir() + "}}\n",
+		"deployments/blog/compose.yaml": "services: {web: {image: 'web:1'}}\n",
+		"deployments/shop/compose.yaml": "services: {db: {image: 'db:1', volumes: ['data:/data']}}\nvolumes: {data: {x-jaco-backup: {schedule: '0 3 * * *'}}}\n",
+	}, rig.CommitOptions{Message: "Deploy", Key: alice}))
+	check(t, repo.Push(t.Context()))
+	n.eventually(t, "the commit", func() bool {
+		status, err := n.client.Status(t.Context())
+		return err == nil && len(status.Deployments) == 2
+	})
+	push := func(tag string, key *rig.Key) {
+		rig.Must[string](t)(repo.Tag(t.Context(), tag, commit, rig.CommitOptions{Message: "Back up", Key: key}))
+		check(t, repo.Push(t.Context(), "refs/tags/"+tag))
+	}
+	for _, test := range []struct {
+		tag  string
+		key  *rig.Key
+		want string
+	}{
+		{"backup/shop/unsigned", nil, "it carries no signature"},
+		{"backup/shop/stranger", stranger, "does not list"},
+		{"backup/blog/1", alice, "deployment blog has no volume with x-jaco-backup: add it"},
+		{"backup/nothing/1", alice, "no deployment nothing"},
+	} {
+		push(test.tag, test.key)
+		var warning string
+		n.eventually(t, "the refusal of "+test.tag, func() bool {
+			status, err := n.client.Status(t.Context())
+			return err == nil && slices.ContainsFunc(status.Cluster.Warnings, func(text string) bool {
+				warning = text
+				return strings.HasPrefix(text, "the tag "+test.tag+" starts no backup: ")
+			})
+		})
+		if !strings.Contains(warning, test.want) {
+			t.Errorf("got %q, want %q", warning, test.want)
+		}
+	}
+	push("backup/shop/1", alice)
+	var requests []cluster.BackupRequestStatus
+	n.eventually(t, "the request", func() bool {
+		if status, err := n.client.Status(t.Context()); err == nil {
+			requests = status.BackupRequests
+		}
+		return len(requests) > 0
+	})
+	if q := requests[0]; len(requests) != 1 || q.Tag != "backup/shop/1" || q.Signer != "alice" || q.Volume != "data" || !strings.Contains(q.Reason, "no node has the volume") {
+		t.Errorf("requests: %+v", requests)
+	}
+	n.stop(t)
+}
+
+// TestUpgradeNotice checks that older nodes can read the notice, and that it leaves the tag's id free.
+func TestUpgradeNotice(t *testing.T) {
+	q := cluster.RunRequest{ID: cluster.RunID{1}, Tag: "backup/shop/1", Deployment: "shop", Volumes: []string{"data"}, SignedAt: time.Date(2026, 12, 20, 12, 0, 0, 0, time.UTC)}
+	notice := upgradeNotice(&q)
+	if notice.ID == q.ID || cluster.FormatOf(&cluster.RequestRun{Request: notice}) != cluster.FormatJobs || !strings.Contains(notice.Refused, "after 2026-12-21T12:00:00Z it needs a new tag") {
+		t.Errorf("notice: %+v", notice)
+	}
+}
