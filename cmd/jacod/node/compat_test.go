@@ -2,6 +2,7 @@ package node
 
 import (
 	"archive/tar"
+	"bytes"
 	"compress/gzip"
 	"context"
 	"encoding/json"
@@ -24,11 +25,16 @@ import (
 	"github.com/jaco-sh/jaco/tests/rig"
 )
 
-// unpackData unpacks the data directory that commit 813dd17 wrote, with what it
-// said of it.
+// unpackData unpacks the archive of the first release.
 func unpackData(t *testing.T) (dir string) {
 	t.Helper()
-	file, err := os.Open(filepath.Join("testdata", "data-813dd17.tar.gz"))
+	return unpackRelease(t, "813dd17")
+}
+
+// unpackRelease unpacks the data directory of a released commit; see testdata/README.md.
+func unpackRelease(t *testing.T, commit string) (dir string) {
+	t.Helper()
+	file, err := os.Open(filepath.Join("testdata", "data-"+commit+".tar.gz"))
 	check(t, err)
 	defer file.Close()
 	unzipped, err := gzip.NewReader(file)
@@ -51,13 +57,19 @@ func unpackData(t *testing.T) (dir string) {
 	}
 }
 
-// compatTime is when the archive was made.
+// compatTime is when the archive of 813dd17 was made.
 func compatTime() time.Time { return time.Date(2026, 12, 20, 8, 30, 0, 0, time.UTC) }
 
-// openStores opens a data directory as a member does, and has it elected and its
-// log applied. The agent, the sync and the leader's loops do not run: nothing is
-// written but what the stores write by themselves.
+// openStores calls openStoresAt with compatTime.
 func openStores(t *testing.T, dataDir string) (m *member, stop func()) {
+	t.Helper()
+	return openStoresAt(t, dataDir, compatTime)
+}
+
+// openStoresAt opens a data directory as a member does, and waits until the member is the leader
+// and has applied its log. The agent, the sync and the leader's loops do not run, so only the
+// stores write to the directory.
+func openStoresAt(t *testing.T, dataDir string, clock func() time.Time) (m *member, stop func()) {
 	t.Helper()
 	n := newTestNode(t)
 	n.config.Name, n.config.DataDir = "node-1", dataDir
@@ -67,7 +79,7 @@ func openStores(t *testing.T, dataDir string) (m *member, stop func()) {
 	logger := rig.Logger(t)
 	port, err := rpc.OpenPort(t.Context(), n.config.Listen, nil)
 	check(t, err)
-	m, err = New(n.config, logger, compatTime, ThisMachine()).openMember(info, port)
+	m, err = New(n.config, logger, clock, ThisMachine()).openMember(info, port)
 	check(t, err)
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	ended := make(chan error, 3)
@@ -159,17 +171,150 @@ func checkVolumes(t *testing.T, m *member) {
 	}
 }
 
-// checkBundle verifies the bundle that was exported then.
+// checkBundle verifies the audit bundle in an unpacked archive against its anchor.
 func checkBundle(t *testing.T, dir string) {
+	t.Helper()
+	bundle, err := os.Open(filepath.Join(dir, "audit.bundle"))
+	check(t, err)
+	defer bundle.Close()
+	verifyBundle(t, dir, bundle)
+}
+
+// verifyBundle verifies a bundle against the anchor of an unpacked archive.
+func verifyBundle(t *testing.T, dir string, bundle io.Reader) {
 	t.Helper()
 	text, err := os.ReadFile(filepath.Join(dir, "anchor"))
 	check(t, err)
 	anchor, err := signing.ParseHash(strings.TrimSpace(string(text)))
 	check(t, err)
-	bundle, err := os.Open(filepath.Join(dir, "audit.bundle"))
-	check(t, err)
-	defer bundle.Close()
 	if _, err := cluster.VerifyBundle(bundle, cluster.BundleOptions{Anchor: &anchor}); err != nil {
 		t.Errorf("the bundle does not verify any more: %v", err)
 	}
+}
+
+// TestDataOf5095a4cb opens the data directory of log format 8, raises the format and opens it
+// again. Status, volumes, backup records and the audit log must be the same at every step.
+func TestDataOf5095a4cb(t *testing.T) {
+	dir := unpackRelease(t, "5095a4cb")
+	checkBundle(t, dir)
+	clock := func() time.Time { return time.Date(2026, 12, 26, 23, 23, 0, 0, time.UTC) }
+	open := func() (*member, func()) { return openStoresAt(t, filepath.Join(dir, "data"), clock) }
+	var backups []cluster.Backup
+	verify := func(m *member, format uint32) {
+		t.Helper()
+		state := m.state.Read()
+		if state.Format() != format {
+			t.Fatalf("log format %d, want %d", state.Format(), format)
+		}
+		if err := m.sound.problem(state); err != nil {
+			t.Errorf("the agent may not act on the state: %v", err)
+		}
+		checkReleasedStatus(t, m, dir)
+		checkReleasedAudit(t, m, dir)
+		if diff := cmp.Diff(backups, state.Backups(), cmpopts.EquateEmpty(), cmpopts.IgnoreFields(cluster.Backup{}, "CreateIndex", "ModifyIndex")); diff != "" {
+			t.Errorf("backup records (-want +got):\n%s", diff)
+		}
+		result := scheduler.Compute(scheduler.InputOf(state, m.verifier.View(), clock()))
+		if plan := result.Plan; plan != nil {
+			if len(plan.Create)+len(plan.Stop)+len(plan.Lose) > 0 {
+				t.Fatalf("the scheduler changes running replicas:\n%s", result)
+			}
+			check(t, m.proposeHere(t.Context(), plan))
+		}
+		volumes := m.state.Read().Volumes()
+		if live := cluster.LiveCopy(volumes, "jaco_store_data"); live == nil || live.Node != "node-1" || !live.Binds() {
+			t.Errorf("live copy %+v among %+v", live, volumes)
+		}
+	}
+
+	const releasedFormat = 8
+	m, stop := open()
+	verify(m, releasedFormat)
+	// The archive has no backups. Add a record with the fields that the release writes.
+	at := clock()
+	backups = []cluster.Backup{{
+		Deployment: "store", Volume: "data", Node: "node-1", Target: "nas", Began: at, Ended: at, Saved: at, Proved: at,
+		Size: 4096, Added: 512, Kept: []time.Time{at, at.Add(-time.Hour)},
+	}}
+	check(t, m.proposeHere(t.Context(), &cluster.ReportBackup{Node: "node-1", Engine: "jaco_store_data", Backup: backups[0]}))
+	stop()
+
+	m, stop = open()
+	verify(m, releasedFormat)
+	check(t, m.proposeHere(t.Context(), &cluster.SetFormat{Format: cluster.FormatNewest}))
+	verify(m, cluster.FormatNewest)
+	stop()
+
+	m, stop = open()
+	verify(m, cluster.FormatNewest)
+	stop()
+}
+
+// checkReleasedStatus compares the member's status with status.json in an unpacked archive.
+func checkReleasedStatus(t *testing.T, m *member, dir string) {
+	t.Helper()
+	var want, got map[string]any
+	readJSON(t, filepath.Join(dir, "status.json"), &want)
+	text, err := json.Marshal((&controlService{member: m}).Status())
+	check(t, err)
+	check(t, json.Unmarshal(text, &got))
+	// Nodes, routes and most of the cluster's fields come from processes that do not run here.
+	// Reasons and advice are prose, which may change.
+	ignored := cmpopts.IgnoreMapEntries(func(key string, _ any) bool { return key == "fetched_at" || key == "reason" || key == "advice" })
+	for _, section := range []string{"sync", "deployments", "certificates", "volumes", "jobs"} {
+		if diff := cmp.Diff(want[section], withoutNewKeys(got[section], want[section]), ignored); diff != "" {
+			t.Errorf("status of %s (-want +got):\n%s", section, diff)
+		}
+	}
+	for _, key := range []string{"id", "name"} {
+		if got, want := got["cluster"].(map[string]any)[key], want["cluster"].(map[string]any)[key]; got != want {
+			t.Errorf("cluster %s %v, want %v", key, got, want)
+		}
+	}
+}
+
+// withoutNewKeys removes the object keys that old lacks from decoded JSON, and returns it.
+func withoutNewKeys(value, old any) any {
+	switch value := value.(type) {
+	case map[string]any:
+		old, _ := old.(map[string]any)
+		for key := range value {
+			if was, known := old[key]; known {
+				withoutNewKeys(value[key], was)
+			} else {
+				delete(value, key)
+			}
+		}
+	case []any:
+		old, _ := old.([]any)
+		for i := range min(len(value), len(old)) {
+			withoutNewKeys(value[i], old[i])
+		}
+	}
+	return value
+}
+
+// checkReleasedAudit checks that the member's audit log begins with audit.json of an unpacked
+// archive, and that a new export verifies against the archive's anchor.
+func checkReleasedAudit(t *testing.T, m *member, dir string) {
+	t.Helper()
+	var want, got []cluster.AuditRecord
+	readJSON(t, filepath.Join(dir, "audit.json"), &want)
+	for record, err := range m.state.Read().Audit(cluster.AuditFilter{Limit: len(want)}) {
+		check(t, err)
+		got = append(got, record)
+	}
+	if diff := cmp.Diff(want, got, cmpopts.IgnoreFields(cluster.AuditRecord{}, "Message", "Events")); diff != "" {
+		t.Errorf("audit log (-want +got):\n%s", diff)
+	}
+	var bundle bytes.Buffer
+	check(t, (&controlService{member: m}).Export(t.Context(), &bundle))
+	verifyBundle(t, dir, &bundle)
+}
+
+func readJSON(t *testing.T, path string, into any) {
+	t.Helper()
+	text, err := os.ReadFile(path)
+	check(t, err)
+	check(t, json.Unmarshal(text, into))
 }
