@@ -60,10 +60,14 @@ func (k *backupKeeper) readHistory(ctx context.Context, r *backupRun) (*backupHi
 // record. Releases before FormatLineage stored results only in the record's Proved and Unproved.
 func (b *SavedData) completeFrom(record *cluster.Backup) {
 	result := cluster.NotVerified
-	if b.At.Equal(record.Proved) {
+	switch {
+	case b.At.Equal(record.Proved):
 		result = cluster.VerifiedReadBack
+	case b.At.Equal(record.Saved) && record.Unproved != "":
+		// Backups between Proved and Saved may never have been verified, and a failed backup is soon deleted.
+		result = cluster.VerificationFailed
 	}
-	for _, e := range record.ListEntries() {
+	for _, e := range record.Entries {
 		if e.Cluster == "" && e.At.Equal(b.At) {
 			result = e.Verification
 			if e.KeepUntil.After(b.KeepUntil) {

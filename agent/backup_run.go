@@ -81,7 +81,7 @@ func (k *backupKeeper) complete(ctx context.Context, r *backupRun, saved *SavedD
 			b.Warnings = append(b.Warnings, *w)
 		}
 		entry := cluster.BackupEntry{At: saved.At, Size: saved.Size, Branch: r.branch, KeepUntil: r.keepUntil, Reason: r.reason}
-		b.SetEntries(append(slices.Clone(r.before.ListEntries()), entry), time.Now())
+		b.SetEntries(append(slices.Clone(r.before.Listed()), entry), time.Now())
 		return fmt.Errorf("the backup was saved, but not verified: %w", err)
 	}
 	b.Proved = time.Time{} // an earlier release may have deleted that backup

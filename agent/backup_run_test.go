@@ -76,7 +76,7 @@ func TestFailedBackupsDoNotEvictVerified(t *testing.T) {
 		w.pass(6 * time.Hour)
 		w.expectStored("3 orders:checked", "truncated:failed", "truncated:failed", "truncated:failed")
 		b := w.backup()
-		if len(b.Entries) != 4 || b.Entries[0].Verification != cluster.VerificationFailed || !b.Entries[3].At.Equal(good) || !b.Good().Equal(good) {
+		if len(b.Entries) != 4 || b.Entries[0].Verification != cluster.VerificationFailed || !b.Entries[3].At.Equal(good) || !b.Proved.Equal(good) {
 			t.Errorf("record: %+v", b)
 		}
 		w.expectNoScratch()
@@ -102,13 +102,15 @@ func TestResultsOfEarlierRelease(t *testing.T) {
 	withBackupDetails(t, keepOne(commands), func(w *world) {
 		name, good, bad := DataName{Deployment: "shop", Volume: "data"}, time.Now().Add(-2*time.Hour), time.Now().Add(-time.Minute)
 		w.storeBackup(testCluster, name, good, "good", cluster.NotVerified)
+		skipped := good.Add(time.Hour)
+		w.storeBackup(testCluster, name, skipped, "unknown", cluster.NotVerified)
 		w.storeBackup(testCluster, name, bad, "bad", cluster.NotVerified)
 		w.state.Backup(t.Context(), &cluster.ReportBackup{Backup: cluster.Backup{
-			Deployment: "shop", Volume: "data", Began: bad, Ended: bad, Saved: bad, Proved: good, Unproved: "no orders", Kept: []time.Time{bad, good},
+			Deployment: "shop", Volume: "data", Began: bad, Ended: bad, Saved: bad, Proved: good, Unproved: "no orders", Kept: []time.Time{bad, skipped, good},
 		}})
 		w.archive.write("jaco_shop_data", "truncated")
 		w.pass(time.Hour)
-		w.expectStored("good:read-back", "bad:failed", "truncated:failed")
+		w.expectStored("good:read-back", "unknown:", "bad:failed", "truncated:failed")
 	})
 }
 

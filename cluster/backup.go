@@ -138,14 +138,6 @@ func (s *Snapshot) Backup(deployment, volume string) (Backup, bool) {
 // Backups lists the backup records by deployment and volume.
 func (s *Snapshot) Backups() []Backup { return backups().list(s.tx, keyIndex) }
 
-// Good returns the time of the newest backup that is not known to be bad, or zero.
-func (b *Backup) Good() time.Time {
-	if b.Unproved != "" {
-		return b.Proved
-	}
-	return b.Saved
-}
-
 // describe returns the audit message for a run. The audit chain hashes it: never change its text.
 func (c *ReportBackup) describe() string {
 	b := &c.Backup

@@ -13,16 +13,23 @@ import (
 const futureSlack = 5 * time.Minute
 
 // BackupsOf returns the record of a volume's backups. After a rename that is the record of the
-// old name, until the first backup under the new name. The record is empty if there is none.
+// old name, until the first backup under the new name. The record is empty if there is none,
+// or if it describes another volume.
 func (v *View) BackupsOf(records []Backup, name DataName) Backup {
 	var found Backup
 	for _, n := range v.BackupNames(records, name.Deployment, name.Volume) {
 		i := slices.IndexFunc(records, func(b Backup) bool { return b.Deployment == n.Deployment && b.Volume == n.Volume })
-		if i >= 0 && records[i].Saved.After(found.Saved) {
+		if i >= 0 && v.trusts(&records[i], name) && records[i].Saved.After(found.Saved) {
 			found = records[i]
 		}
 	}
 	return found
+}
+
+// trusts reports whether a record can be about the volume with the given name. Every record can be
+// about a volume that no deployment declares any more.
+func (v *View) trusts(record *Backup, name DataName) bool {
+	return v.declaredVolume(name) == nil || record.Describes(v.Deployments[name.Deployment].Desired.EngineVolume(name.Volume))
 }
 
 // Listed returns the backups that the record knows, newest first. For a record from before
@@ -38,6 +45,9 @@ func (b *Backup) Listed() []BackupEntry {
 	entries := make([]BackupEntry, len(times))
 	for i, at := range times {
 		entries[i].At = at
+		if at.Equal(b.Saved) {
+			entries[i].Size = b.Size
+		}
 		switch {
 		case at.Equal(b.Proved):
 			entries[i].Verification = VerifiedReadBack

@@ -55,28 +55,6 @@ func limitEntries(entries []BackupEntry, limit int, now time.Time) []BackupEntry
 	return out
 }
 
-// ListEntries returns Entries. For a record from before FormatLineage it derives them from the other fields.
-func (b *Backup) ListEntries() []BackupEntry {
-	if len(b.Entries) > 0 {
-		return b.Entries
-	}
-	var entries []BackupEntry
-	for _, at := range b.Kept {
-		e := BackupEntry{At: at}
-		if at.Equal(b.Saved) {
-			e.Size = b.Size
-		}
-		switch {
-		case at.Equal(b.Proved):
-			e.Verification = VerifiedReadBack
-		case at.Equal(b.Saved) && b.Unproved != "":
-			e.Verification = VerificationFailed
-		}
-		entries = append(entries, e)
-	}
-	return entries
-}
-
 // Describes reports whether the record is about the volume with this name on the engine, or about an
 // earlier or later restore of that volume. Readers must ignore a record for which it is false. A
 // record from before FormatLineage has no Engine and is trusted.

@@ -89,6 +89,9 @@ func TestBackupStatusFollowsVolume(t *testing.T) {
 		for _, e := range status.Entries {
 			got = append(got, e.FormerName)
 		}
+		if record := view.BackupsOf(in.Snapshot.Backups(), DataName{"shop", "data"}); len(record.Listed()) != len(test.want) {
+			t.Errorf("%s: a failover would choose from %+v", test.name, record)
+		}
 		if !slices.Equal(got, test.want) {
 			t.Errorf("%s: entries %q, want %q", test.name, got, test.want)
 		}

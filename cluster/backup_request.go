@@ -130,8 +130,8 @@ func (t *tx) reportBackupResult(c *ReportBackupResult) error {
 	if tagged != r.Revision.IsZero() || r.Done() != (r.Problem == "") {
 		return fmt.Errorf("%w: the backup result of %s/%s needs one cause and one outcome", ErrInvalid, r.Deployment, r.Volume)
 	}
-	if v := volumes().get(t.Txn, VolumeKey(r.Node, c.Engine)); v == nil || v.State != VolumeHeld || v.Deployment != "" && v.Deployment != r.Deployment {
-		return fmt.Errorf("%w: node %s does not have the volume %s of %s", ErrConflict, r.Node, c.Engine, r.Deployment)
+	if err := t.checkBackupOwner(r.Node, c.Engine, r.DataName); err != nil {
+		return err
 	}
 	if tagged {
 		if q := runRequests().get(t.Txn, string(r.Request[:])); q == nil || q.Refused != "" || q.Deployment != r.Deployment || !slices.Contains(q.Volumes, r.Volume) {

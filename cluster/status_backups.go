@@ -102,7 +102,7 @@ func volumeBackupStatus(in StatusInput, view *View, deployment string, v *desire
 		record = Backup{}
 	}
 	if record.Saved.IsZero() {
-		record.inherit(in, view.BackupNames(in.Snapshot.Backups(), deployment, v.Name)[1:], engine)
+		record.inherit(view.BackupsOf(in.Snapshot.Backups(), DataName{deployment, v.Name}), in.Now)
 	}
 	record.Deployment, record.Volume, record.Node = deployment, v.Name, ""
 	since := record.Saved
@@ -113,19 +113,13 @@ func volumeBackupStatus(in StatusInput, view *View, deployment string, v *desire
 }
 
 // inherit fills in the backups from before a rename, for a volume that has none under its new name yet.
-func (b *Backup) inherit(in StatusInput, formerNames []DataName, engine string) {
-	var newest Backup
-	for _, name := range formerNames {
-		if former, _ := in.Snapshot.Backup(name.Deployment, name.Volume); former.Describes(engine) && former.Saved.After(newest.Saved) {
-			newest = former
-		}
-	}
-	entries := slices.Clone(newest.ListEntries())
+func (b *Backup) inherit(former Backup, now time.Time) {
+	entries := slices.Clone(former.Listed())
 	for i := range entries {
-		entries[i].FormerName = cmp.Or(entries[i].FormerName, DataName{newest.Deployment, newest.Volume}.String())
+		entries[i].FormerName = cmp.Or(entries[i].FormerName, DataName{former.Deployment, former.Volume}.String())
 	}
-	b.Saved, b.Size, b.Added, b.Proved, b.Unproved, b.Warnings = newest.Saved, newest.Size, newest.Added, newest.Proved, newest.Unproved, newest.Warnings
-	b.SetEntries(entries, in.Now)
+	b.Saved, b.Size, b.Added, b.Proved, b.Unproved, b.Warnings = former.Saved, former.Size, former.Added, former.Proved, former.Unproved, former.Warnings
+	b.SetEntries(entries, now)
 }
 
 func stateBackupStatus(in StatusInput, node string, plan *desired.VolumeBackup) BackupStatus {
@@ -142,7 +136,7 @@ func backupStatus(in StatusInput, record *Backup, plan *desired.VolumeBackup, si
 		ProvedAt: known(record.Proved), Kept: append([]time.Time{}, record.Kept...),
 		Warnings: append([]BackupWarning{}, record.Warnings...), Entries: []BackupEntryStatus{},
 	}
-	for _, e := range record.ListEntries() {
+	for _, e := range record.Listed() {
 		entry := BackupEntryStatus{At: e.At, Size: e.Size, Cluster: e.Cluster, Verification: e.Verification, Reason: e.Reason, FormerName: e.FormerName}
 		if e.KeepUntil.After(in.Now) {
 			entry.KeepUntil = known(e.KeepUntil)
