@@ -63,7 +63,7 @@ func (in *input) comingImages() map[imageKey]bool {
 			inForce = in.view.InForce(in.deployments)
 		}
 		if s := nextSpec(inForce, &r); s != nil {
-			wanted[imageKey{s.Container.Image, s.Container.PullPolicy, inForce.Deployments[r.Deployment].Revision}] = false
+			wanted[imageKey{s.Container.Image, s.Container.PullPolicy, inForce.Deployments[r.Deployment].RevisionOf(r.Service)}] = false
 		}
 	}
 	if slices.ContainsFunc(in.records, func(v cluster.Volume) bool { return v.Follows() }) {
@@ -75,7 +75,7 @@ func (in *input) comingImages() map[imageKey]bool {
 	for _, service := range in.arriving {
 		if a := inForce.Deployments[service.Deployment]; a != nil && a.Desired != nil {
 			if s := a.Desired.Service(service.Name); s != nil && s.SpecHash == service.Rollout.SpecHash {
-				wanted[imageKey{s.Container.Image, s.Container.PullPolicy, a.Revision}] = true
+				wanted[imageKey{s.Container.Image, s.Container.PullPolicy, a.RevisionOf(service.Name)}] = true
 			}
 		}
 	}

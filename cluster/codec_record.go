@@ -150,7 +150,10 @@ func (w *encoder) service(v Service) *jacov1.Service {
 			StartedAt: w.time(v.Rollout.StartedAt), StepAt: w.time(v.Rollout.StepAt),
 		},
 		Reason: w.text(v.Reason), CreateIndex: v.CreateIndex, ModifyIndex: v.ModifyIndex,
-		Decided: w.time(v.Decided), Schedule: v.Schedule,
+		Decided: w.time(v.Decided), Schedule: v.Schedule, RerunFrom: v.RerunFrom,
+		GateData: each(v.GateData, func(d DataBranch) *jacov1.DataBranch {
+			return &jacov1.DataBranch{Engine: d.Engine, Branch: d.Branch}
+		}),
 	}
 }
 
@@ -164,7 +167,10 @@ func (r *decoder) service(m *jacov1.Service) Service {
 			StartedAt: r.time(ro.GetStartedAt()), StepAt: r.time(ro.GetStepAt()),
 		},
 		Reason: m.GetReason(), CreateIndex: m.GetCreateIndex(), ModifyIndex: m.GetModifyIndex(),
-		Decided: r.time(m.GetDecided()), Schedule: m.GetSchedule(),
+		Decided: r.time(m.GetDecided()), Schedule: m.GetSchedule(), RerunFrom: m.GetRerunFrom(),
+		GateData: each(m.GetGateData(), func(d *jacov1.DataBranch) DataBranch {
+			return DataBranch{Engine: d.GetEngine(), Branch: d.GetBranch()}
+		}),
 	}
 }
 
@@ -172,6 +178,9 @@ func (w *encoder) deployment(v DeploymentStatus) *jacov1.DeploymentStatus {
 	return &jacov1.DeploymentStatus{
 		Name: v.Name, Converged: w.hash(v.Converged), ConvergedAt: w.time(v.ConvergedAt),
 		CreateIndex: v.CreateIndex, ModifyIndex: v.ModifyIndex, TakenBack: w.hash(v.TakenBack), Failure: w.text(v.Failure),
+		Kept: each(v.Kept, func(k KeptService) *jacov1.KeptService {
+			return &jacov1.KeptService{Service: k.Service, Healthy: w.hash(k.Healthy), Starting: w.hash(k.Starting)}
+		}),
 	}
 }
 
@@ -179,6 +188,9 @@ func (r *decoder) deployment(m *jacov1.DeploymentStatus) DeploymentStatus {
 	return DeploymentStatus{
 		Name: m.GetName(), Converged: r.hash(m.GetConverged()), ConvergedAt: r.time(m.GetConvergedAt()),
 		CreateIndex: m.GetCreateIndex(), ModifyIndex: m.GetModifyIndex(), TakenBack: r.hash(m.GetTakenBack()), Failure: m.GetFailure(),
+		Kept: each(m.GetKept(), func(k *jacov1.KeptService) KeptService {
+			return KeptService{Service: k.GetService(), Healthy: r.hash(k.GetHealthy()), Starting: r.hash(k.GetStarting())}
+		}),
 	}
 }
 

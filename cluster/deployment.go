@@ -1,13 +1,15 @@
 package cluster
 
-import "fmt"
+import (
+	"fmt"
+	"reflect"
+)
 
 func deployments() table[DeploymentStatus] {
 	return table[DeploymentStatus]{name: "deployment", key: func(d *DeploymentStatus) string { return d.Name }}
 }
 
-// putDeployment writes a deployment's status whole; one that says nothing new
-// changes nothing.
+// putDeployment replaces a deployment's status. An identical status changes nothing.
 func (t *tx) putDeployment(d DeploymentStatus) error {
 	if err := checkName("deployment", d.Name); err != nil {
 		return err
@@ -17,10 +19,15 @@ func (t *tx) putDeployment(d DeploymentStatus) error {
 			return err
 		}
 	}
+	if len(d.Kept) > 0 {
+		if err := t.needFormat(FormatLineage); err != nil {
+			return err
+		}
+	}
 	d.CreateIndex, d.ModifyIndex = t.index, t.index
 	if old := deployments().get(t.Txn, d.Name); old != nil {
 		d.CreateIndex, d.ModifyIndex = old.CreateIndex, old.ModifyIndex
-		if d == *old {
+		if reflect.DeepEqual(d, *old) {
 			return nil
 		}
 		d.ModifyIndex = t.index

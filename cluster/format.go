@@ -119,7 +119,7 @@ func FormatOf(c Command) uint32 {
 		}
 		return FormatVolumes
 	case *ApplyPlan:
-		if slices.ContainsFunc(c.Volumes, func(v Volume) bool { return v.Lineage != Lineage{} }) {
+		if c.hasRollbackData() || slices.ContainsFunc(c.Volumes, func(v Volume) bool { return v.Lineage != Lineage{} }) {
 			return FormatLineage
 		}
 		if slices.ContainsFunc(c.Volumes, func(v Volume) bool { return v.Fenced || !v.Restored.IsZero() }) {

@@ -1,6 +1,24 @@
 package cluster
 
-import "fmt"
+import (
+	"fmt"
+	"reflect"
+	"slices"
+)
+
+// DataBranch identifies the data in one volume of a deployment.
+type DataBranch struct {
+	Engine string // the volume's name on the engine
+	Branch uint64 // of the live copy; 0 if unknown
+}
+
+func (s *Service) hasGateData() bool { return len(s.GateData) > 0 || s.RerunFrom > 0 }
+
+// hasRollbackData reports whether a plan records kept services or the data of gates.
+func (c *ApplyPlan) hasRollbackData() bool {
+	return slices.ContainsFunc(c.Services, func(s Service) bool { return s.hasGateData() }) ||
+		slices.ContainsFunc(c.Deployments, func(d DeploymentStatus) bool { return len(d.Kept) > 0 })
+}
 
 func services() table[Service] {
 	return table[Service]{name: "service", key: func(s *Service) string { return serviceKey(s.Deployment, s.Name) }}
@@ -9,14 +27,19 @@ func services() table[Service] {
 // serviceKey is a service's key in its table and in Expectation.
 func serviceKey(deployment, service string) string { return deployment + "/" + service }
 
-// putService writes a service whole; one that says nothing new changes
-// nothing. Serials only grow, or replica ids would come back.
+// putService replaces a service's record. An identical record changes nothing. NextSerial must
+// not decrease, or replica ids would be reused.
 func (t *tx) putService(s Service) error {
 	if err := checkKey(ServiceKey{s.Deployment, s.Name}); err != nil {
 		return err
 	}
 	if s.hasSchedule() {
 		if err := t.needFormat(FormatJobs); err != nil {
+			return err
+		}
+	}
+	if s.hasGateData() {
+		if err := t.needFormat(FormatLineage); err != nil {
 			return err
 		}
 	}
@@ -27,7 +50,7 @@ func (t *tx) putService(s Service) error {
 				ErrInvalid, s.Deployment, s.Name, s.NextSerial, old.NextSerial)
 		}
 		s.CreateIndex, s.ModifyIndex = old.CreateIndex, old.ModifyIndex
-		if s == *old {
+		if reflect.DeepEqual(s, *old) {
 			return nil
 		}
 		s.ModifyIndex = t.index

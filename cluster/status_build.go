@@ -231,7 +231,7 @@ func deploymentState(in StatusInput, name string, replicas []Replica) Deployment
 		state.Signers = slices.Compact(state.Signers) // who signed many commits is one signer
 		running := accepted
 		if accepted.TakenBack(recorded) {
-			running = accepted.Good(recorded)
+			running = accepted.RollbackTarget(recorded)
 		}
 		if running.Desired != nil {
 			for i := range running.Desired.Services {
@@ -312,7 +312,7 @@ func serviceStatus(in StatusInput, deployment, name string, spec *desired.Servic
 	s := ServiceStatus{Name: name, Replicas: []ReplicaStatus{}}
 	record, found := in.Snapshot.Service(deployment, name)
 	if found {
-		s.Rollout, s.Reason = rolloutStatus(in.View, &record, spec)
+		s.Rollout, s.Reason = rolloutStatus(viewOfRollout(in, &record), &record, spec)
 	}
 	if spec != nil {
 		s.Mode, s.Image, s.Desired = string(spec.Mode), spec.Container.Image, spec.Replicas
@@ -378,7 +378,7 @@ func rolloutStatus(view *View, record *Service, spec *desired.Service) (state Ro
 		// One towards an earlier spec says nothing of this one, which the scheduler has
 		// not taken up yet.
 		return RolloutNone, record.Reason
-	case spec != nil && ro.State == RolloutPaused && ro.Revision != accepted.Revision:
+	case spec != nil && ro.State == RolloutPaused && ro.Revision != accepted.RevisionOf(record.Name):
 		return RolloutProgressing, record.Reason // the next commit resumes it
 	case record.Reason != "":
 		return ro.State, record.Reason

@@ -51,7 +51,8 @@ type RunStatus struct {
 	Reason    string     `json:"reason"`
 }
 
-// jobStatuses lists the jobs that are wanted, by deployment and name.
+// jobStatuses lists the jobs in force and those that a held revision has run, sorted by deployment
+// and name.
 func jobStatuses(in StatusInput) []JobStatus {
 	out := []JobStatus{}
 	if in.View == nil {
@@ -72,6 +73,7 @@ func jobStatuses(in StatusInput) []JobStatus {
 			}
 		}
 	}
+	out = append(out, heldJobStatuses(in, runs, out)...)
 	slices.SortFunc(out, func(a, b JobStatus) int {
 		return cmp.Or(cmp.Compare(a.Deployment, b.Deployment), cmp.Compare(a.Job, b.Job))
 	})

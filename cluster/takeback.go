@@ -5,37 +5,77 @@ import (
 	"slices"
 
 	"github.com/jaco-sh/jaco/desired"
+	"github.com/jaco-sh/jaco/signing"
 )
 
-// A revision whose rollout fails is taken back: the deployment goes on as the last revision that
-// ran whole had it, until a commit changes the deployment again. Nodes judge by what they
-// accepted themselves; the leader can only choose among that.
+// A revision whose rollout fails is rolled back: the deployment runs its last converged revision
+// until a commit changes it again. Services whose data has moved on are exempt (KeptService).
+// Every node resolves the revisions in its own view, so the leader can only choose among specs
+// that the node accepted.
 
-// Good is the revision before a that ran whole and healthy last, and may run again; nil when
-// there is none.
+// KeptService is a service that a rollback must not return to the converged revision, because it
+// has used its data with a new image or has written to a different volume since.
+type KeptService struct {
+	Service string
+	// Healthy is the revision with which the service last became healthy after such a change.
+	// It is zero if only Starting is set.
+	Healthy signing.Hash
+	// Starting is a later revision with such a change whose replica is starting. The replica may
+	// serve clients before its report reaches the log, so it is kept until it passes or fails.
+	Starting signing.Hash
+}
+
+// Revision returns the revision whose spec the service keeps.
+func (k KeptService) Revision() signing.Hash {
+	if k.Starting.IsZero() {
+		return k.Healthy
+	}
+	return k.Starting
+}
+
+// Good returns the last converged revision before a, or nil if the view no longer has it or it
+// may not run again.
 func (a *Accepted) Good(s DeploymentStatus) *Accepted {
-	if a == nil || s.Converged.IsZero() {
+	if a == nil {
 		return nil
 	}
-	for before := a.Previous; before != nil; before = before.Previous {
-		if before.Revision == s.Converged && before.Desired != nil && before.NoReturn == "" {
-			return before
+	return a.Previous.Runnable(s.Converged)
+}
+
+// Runnable returns the given revision from a and its predecessors, or nil if the view no longer
+// has it or it may not run again.
+func (a *Accepted) Runnable(revision signing.Hash) *Accepted {
+	for ; a != nil && !revision.IsZero(); a = a.Previous {
+		if a.Revision == revision && a.Desired != nil && a.NoReturn == "" {
+			return a
 		}
 	}
 	return nil
 }
 
-// TakenBack reports whether the deployment goes on with Good in the place of a.
-func (a *Accepted) TakenBack(s DeploymentStatus) bool {
-	return a != nil && !s.TakenBack.IsZero() && s.TakenBack == a.Revision && a.Good(s) != nil
+// CanRollBack reports whether every revision that a rollback of a needs may still run.
+func (a *Accepted) CanRollBack(s DeploymentStatus) bool {
+	return a.Good(s) != nil && !slices.ContainsFunc(s.Kept, func(k KeptService) bool { return a.Runnable(k.Revision()) == nil })
 }
 
-// takenBack is the NoReturn of a revision that was taken back, where it stands for the one
-// before.
+// TakenBack reports whether a is held and RollbackTarget runs instead.
+func (a *Accepted) TakenBack(s DeploymentStatus) bool {
+	return a != nil && !s.TakenBack.IsZero() && s.TakenBack == a.Revision && a.CanRollBack(s)
+}
+
+// RevisionOf returns the revision that contains the spec of a service.
+func (a *Accepted) RevisionOf(service string) signing.Hash {
+	if revision, kept := a.Kept[service]; kept {
+		return revision
+	}
+	return a.Revision
+}
+
+// takenBack is the NoReturn of a held revision in the view in force.
 const takenBack = "it failed"
 
-// InForce is the view as the deployments go on: what was taken back has given its place to the
-// last good revision, which is also the one before whatever follows.
+// InForce returns the view that the deployments run by. A held revision is replaced by its
+// RollbackTarget, which is also the predecessor of the next revision.
 func (v *View) InForce(statuses []DeploymentStatus) *View {
 	if v == nil {
 		return nil
@@ -43,19 +83,11 @@ func (v *View) InForce(statuses []DeploymentStatus) *View {
 	in := v
 	for _, s := range statuses {
 		a := v.Deployments[s.Name]
-		if s.TakenBack.IsZero() || a == nil || a.Good(s) == nil {
+		if a == nil || a.Desired == nil || a.Previous == nil || a.Revision == s.Converged {
 			continue
 		}
-		newest, good := *a, *a.Good(s)
-		newest.Previous, good.Previous = nil, nil
-		now := &newest
-		switch {
-		case a.Revision == s.TakenBack:
-			newest.NoReturn = takenBack
-			good.Previous, good.Desired, now = &newest, goingBack(good.Desired), &good
-		case a.Previous.Revision == s.TakenBack:
-			newest.Previous = &good
-		default:
+		now := a.inForce(s)
+		if now == a {
 			continue
 		}
 		if in == v {
@@ -68,15 +100,56 @@ func (v *View) InForce(statuses []DeploymentStatus) *View {
 	return in
 }
 
-// goingBack is a deployment whose services are updated as their way back asks.
-func goingBack(d *desired.Deployment) *desired.Deployment {
+// inForce returns what runs of a deployment whose newest revision a has not converged.
+func (a *Accepted) inForce(s DeploymentStatus) *Accepted {
+	newest := *a
+	if a.TakenBack(s) {
+		target := a.RollbackTarget(s)
+		newest.Previous, newest.NoReturn = nil, takenBack
+		target.Previous, target.Desired = &newest, target.goingBack()
+		return target
+	}
+	if !s.TakenBack.IsZero() && s.TakenBack == a.Previous.Revision {
+		if newest.Previous = a.RollbackTarget(s.withoutStarting(a.Revision)); newest.Previous != nil {
+			return &newest
+		}
+	}
+	// A paused rollout falls back to the specs of the previous revision.
+	previous := *a.Previous
+	if previous.Desired = a.withoutOldPlacement(previous.Desired, func(string) *Accepted { return a.Previous }); previous.Desired == a.Previous.Desired {
+		return a
+	}
+	newest.Previous = &previous
+	return &newest
+}
+
+// withoutStarting returns s as it was before replicas of a revision were started.
+func (s DeploymentStatus) withoutStarting(revision signing.Hash) DeploymentStatus {
+	all := s.Kept
+	s.Kept = nil
+	for _, k := range all {
+		if k.Starting == revision {
+			k.Starting = signing.Hash{}
+		}
+		if !k.Revision().IsZero() {
+			s.Kept = append(s.Kept, k)
+		}
+	}
+	return s
+}
+
+// goingBack returns the deployment with rollback_config applied to the services that roll back.
+func (a *Accepted) goingBack() *desired.Deployment {
+	d := a.Desired
 	if !slices.ContainsFunc(d.Services, func(s desired.Service) bool { return s.Rollback != nil }) {
 		return d
 	}
 	back := *d
 	back.Services = slices.Clone(d.Services)
 	for i := range back.Services {
-		back.Services[i] = *back.Services[i].GoingBack()
+		if _, kept := a.Kept[back.Services[i].Name]; !kept {
+			back.Services[i] = *back.Services[i].GoingBack()
+		}
 	}
 	return &back
 }

@@ -257,6 +257,11 @@ type Service struct {
 	// Schedule the one by which it was. From FormatJobs on.
 	Decided  time.Time
 	Schedule string
+	// GateData is the data on which a migration gate last ran. RerunFrom is the serial of its first
+	// run after that data replaced other data; it is 0 again once such a run has succeeded. Both
+	// are written from FormatLineage on.
+	GateData  []DataBranch
+	RerunFrom uint64
 
 	CreateIndex uint64
 	ModifyIndex uint64
@@ -295,6 +300,9 @@ type DeploymentStatus struct {
 	// as it is the newest; Failure is why. From FormatTakeBack on.
 	TakenBack signing.Hash
 	Failure   string
+	// Kept lists, sorted by name, the services that a rollback must not return to Converged. It is
+	// written from FormatLineage on.
+	Kept []KeptService
 
 	CreateIndex uint64
 	ModifyIndex uint64

@@ -112,6 +112,9 @@ type Accepted struct {
 	// to be started while a rollout is under way, and to which it is rolled back. A few
 	// earlier ones follow, by their own Previous.
 	Previous *Accepted
+	// Kept is set only in a RollbackTarget. It maps each service whose spec comes from a later
+	// revision to that revision.
+	Kept map[string]signing.Hash
 }
 
 // Outdated is how an accepted revision stands under a later policy.

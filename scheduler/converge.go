@@ -7,7 +7,8 @@ import (
 	"github.com/jaco-sh/jaco/cluster"
 )
 
-// converge records which deployments run whole, and forgets those that are gone.
+// converge records which deployments have converged and which services are kept, and drops the
+// statuses of removed deployments.
 func (p *pass) converge() {
 	statuses := make(map[string]*cluster.DeploymentStatus, len(p.in.Deployments))
 	for i := range p.in.Deployments {
@@ -24,8 +25,8 @@ func (p *pass) converge() {
 		if a.Desired == nil || lacking[name] {
 			continue
 		}
-		if slices.ContainsFunc(p.out.plan.Deployments, func(d cluster.DeploymentStatus) bool { return d.Name == name }) {
-			continue // it is being taken back
+		if p.writesStatus(name) {
+			continue // it is being rolled back
 		}
 		if st := statuses[name]; (st == nil || st.Converged != a.Revision) && p.watched(a) {
 			p.markConverged(a, st)
@@ -37,6 +38,7 @@ func (p *pass) converge() {
 			p.expectStatus(name, statuses[name])
 		}
 	}
+	p.recordKept()
 }
 
 // watched reports whether each replica of a deployment that runs whole passed the gate of a
@@ -64,7 +66,7 @@ func (p *pass) markConverged(a *cluster.Accepted, was *cluster.DeploymentStatus)
 	if was != nil {
 		st = *was
 	}
-	st.Name, st.Converged, st.ConvergedAt = a.Name, a.Revision, p.now
+	st.Name, st.Converged, st.ConvergedAt, st.Kept = a.Name, a.Revision, p.now, nil
 	p.out.plan.Deployments = append(p.out.plan.Deployments, st)
 	p.expectStatus(a.Name, was)
 	p.out.events = append(p.out.events, cluster.Event{

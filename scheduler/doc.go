@@ -31,6 +31,9 @@
 //     made room keeps it for its successor.
 //   - What is new is watched like what is replaced, and a revision is deployed once all of
 //     it has passed.
+//   - A rollback never returns a service to an old image or volume once it has run healthy on a new
+//     one (kept.go). A running migration finishes first (migration.go), and a migration runs again
+//     when its data is replaced (rerun.go).
 //   - Bounded: no plan brings a service, or a slot of it, above cluster.LimitOf,
 //     whatever led there. What would exceed it is left out, with a reason.
 //   - Connected: a plan that creates a replica brings the slices that its networks

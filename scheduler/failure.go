@@ -86,26 +86,23 @@ func (p *pass) judge(s *service) {
 	}
 }
 
-// takeBack has the whole deployment go on as the last revision that ran whole had it, from the
-// next plan on (cluster.View.InForce). What failed is not tried again until a commit changes
-// the deployment.
+// takeBack holds the revision that s is being rolled out for, until a commit changes the deployment.
+// From the next plan on, its rollback target runs instead (cluster.View.InForce). takeBack does
+// nothing if there is no target, or if the log format cannot record the kept services.
 func (p *pass) takeBack(s *service, why string) {
-	a := s.accepted
+	a := findRevision(p.accepted.Deployments[s.key.Deployment], s.accepted.Revision)
 	i := slices.IndexFunc(p.in.Deployments, func(d cluster.DeploymentStatus) bool { return d.Name == a.Name })
-	if p.in.Format < cluster.FormatTakeBack || i < 0 || a.Good(p.in.Deployments[i]) == nil {
+	if p.in.Format < cluster.FormatTakeBack || i < 0 || p.writesStatus(a.Name) {
 		return
 	}
-	if slices.ContainsFunc(p.out.plan.Deployments, func(d cluster.DeploymentStatus) bool { return d.Name == a.Name }) {
-		return // another service of it failed too
-	}
 	status := p.in.Deployments[i]
+	if a.Revision == status.Converged || !a.CanRollBack(status) || p.in.Format < cluster.FormatLineage && len(p.kept[a.Name]) > 0 {
+		return
+	}
 	status.TakenBack, status.Failure = a.Revision, s.key.Service+": "+why
 	p.out.plan.Deployments = append(p.out.plan.Deployments, status)
 	p.expectStatus(a.Name, &p.in.Deployments[i])
-	p.out.events = append(p.out.events, cluster.Event{
-		Type: cluster.EventTakenBack, Deployment: a.Name, Revision: a.Revision,
-		Message: fmt.Sprintf("goes on as at %s: %s", a.Good(status).Revision.Short(), status.Failure),
-	})
+	p.recordRollbackEvent(a, status, "")
 }
 
 // blamedServices are the services whose failure had a revision taken back, each with its spec
@@ -200,12 +197,12 @@ func (p *pass) triedInRollout(s *service, r *cluster.Replica) bool {
 		!r.CreatedAt.Before(s.rec.Rollout.StartedAt)
 }
 
-// freeze leaves a paused rollout with what serves: replacements that did not
-// pass are stopped where the old replica still runs or can come back.
+// freeze stops the replacements of a paused rollout that have not passed, if the old replica still
+// runs or can be started again. A running migration is left to finish.
 func (p *pass) freeze(s *service) {
 	for i := range s.slots {
 		sl := &s.slots[i]
-		if sl.current == nil || sl.waits {
+		if sl.current == nil || sl.waits || s.spec.Job && p.migrationWait(sl.current) != "" {
 			continue
 		}
 		if ok, _ := p.settled(s, sl.current); ok {

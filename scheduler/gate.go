@@ -1,6 +1,7 @@
 package scheduler
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
@@ -43,26 +44,23 @@ func (s *service) reason() string {
 	return ""
 }
 
-// revisionOf is the commit that brought spec, which must be one of the two that
-// the service has.
+// revisionOf returns the revision that contains spec, which must be s.spec or s.previous.
 func (s *service) revisionOf(spec *desired.Service) signing.Hash {
 	if spec == s.previous {
-		return s.accepted.Previous.Revision
+		return s.accepted.Previous.RevisionOf(s.key.Service)
 	}
-	return s.accepted.Revision
+	return s.accepted.RevisionOf(s.key.Service)
 }
 
-// unreadyDependency says which dependency the first replica of a spec waits for, or "". Once
-// one was started the gate is behind the service: restarts do not wait, or a
-// dependency's hiccup would stop all that hangs on it.
-//
-// A dependency that is not required is not waited for.
+// unreadyDependency returns what a new replica of s waits for, or "". Only the first replica of a
+// spec waits for its required dependencies; otherwise a brief failure of a dependency would block
+// every restart. The exception is a gate that runs again on replaced data.
 func (p *pass) unreadyDependency(s *service) string {
-	if len(s.spec.DependsOn) == 0 {
-		return ""
+	if why := cmp.Or(p.retiredMigrationWait(s), p.newDataWait(s)); why != "" || len(s.spec.DependsOn) == 0 {
+		return why
 	}
 	if s.opener() != nil {
-		return ""
+		return p.rerunWait(s)
 	}
 	for _, d := range s.spec.DependsOn {
 		if !d.Required {
@@ -97,15 +95,15 @@ func (p *pass) gatePaused(s *service) bool {
 	})
 }
 
-// opener is the newest replica of the present spec, of a service that has
-// dependencies: while there is one, the gate is behind it.
+// opener returns the newest replica of the current spec if the service has dependencies. Its
+// existence shows that they were met once. A stale run does not count.
 func (s *service) opener() *cluster.Replica {
 	if len(s.spec.DependsOn) == 0 {
 		return nil
 	}
 	var newest *cluster.Replica
 	for _, r := range s.replicas {
-		if r.SpecHash == s.spec.SpecHash && (newest == nil || r.Serial > newest.Serial) {
+		if r.SpecHash == s.spec.SpecHash && !s.stale(r) && (newest == nil || r.Serial > newest.Serial) {
 			newest = r
 		}
 	}

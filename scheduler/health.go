@@ -43,8 +43,8 @@ func Health(in Input) []DeploymentHealth {
 	if in.View == nil {
 		return nil
 	}
-	taken := takenBack(in)
 	p := newPass(in)
+	taken := p.heldReasons()
 	byName := map[string]*DeploymentHealth{}
 	for name := range in.View.Deployments {
 		byName[name] = &DeploymentHealth{Deployment: name}
@@ -74,17 +74,6 @@ func Health(in Input) []DeploymentHealth {
 		all = append(all, *d)
 	}
 	return all
-}
-
-// takenBack says why of the deployments that go on as the revision before had them.
-func takenBack(in Input) map[string]string {
-	why := map[string]string{}
-	for _, s := range in.Deployments {
-		if a := in.View.Deployments[s.Name]; a.TakenBack(s) {
-			why[s.Name] = fmt.Sprintf("revision %s was taken back, and %s runs: %s; push a commit that mends it", a.Revision.Short(), a.Good(s).Revision.Short(), s.Failure)
-		}
-	}
-	return why
 }
 
 // combine returns the worst state of the services and its reason. What is
@@ -125,6 +114,12 @@ func (p *pass) serviceHealth(s *service) ServiceHealth {
 	h := ServiceHealth{Service: s.key.Service, Desired: len(s.slots)}
 	if s.spec == nil {
 		h.State, h.Reason = cluster.HealthProgressing, "is being removed"
+		for _, r := range s.replicas {
+			if why := p.migrationWait(r); why != "" {
+				h.Reason += ": " + why
+				break
+			}
+		}
 		if s.untouchable {
 			h.State, h.Reason = cluster.HealthMissing, "no accepted revision compiles"
 		}
@@ -182,7 +177,7 @@ func (p *pass) count(s *service, h *ServiceHealth) bool {
 
 // trouble says why the service is degraded, or "".
 func (p *pass) trouble(s *service) string {
-	if ro := &s.rec.Rollout; ro.State == cluster.RolloutPaused && ro.SpecHash == s.spec.SpecHash && ro.Revision == s.accepted.Revision {
+	if ro := &s.rec.Rollout; ro.State == cluster.RolloutPaused && ro.SpecHash == s.spec.SpecHash && ro.Revision == s.revisionOf(s.spec) {
 		return "rollout paused: " + s.rec.Rollout.Reason
 	}
 	if lasting(s.rec.Reason) {

@@ -10,13 +10,15 @@ import (
 // A job runs to its end once for each version. Its rollout is over when every slot has
 // completed, and until then one that fails counts as a start that did not last.
 
-// didWork returns whether a replica did the work of spec.
-func didWork(spec *desired.Service) func(*cluster.Replica) bool {
-	return func(r *cluster.Replica) bool { return r != nil && r.SpecHash == spec.SpecHash && r.Completed(spec) }
+// didWork returns a test for whether a replica completed spec on the data that is live now.
+func (s *service) didWork(spec *desired.Service) func(*cluster.Replica) bool {
+	return func(r *cluster.Replica) bool {
+		return r != nil && r.SpecHash == spec.SpecHash && r.Completed(spec) && !s.stale(r)
+	}
 }
 
-// did reports whether r did the work of the present spec.
-func (s *service) did(r *cluster.Replica) bool { return didWork(s.spec)(r) }
+// did reports whether r completed the current spec.
+func (s *service) did(r *cluster.Replica) bool { return s.didWork(s.spec)(r) }
 
 // done counts the slots that did their work.
 func (s *service) done() int {
@@ -29,10 +31,10 @@ func (s *service) done() int {
 	return n
 }
 
-// mayCount reports whether r did the work of the version before, which may still be put back
-// in the place of the present one: it is not to run again then.
+// mayCount reports whether r completed the previous spec and a rollback to that spec is still
+// possible. Its record then keeps the job from running again.
 func (p *pass) mayCount(s *service, r *cluster.Replica) bool {
-	if s.previous == nil || !didWork(s.previous)(r) {
+	if s.previous == nil || r.SpecHash != s.previous.SpecHash || !r.Completed(s.previous) {
 		return false
 	}
 	return !slices.ContainsFunc(p.in.Deployments, func(d cluster.DeploymentStatus) bool {

@@ -272,7 +272,8 @@ func sameRecord(a, b cluster.Service) bool {
 	times := x.StartedAt.Equal(y.StartedAt) && x.StepAt.Equal(y.StepAt)
 	x.StartedAt, x.StepAt, y.StartedAt, y.StepAt = time.Time{}, time.Time{}, time.Time{}, time.Time{}
 	times = times && a.Decided.Equal(b.Decided) && a.Schedule == b.Schedule
-	return times && x == y && a.NextSerial == b.NextSerial && a.Reason == b.Reason
+	gate := a.RerunFrom == b.RerunFrom && slices.Equal(a.GateData, b.GateData)
+	return times && gate && x == y && a.NextSerial == b.NextSerial && a.Reason == b.Reason
 }
 
 // result closes the plan.

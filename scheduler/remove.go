@@ -6,12 +6,14 @@ import (
 	"github.com/jaco-sh/jaco/cluster"
 )
 
-// retire stops a service that is no longer wanted and forgets it once nothing
-// of it is left.
+// retire stops a service that was removed, and drops its record after its last replica. A running
+// migration finishes first.
 func (p *pass) retire(s *service) {
 	witness := p.witness(s)
-	replicas := slices.DeleteFunc(slices.Clone(s.replicas), func(r *cluster.Replica) bool { return r == witness })
-	if p.end(s, replicas, "the service is retired") > 0 || s.old == nil || witness != nil {
+	replicas := slices.DeleteFunc(slices.Clone(s.replicas), func(r *cluster.Replica) bool {
+		return r == witness || p.retainsRun(s, r) || p.migrationWait(r) != ""
+	})
+	if p.end(s, replicas, "the service is retired") > 0 || s.old == nil || len(replicas) < len(s.replicas) {
 		return
 	}
 	p.out.plan.DropService = append(p.out.plan.DropService, s.key)
@@ -75,11 +77,10 @@ func (p *pass) witness(s *service) *cluster.Replica {
 	return newest
 }
 
-// forget drops final records that say nothing any more. The newest one of a
-// slot stays while nothing replaced it: it holds the back-off, the node and
-// the reason of a failure. One that was lost stays until the slot serves again:
-// it says why it does not. The one that knows where the volume is stays, too, and
-// the one that shows that the gate is behind the service.
+// forget removes the records of finished replicas that are no longer needed. The newest record of
+// a slot stays until it is replaced, because it holds the back-off, the node and the failure; a
+// lost replica stays until the slot serves again. Also retained are the slot's keeper, the opener,
+// the witness, and runs of a job that may count again or that a rollback has not undone.
 func (p *pass) forget(s *service) {
 	opener, witness := s.opener(), p.witness(s)
 	for i := range s.slots {
@@ -90,7 +91,10 @@ func (p *pass) forget(s *service) {
 			replaced = sl.current != nil && s.healthy(sl.current) || sl.old != nil && s.healthy(sl.old)
 		}
 		for _, r := range sl.replicas {
-			if r.Phase.Final() && !p.lost[r] && r != sl.keeper && r != opener && r != witness && (replaced || r != sl.last) && !p.mayCount(s, r) {
+			if !r.Phase.Final() || p.lost[r] || r == sl.keeper || r == opener || r == witness || r == sl.last && !replaced {
+				continue
+			}
+			if !s.gate.replaced && !p.mayCount(s, r) && !p.retainsRun(s, r) {
 				p.out.remove(s, r, "replaced")
 			}
 		}

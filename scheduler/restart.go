@@ -53,7 +53,7 @@ func (p *pass) fill(s *service) {
 			s.say(reasonGate, gate)
 			continue
 		}
-		if slices.ContainsFunc(sl.replicas, didWork(spec)) {
+		if slices.ContainsFunc(sl.replicas, s.didWork(spec)) {
 			continue
 		}
 		v := p.restart(s, spec, sl.last)
@@ -81,14 +81,14 @@ func (p *pass) awaitStop(s *service, sl *slot) {
 	}
 }
 
-// specToFill is what an empty slot gets. While the new spec is not to be
-// started, that is the one before, if this node still accepts it. nil: nothing
-// yet. A slot that made room for the new spec waits for it, unless what it depends on
-// goes back itself.
+// specToFill returns the spec for an empty slot, or nil if the slot must wait. While the current
+// spec cannot start for the first time, the slot gets the previous spec if that may run. A slot
+// that made room for the current spec waits for it, unless its dependency is falling back too.
 func (p *pass) specToFill(s *service, sl *slot, gate string) *desired.Service {
 	switch spec := s.fallback(); {
 	case gate == "", spec != s.spec:
 		return spec
+	case s.opener() != nil, s.completed(sl): // the current spec has run, and only waits for a migration
 	case sl.last != nil && (!sl.last.Stop || !s.madeRoom(sl.last) || p.gatePaused(s)):
 		return s.rollbackSpec()
 	}
@@ -181,7 +181,7 @@ func lasted(r *cluster.Replica, spec *desired.Service) bool {
 	return !r.HealthyAt.IsZero() && !spec.Job && ranFor(r) >= monitorOf(spec, cluster.HasHealthcheck(spec))
 }
 
-// create places a replica of spec in the slot; false when it cannot.
+// create places a replica of spec in the slot, and reports whether that was possible.
 func (p *pass) create(s *service, sl *slot, spec *desired.Service, v verdict) bool {
 	if p.out.full() || !p.admits(s, sl) {
 		return false
@@ -218,6 +218,7 @@ func (p *pass) create(s *service, sl *slot, spec *desired.Service, v verdict) bo
 	if v.again && p.in.Format >= cluster.FormatJobs {
 		r.Restarts = cluster.RestartsAfter(sl.last)
 	}
+	s.recordRerun(r.Serial)
 	s.rec.NextSerial++
 	sl.touched, s.placed = true, n.name
 	if hasVolume(spec) {

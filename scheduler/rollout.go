@@ -43,13 +43,15 @@ func (p *pass) rollOut(s *service) {
 	p.step(s)
 }
 
-// begin notices what a rollout is to watch: a new spec, a replica that must move, and, of
-// a commit that changes no spec, slots that it adds, or that failed for good and get
-// another try with it.
+// begin starts a rollout for a new spec, a replica that must move, or a gate whose data was
+// replaced. A commit that leaves the spec unchanged starts one if it adds slots or gives failed
+// slots another try.
 func (p *pass) begin(s *service) {
 	ro := &s.rec.Rollout
-	hash, commit := s.spec.SpecHash, ro.Revision != s.accepted.Revision
+	revision := s.revisionOf(s.spec)
+	hash, commit := s.spec.SpecHash, ro.Revision != revision
 	moves, begins := false, false
+	reruns := s.gate.replaced && len(s.slots) > 0
 	for i := range s.slots {
 		sl := &s.slots[i]
 		moves = moves || sl.old != nil && !sl.waits
@@ -62,14 +64,14 @@ func (p *pass) begin(s *service) {
 			state = cluster.RolloutProgressing
 		}
 	case ro.State == cluster.RolloutProgressing:
-		ro.Revision = s.accepted.Revision // what came before a pause does not end it
+		ro.Revision = revision // only a commit after a pause resumes the rollout
 		return
-	case ro.State == cluster.RolloutPaused && commit, ro.State != cluster.RolloutPaused && (moves || begins && commit):
+	case ro.State == cluster.RolloutPaused && commit, ro.State != cluster.RolloutPaused && (moves || reruns || begins && commit):
 		state = cluster.RolloutProgressing
 	default:
 		return
 	}
-	*ro = cluster.Rollout{State: state, Revision: s.accepted.Revision, SpecHash: hash, StartedAt: p.begins()}
+	*ro = cluster.Rollout{State: state, Revision: revision, SpecHash: hash, StartedAt: p.begins()}
 }
 
 // gaveUp reports whether the slot's last replica failed and is not to be started again.
@@ -77,8 +79,7 @@ func (p *pass) gaveUp(s *service, sl *slot) bool {
 	return sl.last != nil && sl.current == nil && sl.old == nil && sl.stopping == 0 && !s.completed(sl) && p.restart(s, s.spec, sl.last).never
 }
 
-// swap stops what is one too many in its slot: the old replica whose
-// replacement passed the gate, and any that no rule explains.
+// swap stops each old replica whose replacement has passed, and any extra replica in a slot.
 func (p *pass) swap(s *service) {
 	for i := range s.slots {
 		sl := &s.slots[i]
@@ -89,7 +90,7 @@ func (p *pass) swap(s *service) {
 			continue
 		}
 		if sl.current == nil {
-			if s.completed(sl) {
+			if s.completed(sl) && !p.keepsForMigration(s, sl.old) {
 				p.halt(s, sl, sl.old, fmt.Sprintf("#%d did its work", sl.last.Serial))
 			}
 			continue
@@ -253,7 +254,7 @@ func (p *pass) silent(s *service, sl *slot, r *cluster.Replica) {
 	}
 }
 
-// waiting lists the slots whose turn has not come.
+// waiting lists the slots whose old replica may be replaced next, unhealthy ones first.
 func (p *pass) waiting(s *service) []*slot {
 	var queue []*slot
 	for i := range s.slots {
@@ -262,6 +263,7 @@ func (p *pass) waiting(s *service) []*slot {
 		case sl.old == nil || sl.current != nil || sl.stopping > 0 || sl.waits || p.besideOld(s, sl):
 		case !p.acts(sl.old.Node):
 			p.silent(s, sl, sl.old)
+		case p.keepsForMigration(s, sl.old):
 		default:
 			queue = append(queue, sl)
 		}

@@ -47,14 +47,14 @@ func runEvent(reason string) cluster.EventType {
 	return ""
 }
 
-// runJob starts what is due, and says what became of the run before.
+// runJob starts the run that is due, and reports the result of the previous run.
 func (p *pass) runJob(s *service) {
 	p.removeSurplus(s)
 	s.rec.Rollout = cluster.Rollout{}
 	sl := &s.slots[0]
 	running := sl.running()
 	if running != nil && running.Due.IsZero() {
-		if !running.Stop {
+		if !running.Stop && !p.keepsForMigration(s, running) {
 			p.halt(s, sl, running, "the service is a job with triggers now")
 		}
 		return

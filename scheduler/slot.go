@@ -51,12 +51,12 @@ type slot struct {
 	touched  bool               // this pass created or stopped something here
 }
 
-// classify sorts the slot's replicas into the fields above.
+// classify sorts the slot's replicas into the fields above. A stale run is never sl.last.
 func (p *pass) classify(s *service, sl *slot) {
 	for _, r := range sl.replicas {
 		switch {
 		case r.Phase.Final():
-			if s.triggered() || !s.did(sl.last) {
+			if !s.stale(r) && (s.triggered() || !s.did(sl.last)) {
 				sl.last = r
 			}
 		case r.Stop:
@@ -137,11 +137,11 @@ func (s *service) fallback() *desired.Service {
 	return s.spec
 }
 
-// rollbackSpec is the spec to go back to, nil when there is none: where the revision before
-// wanted no replica, nothing ran, and some may not run again. Nor is there one behind a
-// revision that ran whole: what fails later is not its fault.
+// rollbackSpec returns the spec that a paused rollout falls back to. It returns nil if the current
+// revision has converged, or if the previous spec had no replicas, may not run again or would
+// endanger data.
 func (s *service) rollbackSpec() *desired.Service {
-	if s.previous == nil || s.proved || s.previous.Mode != desired.Global && s.previous.Replicas == 0 || s.accepted.Previous.NoReturn != "" {
+	if s.previous == nil || s.proved || s.noFallback || s.previous.Mode != desired.Global && s.previous.Replicas == 0 || s.accepted.Previous.NoReturn != "" {
 		return nil
 	}
 	return s.previous

@@ -36,7 +36,7 @@ func TestTakeBack(t *testing.T) {
 			good := m.accept("shop", svc("api", "v1", 2), svc("db", "v1", 1, volume("data")), svc("web", "v1", 3))
 			m.settled(t)
 			m.fate["v2-web"] = fate
-			bad := m.accept("shop", svc("api", "v2", 2), svc("db", "v2", 1, volume("data")), svc("new", "v2", 1), svc("web", "v2", 3))
+			bad := m.accept("shop", svc("api", "v2", 2), svc("db", "v2", 1, volume("data"), sameImage), svc("new", "v2", 1), svc("web", "v2", 3))
 			m.settled(t)
 			if got := m.runs(); got != "v1-api:2 v1-db:1 v1-web:3" {
 				t.Errorf("after the failure: %s", got)

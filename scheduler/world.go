@@ -12,7 +12,9 @@ import (
 
 // pass is the memory of one Compute: the input, indexed, and the plan so far.
 type pass struct {
-	in       *Input // its View has what was taken back replaced
+	in       *Input                     // its View is the view in force, and its Deployments have the current Kept
+	accepted *cluster.View              // Input.View as it was given, with held revisions
+	recorded []cluster.DeploymentStatus // Input.Deployments as they were given
 	now      time.Time
 	nodes    []node // sorted by name
 	nodeAt   map[string]int
@@ -37,6 +39,10 @@ type pass struct {
 	blamed map[cluster.ServiceKey]string
 	// backupHolds are the deployments whose newest revision waits for a backup.
 	backupHolds map[string]*cluster.BackupHold
+	// kept has an entry for each deployment whose newest revision has not converged.
+	kept map[string][]cluster.KeptService
+	// migrations are the unfinished runs of gates, by deployment.
+	migrations map[string][]migration
 	// joined are the services that have another one's network, by that one.
 	joined map[cluster.ServiceKey][]*service
 	least  *int // of leastLoad; nil before it is first asked
@@ -105,8 +111,11 @@ type service struct {
 	unnamed   bool               // has volumes that no file names
 	placed    string             // where this plan puts a replica of it
 	proved    bool               // the accepted revision ran whole once
-	move      *cluster.SlotMove  // of one of its replicas, in progress; nil when none is
-	booked    []int              // the nodes of all that this plan creates of it
+	// noFallback is set when starting previous again would endanger data.
+	noFallback bool
+	gate       gateState         // of a migration gate
+	move       *cluster.SlotMove // of one of its replicas, in progress; nil when none is
+	booked     []int             // the nodes of all that this plan creates of it
 
 	quota    quota      // of a service that is wanted
 	requests []*request // at most one for each of spec and previous
@@ -114,20 +123,20 @@ type service struct {
 }
 
 func newPass(in Input) *pass {
-	blamed := blamedServices(in)
-	holds := activeHolds(in)
-	in.View = withoutHeld(in.View.InForce(in.Deployments), holds)
 	p := &pass{
-		in:          &in,
-		now:         in.Now,
-		nodeAt:      make(map[string]int, len(in.Nodes)),
-		byKey:       make(map[cluster.ServiceKey]*service, len(in.Services)),
-		eligible:    map[string][]bool{},
-		topologies:  map[string]*topology{},
-		out:         newBuilder(in.Limit),
-		blamed:      blamed,
-		backupHolds: holds,
+		in:         &in,
+		accepted:   in.View,
+		recorded:   in.Deployments,
+		now:        in.Now,
+		nodeAt:     make(map[string]int, len(in.Nodes)),
+		byKey:      make(map[cluster.ServiceKey]*service, len(in.Services)),
+		eligible:   map[string][]bool{},
+		topologies: map[string]*topology{},
+		out:        newBuilder(in.Limit),
 	}
+	p.findKept()
+	p.blamed, p.backupHolds = blamedServices(in), activeHolds(in)
+	in.View = withoutHeld(in.View.InForce(in.Deployments), p.backupHolds)
 	p.indexNodes()
 	p.indexServices()
 	p.freezeHeld()
@@ -135,6 +144,11 @@ func newPass(in Input) *pass {
 	p.indexVolumes()
 	p.indexMesh()
 	p.indexReplicas()
+	p.indexMigrations()
+	p.indexGates()
+	for _, s := range p.services {
+		s.noFallback = s.previous != nil && p.previousEndangersData(s)
+	}
 	return p
 }
 

@@ -5161,8 +5161,12 @@ type Service struct {
 	ModifyIndex uint64                 `protobuf:"varint,7,opt,name=modify_index,json=modifyIndex,proto3" json:"modify_index,omitempty"`
 	// Of a job with a schedule: the time up to which is decided what runs, and the schedule by
 	// which it was; from format 5 of the log on.
-	Decided       *timestamppb.Timestamp `protobuf:"bytes,8,opt,name=decided,proto3" json:"decided,omitempty"`
-	Schedule      string                 `protobuf:"bytes,9,opt,name=schedule,proto3" json:"schedule,omitempty"`
+	Decided  *timestamppb.Timestamp `protobuf:"bytes,8,opt,name=decided,proto3" json:"decided,omitempty"`
+	Schedule string                 `protobuf:"bytes,9,opt,name=schedule,proto3" json:"schedule,omitempty"`
+	// Of a migration gate: the data on which it last ran, and the serial of its first run on that
+	// data while no such run has succeeded; from format 9 of the log on.
+	GateData      []*DataBranch `protobuf:"bytes,10,rep,name=gate_data,json=gateData,proto3" json:"gate_data,omitempty"`
+	RerunFrom     uint64        `protobuf:"varint,11,opt,name=rerun_from,json=rerunFrom,proto3" json:"rerun_from,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5260,6 +5264,72 @@ func (x *Service) GetSchedule() string {
 	return ""
 }
 
+func (x *Service) GetGateData() []*DataBranch {
+	if x != nil {
+		return x.GateData
+	}
+	return nil
+}
+
+func (x *Service) GetRerunFrom() uint64 {
+	if x != nil {
+		return x.RerunFrom
+	}
+	return 0
+}
+
+type DataBranch struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Engine        string                 `protobuf:"bytes,1,opt,name=engine,proto3" json:"engine,omitempty"`
+	Branch        uint64                 `protobuf:"varint,2,opt,name=branch,proto3" json:"branch,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DataBranch) Reset() {
+	*x = DataBranch{}
+	mi := &file_jaco_v1_log_proto_msgTypes[54]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DataBranch) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DataBranch) ProtoMessage() {}
+
+func (x *DataBranch) ProtoReflect() protoreflect.Message {
+	mi := &file_jaco_v1_log_proto_msgTypes[54]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DataBranch.ProtoReflect.Descriptor instead.
+func (*DataBranch) Descriptor() ([]byte, []int) {
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{54}
+}
+
+func (x *DataBranch) GetEngine() string {
+	if x != nil {
+		return x.Engine
+	}
+	return ""
+}
+
+func (x *DataBranch) GetBranch() uint64 {
+	if x != nil {
+		return x.Branch
+	}
+	return 0
+}
+
 type Rollout struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	State         string                 `protobuf:"bytes,1,opt,name=state,proto3" json:"state,omitempty"`
@@ -5275,7 +5345,7 @@ type Rollout struct {
 
 func (x *Rollout) Reset() {
 	*x = Rollout{}
-	mi := &file_jaco_v1_log_proto_msgTypes[54]
+	mi := &file_jaco_v1_log_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5287,7 +5357,7 @@ func (x *Rollout) String() string {
 func (*Rollout) ProtoMessage() {}
 
 func (x *Rollout) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[54]
+	mi := &file_jaco_v1_log_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5300,7 +5370,7 @@ func (x *Rollout) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Rollout.ProtoReflect.Descriptor instead.
 func (*Rollout) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{54}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *Rollout) GetState() string {
@@ -5362,7 +5432,7 @@ type ServiceKey struct {
 
 func (x *ServiceKey) Reset() {
 	*x = ServiceKey{}
-	mi := &file_jaco_v1_log_proto_msgTypes[55]
+	mi := &file_jaco_v1_log_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5374,7 +5444,7 @@ func (x *ServiceKey) String() string {
 func (*ServiceKey) ProtoMessage() {}
 
 func (x *ServiceKey) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[55]
+	mi := &file_jaco_v1_log_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5387,7 +5457,7 @@ func (x *ServiceKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ServiceKey.ProtoReflect.Descriptor instead.
 func (*ServiceKey) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{55}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *ServiceKey) GetDeployment() string {
@@ -5412,15 +5482,17 @@ type DeploymentStatus struct {
 	CreateIndex uint64                 `protobuf:"varint,4,opt,name=create_index,json=createIndex,proto3" json:"create_index,omitempty"`
 	ModifyIndex uint64                 `protobuf:"varint,5,opt,name=modify_index,json=modifyIndex,proto3" json:"modify_index,omitempty"`
 	// The revision that failed and was taken back, and why; from format 4 of the log on.
-	TakenBack     []byte `protobuf:"bytes,6,opt,name=taken_back,json=takenBack,proto3" json:"taken_back,omitempty"`
-	Failure       string `protobuf:"bytes,7,opt,name=failure,proto3" json:"failure,omitempty"`
+	TakenBack []byte `protobuf:"bytes,6,opt,name=taken_back,json=takenBack,proto3" json:"taken_back,omitempty"`
+	Failure   string `protobuf:"bytes,7,opt,name=failure,proto3" json:"failure,omitempty"`
+	// The services that a rollback leaves alone; from format 9 of the log on.
+	Kept          []*KeptService `protobuf:"bytes,8,rep,name=kept,proto3" json:"kept,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *DeploymentStatus) Reset() {
 	*x = DeploymentStatus{}
-	mi := &file_jaco_v1_log_proto_msgTypes[56]
+	mi := &file_jaco_v1_log_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5432,7 +5504,7 @@ func (x *DeploymentStatus) String() string {
 func (*DeploymentStatus) ProtoMessage() {}
 
 func (x *DeploymentStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[56]
+	mi := &file_jaco_v1_log_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5445,7 +5517,7 @@ func (x *DeploymentStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeploymentStatus.ProtoReflect.Descriptor instead.
 func (*DeploymentStatus) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{56}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *DeploymentStatus) GetName() string {
@@ -5497,6 +5569,73 @@ func (x *DeploymentStatus) GetFailure() string {
 	return ""
 }
 
+func (x *DeploymentStatus) GetKept() []*KeptService {
+	if x != nil {
+		return x.Kept
+	}
+	return nil
+}
+
+type KeptService struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Service       string                 `protobuf:"bytes,1,opt,name=service,proto3" json:"service,omitempty"`
+	Healthy       []byte                 `protobuf:"bytes,2,opt,name=healthy,proto3" json:"healthy,omitempty"`
+	Starting      []byte                 `protobuf:"bytes,3,opt,name=starting,proto3" json:"starting,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *KeptService) Reset() {
+	*x = KeptService{}
+	mi := &file_jaco_v1_log_proto_msgTypes[58]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *KeptService) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*KeptService) ProtoMessage() {}
+
+func (x *KeptService) ProtoReflect() protoreflect.Message {
+	mi := &file_jaco_v1_log_proto_msgTypes[58]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use KeptService.ProtoReflect.Descriptor instead.
+func (*KeptService) Descriptor() ([]byte, []int) {
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{58}
+}
+
+func (x *KeptService) GetService() string {
+	if x != nil {
+		return x.Service
+	}
+	return ""
+}
+
+func (x *KeptService) GetHealthy() []byte {
+	if x != nil {
+		return x.Healthy
+	}
+	return nil
+}
+
+func (x *KeptService) GetStarting() []byte {
+	if x != nil {
+		return x.Starting
+	}
+	return nil
+}
+
 type Expectation struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Kind          ExpectKind             `protobuf:"varint,1,opt,name=kind,proto3,enum=jaco.v1.ExpectKind" json:"kind,omitempty"`
@@ -5508,7 +5647,7 @@ type Expectation struct {
 
 func (x *Expectation) Reset() {
 	*x = Expectation{}
-	mi := &file_jaco_v1_log_proto_msgTypes[57]
+	mi := &file_jaco_v1_log_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5520,7 +5659,7 @@ func (x *Expectation) String() string {
 func (*Expectation) ProtoMessage() {}
 
 func (x *Expectation) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[57]
+	mi := &file_jaco_v1_log_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5533,7 +5672,7 @@ func (x *Expectation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Expectation.ProtoReflect.Descriptor instead.
 func (*Expectation) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{57}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *Expectation) GetKind() ExpectKind {
@@ -5577,7 +5716,7 @@ type ReplicaReport struct {
 
 func (x *ReplicaReport) Reset() {
 	*x = ReplicaReport{}
-	mi := &file_jaco_v1_log_proto_msgTypes[58]
+	mi := &file_jaco_v1_log_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5589,7 +5728,7 @@ func (x *ReplicaReport) String() string {
 func (*ReplicaReport) ProtoMessage() {}
 
 func (x *ReplicaReport) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[58]
+	mi := &file_jaco_v1_log_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5602,7 +5741,7 @@ func (x *ReplicaReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplicaReport.ProtoReflect.Descriptor instead.
 func (*ReplicaReport) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{58}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *ReplicaReport) GetId() string {
@@ -5697,7 +5836,7 @@ type Event struct {
 
 func (x *Event) Reset() {
 	*x = Event{}
-	mi := &file_jaco_v1_log_proto_msgTypes[59]
+	mi := &file_jaco_v1_log_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5709,7 +5848,7 @@ func (x *Event) String() string {
 func (*Event) ProtoMessage() {}
 
 func (x *Event) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[59]
+	mi := &file_jaco_v1_log_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5722,7 +5861,7 @@ func (x *Event) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Event.ProtoReflect.Descriptor instead.
 func (*Event) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{59}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *Event) GetType() string {
@@ -5786,7 +5925,7 @@ type SealedItem struct {
 
 func (x *SealedItem) Reset() {
 	*x = SealedItem{}
-	mi := &file_jaco_v1_log_proto_msgTypes[60]
+	mi := &file_jaco_v1_log_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5798,7 +5937,7 @@ func (x *SealedItem) String() string {
 func (*SealedItem) ProtoMessage() {}
 
 func (x *SealedItem) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[60]
+	mi := &file_jaco_v1_log_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5811,7 +5950,7 @@ func (x *SealedItem) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SealedItem.ProtoReflect.Descriptor instead.
 func (*SealedItem) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{60}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *SealedItem) GetName() string {
@@ -5861,7 +6000,7 @@ type CertificateValue struct {
 
 func (x *CertificateValue) Reset() {
 	*x = CertificateValue{}
-	mi := &file_jaco_v1_log_proto_msgTypes[61]
+	mi := &file_jaco_v1_log_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5873,7 +6012,7 @@ func (x *CertificateValue) String() string {
 func (*CertificateValue) ProtoMessage() {}
 
 func (x *CertificateValue) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[61]
+	mi := &file_jaco_v1_log_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5886,7 +6025,7 @@ func (x *CertificateValue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CertificateValue.ProtoReflect.Descriptor instead.
 func (*CertificateValue) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{61}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *CertificateValue) GetKey() string {
@@ -5969,7 +6108,7 @@ type CertificateNote struct {
 
 func (x *CertificateNote) Reset() {
 	*x = CertificateNote{}
-	mi := &file_jaco_v1_log_proto_msgTypes[62]
+	mi := &file_jaco_v1_log_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5981,7 +6120,7 @@ func (x *CertificateNote) String() string {
 func (*CertificateNote) ProtoMessage() {}
 
 func (x *CertificateNote) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[62]
+	mi := &file_jaco_v1_log_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5994,7 +6133,7 @@ func (x *CertificateNote) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CertificateNote.ProtoReflect.Descriptor instead.
 func (*CertificateNote) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{62}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *CertificateNote) GetIssuer() string {
@@ -6053,7 +6192,7 @@ type CertificateLock struct {
 
 func (x *CertificateLock) Reset() {
 	*x = CertificateLock{}
-	mi := &file_jaco_v1_log_proto_msgTypes[63]
+	mi := &file_jaco_v1_log_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6065,7 +6204,7 @@ func (x *CertificateLock) String() string {
 func (*CertificateLock) ProtoMessage() {}
 
 func (x *CertificateLock) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[63]
+	mi := &file_jaco_v1_log_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6078,7 +6217,7 @@ func (x *CertificateLock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CertificateLock.ProtoReflect.Descriptor instead.
 func (*CertificateLock) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{63}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *CertificateLock) GetName() string {
@@ -6135,7 +6274,7 @@ type CertificateWriter struct {
 
 func (x *CertificateWriter) Reset() {
 	*x = CertificateWriter{}
-	mi := &file_jaco_v1_log_proto_msgTypes[64]
+	mi := &file_jaco_v1_log_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6147,7 +6286,7 @@ func (x *CertificateWriter) String() string {
 func (*CertificateWriter) ProtoMessage() {}
 
 func (x *CertificateWriter) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[64]
+	mi := &file_jaco_v1_log_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6160,7 +6299,7 @@ func (x *CertificateWriter) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CertificateWriter.ProtoReflect.Descriptor instead.
 func (*CertificateWriter) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{64}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *CertificateWriter) GetNode() string {
@@ -6189,7 +6328,7 @@ type Inventory struct {
 
 func (x *Inventory) Reset() {
 	*x = Inventory{}
-	mi := &file_jaco_v1_log_proto_msgTypes[65]
+	mi := &file_jaco_v1_log_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6201,7 +6340,7 @@ func (x *Inventory) String() string {
 func (*Inventory) ProtoMessage() {}
 
 func (x *Inventory) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[65]
+	mi := &file_jaco_v1_log_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6214,7 +6353,7 @@ func (x *Inventory) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Inventory.ProtoReflect.Descriptor instead.
 func (*Inventory) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{65}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *Inventory) GetNode() string {
@@ -6251,7 +6390,7 @@ type SnapshotHead struct {
 
 func (x *SnapshotHead) Reset() {
 	*x = SnapshotHead{}
-	mi := &file_jaco_v1_log_proto_msgTypes[66]
+	mi := &file_jaco_v1_log_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6263,7 +6402,7 @@ func (x *SnapshotHead) String() string {
 func (*SnapshotHead) ProtoMessage() {}
 
 func (x *SnapshotHead) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[66]
+	mi := &file_jaco_v1_log_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6276,7 +6415,7 @@ func (x *SnapshotHead) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotHead.ProtoReflect.Descriptor instead.
 func (*SnapshotHead) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{66}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *SnapshotHead) GetIndex() uint64 {
@@ -6320,7 +6459,7 @@ type AuditSegment struct {
 
 func (x *AuditSegment) Reset() {
 	*x = AuditSegment{}
-	mi := &file_jaco_v1_log_proto_msgTypes[67]
+	mi := &file_jaco_v1_log_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6332,7 +6471,7 @@ func (x *AuditSegment) String() string {
 func (*AuditSegment) ProtoMessage() {}
 
 func (x *AuditSegment) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[67]
+	mi := &file_jaco_v1_log_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6345,7 +6484,7 @@ func (x *AuditSegment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuditSegment.ProtoReflect.Descriptor instead.
 func (*AuditSegment) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{67}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *AuditSegment) GetFirst() uint64 {
@@ -6841,7 +6980,7 @@ const file_jaco_v1_log_proto_rawDesc = "" +
 	"keep_until\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\tkeepUntil\x12\x16\n" +
 	"\x06reason\x18\a \x01(\tR\x06reason\x12\x1f\n" +
 	"\vformer_name\x18\b \x01(\tR\n" +
-	"formerName\"\xba\x02\n" +
+	"formerName\"\x8b\x03\n" +
 	"\aService\x12\x1e\n" +
 	"\n" +
 	"deployment\x18\x01 \x01(\tR\n" +
@@ -6854,7 +6993,15 @@ const file_jaco_v1_log_proto_rawDesc = "" +
 	"\fcreate_index\x18\x06 \x01(\x04R\vcreateIndex\x12!\n" +
 	"\fmodify_index\x18\a \x01(\x04R\vmodifyIndex\x124\n" +
 	"\adecided\x18\b \x01(\v2\x1a.google.protobuf.TimestampR\adecided\x12\x1a\n" +
-	"\bschedule\x18\t \x01(\tR\bschedule\"\xfc\x01\n" +
+	"\bschedule\x18\t \x01(\tR\bschedule\x120\n" +
+	"\tgate_data\x18\n" +
+	" \x03(\v2\x13.jaco.v1.DataBranchR\bgateData\x12\x1d\n" +
+	"\n" +
+	"rerun_from\x18\v \x01(\x04R\trerunFrom\"<\n" +
+	"\n" +
+	"DataBranch\x12\x16\n" +
+	"\x06engine\x18\x01 \x01(\tR\x06engine\x12\x16\n" +
+	"\x06branch\x18\x02 \x01(\x04R\x06branch\"\xfc\x01\n" +
 	"\aRollout\x12\x14\n" +
 	"\x05state\x18\x01 \x01(\tR\x05state\x12\x1a\n" +
 	"\brevision\x18\x02 \x01(\fR\brevision\x12\x1b\n" +
@@ -6869,7 +7016,7 @@ const file_jaco_v1_log_proto_rawDesc = "" +
 	"\n" +
 	"deployment\x18\x01 \x01(\tR\n" +
 	"deployment\x12\x18\n" +
-	"\aservice\x18\x02 \x01(\tR\aservice\"\x82\x02\n" +
+	"\aservice\x18\x02 \x01(\tR\aservice\"\xac\x02\n" +
 	"\x10DeploymentStatus\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1c\n" +
 	"\tconverged\x18\x02 \x01(\fR\tconverged\x12=\n" +
@@ -6878,7 +7025,12 @@ const file_jaco_v1_log_proto_rawDesc = "" +
 	"\fmodify_index\x18\x05 \x01(\x04R\vmodifyIndex\x12\x1d\n" +
 	"\n" +
 	"taken_back\x18\x06 \x01(\fR\ttakenBack\x12\x18\n" +
-	"\afailure\x18\a \x01(\tR\afailure\"k\n" +
+	"\afailure\x18\a \x01(\tR\afailure\x12(\n" +
+	"\x04kept\x18\b \x03(\v2\x14.jaco.v1.KeptServiceR\x04kept\"]\n" +
+	"\vKeptService\x12\x18\n" +
+	"\aservice\x18\x01 \x01(\tR\aservice\x12\x18\n" +
+	"\ahealthy\x18\x02 \x01(\fR\ahealthy\x12\x1a\n" +
+	"\bstarting\x18\x03 \x01(\fR\bstarting\"k\n" +
 	"\vExpectation\x12'\n" +
 	"\x04kind\x18\x01 \x01(\x0e2\x13.jaco.v1.ExpectKindR\x04kind\x12\x10\n" +
 	"\x03key\x18\x02 \x01(\tR\x03key\x12!\n" +
@@ -7010,7 +7162,7 @@ func file_jaco_v1_log_proto_rawDescGZIP() []byte {
 }
 
 var file_jaco_v1_log_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_jaco_v1_log_proto_msgTypes = make([]protoimpl.MessageInfo, 68)
+var file_jaco_v1_log_proto_msgTypes = make([]protoimpl.MessageInfo, 70)
 var file_jaco_v1_log_proto_goTypes = []any{
 	(ObjectType)(0),               // 0: jaco.v1.ObjectType
 	(Phase)(0),                    // 1: jaco.v1.Phase
@@ -7069,24 +7221,26 @@ var file_jaco_v1_log_proto_goTypes = []any{
 	(*BackupWarning)(nil),         // 54: jaco.v1.BackupWarning
 	(*BackupEntry)(nil),           // 55: jaco.v1.BackupEntry
 	(*Service)(nil),               // 56: jaco.v1.Service
-	(*Rollout)(nil),               // 57: jaco.v1.Rollout
-	(*ServiceKey)(nil),            // 58: jaco.v1.ServiceKey
-	(*DeploymentStatus)(nil),      // 59: jaco.v1.DeploymentStatus
-	(*Expectation)(nil),           // 60: jaco.v1.Expectation
-	(*ReplicaReport)(nil),         // 61: jaco.v1.ReplicaReport
-	(*Event)(nil),                 // 62: jaco.v1.Event
-	(*SealedItem)(nil),            // 63: jaco.v1.SealedItem
-	(*CertificateValue)(nil),      // 64: jaco.v1.CertificateValue
-	(*CertificateNote)(nil),       // 65: jaco.v1.CertificateNote
-	(*CertificateLock)(nil),       // 66: jaco.v1.CertificateLock
-	(*CertificateWriter)(nil),     // 67: jaco.v1.CertificateWriter
-	(*Inventory)(nil),             // 68: jaco.v1.Inventory
-	(*SnapshotHead)(nil),          // 69: jaco.v1.SnapshotHead
-	(*AuditSegment)(nil),          // 70: jaco.v1.AuditSegment
-	(*timestamppb.Timestamp)(nil), // 71: google.protobuf.Timestamp
+	(*DataBranch)(nil),            // 57: jaco.v1.DataBranch
+	(*Rollout)(nil),               // 58: jaco.v1.Rollout
+	(*ServiceKey)(nil),            // 59: jaco.v1.ServiceKey
+	(*DeploymentStatus)(nil),      // 60: jaco.v1.DeploymentStatus
+	(*KeptService)(nil),           // 61: jaco.v1.KeptService
+	(*Expectation)(nil),           // 62: jaco.v1.Expectation
+	(*ReplicaReport)(nil),         // 63: jaco.v1.ReplicaReport
+	(*Event)(nil),                 // 64: jaco.v1.Event
+	(*SealedItem)(nil),            // 65: jaco.v1.SealedItem
+	(*CertificateValue)(nil),      // 66: jaco.v1.CertificateValue
+	(*CertificateNote)(nil),       // 67: jaco.v1.CertificateNote
+	(*CertificateLock)(nil),       // 68: jaco.v1.CertificateLock
+	(*CertificateWriter)(nil),     // 69: jaco.v1.CertificateWriter
+	(*Inventory)(nil),             // 70: jaco.v1.Inventory
+	(*SnapshotHead)(nil),          // 71: jaco.v1.SnapshotHead
+	(*AuditSegment)(nil),          // 72: jaco.v1.AuditSegment
+	(*timestamppb.Timestamp)(nil), // 73: google.protobuf.Timestamp
 }
 var file_jaco_v1_log_proto_depIdxs = []int32{
-	71,  // 0: jaco.v1.Entry.time:type_name -> google.protobuf.Timestamp
+	73,  // 0: jaco.v1.Entry.time:type_name -> google.protobuf.Timestamp
 	4,   // 1: jaco.v1.Entry.actor:type_name -> jaco.v1.Actor
 	5,   // 2: jaco.v1.Entry.init_cluster:type_name -> jaco.v1.InitCluster
 	6,   // 3: jaco.v1.Entry.update_node:type_name -> jaco.v1.UpdateNode
@@ -7119,96 +7273,98 @@ var file_jaco_v1_log_proto_depIdxs = []int32{
 	38,  // 30: jaco.v1.UpdateNode.node:type_name -> jaco.v1.Node
 	42,  // 31: jaco.v1.PutToken.token:type_name -> jaco.v1.Token
 	38,  // 32: jaco.v1.AdmitNode.node:type_name -> jaco.v1.Node
-	63,  // 33: jaco.v1.MoveRepo.credential:type_name -> jaco.v1.SealedItem
+	65,  // 33: jaco.v1.MoveRepo.credential:type_name -> jaco.v1.SealedItem
 	49,  // 34: jaco.v1.RequestRun.request:type_name -> jaco.v1.RunRequest
 	14,  // 35: jaco.v1.ReportVolumes.volumes:type_name -> jaco.v1.VolumeReport
-	71,  // 36: jaco.v1.VolumeReport.restored:type_name -> google.protobuf.Timestamp
-	71,  // 37: jaco.v1.VolumeReport.as_of:type_name -> google.protobuf.Timestamp
+	73,  // 36: jaco.v1.VolumeReport.restored:type_name -> google.protobuf.Timestamp
+	73,  // 37: jaco.v1.VolumeReport.as_of:type_name -> google.protobuf.Timestamp
 	20,  // 38: jaco.v1.WriteCertificates.fences:type_name -> jaco.v1.CertificateFence
-	64,  // 39: jaco.v1.WriteCertificates.put:type_name -> jaco.v1.CertificateValue
+	66,  // 39: jaco.v1.WriteCertificates.put:type_name -> jaco.v1.CertificateValue
 	20,  // 40: jaco.v1.LockCertificates.renew:type_name -> jaco.v1.CertificateFence
 	20,  // 41: jaco.v1.LockCertificates.release:type_name -> jaco.v1.CertificateFence
 	20,  // 42: jaco.v1.CertificateDigests.fences:type_name -> jaco.v1.CertificateFence
 	22,  // 43: jaco.v1.CertificateDigests.put:type_name -> jaco.v1.CertificateDigest
-	65,  // 44: jaco.v1.CertificateDigest.note:type_name -> jaco.v1.CertificateNote
+	67,  // 44: jaco.v1.CertificateDigest.note:type_name -> jaco.v1.CertificateNote
 	35,  // 45: jaco.v1.PutObjects.objects:type_name -> jaco.v1.StoredObject
 	43,  // 46: jaco.v1.AdvanceRevision.claim:type_name -> jaco.v1.Claim
 	45,  // 47: jaco.v1.RecordRefusal.refusal:type_name -> jaco.v1.Refusal
 	44,  // 48: jaco.v1.SetSync.awaits:type_name -> jaco.v1.Pending
-	60,  // 49: jaco.v1.ApplyPlan.expect:type_name -> jaco.v1.Expectation
+	62,  // 49: jaco.v1.ApplyPlan.expect:type_name -> jaco.v1.Expectation
 	47,  // 50: jaco.v1.ApplyPlan.create:type_name -> jaco.v1.Replica
 	56,  // 51: jaco.v1.ApplyPlan.services:type_name -> jaco.v1.Service
-	58,  // 52: jaco.v1.ApplyPlan.drop_service:type_name -> jaco.v1.ServiceKey
-	59,  // 53: jaco.v1.ApplyPlan.deployments:type_name -> jaco.v1.DeploymentStatus
+	59,  // 52: jaco.v1.ApplyPlan.drop_service:type_name -> jaco.v1.ServiceKey
+	60,  // 53: jaco.v1.ApplyPlan.deployments:type_name -> jaco.v1.DeploymentStatus
 	28,  // 54: jaco.v1.ApplyPlan.blocks:type_name -> jaco.v1.NodeBlock
 	40,  // 55: jaco.v1.ApplyPlan.slices:type_name -> jaco.v1.Slice
 	29,  // 56: jaco.v1.ApplyPlan.drop_slices:type_name -> jaco.v1.SliceKey
 	41,  // 57: jaco.v1.ApplyPlan.volumes:type_name -> jaco.v1.Volume
-	61,  // 58: jaco.v1.ReportReplicas.reports:type_name -> jaco.v1.ReplicaReport
-	62,  // 59: jaco.v1.RecordEvents.events:type_name -> jaco.v1.Event
-	63,  // 60: jaco.v1.PutSealed.items:type_name -> jaco.v1.SealedItem
+	63,  // 58: jaco.v1.ReportReplicas.reports:type_name -> jaco.v1.ReplicaReport
+	64,  // 59: jaco.v1.RecordEvents.events:type_name -> jaco.v1.Event
+	65,  // 60: jaco.v1.PutSealed.items:type_name -> jaco.v1.SealedItem
 	34,  // 61: jaco.v1.ObjectDigests.objects:type_name -> jaco.v1.ObjectDigest
 	0,   // 62: jaco.v1.ObjectDigest.type:type_name -> jaco.v1.ObjectType
 	0,   // 63: jaco.v1.StoredObject.type:type_name -> jaco.v1.ObjectType
 	37,  // 64: jaco.v1.Meta.repo:type_name -> jaco.v1.Repo
-	71,  // 65: jaco.v1.Meta.initialized_at:type_name -> google.protobuf.Timestamp
-	71,  // 66: jaco.v1.Node.since:type_name -> google.protobuf.Timestamp
-	71,  // 67: jaco.v1.Volume.since:type_name -> google.protobuf.Timestamp
-	71,  // 68: jaco.v1.Volume.used_at:type_name -> google.protobuf.Timestamp
-	71,  // 69: jaco.v1.Volume.created_at:type_name -> google.protobuf.Timestamp
-	71,  // 70: jaco.v1.Volume.stepped_at:type_name -> google.protobuf.Timestamp
-	71,  // 71: jaco.v1.Volume.restored:type_name -> google.protobuf.Timestamp
-	71,  // 72: jaco.v1.Volume.as_of:type_name -> google.protobuf.Timestamp
-	71,  // 73: jaco.v1.Token.expires_at:type_name -> google.protobuf.Timestamp
-	71,  // 74: jaco.v1.Claim.time:type_name -> google.protobuf.Timestamp
-	71,  // 75: jaco.v1.Refusal.time:type_name -> google.protobuf.Timestamp
-	71,  // 76: jaco.v1.Sync.since:type_name -> google.protobuf.Timestamp
+	73,  // 65: jaco.v1.Meta.initialized_at:type_name -> google.protobuf.Timestamp
+	73,  // 66: jaco.v1.Node.since:type_name -> google.protobuf.Timestamp
+	73,  // 67: jaco.v1.Volume.since:type_name -> google.protobuf.Timestamp
+	73,  // 68: jaco.v1.Volume.used_at:type_name -> google.protobuf.Timestamp
+	73,  // 69: jaco.v1.Volume.created_at:type_name -> google.protobuf.Timestamp
+	73,  // 70: jaco.v1.Volume.stepped_at:type_name -> google.protobuf.Timestamp
+	73,  // 71: jaco.v1.Volume.restored:type_name -> google.protobuf.Timestamp
+	73,  // 72: jaco.v1.Volume.as_of:type_name -> google.protobuf.Timestamp
+	73,  // 73: jaco.v1.Token.expires_at:type_name -> google.protobuf.Timestamp
+	73,  // 74: jaco.v1.Claim.time:type_name -> google.protobuf.Timestamp
+	73,  // 75: jaco.v1.Refusal.time:type_name -> google.protobuf.Timestamp
+	73,  // 76: jaco.v1.Sync.since:type_name -> google.protobuf.Timestamp
 	44,  // 77: jaco.v1.Sync.awaits:type_name -> jaco.v1.Pending
-	71,  // 78: jaco.v1.Replica.created_at:type_name -> google.protobuf.Timestamp
+	73,  // 78: jaco.v1.Replica.created_at:type_name -> google.protobuf.Timestamp
 	1,   // 79: jaco.v1.Replica.phase:type_name -> jaco.v1.Phase
-	71,  // 80: jaco.v1.Replica.started_at:type_name -> google.protobuf.Timestamp
-	71,  // 81: jaco.v1.Replica.healthy_at:type_name -> google.protobuf.Timestamp
-	71,  // 82: jaco.v1.Replica.finished_at:type_name -> google.protobuf.Timestamp
-	71,  // 83: jaco.v1.Replica.due:type_name -> google.protobuf.Timestamp
+	73,  // 80: jaco.v1.Replica.started_at:type_name -> google.protobuf.Timestamp
+	73,  // 81: jaco.v1.Replica.healthy_at:type_name -> google.protobuf.Timestamp
+	73,  // 82: jaco.v1.Replica.finished_at:type_name -> google.protobuf.Timestamp
+	73,  // 83: jaco.v1.Replica.due:type_name -> google.protobuf.Timestamp
 	48,  // 84: jaco.v1.Replica.restarts:type_name -> jaco.v1.Restarts
-	71,  // 85: jaco.v1.Restarts.since:type_name -> google.protobuf.Timestamp
-	71,  // 86: jaco.v1.RunRequest.signed_at:type_name -> google.protobuf.Timestamp
-	71,  // 87: jaco.v1.RunRequest.created_at:type_name -> google.protobuf.Timestamp
+	73,  // 85: jaco.v1.Restarts.since:type_name -> google.protobuf.Timestamp
+	73,  // 86: jaco.v1.RunRequest.signed_at:type_name -> google.protobuf.Timestamp
+	73,  // 87: jaco.v1.RunRequest.created_at:type_name -> google.protobuf.Timestamp
 	51,  // 88: jaco.v1.ReportBackupResult.result:type_name -> jaco.v1.BackupResult
-	71,  // 89: jaco.v1.BackupResult.saved:type_name -> google.protobuf.Timestamp
-	71,  // 90: jaco.v1.BackupResult.keep_until:type_name -> google.protobuf.Timestamp
+	73,  // 89: jaco.v1.BackupResult.saved:type_name -> google.protobuf.Timestamp
+	73,  // 90: jaco.v1.BackupResult.keep_until:type_name -> google.protobuf.Timestamp
 	53,  // 91: jaco.v1.ReportBackup.backup:type_name -> jaco.v1.Backup
-	71,  // 92: jaco.v1.Backup.began:type_name -> google.protobuf.Timestamp
-	71,  // 93: jaco.v1.Backup.ended:type_name -> google.protobuf.Timestamp
-	71,  // 94: jaco.v1.Backup.saved:type_name -> google.protobuf.Timestamp
-	71,  // 95: jaco.v1.Backup.proved:type_name -> google.protobuf.Timestamp
-	71,  // 96: jaco.v1.Backup.kept:type_name -> google.protobuf.Timestamp
+	73,  // 92: jaco.v1.Backup.began:type_name -> google.protobuf.Timestamp
+	73,  // 93: jaco.v1.Backup.ended:type_name -> google.protobuf.Timestamp
+	73,  // 94: jaco.v1.Backup.saved:type_name -> google.protobuf.Timestamp
+	73,  // 95: jaco.v1.Backup.proved:type_name -> google.protobuf.Timestamp
+	73,  // 96: jaco.v1.Backup.kept:type_name -> google.protobuf.Timestamp
 	55,  // 97: jaco.v1.Backup.entries:type_name -> jaco.v1.BackupEntry
 	54,  // 98: jaco.v1.Backup.warnings:type_name -> jaco.v1.BackupWarning
-	71,  // 99: jaco.v1.BackupWarning.baseline:type_name -> google.protobuf.Timestamp
-	71,  // 100: jaco.v1.BackupEntry.at:type_name -> google.protobuf.Timestamp
-	71,  // 101: jaco.v1.BackupEntry.keep_until:type_name -> google.protobuf.Timestamp
-	57,  // 102: jaco.v1.Service.rollout:type_name -> jaco.v1.Rollout
-	71,  // 103: jaco.v1.Service.decided:type_name -> google.protobuf.Timestamp
-	71,  // 104: jaco.v1.Rollout.started_at:type_name -> google.protobuf.Timestamp
-	71,  // 105: jaco.v1.Rollout.step_at:type_name -> google.protobuf.Timestamp
-	71,  // 106: jaco.v1.DeploymentStatus.converged_at:type_name -> google.protobuf.Timestamp
-	2,   // 107: jaco.v1.Expectation.kind:type_name -> jaco.v1.ExpectKind
-	1,   // 108: jaco.v1.ReplicaReport.phase:type_name -> jaco.v1.Phase
-	71,  // 109: jaco.v1.ReplicaReport.started_at:type_name -> google.protobuf.Timestamp
-	71,  // 110: jaco.v1.CertificateValue.modified:type_name -> google.protobuf.Timestamp
-	65,  // 111: jaco.v1.CertificateValue.note:type_name -> jaco.v1.CertificateNote
-	71,  // 112: jaco.v1.CertificateNote.not_before:type_name -> google.protobuf.Timestamp
-	71,  // 113: jaco.v1.CertificateNote.not_after:type_name -> google.protobuf.Timestamp
-	71,  // 114: jaco.v1.CertificateNote.next:type_name -> google.protobuf.Timestamp
-	71,  // 115: jaco.v1.CertificateLock.expires_at:type_name -> google.protobuf.Timestamp
-	71,  // 116: jaco.v1.Inventory.at:type_name -> google.protobuf.Timestamp
-	71,  // 117: jaco.v1.SnapshotHead.time:type_name -> google.protobuf.Timestamp
-	118, // [118:118] is the sub-list for method output_type
-	118, // [118:118] is the sub-list for method input_type
-	118, // [118:118] is the sub-list for extension type_name
-	118, // [118:118] is the sub-list for extension extendee
-	0,   // [0:118] is the sub-list for field type_name
+	73,  // 99: jaco.v1.BackupWarning.baseline:type_name -> google.protobuf.Timestamp
+	73,  // 100: jaco.v1.BackupEntry.at:type_name -> google.protobuf.Timestamp
+	73,  // 101: jaco.v1.BackupEntry.keep_until:type_name -> google.protobuf.Timestamp
+	58,  // 102: jaco.v1.Service.rollout:type_name -> jaco.v1.Rollout
+	73,  // 103: jaco.v1.Service.decided:type_name -> google.protobuf.Timestamp
+	57,  // 104: jaco.v1.Service.gate_data:type_name -> jaco.v1.DataBranch
+	73,  // 105: jaco.v1.Rollout.started_at:type_name -> google.protobuf.Timestamp
+	73,  // 106: jaco.v1.Rollout.step_at:type_name -> google.protobuf.Timestamp
+	73,  // 107: jaco.v1.DeploymentStatus.converged_at:type_name -> google.protobuf.Timestamp
+	61,  // 108: jaco.v1.DeploymentStatus.kept:type_name -> jaco.v1.KeptService
+	2,   // 109: jaco.v1.Expectation.kind:type_name -> jaco.v1.ExpectKind
+	1,   // 110: jaco.v1.ReplicaReport.phase:type_name -> jaco.v1.Phase
+	73,  // 111: jaco.v1.ReplicaReport.started_at:type_name -> google.protobuf.Timestamp
+	73,  // 112: jaco.v1.CertificateValue.modified:type_name -> google.protobuf.Timestamp
+	67,  // 113: jaco.v1.CertificateValue.note:type_name -> jaco.v1.CertificateNote
+	73,  // 114: jaco.v1.CertificateNote.not_before:type_name -> google.protobuf.Timestamp
+	73,  // 115: jaco.v1.CertificateNote.not_after:type_name -> google.protobuf.Timestamp
+	73,  // 116: jaco.v1.CertificateNote.next:type_name -> google.protobuf.Timestamp
+	73,  // 117: jaco.v1.CertificateLock.expires_at:type_name -> google.protobuf.Timestamp
+	73,  // 118: jaco.v1.Inventory.at:type_name -> google.protobuf.Timestamp
+	73,  // 119: jaco.v1.SnapshotHead.time:type_name -> google.protobuf.Timestamp
+	120, // [120:120] is the sub-list for method output_type
+	120, // [120:120] is the sub-list for method input_type
+	120, // [120:120] is the sub-list for extension type_name
+	120, // [120:120] is the sub-list for extension extendee
+	0,   // [0:120] is the sub-list for field type_name
 }
 
 func init() { file_jaco_v1_log_proto_init() }
@@ -7250,7 +7406,7 @@ func file_jaco_v1_log_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_jaco_v1_log_proto_rawDesc), len(file_jaco_v1_log_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   68,
+			NumMessages:   70,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

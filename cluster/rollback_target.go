@@ -1,0 +1,241 @@
+package cluster
+
+import (
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/jaco-sh/jaco/desired"
+	"github.com/jaco-sh/jaco/signing"
+)
+
+// RollbackTarget returns the deployment that replaces a in a rollback, or nil if a cannot be
+// rolled back. It is the last converged revision, except that each service in s.Kept comes from
+// its own revision, with its volumes, its networks and the services that it cannot run without.
+// Every spec in the result is unchanged from the revision that RevisionOf names.
+func (a *Accepted) RollbackTarget(s DeploymentStatus) *Accepted {
+	if !a.CanRollBack(s) {
+		return nil
+	}
+	good := a.Good(s)
+	target := *good
+	target.Previous = nil
+	mix := newRevisionMix(good)
+	var later []*Accepted
+	for r := a; r != good; r = r.Previous {
+		later = append(later, r)
+	}
+	for _, source := range slices.Backward(later) {
+		for _, k := range s.Kept {
+			if a.Runnable(k.Revision()) == source && source.Desired.Service(k.Service) != nil {
+				mix.keep(k.Service, source)
+			}
+		}
+	}
+	for name, source := range mix.sources {
+		if source != good {
+			if target.Kept == nil {
+				target.Kept = map[string]signing.Hash{}
+			}
+			target.Kept[name] = source.Revision
+		}
+	}
+	volumeSource := func(string) *Accepted { return good }
+	if len(target.Kept) > 0 {
+		target.Desired, volumeSource = mix.deployment(later)
+	}
+	target.Desired = a.withoutOldPlacement(target.Desired, volumeSource)
+	return &target
+}
+
+// revisionMix assembles a deployment from the services of several revisions.
+type revisionMix struct {
+	base    *Accepted
+	sources map[string]*Accepted // by service
+}
+
+func newRevisionMix(base *Accepted) *revisionMix {
+	m := &revisionMix{base: base, sources: map[string]*Accepted{}}
+	for i := range base.Desired.Services {
+		m.sources[base.Desired.Services[i].Name] = base
+	}
+	return m
+}
+
+// keep takes a service from source, which is newer than all sources so far. It also takes the
+// new services that the service requires, and every service whose older spec conflicts with it.
+// A conflicting service that source no longer has is dropped.
+func (m *revisionMix) keep(name string, source *Accepted) {
+	before := m.sources[name]
+	if before == source {
+		return
+	}
+	spec := source.Desired.Service(name)
+	if spec == nil {
+		delete(m.sources, name)
+	} else {
+		m.sources[name] = source
+		for _, needed := range requiredServices(spec) {
+			if m.sources[needed] == nil {
+				m.keep(needed, source)
+			}
+		}
+	}
+	for _, other := range slices.Sorted(maps.Keys(m.sources)) {
+		if from := m.sources[other]; from != nil && from != source && conflicts(other, from, name, source, before == nil) {
+			m.keep(other, source)
+		}
+	}
+}
+
+// requiredServices lists the services without which s does not start.
+func requiredServices(s *desired.Service) []string {
+	var names []string
+	for _, d := range s.DependsOn {
+		if d.Required {
+			names = append(names, d.Service)
+		}
+	}
+	if owner := s.Container.Isolation.Network.Service(); owner != "" {
+		names = append(names, owner)
+	}
+	return names
+}
+
+// conflicts reports whether service name of revision older cannot run beside service keptName of
+// revision newer. added reports that the kept service is new to the deployment.
+func conflicts(name string, older *Accepted, keptName string, newer *Accepted, added bool) bool {
+	was, is := older.Desired, newer.Desired
+	old, kept := was.Service(name), is.Service(keptName)
+	if kept == nil {
+		return slices.Contains(requiredServices(old), keptName)
+	}
+	renamed := added && is.Service(name) == nil
+	for _, u := range VolumesOf(was, old) {
+		for _, k := range VolumesOf(is, kept) {
+			if (u.Name == k.Name) != (u.Engine == k.Engine) || renamed && u.Engine == k.Engine {
+				return true
+			}
+		}
+	}
+	for _, at := range old.Container.Networks {
+		if usesNetwork(kept, at.Network) && !sameNetwork(networkOf(was, at.Network), networkOf(is, at.Network)) {
+			return true
+		}
+	}
+	disconnected := shareNetwork(old, was.Service(keptName)) && !shareNetwork(old, kept) && shareNetwork(is.Service(name), kept)
+	return disconnected || shareHostPort(old, kept) && !shareHostPort(is.Service(name), kept)
+}
+
+func usesNetwork(s *desired.Service, network string) bool {
+	return slices.ContainsFunc(s.Container.Networks, func(at desired.Attachment) bool { return at.Network == network })
+}
+
+func sameNetwork(a, b desired.Network) bool {
+	return a.Engine == b.Engine && a.Internal == b.Internal && a.External == b.External && maps.Equal(a.Labels, b.Labels)
+}
+
+func shareNetwork(a, b *desired.Service) bool {
+	return a != nil && b != nil && slices.ContainsFunc(a.Container.Networks, func(at desired.Attachment) bool { return usesNetwork(b, at.Network) })
+}
+
+func shareHostPort(a, b *desired.Service) bool {
+	return a != nil && b != nil && slices.ContainsFunc(a.Container.Ports, func(p desired.Port) bool {
+		return p.Host != 0 && slices.ContainsFunc(b.Container.Ports, func(q desired.Port) bool { return p.Host == q.Host && p.Protocol == q.Protocol })
+	})
+}
+
+// deployment builds the mixed deployment, and a function that returns the revision that defines
+// each of its volumes. later lists the revisions after the base, newest first; a volume or
+// network is defined by the newest revision that contributes a service that uses it.
+func (m *revisionMix) deployment(later []*Accepted) (*desired.Deployment, func(volume string) *Accepted) {
+	d := *m.base.Desired
+	d.Services, d.Volumes, d.Networks, d.Routes = nil, nil, nil, m.routes()
+	volumeSources, networks := map[string]*Accepted{}, map[string]bool{}
+	for _, source := range append(slices.Clone(later), m.base) {
+		if source.Desired == nil {
+			continue
+		}
+		for _, s := range source.Desired.Services {
+			if m.sources[s.Name] != source {
+				continue
+			}
+			d.Services = append(d.Services, s)
+			for _, v := range source.Desired.Volumes {
+				if volumeSources[v.Name] == nil && slices.ContainsFunc(s.Container.Mounts, func(at desired.Mount) bool { return at.Volume == v.Name }) {
+					d.Volumes, volumeSources[v.Name] = append(d.Volumes, v), source
+				}
+			}
+			for _, n := range source.Desired.Networks {
+				if !networks[n.Name] && usesNetwork(&s, n.Name) {
+					d.Networks, networks[n.Name] = append(d.Networks, n), true
+				}
+			}
+		}
+	}
+	slices.SortFunc(d.Services, func(a, b desired.Service) int { return strings.Compare(a.Name, b.Name) })
+	slices.SortFunc(d.Volumes, func(a, b desired.Volume) int { return strings.Compare(a.Name, b.Name) })
+	slices.SortFunc(d.Networks, func(a, b desired.Network) int { return strings.Compare(a.Name, b.Name) })
+	return &d, func(volume string) *Accepted { return volumeSources[volume] }
+}
+
+// routes returns the routes of the base. A route to a service that does not roll back leads to
+// the service and port that the same route has in the kept revision.
+func (m *revisionMix) routes() []desired.Route {
+	var routes []desired.Route
+	for _, route := range m.base.Desired.Routes {
+		if m.sources[route.Service] != m.base {
+			m.retarget(&route)
+		}
+		if m.sources[route.Service] != nil {
+			routes = append(routes, route)
+		}
+	}
+	return routes
+}
+
+func (m *revisionMix) retarget(route *desired.Route) {
+	for _, name := range slices.Sorted(maps.Keys(m.sources)) {
+		for _, newer := range m.sources[name].Desired.Routes {
+			if newer.Service == name && newer.Key() == route.Key() {
+				route.Service, route.Port = newer.Service, newer.Port
+				return
+			}
+		}
+	}
+}
+
+// withoutOldPlacement returns d without the x-jaco-node and x-jaco-home lines that a revision
+// after the volume's source, up to a, has changed. The data then stays where it is: an old line
+// would move it back or switch to another copy. It returns d itself if no line is affected.
+func (a *Accepted) withoutOldPlacement(d *desired.Deployment, source func(volume string) *Accepted) *desired.Deployment {
+	if d == nil {
+		return nil
+	}
+	result := d
+	for i, v := range d.Volumes {
+		if v.Node == "" && v.Home == "" || !a.placesDifferently(d.EngineVolume(v.Name), v, source(v.Name)) {
+			continue
+		}
+		if result == d {
+			changed := *d
+			changed.Volumes = slices.Clone(d.Volumes)
+			result = &changed
+		}
+		result.Volumes[i].Node, result.Volumes[i].Home = "", ""
+	}
+	return result
+}
+
+// placesDifferently reports whether a revision after since, up to a, gives the engine's volume
+// another x-jaco-node or x-jaco-home than v has.
+func (a *Accepted) placesDifferently(engine string, v desired.Volume, since *Accepted) bool {
+	for ; a != since; a = a.Previous {
+		if a.Desired != nil && slices.ContainsFunc(a.Desired.Volumes, func(o desired.Volume) bool {
+			return a.Desired.EngineVolume(o.Name) == engine && (o.Node != v.Node || o.Home != v.Home)
+		}) {
+			return true
+		}
+	}
+	return false
+}

@@ -1,0 +1,84 @@
+package scheduler
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/jaco-sh/jaco/cluster"
+)
+
+// heldReasons returns the status text of each deployment whose newest revision is held.
+func (p *pass) heldReasons() map[string]string {
+	reasons := map[string]string{}
+	for _, d := range p.in.Deployments {
+		if a := p.accepted.Deployments[d.Name]; a.TakenBack(d) {
+			reasons[d.Name] = fmt.Sprintf("revision %s was taken back, and %s runs: %s; push a commit that mends it",
+				a.Revision.Short(), a.Good(d).Revision.Short(), p.describeRollback(a, d))
+		}
+	}
+	return reasons
+}
+
+// recordRollbackEvent records the rollback of revision a. change is empty the first time, and
+// describes what is new when the event is repeated.
+func (p *pass) recordRollbackEvent(a *cluster.Accepted, d cluster.DeploymentStatus, change string) {
+	message := fmt.Sprintf("goes on as at %s: %s", a.Good(d).Revision.Short(), p.describeRollback(a, d))
+	if change != "" {
+		message += "; " + change
+	}
+	p.out.events = append(p.out.events, cluster.Event{Type: cluster.EventTakenBack, Deployment: a.Name, Revision: a.Revision, Message: message})
+}
+
+// describeRollback returns the failure of revision a, followed by everything that the rollback
+// does not undo.
+func (p *pass) describeRollback(a *cluster.Accepted, d cluster.DeploymentStatus) string {
+	parts := []string{d.Failure}
+	kept := a.RollbackTarget(d).Kept
+	for _, name := range sortedKeys(kept) {
+		why := "its older version cannot run beside a service that stays"
+		if i := slices.IndexFunc(d.Kept, func(k cluster.KeptService) bool { return k.Service == name }); i >= 0 {
+			why = "it has already run healthy on a new image or volume"
+			if !d.Kept[i].Starting.IsZero() {
+				why = "it is starting on a new image or volume, and rolls back only if that fails"
+			}
+		}
+		parts = append(parts, fmt.Sprintf("%s is not rolled back and stays at %s: %s", name, kept[name].Short(), why))
+	}
+	for _, s := range p.services {
+		if s.key.Deployment != a.Name {
+			continue
+		}
+		var last *cluster.Replica
+		for _, r := range s.replicas {
+			if p.isUnconvergedRun(r) {
+				last = laterReplica(last, r)
+			}
+		}
+		switch {
+		case last == nil:
+		case active(last) && !last.Stop:
+			parts = append(parts, waitingForMigration(last))
+		default:
+			parts = append(parts, fmt.Sprintf("the migration %s of revision %s has run, and its changes are not undone (see jaco status jobs)",
+				s.key.Service, last.Revision.Short()))
+		}
+	}
+	return strings.Join(parts, "; ")
+}
+
+// keptChange describes how the services that a rollback leaves alone have changed, or returns "".
+func keptChange(before, after *cluster.Accepted) string {
+	var changes []string
+	for _, name := range sortedKeys(before.Kept) {
+		if after.RevisionOf(name) != before.Kept[name] {
+			changes = append(changes, fmt.Sprintf("%s now leaves %s", name, before.Kept[name].Short()))
+		}
+	}
+	for _, name := range sortedKeys(after.Kept) {
+		if _, was := before.Kept[name]; !was {
+			changes = append(changes, fmt.Sprintf("%s had already started", name))
+		}
+	}
+	return strings.Join(changes, "; ")
+}

@@ -1,0 +1,279 @@
+package scheduler
+
+import (
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/desired"
+	"github.com/jaco-sh/jaco/signing"
+)
+
+// A rollback must not start an old image on data that a new image has used, or return a service
+// to a volume that it has left. Until a deployment converges, each pass therefore works out which
+// services have reached that point and records them in DeploymentStatus.Kept. The record outlives
+// the replicas and carries over to later revisions.
+
+// findKept computes the kept services of every deployment that has not converged, and applies
+// them to the statuses that the rest of the pass reads.
+func (p *pass) findKept() {
+	statuses := map[string]cluster.DeploymentStatus{}
+	for _, d := range p.recorded {
+		if a := p.accepted.Deployments[d.Name]; a != nil && a.Previous != nil {
+			statuses[d.Name] = d
+		}
+	}
+	for name, a := range p.accepted.Deployments {
+		if a.Desired != nil && a.Previous != nil && statuses[name].Converged != a.Revision {
+			if p.kept == nil {
+				p.kept = map[string][]cluster.KeptService{}
+			}
+			p.kept[name] = slices.Clone(statuses[name].Kept)
+		}
+	}
+	if p.kept == nil {
+		return
+	}
+	replicas := map[cluster.ServiceKey][]*cluster.Replica{}
+	for i := range p.in.Replicas {
+		r := &p.in.Replicas[i]
+		if _, open := p.kept[r.Deployment]; open {
+			key := cluster.ServiceKey{Deployment: r.Deployment, Service: r.Service}
+			replicas[key] = append(replicas[key], r)
+		}
+	}
+	unnamed := map[cluster.ServiceKey][]*dataSet{}
+	for _, v := range p.in.Volumes {
+		if v.Unnamed() && v.Binds() {
+			key := cluster.ServiceKey{Deployment: v.Deployment, Service: v.Service}
+			unnamed[key] = append(unnamed[key], &dataSet{Volume: v})
+		}
+	}
+	for name, kept := range p.kept {
+		for i := range kept {
+			kept[i].Starting = signing.Hash{}
+		}
+		p.kept[name] = slices.DeleteFunc(kept, func(k cluster.KeptService) bool { return k.Healthy.IsZero() })
+	}
+	for key, of := range replicas {
+		p.updateKept(key, statuses[key.Deployment].Converged, of, unnamed[key])
+	}
+	if p.in.Format >= cluster.FormatLineage {
+		p.applyKept()
+	}
+}
+
+// updateKept updates the entry of one service from its replicas.
+func (p *pass) updateKept(key cluster.ServiceKey, converged signing.Hash, replicas []*cluster.Replica, unnamed []*dataSet) {
+	newest, kept := p.accepted.Deployments[key.Deployment], p.kept[key.Deployment]
+	at, found := slices.BinarySearchFunc(kept, key.Service, func(k cluster.KeptService, name string) int { return strings.Compare(k.Service, name) })
+	entry, base := cluster.KeptService{Service: key.Service}, findRevision(newest, converged)
+	if found {
+		entry = kept[at]
+		base = findRevision(newest, entry.Healthy)
+	}
+	advances := func(source *cluster.Accepted) bool {
+		return source != nil && isLater(source, base) && changesData(base, source, key.Service, unnamed)
+	}
+	var healthy, starting *cluster.Replica
+	for _, r := range replicas {
+		spec, _ := p.accepted.Spec(r.Deployment, r.Service, r.SpecHash)
+		switch {
+		case spec == nil:
+		case p.hasServed(r, spec):
+			healthy = laterReplica(healthy, r)
+		case active(r) && !r.Stop && r.Phase != cluster.Unhealthy && !cannotStart(r):
+			starting = laterReplica(starting, r)
+		}
+	}
+	if source := revisionOfReplica(newest, healthy); advances(source) {
+		entry.Healthy, base = source.Revision, source
+	}
+	if source := revisionOfReplica(newest, starting); advances(source) {
+		entry.Starting = source.Revision
+		if !starting.HealthyAt.IsZero() {
+			p.out.wakeAt(starting.HealthyAt.Add(source.Desired.Service(key.Service).Update.Monitor))
+		}
+	}
+	switch {
+	case found:
+		kept[at] = entry
+	case !entry.Revision().IsZero():
+		p.kept[key.Deployment] = slices.Insert(kept, at, entry)
+	}
+}
+
+// applyKept replaces the pass's statuses with copies that have the current kept services.
+func (p *pass) applyKept() {
+	p.in.Deployments = slices.Clone(p.recorded)
+	known := make(map[string]bool, len(p.kept))
+	for i := range p.in.Deployments {
+		d := &p.in.Deployments[i]
+		if kept, open := p.kept[d.Name]; open {
+			known[d.Name] = true
+			if !slices.Equal(d.Kept, kept) {
+				d.Kept = kept
+			}
+		}
+	}
+	for _, name := range sortedKeys(p.kept) {
+		if !known[name] && len(p.kept[name]) > 0 {
+			p.in.Deployments = append(p.in.Deployments, cluster.DeploymentStatus{Name: name, Kept: p.kept[name]})
+		}
+	}
+}
+
+// recordKept writes the statuses whose kept services changed, unless the plan writes them already.
+// If that changes which services a rollback leaves alone, it records the rollback event again.
+func (p *pass) recordKept() {
+	var changed []cluster.DeploymentStatus
+	before := map[string]cluster.DeploymentStatus{}
+	for i, d := range p.in.Deployments {
+		if i < len(p.recorded) { // applyKept keeps the order
+			if slices.Equal(d.Kept, p.recorded[i].Kept) {
+				continue
+			}
+			before[d.Name] = p.recorded[i]
+		}
+		if !p.writesStatus(d.Name) {
+			changed = append(changed, d)
+		}
+	}
+	slices.SortFunc(changed, func(a, b cluster.DeploymentStatus) int { return strings.Compare(a.Name, b.Name) })
+	for _, d := range changed {
+		p.out.plan.Deployments = append(p.out.plan.Deployments, d)
+		p.expectStatus(d.Name, &d)
+		a, was := p.accepted.Deployments[d.Name], before[d.Name]
+		if !a.TakenBack(d) || !a.TakenBack(was) {
+			continue
+		}
+		if change := keptChange(a.RollbackTarget(was), a.RollbackTarget(d)); change != "" {
+			p.recordRollbackEvent(a, d, change)
+		}
+	}
+}
+
+// writesStatus reports whether the plan already writes the status of a deployment.
+func (p *pass) writesStatus(name string) bool {
+	return slices.ContainsFunc(p.out.plan.Deployments, func(d cluster.DeploymentStatus) bool { return d.Name == name })
+}
+
+// hasServed reports whether a replica has run healthy. Without a healthcheck it must have stayed
+// up for update_config.monitor: a database that rejects its files also runs for a moment.
+func (p *pass) hasServed(r *cluster.Replica, spec *desired.Service) bool {
+	var up time.Duration
+	switch {
+	case r.HealthyAt.IsZero():
+		return false
+	case cluster.HasHealthcheck(spec), r.Phase == cluster.Healthy, r.Phase == cluster.Unhealthy:
+		return true
+	case r.Phase.Final():
+		up = ranFor(r)
+	default:
+		up = p.now.Sub(r.HealthyAt)
+	}
+	return up >= spec.Update.Monitor
+}
+
+// cannotStart reports whether a replica's node reports an obstacle to starting its container.
+func cannotStart(r *cluster.Replica) bool {
+	return r.StartedAt.IsZero() && r.Reason != "" && !strings.HasPrefix(r.Reason, cluster.Restoring)
+}
+
+func laterReplica(a, b *cluster.Replica) *cluster.Replica {
+	if a == nil || b.Serial > a.Serial {
+		return b
+	}
+	return a
+}
+
+// findRevision returns the given revision from a and its predecessors, or nil.
+func findRevision(a *cluster.Accepted, revision signing.Hash) *cluster.Accepted {
+	for a != nil && (a.Revision != revision || a.Desired == nil) {
+		a = a.Previous
+	}
+	return a
+}
+
+// isLater reports whether base precedes a. A nil base is older than every revision in the view.
+func isLater(a, base *cluster.Accepted) bool {
+	for a = a.Previous; a != base; a = a.Previous {
+		if a == nil {
+			return false
+		}
+	}
+	return true
+}
+
+// revisionOfReplica returns the revision that r was created for. If the view has dropped that
+// revision or it may not run again, the next revision with the same spec takes its place.
+func revisionOfReplica(newest *cluster.Accepted, r *cluster.Replica) *cluster.Accepted {
+	if r == nil {
+		return nil
+	}
+	var source *cluster.Accepted
+	for a := newest; a != nil && a.Desired != nil; a = a.Previous {
+		if spec := a.Desired.Service(r.Service); spec != nil && spec.SpecHash == r.SpecHash && (source == nil || a.NoReturn == "") {
+			source = a
+		}
+		if a.Revision == r.Revision {
+			break
+		}
+	}
+	return source
+}
+
+// changesData reports whether a service that has run in revision newer endangers its data by
+// returning to revision base: it writes to a different volume, or to any volume with a different
+// image. A nil base is unknown. Jobs are never kept for their own sake.
+func changesData(base, newer *cluster.Accepted, name string, unnamed []*dataSet) bool {
+	spec := newer.Desired.Service(name)
+	if spec == nil || spec.Job {
+		return false
+	}
+	written := writtenVolumes(newer.Desired, spec)
+	hasData := len(written) > 0 || slices.ContainsFunc(unnamed, func(d *dataSet) bool { return !d.CoveredBy(spec) }) ||
+		slices.ContainsFunc(spec.Container.Mounts, func(m desired.Mount) bool { return m.Kind == desired.VolumeMount && m.Volume == "" })
+	if !hasData || base == nil {
+		return hasData
+	}
+	old := base.Desired.Service(name)
+	if old == nil { // a new or renamed service matters if it took over data of the base
+		return slices.ContainsFunc(base.Desired.Services, func(other desired.Service) bool {
+			return anyPair(cluster.VolumesOf(base.Desired, &other), written, func(a, b cluster.VolumeUse) bool { return a.Name == b.Name || a.Engine == b.Engine })
+		})
+	}
+	had := cluster.VolumesOf(base.Desired, old)
+	return old.Container.Image != spec.Container.Image || slices.ContainsFunc(written, func(u cluster.VolumeUse) bool {
+		return !slices.ContainsFunc(had, func(o cluster.VolumeUse) bool { return o.Engine == u.Engine })
+	})
+}
+
+// writtenVolumes lists the named volumes that a service mounts for writing.
+func writtenVolumes(d *desired.Deployment, spec *desired.Service) []cluster.VolumeUse {
+	return slices.DeleteFunc(cluster.VolumesOf(d, spec), func(u cluster.VolumeUse) bool { return u.ReadOnly })
+}
+
+func anyPair(as, bs []cluster.VolumeUse, match func(a, b cluster.VolumeUse) bool) bool {
+	return slices.ContainsFunc(as, func(a cluster.VolumeUse) bool {
+		return slices.ContainsFunc(bs, func(b cluster.VolumeUse) bool { return match(a, b) })
+	})
+}
+
+// previousEndangersData reports whether a fallback to the previous spec of s would undo a change
+// for which s is kept, or put s on another copy of a volume than a kept service.
+func (p *pass) previousEndangersData(s *service) bool {
+	before := s.accepted.Previous
+	return slices.ContainsFunc(p.kept[s.key.Deployment], func(k cluster.KeptService) bool {
+		source := findRevision(p.accepted.Deployments[s.key.Deployment], k.Revision())
+		switch {
+		case source == nil:
+			return k.Service == s.key.Service || hasVolume(s.previous)
+		case k.Service == s.key.Service:
+			return changesData(before, source, k.Service, p.volumes.unnamed[s.key])
+		}
+		return anyPair(cluster.VolumesOf(before.Desired, s.previous), cluster.VolumesOf(source.Desired, source.Desired.Service(k.Service)),
+			func(a, b cluster.VolumeUse) bool { return a.Name == b.Name && a.Engine != b.Engine })
+	})
+}

@@ -1,0 +1,443 @@
+package scheduler
+
+import (
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"pgregory.net/rapid"
+
+	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/desired"
+	"github.com/jaco-sh/jaco/signing"
+)
+
+// rollbackSim is a sim of the deployment shop that keeps the messages of rollback events.
+type rollbackSim struct {
+	*sim
+	t      failer
+	events []string
+}
+
+func newRollbackSim(t failer, nodes ...string) *rollbackSim {
+	m := &rollbackSim{sim: newSim(t, nodes...), t: t}
+	m.volumes.format = cluster.FormatNewest
+	return m
+}
+
+// commit accepts a revision in which the volume "data" is the engine's volume of the given name,
+// as after x-jaco-restore; "" is the original. As in desired, that name is part of the spec hash
+// of each service that mounts the volume.
+func (m *rollbackSim) commit(engine string, services ...desired.Service) signing.Hash {
+	services = slices.Clone(services)
+	for i, s := range services {
+		if engine != "" && slices.ContainsFunc(s.Container.Mounts, func(at desired.Mount) bool { return at.Volume == "data" }) {
+			services[i].SpecHash += "@" + engine
+		}
+	}
+	revision := m.accept("shop", services...)
+	m.options("shop", desired.Volume{Name: "data", Engine: engine})
+	a := m.view.Deployments["shop"]
+	for range 3 { // a node keeps four revisions
+		if a != nil {
+			a = a.Previous
+		}
+	}
+	if a != nil {
+		a.Previous = nil
+	}
+	return revision
+}
+
+// step runs one round, and checks that each replica names a revision that contains its spec.
+func (m *rollbackSim) step() bool {
+	result, busy := m.round()
+	for _, e := range result.Events {
+		if e.Type == cluster.EventTakenBack {
+			m.events = append(m.events, e.Message)
+		}
+	}
+	if result.Plan == nil {
+		return busy
+	}
+	m.log.WriteString(result.String())
+	for _, r := range result.Plan.Create {
+		a := findRevision(m.view.Deployments["shop"], r.Revision)
+		if a == nil || a.Desired.Service(r.Service) == nil || a.Desired.Service(r.Service).SpecHash != r.SpecHash {
+			m.t.Fatalf("revision %s does not contain spec %s", r.Revision.Short(), r.SpecHash)
+		}
+	}
+	return busy
+}
+
+// run runs enough rounds for any rollout, or until the cluster is idle.
+func (m *rollbackSim) run() {
+	for i := 0; i < 300 && m.step(); i++ {
+	}
+}
+
+func (m *rollbackSim) runUntil(what string, done func() bool) {
+	for range 300 {
+		if done() {
+			return
+		}
+		m.step()
+	}
+	m.t.Fatalf("waited in vain for %s:\n%s", what, m.log.String())
+}
+
+// inPhase returns a replica of a spec in a phase, or nil.
+func (m *rollbackSim) inPhase(spec string, phase cluster.Phase) *cluster.Replica {
+	for _, r := range byValue(m.replicas) {
+		if r.SpecHash == spec && r.Phase == phase {
+			return r
+		}
+	}
+	return nil
+}
+
+func (m *rollbackSim) await(spec string, phase cluster.Phase) *cluster.Replica {
+	m.runUntil(spec+" to be "+string(phase), func() bool { return m.inPhase(spec, phase) != nil })
+	return m.inPhase(spec, phase)
+}
+
+func (m *rollbackSim) wantRunning(want string) {
+	if got := m.runs(); got != want {
+		m.t.Fatalf("running: %s, want %s\n%s", got, want, tail(m.log.String()))
+	}
+}
+
+func (m *rollbackSim) wantStarts(spec string, want int) {
+	if got := m.startsOf(spec); got != want {
+		m.t.Fatalf("%s was started %d times, want %d\n%s", spec, got, want, tail(m.log.String()))
+	}
+}
+
+func (m *rollbackSim) wantStatus(text string) {
+	if got := Health(m.input())[0].Reason; !strings.Contains(got, text) {
+		m.t.Fatalf("status is %q, want it to contain %q", got, text)
+	}
+}
+
+func dbService(version string, change ...func(*desired.Service)) desired.Service {
+	return svc("db", version, 1, append(change, volume("data"))...)
+}
+
+func frontend(version string, change ...func(*desired.Service)) desired.Service {
+	return svc("web", version, 1, append(change, needs("db", desired.Healthy))...)
+}
+
+// sameImage makes a spec differ from v1 in something other than its image.
+func sameImage(s *desired.Service) { s.Container.Image = s.Name + ":v1" }
+
+func pauses(s *desired.Service) { s.Update.FailureAction = desired.Pause }
+
+// newShop returns a converged deployment of db and web, in which every later web fails.
+func newShop(t failer, more ...desired.Service) *rollbackSim {
+	m := newRollbackSim(t, "n1", "n2")
+	m.commit("", append(more, dbService("v1"), frontend("v1"))...)
+	m.run()
+	m.fate["v2-web"], m.fate["v3-web"] = falls, falls
+	return m
+}
+
+func TestRollbackKeepsDatabase(t *testing.T) {
+	for name, tt := range map[string]struct {
+		engine string
+		db     desired.Service
+		want   string
+	}{
+		"restored volume": {"restored", dbService("v1"), "v1-db@restored"},
+		"new image":       {"", dbService("v2"), "v2-db"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			m := newShop(t)
+			held := m.commit(tt.engine, tt.db, frontend("v2"))
+			m.run()
+			m.wantStarts("v1-db", 1)
+			m.wantStarts(tt.want, 1)
+			note := "db is not rolled back and stays at " + held.Short() + ": it has already run healthy"
+			m.wantStatus(note)
+			if len(m.events) != 1 || !strings.Contains(m.events[0], note) || m.inPhase("v1-web", cluster.Healthy) == nil {
+				t.Errorf("events %q, running %s", m.events, m.runs())
+			}
+
+			m.report(m.inPhase(tt.want, cluster.Healthy), cluster.Failed, "killed", 137)
+			m.run()
+			if r := m.inPhase(tt.want, cluster.Healthy); r == nil || r.Revision != held {
+				t.Fatalf("after a crash db is %+v", r)
+			}
+
+			fixed := m.commit(tt.engine, tt.db, frontend("v4"))
+			m.run()
+			m.wantRunning(tt.want + ":1 v4-web:1")
+			m.wantStarts(tt.want, 2)
+			if st := m.statuses["shop"]; st.Converged != fixed || st.Kept != nil {
+				t.Errorf("after the fix: %+v", st)
+			}
+		})
+	}
+}
+
+func TestRollbackKeepsUnnamedVolume(t *testing.T) {
+	m := newRollbackSim(t, "n1")
+	m.commit("", svc("db", "v1", 1), frontend("v1"))
+	m.run()
+	m.volumes.records["n1/jaco_shop_db.1"] = &cluster.Volume{
+		Node: "n1", Engine: "jaco_shop_db.1", Deployment: "shop", Service: "db", Slot: 1, Target: "/data", State: cluster.VolumeHeld, Begun: true, UsedAt: m.now,
+	}
+	m.fate["v2-web"] = falls
+	m.commit("", svc("db", "v2", 1), frontend("v2"))
+	m.run()
+	m.wantRunning("v1-web:1 v2-db:1")
+}
+
+func TestDatabaseRollsBackWhenSafe(t *testing.T) {
+	for name, tt := range map[string]struct {
+		engine string
+		db     desired.Service
+		fate   fate
+	}{
+		"same image and volume":        {"", dbService("v2", sameImage), ""},
+		"the restore fails":            {"restored", dbService("v2", sameImage), crashes},
+		"unhealthy on the new copy":    {"restored", dbService("v2", sameImage), sickens},
+		"unhealthy on the new image":   {"", dbService("v2"), sickens},
+		"exits without a healthcheck":  {"", dbService("v2", noCheck), falls},
+		"only reads the volume by now": {"", svc("db", "v2", 1, readOnly("data")), ""},
+	} {
+		t.Run(name, func(t *testing.T) {
+			m := newShop(t)
+			m.fate["v2-db"], m.fate["v2-db@restored"] = tt.fate, tt.fate
+			held := m.commit(tt.engine, tt.db, frontend("v2"))
+			m.run()
+			m.wantRunning("v1-db:1 v1-web:1")
+			if st := m.statuses["shop"]; st.TakenBack != held || len(st.Kept) > 0 {
+				t.Errorf("recorded %+v", st)
+			}
+		})
+	}
+}
+
+// TestRollbackWhileDatabaseStarts fails web before the log has any verdict on db.
+func TestRollbackWhileDatabaseStarts(t *testing.T) {
+	for outcome, want := range map[fate]string{"": "v1-db@restored:1 v1-web:1", sickens: "v1-db:1 v1-web:1", falls: "v1-db:1 v1-web:1"} {
+		t.Run("db "+string(outcome), func(t *testing.T) {
+			m := newShop(t)
+			m.fate["v1-db@restored"] = hangs
+			m.commit("restored", dbService("v1"), svc("web", "v2", 1))
+			m.run()
+			m.wantRunning("v1-db@restored:1 v1-web:1")
+			m.wantStatus("rolls back only if that fails")
+			m.fate["v1-db@restored"] = outcome
+			m.run()
+			m.wantRunning(want)
+			m.wantStarts("v1-db@restored", 1)
+			if repeated := len(m.events) == 2 && strings.Contains(m.events[1], "db now leaves"); repeated != (outcome != "") {
+				t.Errorf("events %q", m.events)
+			}
+		})
+	}
+}
+
+func TestRollbackKeepsSharersOnOneCopy(t *testing.T) {
+	m := newShop(t, svc("export", "v1", 1, readOnly("data")), svc("api", "v1", 1))
+	m.commit("restored", dbService("v1"), frontend("v2"), svc("export", "v2", 1, readOnly("data")), svc("api", "v2", 1))
+	m.run()
+	m.wantRunning("v1-api:1 v1-db@restored:1 v1-web:1 v2-export@restored:1")
+	m.wantStatus("export is not rolled back")
+
+	// The failing service shares the volume: its old spec mounts the old copy and must not start.
+	m = newShop(t, svc("export", "v1", 1, readOnly("data")))
+	m.fate["v2-export@restored"] = falls
+	m.commit("restored", dbService("v1"), frontend("v1"), svc("export", "v2", 1, readOnly("data")))
+	m.run()
+	m.wantStarts("v1-export", 1)
+	m.wantStarts("v1-db", 1)
+}
+
+func TestRollbackKeepsRenamedDatabase(t *testing.T) {
+	m := newRollbackSim(t, "n1")
+	m.commit("", dbService("v1"), svc("web", "v1", 1))
+	m.run()
+	m.fate["v2-web"] = falls
+	m.commit("", svc("store", "v2", 1, volume("data")), svc("web", "v2", 1))
+	m.run()
+	m.wantRunning("v1-web:1 v2-store:1")
+}
+
+// TestLaterFailureReturnsToKeptSpec breaks db itself after a revision that restored it.
+func TestLaterFailureReturnsToKeptSpec(t *testing.T) {
+	for name, tt := range map[string]struct {
+		web    fate
+		engine string
+		change func(*desired.Service)
+	}{
+		"after a held revision":              {falls, "restored", func(*desired.Service) {}},
+		"after an unconverged revision":      {hangs, "restored", func(*desired.Service) {}},
+		"on the old volume":                  {falls, "", func(*desired.Service) {}},
+		"paused after a held revision":       {falls, "restored", pauses},
+		"paused after an unconverged commit": {hangs, "restored", pauses},
+	} {
+		t.Run(name, func(t *testing.T) {
+			m := newShop(t)
+			m.fate["v2-web"] = tt.web
+			restore := m.commit("restored", dbService("v1"), frontend("v2"))
+			m.run()
+			m.fate["v3-db"], m.fate["v3-db@restored"] = sickens, sickens
+			m.commit(tt.engine, dbService("v3", tt.change), frontend("v1"))
+			m.run()
+			m.wantRunning("v1-db@restored:1 v1-web:1")
+			m.wantStarts("v1-db", 1)
+			if r := m.inPhase("v1-db@restored", cluster.Healthy); r.Revision != restore {
+				t.Errorf("db names revision %s, want %s", r.Revision.Short(), restore.Short())
+			}
+		})
+	}
+}
+
+func TestRolloutPausesWithoutKeptSpec(t *testing.T) {
+	t.Run("the policy rejects it", func(t *testing.T) {
+		m := newShop(t)
+		m.commit("restored", dbService("v1"), frontend("v2"))
+		m.run()
+		m.fate["v3-db@restored"] = sickens
+		last := m.commit("restored", dbService("v3"), frontend("v1"))
+		m.view.Deployments["shop"].Previous.NoReturn = "its signer is revoked"
+		m.run()
+		m.wantStarts("v1-db", 1)
+		m.wantStatus("rollout paused")
+		if m.statuses["shop"].TakenBack == last {
+			t.Error("the revision was rolled back")
+		}
+	})
+	t.Run("the view has dropped it", func(t *testing.T) {
+		m := newShop(t)
+		m.commit("restored", dbService("v1"), frontend("v2"))
+		m.run()
+		for _, version := range []string{"v3", "v4", "v5", "v6", "v7"} {
+			m.fate[version+"-db"] = sickens
+			m.commit("", dbService(version), frontend("v1"))
+			m.run()
+		}
+		m.wantStarts("v1-db", 1)
+		m.wantRunning("v1-web:1 v7-db:1")
+		m.wantStatus("rollout paused")
+	})
+	t.Run("an older member cannot read the record", func(t *testing.T) {
+		m := newRollbackSim(t, "n1")
+		m.volumes.format = cluster.FormatFailover
+		m.commit("", dbService("v1"), frontend("v1"))
+		m.run()
+		m.fate["v2-web"] = falls
+		m.commit("", dbService("v2"), frontend("v2"))
+		m.run()
+		m.wantRunning("v1-web:1 v2-db:1")
+		if st := m.statuses["shop"]; !st.TakenBack.IsZero() || st.Kept != nil {
+			t.Errorf("recorded %+v", st)
+		}
+	})
+}
+
+// TestDatabaseFailsAfterServing fails db within monitor, after it was healthy on the new image.
+func TestDatabaseFailsAfterServing(t *testing.T) {
+	for _, action := range []desired.FailureAction{desired.Rollback, desired.Pause} {
+		m := newShop(t)
+		m.commit("", dbService("v2", updates(func(u *desired.Update) {
+			u.Monitor, u.MonitorGiven, u.FailureAction = time.Hour, true, action
+		})), frontend("v1"))
+		r := m.await("v2-db", cluster.Healthy)
+		m.fate["v2-db"] = sickens
+		m.report(r, cluster.Unhealthy, "connection refused", 0)
+		m.run()
+		m.wantRunning("v1-web:1 v2-db:1")
+		m.wantStarts("v1-db", 1)
+		if state := m.services["shop/db"].Rollout.State; state != cluster.RolloutPaused {
+			t.Errorf("with %s the rollout of db is %s", action, state)
+		}
+	}
+}
+
+func TestRollbackDoesNotMoveDataBack(t *testing.T) {
+	m, data := newDataSim(t, "n1", "n2")
+	for _, revision := range []struct{ web, node string }{{"v1", "n1"}, {"v2", "n2"}} {
+		m.fate["v2-web"] = hangs
+		m.accept("shop", dbService("v1"), svc("web", revision.web, 1))
+		m.options("shop", desired.Volume{Name: "data", Node: revision.node})
+		if err := m.settleData(data); err != nil {
+			t.Fatal(err)
+		}
+	}
+	m.fate["v2-web"] = sickens
+	if err := m.settleData(data); err != nil {
+		t.Fatal(err)
+	}
+	if db := m.get(t, "shop", "db", 1); db.Node != "n2" || m.statuses["shop"].TakenBack.IsZero() || m.runs() != "v1-db:1 v1-web:1" {
+		t.Errorf("db is on %s; running %s, %+v", db.Node, m.runs(), m.statuses["shop"])
+	}
+}
+
+func TestRollbackDoesNotSwitchCopies(t *testing.T) {
+	for _, action := range []func(*desired.Service){func(*desired.Service) {}, pauses} {
+		m := newRollbackSim(t, "n1", "n2")
+		m.found("n1", "jaco_shop_data", "db", 1)
+		m.found("n2", "jaco_shop_data", "db", 1)
+		m.fate["v3-db"] = sickens
+		for _, revision := range []struct {
+			db   desired.Service
+			home string
+		}{{dbService("v1"), "n1"}, {dbService("v3", action), "n2"}} {
+			m.accept("shop", revision.db)
+			m.options("shop", desired.Volume{Name: "data", Home: revision.home})
+			m.run()
+		}
+		m.wantRunning("v1-db:1")
+		if db := m.inPhase("v1-db", cluster.Healthy); db.Node != "n2" {
+			t.Errorf("db went back to the copy on %s", db.Node)
+		}
+	}
+}
+
+// TestNoRollbackUndoesDataChange pushes random revisions at random moments. Once db has been
+// healthy on an image and volume, it is never started on those of an earlier revision.
+func TestNoRollbackUndoesDataChange(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		m := newShop(t, svc("export", "v1", 1, readOnly("data")))
+		type use struct {
+			claim         uint64
+			image, engine string
+		}
+		useOf := func(r *cluster.Replica) use {
+			a := findRevision(m.view.Deployments["shop"], r.Revision)
+			return use{a.Claim, a.Desired.Service("db").Container.Image, a.Desired.EngineVolume("data")}
+		}
+		var served use
+		uses := map[string]use{}
+		version := rapid.SampledFrom([]string{"v1", "v2", "v3"})
+		for range rapid.IntRange(1, 7).Draw(t, "commits") {
+			action := updates(func(u *desired.Update) {
+				u.FailureAction = rapid.SampledFrom([]desired.FailureAction{desired.Rollback, desired.Rollback, desired.Pause}).Draw(t, "action")
+			})
+			m.commit(rapid.SampledFrom([]string{"", "a", "b"}).Draw(t, "engine"), dbService(version.Draw(t, "db"), action),
+				svc("web", version.Draw(t, "web"), 1), svc("export", "v1", 1, readOnly("data")))
+			db := m.view.Deployments["shop"].Desired.Service("db")
+			m.fate[db.SpecHash] = rapid.SampledFrom([]fate{"", "", sickens, falls, hangs}).Draw(t, "fate")
+			for range rapid.IntRange(1, 60).Draw(t, "rounds") {
+				known := len(m.created)
+				before := served
+				m.step()
+				for _, r := range byValue(m.replicas) {
+					if _, seen := uses[r.ID]; r.Service == "db" && !seen && len(m.created) > known && r.StartedAt.IsZero() {
+						u := useOf(r)
+						if uses[r.ID] = u; u.claim < before.claim && (u.image != before.image || u.engine != before.engine) {
+							t.Fatalf("db starts with %+v after it served with %+v\n%s", u, before, tail(m.log.String()))
+						}
+					}
+					if u, seen := uses[r.ID]; seen && r.Phase == cluster.Healthy && u.claim > served.claim {
+						served = u
+					}
+				}
+			}
+		}
+	})
+}
