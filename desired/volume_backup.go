@@ -70,7 +70,7 @@ func backupFields() []field {
 		{"dump", "what a command prints is kept, in the place of the files"}, {"dump.service", "default: the one that writes to the volume"},
 		{"dump.command", "a list, or a text for the container's shell"}, {"dump.command.[]", ""},
 		{"pause", "`true`: containers that write to the volume are frozen while files are read"},
-		{"keep", "default `{daily: 7, weekly: 4, monthly: 6}`"}, {"keep.last", ""}, {"keep.hourly", ""}, {"keep.daily", ""},
+		{"keep", "default `{last: 5, daily: 7, weekly: 4, monthly: 6}`"}, {"keep.last", ""}, {"keep.hourly", ""}, {"keep.daily", ""},
 		{"keep.weekly", ""}, {"keep.monthly", ""}, {"keep.yearly", ""},
 		{"before_update", "`true`: a rollout that could change the data waits for a backup; see [backup-on-demand.md](backup-on-demand.md)"},
 		{"keep_on_demand", "how long a backup requested by a tag or by `before_update` is exempt from `keep`, such as `30d` or `12h`; default `14d`"},
@@ -143,7 +143,7 @@ func (b *builder) volumeBackup(v *Volume) {
 
 // newVolumeBackup has the defaults.
 func newVolumeBackup() *VolumeBackup {
-	return &VolumeBackup{Keep: BackupKeep{Daily: 7, Weekly: 4, Monthly: 6}, Every: 1}
+	return &VolumeBackup{Keep: BackupKeep{Last: 5, Daily: 7, Weekly: 4, Monthly: 6}, Every: 1}
 }
 
 // fields read what all backups have, those of the cluster's own state too.
