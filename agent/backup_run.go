@@ -96,7 +96,13 @@ func (k *backupKeeper) complete(ctx context.Context, r *backupRun, saved *SavedD
 		}
 	}
 	if !r.ofState() { // the state shrinks whenever its log is compacted
-		b.Warnings = append(b.Warnings, h.checkShrinkage(saved, r.before.Warnings)...)
+		previous := r.before.Warnings
+		for _, earlier := range h.before(saved.At) {
+			if earlier.At.After(r.before.Saved) { // its report was lost, and any hold with it
+				previous = h.checkShrinkage(&earlier, previous)
+			}
+		}
+		b.Warnings = append(b.Warnings, h.checkShrinkage(saved, previous)...)
 	}
 	err = k.applyRetention(ctx, r, h)
 	b.SetEntries(h.entries(r.name), time.Now())
@@ -159,7 +165,7 @@ func (k *backupKeeper) applyRetention(ctx context.Context, r *backupRun, h *back
 	}
 	expired := expiredBackups(h.own, r.volume.Backup.Keep, time.Now())
 	err := k.Archive.Remove(ctx, r.target, expired)
-	// After an error they may be gone all the same, and a failover must not choose one of them.
+	// They may be gone even after an error, so a failover must not choose them.
 	h.own = slices.DeleteFunc(h.own, func(b SavedData) bool { return slices.Contains(expired, b.ID) })
 	if err != nil {
 		return fmt.Errorf("the backup was saved, but deleting old backups failed: %w", err)

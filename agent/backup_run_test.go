@@ -186,6 +186,21 @@ func TestLoadStopsWhenDiskRunsLow(t *testing.T) {
 	})
 }
 
+// TestFullDiskDoesNotFailBackup fills the disk between two checks, so that the load itself fails.
+func TestFullDiskDoesNotFailBackup(t *testing.T) {
+	withBackupDetails(t, keepOne(func(b *desired.VolumeBackup) { commands(b); b.Check = []string{"fail"} }), func(w *world) {
+		w.archive.set(func() {
+			w.archive.takes = 0
+			w.archive.onLoad = func(context.Context, string) error {
+				w.archive.set(func() { w.archive.diskUsed = fakeDiskSize })
+				return nil
+			}
+		})
+		w.pass(time.Hour)
+		w.expectStored("3 orders:")
+	})
+}
+
 func TestDumpWaitsForInitialization(t *testing.T) {
 	withBackupDetails(t, keepOne(commands), func(w *world) {
 		var loadedAt time.Time
@@ -273,6 +288,17 @@ func TestShrunkenBackupHoldsLastGood(t *testing.T) {
 		if b := w.backup(); len(b.Warnings) > 0 {
 			t.Errorf("after the hold: %+v", b.Warnings)
 		}
+	})
+}
+
+func TestShrinkHoldSurvivesLostReport(t *testing.T) {
+	withBackupDetails(t, keepOne(nil), func(w *world) {
+		w.archive.write("jaco_shop_data", strings.Repeat("many ", 1000))
+		w.pass(time.Hour)
+		w.storeBackup(testCluster, DataName{Deployment: "shop", Volume: "data"}, time.Now(), "unreported", cluster.VerifiedReadBack)
+		w.archive.write("jaco_shop_data", "just a few")
+		w.pass(time.Hour)
+		w.expectStored("many many many many :read-back", "just a few:read-back")
 	})
 }
 

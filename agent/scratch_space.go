@@ -74,8 +74,14 @@ func (s *scratch) watchSpace(ctx context.Context, volume string, write func(cont
 	err := write(ctx)
 	cancel(nil)
 	<-stopped
-	if cause := context.Cause(ctx); err != nil && errors.Is(cause, errNoSpace) {
-		return cause
+	if err == nil {
+		return nil
+	}
+	// The disk may also have filled up between two checks. That says nothing about the backup.
+	for _, cause := range []error{context.Cause(ctx), check(0)} {
+		if errors.Is(cause, errNoSpace) {
+			return cause
+		}
 	}
 	return err
 }
