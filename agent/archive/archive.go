@@ -52,7 +52,14 @@ type Place struct {
 	SFTP *SFTP
 	// Password encrypts everything in the repository. Nothing can be read without it.
 	Password string
+	// Repository is the expected Snapshot.Repository, or "" if it is unknown. Used reports that the
+	// place has had a repository, even if its identity is unknown. With either set, a missing or
+	// different repository is ErrWrongRepository, and a save creates none.
+	Repository string
+	Used       bool
 }
+
+func (p Place) mustExist() bool { return p.Used || p.Repository != "" }
 
 // S3 is a bucket, or a part of one.
 type S3 struct {
@@ -66,8 +73,8 @@ type S3 struct {
 
 // SFTP is a directory of an SSH server.
 type SFTP struct {
-	Host       string
-	Port       int // 0: 22
+	Host       string // an IPv6 address has no brackets
+	Port       int    // 0: 22
 	Path       string
 	User       string
 	PrivateKey string // its text, without a passphrase
@@ -127,6 +134,8 @@ var (
 	ErrReadOnly = errors.New("the target cannot be written: check its permissions, and whether it is mounted read-only")
 	// ErrNoRepository is returned by what only reads when nothing was ever saved there.
 	ErrNoRepository = errors.New("there is no repository at this place: check the place; the first save makes one")
+	// ErrWrongRepository is returned when the expected repository is missing or has been replaced.
+	ErrWrongRepository = errors.New("the repository of earlier backups was not found")
 	// ErrNoSnapshot is returned for an id that the repository does not have.
 	ErrNoSnapshot = errors.New("the repository has no such snapshot: list them for those that it has")
 	// ErrDamaged is returned when data of the repository is missing or changed.
@@ -143,6 +152,7 @@ func sentinels() map[string]error {
 	return map[string]error{
 		"password": ErrPassword, "unreachable": ErrUnreachable, "refused": ErrRefused, "full": ErrFull, "read-only": ErrReadOnly,
 		"no-repository": ErrNoRepository, "no-snapshot": ErrNoSnapshot, "damaged": ErrDamaged, "unreadable": ErrUnreadable, "differs": ErrDiffers,
+		"wrong-repository": ErrWrongRepository,
 	}
 }
 

@@ -101,6 +101,8 @@ func TestDraft(t *testing.T) {
 	random := rand.New(rand.NewPCG(3, 4))
 	client, place, root := newClient(t), newPlace(t), t.TempDir()
 	write(t, random, filepath.Join(root, "stays"), 1000)
+	old := time.Now().Add(-time.Hour) // recently modified files are always read
+	must(t, os.Chtimes(filepath.Join(root, "stays"), old, old))
 	for range 2 { // the first run got no further
 		_, err := client.SaveDraft(t.Context(), place, volume, root)
 		must(t, err)

@@ -173,9 +173,3 @@ func (t *target) GetBlob(ctx context.Context, id blob.ID, offset, length int64, 
 	}
 	return t.fetch(ctx, p, output)
 }
-
-func (t *target) fetch(ctx context.Context, p piece, output blob.OutputBuffer) error {
-	return t.explain(t.watch(func() error {
-		return t.Storage.GetBlob(ctx, p.pack, p.offset, p.length, received{output, t})
-	}))
-}

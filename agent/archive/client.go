@@ -17,8 +17,9 @@ import (
 
 const (
 	// defaultStall is long enough for a server that restarts.
-	defaultStall = 5 * time.Minute
-	defaultCache = 256 << 20
+	defaultStall      = 5 * time.Minute
+	defaultCheckpoint = 30 * time.Minute
+	defaultCache      = 256 << 20
 	// grace is how long a worker may take to end by itself, for it to leave nothing half
 	// written.
 	grace = 10 * time.Second
@@ -36,6 +37,9 @@ type Config struct {
 	// has comes on top: about 50 bytes for each of its files. Both are removed a month after
 	// the repository was used last.
 	Cache int64
+	// Checkpoint is how often a running save records its progress; default 30 minutes. kopia's
+	// garbage collection requires at most 45 minutes.
+	Checkpoint time.Duration
 }
 
 // Client does the work of this package in a process for each call. Its methods may be
@@ -51,6 +55,7 @@ type Client struct {
 func New(program, directory string, config Config) *Client {
 	config.Stall = cmp.Or(config.Stall, defaultStall)
 	config.Cache = cmp.Or(config.Cache, defaultCache)
+	config.Checkpoint = cmp.Or(config.Checkpoint, defaultCheckpoint)
 	return &Client{program: program, directory: directory, config: config}
 }
 
@@ -119,14 +124,13 @@ func (c *Client) Remove(ctx context.Context, place Place, cluster string, ids []
 	return err
 }
 
-// run has a worker do one request, with in as the stream to save and out for the restored
-// one.
+// run starts a worker for one request. in is the stream to save, and out receives a restored stream.
 func (c *Client) run(ctx context.Context, r request, in io.Reader, out io.Writer) (answer, error) {
 	if err := r.Place.Validate(); err != nil {
 		return answer{}, err
 	}
 	r.Began = time.Now()
-	r.State, r.Cache, r.Stall = c.directory, c.config.Cache, c.config.Stall
+	r.State, r.Cache, r.Stall, r.Checkpoint = c.directory, c.config.Cache, c.config.Stall, c.config.Checkpoint
 	line, err := json.Marshal(r)
 	if err != nil {
 		return answer{}, fmt.Errorf("encode request: %w", err)
@@ -140,12 +144,16 @@ func (c *Client) run(ctx context.Context, r request, in io.Reader, out io.Writer
 	defer answers.Close()
 	crash := &tail{}
 	command := exec.CommandContext(ctx, c.program, Command)
-	command.Stdout, command.Stderr, command.ExtraFiles = out, crash, []*os.File{theirs}
+	command.Stderr, command.ExtraFiles = crash, []*os.File{theirs}
 	// A group of its own, whose priority the worker lowers.
 	command.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	command.Cancel = func() error { return command.Process.Signal(syscall.SIGTERM) }
 	command.WaitDelay = grace
 	stdin, err := command.StdinPipe()
+	var stdout io.ReadCloser
+	if err == nil {
+		stdout, err = command.StdoutPipe()
+	}
 	if err == nil {
 		err = command.Start()
 	}
@@ -160,6 +168,14 @@ func (c *Client) run(ctx context.Context, r request, in io.Reader, out io.Writer
 			cancel(err)
 		}
 	}()
+	// The output is drained before Wait, which would give a slow consumer only WaitDelay for the
+	// last bytes.
+	if out != nil {
+		if _, err := io.Copy(out, stdout); err != nil {
+			cancel(fmt.Errorf("write the restored stream: %w", err))
+			stdout.Close()
+		}
+	}
 	a, err := receive(answers)
 	ended := command.Wait()
 	cause := context.Cause(ctx)
@@ -196,7 +212,7 @@ type source struct {
 
 func (s *source) Read(p []byte) (int, error) {
 	n, err := s.Reader.Read(p)
-	if err != nil && !errors.Is(err, io.EOF) {
+	if err != nil && err != io.EOF { // an error that wraps io.EOF is a broken connection
 		s.err = err
 	}
 	return n, err

@@ -2,8 +2,10 @@ package archive
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io/fs"
+	"slices"
 	"sync"
 	"time"
 
@@ -16,20 +18,20 @@ import (
 	"github.com/kopia/kopia/snapshot"
 )
 
-// collect marks as deleted what no snapshot refers to any more, by kopia's rules. kopia's own
-// way of it (package snapshotgc) holds all directories of a snapshot in memory.
-func collect(ctx context.Context, writer repo.DirectRepositoryWriter, safety maintenance.SafetyParameters, began time.Time) error {
+// collect marks the contents that no snapshot uses as deleted. It follows the rules of kopia's
+// package snapshotgc, which would hold all directories of a snapshot in memory.
+func (w *worker) collect(ctx context.Context, writer repo.DirectRepositoryWriter, safety maintenance.SafetyParameters, began time.Time) error {
 	return maintenance.ReportRun(ctx, writer, maintenance.TaskSnapshotGarbageCollection, nil, func() (maintenancestats.Kind, error) {
-		used, err := referenced(ctx, writer)
+		used, err := w.referenced(ctx, writer)
 		if err != nil {
 			return nil, err
 		}
-		return sweep(ctx, writer, used, began.Add(-safety.MinContentAgeSubjectToGC))
+		return w.sweep(ctx, writer, used, began.Add(-safety.MinContentAgeSubjectToGC))
 	})
 }
 
-// referenced finds the contents that the snapshots of the repository consist of.
-func referenced(ctx context.Context, repository repo.Repository) (map[content.ID]struct{}, error) {
+// referenced returns the contents that any snapshot, draft or checkpoint uses.
+func (w *worker) referenced(ctx context.Context, repository repo.DirectRepository) (map[content.ID]struct{}, error) {
 	ids, err := snapshot.ListSnapshotManifests(ctx, repository, nil, nil)
 	if err != nil {
 		return nil, fmt.Errorf("list snapshots: %w", err)
@@ -41,30 +43,35 @@ func referenced(ctx context.Context, repository repo.Repository) (map[content.ID
 	if len(all) != len(ids) {
 		return nil, fmt.Errorf("%w: %d of %d snapshots cannot be read", ErrDamaged, len(ids)-len(all), len(ids))
 	}
-	marks := &marker{repository: repository, used: map[content.ID]struct{}{}}
+	marks := w.newMarker(repository)
 	for _, m := range all {
 		if m.RootEntry == nil {
 			return nil, fmt.Errorf("%w: snapshot %s has no root", ErrDamaged, m.ID)
 		}
-		if err := walk(ctx, repository, m.RootEntry, marks); err != nil {
+		if err := walkUnchecked(ctx, repository, m.RootEntry, marks); err != nil {
 			return nil, err
 		}
 	}
 	return marks.used, nil
 }
 
-// marker notes the contents of every entry that it visits.
+// marker collects the contents of every entry that it visits.
 type marker struct {
-	repository repo.Repository
+	repository repo.DirectRepository
+	target     *target
 
 	mu   sync.Mutex // guards the field below
 	used map[content.ID]struct{}
 }
 
+func (w *worker) newMarker(repository repo.DirectRepository) *marker {
+	return &marker{repository: repository, target: w.target, used: map[content.ID]struct{}{}}
+}
+
 func (m *marker) enter(ctx context.Context, path string, directory *snapshot.DirEntry) error {
 	known, err := m.mark(ctx, path, directory.ObjectID)
-	if err == nil && known {
-		return fs.SkipDir // with all that is in it
+	if err == nil && (known || m.lost(ctx, directory.ObjectID)) {
+		return fs.SkipDir
 	}
 	return err
 }
@@ -76,32 +83,61 @@ func (m *marker) leaf(ctx context.Context, path string, entry *snapshot.DirEntry
 
 func (*marker) leave(context.Context, string, *snapshot.DirEntry, int) error { return nil }
 
-// mark notes the contents of an object, and reports whether it was visited before.
+// mark records the contents of an object, and reports whether they were recorded before.
 func (m *marker) mark(ctx context.Context, path string, id object.ID) (known bool, err error) {
-	first := id // of a large object, the content that lists its parts
-	for inner, indirect := first.IndexObjectID(); indirect; inner, indirect = first.IndexObjectID() {
-		first = inner
+	list, large := id.IndexObjectID()
+	if !large {
+		c, _, _ := id.ContentID()
+		return m.add(c), nil
 	}
-	if c, _, direct := first.ContentID(); direct && m.add(c) {
-		return true, nil
+	if known, err := m.mark(ctx, path, list); known || err != nil || m.lost(ctx, list) {
+		return known, err
 	}
-	contents, err := m.repository.VerifyObject(ctx, id)
+	chunks, err := object.LoadIndexObject(ctx, contentSource{m.repository}, list)
 	if err != nil {
-		return false, as(ErrDamaged, fmt.Errorf("look for the data of %q: %w", path, err))
+		return false, as(ErrDamaged, fmt.Errorf("read the chunk list of %q: %w", path, err))
 	}
-	m.add(contents...)
+	for _, chunk := range chunks {
+		if _, err := m.mark(ctx, path, chunk.Object); err != nil {
+			return false, err
+		}
+	}
 	return false, nil
 }
 
-// add reports whether the last one was there already.
-func (m *marker) add(contents ...content.ID) (known bool) {
+// lost reports whether an object is unreadable and the index confirms the loss, as it does after a
+// repair. Such an object stays in old snapshots and must not block maintenance.
+func (m *marker) lost(ctx context.Context, id object.ID) bool {
+	if list, large := id.IndexObjectID(); large && m.lost(ctx, list) {
+		return true
+	}
+	contents, err := m.repository.VerifyObject(ctx, id)
+	if err != nil {
+		return errors.Is(err, content.ErrContentNotFound)
+	}
+	return slices.ContainsFunc(contents, func(c content.ID) bool {
+		if info, err := m.repository.ContentInfo(ctx, c); err != nil || !info.Deleted {
+			return false
+		}
+		_, err := m.repository.ContentReader().GetContent(ctx, c)
+		return m.target.isDamage(ctx, err)
+	})
+}
+
+// add records a content, and reports whether it was recorded before.
+func (m *marker) add(c content.ID) (known bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	for _, c := range contents {
-		_, known = m.used[c]
-		m.used[c] = struct{}{}
-	}
+	_, known = m.used[c]
+	m.used[c] = struct{}{}
 	return known
+}
+
+// contentSource gives a repository the methods that package object reads through.
+type contentSource struct{ repo.DirectRepository }
+
+func (s contentSource) GetContent(ctx context.Context, id content.ID) ([]byte, error) {
+	return s.ContentReader().GetContent(ctx, id)
 }
 
 var _ visitor = (*marker)(nil)
@@ -109,9 +145,9 @@ var _ visitor = (*marker)(nil)
 // sweepFlush is after how many deleted contents the repository is written to.
 const sweepFlush = 100_000
 
-// sweep deletes the contents that are not used and were there before a time, and brings back
-// those that are used again.
-func sweep(ctx context.Context, writer repo.DirectRepositoryWriter, used map[content.ID]struct{}, before time.Time) (*maintenancestats.SnapshotGCStats, error) {
+// sweep deletes the unused contents written before a time, and undeletes contents that are used
+// again. Damaged contents stay deleted.
+func (w *worker) sweep(ctx context.Context, writer repo.DirectRepositoryWriter, used map[content.ID]struct{}, before time.Time) (*maintenancestats.SnapshotGCStats, error) {
 	stats, manager := &maintenancestats.SnapshotGCStats{}, writer.ContentManager()
 	err := writer.ContentReader().IterateContents(ctx, content.IterateOptions{IncludeDeleted: true}, func(c content.Info) error {
 		size := int64(c.PackedLength)
@@ -124,6 +160,9 @@ func sweep(ctx context.Context, writer repo.DirectRepositoryWriter, used map[con
 			stats.InUseContentCount++
 			stats.InUseContentSize += size
 			if !c.Deleted {
+				return nil
+			}
+			if _, err := manager.GetContent(ctx, c.ContentID); w.target.isDamage(ctx, err) {
 				return nil
 			}
 			stats.RecoveredContentCount++

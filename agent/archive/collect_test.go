@@ -41,7 +41,7 @@ func TestCollect(t *testing.T) {
 	later := time.Now().Add(time.Minute)
 	var ours, theirs maintenancestats.SnapshotGCStats
 	direct(t, place, func(ctx context.Context, w *worker, writer repo.DirectRepositoryWriter) error {
-		must(t, collect(ctx, writer, maintenance.SafetyNone, later))
+		must(t, w.collect(ctx, writer, maintenance.SafetyNone, later))
 		ours = lastCollected(t, writer)
 		must(t, snapshotgc.Run(ctx, writer, true, maintenance.SafetyNone, later))
 		theirs = lastCollected(t, writer)

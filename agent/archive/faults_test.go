@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"io"
 	"io/fs"
 	"math/rand/v2"
@@ -167,7 +168,7 @@ func TestStream(t *testing.T) {
 	must(t, client.RestoreStream(t.Context(), place, empty.ID, io.Discard))
 
 	t.Run("breaks", func(t *testing.T) {
-		broken := errors.New("the dump failed")
+		broken := fmt.Errorf("the dump lost its connection: %w", io.EOF)
 		_, err := client.SaveStream(t.Context(), place, volume, &endless{random, 2 << 20, func() error { return broken }})
 		if !errors.Is(err, broken) {
 			t.Errorf("error %v, want that of the stream", err)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"runtime/debug"
 	"time"
 
@@ -72,15 +73,20 @@ func (w *worker) maintain(ctx context.Context, repository repo.DirectRepository)
 	return err
 }
 
-// maintainWith does what is due, or all with force.
+// maintainWith runs the maintenance that is due, or full maintenance if force is set.
 func (w *worker) maintainWith(ctx context.Context, writer repo.DirectRepositoryWriter, force bool, safety maintenance.SafetyParameters) error {
+	// kopia also copies deleted contents when it compacts packs. Only this variable lets it skip
+	// the unreadable ones that a repair has deleted.
+	if err := os.Setenv("KOPIA_IGNORE_MAINTENANCE_REWRITE_ERROR", "1"); err != nil {
+		return err
+	}
 	mode := maintenance.ModeAuto
 	if force {
 		mode = maintenance.ModeFull
 	}
 	return maintenance.RunExclusive(ctx, writer, mode, force, func(ctx context.Context, run maintenance.RunParameters) error {
 		if run.Mode == maintenance.ModeFull {
-			if err := collect(ctx, writer, safety, run.MaintenanceStartTime); err != nil {
+			if err := w.collect(ctx, writer, safety, run.MaintenanceStartTime); err != nil {
 				return err
 			}
 			debug.FreeOSMemory() // what comes next needs as much for another purpose

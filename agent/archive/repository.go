@@ -37,12 +37,23 @@ const (
 	streamTag = "stream"
 )
 
-// open opens the repository, which is made where that is asked for and there is none.
-func (w *worker) open(ctx context.Context, make bool) (repo.DirectRepository, error) {
-	if err := w.target.connect(ctx, make); err != nil {
-		return nil, err
+// open opens the repository. If there is none and create is set, it creates one.
+func (w *worker) open(ctx context.Context, create bool) (repo.DirectRepository, error) {
+	err := w.target.connect(ctx, create)
+	if err == nil {
+		err = w.identify(ctx)
 	}
-	if err := w.ensure(ctx, make); err != nil {
+	if create && errors.Is(err, blob.ErrBlobNotFound) {
+		if err = w.create(ctx); err == nil {
+			err = w.identify(ctx)
+		}
+	}
+	switch {
+	case errors.Is(err, blob.ErrBlobNotFound) && w.Place.mustExist():
+		return nil, fmt.Errorf("%w: %s has no repository", ErrWrongRepository, w.Place)
+	case errors.Is(err, blob.ErrBlobNotFound):
+		return nil, fmt.Errorf("%w: %s", ErrNoRepository, w.Place)
+	case err != nil:
 		return nil, err
 	}
 	file, err := w.configure()
@@ -54,6 +65,9 @@ func (w *worker) open(ctx context.Context, make bool) (repo.DirectRepository, er
 	opened, err := repo.Open(ctx, file, w.Place.Password, &repo.Options{DisableRepositoryLog: true})
 	if errors.Is(err, repo.ErrInvalidPassword) {
 		return nil, ErrPassword
+	}
+	if errors.As(err, new(*fs.PathError)) { // explain does not wrap those of the target
+		return nil, fmt.Errorf("open the local cache of the repository: %w", err)
 	}
 	if err != nil {
 		return nil, as(ErrDamaged, fmt.Errorf("open repository: %w", err))
@@ -67,34 +81,44 @@ func (w *worker) open(ctx context.Context, make bool) (repo.DirectRepository, er
 	return direct, nil
 }
 
-// ensure sees to it that there is a repository. One node at a time makes it: a second one
-// would replace the keys that the first has begun to encrypt with.
-func (w *worker) ensure(ctx context.Context, make bool) error {
+// identify checks that the storage holds the expected repository, which needs no password. It
+// returns blob.ErrBlobNotFound if there is no repository.
+func (w *worker) identify(ctx context.Context) error {
+	var data buffer
+	if err := w.target.GetBlob(ctx, format.KopiaRepositoryBlobID, 0, -1, &data); err != nil {
+		return err
+	}
+	w.target.found.Store(true)
+	header, err := format.ParseKopiaRepositoryJSON(data.Bytes())
+	if err != nil {
+		return as(ErrDamaged, err)
+	}
+	if found, want := identity(header.UniqueID), w.Place.Repository; want != "" && found != want {
+		return fmt.Errorf("%w: %s has repository %s, expected %s", ErrWrongRepository, w.Place, found, want)
+	}
+	return nil
+}
+
+// create creates the repository unless another node does so first. It holds a lock, because a
+// second initialization would replace the keys that the first node already uses.
+func (w *worker) create(ctx context.Context) error {
 	for {
-		_, err := w.target.GetMetadata(ctx, format.KopiaRepositoryBlobID)
-		if !errors.Is(err, blob.ErrBlobNotFound) {
-			return err
-		}
-		if !make {
-			return fmt.Errorf("%w: %s", ErrNoRepository, w.Place)
-		}
-		err = withLock(ctx, w.target, "create", func(ctx context.Context) error {
-			err := repo.Initialize(ctx, w.target, &repo.NewRepositoryOptions{
+		err := withLock(ctx, w.target, "create", func(ctx context.Context) error {
+			return repo.Initialize(ctx, w.target, &repo.NewRepositoryOptions{
 				BlockFormat:  format.ContentFormat{Hash: hash},
 				ObjectFormat: format.ObjectFormat{Splitter: splitter},
 			}, w.Place.Password)
-			if errors.Is(err, repo.ErrAlreadyInitialized) {
-				return nil
-			}
-			return err
 		})
-		if err == nil {
+		if err == nil || errors.Is(err, repo.ErrAlreadyInitialized) {
 			return nil
 		}
 		if !errors.Is(err, errLocked) {
-			return fmt.Errorf("make the repository: %w", err)
+			return fmt.Errorf("create the repository: %w", err)
 		}
 		if err := pause(ctx); err != nil {
+			return err
+		}
+		if _, err := w.target.GetMetadata(ctx, format.KopiaRepositoryBlobID); !errors.Is(err, blob.ErrBlobNotFound) {
 			return err
 		}
 	}
@@ -113,8 +137,9 @@ func (w *worker) configure() (string, error) {
 		// The content of files is not asked for, but kopia crashes without room for it.
 		ContentCacheSizeBytes: 1 << 20, ContentCacheSizeLimitBytes: 1 << 20,
 	}
-	if w.Task == restoreFiles || w.Task == restoreStream {
-		// Every file would be written to the cache first. See blocks, which takes its place.
+	if w.Task == restoreFiles || w.Task == restoreStream || w.Repair {
+		// A restore would copy every file through the cache, and blocks serves it better. A repair
+		// must see the data as the target has it.
 		caching = nil
 	}
 	data, err := json.Marshal(repo.LocalConfig{
@@ -175,7 +200,7 @@ func (w *worker) manifests(ctx context.Context, repository repo.Repository) ([]*
 	if err != nil {
 		return nil, as(ErrDamaged, fmt.Errorf("read snapshots: %w", err))
 	}
-	// Incomplete are drafts, and what kopia's own program left so.
+	// Drafts and checkpoints are incomplete.
 	found = slices.DeleteFunc(found, func(m *snapshot.Manifest) bool { return m.IncompleteReason != "" || m.RootEntry == nil })
 	return snapshot.SortByTime(found, false), nil
 }
@@ -200,8 +225,8 @@ func (w *worker) list(ctx context.Context, repository repo.Repository) ([]Snapsh
 }
 
 // identity returns a short form of the random ID that kopia gave the repository at its creation.
-func identity(repository repo.DirectRepository) string {
-	sum := sha256.Sum256(repository.UniqueID())
+func identity(uniqueID []byte) string {
+	sum := sha256.Sum256(uniqueID)
 	return hex.EncodeToString(sum[:8])
 }
 
@@ -220,10 +245,10 @@ func described(m *snapshot.Manifest) Snapshot {
 	return s
 }
 
-// load finds a snapshot.
+// load returns the requested snapshot. Drafts and checkpoints do not count.
 func (w *worker) load(ctx context.Context, repository repo.Repository) (*snapshot.Manifest, error) {
 	m, err := snapshot.LoadSnapshot(ctx, repository, manifest.ID(w.ID))
-	if errors.Is(err, snapshot.ErrSnapshotNotFound) || err == nil && m.RootEntry == nil {
+	if errors.Is(err, snapshot.ErrSnapshotNotFound) || err == nil && (m.RootEntry == nil || m.IncompleteReason != "") {
 		return nil, fmt.Errorf("%w: %q", ErrNoSnapshot, w.ID)
 	}
 	if err != nil {

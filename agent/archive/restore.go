@@ -6,16 +6,41 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"os"
-	"path/filepath"
+	"path"
+	"strings"
+	"sync"
 
-	"github.com/kopia/kopia/fs"
+	kopiafs "github.com/kopia/kopia/fs"
 	"github.com/kopia/kopia/repo"
 	"github.com/kopia/kopia/snapshot"
-	"github.com/kopia/kopia/snapshot/restore"
-	"github.com/kopia/kopia/snapshot/snapshotfs"
 	"golang.org/x/sys/unix"
 )
+
+// copyEntry writes the content of a file or link to w and checks its size. kopia authenticates each
+// chunk against the chunk's hash while decrypting it, so the content needs no second pass.
+func copyEntry(ctx context.Context, repository repo.Repository, entry *snapshot.DirEntry, w io.Writer) error {
+	content, err := repository.OpenObject(ctx, entry.ObjectID)
+	if err != nil {
+		return as(ErrDamaged, err)
+	}
+	defer content.Close()
+	if content.Length() != entry.FileSize {
+		return fmt.Errorf("%w: %d bytes are stored, expected %d", ErrDamaged, content.Length(), entry.FileSize)
+	}
+	part := make([]byte, min(entry.FileSize, holeSize))
+	for left := entry.FileSize; left > 0; left -= int64(len(part)) {
+		part = part[:min(left, holeSize)]
+		if _, err := io.ReadFull(content, part); err != nil {
+			return as(ErrDamaged, err)
+		}
+		if _, err := w.Write(part); err != nil {
+			return err
+		}
+	}
+	return nil
+}
 
 func (w *worker) restoreFiles(ctx context.Context, repository repo.Repository) error {
 	m, err := w.load(ctx, repository)
@@ -25,124 +50,179 @@ func (w *worker) restoreFiles(ctx context.Context, repository repo.Repository) e
 	if m.Tags[streamTag] != "" {
 		return fmt.Errorf("%w with files: %s holds a stream", ErrNoSnapshot, w.ID)
 	}
-	output := &restore.FilesystemOutput{TargetPath: w.Directory}
-	if err := walk(ctx, repository, m.RootEntry, &restorer{repository: repository, output: output, zeros: make([]byte, holeSize)}); err != nil {
+	r := &restorer{repository: repository, destination: w.Directory, zeros: make([]byte, holeSize), open: map[string]*openDirectory{}}
+	defer r.close()
+	if err := walk(ctx, repository, m.RootEntry, r); err != nil {
 		return err
 	}
 	return syncTo(w.Directory)
 }
 
-// holeSize is from what size on zeros in a file become a hole.
+// holeSize is the length of an aligned run of zeros that becomes a hole in a restored file.
 const holeSize = 64 << 10
 
-// restorer writes a snapshot to a directory. kopia does so for directories and links; files
-// it would write in parts of 4 KiB to keep their holes, which takes twice as long.
+// restorer writes a snapshot to an empty directory. It creates every entry exclusively, by its base
+// name, in a directory that it created itself. It therefore never follows a link or overwrites a file.
 type restorer struct {
-	repository repo.Repository
-	output     *restore.FilesystemOutput
-	zeros      []byte // of holeSize
+	repository  repo.Repository
+	destination string
+	zeros       []byte // holeSize bytes
+
+	mu   sync.Mutex                // guards the field below
+	open map[string]*openDirectory // by path in the snapshot
 }
 
-func (r *restorer) enter(ctx context.Context, path string, entry *snapshot.DirEntry) error {
-	return r.wrap(path, r.output.BeginDirectory(ctx, path, r.directory(entry)))
+// openDirectory is a directory whose entries are being restored.
+type openDirectory struct {
+	root *os.Root
+	file *os.File // the same directory, for the calls that os.Root lacks
 }
 
-func (r *restorer) leave(ctx context.Context, path string, entry *snapshot.DirEntry, _ int) error {
-	return r.wrap(path, r.output.FinishDirectory(ctx, path, r.directory(entry)))
+func (d *openDirectory) close() {
+	_ = d.root.Close() // closing a directory cannot lose data
+	d.file.Close()
 }
 
-func (r *restorer) directory(entry *snapshot.DirEntry) fs.Directory {
-	directory, _ := snapshotfs.EntryFromDirEntry(r.repository, entry).(fs.Directory)
-	return directory
+// setTime sets the times of an entry without following a link.
+func (d *openDirectory) setTime(name string, entry *snapshot.DirEntry) error {
+	at := unix.NsecToTimespec(entry.ModTime.ToTime().UnixNano())
+	return unix.UtimesNanoAt(int(d.file.Fd()), name, []unix.Timespec{at, at}, unix.AT_SYMLINK_NOFOLLOW)
 }
 
-func (r *restorer) leaf(ctx context.Context, path string, entry *snapshot.DirEntry) error {
-	switch entry := snapshotfs.EntryFromDirEntry(r.repository, entry).(type) {
-	case fs.File:
-		return r.wrap(path, r.file(ctx, filepath.Join(r.output.TargetPath, path), stored{entry}))
-	case fs.Symlink:
-		if err := r.output.CreateSymlink(ctx, path, entry); err != nil {
-			return r.wrap(path, err)
-		}
-		// kopia rounds the time of links to microseconds, upwards.
-		times := []unix.Timespec{unix.NsecToTimespec(entry.ModTime().UnixNano()), unix.NsecToTimespec(entry.ModTime().UnixNano())}
-		return r.wrap(path, unix.UtimesNanoAt(unix.AT_FDCWD, filepath.Join(r.output.TargetPath, path), times, unix.AT_SYMLINK_NOFOLLOW))
-	default:
-		return r.wrap(path, fmt.Errorf("%w: it is of an unknown type", ErrDamaged))
+// close closes the directories that a failed restore left open.
+func (r *restorer) close() {
+	for _, d := range r.open {
+		d.close()
 	}
 }
 
-// file writes one, with its attributes.
-func (r *restorer) file(ctx context.Context, path string, entry stored) error {
-	content, err := entry.Open(ctx)
+// parent returns the directory that contains a path, and the path's base name.
+func (r *restorer) parent(at string) (*openDirectory, string) {
+	directory, name := path.Split(at)
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.open[strings.TrimSuffix(directory, "/")], name
+}
+
+func (r *restorer) enter(_ context.Context, at string, _ *snapshot.DirEntry) error {
+	root, err := r.makeDirectory(at)
 	if err != nil {
-		return err
+		return restoreError(at, err)
 	}
-	defer content.Close()
-	file, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
+	file, err := root.Open(".")
 	if err != nil {
-		return err
+		return restoreError(at, errors.Join(err, root.Close()))
 	}
-	err = r.copy(file, content, entry.Size())
-	if err == nil {
-		err = file.Chown(int(entry.Owner().UserID), int(entry.Owner().GroupID))
-	}
-	if err == nil {
-		err = file.Chmod(entry.Mode()) // after the owner, whose change takes setuid away
-	}
-	if err := errors.Join(err, file.Close()); err != nil {
-		return err
-	}
-	return os.Chtimes(path, entry.ModTime(), entry.ModTime())
-}
-
-// copy writes content to an empty file, and leaves holes where it is zero.
-func (r *restorer) copy(file *os.File, content io.Reader, size int64) error {
-	part := make([]byte, min(max(size, 1), holeSize))
-	for at := int64(0); ; {
-		n, err := io.ReadFull(content, part)
-		if n > 0 && !bytes.Equal(part[:n], r.zeros[:n]) {
-			if _, err := file.WriteAt(part[:n], at); err != nil {
-				return err
-			}
-		}
-		at += int64(n)
-		if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
-			return file.Truncate(at)
-		}
-		if err != nil {
-			return err
-		}
-	}
-}
-
-func (r *restorer) wrap(path string, err error) error {
-	if err == nil {
+	r.mu.Lock()
+	r.open[at] = &openDirectory{root, file}
+	r.mu.Unlock()
+	if at != "" {
 		return nil
 	}
-	return fmt.Errorf("restore %q: %w", path, err)
+	if names, err := file.Readdirnames(1); len(names) > 0 {
+		return fmt.Errorf("cannot restore into %s: the directory is not empty", r.destination)
+	} else if !errors.Is(err, io.EOF) {
+		return err
+	}
+	return nil
 }
 
-// stored is a file of the repository, whose errors are those of the repository: what writes
-// it elsewhere has errors of its own.
-type stored struct{ fs.File }
+// makeDirectory creates and opens a directory of the snapshot. Only the top one may exist already.
+func (r *restorer) makeDirectory(at string) (*os.Root, error) {
+	if at == "" {
+		if err := os.MkdirAll(r.destination, 0o700); err != nil {
+			return nil, err
+		}
+		return os.OpenRoot(r.destination)
+	}
+	parent, name := r.parent(at)
+	if err := parent.root.Mkdir(name, 0o700); err != nil {
+		return nil, err
+	}
+	return parent.root.OpenRoot(name)
+}
 
-func (s stored) Open(ctx context.Context) (fs.Reader, error) {
-	r, err := s.File.Open(ctx)
+func (r *restorer) leave(_ context.Context, at string, entry *snapshot.DirEntry, _ int) error {
+	r.mu.Lock()
+	d := r.open[at]
+	delete(r.open, at)
+	r.mu.Unlock()
+	defer d.close()
+	return restoreError(at, errors.Join(d.setTime(".", entry), setOwnerAndMode(d.file, entry)))
+}
+
+func (r *restorer) leaf(ctx context.Context, at string, entry *snapshot.DirEntry) error {
+	parent, name := r.parent(at)
+	var err error
+	switch entry.Type {
+	case snapshot.EntryTypeFile:
+		err = r.writeFile(ctx, parent.root, name, entry)
+	case snapshot.EntryTypeSymlink:
+		err = r.writeLink(ctx, parent.root, name, entry)
+	default:
+		err = fmt.Errorf("%w: unknown entry type %q", ErrDamaged, entry.Type)
+	}
+	if err == nil {
+		err = parent.setTime(name, entry)
+	}
+	return restoreError(at, err)
+}
+
+func (r *restorer) writeFile(ctx context.Context, parent *os.Root, name string, entry *snapshot.DirEntry) error {
+	file, err := parent.OpenFile(name, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if err != nil {
-		return nil, as(ErrDamaged, err)
+		return err
 	}
-	return storedReader{r}, nil
+	var at, written int64
+	err = copyEntry(ctx, r.repository, entry, writerFunc(func(part []byte) (int, error) {
+		at += int64(len(part))
+		if bytes.Equal(part, r.zeros[:len(part)]) {
+			return len(part), nil
+		}
+		written = at
+		return file.WriteAt(part, at-int64(len(part)))
+	}))
+	if err == nil && written < at { // the file ends with a hole
+		err = file.Truncate(at)
+	}
+	if err == nil {
+		err = setOwnerAndMode(file, entry)
+	}
+	return errors.Join(err, file.Close())
 }
 
-type storedReader struct{ fs.Reader }
-
-func (r storedReader) Read(p []byte) (int, error) {
-	n, err := r.Reader.Read(p)
-	if err != nil && !errors.Is(err, io.EOF) {
-		err = as(ErrDamaged, err)
+func (r *restorer) writeLink(ctx context.Context, parent *os.Root, name string, entry *snapshot.DirEntry) error {
+	if entry.FileSize > unix.PathMax {
+		return fmt.Errorf("%w: the link's target has %d bytes", ErrDamaged, entry.FileSize)
 	}
-	return n, err
+	var target strings.Builder
+	if err := copyEntry(ctx, r.repository, entry, &target); err != nil {
+		return err
+	}
+	if err := parent.Symlink(target.String(), name); err != nil {
+		return err
+	}
+	return parent.Lchown(name, int(entry.UserID), int(entry.GroupID))
+}
+
+// setOwnerAndMode sets the mode last, because changing the owner clears the setuid bit.
+func setOwnerAndMode(file *os.File, entry *snapshot.DirEntry) error {
+	if err := file.Chown(int(entry.UserID), int(entry.GroupID)); err != nil {
+		return err
+	}
+	return file.Chmod(fs.FileMode(entry.Permissions) & kopiafs.ModBits)
+}
+
+// restoreError adds the path to an error. The destination started empty, so a name that exists
+// appears twice in the snapshot.
+func restoreError(at string, err error) error {
+	switch {
+	case err == nil:
+		return nil
+	case errors.Is(err, fs.ErrExist):
+		return fmt.Errorf("%w: duplicate entry %q", ErrDamaged, at)
+	}
+	return fmt.Errorf("restore %q: %w", at, err)
 }
 
 func (w *worker) restoreStream(ctx context.Context, repository repo.Repository) error {
@@ -153,41 +233,24 @@ func (w *worker) restoreStream(ctx context.Context, repository repo.Repository) 
 	if m.Tags[streamTag] == "" {
 		return fmt.Errorf("%w with a stream: %s holds files", ErrNoSnapshot, w.ID)
 	}
-	return walk(ctx, repository, m.RootEntry, &printer{repository: repository, output: w.stdout})
-}
-
-// printer writes the only file of a snapshot.
-type printer struct {
-	repository repo.Repository
-	output     io.Writer
-}
-
-func (*printer) enter(context.Context, string, *snapshot.DirEntry) error { return nil }
-
-func (*printer) leave(_ context.Context, _ string, _ *snapshot.DirEntry, entries int) error {
-	if entries != 1 {
-		return fmt.Errorf("%w: the stream's snapshot has %d entries", ErrDamaged, entries)
-	}
-	return nil
-}
-
-func (p *printer) leaf(ctx context.Context, path string, entry *snapshot.DirEntry) error {
-	file, ok := snapshotfs.EntryFromDirEntry(p.repository, entry).(fs.File)
-	if !ok || path != streamTag {
-		return fmt.Errorf("%w: %q is no stream", ErrDamaged, path)
-	}
-	r, err := stored{file}.Open(ctx)
+	var file *snapshot.DirEntry
+	err = readDirectory(ctx, repository, m.RootEntry.ObjectID, func(entry *snapshot.DirEntry) error {
+		if file != nil || entry.Name != streamTag || entry.Type != snapshot.EntryTypeFile {
+			return fmt.Errorf("%w: unexpected entry %q in the snapshot of a stream", ErrDamaged, entry.Name)
+		}
+		file = entry
+		return nil
+	})
 	if err != nil {
 		return err
 	}
-	defer r.Close()
-	if _, err := io.Copy(p.output, r); err != nil {
+	if file == nil {
+		return fmt.Errorf("%w: the snapshot of a stream has no file", ErrDamaged)
+	}
+	if err := copyEntry(ctx, repository, file, w.stdout); err != nil {
 		return fmt.Errorf("restore stream: %w", err)
 	}
 	return nil
 }
 
-var (
-	_ visitor = (*restorer)(nil)
-	_ visitor = (*printer)(nil)
-)
+var _ visitor = (*restorer)(nil)

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	iofs "io/fs"
 	"runtime"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -19,6 +20,7 @@ import (
 	"github.com/kopia/kopia/snapshot"
 	"github.com/kopia/kopia/snapshot/policy"
 	"github.com/kopia/kopia/snapshot/upload"
+	"golang.org/x/sys/unix"
 )
 
 const (
@@ -30,6 +32,10 @@ const (
 	flushFiles = 50_000
 	// draft is why a draft is incomplete: as such, kopia's own program takes it for no backup either.
 	draft = "draft"
+	// flushedTag holds a time before the source was flushed for a snapshot; see reusable.
+	flushedTag = "flushed"
+	// timeGranularity is how far a file's modification time may lag behind the clock.
+	timeGranularity = 2 * time.Second
 )
 
 // rules are how files are saved. None of kopia's own apply: they would leave files out by a
@@ -41,94 +47,109 @@ func rules() *policy.Tree {
 	return policy.BuildTree(nil, &p)
 }
 
-func (w *worker) saveFiles(ctx context.Context, repository repo.Repository) ([]Snapshot, error) {
+// save makes a snapshot of the requested directory or stream, after a repair if one is needed.
+func (w *worker) save(ctx context.Context, repository repo.DirectRepository) ([]Snapshot, error) {
+	last, unfinished, err := w.previous(ctx, repository)
+	repair := w.Repair || w.target.isDamage(ctx, err)
+	if repair {
+		if err := w.repair(ctx, repository); err != nil {
+			return nil, fmt.Errorf("repair the repository: %w", err)
+		}
+		last, unfinished, err = w.previous(ctx, repository)
+	}
+	if err != nil {
+		return nil, err
+	}
+	p := pass{tags: w.Labels.tags(), obsolete: unfinished}
+	if w.Task == saveStream {
+		p.root, p.tags[streamTag] = virtualfs.NewStaticDirectory("/", []fs.Entry{newStreamFile(w.data)}), "yes"
+		return w.store(ctx, repository, p)
+	}
 	root, err := openFolder(w.Directory)
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrUnreadable, err)
 	}
 	defer func() { _ = root.root.Close() }() // it was only read
-	previous, err := w.previous(ctx, repository)
-	if err != nil {
-		return nil, as(ErrDamaged, fmt.Errorf("find the snapshot before: %w", err))
+	if err := syncTo(w.Directory); err != nil {
+		return nil, fmt.Errorf("%w: %w", ErrUnreadable, err)
 	}
-	return w.save(ctx, repository, root, w.Labels.tags(), previous)
+	p.root, p.tags[flushedTag] = root, w.Began.UTC().Format(time.RFC3339Nano)
+	// tmpfs never writes pages back, so it never updates the times of mapped files.
+	if !repair && fileSystemType(w.Directory) != unix.TMPFS_MAGIC {
+		p.reuse, root.rereadFrom = reusable(last, unfinished)
+	}
+	return w.store(ctx, repository, p)
 }
 
-// previous are the snapshots whose files need not be read again where they are unchanged: the
-// source's drafts, whatever their dates, and its last snapshot.
-func (w *worker) previous(ctx context.Context, repository repo.Repository) ([]*snapshot.Manifest, error) {
+// previous returns the source's latest snapshot, or nil, and its drafts and checkpoints.
+func (w *worker) previous(ctx context.Context, repository repo.Repository) (last *snapshot.Manifest, unfinished []*snapshot.Manifest, err error) {
 	all, err := snapshot.ListSnapshots(ctx, repository, origin(w.Source))
 	if err != nil {
-		return nil, err
+		return nil, nil, as(ErrDamaged, fmt.Errorf("find the previous snapshot: %w", err))
 	}
-	var found []*snapshot.Manifest
-	var last *snapshot.Manifest
 	for _, m := range snapshot.SortByTime(all, false) {
 		switch {
-		case m.IncompleteReason == draft:
-			found = append(found, m)
+		case m.RootEntry == nil:
+		case m.IncompleteReason == draft, m.IncompleteReason == upload.IncompleteReasonCheckpoint:
+			unfinished = append(unfinished, m)
 		case m.IncompleteReason == "" && !m.StartTime.ToTime().After(w.Began):
 			last = m
 		}
 	}
-	if last != nil {
-		found = append(found, last)
-	}
-	return found, nil
+	return last, unfinished, nil
 }
 
-// dropDrafts removes the drafts among some snapshots.
-func dropDrafts(ctx context.Context, writer repo.RepositoryWriter, among []*snapshot.Manifest) error {
-	for _, m := range among {
-		if m.IncompleteReason != draft {
+// reusable returns the snapshots whose entries can stand in for unchanged files, and the
+// modification time from which a file must be read anyway.
+//
+// Linux updates the time of a memory-mapped file only when a clean page is written. An unchanged
+// time therefore proves unchanged content only if the file was flushed before the snapshot read it,
+// and was not modified after that flush. Snapshots made without a flush are not reused.
+func reusable(last *snapshot.Manifest, unfinished []*snapshot.Manifest) (reuse []*snapshot.Manifest, rereadFrom time.Time) {
+	candidates := slices.Clone(unfinished)
+	// A draft covers all files and is newer than the last snapshot.
+	if last != nil && !slices.ContainsFunc(unfinished, func(m *snapshot.Manifest) bool { return m.IncompleteReason == draft }) {
+		candidates = append(candidates, last)
+	}
+	for _, m := range candidates {
+		flushed, err := time.Parse(time.RFC3339Nano, m.Tags[flushedTag])
+		if err != nil {
 			continue
 		}
-		if err := writer.DeleteManifest(ctx, m.ID); err != nil && !errors.Is(err, manifest.ErrNotFound) {
-			return fmt.Errorf("remove draft %s: %w", m.ID, err)
+		if from := flushed.Add(-timeGranularity); len(reuse) == 0 || from.Before(rereadFrom) {
+			rereadFrom = from
 		}
+		reuse = append(reuse, m)
 	}
-	return nil
+	return reuse, rereadFrom
 }
 
-func (w *worker) saveStream(ctx context.Context, repository repo.Repository) ([]Snapshot, error) {
-	file := virtualfs.StreamingFileFromReader(streamTag, w.data)
-	tags := w.Labels.tags()
-	tags[streamTag] = "yes"
-	return w.save(ctx, repository, virtualfs.NewStaticDirectory("/", []fs.Entry{file}), tags, nil)
+// pass is the input of one upload.
+type pass struct {
+	root     fs.Directory
+	tags     map[string]string
+	reuse    []*snapshot.Manifest // see reusable
+	obsolete []*snapshot.Manifest // drafts and checkpoints to remove after success
 }
 
-// save makes a snapshot of a directory, and keeps it when all of it could be read.
-func (w *worker) save(ctx context.Context, repository repo.Repository, root fs.Directory, tags map[string]string, previous []*snapshot.Manifest) ([]Snapshot, error) {
+// store uploads a directory and stores its snapshot if everything could be read and written.
+func (w *worker) store(ctx context.Context, repository repo.Repository, p pass) ([]Snapshot, error) {
 	var saved *snapshot.Manifest
 	var added atomic.Int64
-	// What was written before a failure is of use to the next run.
+	// The next save can use the data that was written before a failure.
 	session := repo.WriteSessionOptions{Purpose: "save", FlushOnFailure: true, OnUpload: func(n int64) { added.Add(n) }}
 	err := repo.WriteSession(ctx, repository, session, func(ctx context.Context, writer repo.RepositoryWriter) error {
-		uploader := upload.NewUploader(writer)
-		progress := &progress{flush: func() error { return writer.Flush(ctx) }, end: uploader.Cancel, flushed: time.Now()}
-		uploader.Progress = progress
-		uploader.DisableIgnoreRules = true
-		uploader.ParallelUploads = runtime.GOMAXPROCS(0)
-		// kopia's checkpoints would apply its own rules on which snapshots stay.
-		uploader.CheckpointInterval = 0
-		if w.Repair {
-			uploader.ForceHashPercentage = 100
-		}
-		defer context.AfterFunc(ctx, uploader.Cancel)()
-		m, err := uploader.Upload(ctx, root, rules(), origin(w.Source), previous...)
-		if err := errors.Join(progress.failed(), context.Cause(ctx)); err != nil {
+		m, checkpoint, err := w.upload(ctx, writer, p)
+		if err != nil {
 			return err
 		}
-		if err != nil {
-			return fmt.Errorf("save: %w", err)
-		}
-		if m.IncompleteReason != "" {
-			return fmt.Errorf("the snapshot is incomplete: %s", m.IncompleteReason)
-		}
-		if err := writer.Flush(ctx); err != nil { // for added to be right
+		if err := writer.Flush(ctx); err != nil { // so that added is complete
 			return fmt.Errorf("write to the repository: %w", err)
 		}
-		m.Tags, m.StartTime = tags, fs.UTCTimestampFromTime(cmp.Or(w.At, w.Began))
+		if err := w.target.failure(); err != nil { // kopia ignores some read errors
+			return err
+		}
+		m.Tags, m.StartTime = p.tags, fs.UTCTimestampFromTime(cmp.Or(w.At, w.Began))
 		m.StorageStats = &snapshot.StorageStats{NewData: snapshot.StorageUsageDetails{PackedContentBytes: added.Load()}}
 		if w.Draft {
 			m.IncompleteReason = draft
@@ -137,7 +158,13 @@ func (w *worker) save(ctx context.Context, repository repo.Repository, root fs.D
 			return fmt.Errorf("save the snapshot: %w", err)
 		}
 		saved = m
-		return dropDrafts(ctx, writer, previous)
+		if checkpoint != "" {
+			err = writer.DeleteManifest(ctx, checkpoint)
+		}
+		for _, old := range p.obsolete {
+			err = errors.Join(err, writer.DeleteManifest(ctx, old.ID))
+		}
+		return err
 	})
 	if err == nil {
 		err = w.target.explain(w.target.sync())
@@ -146,6 +173,31 @@ func (w *worker) save(ctx context.Context, repository repo.Repository, root fs.D
 		return nil, err
 	}
 	return []Snapshot{described(saved)}, nil
+}
+
+// upload runs kopia's uploader. It returns the complete snapshot, not yet stored, and the ID of the
+// latest checkpoint, if any.
+func (w *worker) upload(ctx context.Context, writer repo.RepositoryWriter, p pass) (*snapshot.Manifest, manifest.ID, error) {
+	checkpoints := &checkpointWriter{RepositoryWriter: writer}
+	uploader := upload.NewUploader(checkpoints)
+	progress := &progress{flush: func() error { return writer.Flush(ctx) }, end: uploader.Cancel, flushed: time.Now()}
+	uploader.Progress = progress
+	uploader.DisableIgnoreRules = true
+	uploader.ParallelUploads = runtime.GOMAXPROCS(0)
+	uploader.CheckpointInterval, uploader.CheckpointLabels = w.Checkpoint, p.tags
+	defer context.AfterFunc(ctx, uploader.Cancel)()
+	m, err := uploader.Upload(ctx, p.root, rules(), origin(w.Source), p.reuse...)
+	checkpoint := checkpoints.finish()
+	if err := errors.Join(progress.failed(), context.Cause(ctx)); err != nil {
+		return nil, "", err
+	}
+	if err != nil {
+		return nil, "", fmt.Errorf("save: %w", err)
+	}
+	if m.IncompleteReason != "" {
+		return nil, "", fmt.Errorf("the snapshot is incomplete: %s", m.IncompleteReason)
+	}
+	return m, checkpoint, nil
 }
 
 // progress is told by kopia how a run goes on. It writes out what is new from time to time,

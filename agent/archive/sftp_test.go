@@ -28,8 +28,13 @@ func newKey(t *testing.T, kind, path string) (private, public string) {
 	return both[0], both[1]
 }
 
-// serveSFTP starts a real sshd that gives out files.
+// serveSFTP starts OpenSSH's server on IPv4 loopback.
 func serveSFTP(t *testing.T) Place {
+	t.Helper()
+	return serveSFTPAt(t, freeAddress(t))
+}
+
+func serveSFTPAt(t *testing.T, address string) Place {
 	t.Helper()
 	if os.Geteuid() != 0 {
 		t.Skip("sshd needs root")
@@ -39,7 +44,6 @@ func serveSFTP(t *testing.T) Place {
 	_, otherKey := newKey(t, "ecdsa", filepath.Join(directory, "other"))
 	private, public := newKey(t, "ed25519", filepath.Join(directory, "client"))
 	must(t, os.WriteFile(filepath.Join(directory, "authorized"), []byte(public), 0o600))
-	address := freeAddress(t)
 	host, port, err := net.SplitHostPort(address)
 	must(t, err)
 	config := filepath.Join(directory, "config")
@@ -93,4 +97,17 @@ func TestSFTP(t *testing.T) {
 			t.Errorf("%s: error %v, want ErrRefused", name, err)
 		}
 	}
+}
+
+func TestSFTPOverIPv6(t *testing.T) {
+	t.Parallel()
+	listener, err := net.Listen("tcp", "[::1]:0")
+	if err != nil {
+		t.Skipf("no IPv6 loopback: %v", err)
+	}
+	must(t, listener.Close())
+	place, data := serveSFTPAt(t, listener.Addr().String()), newSample(t)
+	saved, err := data.save(t, newClient(t), place, false)
+	must(t, err)
+	must(t, data.restore(t, newClient(t), place, saved))
 }

@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"time"
 
 	kopiafs "github.com/kopia/kopia/fs"
 	"github.com/kopia/kopia/fs/localfs"
@@ -26,6 +27,8 @@ type folder struct {
 	root *os.Root
 	path string // from the root
 	name string // encoded
+	// rereadFrom is the modification time from which a file is read even if it looks unchanged.
+	rereadFrom time.Time
 }
 
 // openFolder opens the directory that a snapshot is made of.
@@ -72,7 +75,7 @@ func (e *entries) Next(ctx context.Context) (kopiafs.Entry, error) {
 	name := encodeName(entry.Name())
 	switch entry := entry.(type) {
 	case kopiafs.Directory:
-		return &folder{Directory: entry, root: e.folder.root, path: filepath.Join(e.folder.path, entry.Name()), name: name}, nil
+		return &folder{Directory: entry, root: e.folder.root, path: filepath.Join(e.folder.path, entry.Name()), name: name, rereadFrom: e.folder.rereadFrom}, nil
 	case kopiafs.Symlink:
 		return link{entry, name}, nil
 	case kopiafs.File:
@@ -95,6 +98,15 @@ type file struct {
 }
 
 func (f file) Name() string { return f.name }
+
+// Size returns -1 for a file that must be read again, so that it matches no entry of an earlier
+// snapshot. The uploader stores the number of bytes that it read, not this value.
+func (f file) Size() int64 {
+	if !f.ModTime().Before(f.folder.rereadFrom) {
+		return -1
+	}
+	return f.File.Size()
+}
 
 // Open does not wait for the other end of a pipe that took the file's place.
 func (f file) Open(context.Context) (kopiafs.Reader, error) {

@@ -19,6 +19,8 @@ import (
 	"github.com/kopia/kopia/repo/blob/filesystem"
 	"github.com/kopia/kopia/repo/blob/s3"
 	"github.com/kopia/kopia/repo/blob/sftp"
+	"github.com/kopia/kopia/repo/blob/sharded"
+	"github.com/kopia/kopia/repo/format"
 	"github.com/minio/minio-go/v7"
 	"golang.org/x/crypto/ssh/knownhosts"
 	"golang.org/x/sys/unix"
@@ -38,6 +40,11 @@ type target struct {
 	stall time.Duration
 	end   context.CancelCauseFunc
 
+	// networkMount is set for a path on a network file system, where EIO means a lost connection.
+	networkMount bool
+	found        atomic.Bool // the repository has been seen in this storage
+	indexSizes   sync.Map    // blob.ID to int64; index blobs never change
+
 	blocks blocks
 	moved  atomic.Int64 // grows with all that goes on
 	read   atomic.Int64 // bytes of packs that were asked for
@@ -56,10 +63,10 @@ func newTarget(place Place, stall time.Duration, end context.CancelCauseFunc) *t
 	return &target{place: place, stall: stall, end: end}
 }
 
-// connect opens the storage. A directory is made only where make says so.
-func (t *target) connect(ctx context.Context, make bool) error {
+// connect opens the storage. It creates a missing directory only if create is set.
+func (t *target) connect(ctx context.Context, create bool) error {
 	err := t.watch(func() (err error) {
-		t.Storage, err = t.dial(ctx, make)
+		t.Storage, err = t.dial(ctx, create)
 		return err
 	})
 	// kopia puts all settings of the connection into the error.
@@ -69,7 +76,7 @@ func (t *target) connect(ctx context.Context, make bool) error {
 	return t.explain(err)
 }
 
-func (t *target) dial(ctx context.Context, make bool) (blob.Storage, error) {
+func (t *target) dial(ctx context.Context, create bool) (blob.Storage, error) {
 	switch place := t.place; {
 	case place.S3 != nil:
 		endpoint, plain := strings.CutPrefix(place.S3.Endpoint, "http://")
@@ -79,19 +86,47 @@ func (t *target) dial(ctx context.Context, make bool) (blob.Storage, error) {
 			AccessKeyID: place.S3.AccessKey, SecretAccessKey: place.S3.SecretKey,
 		}, false)
 	case place.SFTP != nil:
+		host := place.SFTP.Host
+		if strings.Contains(host, ":") {
+			host = "[" + host + "]" // kopia appends the port without adding brackets
+		}
 		return sftp.New(ctx, &sftp.Options{
-			Host: place.SFTP.Host, Port: place.SFTP.port(), Path: place.SFTP.Path, Username: place.SFTP.User,
+			Host: host, Port: place.SFTP.port(), Path: place.SFTP.Path, Username: place.SFTP.User,
 			KeyData: place.SFTP.PrivateKey, KnownHostsData: place.SFTP.KnownHosts,
 		}, false)
 	default:
-		// Only the last part is made: a path whose beginning is not there is no mounted one.
-		if _, err := os.Stat(filepath.Dir(place.Path)); make && err == nil {
-			if err := os.Mkdir(place.Path, 0o700); err != nil && !errors.Is(err, os.ErrExist) {
-				return nil, err
-			}
-		}
-		return filesystem.New(ctx, &filesystem.Options{Path: place.Path}, false)
+		return t.openPath(ctx, create)
 	}
+}
+
+// openPath opens a directory of this machine. It creates only the last element of the path.
+func (t *target) openPath(ctx context.Context, create bool) (blob.Storage, error) {
+	path := t.place.Path
+	if _, err := os.Stat(filepath.Dir(path)); create && err == nil {
+		if err := os.Mkdir(path, 0o700); err != nil && !errors.Is(err, os.ErrExist) {
+			return nil, err
+		}
+	}
+	// kopia writes a file into any directory that it opens, so look for the repository first.
+	if _, err := os.Stat(filepath.Join(path, format.KopiaRepositoryBlobID+sharded.CompleteBlobSuffix)); !create && errors.Is(err, os.ErrNotExist) {
+		if _, err := os.Stat(path); err == nil || t.place.mustExist() {
+			return nil, blob.ErrBlobNotFound
+		}
+	}
+	switch fileSystemType(path) {
+	case unix.NFS_SUPER_MAGIC, unix.CIFS_SUPER_MAGIC, unix.SMB2_SUPER_MAGIC, unix.CEPH_SUPER_MAGIC, unix.FUSE_SUPER_MAGIC, unix.V9FS_MAGIC:
+		t.networkMount = true
+	}
+	return filesystem.New(ctx, &filesystem.Options{Path: path}, false)
+}
+
+// fileSystemType returns the magic number of the file system that holds a path, or 0 if unknown.
+func fileSystemType(path string) uint32 {
+	var stat unix.Statfs_t
+	if unix.Statfs(path, &stat) != nil {
+		return 0
+	}
+	return uint32(stat.Type)
 }
 
 // watch runs one operation. When operations go on and nothing moves for the time of a
@@ -136,23 +171,29 @@ func (t *target) failure() error {
 	return t.failed
 }
 
-// explain marks an error of the storage with what it means, and remembers it. Errors that
-// are answers, like that a blob is not there, stay as they are.
+// isAnswer reports whether err is a result that kopia handles, as opposed to a storage failure.
+func isAnswer(err error) bool {
+	return err == nil || errors.Is(err, blob.ErrBlobNotFound) || errors.Is(err, blob.ErrInvalidRange) || errors.Is(err, context.Canceled)
+}
+
+// explain wraps the matching sentinel around a storage failure and records the first failure.
+// It keeps only the text of the cause, because callers would mistake a wrapped io.EOF for the end
+// of a file, and a wrapped ENOENT for a source file that was deleted.
 func (t *target) explain(err error) error {
-	if err == nil || errors.Is(err, blob.ErrBlobNotFound) || errors.Is(err, blob.ErrInvalidRange) || errors.Is(err, context.Canceled) ||
-		strings.Contains(err.Error(), "invalid length") { // of a file that is shorter than it was
+	if isAnswer(err) {
 		return err
 	}
-	err = fmt.Errorf("%w: %s: %w", meaning(err), t.place, err)
+	err = fmt.Errorf("%w: %s: %s", t.classify(err), t.place, err.Error())
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.failed == nil {
+	if t.failed == nil && !errors.Is(err, ErrDamaged) { // a bad sector affects only one blob
 		t.failed = err
 	}
 	return err
 }
 
-func meaning(err error) error {
+// classify returns the sentinel for a storage failure.
+func (t *target) classify(err error) error {
 	var s3Error minio.ErrorResponse
 	var hostKey *knownhosts.KeyError
 	var urlError *url.Error
@@ -161,19 +202,19 @@ func meaning(err error) error {
 		return ErrFull
 	case errors.Is(err, os.ErrPermission), errors.Is(err, syscall.EROFS):
 		return ErrReadOnly
-	case errors.Is(err, syscall.EIO):
+	case errors.Is(err, syscall.EIO) && !t.networkMount:
 		return ErrDamaged
-	case errors.As(err, &hostKey), strings.Contains(err.Error(), "ssh: unable to authenticate"), strings.Contains(err.Error(), "error parsing private key"):
+	case errors.Is(err, blob.ErrInvalidCredentials), errors.As(err, &hostKey), strings.Contains(err.Error(), "ssh: unable to authenticate"), strings.Contains(err.Error(), "error parsing private key"):
 		return ErrRefused
 	case errors.As(err, &urlError):
 		return ErrUnreachable
 	case errors.As(err, &s3Error):
-		return meaningOfS3(s3Error)
+		return classifyS3(s3Error)
 	}
 	return ErrUnreachable
 }
 
-func meaningOfS3(err minio.ErrorResponse) error {
+func classifyS3(err minio.ErrorResponse) error {
 	switch {
 	case err.StatusCode == http.StatusInsufficientStorage, strings.Contains(err.Code, "StorageFull"), strings.Contains(err.Code, "Quota"):
 		return ErrFull
@@ -222,7 +263,7 @@ func (t *target) PutBlob(ctx context.Context, id blob.ID, data blob.Bytes, optio
 		return nil
 	}
 	// SFTP has no error of its own for a target that is full.
-	if errors.Is(meaning(err), ErrUnreachable) {
+	if errors.Is(t.classify(err), ErrUnreachable) {
 		if capacity, unknown := t.GetCapacity(ctx); unknown == nil && capacity.FreeB < uint64(data.Length()) {
 			err = fmt.Errorf("%w: %w", syscall.ENOSPC, err)
 		}
@@ -255,34 +296,9 @@ func syncTo(path string) error {
 	return nil
 }
 
-// GetMetadata implements blob.Storage.
-func (t *target) GetMetadata(ctx context.Context, id blob.ID) (metadata blob.Metadata, err error) {
-	err = t.explain(t.watch(func() error {
-		metadata, err = t.Storage.GetMetadata(ctx, id)
-		return err
-	}))
-	return metadata, err
-}
-
 // DeleteBlob implements blob.Storage.
 func (t *target) DeleteBlob(ctx context.Context, id blob.ID) error {
 	return t.explain(t.watch(func() error { return t.Storage.DeleteBlob(ctx, id) }))
-}
-
-// ListBlobs implements blob.Storage.
-func (t *target) ListBlobs(ctx context.Context, prefix blob.ID, callback func(blob.Metadata) error) error {
-	var own error // of the callback, and no failure of the storage
-	err := t.watch(func() error {
-		return t.Storage.ListBlobs(ctx, prefix, func(m blob.Metadata) error {
-			t.moved.Add(1)
-			own = callback(m)
-			return own
-		})
-	})
-	if own != nil {
-		return own
-	}
-	return t.explain(err)
 }
 
 // ConnectionInfo implements blob.Storage; kopia writes it to its configuration.

@@ -5,10 +5,10 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"path"
 	"runtime"
+	"strings"
 
 	"github.com/kopia/kopia/repo"
 	"github.com/kopia/kopia/repo/object"
@@ -22,6 +22,7 @@ type tree struct {
 	repository repo.Repository
 	workers    chan struct{} // one element for each that works beside the first one
 	visitor    visitor
+	checkNames bool
 }
 
 // visitor is told of each entry; paths are from the root on, with the names as they were.
@@ -34,7 +35,19 @@ type visitor interface {
 	leave(ctx context.Context, path string, directory *snapshot.DirEntry, entries int) error
 }
 
+// walk visits a snapshot. It refuses entry names that could lead outside their directory, so the
+// visitor may use the paths on a file system.
 func walk(ctx context.Context, repository repo.Repository, root *snapshot.DirEntry, v visitor) error {
+	if root.Type != snapshot.EntryTypeDirectory {
+		return fmt.Errorf("%w: the snapshot's root is not a directory", ErrDamaged)
+	}
+	t := &tree{repository: repository, workers: make(chan struct{}, runtime.GOMAXPROCS(0)-1), visitor: v, checkNames: true}
+	return t.walk(ctx, "", root)
+}
+
+// walkUnchecked is like walk but accepts any name, so that a malformed snapshot does not block
+// maintenance.
+func walkUnchecked(ctx context.Context, repository repo.Repository, root *snapshot.DirEntry, v visitor) error {
 	t := &tree{repository: repository, workers: make(chan struct{}, runtime.GOMAXPROCS(0)-1), visitor: v}
 	return t.walk(ctx, "", root)
 }
@@ -53,9 +66,13 @@ func (t *tree) walk(ctx context.Context, at string, entry *snapshot.DirEntry) er
 	}
 	group, inner := errgroup.WithContext(ctx)
 	count := 0
-	err := t.read(inner, entry.ObjectID, func(child *snapshot.DirEntry) error {
+	err := readDirectory(inner, t.repository, entry.ObjectID, func(child *snapshot.DirEntry) error {
 		count++
-		below := path.Join(at, decodeName(child.Name))
+		name := decodeName(child.Name)
+		if t.checkNames && (name == "" || name == "." || name == ".." || strings.ContainsAny(name, "/\x00")) {
+			return fmt.Errorf("%w: invalid entry name %q in directory %q", ErrDamaged, name, at)
+		}
+		below := path.Join(at, name)
 		select {
 		case t.workers <- struct{}{}:
 			group.Go(func() error {
@@ -81,38 +98,49 @@ func firstCause(a, b error) error {
 	return a
 }
 
-// read decodes a directory entry by entry: one of a million files needs no more memory than
-// one of a few.
-func (t *tree) read(ctx context.Context, id object.ID, each func(*snapshot.DirEntry) error) error {
-	r, err := t.repository.OpenObject(ctx, id)
+// readDirectory decodes a directory listing one entry at a time, so that memory does not grow with
+// its size. It fails unless the listing is complete.
+func readDirectory(ctx context.Context, repository repo.Repository, id object.ID, each func(*snapshot.DirEntry) error) error {
+	damaged := func(err error) error { return as(ErrDamaged, fmt.Errorf("read directory %s: %w", id, err)) }
+	r, err := repository.OpenObject(ctx, id)
 	if err != nil {
-		return as(ErrDamaged, fmt.Errorf("open directory %s: %w", id, err))
+		return damaged(err)
 	}
 	defer r.Close()
 	decoder := json.NewDecoder(r)
-	for {
-		token, err := decoder.Token()
-		if errors.Is(err, io.EOF) {
-			return nil // a directory without entries
-		}
-		if err != nil {
-			return as(ErrDamaged, fmt.Errorf("read directory %s: %w", id, err))
-		}
-		if token == "entries" {
-			break
+	for _, want := range []json.Token{json.Delim('{'), "stream", "kopia:directory", "entries"} {
+		if err := expectToken(decoder, want); err != nil {
+			return damaged(err)
 		}
 	}
-	if token, err := decoder.Token(); err != nil || token == nil {
-		return as(ErrDamaged, err)
+	switch token, err := decoder.Token(); {
+	case err != nil:
+		return damaged(err)
+	case token == nil:
+		return nil // an empty directory
+	case token != json.Delim('['):
+		return damaged(fmt.Errorf("found %v, expected a list of entries", token))
 	}
 	for decoder.More() {
 		entry := &snapshot.DirEntry{}
 		if err := decoder.Decode(entry); err != nil {
-			return as(ErrDamaged, fmt.Errorf("read directory %s: %w", id, err))
+			return damaged(err)
 		}
 		if err := each(entry); err != nil {
 			return err
 		}
 	}
+	// More also returns false after a read error.
+	if err := expectToken(decoder, json.Delim(']')); err != nil {
+		return damaged(err)
+	}
 	return nil
+}
+
+func expectToken(decoder *json.Decoder, want json.Token) error {
+	token, err := decoder.Token()
+	if err == nil && token != want {
+		err = fmt.Errorf("found %v, expected %v", token, want)
+	}
+	return err
 }

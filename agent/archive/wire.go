@@ -43,6 +43,7 @@ type request struct {
 	Verification string
 	State        string // directory for kopia's configuration and cache
 	Cache        int64  // bytes
+	Checkpoint   time.Duration
 	Stall        time.Duration
 	// Began is when the client was asked: what was written before is in the snapshot.
 	Began time.Time

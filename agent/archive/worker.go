@@ -2,6 +2,7 @@ package archive
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -113,7 +114,7 @@ func answerTo(ctx context.Context, r request, input io.Reader, stdout io.Writer)
 		if a.Error == "" {
 			return a
 		}
-	case <-time.After(grace / 2):
+	case <-time.After(min(grace/2, r.Stall)):
 	}
 	var a answer
 	a.report(context.Cause(ctx))
@@ -128,30 +129,29 @@ type worker struct {
 	target *target
 }
 
+// work runs the request. A cancellation or a storage failure takes precedence over the result,
+// because kopia may report either as damage or ignore it.
 func (w *worker) work(ctx context.Context) (a answer) {
 	err := w.Place.Validate()
 	if err == nil {
 		err = w.do(ctx, &a)
 	}
-	// The target's own failure explains whatever came of it.
-	if cause := w.target.failure(); err != nil && cause != nil {
-		err = cause
+	if err != nil {
+		err = cmp.Or(context.Cause(ctx), err)
 	}
-	a.report(err)
+	a.report(cmp.Or(w.target.failure(), err))
 	return a
 }
 
 func (w *worker) do(ctx context.Context, a *answer) error {
-	repository, err := w.open(ctx, w.Task == saveFiles || w.Task == saveStream)
+	repository, err := w.open(ctx, (w.Task == saveFiles || w.Task == saveStream) && !w.Place.mustExist())
 	if err != nil {
 		return err
 	}
 	defer func() { _ = repository.Close(ctx) }() // everything was flushed, or has failed
 	switch w.Task {
-	case saveFiles:
-		a.Snapshots, err = w.saveFiles(ctx, repository)
-	case saveStream:
-		a.Snapshots, err = w.saveStream(ctx, repository)
+	case saveFiles, saveStream:
+		a.Snapshots, err = w.save(ctx, repository)
 	case list:
 		a.Snapshots, err = w.list(ctx, repository)
 	case restoreFiles:
@@ -168,7 +168,14 @@ func (w *worker) do(ctx context.Context, a *answer) error {
 		err = fmt.Errorf("unknown task %q: jacod was replaced while it ran", w.Task)
 	}
 	for i := range a.Snapshots {
-		a.Snapshots[i].Repository = identity(repository)
+		a.Snapshots[i].Repository = identity(repository.UniqueID())
+	}
+	if w.target.failure() != nil {
+		return err
+	}
+	// If the file server was unmounted meanwhile, the result describes the empty mount point.
+	if gone := w.target.retry(ctx, func() error { return w.target.statRepository(ctx) }); gone != nil {
+		return gone
 	}
 	return err
 }

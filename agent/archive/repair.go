@@ -1,0 +1,96 @@
+package archive
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/kopia/kopia/repo"
+	"github.com/kopia/kopia/repo/blob"
+	"github.com/kopia/kopia/repo/content"
+	"github.com/kopia/kopia/repo/manifest"
+)
+
+// repair marks damaged contents as deleted. kopia deduplicates by its index alone, so this makes the
+// next save upload them again, which also heals the older snapshots that share them.
+//
+// It reads all metadata, the data of the source's latest snapshot, and any content whose pack is
+// missing or too short. If a directory of that snapshot is unreadable, it reads everything.
+func (w *worker) repair(ctx context.Context, repository repo.DirectRepository) error {
+	// Manifests come first: one unreadable manifest makes all snapshots unreadable.
+	err := w.dropDamaged(ctx, repository, func(c content.Info) bool { return c.ContentID.Prefix() == manifest.ContentPrefix })
+	if err != nil {
+		return err
+	}
+	last, unfinished, err := w.previous(ctx, repository)
+	if err != nil {
+		return err
+	}
+	marks, everything := w.newMarker(repository), false
+	for _, m := range append(unfinished, last) {
+		if m == nil {
+			continue
+		}
+		err := walkUnchecked(ctx, repository, m.RootEntry, marks)
+		if err != nil && !w.target.isDamage(ctx, err) {
+			return err
+		}
+		everything = everything || err != nil
+	}
+	sizes := map[blob.ID]int64{}
+	for _, prefix := range content.PackBlobIDPrefixes {
+		if err := w.target.ListBlobs(ctx, prefix, func(m blob.Metadata) error { sizes[m.BlobID] = m.Length; return nil }); err != nil {
+			return err
+		}
+	}
+	return w.dropDamaged(ctx, repository, func(c content.Info) bool {
+		_, used := marks.used[c.ContentID]
+		return everything || used || c.ContentID.HasPrefix() || int64(c.PackOffset)+int64(c.PackedLength) > sizes[c.PackBlobID]
+	})
+}
+
+// location is where a content is stored.
+type location struct {
+	id     content.ID
+	offset uint32
+	pack   blob.ID
+}
+
+// dropDamaged reads the suspect contents and marks the unreadable ones as deleted. After a network
+// error it marks nothing.
+func (w *worker) dropDamaged(ctx context.Context, repository repo.DirectRepository, suspect func(content.Info) bool) error {
+	var suspects []location
+	err := repository.ContentReader().IterateContents(ctx, content.IterateOptions{}, func(c content.Info) error {
+		if suspect(c) {
+			suspects = append(suspects, location{c.ContentID, c.PackOffset, c.PackBlobID})
+		}
+		return nil
+	})
+	if err != nil {
+		return fmt.Errorf("list the repository's contents: %w", err)
+	}
+	// In this order, neighbouring contents share a request.
+	slices.SortFunc(suspects, func(a, b location) int { return cmp.Or(cmp.Compare(a.pack, b.pack), cmp.Compare(a.offset, b.offset)) })
+	var damaged []content.ID
+	for _, c := range suspects {
+		_, err := repository.ContentReader().GetContent(ctx, c.id)
+		if w.target.isDamage(ctx, err) {
+			damaged = append(damaged, c.id)
+		} else if err != nil {
+			return err
+		}
+	}
+	if len(damaged) == 0 {
+		return nil
+	}
+	return repo.DirectWriteSession(ctx, repository, repo.WriteSessionOptions{Purpose: "repair"}, func(ctx context.Context, writer repo.DirectRepositoryWriter) error {
+		for _, id := range damaged {
+			if err := writer.ContentManager().DeleteContent(ctx, id); err != nil && !errors.Is(err, content.ErrContentNotFound) {
+				return fmt.Errorf("mark content %s as damaged: %w", id, err)
+			}
+		}
+		return nil
+	})
+}
