@@ -5,6 +5,8 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"fmt"
+	"math"
+	"net/netip"
 	"net/url"
 	"path"
 	"regexp"
@@ -30,6 +32,8 @@ type BackupTarget struct {
 	// Password encrypts all that is there: an age file in armor, encrypted to the cluster's
 	// recipient. "": one that follows from the cluster's own secret.
 	Password string `json:",omitempty"`
+	// Generation is raised to make the cluster forget the target's repository and accept a new one.
+	Generation int `json:",omitempty"`
 }
 
 // S3Target is a bucket of a server that speaks S3.
@@ -45,15 +49,15 @@ type S3Target struct {
 
 // SFTPTarget is a folder of an SSH server.
 type SFTPTarget struct {
-	Host    string
-	Port    int // default 22
+	Host    string // an IPv6 address is in brackets
+	Port    int    // default 22
 	User    string
 	Path    string
 	Key     string // the private key: an age file in armor
 	HostKey string // the server's, each on a line as ssh-keyscan prints it behind the host: "ssh-ed25519 AAAA…"
 }
 
-// Fingerprint identifies the target's location. It does not depend on the target's name or its
+// Fingerprint identifies the target's location and generation, regardless of its name and its
 // secrets. Fingerprints are stored in the cluster's state, so the encoding must not change.
 func (t *BackupTarget) Fingerprint() string {
 	parts := []string{"path", t.Path}
@@ -62,6 +66,9 @@ func (t *BackupTarget) Fingerprint() string {
 		parts = []string{"s3", t.S3.Endpoint, t.S3.Bucket, t.S3.Prefix}
 	case t.SFTP != nil:
 		parts = []string{"sftp", t.SFTP.Host, strconv.Itoa(t.SFTP.Port), t.SFTP.User, t.SFTP.Path}
+	}
+	if t.Generation != 0 {
+		parts = append(parts, strconv.Itoa(t.Generation))
 	}
 	sum := sha256.Sum256([]byte(strings.Join(parts, "\x00")))
 	return hex.EncodeToString(sum[:8])
@@ -165,10 +172,11 @@ func readBackupTargets(v *value, name string, rep *report) []BackupTarget {
 func readBackupTarget(e entry, here string, rep *report) BackupTarget {
 	t := BackupTarget{Name: e.key}
 	ok := rep.fields(e.value, here, map[string]func(entry, string){
-		"path":     func(e entry, name string) { t.Path = readFolder(e.value, name, rep) },
-		"s3":       func(e entry, name string) { t.S3 = readS3(e.value, name, rep) },
-		"sftp":     func(e entry, name string) { t.SFTP = readSFTP(e.value, name, rep) },
-		"password": func(e entry, name string) { t.Password = readPassword(e.value, name, rep) },
+		"path":       func(e entry, name string) { t.Path = readFolder(e.value, name, rep) },
+		"s3":         func(e entry, name string) { t.S3 = readS3(e.value, name, rep) },
+		"sftp":       func(e entry, name string) { t.SFTP = readSFTP(e.value, name, rep) },
+		"password":   func(e entry, name string) { t.Password = readPassword(e.value, name, rep) },
+		"generation": func(e entry, name string) { t.Generation, _ = rep.integer(e.value, name, 0, math.MaxInt32) },
 	})
 	places := 0
 	for _, key := range []string{"path", "s3", "sftp"} {
@@ -239,6 +247,9 @@ func readSFTP(v *value, name string, rep *report) *SFTPTarget {
 		return nil
 	}
 	rep.required(v, name, "host", "user", "path", "key", "host_key")
+	if address, err := netip.ParseAddr(t.Host); err == nil && address.Is6() {
+		t.Host = "[" + t.Host + "]"
+	}
 	if t.Host != "" && (!hostPort.MatchString(t.Host) || strings.Contains(strings.Trim(t.Host, "[]"), ":") && !strings.HasPrefix(t.Host, "[")) {
 		rep.addf(v.child("host").line, join(name, "host"), "%s is no host: its port stands in port", quoted(t.Host))
 	}

@@ -15,7 +15,7 @@ func TestBackupTargets(t *testing.T) {
 	c, err := ParseCluster([]byte(strings.ReplaceAll(`
 backup:
   targets:
-    nas: {path: /mnt/nas/jaco/}
+    nas: {path: /mnt/nas/jaco/, generation: 2}
     main:
       s3:
         endpoint: https://s3.example.com/
@@ -42,7 +42,7 @@ backup:
 			HostKey: "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIGQwbmV2ZXJ1c2VkbmV2ZXJ1c2VkbmV2ZXJ1",
 		}},
 		{Name: "main", S3: &S3Target{Endpoint: "s3.example.com", Bucket: "acme-backups", Region: "eu", AccessKey: "acme", SecretKey: sealed}, Password: sealed},
-		{Name: "nas", Path: "/mnt/nas/jaco"},
+		{Name: "nas", Path: "/mnt/nas/jaco", Generation: 2},
 	}}
 	if diff := cmp.Diff(want, c.Backup); diff != "" {
 		t.Errorf("(-want +got):\n%s", diff)
@@ -55,6 +55,33 @@ backup:
 	}
 	if _, err := new(Cluster).BackupTarget(""); err == nil {
 		t.Error("a target where there is none")
+	}
+}
+
+func TestSFTPHostIPv6(t *testing.T) {
+	for _, host := range []string{"2001:db8::1", "[2001:db8::1]"} {
+		target, err := ParseBackupTarget([]byte("{password: p, sftp: {host: '" + host + "', user: u, path: /b, key: k, host_key: ssh-ed25519 " + strings.Repeat("A", 68) + "}}"))
+		if err != nil || target.SFTP.Host != "[2001:db8::1]" {
+			t.Errorf("%s: got %+v, error %v", host, target, err)
+		}
+	}
+}
+
+// TestTargetFingerprint pins the stored encoding, and checks that each part of a location counts.
+func TestTargetFingerprint(t *testing.T) {
+	if got := (&BackupTarget{Name: "any", Password: "any", Path: "/mnt/nas/jaco"}).Fingerprint(); got != "f39383e8d8886075" {
+		t.Errorf("fingerprint %s", got)
+	}
+	seen := map[string]bool{}
+	for i, target := range []BackupTarget{
+		{Path: "/a"}, {Path: "/b"}, {Path: "/a", Generation: 1},
+		{S3: &S3Target{Endpoint: "a"}}, {S3: &S3Target{Bucket: "a"}}, {S3: &S3Target{Prefix: "a"}}, {S3: &S3Target{}},
+		{SFTP: &SFTPTarget{Host: "a"}}, {SFTP: &SFTPTarget{Port: 1}}, {SFTP: &SFTPTarget{User: "a"}}, {SFTP: &SFTPTarget{Path: "/a"}}, {SFTP: &SFTPTarget{}},
+	} {
+		if seen[target.Fingerprint()] {
+			t.Errorf("target %d has the fingerprint of an earlier target", i)
+		}
+		seen[target.Fingerprint()] = true
 	}
 }
 

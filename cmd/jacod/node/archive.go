@@ -32,6 +32,7 @@ type ArchiveConfig struct {
 type archiver struct {
 	ArchiveConfig
 	client *archive.Client
+	fstab  string
 }
 
 var _ agent.Archive = (*archiver)(nil)
@@ -39,7 +40,7 @@ var _ agent.Archive = (*archiver)(nil)
 // newArchiver returns an archive that runs each operation in a child process of this program.
 func newArchiver(config ArchiveConfig) agent.Archive {
 	_ = os.RemoveAll(filepath.Join(config.Directory, "restore")) // left by an earlier process
-	return &archiver{ArchiveConfig: config, client: archive.New(thisProgram, config.Directory, archive.Config{})}
+	return &archiver{ArchiveConfig: config, client: archive.New(thisProgram, config.Directory, archive.Config{}), fstab: "/etc/fstab"}
 }
 
 // thisProgram is the one that runs, also when its file has been replaced since.
@@ -87,13 +88,13 @@ func (a *archiver) Restore(ctx context.Context, at *desired.BackupTarget, id str
 	if err != nil {
 		return err
 	}
-	// What this node still has of it proves nothing: it is read as another node would.
+	// An empty cache makes the restore read everything from the target, as another node would.
 	fresh := filepath.Join(a.Directory, "restore")
 	if err := os.MkdirAll(fresh, 0o700); err != nil {
-		return fmt.Errorf("make room to restore a backup: %w", err)
+		return fmt.Errorf("create the cache directory for a restore: %w", err)
 	}
 	if fresh, err = os.MkdirTemp(fresh, ""); err != nil {
-		return fmt.Errorf("make room to restore a backup: %w", err)
+		return fmt.Errorf("create the cache directory for a restore: %w", err)
 	}
 	defer os.RemoveAll(fresh)
 	client := archive.New(thisProgram, fresh, archive.Config{})
@@ -145,6 +146,8 @@ func targetError(t *desired.BackupTarget, err error) error {
 		return nil
 	case errors.Is(err, archive.ErrUnreachable):
 		return fmt.Errorf("target %s: %w: %w", t.Name, agent.ErrTargetAway, err)
+	case errors.Is(err, archive.ErrWrongRepository):
+		return wrongRepositoryError(t, err)
 	case errors.Is(err, archive.ErrDamaged), errors.Is(err, archive.ErrDiffers):
 		return fmt.Errorf("target %s: %w: %w", t.Name, agent.ErrBackupDamaged, err)
 	}
@@ -194,7 +197,7 @@ func secretOf(key *identity.UnitKey, t *desired.BackupTarget, field string, err 
 	return fmt.Errorf("%s: backup.targets.%s.%s: %w; encrypt it to %s", desired.ClusterFile, t.Name, field, err, key.Recipient())
 }
 
-// place is where a target is, with its secrets in clear.
+// place returns the location of a target, with its secrets decrypted and the repository to expect.
 func (a *archiver) place(ctx context.Context, t *desired.BackupTarget) (archive.Place, error) {
 	key, err := a.Key(ctx)
 	if err != nil {
@@ -204,16 +207,20 @@ func (a *archiver) place(ctx context.Context, t *desired.BackupTarget) (archive.
 	if err != nil {
 		return archive.Place{}, err
 	}
-	return placeOf(t, text, func(field, secret string) (string, error) {
+	place, err := placeOf(t, text, func(field, secret string) (string, error) {
 		plain, err := key.Open(secret)
 		if err != nil {
 			return "", secretOf(key, t, field, err)
 		}
 		return string(plain), nil
 	})
+	if err == nil {
+		err = a.expect(ctx, t, &place)
+	}
+	return place, err
 }
 
-// placeOf is where a target is, given its password and how to open its other secrets.
+// placeOf converts a target to a place. open decrypts the secrets other than the password.
 func placeOf(t *desired.BackupTarget, password string, open func(field, secret string) (string, error)) (archive.Place, error) {
 	p := archive.Place{Path: t.Path, Password: password}
 	if s := t.S3; s != nil {
@@ -231,12 +238,9 @@ func placeOf(t *desired.BackupTarget, password string, open func(field, secret s
 		if err != nil {
 			return archive.Place{}, err
 		}
-		const sshPort = 22
-		known := s.Host
-		if s.Port != sshPort {
-			known = "[" + s.Host + "]:" + strconv.Itoa(s.Port)
-		}
-		p.SFTP = &archive.SFTP{Host: s.Host, Port: s.Port, Path: s.Path, User: s.User, PrivateKey: private}
+		host := strings.Trim(s.Host, "[]")
+		known := "[" + host + "]:" + strconv.Itoa(s.Port)
+		p.SFTP = &archive.SFTP{Host: host, Port: s.Port, Path: s.Path, User: s.User, PrivateKey: private}
 		for key := range strings.Lines(s.HostKey) {
 			p.SFTP.KnownHosts += known + " " + strings.TrimSpace(key) + "\n"
 		}

@@ -1,0 +1,92 @@
+package node
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/jaco-sh/jaco/agent"
+	"github.com/jaco-sh/jaco/agent/archive"
+	"github.com/jaco-sh/jaco/agent/docker"
+	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/desired"
+)
+
+// expectedRepository returns the identity that the cluster remembers for a target, or "". Without
+// an identity, used reports whether backups were saved there before identities were recorded.
+func expectedRepository(records []cluster.Backup, t *desired.BackupTarget) (id string, used bool) {
+	place, identified := t.Fingerprint(), false
+	var known []cluster.Backup
+	votes := map[string]int{}
+	for _, b := range records {
+		switch {
+		case b.Repository == "":
+			used = used || b.Target == t.Name && !b.Saved.IsZero()
+		case b.Place == place:
+			known = append(known, b)
+			votes[b.Repository]++
+		case b.Target == t.Name:
+			identified = true
+		}
+	}
+	if len(known) == 0 {
+		// A record without an identity does not say where the target was. It no longer counts once
+		// the target is known to have moved, or has a new generation.
+		return "", used && !identified && t.Generation == 0
+	}
+	// Records disagree only if two nodes made their first backups at the same time. All nodes must
+	// choose alike: the majority wins, then the oldest record.
+	best := slices.MinFunc(known, func(a, b cluster.Backup) int {
+		return cmp.Or(cmp.Compare(votes[b.Repository], votes[a.Repository]), cmp.Compare(a.CreateIndex, b.CreateIndex))
+	})
+	return best.Repository, true
+}
+
+// expect sets the repository that a place must hold. While the identity is unknown, it refuses a
+// path whose file system is listed in fstab but not mounted.
+func (a *archiver) expect(ctx context.Context, t *desired.BackupTarget, place *archive.Place) error {
+	place.Repository, place.Used = expectedRepository(a.Records(), t)
+	if t.Path == "" || place.Repository != "" {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, mountCheckTimeout)
+	defer cancel()
+	done := make(chan error, 1)
+	go func() { // a system call on a dead file server cannot be interrupted
+		point, err := docker.UnmountedAbove(a.fstab, t.Path)
+		if point != "" {
+			err = fmt.Errorf("%s is listed in %s but is not mounted on this node; run: mount %[1]s", point, a.fstab)
+		}
+		done <- err
+	}()
+	var err error
+	select {
+	case err = <-done:
+	case <-ctx.Done():
+		err = fmt.Errorf("check the mounts above %s: %w", t.Path, ctx.Err())
+	}
+	if err != nil {
+		return awayError{fmt.Errorf("target %s: %w", t.Name, err)}
+	}
+	return nil
+}
+
+// mountCheckTimeout bounds the wait for a file server that does not answer.
+const mountCheckTimeout = time.Minute
+
+// wrongRepositoryError adds the remedies to an archive.ErrWrongRepository.
+func wrongRepositoryError(t *desired.BackupTarget, err error) error {
+	remedy := "check that the server's storage is available"
+	if t.Path != "" {
+		remedy = "mount the target's file system on this node"
+	}
+	return awayError{fmt.Errorf("target %s: %w; %s, or, to start a new repository, set backup.targets.%s.generation to %d in %s",
+		t.Name, err, remedy, t.Name, t.Generation+1, desired.ClusterFile)}
+}
+
+// awayError matches agent.ErrTargetAway without adding that error's text.
+type awayError struct{ error }
+
+func (e awayError) Unwrap() []error { return []error{e.error, agent.ErrTargetAway} }
