@@ -1,33 +1,26 @@
-// Package archive keeps snapshots of volumes in a repository outside of the node:
-// deduplicated, compressed and encrypted. The repository is kopia's, and kopia's own
-// program can read it too.
+// Package archive stores snapshots of volumes in a kopia repository outside the node. The data is
+// deduplicated, compressed and encrypted, and kopia's CLI can read it.
 //
-// The work is done in a process of its own, so that its memory, priority and crashes are
-// not the daemon's: Client runs "jacod archive", which calls Serve. Request and secrets go
-// there over standard input alone.
+// Each operation runs in a worker process, so that its memory use, priority and crashes do not
+// affect the daemon: Client starts "jacod archive", which calls Serve. The request and its secrets
+// are passed only on standard input.
 //
-// A snapshot is on the disk of the target when a save returns; on an SSH server a moment
-// later, as kopia has no way to wait for that.
+// When a save returns, the snapshot is on the target's disk. On an SFTP server it gets there a
+// moment later, because kopia cannot wait for that.
 //
-// Any number of nodes may use one repository at the same time. Where only one may act,
-// when the repository is made and while it is tidied up, a lock in the repository itself
-// sees to it.
+// Any number of nodes may use a repository at once. A lock in the repository serializes its
+// creation and its maintenance.
 //
-// What a snapshot of files keeps: the content of files, owner, group, mode with setuid,
-// setgid and sticky bit, the time of modification, symbolic links, names in any encoding,
-// and holes in files.
+// A snapshot of files preserves content, owner, group, mode (with the setuid, setgid and sticky
+// bits), modification time, symbolic links, names in any encoding, and holes. It does not preserve:
+//   - hard links: each name is restored as a separate file, so the result may be larger;
+//   - extended attributes, including ACLs and file capabilities;
+//   - sockets, pipes and device files, which are skipped;
+//   - files whose name ends in ".kopia-entry", which kopia treats as its own placeholders. Such a
+//     file fails the save.
 //
-// What it does not keep, as kopia has no place for it:
-//   - hard links: each name comes back as a file of its own. They cost the repository
-//     nothing, but a restored directory may be larger than the original.
-//   - extended attributes, and with them ACLs and the capabilities of programs;
-//   - sockets, pipes and device files, which are left out;
-//   - files whose name ends with ".kopia-entry": kopia takes them for marks of its own.
-//     Such a file fails the run, which names it.
-//
-// A file that vanishes while it is read is left out. One that changes is kept as it was
-// read: data whose files must fit together, as those of a database, need a stream of the
-// database's own tool, or a volume that nobody writes to.
+// A file that is deleted during a save is skipped, and a file that changes is saved as it was read.
+// A database therefore needs a dump, or its writers must be paused.
 package archive
 
 import (

@@ -124,7 +124,7 @@ func (w *worker) create(ctx context.Context) error {
 	}
 }
 
-// configure writes kopia's configuration, with a cache for each repository, and returns its name.
+// configure writes kopia's configuration file and returns its path. Each place has its own cache.
 func (w *worker) configure() (string, error) {
 	id := sha256.Sum256([]byte(w.Place.String()))
 	directory := filepath.Join(w.State, hex.EncodeToString(id[:8]))

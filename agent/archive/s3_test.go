@@ -63,17 +63,24 @@ func freeAddress(t testing.TB) string {
 	return listener.Addr().String()
 }
 
-// serveS3 starts a real S3 server with one bucket over a directory.
-func serveS3(t testing.TB) (*server, Place) {
+// tool builds a program that is pinned in build/tools, and returns its path.
+func tool(t testing.TB, module, name string) string {
 	t.Helper()
-	command := exec.CommandContext(t.Context(), "go", "tool", "-n", "-modfile=build/tools/s3.mod", "versitygw")
+	command := exec.CommandContext(t.Context(), "go", "tool", "-n", "-modfile=build/tools/"+module+".mod", name)
 	command.Dir, command.Env = "../..", append(os.Environ(), "CGO_ENABLED=0")
 	program, err := command.Output()
 	must(t, err)
+	return strings.TrimSpace(string(program))
+}
+
+// serveS3 starts a real S3 server with one bucket over a directory.
+func serveS3(t testing.TB) (*server, Place) {
+	t.Helper()
+	program := tool(t, "s3", "versitygw")
 	root := t.TempDir()
 	must(t, os.MkdirAll(filepath.Join(root, "data", "backups"), 0o755))
 	address := freeAddress(t)
-	s := serve(t, address, strings.TrimSpace(string(program)), "--access", "node", "--secret", "node-secret", "--port", address, "--quiet",
+	s := serve(t, address, program, "--access", "node", "--secret", "node-secret", "--port", address, "--quiet",
 		"posix", "--sidecar", sidecar(t, root), filepath.Join(root, "data"))
 	return s, Place{Password: "correct horse", S3: &S3{
 		Endpoint: "http://" + address, Bucket: "backups", Prefix: "jaco/", Region: "us-east-1", AccessKey: "node", SecretKey: "node-secret",

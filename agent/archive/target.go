@@ -33,7 +33,7 @@ const storageType = "jaco"
 // indexPrefix begins the names of the blobs that list what is in packs.
 const indexPrefix = "x"
 
-// target is the storage of a place. It watches that the storage goes on, and remembers why it failed.
+// target wraps the storage of a place. It detects stalls, retries reads and records the first failure.
 type target struct {
 	blob.Storage
 	place Place
@@ -245,13 +245,13 @@ func (t *target) writable() error {
 	return t.unwritable
 }
 
-// PutBlob implements blob.Storage. After a first failure it fails at once: the storage has
-// tried for a while then, would do so for each blob, and each is needed.
+// PutBlob implements blob.Storage. After one failure, later writes fail at once: the storage has
+// already retried, and the save needs every blob.
 func (t *target) PutBlob(ctx context.Context, id blob.ID, data blob.Bytes, options blob.PutOptions) error {
 	if err := t.writable(); err != nil {
 		return err
 	}
-	// An index must not outlive what it lists: later snapshots would rely on that.
+	// Packs must be durable before the index that lists them, which later snapshots rely on.
 	var err error
 	if strings.HasPrefix(string(id), indexPrefix) {
 		err = t.sync()

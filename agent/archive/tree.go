@@ -25,7 +25,7 @@ type tree struct {
 	checkNames bool
 }
 
-// visitor is told of each entry; paths are from the root on, with the names as they were.
+// visitor is called for each entry, with its decoded path relative to the root.
 // Its methods are called at the same time for entries that do not contain each other.
 type visitor interface {
 	// enter returns fs.SkipDir to have the directory left out.

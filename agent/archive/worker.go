@@ -87,7 +87,7 @@ func yieldToOthers() error {
 	return nil
 }
 
-// answerTo does a request, for as long as ctx lasts, somebody waits and the target goes on.
+// answerTo runs a request until it ends, ctx ends, the client disconnects or the target stalls.
 func answerTo(ctx context.Context, r request, input io.Reader, stdout io.Writer) answer {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
@@ -108,7 +108,7 @@ func answerTo(ctx context.Context, r request, input io.Reader, stdout io.Writer)
 		return a
 	case <-ctx.Done():
 	}
-	// What was begun may end in order; but not everything in there heeds ctx.
+	// Allow a clean shutdown, but not for long: some storage calls ignore ctx.
 	select {
 	case a := <-done:
 		if a.Error == "" {

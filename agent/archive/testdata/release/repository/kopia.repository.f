@@ -1,0 +1,9 @@
+{
+  "tool": "https://github.com/kopia/kopia",
+  "buildVersion": "v0-unofficial",
+  "buildInfo": "-(unknown_revision)",
+  "uniqueID": "5zBc0wzD1Dg3t4Y18J08gOd8DmjwyC9J8vxiBtNCrKI=",
+  "keyAlgo": "scrypt-65536-8-1",
+  "encryption": "AES256_GCM",
+  "encryptedBlockFormat": "bLQNKI9ZLLusrYJPPMHGbLj7YmR7LYslHMsDlKPJObIjk5lC4urByfrASaRWJdMMR71KIR+FhXhtd2H6bVtafzCPH7iwEqOyNwBaqnX+UXEzZTXQJf6RvyavwH8iQZS1YU2EJyQabCCD+oFSv6+Jsef/scTd2BM+GC/XuwLOWUqKfCCQCHmxvfLJl+oy6XkiisDHkxCbxgnvl6SraIy9+HigeAaXxEdgwV8HyNcV2fgaHXfl/ycNtc41DgqDAi0o7w+UYulsbUeXKaGbHJyfuTJBIBXT75CEOMQuH1pwxjDHJGMSiPvIeWy9AFxYFVrqY6/2ybU8HzCobXJJp1fbWKMXpuLG1KV5Z4etL70Bcmx319FS5GLLeCcRcPshbpF5+iAvlZe3ATpUSJBNpo9RfJjcb4PmVrljD9uooYnkRfTm73m1tOi4XgaX2VDNNDZBkHNCDVjK+H0UZk54YydS21sLqn3QPvBSActxle0PSejmiLH4iT6dqthPFZ7U97z8HZ4LEsy9fA0rO0Anc4BmyAZftCEzFnWrp7C5N8p0HtjxkThztMlr1lwDiXHMIKcKvoobSrlD5Ufghz/efHmaLIVktK6W1mUpn0Q8kJkeElhzACbjc1r2Jxd9YnmpuznBzORZj7937vjRgllTvYcQX0SVVhiB8vrNGmG3nlWiXgJ6l+ueCAU7D6cPeFRwVTKgB+b7cHy3n86mFEYmA2rwxAs6oHMpdUTqTH8ctO1ndGmuoSRNDEhHg2sQeh+Lwp1z3yuIRTh7mQX39IrorIsPyQsQERW1wKrJOL9W6jY/"
+}
