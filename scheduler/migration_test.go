@@ -246,6 +246,34 @@ func TestGateAfterFailover(t *testing.T) {
 	}
 }
 
+// TestGateAcrossFailoverAndBack migrates after the last backup, loses the database's node, and
+// later returns to the copy on that node.
+func TestGateAcrossFailoverAndBack(t *testing.T) {
+	lossSim, lost := newLossSim(t)
+	m := &rollbackSim{sim: lossSim, t: t}
+	m.fate["v1-migrate"] = succeedsF
+	data := m.view.Deployments["shop"].Desired.Volumes[0]
+	commit := func() {
+		m.accept("shop", dbService("v1"), gateService("v1"), gated("v1"))
+		m.options("shop", data)
+		m.run()
+	}
+	commit()
+	m.lose(lost, 2*time.Minute)
+	m.runUntil("the gate to run again", func() bool { return m.startsOf("v1-migrate") == 2 })
+	if db := m.get(t, "shop", "db", 1); db.Node == lost || db.Phase != cluster.Healthy {
+		t.Fatalf("the gate runs while db is %s on %s", db.Phase, db.Node)
+	}
+	m.node(lost, cluster.NodeReady)
+	m.silences = nil
+	m.run()
+	m.wantStarts("v1-migrate", 2)
+	data.Home = lost
+	commit()
+	m.wantStarts("v1-migrate", 3)
+	m.wantRunning("v1-db:1 v1-web:1")
+}
+
 func TestRestartWaitsForGateToRunAgain(t *testing.T) {
 	m := newGatedShop(t)
 	m.fate["v1-migrate"] = hangs
