@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/desired"
 )
 
 // executor carries out actions. Each runs in a goroutine of its own; what
@@ -145,10 +146,13 @@ func (x *executor) start(ctx, run context.Context, a action) (d done) {
 	}
 	err = errors.Join(spec.hooked(), x.findNetworks(ctx, a.attachments))
 	if err == nil {
+		err = x.checkSources(ctx, spec, desired.BindMount) // before a restore starts a container with them
+	}
+	if err == nil {
 		err = x.prepareVolumes(ctx, &a, volumes)
 	}
 	if err == nil {
-		err = x.checkSources(ctx, &spec)
+		err = x.checkSources(ctx, spec, desired.VolumeMount)
 	}
 	if err == nil && a.again && a.container == nil { // it may have to go on waiting, and needs none for that
 		err = x.alone(ctx, &a, &spec, "")

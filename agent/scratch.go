@@ -229,6 +229,9 @@ func (s *scratch) withContainer(ctx context.Context, r *restoration, loadsDump b
 		return err
 	}
 	spec := s.spec(r, &a, img)
+	if err := s.checkSources(ctx, spec, desired.BindMount); err != nil {
+		return err
+	}
 	if loadsDump {
 		spec.Container.StopGrace = max(spec.Container.StopGrace, scratchStopTimeout)
 	}
