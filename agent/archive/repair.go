@@ -17,10 +17,10 @@ import (
 // next save upload them again, which also heals the older snapshots that share them.
 //
 // It reads all metadata, the data of the source's latest snapshot, and any content whose pack is
-// missing or too short. If a directory of that snapshot is unreadable, it reads everything.
+// missing or too short. If that snapshot or one of its directories is lost, it reads everything.
 func (w *worker) repair(ctx context.Context, repository repo.DirectRepository) error {
 	// Manifests come first: one unreadable manifest makes all snapshots unreadable.
-	err := w.dropDamaged(ctx, repository, func(c content.Info) bool { return c.ContentID.Prefix() == manifest.ContentPrefix })
+	lostManifests, err := w.dropDamaged(ctx, repository, func(c content.Info) bool { return c.ContentID.Prefix() == manifest.ContentPrefix })
 	if err != nil {
 		return err
 	}
@@ -28,7 +28,7 @@ func (w *worker) repair(ctx context.Context, repository repo.DirectRepository) e
 	if err != nil {
 		return err
 	}
-	marks, everything := w.newMarker(repository), false
+	marks, everything := w.newMarker(repository), lostManifests || last == nil
 	for _, m := range append(unfinished, last) {
 		if m == nil {
 			continue
@@ -45,10 +45,11 @@ func (w *worker) repair(ctx context.Context, repository repo.DirectRepository) e
 			return err
 		}
 	}
-	return w.dropDamaged(ctx, repository, func(c content.Info) bool {
+	_, err = w.dropDamaged(ctx, repository, func(c content.Info) bool {
 		_, used := marks.used[c.ContentID]
 		return everything || used || c.ContentID.HasPrefix() || int64(c.PackOffset)+int64(c.PackedLength) > sizes[c.PackBlobID]
 	})
+	return err
 }
 
 // location is where a content is stored.
@@ -58,9 +59,9 @@ type location struct {
 	pack   blob.ID
 }
 
-// dropDamaged reads the suspect contents and marks the unreadable ones as deleted. After a network
-// error it marks nothing.
-func (w *worker) dropDamaged(ctx context.Context, repository repo.DirectRepository, suspect func(content.Info) bool) error {
+// dropDamaged reads the suspect contents and marks the unreadable ones as deleted. It reports
+// whether it found any. After a network error it marks nothing.
+func (w *worker) dropDamaged(ctx context.Context, repository repo.DirectRepository, suspect func(content.Info) bool) (bool, error) {
 	var suspects []location
 	err := repository.ContentReader().IterateContents(ctx, content.IterateOptions{}, func(c content.Info) error {
 		if suspect(c) {
@@ -69,7 +70,7 @@ func (w *worker) dropDamaged(ctx context.Context, repository repo.DirectReposito
 		return nil
 	})
 	if err != nil {
-		return fmt.Errorf("list the repository's contents: %w", err)
+		return false, fmt.Errorf("list the repository's contents: %w", err)
 	}
 	// In this order, neighbouring contents share a request.
 	slices.SortFunc(suspects, func(a, b location) int { return cmp.Or(cmp.Compare(a.pack, b.pack), cmp.Compare(a.offset, b.offset)) })
@@ -79,13 +80,13 @@ func (w *worker) dropDamaged(ctx context.Context, repository repo.DirectReposito
 		if w.target.isDamage(ctx, err) {
 			damaged = append(damaged, c.id)
 		} else if err != nil {
-			return err
+			return false, err
 		}
 	}
 	if len(damaged) == 0 {
-		return nil
+		return false, nil
 	}
-	return repo.DirectWriteSession(ctx, repository, repo.WriteSessionOptions{Purpose: "repair"}, func(ctx context.Context, writer repo.DirectRepositoryWriter) error {
+	return true, repo.DirectWriteSession(ctx, repository, repo.WriteSessionOptions{Purpose: "repair"}, func(ctx context.Context, writer repo.DirectRepositoryWriter) error {
 		for _, id := range damaged {
 			if err := writer.ContentManager().DeleteContent(ctx, id); err != nil && !errors.Is(err, content.ErrContentNotFound) {
 				return fmt.Errorf("mark content %s as damaged: %w", id, err)
