@@ -2,9 +2,14 @@ package agent
 
 import (
 	"context"
+	"errors"
 	"slices"
+	"strings"
+	"testing"
+	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/desired"
 )
 
 // fakeDemands is the part of the state that requests backups. Its slices are never modified in
@@ -32,4 +37,154 @@ func (s *fakeState) BackupResult(_ context.Context, r *cluster.ReportBackupResul
 	s.demanded.results = append(others, r.Result)
 	s.changedLocked()
 	return nil
+}
+
+// withDemands runs a scenario on a node that accepts the tags that alice signed. No scheduled
+// backup is due for months.
+func withDemands(t *testing.T, change func(*desired.VolumeBackup), scenario func(*world)) {
+	t.Helper()
+	withBackups(t, rarelyBackedUp(change), func(w *world) {
+		w.kill()
+		w.state.format = cluster.FormatLineage
+		w.requested = func(q *cluster.RunRequest) error {
+			if q.Signer != "alice" {
+				return errors.New("unknown signer")
+			}
+			return nil
+		}
+		w.start()
+		w.pass(time.Minute)
+		scenario(w)
+	})
+}
+
+func rarelyBackedUp(change func(*desired.VolumeBackup)) *cluster.View {
+	return backedUp(func(b *desired.VolumeBackup) {
+		b.Schedule.Cron = "0 0 1 12 *"
+		change(b)
+	})
+}
+
+func (w *world) changeState(change func(*fakeState)) {
+	w.state.mu.Lock()
+	defer w.state.mu.Unlock()
+	change(w.state)
+	w.state.changedLocked()
+}
+
+func (w *world) pushTag(name, signer string) {
+	w.changeState(func(s *fakeState) {
+		s.demanded.tags = append(slices.Clone(s.demanded.tags), cluster.RunRequest{
+			ID: cluster.RunID{byte(1 + len(s.demanded.tags))}, Tag: name, Deployment: "shop", Volumes: []string{"data"}, Signer: signer, SignedAt: time.Now(),
+		})
+	})
+}
+
+// lastResult returns the result that was reported last.
+func (w *world) lastResult() (last cluster.BackupResult) {
+	for _, r := range w.state.Read().BackupResults() {
+		last = r
+	}
+	return last
+}
+
+func (w *world) savedBackups() []fakeBackup {
+	w.archive.mu.Lock()
+	defer w.archive.mu.Unlock()
+	return slices.Clone(w.archive.saved["main"])
+}
+
+func TestBackupTagIsServedOnce(t *testing.T) {
+	withDemands(t, func(b *desired.VolumeBackup) { b.KeepOnDemand = 48 * time.Hour }, func(w *world) {
+		w.changeState(func(s *fakeState) { s.demanded.refuse = errors.New("no leader") })
+		pushed := time.Now()
+		w.pushTag("backup/shop/1", "alice")
+		w.pass(time.Hour)
+		w.changeState(func(s *fakeState) { s.demanded.refuse = nil })
+		w.pass(time.Minute)
+		w.kill()
+		w.start()
+		w.pass(time.Hour)
+		saved, result := w.savedBackups(), w.lastResult()
+		if len(saved) != 1 || saved[0].Reason != "backup/shop/1" || !saved[0].KeepUntil.Equal(pushed.Add(48*time.Hour)) || !result.Saved.Equal(saved[0].At) {
+			t.Fatalf("saved %+v, reported %+v", saved, result)
+		}
+		w.pushTag("backup/shop/2", "alice")
+		w.pushTag("backup/shop/3", "alice")
+		w.pass(time.Hour)
+		if saved := w.savedBackups(); len(saved) != 3 {
+			t.Errorf("three tags made %d backups", len(saved))
+		}
+	})
+}
+
+func TestBackupTagIsVerifiedByTheNode(t *testing.T) {
+	withDemands(t, commands, func(w *world) {
+		w.pushTag("backup/shop/forged", "mallory")
+		w.pass(time.Hour)
+		if r := w.lastResult(); len(w.savedBackups()) > 0 || r.Problem != "node node-1 does not accept the tag: unknown signer" {
+			t.Errorf("saved %+v, reported %+v", w.savedBackups(), r)
+		}
+		w.pushTag("backup/shop/signed", "alice")
+		w.pass(5 * time.Minute)
+		if r := w.lastResult(); !r.Done() {
+			t.Errorf("the forged tag blocks the next tag: %+v", r)
+		}
+	})
+}
+
+func TestBackupTagIsRetriedUntilItExpires(t *testing.T) {
+	withDemands(t, commands, func(w *world) {
+		w.archive.breaks("main", errors.New("the target is full"))
+		w.pushTag("backup/shop/1", "alice")
+		w.pass(time.Hour)
+		if r := w.lastResult(); !strings.Contains(r.Problem, "the target is full") {
+			t.Fatalf("reported %+v", r)
+		}
+		w.archive.breaks("main", nil)
+		w.pass(retryBackupMax + time.Minute)
+		if r := w.lastResult(); !r.Done() {
+			t.Fatalf("the backup was not retried: %+v", r)
+		}
+		w.archive.breaks("main", errors.New("the target is full"))
+		w.pushTag("backup/shop/2", "alice")
+		w.pass(cluster.RunRequestAge + time.Minute)
+		w.archive.breaks("main", nil)
+		w.pass(time.Hour)
+		if r := w.lastResult(); r.Done() {
+			t.Errorf("an expired tag was served: %+v", r)
+		}
+	})
+}
+
+// TestBackupBeforeUpdate checks that the backup uses the running revision's commands, and that it
+// counts only once its verification does not fail.
+func TestBackupBeforeUpdate(t *testing.T) {
+	withDemands(t, commands, func(w *world) {
+		running := w.state.View().Deployments["shop"]
+		view := rarelyBackedUp(func(b *desired.VolumeBackup) {
+			b.BeforeUpdate, b.Service, b.Dump, b.Restore, b.Check = true, "web", []string{"fail"}, []string{"fail"}, []string{"fail"}
+		})
+		next := view.Deployments["shop"]
+		next.Revision, next.Previous, next.Desired.Services[0].SpecHash = rev2, running, "hash-2"
+		w.archive.write("jaco_shop_data", "garbage")
+		w.changeState(func(s *fakeState) {
+			v := s.volumes["jaco_shop_data"]
+			v.Begun, v.Branch = true, 7
+			s.volumes["jaco_shop_data"] = v
+			s.demanded.services = []cluster.Service{{Deployment: "shop", Name: "web", Rollout: cluster.Rollout{SpecHash: running.Desired.Services[0].SpecHash}}}
+		})
+		w.state.accept(view)
+		w.pass(5 * time.Minute)
+		if r := w.lastResult(); r.Revision != rev2 || !strings.HasPrefix(r.Problem, "verification failed: ") {
+			t.Fatalf("with bad data: %+v", r)
+		}
+		w.archive.write("jaco_shop_data", "4 orders")
+		w.pass(time.Hour)
+		saved := slices.DeleteFunc(w.savedBackups(), func(b fakeBackup) bool { return b.text != "dump of 4 orders" })
+		if r := w.lastResult(); !r.Done() || len(saved) != 1 || saved[0].Reason != cluster.BeforeUpdate || saved[0].Branch != 7 {
+			t.Errorf("saved %+v, reported %+v", saved, r)
+		}
+		w.expect("a=Running")
+	})
 }
