@@ -199,3 +199,25 @@ func TestBeforeUpdateDuringAnUpgrade(t *testing.T) {
 	m.volumes.format = cluster.FormatFailover
 	m.expectHealth(cluster.HealthDegraded, "upgrade every node")
 }
+
+// A database that a rollback left on its new image stays on it while the next revision waits.
+func TestBeforeUpdateAfterAPartialRollback(t *testing.T) {
+	for name, failsDuringHold := range map[string]bool{"before the hold": false, "during the hold": true} {
+		t.Run(name, func(t *testing.T) {
+			m := newHoldSim(t)
+			m.fate["v2-web"] = hangs
+			m.result(m.commit("v2", "v1", "v2"), "")
+			m.expect("with web starting", "v1-blog:1 v1-web:1 v2-db:1 v2-web:1")
+			m.fate["v2-web"] = sickens
+			if !failsDuringHold {
+				m.expect("after the rollback", "v1-blog:1 v1-web:1 v2-db:1")
+			}
+			third := m.commit("v3", "v1", "v3")
+			m.expect("with the next revision held", "v1-blog:1 v1-web:1 v2-db:1")
+			m.crashDB()
+			m.expect("after a crash", "v1-blog:1 v1-web:1 v2-db:1")
+			m.result(third, "")
+			m.expect("after the backup", "v1-blog:1 v3-db:1 v3-web:1")
+		})
+	}
+}
