@@ -138,7 +138,7 @@ func (s *Snapshot) Backup(deployment, volume string) (Backup, bool) {
 // Backups lists the backup records by deployment and volume.
 func (s *Snapshot) Backups() []Backup { return backups().list(s.tx, keyIndex) }
 
-// describe returns the audit message for a run. The audit chain hashes it: never change its text.
+// describe returns the audit message for a run.
 func (c *ReportBackup) describe() string {
 	b := &c.Backup
 	name := b.Deployment + "/" + b.Volume

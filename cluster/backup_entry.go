@@ -73,13 +73,13 @@ func (v *View) BackupNames(records []Backup, deployment, volume string) []DataNa
 			names = append(names, name)
 		}
 	}
-	engine := v.Deployments[deployment].Desired.EngineVolume(volume)
+	base := desired.BaseVolume(v.Deployments[deployment].Desired.EngineVolume(volume))
 	for i := range records {
-		if b := &records[i]; b.Engine != "" && desired.BaseVolume(b.Engine) == desired.BaseVolume(engine) {
+		if b := &records[i]; strings.HasPrefix(b.Engine, base) && desired.BaseVolume(b.Engine) == base {
 			add(DataName{b.Deployment, b.Volume})
 		}
 	}
-	if from, name, ok := strings.Cut(desired.VolumeFrom(desired.BaseVolume(engine)), "/"); ok {
+	if from, name, ok := strings.Cut(desired.VolumeFrom(base), "/"); ok {
 		add(DataName{from, name})
 	}
 	return names

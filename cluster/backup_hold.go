@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 
 	"github.com/jaco-sh/jaco/desired"
@@ -76,6 +77,37 @@ func (v *View) BackupHolds(s HoldState) map[string]*BackupHold {
 		}
 	}
 	return holds
+}
+
+// CanRestart reports whether new replicas of the running revision may start.
+func (h *BackupHold) CanRestart() bool { return h.Running != nil && h.Running.NoReturn == "" }
+
+// WithoutHeld returns the view with each held revision replaced by the running revision.
+func (v *View) WithoutHeld(holds map[string]*BackupHold) *View {
+	if len(holds) == 0 {
+		return v
+	}
+	out := *v
+	out.Deployments = maps.Clone(v.Deployments)
+	for name, hold := range holds {
+		if hold.CanRestart() {
+			out.Deployments[name] = hold.Running
+		}
+	}
+	return &out
+}
+
+// runningView returns the view that the scheduler runs: accepted, with rollbacks and
+// before_update holds applied.
+func (s *Snapshot) runningView(accepted *View) *View {
+	statuses := s.DeploymentStatuses()
+	view := accepted.InForce(statuses)
+	if accepted == nil || !accepted.BacksUpBeforeUpdate() {
+		return view
+	}
+	return view.WithoutHeld(accepted.BackupHolds(HoldState{
+		Format: s.Format(), Statuses: statuses, Services: s.Services(), Volumes: s.Volumes(), Results: s.BackupResults(),
+	}))
 }
 
 // BacksUpBeforeUpdate reports whether any volume has before_update, so that a hold is possible.

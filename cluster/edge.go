@@ -55,7 +55,7 @@ type edgeBuilder struct {
 }
 
 func newEdgeBuilder(s *Snapshot, v *View, node string, overlay []ReplicaReport) *edgeBuilder {
-	v = v.InForce(s.DeploymentStatuses())
+	v = s.runningView(v)
 	b := &edgeBuilder{snapshot: s, view: v, node: node, declared: v.Networks(), members: map[string][]Slice{}, elsewhere: map[string][]Slice{}}
 	b.said = make(map[string]ReplicaReport, len(overlay))
 	for _, report := range overlay {

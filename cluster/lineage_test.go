@@ -111,3 +111,23 @@ func TestReportCannotRewriteLineage(t *testing.T) {
 		t.Errorf("(-want +got):\n%s", diff)
 	}
 }
+
+// TestRecreatedVolumeProtectsOldCopy loses the target of a move and creates that volume manually.
+// The source of the move then holds the only copy of its writes.
+func TestRecreatedVolumeProtectsOldCopy(t *testing.T) {
+	r := edgeRig(t)
+	r.must(&SetFormat{Format: FormatNewest})
+	r.must(&ApplyPlan{Volumes: []Volume{
+		{Node: "node-1", Engine: "data", State: VolumeSuperseded, Begun: true, Lineage: Lineage{Branch: 1, Written: true}},
+		{Node: "node-2", Engine: "data", State: VolumeHeld, Begun: true, VolumeCopy: VolumeCopy{Generation: 1}, Lineage: Lineage{Origin: OriginMove, Branch: 1, Written: true}},
+	}})
+	r.must(&ReportVolumes{Node: "node-2", Complete: true})                            // the disk is lost
+	r.must(&ReportVolumes{Node: "node-2", Volumes: []VolumeReport{{Engine: "data"}}}) // docker volume create data
+	got := VolumeStatuses(VolumeInput{View: &View{}, Volumes: r.state.Read().Volumes(), Format: FormatNewest,
+		Nodes: []Node{{Name: "node-1", State: NodeReady}, {Name: "node-2", State: NodeReady}}})
+	for _, s := range got {
+		if s.Removable {
+			t.Errorf("%s: %s", s.Node, s.Reason)
+		}
+	}
+}

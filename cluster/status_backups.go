@@ -72,14 +72,14 @@ func backupStatuses(in StatusInput) []BackupStatus {
 	if in.View == nil {
 		return out
 	}
-	view := in.View.InForce(in.Snapshot.DeploymentStatuses())
+	view, records := in.View.InForce(in.Snapshot.DeploymentStatuses()), in.Snapshot.Backups()
 	for name, a := range view.Deployments {
 		if a.Desired == nil {
 			continue
 		}
 		for i := range a.Desired.Volumes {
 			if v := &a.Desired.Volumes[i]; v.Backup != nil {
-				out = append(out, volumeBackupStatus(in, view, name, v, a.Desired.EngineVolume(v.Name)))
+				out = append(out, volumeBackupStatus(in, view, records, name, v, a.Desired.EngineVolume(v.Name)))
 			}
 		}
 	}
@@ -96,17 +96,17 @@ func backupStatuses(in StatusInput) []BackupStatus {
 	return out
 }
 
-func volumeBackupStatus(in StatusInput, view *View, deployment string, v *desired.Volume, engine string) BackupStatus {
+func volumeBackupStatus(in StatusInput, view *View, records []Backup, deployment string, v *desired.Volume, engine string) BackupStatus {
 	record, found := in.Snapshot.Backup(deployment, v.Name)
 	if !found || !record.Describes(engine) {
 		record = Backup{}
 	}
 	if record.Saved.IsZero() {
-		record.inherit(view.BackupsOf(in.Snapshot.Backups(), DataName{deployment, v.Name}), in.Now)
+		record.inherit(view.BackupsOf(records, DataName{deployment, v.Name}), in.Now)
 	}
 	record.Deployment, record.Volume, record.Node = deployment, v.Name, ""
 	since := record.Saved
-	if holder := LiveCopy(in.Snapshot.Volumes(), engine); holder != nil {
+	if holder := LiveCopy(volumes().list(in.Snapshot.tx, "engine", engine), engine); holder != nil {
 		record.Node, since = holder.Node, latestTime(since, holder.CreatedAt)
 	}
 	return backupStatus(in, &record, v.Backup, since)

@@ -281,6 +281,10 @@ func (t *tx) reported(c *ReportVolumes, r *VolumeReport) Volume {
 	if old != nil {
 		v = *old
 	}
+	if lineage && v.State == VolumeMissing {
+		// The volume was put back manually, and may hold anything. It gets a new branch.
+		v.Lineage = Lineage{Origin: OriginFound, Written: true, Path: v.Path}
+	}
 	planned := v.State == VolumePlanned
 	switch {
 	case v.IsCopy():

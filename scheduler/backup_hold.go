@@ -1,8 +1,6 @@
 package scheduler
 
 import (
-	"maps"
-
 	"github.com/jaco-sh/jaco/cluster"
 )
 
@@ -25,26 +23,6 @@ func activeHolds(in Input) map[string]*cluster.BackupHold {
 	return BackupHolds(in)
 }
 
-// canRestart reports whether new replicas of the running revision may start.
-func canRestart(hold *cluster.BackupHold) bool {
-	return hold.Running != nil && hold.Running.NoReturn == ""
-}
-
-// withoutHeld returns the view with each held revision replaced by the running revision.
-func withoutHeld(view *cluster.View, holds map[string]*cluster.BackupHold) *cluster.View {
-	if len(holds) == 0 {
-		return view
-	}
-	out := *view
-	out.Deployments = maps.Clone(view.Deployments)
-	for name, hold := range holds {
-		if canRestart(hold) {
-			out.Deployments[name] = hold.Running
-		}
-	}
-	return &out
-}
-
 // freezeHeld handles the held deployments whose running revision is forgotten or may not start
 // again. Their unchanged services are scheduled as usual, and all others are left as they are.
 func (p *pass) freezeHeld() {
@@ -52,7 +30,7 @@ func (p *pass) freezeHeld() {
 		return
 	}
 	for _, s := range p.services {
-		if hold := p.backupHolds[s.key.Deployment]; hold != nil && !canRestart(hold) && (s.spec == nil || s.rec.Rollout.SpecHash != s.spec.SpecHash) {
+		if hold := p.backupHolds[s.key.Deployment]; hold != nil && !hold.CanRestart() && (s.spec == nil || s.rec.Rollout.SpecHash != s.spec.SpecHash) {
 			s.spec, s.previous, s.untouchable = nil, nil, true
 		}
 	}
@@ -65,6 +43,9 @@ func (p *pass) reportHold(d *DeploymentHealth) {
 		return
 	}
 	reason, failing := hold.Reason(d.Deployment)
+	if !hold.CanRestart() {
+		reason += "; the running revision may no longer be started, so the services that the new revision changes are not restarted or failed over meanwhile"
+	}
 	for i := range d.Services {
 		if h := &d.Services[i]; p.byKey[cluster.ServiceKey{Deployment: d.Deployment, Service: h.Service}].untouchable {
 			h.State, h.Reason = cluster.HealthProgressing, reason

@@ -15,8 +15,12 @@ import (
 // that says what is meant, and the previous revision stays in force.
 
 // unintendedSwitch returns why a service must not start on the volumes that its spec names, or
-// "" if it may.
-func (p *pass) unintendedSwitch(s *service, uses []volumeUse) string {
+// "" if it may. Only a new revision is checked: whether a rollback may return to an earlier volume
+// is decided by findKept.
+func (p *pass) unintendedSwitch(s *service, spec *desired.Service, uses []volumeUse) string {
+	if spec != s.spec || s.proved || s.accepted.Revision != p.accepted.Deployments[s.key.Deployment].Revision {
+		return ""
+	}
 	for _, u := range uses {
 		why := ""
 		if d := newest(p.volumes.sets[u.Engine], (*dataSet).binds); d != nil {

@@ -272,21 +272,43 @@ func (p *pass) settleFailovers() {
 	if !slices.ContainsFunc(p.in.Volumes, func(v cluster.Volume) bool { return v.FailingOver() }) {
 		return
 	}
-	for _, lost := range p.eachSet() {
-		if !lost.FailingOver() {
-			continue
-		}
-		replacement := newest(p.all(lost.Engine), func(o *dataSet) bool {
+	pending := slices.DeleteFunc(p.eachSet(), func(d *dataSet) bool { return !d.FailingOver() })
+	for _, lost := range pending {
+		if replacement := newest(p.all(lost.Engine), func(o *dataSet) bool {
 			return o.Binds() && !o.Found() && o.Generation > lost.Generation
-		})
-		returned := p.acts(lost.Node) && p.volumes.told[lost.Node] && lost.State != cluster.VolumeMissing && lost.GivenUp.IsZero()
-		switch v := p.declaration(lost.Engine); {
-		case replacement != nil:
+		}); replacement != nil {
 			p.completeFailover(lost, replacement)
-		case returned || v == nil || v.Failover == nil:
+		}
+	}
+	for _, lost := range pending {
+		returned := p.acts(lost.Node) && p.volumes.told[lost.Node] && lost.State != cluster.VolumeMissing && lost.GivenUp.IsZero()
+		if v := p.declaration(lost.Engine); lost.FailingOver() && (v == nil || v.Failover == nil || returned && !p.partlyFailedOver(lost)) {
 			p.cancelFailover(lost)
 		}
 	}
+}
+
+// partlyFailedOver reports whether another volume that must be on the same node as a lost copy
+// has completed its failover. Cancelling then would leave a service's volumes on two nodes.
+func (p *pass) partlyFailedOver(lost *dataSet) bool {
+	together := []string{lost.Engine}
+	for i := 0; i < len(together); i++ {
+		for _, s := range p.services {
+			uses := s.usesOf(s.spec)
+			if !slices.ContainsFunc(uses, func(u volumeUse) bool { return u.Engine == together[i] }) {
+				continue
+			}
+			for _, u := range uses {
+				if !slices.Contains(together, u.Engine) {
+					together = append(together, u.Engine)
+				}
+			}
+		}
+	}
+	return slices.ContainsFunc(together, func(engine string) bool {
+		d := p.setOn(engine, lost.Node)
+		return d != nil && d.State == cluster.VolumeSuperseded && !d.FailingOver() && !d.Restored.IsZero()
+	})
 }
 
 // completeFailover supersedes a lost copy and records which writes were left behind.

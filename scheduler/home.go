@@ -19,7 +19,7 @@ func (p *pass) house(s *service) {
 	if len(uses) == 0 && p.volumes.unnamed[s.key] == nil {
 		return
 	}
-	if why := p.unintendedSwitch(s, uses); why != "" {
+	if why := p.unintendedSwitch(s, spec, uses); why != "" {
 		p.refuseSwitch(s, why)
 		return
 	}

@@ -39,6 +39,10 @@ func (m *rollbackSim) commit(engine string, services ...desired.Service) signing
 	revision := m.accept("shop", services...)
 	m.options("shop", desired.Volume{Name: "data", Engine: engine})
 	a := m.view.Deployments["shop"]
+	a.ClaimIndex = m.index + 1
+	if engine != "" {
+		a.Desired.Volumes[0].Restore = &desired.VolumeRestore{At: epoch}
+	}
 	for range 3 { // a node keeps four revisions
 		if a != nil {
 			a = a.Previous

@@ -99,6 +99,24 @@ func (p *pass) adopt(d *dataSet) {
 	}
 }
 
+// confirmLive keeps cluster.LiveCopy on a copy that a replica uses. Otherwise the copy of a slot
+// that was scaled away, which was used last, would be the one that is backed up.
+func (p *pass) confirmLive(copies []*dataSet) {
+	if len(copies) < 2 {
+		return
+	}
+	top := newest(copies, func(d *dataSet) bool { return d.Binds() })
+	serving := newest(copies, func(d *dataSet) bool { return d.Binds() && d.serving })
+	if serving == nil || top.serving {
+		return
+	}
+	later := serving.Volume
+	later.UsedAt = top.UsedAt.Add(time.Nanosecond)
+	if cluster.CompareCopies(&later, &top.Volume) > 0 {
+		serving.UsedAt, serving.changed = later.UsedAt, true
+	}
+}
+
 // supersedeOlder marks copies as superseded once a newer generation of their volume is complete.
 // A generation that only a node's report claims decides among other such copies, as in a cluster
 // that was formed again. It never supersedes a copy that this cluster has used.
@@ -109,9 +127,14 @@ func (p *pass) supersedeOlder() {
 		}
 		for _, o := range p.all(d.Engine) {
 			older := o.Generation < d.Generation && (o.State == cluster.VolumeHeld || o.State == cluster.VolumePlanned)
-			if older && o.GivenUp.IsZero() && !o.FailingOver() && (!d.Found() || o.Found() && !o.used) {
-				o.State, o.Restored, o.used, o.changed = cluster.VolumeSuperseded, time.Time{}, false, true
+			if !older || !o.GivenUp.IsZero() || o.FailingOver() || d.Found() && (!o.Found() || o.used) {
+				continue
 			}
+			state := cluster.VolumeSuperseded
+			if o.State == cluster.VolumePlanned && o.Origin == cluster.OriginBackup {
+				state = cluster.VolumeCopying // an unfinished restore, which its node removes
+			}
+			o.State, o.Restored, o.used, o.changed = state, time.Time{}, false, true
 		}
 	}
 }
@@ -128,12 +151,17 @@ func (p *pass) revive(d *dataSet) {
 
 // redundant reports whether every write of a copy is known to exist elsewhere.
 func (p *pass) redundant(d *dataSet) bool {
-	var copies []cluster.Volume
-	for _, o := range p.all(d.Engine) {
-		copies = append(copies, o.Volume)
-	}
-	return d.Redundant(copies, func(name string) bool {
+	return d.Redundant(p.copiesOf(d.Engine), func(name string) bool {
 		n := p.node(name)
 		return n != nil && !n.removed && !n.down()
 	})
+}
+
+// copiesOf returns the records of a volume's copies, as the pass has changed them so far.
+func (p *pass) copiesOf(engine string) []cluster.Volume {
+	var copies []cluster.Volume
+	for _, d := range p.all(engine) {
+		copies = append(copies, d.Volume)
+	}
+	return copies
 }

@@ -126,3 +126,102 @@ func TestFailoverNeedsBackupOfLiveCopy(t *testing.T) {
 		t.Errorf("got %q", got)
 	}
 }
+
+func TestLiveCopyAfterScaleDown(t *testing.T) {
+	m, _ := newDataSim(t, "n1", "n2")
+	m.accept("shop", svc("db", "v1", 2, volume("data")))
+	m.settled(t)
+	m.now = m.now.Add(time.Hour)
+	m.accept("shop", svc("db", "v1", 1, volume("data")))
+	m.settled(t)
+	if live, db := cluster.LiveCopy(m.input().Volumes, shopData), m.get(t, "shop", "db", 1); live.Node != db.Node {
+		t.Errorf("db runs on %s, but the live copy is on %s", db.Node, live.Node)
+	}
+}
+
+// TestFailoverIsNotSplit has the lost node return after one of two volumes has been restored.
+func TestFailoverIsNotSplit(t *testing.T) {
+	m, _ := newDataSim(t, "n1", "n2", "n3")
+	m.view.Cluster.Backup = &desired.Backup{Targets: []desired.BackupTarget{{Name: "main", Path: "/backups"}}}
+	m.accept("shop", svc("app", "v1", 1, volume("data"), volume("uploads")), svc("nginx", "v1", 1, readOnly("uploads")))
+	declare := func(name string) desired.Volume {
+		return desired.Volume{Name: name, Backup: &desired.VolumeBackup{}, Failover: &desired.VolumeFailover{MaxAge: time.Hour}}
+	}
+	m.options("shop", declare("data"), declare("uploads"))
+	m.settled(t)
+	m.promise()
+	m.now = m.now.Add(time.Minute)
+	for _, name := range []string{"data", "uploads"} {
+		m.backups = append(m.backups, cluster.Backup{Deployment: "shop", Volume: name, Target: "main", Saved: m.now})
+	}
+	lost := m.get(t, "shop", "app", 1).Node
+	m.lose(lost, 2*time.Minute)
+	for range 8 { // nginx restores uploads and starts, while app is still restoring data
+		m.plan()
+		for _, r := range byValue(m.replicas) {
+			if r.Service == "nginx" {
+				m.advance(r)
+			}
+		}
+	}
+	m.node(lost, cluster.NodeReady)
+	m.silences = nil
+	m.settle(200)
+	if !strings.Contains(m.runs(), "v1-app") {
+		t.Errorf("only %q runs; app: %s", m.runs(), m.reasonOf("shop/app"))
+	}
+}
+
+// TestInterruptedFailoverIsDiscarded loses the node that is restoring, too.
+func TestInterruptedFailoverIsDiscarded(t *testing.T) {
+	m, _, replacement := startFailover(t)
+	m.node(replacement.Node, cluster.NodeDown)
+	m.settle(100)
+	if v := m.record(replacement.Node, shopData); len(m.places()) != 1 || v.State != cluster.VolumeCopying {
+		t.Errorf("the service runs as %v, and the unfinished restore is %s", m.places(), v.State)
+	}
+}
+
+// TestRestoredVolumeOutlivesRemoval removes a restored deployment and adds it again without the
+// restore line. It must not start on the volume from before the restore, nor recommend that one.
+func TestRestoredVolumeOutlivesRemoval(t *testing.T) {
+	const restored = "data.20261219T0315"
+	for _, name := range []string{"data", "renamed"} {
+		m := newRollbackSim(t, "n1")
+		for _, engine := range []string{"", "jaco_shop_" + restored} {
+			m.commit(engine, dbService("v1"))
+			m.run()
+			m.now = m.now.Add(time.Hour)
+		}
+		delete(m.view.Deployments, "shop")
+		m.accept("blog", svc("blog", "v1", 1))
+		m.settled(t)
+		m.now = m.now.Add(time.Hour)
+		m.accept("shop", svc("db", "v1", 1, volume(name)))
+		m.options("shop", desired.Volume{Name: name})
+		m.view.Deployments["shop"].ClaimIndex = m.index + 1
+		m.settle(100)
+		if why := m.reasonOf("shop/db"); strings.Contains(m.runs(), "v1-db") || !strings.Contains(why, "`x-jaco-from: shop/"+restored) {
+			t.Errorf("as %s: %q runs: %s", name, m.runs(), why)
+		}
+	}
+}
+
+// TestBadRestoreRollsBack has the database fail on the restored data.
+func TestBadRestoreRollsBack(t *testing.T) {
+	for name, f := range map[string]fate{"unhealthy": sickens, "exits": falls} {
+		m := newRollbackSim(t, "n1", "n2")
+		for _, web := range []string{"v1", "v2"} {
+			m.commit("", dbService("v1"), frontend(web))
+			m.run()
+		}
+		m.now = m.now.Add(time.Hour)
+		restored := shopData + ".20261219T0315"
+		m.fate["v1-db@"+restored] = f
+		m.commit(restored, dbService("v1"), frontend("v2"))
+		m.run()
+		if !strings.Contains(m.runs(), "v1-db:1") {
+			t.Errorf("%s: only %q runs; db: %s", name, m.runs(), m.reasonOf("shop/db"))
+		}
+	}
+}

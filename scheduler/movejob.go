@@ -1,6 +1,7 @@
 package scheduler
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
@@ -11,7 +12,7 @@ import (
 // pass. The final pass cannot finish while the job writes, so the services keep running until
 // the job ends. No new run starts meanwhile: overlapping runs would postpone the move for ever.
 func (p *pass) moveWaitsForJob(m *dataMove) bool {
-	run := p.runUsing(m.sets)
+	run := cmp.Or(p.runUsing(m.sets), p.migrationUsing(m.services))
 	if run == nil {
 		return false
 	}
@@ -40,6 +41,18 @@ func (p *pass) runUsing(sets []*dataSet) *cluster.Replica {
 				return d.Node == r.Node && (slices.Contains(engines, d.Engine) || d.Unnamed() && p.owns(s, d))
 			}) {
 				return r
+			}
+		}
+	}
+	return nil
+}
+
+// migrationUsing returns an unfinished migration that works with one of the services, or nil.
+func (p *pass) migrationUsing(services []*service) *cluster.Replica {
+	for _, s := range services {
+		for _, m := range p.migrations[s.key.Deployment] {
+			if slices.Contains(m.uses, s.key.Service) && p.acts(m.run.Node) {
+				return m.run
 			}
 		}
 	}

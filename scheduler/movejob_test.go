@@ -88,3 +88,21 @@ func TestFrequentJobsDoNotStarveMove(t *testing.T) {
 		}
 	}
 }
+
+// TestMoveWaitsForMigration moves a database while a gate migrates it over the network.
+func TestMoveWaitsForMigration(t *testing.T) {
+	m := newGatedShop(t)
+	d := &simData{holds: map[string]int{}, acked: map[string]int{}}
+	m.commit("", dbService("v1"), gateService("v2"), gated("v2"))
+	run, db := m.await("v2-migrate", cluster.Running), m.inPhase("v1-db", cluster.Healthy)
+	to := map[string]string{"n1": "n2", "n2": "n1"}[db.Node]
+	m.commit("", dbService("v1"), gateService("v2"), gated("v2"))
+	m.options("shop", desired.Volume{Name: "data", Node: to})
+	for range 20 {
+		m.round()
+		d.copy(m.sim, never)
+	}
+	if why := m.reasonOf("shop/db"); db.Stop || run.Phase != cluster.Running || !strings.Contains(why, "waiting for job shop/migrate") {
+		t.Errorf("db is stopped: %t, the migration is %s: %s", db.Stop, run.Phase, why)
+	}
+}

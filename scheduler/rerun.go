@@ -59,7 +59,7 @@ func (p *pass) gateData(s *service) (data []cluster.DataBranch, replaced bool) {
 				continue
 			}
 			now := cluster.DataBranch{Engine: u.Engine}
-			live := cluster.LiveCopy(p.in.Volumes, u.Engine)
+			live := cluster.LiveCopy(p.copiesOf(u.Engine), u.Engine)
 			if live != nil && spec.Mode != desired.Global && (spec.Replicas <= 1 || u.Shared) { // else each replica has its own copy
 				now.Branch = live.Branch
 			}

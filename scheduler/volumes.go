@@ -16,6 +16,8 @@ type dataSet struct {
 	node *node // nil: it is no member
 	// used is set when a replica has it, or is about to leave it to the next.
 	used bool
+	// serving is set when a replica has it that is not being stopped.
+	serving bool
 	// changed is set when the plan writes it.
 	changed bool
 	// guessed says that no record can tell whether it holds something.
@@ -194,7 +196,7 @@ func (p *pass) learn(s *service) {
 func (p *pass) use(s *service, r *cluster.Replica) {
 	for _, u := range s.usesOf(s.likelySpecOf(r)) {
 		if d := p.setOn(u.Engine, r.Node); d != nil {
-			d.used = true
+			d.used, d.serving = true, d.serving || !r.Stop
 		}
 	}
 	for _, d := range p.volumes.unnamed[s.key] {
@@ -315,7 +317,7 @@ func (p *pass) occupyVolumes(s *service, sl *slot, spec *desired.Service, node s
 			d.Deployment, d.Name, d.Service, d.Slot = s.key.Deployment, u.Name, s.key.Service, sl.number
 		}
 		p.notePath(s, d, u)
-		d.used, d.changed, d.UsedAt = true, true, p.now
+		d.used, d.serving, d.changed, d.UsedAt = true, true, true, p.now
 		sl.data = append(sl.data, d)
 		if sl.home == nil {
 			sl.home = d
@@ -353,23 +355,33 @@ func (d *dataSet) renew() {
 	d.GivenUp = signing.Hash{}
 }
 
-// leaveVolumes notes that a replica is about to leave its volumes.
+// leaveVolumes records that a replica is about to stop using its volumes.
 func (p *pass) leaveVolumes(s *service, r *cluster.Replica) {
+	var left []*dataSet
 	for _, u := range s.usesOf(s.specOf(r)) {
 		if d := p.setOn(u.Engine, r.Node); d != nil {
-			d.UsedAt, d.changed = p.now, true
+			left = append(left, d)
 		}
 	}
-	if s.spec != nil {
-		return
-	}
-	for _, sets := range p.volumes.sets { // what a retired service mounted stands in the records alone
-		for _, d := range sets {
-			if d.Node == r.Node && d.Slot == r.Slot && p.owns(s, d) {
-				d.UsedAt, d.changed = p.now, true
+	if s.spec == nil { // only the records know what a retired service mounted
+		for _, d := range p.setsOf(s.key) {
+			if !d.Unnamed() && d.Node == r.Node && d.Slot == r.Slot && !p.replaced(d, s.key) {
+				left = append(left, d)
 			}
 		}
 	}
+	for _, d := range left {
+		d.UsedAt, d.serving, d.changed = p.now, false, true
+	}
+}
+
+// replaced reports whether a service has since used another volume in place of d: a restored
+// sibling, or a volume at the same path.
+func (p *pass) replaced(d *dataSet, owner cluster.ServiceKey) bool {
+	return slices.ContainsFunc(p.setsOf(owner), func(o *dataSet) bool {
+		inPlace := desired.BaseVolume(o.Engine) == desired.BaseVolume(d.Engine) || o.Path != "" && o.Path == d.Path
+		return inPlace && o.Engine != d.Engine && o.Slot == d.Slot && o.Begun && o.UsedAt.After(d.UsedAt)
+	})
 }
 
 // mounts reports whether the service that used a volume last is still wanted, and
@@ -389,6 +401,7 @@ func (p *pass) recordVolumes() {
 	}
 	var changed []*dataSet
 	for _, sets := range p.volumes.sets {
+		p.confirmLive(sets)
 		changed = appendChanged(changed, sets)
 	}
 	for _, sets := range p.volumes.unnamed {

@@ -136,7 +136,7 @@ func newPass(in Input) *pass {
 	}
 	p.findKept()
 	p.blamed, p.backupHolds = blamedServices(in), activeHolds(in)
-	in.View = withoutHeld(in.View.InForce(in.Deployments), p.backupHolds)
+	in.View = in.View.InForce(in.Deployments).WithoutHeld(p.backupHolds)
 	p.indexNodes()
 	p.indexServices()
 	p.freezeHeld()
