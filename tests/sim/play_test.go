@@ -110,7 +110,8 @@ func (p *player) play(rounds int) {
 	p.blameless()
 }
 
-// takeBack pushes a revision that fails: the cluster has to go on as it was, and to stay so.
+// takeBack pushes a revision whose web fails. The deployment must roll back and stay so. The
+// database keeps its new image if it started before the failure, and status must then report that.
 func (p *player) takeBack() {
 	p.world.calm.Store(true)
 	defer p.world.calm.Store(false)
@@ -124,7 +125,11 @@ func (p *player) takeBack() {
 				}
 			}
 		}
-		return p.differs()
+		wants := maps.Clone(p.fleet.steps[p.at].wants)
+		if strings.Contains(p.reasons(), "db is not rolled back") {
+			wants["shop/db"] = want{1, "db:next"}
+		}
+		return p.differsFrom(wants)
 	}
 	wrong := "not looked at"
 	for end := time.Now().Add(settleTime); wrong != "" && time.Now().Before(end) && p.failed() == ""; {
@@ -303,7 +308,9 @@ func (p *player) prove() {
 }
 
 // differs says in what containers are not what the last step says; "" in nothing.
-func (p *player) differs() string {
+func (p *player) differs() string { return p.differsFrom(p.fleet.steps[p.at].wants) }
+
+func (p *player) differsFrom(wants map[string]want) string {
 	have, images := map[string]int{}, map[string]string{}
 	for _, m := range p.machines {
 		for _, c := range m.engine.running() {
@@ -311,7 +318,7 @@ func (p *player) differs() string {
 			images[c.service] = c.image
 		}
 	}
-	for service, w := range p.fleet.steps[p.at].wants {
+	for service, w := range wants {
 		if have[service] != w.replicas {
 			return fmt.Sprintf("%d replicas of %s run, and %d are wanted", have[service], service, w.replicas)
 		}
