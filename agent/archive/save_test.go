@@ -32,8 +32,8 @@ func mapFile(t *testing.T, path string) []byte {
 // TestMappedWrites writes to a memory-mapped file between a draft and a backup. Linux does not
 // update the modification time for a write to a page that is already dirty.
 func TestMappedWrites(t *testing.T) {
-	t.Parallel()
-	_, server := serveS3(t) // a path target would flush the source's file system with its own
+	// A save to a path target, here or in a parallel test, would flush the source's file system too.
+	_, server := serveS3(t)
 	for name, test := range map[string]struct {
 		directory func(*testing.T) string
 		// age is the file's age when the draft starts. A negative age stands for a write during

@@ -149,10 +149,18 @@ func targetError(t *desired.BackupTarget, err error) error {
 	case errors.Is(err, archive.ErrWrongRepository):
 		return wrongRepositoryError(t, err)
 	case errors.Is(err, archive.ErrDamaged), errors.Is(err, archive.ErrDiffers):
-		return fmt.Errorf("target %s: %w: %w", t.Name, agent.ErrBackupDamaged, err)
+		return markedError{fmt.Errorf("target %s: %w", t.Name, err), agent.ErrBackupDamaged}
 	}
 	return fmt.Errorf("target %s: %w", t.Name, err)
 }
+
+// markedError makes an error match a sentinel without adding the sentinel's text.
+type markedError struct {
+	error
+	sentinel error
+}
+
+func (e markedError) Unwrap() []error { return []error{e.error, e.sentinel} }
 
 // backupPassword is the purpose of the passwords that follow from the cluster's secret. Never
 // change it: nothing of what was saved could be read again.

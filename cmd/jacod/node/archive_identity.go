@@ -68,7 +68,7 @@ func (a *archiver) expect(ctx context.Context, t *desired.BackupTarget, place *a
 		err = fmt.Errorf("check the mounts above %s: %w", t.Path, ctx.Err())
 	}
 	if err != nil {
-		return awayError{fmt.Errorf("target %s: %w", t.Name, err)}
+		return markedError{fmt.Errorf("target %s: %w", t.Name, err), agent.ErrTargetAway}
 	}
 	return nil
 }
@@ -82,11 +82,6 @@ func wrongRepositoryError(t *desired.BackupTarget, err error) error {
 	if t.Path != "" {
 		remedy = "mount the target's file system on this node"
 	}
-	return awayError{fmt.Errorf("target %s: %w; %s, or, to start a new repository, set backup.targets.%s.generation to %d in %s",
-		t.Name, err, remedy, t.Name, t.Generation+1, desired.ClusterFile)}
+	return markedError{fmt.Errorf("target %s: %w; %s, or, to start a new repository, set backup.targets.%s.generation to %d in %s",
+		t.Name, err, remedy, t.Name, t.Generation+1, desired.ClusterFile), agent.ErrTargetAway}
 }
-
-// awayError matches agent.ErrTargetAway without adding that error's text.
-type awayError struct{ error }
-
-func (e awayError) Unwrap() []error { return []error{e.error, agent.ErrTargetAway} }

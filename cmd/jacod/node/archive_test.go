@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/jaco-sh/jaco/agent"
+	"github.com/jaco-sh/jaco/agent/archive"
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/identity"
 	"github.com/jaco-sh/jaco/desired"
@@ -124,6 +125,20 @@ func TestFirstBackupNeedsItsMount(t *testing.T) {
 	f.must(os.WriteFile(f.fstab, []byte("/dev/root / ext4 defaults 0 0\nserver:/export "+f.nas+"-other nfs nofail 0 0\n"), 0o600))
 	_, err := f.save()
 	f.must(err)
+}
+
+func TestTargetError(t *testing.T) {
+	for cause, want := range map[error]error{
+		archive.ErrUnreachable: agent.ErrTargetAway, archive.ErrWrongRepository: agent.ErrTargetAway,
+		archive.ErrDamaged: agent.ErrBackupDamaged, archive.ErrDiffers: agent.ErrBackupDamaged, archive.ErrPassword: nil,
+	} {
+		err := targetError(&desired.BackupTarget{Name: "nas"}, cause)
+		for _, sentinel := range []error{agent.ErrTargetAway, agent.ErrBackupDamaged} {
+			if errors.Is(err, sentinel) != (sentinel == want) {
+				t.Errorf("%v: matches %q is %v", err, sentinel, sentinel != want)
+			}
+		}
+	}
 }
 
 func TestExpectedRepository(t *testing.T) {
