@@ -235,6 +235,11 @@ func TestKilledContainerFailsRestore(t *testing.T) {
 		if b := w.backup(); !b.Proved.IsZero() || !strings.Contains(fmt.Sprint(b.Warnings), "service web was killed") {
 			t.Errorf("record: %+v", b)
 		}
+		w.archive.set(func() { w.archive.idle = true })
+		w.pass(time.Hour)
+		if b := w.backup(); b.Proved.IsZero() {
+			t.Errorf("a container without a server must be allowed to be killed: %+v", b)
+		}
 		w.expectNoScratch()
 	})
 }

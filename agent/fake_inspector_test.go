@@ -14,6 +14,7 @@ type fakeInspection struct {
 	scans      map[string]FileScan // by volume; the default has only the size of its text
 	layerSize  int64
 	layerPaths []string
+	idle       bool
 	initTime   time.Duration                              // how long a container initializes
 	onLoad     func(ctx context.Context, id string) error // called before a dump is loaded
 }
@@ -53,6 +54,8 @@ func (d fakeData) Initializing(ctx context.Context, id string) (bool, error) {
 	c, err := d.Inspect(ctx, id)
 	return time.Since(c.StartedAt) < d.inspection().initTime, err
 }
+
+func (d fakeData) Idle(context.Context, string) bool { return d.inspection().idle }
 
 func (d fakeData) beforeLoad(ctx context.Context, id string) error {
 	if hook := d.inspection().onLoad; hook != nil {

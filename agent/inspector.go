@@ -16,6 +16,9 @@ type Inspector interface {
 	LayerWrites(ctx context.Context, id string) (size int64, added []string, err error)
 	// Initializing reports whether a container's entrypoint script has yet to start the real server.
 	Initializing(ctx context.Context, id string) (bool, error)
+	// Idle reports whether a container runs nothing but shells and programs that only wait, such
+	// as sleep. It returns false if it cannot tell.
+	Idle(ctx context.Context, id string) bool
 }
 
 // FileScan summarizes the regular files of a directory tree. Paths are relative to its root.

@@ -273,7 +273,13 @@ func (s *scratch) withContainer(ctx context.Context, r *restoration, loadsDump b
 }
 
 // stopCleanly stops a container that loaded a dump, and fails if the container had to be killed.
+// A container without a server, as for SQLite, has nothing to flush and often ignores its stop signal.
 func (s *scratch) stopCleanly(ctx context.Context, id, service string, grace time.Duration) error {
+	if inspector, ok := s.data.(Inspector); ok {
+		if idle, _ := call(ctx, s.cfg.CallTimeout, func(ctx context.Context) (bool, error) { return inspector.Idle(ctx, id), nil }); idle {
+			return nil
+		}
+	}
 	c, err := call(ctx, s.cfg.CallTimeout+grace, func(ctx context.Context) (Container, error) {
 		if err := s.engine.Stop(ctx, id); err != nil {
 			return Container{}, err

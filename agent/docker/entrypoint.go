@@ -38,13 +38,35 @@ func (e *Engine) Initializing(ctx context.Context, id string) (bool, error) {
 	return initializing, errors.Join(failed, ctx.Err())
 }
 
+// Idle implements agent.Inspector.
+func (e *Engine) Idle(ctx context.Context, id string) bool {
+	out := &tail{most: maxProbeOutput}
+	_, _, err := e.Pipe(ctx, id, []string{"/bin/sh", "-c", listProcesses}, nil, out)
+	return err == nil && onlyWaits(string(out.data))
+}
+
+// onlyWaits reports whether the output of listProcesses has only shells and programs that wait.
+func onlyWaits(processes string) bool {
+	for process := range strings.SplitSeq(processes, "\x01") {
+		program, _, _ := strings.Cut(process, "\x00")
+		if program != "" && !isShell(program) && !slices.Contains([]string{"sleep", "tail", "cat"}, path.Base(program)) {
+			return false
+		}
+	}
+	return strings.Contains(processes, "\x01")
+}
+
+func isShell(program string) bool {
+	return slices.Contains([]string{"sh", "ash", "dash", "bash"}, path.Base(program))
+}
+
 // entrypointRuns reports whether a shell script that will exec another program is still running. A script
 // may also stay as the server's parent, so a server that accepts remote connections counts as started;
 // temporary servers never do. probe runs a command in the container and returns its output.
 func entrypointRuns(probe func(command ...string) string) bool {
 	for process := range strings.SplitSeq(probe("/bin/sh", "-c", listProcesses), "\x01") {
 		args := strings.Split(process, "\x00")
-		if !slices.Contains([]string{"sh", "ash", "dash", "bash"}, path.Base(args[0])) {
+		if !isShell(args[0]) {
 			continue
 		}
 		at := slices.IndexFunc(args[1:], func(arg string) bool { return arg != "" && !strings.HasPrefix(arg, "-") }) + 1

@@ -93,3 +93,16 @@ func TestEntrypointRuns(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlyWaits(t *testing.T) {
+	for processes, want := range map[string]bool{
+		"":                                 false, // the image has no shell
+		"sleep|infinity\n/bin/sh|-c|for\n": true,
+		"sh|-c|tail -f /dev/null\n/usr/bin/tail|-f\n\n":      true,
+		"bash|/entrypoint.sh\npostgres|-D|/data\nsleep|25\n": false,
+	} {
+		if got := onlyWaits(strings.NewReplacer("|", "\x00", "\n", "\x00\x01").Replace(processes)); got != want {
+			t.Errorf("%q: got %t", processes, got)
+		}
+	}
+}
