@@ -59,8 +59,8 @@ unit: ## Unit tests alone (SHORT=-short for fewer random cases)
 # Without -count=1 go reads a log of every file that was opened, for its cache of results:
 # after 10,000 seeds that took more than 24 GB.
 .PHONY: sim
-sim: ## Play whole clusters with faults in virtual time, SEEDS=n of them from SEED=n on
-	JACO_SIM_SEEDS=$(or $(SEEDS),100) JACO_SIM_SEED=$(or $(SEED),1) $(GO) test -count=1 -timeout 24h -run '^TestSimulation$$' ./tests/sim
+sim: ## Simulate clusters with faults: SEEDS=n histories from SEED=n on; RUN=TestDataSafety selects one test
+	JACO_SIM_SEEDS=$(or $(SEEDS),100) JACO_SIM_SEED=$(or $(SEED),1) $(GO) test -C tests/sim -count=1 -timeout 24h -run '^($(or $(RUN),TestSimulation|TestDataSafety))$$'
 
 .PHONY: check
 check: ## Formatting, vet, lint, architecture rules, generated code up to date

@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strconv"
 	"sync"
+	"syscall"
 	"time"
 
 	"github.com/jaco-sh/jaco/agent"
@@ -18,30 +19,65 @@ import (
 	"github.com/jaco-sh/jaco/desired"
 )
 
-// archive is the place outside of all machines where backups are.
+// archive is the backup target, which is outside of all machines.
 type archive struct {
-	mu       sync.Mutex // guards the fields below
-	away     bool
-	saved    []backup
-	restored int // how much the volume held that a service was to begin with last
-	restores int // how often that was done
+	mu           sync.Mutex // guards the fields below
+	away         bool
+	spoilNext    bool        // the next backup will fail its verification
+	restoresFail bool        // restores fail, except for verification
+	saved        []backup    // oldest first, including removed backups
+	uses         []backupUse // what JACO did with them, for TestDataSafety to check
+	restored     int         // the contents of the last backup that was restored for a service
+	restores     int         // the number of such restores
 }
 
-// backup is how much a volume held.
+// backup is a saved copy of a volume.
 type backup struct {
 	agent.SavedData
-	volume string
-	holds  int
+	holds    int // as engine.written
+	removed  bool
+	bad      bool      // it can be restored, but fails verification
+	failedAt time.Time // when it first failed verification
 }
 
-// holds is how much the volume held that was restored last.
+// backupUse records one operation on a backup.
+type backupUse struct {
+	kind   backupUseKind
+	backup int   // index in archive.saved
+	into   place // the destination of a restore
+}
+
+type backupUseKind int
+
+const (
+	backupRestored backupUseKind = iota
+	backupRestoreFailed
+	backupVerified
+	backupFailedVerification
+	backupRemoved
+)
+
+// set calls change with the archive locked.
+func (a *archive) set(change func()) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	change()
+}
+
+// holds returns the contents of the last backup that was restored for a service.
 func (a *archive) holds() int {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	return a.restored
 }
 
-// saver is what one machine has of the archive. The path of a volume is its name.
+func (a *archive) addLocked(clusterID string, name agent.DataName, at time.Time, holds int) *backup {
+	saved := agent.SavedData{ID: strconv.Itoa(len(a.saved)), At: at, Name: name, Cluster: clusterID, Size: 4096, Files: 1}
+	a.saved = append(a.saved, backup{SavedData: saved, holds: holds})
+	return &a.saved[len(a.saved)-1]
+}
+
+// saver is one node's access to the archive. The last element of a volume's path is its name.
 type saver struct {
 	*archive
 	engine  *engine
@@ -53,10 +89,10 @@ var (
 	_ agent.DataEngine = (*client)(nil)
 )
 
-// archiveTime is what each call of the archive takes.
+// archiveTime is how long each call of the archive takes.
 const archiveTime = 3 * time.Second
 
-// do waits for as long as it takes, and then has the effect, with the locks of both held.
+// do waits for archiveTime, and then calls effect with the engine and the archive locked.
 func (s saver) do(ctx context.Context, effect func() error) error {
 	select {
 	case <-ctx.Done():
@@ -73,63 +109,97 @@ func (s saver) do(ctx context.Context, effect func() error) error {
 	return effect()
 }
 
-func (s saver) Save(ctx context.Context, _ *desired.BackupTarget, of agent.DataName, from agent.Contents) (saved agent.SavedData, err error) {
+// with is like do, for an effect on one existing backup.
+func (s saver) with(ctx context.Context, id string, effect func(i int, b *backup) error) error {
+	return s.do(ctx, func() error {
+		i := slices.IndexFunc(s.saved, func(b backup) bool { return b.ID == id && !b.removed })
+		if i < 0 {
+			return fmt.Errorf("backup %s does not exist", id)
+		}
+		return effect(i, &s.saved[i])
+	})
+}
+
+func (s saver) Save(ctx context.Context, _ *desired.BackupTarget, name agent.DataName, from agent.Contents) (saved agent.SavedData, err error) {
 	began := cmp.Or(from.At, time.Now())
 	err = s.do(ctx, func() error {
-		saved = agent.SavedData{ID: fmt.Sprint(len(s.saved)), Name: of, Cluster: s.cluster, At: began, Branch: from.Branch, KeepUntil: from.KeepUntil, Reason: from.Reason}
-		s.saved = append(s.saved, backup{saved, filepath.Base(from.Directory), s.engine.written[filepath.Base(from.Directory)]})
+		volume := filepath.Base(from.Directory)
+		if _, exists := s.engine.volumes[volume]; !exists {
+			return fmt.Errorf("read %s: %w", from.Directory, os.ErrNotExist)
+		}
+		b := s.addLocked(s.cluster, name, began, s.engine.written[volume])
+		b.Branch, b.KeepUntil, b.Reason = from.Branch, from.KeepUntil, from.Reason
+		b.bad, s.spoilNext = s.spoilNext, false
+		saved = b.SavedData
 		return nil
 	})
 	return saved, err
 }
 
-func (s saver) List(ctx context.Context, _ *desired.BackupTarget, _ agent.DataName) (all []agent.SavedData, err error) {
+func (s saver) List(ctx context.Context, _ *desired.BackupTarget, name agent.DataName) (all []agent.SavedData, err error) {
 	err = s.do(ctx, func() error {
 		for _, b := range s.saved {
-			all = append(all, b.SavedData)
+			if b.Name == name && !b.removed {
+				all = append(all, b.SavedData)
+			}
 		}
 		return nil
 	})
+	slices.SortStableFunc(all, func(a, b agent.SavedData) int { return a.At.Compare(b.At) })
 	return all, err
 }
 
 func (s saver) Restore(ctx context.Context, _ *desired.BackupTarget, id string, to agent.Destination) error {
-	return s.do(ctx, func() error {
-		i := slices.IndexFunc(s.saved, func(b backup) bool { return b.ID == id })
-		volume := filepath.Base(to.Directory)
-		if _, there := s.engine.volumes[volume]; i < 0 || !there {
-			return errors.New("there is no such backup, or no such volume")
+	return s.with(ctx, id, func(i int, b *backup) error {
+		into := place{s.engine.name, filepath.Base(to.Directory)}
+		volume, exists := s.engine.volumes[into.volume]
+		switch {
+		case !exists:
+			return fmt.Errorf("write to %s: %w", to.Directory, os.ErrNotExist)
+		case volume.Labels[agent.LabelScratch] != "":
+		case s.restoresFail:
+			s.uses = append(s.uses, backupUse{backupRestoreFailed, i, into})
+			return fmt.Errorf("write to %s: %w", into.volume, syscall.EIO)
+		default:
+			s.uses = append(s.uses, backupUse{backupRestored, i, into})
+			s.restored, s.restores = b.holds, s.restores+1
 		}
-		s.engine.written[volume] = s.saved[i].holds
-		if volume == restoredVolume || volume == shopVolume {
-			s.restored, s.restores = s.saved[i].holds, s.restores+1
-		}
+		s.engine.written[into.volume] = b.holds
 		return nil
 	})
 }
 
 func (s saver) Compare(ctx context.Context, _ *desired.BackupTarget, id, directory string) error {
-	return s.do(ctx, func() error {
-		if !slices.ContainsFunc(s.saved, func(b backup) bool { return b.ID == id && b.holds == s.engine.written[filepath.Base(directory)] }) {
-			return errors.New("it differs")
+	return s.with(ctx, id, func(i int, b *backup) error {
+		if !b.bad && b.holds == s.engine.written[filepath.Base(directory)] {
+			s.uses = append(s.uses, backupUse{kind: backupVerified, backup: i})
+			return nil
 		}
+		if b.failedAt.IsZero() {
+			b.failedAt = time.Now()
+		}
+		s.uses = append(s.uses, backupUse{kind: backupFailedVerification, backup: i})
+		return fmt.Errorf("%s differs: %w", thingsFile, agent.ErrBackupDamaged)
+	})
+}
+
+func (s saver) SetVerification(ctx context.Context, _ *desired.BackupTarget, id string, result cluster.Verification) error {
+	return s.with(ctx, id, func(_ int, b *backup) error {
+		b.Verification = result
 		return nil
 	})
 }
 
-func (s saver) SetVerification(ctx context.Context, _ *desired.BackupTarget, id string, v cluster.Verification) error {
+func (s saver) Remove(ctx context.Context, _ *desired.BackupTarget, ids []string) error {
 	return s.do(ctx, func() error {
-		i := slices.IndexFunc(s.saved, func(b backup) bool { return b.ID == id })
-		if i < 0 {
-			return errors.New("no such backup")
+		for i := range s.saved {
+			if b := &s.saved[i]; b.Cluster == s.cluster && !b.removed && slices.Contains(ids, b.ID) {
+				b.removed = true
+				s.uses = append(s.uses, backupUse{kind: backupRemoved, backup: i})
+			}
 		}
-		s.saved[i].Verification = v
 		return nil
 	})
-}
-
-func (s saver) Remove(ctx context.Context, _ *desired.BackupTarget, _ []string) error {
-	return s.do(ctx, func() error { return nil })
 }
 
 // thingsFile holds how much was written to a volume.

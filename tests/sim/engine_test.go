@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"maps"
 	"net/netip"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -31,7 +33,7 @@ type engine struct {
 	changes    int // containers that started or ended, but for those of jobs
 	containers map[string]*container
 	volumes    map[string]agent.Volume
-	written    map[string]int // how much each volume holds
+	written    map[string]int // the contents of each volume: a number of writes, or a set of a history
 	marks      map[string]agent.CopyMark
 	files      string // where what volumes hold is written for those who read files
 	streams    []*events
@@ -55,7 +57,8 @@ const (
 	createTime = 20 * time.Millisecond
 	startTime  = 150 * time.Millisecond
 	stopTime   = 100 * time.Millisecond
-	healthTime = 2 * time.Second // from the start to the first answer of a healthcheck
+	healthTime = 2 * time.Second  // from the start to the first answer of a healthcheck
+	slowTime   = 18 * time.Second // the same, for a slow image
 	crashTime  = time.Second
 	jobTime    = 20 * time.Second
 )
@@ -264,11 +267,15 @@ func (c *client) Mounted(ctx context.Context) (all []agent.Container, err error)
 
 func (c *client) RemoveVolume(ctx context.Context, name string) error {
 	return c.call(ctx, createTime, func() error {
-		delete(c.volumes, name)
-		delete(c.written, name)
-		delete(c.marks, name)
-		return nil
+		return c.removeVolumeLocked(name)
 	})
+}
+
+func (e *engine) removeVolumeLocked(name string) error {
+	delete(e.volumes, name)
+	delete(e.written, name)
+	delete(e.marks, name)
+	return os.RemoveAll(filepath.Join(e.files, name))
 }
 
 func (c *client) Create(ctx context.Context, spec agent.ContainerSpec) (id string, err error) {
@@ -324,7 +331,11 @@ func (e *engine) runLocked(c *container) {
 	e.emitLocked(c, agent.ActionStart)
 	if c.spec.Container.Healthcheck != nil {
 		c.Health = agent.HealthStarting
-		later(healthTime, func() {
+		wait := healthTime
+		if strings.Contains(c.spec.Container.Image, "-slow") {
+			wait = slowTime
+		}
+		later(wait, func() {
 			c.Health = agent.HealthHealthy
 			if strings.HasSuffix(c.spec.Container.Image, "-sick") {
 				c.Health = agent.HealthUnhealthy

@@ -64,6 +64,12 @@ func (m *machine) start() {
 	}()
 }
 
+// These ports stand in for the Unix sockets of jacod.
+const (
+	controlPort   = ":1"
+	dashboardPort = ":2"
+)
+
 // restartTime is how long systemd waits before it starts jacod again.
 const restartTime = 2 * time.Second
 
@@ -80,7 +86,12 @@ func (m *machine) jacod(process context.Context) *node.Node {
 		Dial: func(ctx context.Context, _, address string) (net.Conn, error) {
 			return m.world.network.dial(ctx, m.address, address)
 		},
-		ListenSocket: func(ctx context.Context, _, _ string) (net.Listener, error) { return at(ctx, ":1") },
+		ListenSocket: func(ctx context.Context, path, _ string) (net.Listener, error) {
+			if path == settings.Socket {
+				return at(ctx, controlPort)
+			}
+			return at(ctx, dashboardPort)
+		},
 		Engine: func(_, cluster string) (node.Engine, error) {
 			return &client{engine: m.engine, cluster: cluster, process: process}, nil
 		},

@@ -55,7 +55,7 @@ func playSeeds(t *testing.T, f *fleet, stream uint64, seeds int, size func(*rand
 				if err := w.form(); err != nil {
 					t.Fatalf("%v\n%s", err, w.log.tail(40))
 				}
-				play(&player{world: w, dice: dice, moves: f.steps[1].home != "", runs: ticks{}, stored: map[string]int{}})
+				play(&player{world: w, dice: dice, moves: f.steps[len(f.steps)-1].home != "", runs: ticks{}, stored: map[string]int{}})
 				if problem := w.failed(); problem != "" {
 					t.Errorf("seed %d: %s\n%s\nJACO_SIM_SEED=%d plays it again, with JACO_SIM_LOG=1 it prints what the nodes log",
 						seed, problem, strings.Join(w.story, "\n"), seed)
