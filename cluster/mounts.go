@@ -28,6 +28,24 @@ func (v *View) EngineVolumes(r *Replica) []string {
 	return names
 }
 
+// MountedInPlaceOf returns the volume that a replica of an unknown spec mounts where the current
+// spec has engine. Restores give one volume several names on the engine, and the current spec may
+// have another of them, so the answer is the name that the replica's slot used last on its node.
+func MountedInPlaceOf(all []Volume, r *Replica, engine string) string {
+	var last *Volume
+	for i := range all {
+		v := &all[i]
+		sameSlot := v.Node == r.Node && v.Deployment == r.Deployment && v.Service == r.Service && v.Slot == r.Slot
+		if sameSlot && v.Begun && desired.BaseVolume(v.Engine) == desired.BaseVolume(engine) && (last == nil || v.UsedAt.After(last.UsedAt)) {
+			last = v
+		}
+	}
+	if last == nil {
+		return engine
+	}
+	return last.Engine
+}
+
 // SeparateData says that the replicas of a service do not work on the same data: each
 // writes to a volume of its own, on its own node. "" where that is not so, and of a
 // global service, which is made to have something on each node.

@@ -146,6 +146,9 @@ func newVolumeUses(in VolumeInput) *volumeUses {
 			}
 		}
 		for _, engine := range view.EngineVolumes(r) {
+			if spec == nil {
+				engine = MountedInPlaceOf(u.all, r, engine)
+			}
 			keys = append(keys, VolumeKey(r.Node, engine))
 		}
 		for _, key := range keys {

@@ -170,7 +170,7 @@ func (p *pass) learn(s *service) {
 		if neverRan(r) {
 			continue
 		}
-		for _, u := range s.usesOf(s.likelySpecOf(r)) {
+		for _, u := range p.usesOfReplica(s, r) {
 			d := p.setOn(u.Engine, r.Node)
 			if d == nil {
 				d = p.recall(s, r, u)
@@ -192,9 +192,21 @@ func (p *pass) learn(s *service) {
 	}
 }
 
+// usesOfReplica returns the volumes that a replica mounts. Its spec is unknown after several
+// commits in a row have failed or were refused.
+func (p *pass) usesOfReplica(s *service, r *cluster.Replica) []volumeUse {
+	uses := s.usesOf(s.likelySpecOf(r))
+	if s.specOf(r) == nil {
+		for i := range uses {
+			uses[i].Engine = cluster.MountedInPlaceOf(p.in.Volumes, r, uses[i].Engine)
+		}
+	}
+	return uses
+}
+
 // use notes that a replica has its volumes.
 func (p *pass) use(s *service, r *cluster.Replica) {
-	for _, u := range s.usesOf(s.likelySpecOf(r)) {
+	for _, u := range p.usesOfReplica(s, r) {
 		if d := p.setOn(u.Engine, r.Node); d != nil {
 			d.used, d.serving = true, d.serving || !r.Stop
 		}

@@ -112,7 +112,9 @@ func (p *planner) divergence(view *cluster.View, old, next *cluster.Volume) *tim
 	// The change returns to the copy that old was moved from, or whose backup it was restored from.
 	record := view.BackupsOf(p.State.Backups, cluster.DataName{Deployment: next.Deployment, Volume: next.Name})
 	restoredFrom := func(e cluster.BackupEntry) bool {
-		return e.At.Equal(old.AsOf) && e.Cluster == "" && e.Branch == was.Branch
+		// The source of an earlier move has the same branch, but not the writes since that move.
+		movedBefore := was.State == cluster.VolumeSuperseded && was.Since.Before(e.At)
+		return e.At.Equal(old.AsOf) && e.Cluster == "" && e.Branch == was.Branch && !movedBefore
 	}
 	if old.Origin == cluster.OriginMove && old.Parent == cluster.VolumeKey(was.Node, was.Engine) && old.Branch == was.Branch ||
 		old.Origin == cluster.OriginBackup && slices.ContainsFunc(record.Entries, restoredFrom) {

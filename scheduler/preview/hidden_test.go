@@ -153,6 +153,39 @@ func TestPlanOfReturnToOldCopy(t *testing.T) {
 	h.want(h.push(database(1, "x-jaco-node: node-2")), "node-1/jaco_shop_data", "", "may hold writes that exist nowhere else")
 }
 
+// TestPlanOfReturnToCopyOlderThanBackup returns to the source of a move, which has the branch of the
+// restored backup but lacks the writes between the move and that backup.
+func TestPlanOfReturnToCopyOlderThanBackup(t *testing.T) {
+	h := newHistory(t, database(1, ""))
+	h.apply(database(1, "x-jaco-node: node-2"))
+	h.backUp(cluster.VerifiedChecked)
+	h.apply(database(1, "x-jaco-restore: latest, x-jaco-node: node-2"))
+	restored := h.live()
+	restored.AsOf = h.backups[0].At // as the node reports it
+	h.world.records.volumes[cluster.VolumeKey(restored.Node, restored.Engine)] = restored
+	h.want(h.push(database(1, "x-jaco-restore: none, x-jaco-home: node-1")), "node-1/jaco_shop_data", "node-2/jaco_shop_data.latest any",
+		"writes that exist only in")
+}
+
+// TestRepeatedLatestStaysRefused keeps a second latest in so many commits that the view no longer has
+// the revision of the running replica.
+func TestRepeatedLatestStaysRefused(t *testing.T) {
+	h := newHistory(t, database(1, ""))
+	h.backUp(cluster.VerifiedChecked)
+	h.apply(database(1, "x-jaco-restore: latest"))
+	h.apply(database(1, "x-jaco-restore: none"))
+	h.apply(database(1, "x-jaco-restore: latest"))
+	h.view.Deployments["shop"].Previous = nil
+	h.apply(database(1, "x-jaco-restore: latest"))
+	for _, v := range volumeStatuses(h.world.input(h.view)) {
+		if used := len(v.UsedBy) > 0; used != (v.Engine == "jaco_shop_data") {
+			t.Errorf("%s is used by %v", v.Engine, v.UsedBy)
+		}
+	}
+	h.want(h.push(database(1, "x-jaco-from: shop/data.latest")), "node-1/jaco_shop_data.latest", "node-1/jaco_shop_data any",
+		"the existing volume jaco_shop_data.latest")
+}
+
 func TestVolumeAtSamePathWaits(t *testing.T) {
 	const unnamed = "services: {db: {image: \"db:1\"}}\n"
 	t.Run("a renamed key", func(t *testing.T) {
