@@ -15,6 +15,9 @@ import (
 // TestExtractOneFile runs the shell blocks of the documentation's section "Extract one file" with
 // kopia's CLI. It supplies only the variables that the text asks the reader to set.
 func TestExtractOneFile(t *testing.T) {
+	if testing.Short() {
+		t.Skip("on purpose: -short; building kopia's CLI takes minutes, and make test-all runs this test")
+	}
 	t.Parallel()
 	page, err := os.ReadFile("../../docs/backup-targets.md")
 	must(t, err)

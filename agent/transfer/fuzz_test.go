@@ -109,7 +109,7 @@ func FuzzServe(f *testing.F) {
 		must(t, os.Mkdir(from, 0o755), os.WriteFile(filepath.Join(above, "secret"), []byte("secret"), 0o600), os.WriteFile(filepath.Join(from, "in"), []byte("in"), 0o600),
 			os.Symlink("../secret", filepath.Join(from, "link")), os.Symlink("..", filepath.Join(from, "up")))
 		c := &curious{left: split(data)}
-		_ = Serve(from, true, c) // most of it is refused
+		_ = Serve(t.Context(), from, true, c) // most of it is refused
 		for _, b := range c.given {
 			if b != 'i' && b != 'n' {
 				t.Fatalf("it was given %q", c.given)

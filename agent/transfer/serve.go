@@ -24,11 +24,11 @@ import (
 //
 // still means that the volume's writers have stopped. Serve then returns ErrStalled if the other
 // node stops responding, so that they can start again.
-func Serve(directory string, still bool, stream Answers) error {
+func Serve(ctx context.Context, directory string, still bool, stream Answers) error {
 	if !still {
 		return serve(directory, still, stream)
 	}
-	ctx, cancel := context.WithCancelCause(context.Background())
+	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	done := make(chan error, 1)
 	go func() { // only the end of the stream can interrupt a blocked call

@@ -51,7 +51,7 @@ func pullHooked(ctx context.Context, from, to string, memory *Memory, before fun
 		go func() {
 			defer close(p.ended)
 			if _, p.err = (served{p}).Recv(); p.err == nil {
-				p.err = Serve(from, true, served{p})
+				p.err = Serve(context.WithoutCancel(ctx), from, true, served{p})
 			}
 		}()
 		return &hooked{Requests: p, before: before, ctx: ctx}, nil
@@ -158,7 +158,7 @@ func TestServeGivesUp(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				p := &pipe{ctx: t.Context(), responses: make(chan *jacov1.CopyResponse, buffered)}
-				if err := Serve(t.TempDir(), true, served{p}); !errors.Is(err, ErrStalled) {
+				if err := Serve(t.Context(), t.TempDir(), true, served{p}); !errors.Is(err, ErrStalled) {
 					t.Errorf("error %v, want %v", err, ErrStalled)
 				}
 			})
@@ -174,7 +174,7 @@ func TestCompareKeepsStreamAlive(t *testing.T) {
 			t.Fatal(err)
 		}
 		p := &pipe{ctx: t.Context(), requests: make(chan *jacov1.CopyRequest), responses: make(chan *jacov1.CopyResponse, 10)}
-		go Serve(from, true, served{p})
+		go Serve(t.Context(), from, true, served{p})
 		for (<-p.responses).GetListed() == nil {
 			continue
 		}

@@ -94,7 +94,7 @@ func opened(from string, still bool) func(context.Context) (Requests, error) {
 		go func() {
 			defer close(p.ended)
 			if _, p.err = (served{p}).Recv(); p.err == nil {
-				p.err = Serve(from, still, served{p})
+				p.err = Serve(context.WithoutCancel(ctx), from, still, served{p})
 			}
 		}()
 		return p, nil

@@ -37,7 +37,7 @@ func (f *follower) Pass(ctx context.Context, generation uint64, last bool, told 
 // Copy implements rpc.PeerData: what this node accepted decides who gets a volume.
 func (n peerService) Copy(ctx context.Context, node string, of rpc.CopyOf, stream rpc.CopyAnswers) error {
 	err := n.member.agent.GiveVolume(ctx, node, of.Volume, of.Generation, of.Last, func(directory string) error {
-		return transfer.Serve(directory, of.Last, stream)
+		return transfer.Serve(ctx, directory, of.Last, stream)
 	})
 	if errors.Is(err, agent.ErrNotGiven) {
 		return fmt.Errorf("%w: %w", rpc.ErrForbidden, err)
