@@ -34,7 +34,8 @@ func (s *fakeState) BackupResult(_ context.Context, r *cluster.ReportBackupResul
 	others := slices.DeleteFunc(slices.Clone(s.demanded.results), func(o cluster.BackupResult) bool {
 		return o.DataName == r.Result.DataName && o.Request == r.Result.Request
 	})
-	s.demanded.results = append(others, r.Result)
+	others = append(others, r.Result)
+	s.demanded.results = others
 	s.changedLocked()
 	return nil
 }

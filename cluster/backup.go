@@ -94,7 +94,7 @@ func (t *tx) reportBackup(c *ReportBackup) error {
 			return err
 		}
 	}
-	if t.hasFormat(FormatLineage) {
+	if t.hasLineage() {
 		b.Engine = c.Engine
 	}
 	if err := checkKey(ServiceKey{b.Deployment, b.Volume}); err != nil {
@@ -110,7 +110,7 @@ func (t *tx) reportBackup(c *ReportBackup) error {
 		if b.Volume != c.Node || nodes().get(t.Txn, c.Node) == nil {
 			return fmt.Errorf("%w: node %s does not have what node %s keeps of the cluster", ErrConflict, c.Node, b.Volume)
 		}
-	} else if t.hasFormat(FormatLineage) {
+	} else if t.hasLineage() {
 		if err := t.checkBackupOwner(c.Node, c.Engine, DataName{b.Deployment, b.Volume}); err != nil {
 			return err
 		}

@@ -70,8 +70,8 @@ func (t *tx) needFormat(want uint32) error {
 	return nil
 }
 
-// hasFormat reports whether a format is in force.
-func (t *tx) hasFormat(want uint32) bool { return t.needFormat(want) == nil }
+// hasLineage reports whether FormatLineage is in force.
+func (t *tx) hasLineage() bool { return t.needFormat(FormatLineage) == nil }
 
 // format is the one in force.
 func (m *Meta) format() uint32 { return max(m.Format, FormatFirst) }

@@ -259,7 +259,7 @@ func (t *tx) reportVolumes(c *ReportVolumes) error {
 // be used; one in a complete inventory was used at an unknown time, and must not seem newer than
 // a copy in use.
 func (t *tx) reported(c *ReportVolumes, r *VolumeReport) Volume {
-	lineage := t.hasFormat(FormatLineage)
+	lineage := t.hasLineage()
 	v := Volume{
 		Node: c.Node, Engine: r.Engine, Deployment: r.Deployment, Name: r.Name, Service: r.Service, Slot: r.Slot, Target: r.Target,
 	}
@@ -319,7 +319,7 @@ func (t *tx) missVolumes(node string, told map[string]bool) error {
 		switch {
 		case told[v.Engine] || v.State == VolumePlanned && v.GivenUp.IsZero() || v.Follows():
 			continue
-		case v.FailingOver() && v.GivenUp.IsZero() && t.hasFormat(FormatLineage):
+		case v.FailingOver() && v.GivenUp.IsZero() && t.hasLineage():
 			v.State = VolumeMissing // the record stays, or the replacement would start empty
 			err = t.putVolume(v)
 		case !v.GivenUp.IsZero() || v.IsCopy():

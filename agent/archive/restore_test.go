@@ -81,7 +81,8 @@ func TestRestoreRefusesMalformedSnapshots(t *testing.T) {
 	for name, id := range ids {
 		to := filepath.Join(parent, "volume")
 		must(t, os.Mkdir(to, 0o700))
-		var err, want error = nil, ErrDamaged
+		var err error
+		want := ErrDamaged
 		switch name {
 		case "stream too short":
 			err = client.RestoreStream(t.Context(), place, id, io.Discard)

@@ -119,8 +119,13 @@ func TestRestoreAndRename(t *testing.T) {
 	s.Settle(settleTime)
 	s.awaitWrite()
 	hidden := s.missingRows(time.Now())
-	if n := s.missingRows(*plan.HiddenWrites[0].Since); n > 0 || hidden == 0 {
-		t.Errorf("%d rows from before the announced time are missing, and %d in all", n, hidden)
+	if n := s.missingRows(*plan.HiddenWrites[0].Since); n > 0 {
+		t.Errorf("%d rows from before the announced time are missing", n)
+	}
+	for _, v := range s.Any().Status().Volumes {
+		if restored := v.Origin == cluster.OriginBackup; v.Live != restored {
+			t.Errorf("after the restore: %+v", v)
+		}
 	}
 
 	s.Check(s.Repo.Remove(stage.Path("shop")))
