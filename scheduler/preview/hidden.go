@@ -40,7 +40,14 @@ func liveCopies(in scheduler.Input) map[string]cluster.Volume {
 // hiddenWrites compares the live copies before and after the change. settled holds the live
 // copies once the changes that are already accepted have taken effect.
 func (p *planner) hiddenWrites(view *cluster.View, settled map[string]cluster.Volume, w *world) {
-	before, after := maps.Clone(settled), liveCopies(w.input(view))
+	end := w.input(view)
+	before, after := maps.Clone(settled), liveCopies(end)
+	// A rollout that has to wait leaves an old replica on its copy, but only until it can proceed.
+	inForce := view.InForce(end.Deployments)
+	maps.DeleteFunc(after, func(_ string, v cluster.Volume) bool {
+		_, changed := p.changed[v.Deployment]
+		return changed && !v.Unnamed() && !declaresEngine(inForce, v.Engine)
+	})
 	// The change may overtake a restore or failover that is in progress.
 	for key, v := range liveCopies(*p.State) {
 		if _, changed := p.changed[v.Deployment]; changed {
@@ -64,6 +71,16 @@ func (p *planner) hiddenWrites(view *cluster.View, settled map[string]cluster.Vo
 			p.plan.Warnings = append(p.plan.Warnings, p.describeHidden(hidden, next))
 		}
 	}
+}
+
+// declaresEngine reports whether a deployment of the view has a volume with that name on the engine.
+func declaresEngine(view *cluster.View, engine string) bool {
+	for _, a := range view.Deployments {
+		if a.Desired != nil && slices.ContainsFunc(a.Desired.Volumes, func(v desired.Volume) bool { return a.Desired.EngineVolume(v.Name) == engine }) {
+			return true
+		}
+	}
+	return false
 }
 
 // successor returns the live copy that takes the place of old, or nil.

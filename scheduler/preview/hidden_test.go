@@ -186,6 +186,15 @@ func TestRepeatedLatestStaysRefused(t *testing.T) {
 		"the existing volume jaco_shop_data.latest")
 }
 
+// TestPlanOfRestoreThatMustWait restores on a node that cannot take the service yet. The old replica
+// runs until then, but its writes are hidden later without another commit.
+func TestPlanOfRestoreThatMustWait(t *testing.T) {
+	h := newHistory(t, database(1, ""))
+	h.backUp(cluster.VerifiedChecked)
+	p := h.push(database(1, "x-jaco-restore: latest, x-jaco-node: node-4"))
+	h.want(p, "node-1/jaco_shop_data", "node-1/jaco_shop_data any", "node-4, which is no member")
+}
+
 func TestVolumeAtSamePathWaits(t *testing.T) {
 	const unnamed = "services: {db: {image: \"db:1\"}}\n"
 	t.Run("a renamed key", func(t *testing.T) {
