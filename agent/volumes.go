@@ -159,7 +159,7 @@ func (x *executor) prepareVolume(ctx context.Context, a *action, v *Volume, reco
 	err := x.do(ctx, 0, func(ctx context.Context) error { return x.engine.FindVolume(ctx, v.Name) })
 	switch {
 	case errors.Is(err, ErrNotFound) && record != nil && record.Binds():
-		return nil, x.retryLater(fmt.Errorf("volume %s is gone from this node, and with it its data: nothing begins on an empty one by itself", v.Name))
+		return nil, x.retryLater(fmt.Errorf("volume %s is gone from this node, and JACO does not replace it with an empty one: see jaco status volumes", v.Name))
 	case errors.Is(err, ErrNotFound) && !v.External:
 		if why := x.mustNotCreate(a, v, record); why != "" {
 			return nil, x.retryLater(errors.New(why))

@@ -120,6 +120,9 @@ func buildStatic(ctx context.Context, pkg, out, ldflags string) error {
 // over.
 const FirstRelease = "813dd17"
 
+// SecondRelease is the released commit with log format 8.
+const SecondRelease = "5095a4cb"
+
 // BuildRelease builds jacod and jaco as they were at a commit, from the repository's own
 // history, and returns the directory that they are in, below dir.
 func BuildRelease(ctx context.Context, commit, dir string) (string, error) {

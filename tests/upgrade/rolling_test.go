@@ -37,7 +37,7 @@ func TestRolling(t *testing.T) {
 	first := release{rig.FirstRelease, filepath.Join(bin, "jacod"), filepath.Join(bin, "jaco")}
 	before := release{"v1.0.0", rig.Must[string](t)(rig.Bin("jacod-old")), rig.Must[string](t)(rig.Bin("jaco"))}
 	present := release{"v1.1.0", rig.Must[string](t)(rig.Bin("jacod-new")), rig.Must[string](t)(rig.Bin("jaco"))}
-	f := newRolling(t, first)
+	f := newRolling(t, first, rollingNodes)
 	f.Deploy(map[string]string{
 		stage.Path("shop"): stage.Compose(stage.Service{Name: "web", Tag: "1", Replicas: rollingNodes}),
 		routesFile:         routes,
@@ -67,10 +67,10 @@ func TestRolling(t *testing.T) {
 }
 
 // newRolling has the edges started by the test, as a service manager does.
-func newRolling(t *testing.T, of release) *rolling {
+func newRolling(t *testing.T, of release, nodes int) *rolling {
 	t.Helper()
 	f := &rolling{t: t}
-	f.Cluster = stage.NewCluster(t, stage.ClusterConfig{Nodes: rollingNodes, NoInit: true, Daemon: func(node *rig.Node, config *rig.DaemonConfig) {
+	f.Cluster = stage.NewCluster(t, stage.ClusterConfig{Nodes: nodes, NoInit: true, Daemon: func(node *rig.Node, config *rig.DaemonConfig) {
 		if err := link(node, of); err != nil {
 			t.Fatal(err)
 		}
