@@ -49,7 +49,9 @@ func (p *planner) hiddenWrites(view *cluster.View, settled map[string]cluster.Vo
 		return changed && !v.Unnamed() && !declaresEngine(inForce, v.Engine)
 	})
 	// The change may overtake a restore or failover that is in progress.
-	for key, v := range liveCopies(*p.State) {
+	current := liveCopies(*p.State)
+	maps.Copy(current, p.copiesBeingReplaced())
+	for key, v := range current {
 		if _, changed := p.changed[v.Deployment]; changed {
 			before[key] = v
 		}
@@ -71,6 +73,28 @@ func (p *planner) hiddenWrites(view *cluster.View, settled map[string]cluster.Vo
 			p.plan.Warnings = append(p.plan.Warnings, p.describeHidden(hidden, next))
 		}
 	}
+}
+
+// copiesBeingReplaced returns the copies that services used last before the restores that are in
+// progress, by cluster.VolumeKey. Status shows no live copy during a restore.
+func (p *planner) copiesBeingReplaced() map[string]cluster.Volume {
+	copies := map[string]cluster.Volume{}
+	for _, planned := range p.State.Volumes {
+		if planned.State != cluster.VolumePlanned || planned.Origin != cluster.OriginBackup {
+			continue
+		}
+		var last *cluster.Volume
+		for i := range p.State.Volumes {
+			v := &p.State.Volumes[i]
+			if v.State == cluster.VolumeHeld && desired.BaseVolume(v.Engine) == desired.BaseVolume(planned.Engine) && (last == nil || v.UsedAt.After(last.UsedAt)) {
+				last = v
+			}
+		}
+		if last != nil {
+			copies[cluster.VolumeKey(last.Node, last.Engine)] = *last
+		}
+	}
+	return copies
 }
 
 // declaresEngine reports whether a deployment of the view has a volume with that name on the engine.

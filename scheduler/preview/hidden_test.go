@@ -195,6 +195,21 @@ func TestPlanOfRestoreThatMustWait(t *testing.T) {
 	h.want(p, "node-1/jaco_shop_data", "node-1/jaco_shop_data any", "node-4, which is no member")
 }
 
+// TestPlanOvertakesRestore asks for another restore while the service is stopped for the first. The
+// writes are still in the old volume only.
+func TestPlanOvertakesRestore(t *testing.T) {
+	h := newHistory(t, database(1, ""))
+	h.backUp(cluster.VerifiedChecked)
+	h.apply(database(1, "x-jaco-restore: latest"))
+	v := h.live()
+	v.State, v.Begun = cluster.VolumePlanned, false
+	h.world.records.volumes[cluster.VolumeKey(v.Node, v.Engine)] = v
+	p := h.push(database(1, `x-jaco-restore: "2026-12-20T13:00"`))
+	if !slices.ContainsFunc(p.HiddenWrites, func(w HiddenWrites) bool { return w.Engine == "jaco_shop_data" }) {
+		t.Errorf("the old volume is not among the hidden writes: %+v", p.HiddenWrites)
+	}
+}
+
 func TestVolumeAtSamePathWaits(t *testing.T) {
 	const unnamed = "services: {db: {image: \"db:1\"}}\n"
 	t.Run("a renamed key", func(t *testing.T) {
