@@ -32,8 +32,10 @@ const (
 	FormatFailover uint32 = 8
 	// FormatLineage adds the lineage of volumes, the details of each backup, and backups on demand.
 	FormatLineage uint32 = 9
+	// FormatRevocation adds named and revocable tokens, and the rotation of the cluster's keys.
+	FormatRevocation uint32 = 10
 	// FormatNewest is the newest that this build reads.
-	FormatNewest = FormatLineage
+	FormatNewest = FormatRevocation
 )
 
 // KindSetFormat is the kind of SetFormat.

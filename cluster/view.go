@@ -22,6 +22,8 @@ type View struct {
 	Signers      []string     // of Commit; empty right after the anchor was pinned
 	Anchor       signing.Hash // pinned in this node's own trust store
 	TrustVersion int
+	// ClusterKeys holds the generations that trust.yaml requests for the cluster's own keys.
+	ClusterKeys signing.KeyGenerations
 	// Advanced is the time of the newest claim that brought a commit; MaxAge is
 	// how long there may be none before status warns, 0: for ever.
 	Advanced    time.Time

@@ -57,6 +57,13 @@ type Revocation struct {
 	Reason      string
 }
 
+// KeyGenerations is the cluster_keys section of trust.yaml. Raising a number rotates that key.
+// The keys that a cluster starts with are generation 1; zero means that the field is not set.
+type KeyGenerations struct {
+	CA     uint32 `json:"ca,omitempty"`     // the cluster CA and the keys of all nodes
+	Secret uint32 `json:"secret,omitempty"` // the secret from which deployment keys are derived
+}
+
 // Trust is a parsed trust.yaml with its keys. It is immutable and safe for
 // concurrent use.
 type Trust struct {
@@ -88,6 +95,8 @@ type Trust struct {
 	// MaxAge is how long no new commit may come before there is an alert; 0:
 	// for ever.
 	MaxAge time.Duration
+	// ClusterKeys holds the generations that the cluster's own keys should have.
+	ClusterKeys KeyGenerations
 
 	rules      []rule
 	privileges map[string][]string // by deployment, sorted

@@ -66,7 +66,7 @@ type trustReader struct {
 // document reads the top level: signers first, since root and rules name them.
 func (r *trustReader) document(n *yaml.Node) error {
 	top, err := fields(n, trustFile, "version", "root", "signers", "rules", "revoked",
-		"allow", "history", "merges_approve", "require_target", "images", "freshness")
+		"allow", "history", "merges_approve", "require_target", "images", "freshness", "cluster_keys")
 	if err != nil {
 		return err
 	}

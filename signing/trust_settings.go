@@ -42,7 +42,35 @@ func (r *trustReader) settings(top map[string]*yaml.Node) error {
 			*c.to = value == c.other
 		}
 	}
+	if err := r.clusterKeys(top["cluster_keys"]); err != nil {
+		return err
+	}
 	return r.freshness(top["freshness"])
+}
+
+// clusterKeys reads the generations of the cluster's own keys.
+func (r *trustReader) clusterKeys(n *yaml.Node) error {
+	if n == nil {
+		return nil
+	}
+	f, err := fields(n, "cluster_keys", "ca", "secret")
+	if err != nil {
+		return err
+	}
+	for _, key := range []struct {
+		name string
+		to   *uint32
+	}{{"ca", &r.trust.ClusterKeys.CA}, {"secret", &r.trust.ClusterKeys.Secret}} {
+		if f[key.name] == nil {
+			continue
+		}
+		generation, err := number(f[key.name], "cluster_keys: "+key.name)
+		if err != nil {
+			return err
+		}
+		*key.to = uint32(generation)
+	}
+	return nil
 }
 
 // freshness reads after how long without a commit there is an alert.
