@@ -112,6 +112,14 @@ func (r *AuditRecord) describe(c Command) {
 		r.describeVolumes(c)
 	case *MoveRepo:
 		r.Message = c.describe()
+	case *RotateCA:
+		r.Message = c.describe()
+	case *ReportKeys:
+		r.Node, r.Message = c.Node, c.describe()
+	case *RotateSecret:
+		r.Message = c.describe()
+	case *ReportBackupKeyRead:
+		r.Message = fmt.Sprintf("an operator read the backup passwords of secret generation %d", c.Generation)
 	case *RequestRun:
 		r.describeRequest(&c.Request)
 	case *ReportBackupResult:

@@ -26,16 +26,12 @@ func (v *bundleVerifier) readSignature(body []byte) error {
 	if err != nil {
 		return v.fail("%v", err)
 	}
-	authority, err := v.authority()
-	if err != nil {
-		return v.fail("the cluster's authority: %v", err)
-	}
 	certificate, err := parseCertificate(s.Certificate)
 	if err != nil {
 		return v.fail("the signer's certificate: %v", err)
 	}
-	if err := certificate.CheckSignatureFrom(authority); err != nil {
-		return v.fail("the signer's certificate is not of this cluster's authority: %v", err)
+	if err := v.checkIssuer(certificate); err != nil {
+		return v.fail("%v", err)
 	}
 	fingerprint := sha256.Sum256(certificate.RawSubjectPublicKeyInfo)
 	node, member := v.keys[fingerprint]
@@ -48,27 +44,6 @@ func (v *bundleVerifier) readSignature(body []byte) error {
 	}
 	v.report.Signatures = append(v.report.Signatures, BundleSignature{Node: node, Key: hex.EncodeToString(fingerprint[:])})
 	return nil
-}
-
-// authority parses the certificate authority and compares it with the hash
-// that was asked for.
-func (v *bundleVerifier) authority() (*x509.Certificate, error) {
-	authority, err := parseCertificate(v.meta.CA)
-	if err != nil {
-		return nil, err
-	}
-	if _, ok := authority.PublicKey.(ed25519.PublicKey); !ok {
-		return nil, errors.New("its key is not ed25519")
-	}
-	if err := authority.CheckSignatureFrom(authority); err != nil {
-		return nil, fmt.Errorf("it did not sign itself: %w", err)
-	}
-	hash := sha256.Sum256(authority.Raw)
-	if want := v.opts.CAHash; want != nil && *want != hash {
-		return nil, fmt.Errorf("its hash is %x, not %x", hash, *want)
-	}
-	v.report.CA = hex.EncodeToString(hash[:])
-	return authority, nil
 }
 
 // parseCertificate reads exactly one PEM certificate.

@@ -49,6 +49,7 @@ type bundleVerifier struct {
 	audit   AuditHead
 	index   uint64 // raft's, of the last audit entry
 	init    *InitCluster
+	cas     caHistory
 	keys    map[[32]byte]string // node certificate keys that the log recorded, with the node's name
 	claims  []bundledClaim
 	last    time.Time // by which the last claim that holds was judged
@@ -225,6 +226,12 @@ func (v *bundleVerifier) applied(e AuditEntry, entry Entry) error {
 		v.keys[c.Node.CertificateKey] = c.Node.Name
 	case *AdmitNode:
 		v.keys[c.Node.CertificateKey] = c.Node.Name
+	case *ReportKeys:
+		if c.Stage == KeysAnnounced {
+			v.keys[c.CertificateKey] = c.Node
+		}
+	case *RotateCA:
+		v.cas.apply(c, e.Time)
 	case *AdvanceRevision:
 		claim := c.Claim
 		claim.Time, claim.Index = entry.Time, e.Index

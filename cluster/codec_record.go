@@ -7,7 +7,7 @@ import (
 
 func (w *encoder) meta(v Meta) *jacov1.Meta {
 	return &jacov1.Meta{
-		Id: v.ID, Name: v.Name, Ca: v.CA,
+		Id: v.ID, Name: v.Name, Ca: v.CA, Keys: w.keyring(v.Keys),
 		Repo: &jacov1.Repo{
 			Url: v.Repo.URL, Branch: v.Repo.Branch, Owner: v.Repo.Owner, KnownHosts: v.Repo.KnownHosts,
 		},
@@ -18,7 +18,7 @@ func (w *encoder) meta(v Meta) *jacov1.Meta {
 
 func (r *decoder) meta(m *jacov1.Meta) Meta {
 	return Meta{
-		ID: m.GetId(), Name: m.GetName(), CA: r.bytes(m.GetCa()),
+		ID: m.GetId(), Name: m.GetName(), CA: r.bytes(m.GetCa()), Keys: r.keyring(m.GetKeys()),
 		Repo: Repo{
 			URL: m.GetRepo().GetUrl(), Branch: m.GetRepo().GetBranch(), Owner: m.GetRepo().GetOwner(),
 			KnownHosts: r.bytes(m.GetRepo().GetKnownHosts()),
@@ -31,6 +31,7 @@ func (r *decoder) meta(m *jacov1.Meta) Meta {
 func (w *encoder) node(v Node) *jacov1.Node {
 	return &jacov1.Node{
 		Name: v.Name, Address: v.Address, CertificateKey: w.digest(v.CertificateKey), SealKey: v.SealKey,
+		KeyStage: string(v.Rotation.Stage), NextKey: w.digest(v.Rotation.NextKey),
 		State: string(v.State), Since: w.time(v.Since), Reason: w.text(v.Reason), Version: v.Version,
 		Cpu: v.CPU, Memory: v.Memory, CreateIndex: v.CreateIndex, ModifyIndex: v.ModifyIndex,
 	}
@@ -39,7 +40,8 @@ func (w *encoder) node(v Node) *jacov1.Node {
 func (r *decoder) node(m *jacov1.Node) Node {
 	return Node{
 		Name: m.GetName(), Address: m.GetAddress(), CertificateKey: r.digest(m.GetCertificateKey()), SealKey: m.GetSealKey(),
-		State: NodeState(m.GetState()), Since: r.time(m.GetSince()), Reason: m.GetReason(), Version: m.GetVersion(),
+		Rotation: NodeRotation{Stage: KeyStage(m.GetKeyStage()), NextKey: r.digest(m.GetNextKey())},
+		State:    NodeState(m.GetState()), Since: r.time(m.GetSince()), Reason: m.GetReason(), Version: m.GetVersion(),
 		CPU: m.GetCpu(), Memory: m.GetMemory(), CreateIndex: m.GetCreateIndex(), ModifyIndex: m.GetModifyIndex(),
 	}
 }

@@ -24,7 +24,7 @@ func allCommands() []Command {
 		&SetSync{}, &ApplyPlan{}, &ReportReplicas{}, &RecordEvents{}, &PutSealed{},
 		&PutToken{}, &AdmitNode{}, &RemoveNode{}, &ReportMesh{},
 		&WriteCertificates{}, &LockCertificates{}, &SetFormat{}, &ReportVolumes{}, &MoveRepo{}, &RequestRun{}, &ReportBackup{}, &ReportCopy{}, &ReportFencing{},
-		&ReportBackupResult{},
+		&ReportBackupResult{}, &RotateCA{}, &ReportKeys{}, &RotateSecret{}, &ReportBackupKeyRead{},
 	}
 }
 

@@ -99,10 +99,10 @@ type Liveness struct {
 
 // watch is what is known of one node.
 type watch struct {
-	// member says that Assess has seen it among the members, with this key of
-	// its certificate: another one is another machine.
+	// member is set once Assess has seen the node in the member table. joined is the CreateIndex of
+	// its record, which changes when another machine takes its name.
 	member bool
-	key    [32]byte
+	joined uint64
 	since  time.Time // when it began to be watched
 	heard  time.Time // when it was last heard; zero: never in this term
 	beat   Heartbeat

@@ -88,14 +88,14 @@ func (l *Liveness) follow(at time.Time, members []Node) {
 	for _, n := range members {
 		known[n.Name] = true
 		w := l.nodes[n.Name]
-		if w == nil || w.member && w.key != n.CertificateKey {
+		if w == nil || w.member && w.joined != n.CreateIndex {
 			w = &watch{since: at, offSince: at}
 			l.nodes[n.Name] = w
 		}
 		if w.member {
 			continue
 		}
-		w.member, w.key, w.clock = true, n.CertificateKey, clockPart(n.Reason)
+		w.member, w.joined, w.clock = true, n.CreateIndex, clockPart(n.Reason)
 		if l.assessed {
 			// It has just joined, and has to fetch what it missed.
 			if w.heard.IsZero() {

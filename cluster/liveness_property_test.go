@@ -53,7 +53,7 @@ func newLiveModel(rt *rapid.T) *liveModel {
 func (m *liveModel) admit(name string, state NodeState, key byte) {
 	n := testNode(name)
 	m.index++
-	n.State, n.CertificateKey, n.ModifyIndex, n.Since = state, [32]byte{key}, m.index, m.now
+	n.State, n.CertificateKey, n.CreateIndex, n.ModifyIndex, n.Since = state, [32]byte{key}, m.index, m.index, m.now
 	if !slices.Contains(m.names, name) {
 		m.names = append(m.names, name)
 	}

@@ -129,7 +129,7 @@ func TestLivenessJoins(t *testing.T) {
 		1m1.1s n3 Suspect: no heartbeat since 2026-03-01T12:00:01Z
 		1m1.3s n3 Down: does not answer since 2026-03-01T12:00:01Z, nor to node n2`)
 
-	joined.CertificateKey = [32]byte{4}
+	joined.CertificateKey, joined.CreateIndex = [32]byte{4}, joined.CreateIndex+1
 	s.put(joined)
 	s.run(10 * time.Second)
 	s.start("n3")

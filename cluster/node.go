@@ -43,6 +43,9 @@ func (t *tx) admitNode(c *AdmitNode) error {
 	if old != nil && old.State != NodeDown {
 		return fmt.Errorf("%w: node %s is a member and %s; choose another name, or stop that one first", ErrExists, old.Name, old.State)
 	}
+	if err := t.checkNoCASwitch(); err != nil {
+		return err
+	}
 	if err := t.checkNewcomer(&c.Node); err != nil {
 		return err
 	}
@@ -92,7 +95,7 @@ func (t *tx) checkNewcomer(node *Node) error {
 	for _, n := range nodes().list(t.Txn, keyIndex) {
 		switch {
 		case n.Name == node.Name:
-		case n.CertificateKey == node.CertificateKey:
+		case n.CertificateKey == node.CertificateKey, n.Rotation.NextKey == node.CertificateKey:
 			return fmt.Errorf("%w: node %s has the certificate key of node %s", ErrInvalid, node.Name, n.Name)
 		case n.Address == node.Address:
 			return fmt.Errorf("%w: node %s has the address of node %s, %s", ErrInvalid, node.Name, n.Name, n.Address)

@@ -11,8 +11,9 @@ import (
 type Meta struct {
 	ID   string // 16 hexadecimal digits, drawn at init
 	Name string // for people; default "jaco"
-	// CA is the cluster authority's certificate, PEM.
+	// CA is the certificate of the cluster's first CA, PEM. CurrentCA returns the one in use.
 	CA   []byte
+	Keys Keyring
 	Repo Repo
 	// Anchor is the pinned commit that everything accepted descends from.
 	Anchor signing.Hash
@@ -47,10 +48,12 @@ type Node struct {
 	// SealKey is the node's age recipient ("age1…"): sealed items are
 	// encrypted to it.
 	SealKey string
-	State   NodeState
-	Since   time.Time // when State last changed
-	Reason  string    // of State, for people
-	Version string    // of jacod
+	// Rotation is set only during a CA rotation.
+	Rotation NodeRotation
+	State    NodeState
+	Since    time.Time // when State last changed
+	Reason   string    // of State, for people
+	Version  string    // of jacod
 	// CPU (billionths of a core) and Memory (bytes) are what the engine has.
 	CPU    int64
 	Memory int64

@@ -23,7 +23,8 @@ type View struct {
 	Anchor       signing.Hash // pinned in this node's own trust store
 	TrustVersion int
 	// ClusterKeys holds the generations that trust.yaml requests for the cluster's own keys.
-	ClusterKeys signing.KeyGenerations
+	// InitialKeys holds those that it named when the cluster was created.
+	ClusterKeys, InitialKeys signing.KeyGenerations
 	// Advanced is the time of the newest claim that brought a commit; MaxAge is
 	// how long there may be none before status warns, 0: for ever.
 	Advanced    time.Time

@@ -180,6 +180,11 @@ func mayPropose(node string, entry cluster.Entry) error {
 		if command.Node != node {
 			return forbidden("node %s locks certificates as node %q", node, command.Node)
 		}
+	case *cluster.ReportKeys:
+		if command.Node != node {
+			return forbidden("node %s reports the keys of node %q", node, command.Node)
+		}
+	case *cluster.ReportBackupKeyRead: // it only clears a warning
 	case *cluster.RecordEvents:
 		for _, event := range command.Events {
 			if event.Node != "" && event.Node != node {

@@ -55,6 +55,8 @@ type Record struct {
 	TrustVersion int      `json:"trust_version"`
 	// ClusterKeys is the cluster_keys section of the trust.yaml in force.
 	ClusterKeys signing.KeyGenerations `json:"cluster_keys,omitzero"`
+	// InitialKeys is that section at the anchor with which the cluster was created.
+	InitialKeys signing.KeyGenerations `json:"initial_keys,omitzero"`
 	// Time is that of the last accepted claim; a later one is never earlier.
 	Time time.Time `json:"time"`
 	// Advanced is the time of the last accepted claim that brought a commit, and

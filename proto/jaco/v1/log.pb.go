@@ -257,6 +257,10 @@ type Entry struct {
 	//	*Entry_ReportCopy
 	//	*Entry_ReportFencing
 	//	*Entry_ReportBackupResult
+	//	*Entry_RotateCa
+	//	*Entry_ReportKeys
+	//	*Entry_RotateSecret
+	//	*Entry_ReportBackupKeyRead
 	//	*Entry_ObjectDigests
 	//	*Entry_CertificateDigests
 	Command       isEntry_Command `protobuf_oneof:"command"`
@@ -531,6 +535,42 @@ func (x *Entry) GetReportBackupResult() *ReportBackupResult {
 	return nil
 }
 
+func (x *Entry) GetRotateCa() *RotateCA {
+	if x != nil {
+		if x, ok := x.Command.(*Entry_RotateCa); ok {
+			return x.RotateCa
+		}
+	}
+	return nil
+}
+
+func (x *Entry) GetReportKeys() *ReportKeys {
+	if x != nil {
+		if x, ok := x.Command.(*Entry_ReportKeys); ok {
+			return x.ReportKeys
+		}
+	}
+	return nil
+}
+
+func (x *Entry) GetRotateSecret() *RotateSecret {
+	if x != nil {
+		if x, ok := x.Command.(*Entry_RotateSecret); ok {
+			return x.RotateSecret
+		}
+	}
+	return nil
+}
+
+func (x *Entry) GetReportBackupKeyRead() *ReportBackupKeyRead {
+	if x != nil {
+		if x, ok := x.Command.(*Entry_ReportBackupKeyRead); ok {
+			return x.ReportBackupKeyRead
+		}
+	}
+	return nil
+}
+
 func (x *Entry) GetObjectDigests() *ObjectDigests {
 	if x != nil {
 		if x, ok := x.Command.(*Entry_ObjectDigests); ok {
@@ -656,6 +696,23 @@ type Entry_ReportBackupResult struct {
 	ReportBackupResult *ReportBackupResult `protobuf:"bytes,39,opt,name=report_backup_result,json=reportBackupResult,proto3,oneof"`
 }
 
+type Entry_RotateCa struct {
+	// From format 10 on.
+	RotateCa *RotateCA `protobuf:"bytes,40,opt,name=rotate_ca,json=rotateCa,proto3,oneof"`
+}
+
+type Entry_ReportKeys struct {
+	ReportKeys *ReportKeys `protobuf:"bytes,41,opt,name=report_keys,json=reportKeys,proto3,oneof"`
+}
+
+type Entry_RotateSecret struct {
+	RotateSecret *RotateSecret `protobuf:"bytes,42,opt,name=rotate_secret,json=rotateSecret,proto3,oneof"`
+}
+
+type Entry_ReportBackupKeyRead struct {
+	ReportBackupKeyRead *ReportBackupKeyRead `protobuf:"bytes,43,opt,name=report_backup_key_read,json=reportBackupKeyRead,proto3,oneof"`
+}
+
 type Entry_ObjectDigests struct {
 	// Never in the log: what the audit log keeps of put_objects.
 	ObjectDigests *ObjectDigests `protobuf:"bytes,15,opt,name=object_digests,json=objectDigests,proto3,oneof"`
@@ -713,6 +770,14 @@ func (*Entry_ReportCopy) isEntry_Command() {}
 func (*Entry_ReportFencing) isEntry_Command() {}
 
 func (*Entry_ReportBackupResult) isEntry_Command() {}
+
+func (*Entry_RotateCa) isEntry_Command() {}
+
+func (*Entry_ReportKeys) isEntry_Command() {}
+
+func (*Entry_RotateSecret) isEntry_Command() {}
+
+func (*Entry_ReportBackupKeyRead) isEntry_Command() {}
 
 func (*Entry_ObjectDigests) isEntry_Command() {}
 
@@ -2790,7 +2855,9 @@ type Meta struct {
 	ModifyIndex   uint64                 `protobuf:"varint,8,opt,name=modify_index,json=modifyIndex,proto3" json:"modify_index,omitempty"`
 	Pool          string                 `protobuf:"bytes,9,opt,name=pool,proto3" json:"pool,omitempty"`
 	// The format that entries may have; absent: 1.
-	Format        uint32 `protobuf:"varint,10,opt,name=format,proto3" json:"format,omitempty"`
+	Format uint32 `protobuf:"varint,10,opt,name=format,proto3" json:"format,omitempty"`
+	// From format 10 on; absent before the first rotation.
+	Keys          *Keyring `protobuf:"bytes,11,opt,name=keys,proto3" json:"keys,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2895,6 +2962,542 @@ func (x *Meta) GetFormat() uint32 {
 	return 0
 }
 
+func (x *Meta) GetKeys() *Keyring {
+	if x != nil {
+		return x.Keys
+	}
+	return nil
+}
+
+// Keyring records the rotations of the cluster's own keys.
+type Keyring struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The successors of Meta.ca, oldest first.
+	Cas              []*CA         `protobuf:"bytes,1,rep,name=cas,proto3" json:"cas,omitempty"`
+	NextCa           *CA           `protobuf:"bytes,2,opt,name=next_ca,json=nextCa,proto3" json:"next_ca,omitempty"`
+	SecretGeneration uint32        `protobuf:"varint,3,opt,name=secret_generation,json=secretGeneration,proto3" json:"secret_generation,omitempty"`
+	OldSecretsValid  bool          `protobuf:"varint,4,opt,name=old_secrets_valid,json=oldSecretsValid,proto3" json:"old_secrets_valid,omitempty"`
+	Stale            *StaleSecrets `protobuf:"bytes,5,opt,name=stale,proto3" json:"stale,omitempty"`
+	BackupKeyUnread  bool          `protobuf:"varint,6,opt,name=backup_key_unread,json=backupKeyUnread,proto3" json:"backup_key_unread,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
+}
+
+func (x *Keyring) Reset() {
+	*x = Keyring{}
+	mi := &file_jaco_v1_log_proto_msgTypes[34]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Keyring) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Keyring) ProtoMessage() {}
+
+func (x *Keyring) ProtoReflect() protoreflect.Message {
+	mi := &file_jaco_v1_log_proto_msgTypes[34]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Keyring.ProtoReflect.Descriptor instead.
+func (*Keyring) Descriptor() ([]byte, []int) {
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{34}
+}
+
+func (x *Keyring) GetCas() []*CA {
+	if x != nil {
+		return x.Cas
+	}
+	return nil
+}
+
+func (x *Keyring) GetNextCa() *CA {
+	if x != nil {
+		return x.NextCa
+	}
+	return nil
+}
+
+func (x *Keyring) GetSecretGeneration() uint32 {
+	if x != nil {
+		return x.SecretGeneration
+	}
+	return 0
+}
+
+func (x *Keyring) GetOldSecretsValid() bool {
+	if x != nil {
+		return x.OldSecretsValid
+	}
+	return false
+}
+
+func (x *Keyring) GetStale() *StaleSecrets {
+	if x != nil {
+		return x.Stale
+	}
+	return nil
+}
+
+func (x *Keyring) GetBackupKeyUnread() bool {
+	if x != nil {
+		return x.BackupKeyUnread
+	}
+	return false
+}
+
+// CA is one generation of the cluster CA.
+type CA struct {
+	state       protoimpl.MessageState `protogen:"open.v1"`
+	Generation  uint32                 `protobuf:"varint,1,opt,name=generation,proto3" json:"generation,omitempty"`
+	Certificate []byte                 `protobuf:"bytes,2,opt,name=certificate,proto3" json:"certificate,omitempty"`
+	// A certificate for the same key, signed by the previous CA.
+	Endorsement   []byte `protobuf:"bytes,3,opt,name=endorsement,proto3" json:"endorsement,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CA) Reset() {
+	*x = CA{}
+	mi := &file_jaco_v1_log_proto_msgTypes[35]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CA) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CA) ProtoMessage() {}
+
+func (x *CA) ProtoReflect() protoreflect.Message {
+	mi := &file_jaco_v1_log_proto_msgTypes[35]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CA.ProtoReflect.Descriptor instead.
+func (*CA) Descriptor() ([]byte, []int) {
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{35}
+}
+
+func (x *CA) GetGeneration() uint32 {
+	if x != nil {
+		return x.Generation
+	}
+	return 0
+}
+
+func (x *CA) GetCertificate() []byte {
+	if x != nil {
+		return x.Certificate
+	}
+	return nil
+}
+
+func (x *CA) GetEndorsement() []byte {
+	if x != nil {
+		return x.Endorsement
+	}
+	return nil
+}
+
+// StaleSecrets lists what still depends on an earlier cluster secret.
+type StaleSecrets struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Files         []*StaleFile           `protobuf:"bytes,1,rep,name=files,proto3" json:"files,omitempty"`
+	Count         int64                  `protobuf:"varint,2,opt,name=count,proto3" json:"count,omitempty"`
+	Deployments   []string               `protobuf:"bytes,3,rep,name=deployments,proto3" json:"deployments,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *StaleSecrets) Reset() {
+	*x = StaleSecrets{}
+	mi := &file_jaco_v1_log_proto_msgTypes[36]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *StaleSecrets) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*StaleSecrets) ProtoMessage() {}
+
+func (x *StaleSecrets) ProtoReflect() protoreflect.Message {
+	mi := &file_jaco_v1_log_proto_msgTypes[36]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use StaleSecrets.ProtoReflect.Descriptor instead.
+func (*StaleSecrets) Descriptor() ([]byte, []int) {
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{36}
+}
+
+func (x *StaleSecrets) GetFiles() []*StaleFile {
+	if x != nil {
+		return x.Files
+	}
+	return nil
+}
+
+func (x *StaleSecrets) GetCount() int64 {
+	if x != nil {
+		return x.Count
+	}
+	return 0
+}
+
+func (x *StaleSecrets) GetDeployments() []string {
+	if x != nil {
+		return x.Deployments
+	}
+	return nil
+}
+
+type StaleFile struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Path          string                 `protobuf:"bytes,1,opt,name=path,proto3" json:"path,omitempty"`
+	Field         string                 `protobuf:"bytes,2,opt,name=field,proto3" json:"field,omitempty"`
+	Recipient     string                 `protobuf:"bytes,3,opt,name=recipient,proto3" json:"recipient,omitempty"`
+	OldRecipients []string               `protobuf:"bytes,4,rep,name=old_recipients,json=oldRecipients,proto3" json:"old_recipients,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *StaleFile) Reset() {
+	*x = StaleFile{}
+	mi := &file_jaco_v1_log_proto_msgTypes[37]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *StaleFile) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*StaleFile) ProtoMessage() {}
+
+func (x *StaleFile) ProtoReflect() protoreflect.Message {
+	mi := &file_jaco_v1_log_proto_msgTypes[37]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use StaleFile.ProtoReflect.Descriptor instead.
+func (*StaleFile) Descriptor() ([]byte, []int) {
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{37}
+}
+
+func (x *StaleFile) GetPath() string {
+	if x != nil {
+		return x.Path
+	}
+	return ""
+}
+
+func (x *StaleFile) GetField() string {
+	if x != nil {
+		return x.Field
+	}
+	return ""
+}
+
+func (x *StaleFile) GetRecipient() string {
+	if x != nil {
+		return x.Recipient
+	}
+	return ""
+}
+
+func (x *StaleFile) GetOldRecipients() []string {
+	if x != nil {
+		return x.OldRecipients
+	}
+	return nil
+}
+
+// RotateCA takes one step of a CA rotation.
+type RotateCA struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Step          string                 `protobuf:"bytes,1,opt,name=step,proto3" json:"step,omitempty"`
+	Ca            *CA                    `protobuf:"bytes,2,opt,name=ca,proto3" json:"ca,omitempty"`
+	Key           *SealedItem            `protobuf:"bytes,3,opt,name=key,proto3" json:"key,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RotateCA) Reset() {
+	*x = RotateCA{}
+	mi := &file_jaco_v1_log_proto_msgTypes[38]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RotateCA) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RotateCA) ProtoMessage() {}
+
+func (x *RotateCA) ProtoReflect() protoreflect.Message {
+	mi := &file_jaco_v1_log_proto_msgTypes[38]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RotateCA.ProtoReflect.Descriptor instead.
+func (*RotateCA) Descriptor() ([]byte, []int) {
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{38}
+}
+
+func (x *RotateCA) GetStep() string {
+	if x != nil {
+		return x.Step
+	}
+	return ""
+}
+
+func (x *RotateCA) GetCa() *CA {
+	if x != nil {
+		return x.Ca
+	}
+	return nil
+}
+
+func (x *RotateCA) GetKey() *SealedItem {
+	if x != nil {
+		return x.Key
+	}
+	return nil
+}
+
+// ReportKeys reports a node's progress in a CA rotation.
+type ReportKeys struct {
+	state          protoimpl.MessageState `protogen:"open.v1"`
+	Node           string                 `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
+	Generation     uint32                 `protobuf:"varint,2,opt,name=generation,proto3" json:"generation,omitempty"`
+	Stage          string                 `protobuf:"bytes,3,opt,name=stage,proto3" json:"stage,omitempty"`
+	CertificateKey []byte                 `protobuf:"bytes,4,opt,name=certificate_key,json=certificateKey,proto3" json:"certificate_key,omitempty"`
+	SealKey        string                 `protobuf:"bytes,5,opt,name=seal_key,json=sealKey,proto3" json:"seal_key,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
+}
+
+func (x *ReportKeys) Reset() {
+	*x = ReportKeys{}
+	mi := &file_jaco_v1_log_proto_msgTypes[39]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReportKeys) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReportKeys) ProtoMessage() {}
+
+func (x *ReportKeys) ProtoReflect() protoreflect.Message {
+	mi := &file_jaco_v1_log_proto_msgTypes[39]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReportKeys.ProtoReflect.Descriptor instead.
+func (*ReportKeys) Descriptor() ([]byte, []int) {
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{39}
+}
+
+func (x *ReportKeys) GetNode() string {
+	if x != nil {
+		return x.Node
+	}
+	return ""
+}
+
+func (x *ReportKeys) GetGeneration() uint32 {
+	if x != nil {
+		return x.Generation
+	}
+	return 0
+}
+
+func (x *ReportKeys) GetStage() string {
+	if x != nil {
+		return x.Stage
+	}
+	return ""
+}
+
+func (x *ReportKeys) GetCertificateKey() []byte {
+	if x != nil {
+		return x.CertificateKey
+	}
+	return nil
+}
+
+func (x *ReportKeys) GetSealKey() string {
+	if x != nil {
+		return x.SealKey
+	}
+	return ""
+}
+
+// RotateSecret takes one step of a rotation of the cluster secret.
+type RotateSecret struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Step          string                 `protobuf:"bytes,1,opt,name=step,proto3" json:"step,omitempty"`
+	Generation    uint32                 `protobuf:"varint,2,opt,name=generation,proto3" json:"generation,omitempty"`
+	Stale         *StaleSecrets          `protobuf:"bytes,3,opt,name=stale,proto3" json:"stale,omitempty"`
+	Items         []*SealedItem          `protobuf:"bytes,4,rep,name=items,proto3" json:"items,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RotateSecret) Reset() {
+	*x = RotateSecret{}
+	mi := &file_jaco_v1_log_proto_msgTypes[40]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RotateSecret) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RotateSecret) ProtoMessage() {}
+
+func (x *RotateSecret) ProtoReflect() protoreflect.Message {
+	mi := &file_jaco_v1_log_proto_msgTypes[40]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RotateSecret.ProtoReflect.Descriptor instead.
+func (*RotateSecret) Descriptor() ([]byte, []int) {
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{40}
+}
+
+func (x *RotateSecret) GetStep() string {
+	if x != nil {
+		return x.Step
+	}
+	return ""
+}
+
+func (x *RotateSecret) GetGeneration() uint32 {
+	if x != nil {
+		return x.Generation
+	}
+	return 0
+}
+
+func (x *RotateSecret) GetStale() *StaleSecrets {
+	if x != nil {
+		return x.Stale
+	}
+	return nil
+}
+
+func (x *RotateSecret) GetItems() []*SealedItem {
+	if x != nil {
+		return x.Items
+	}
+	return nil
+}
+
+// ReportBackupKeyRead records that an operator has read the backup passwords.
+type ReportBackupKeyRead struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Generation    uint32                 `protobuf:"varint,1,opt,name=generation,proto3" json:"generation,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReportBackupKeyRead) Reset() {
+	*x = ReportBackupKeyRead{}
+	mi := &file_jaco_v1_log_proto_msgTypes[41]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReportBackupKeyRead) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReportBackupKeyRead) ProtoMessage() {}
+
+func (x *ReportBackupKeyRead) ProtoReflect() protoreflect.Message {
+	mi := &file_jaco_v1_log_proto_msgTypes[41]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReportBackupKeyRead.ProtoReflect.Descriptor instead.
+func (*ReportBackupKeyRead) Descriptor() ([]byte, []int) {
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{41}
+}
+
+func (x *ReportBackupKeyRead) GetGeneration() uint32 {
+	if x != nil {
+		return x.Generation
+	}
+	return 0
+}
+
 type Repo struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Url           string                 `protobuf:"bytes,1,opt,name=url,proto3" json:"url,omitempty"`
@@ -2907,7 +3510,7 @@ type Repo struct {
 
 func (x *Repo) Reset() {
 	*x = Repo{}
-	mi := &file_jaco_v1_log_proto_msgTypes[34]
+	mi := &file_jaco_v1_log_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2919,7 +3522,7 @@ func (x *Repo) String() string {
 func (*Repo) ProtoMessage() {}
 
 func (x *Repo) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[34]
+	mi := &file_jaco_v1_log_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2932,7 +3535,7 @@ func (x *Repo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Repo.ProtoReflect.Descriptor instead.
 func (*Repo) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{34}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *Repo) GetUrl() string {
@@ -2977,13 +3580,16 @@ type Node struct {
 	CreateIndex    uint64                 `protobuf:"varint,11,opt,name=create_index,json=createIndex,proto3" json:"create_index,omitempty"`
 	ModifyIndex    uint64                 `protobuf:"varint,12,opt,name=modify_index,json=modifyIndex,proto3" json:"modify_index,omitempty"`
 	Since          *timestamppb.Timestamp `protobuf:"bytes,13,opt,name=since,proto3" json:"since,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// From format 10 on, during a CA rotation.
+	KeyStage      string `protobuf:"bytes,14,opt,name=key_stage,json=keyStage,proto3" json:"key_stage,omitempty"`
+	NextKey       []byte `protobuf:"bytes,15,opt,name=next_key,json=nextKey,proto3" json:"next_key,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Node) Reset() {
 	*x = Node{}
-	mi := &file_jaco_v1_log_proto_msgTypes[35]
+	mi := &file_jaco_v1_log_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2995,7 +3601,7 @@ func (x *Node) String() string {
 func (*Node) ProtoMessage() {}
 
 func (x *Node) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[35]
+	mi := &file_jaco_v1_log_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3008,7 +3614,7 @@ func (x *Node) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Node.ProtoReflect.Descriptor instead.
 func (*Node) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{35}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *Node) GetName() string {
@@ -3095,6 +3701,20 @@ func (x *Node) GetSince() *timestamppb.Timestamp {
 	return nil
 }
 
+func (x *Node) GetKeyStage() string {
+	if x != nil {
+		return x.KeyStage
+	}
+	return ""
+}
+
+func (x *Node) GetNextKey() []byte {
+	if x != nil {
+		return x.NextKey
+	}
+	return nil
+}
+
 type MeshNode struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Node          string                 `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
@@ -3112,7 +3732,7 @@ type MeshNode struct {
 
 func (x *MeshNode) Reset() {
 	*x = MeshNode{}
-	mi := &file_jaco_v1_log_proto_msgTypes[36]
+	mi := &file_jaco_v1_log_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3124,7 +3744,7 @@ func (x *MeshNode) String() string {
 func (*MeshNode) ProtoMessage() {}
 
 func (x *MeshNode) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[36]
+	mi := &file_jaco_v1_log_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3137,7 +3757,7 @@ func (x *MeshNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MeshNode.ProtoReflect.Descriptor instead.
 func (*MeshNode) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{36}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *MeshNode) GetNode() string {
@@ -3217,7 +3837,7 @@ type Slice struct {
 
 func (x *Slice) Reset() {
 	*x = Slice{}
-	mi := &file_jaco_v1_log_proto_msgTypes[37]
+	mi := &file_jaco_v1_log_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3229,7 +3849,7 @@ func (x *Slice) String() string {
 func (*Slice) ProtoMessage() {}
 
 func (x *Slice) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[37]
+	mi := &file_jaco_v1_log_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3242,7 +3862,7 @@ func (x *Slice) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Slice.ProtoReflect.Descriptor instead.
 func (*Slice) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{37}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *Slice) GetNetwork() string {
@@ -3340,7 +3960,7 @@ type Volume struct {
 
 func (x *Volume) Reset() {
 	*x = Volume{}
-	mi := &file_jaco_v1_log_proto_msgTypes[38]
+	mi := &file_jaco_v1_log_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3352,7 +3972,7 @@ func (x *Volume) String() string {
 func (*Volume) ProtoMessage() {}
 
 func (x *Volume) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[38]
+	mi := &file_jaco_v1_log_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3365,7 +3985,7 @@ func (x *Volume) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Volume.ProtoReflect.Descriptor instead.
 func (*Volume) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{38}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *Volume) GetNode() string {
@@ -3601,7 +4221,7 @@ type Token struct {
 
 func (x *Token) Reset() {
 	*x = Token{}
-	mi := &file_jaco_v1_log_proto_msgTypes[39]
+	mi := &file_jaco_v1_log_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3613,7 +4233,7 @@ func (x *Token) String() string {
 func (*Token) ProtoMessage() {}
 
 func (x *Token) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[39]
+	mi := &file_jaco_v1_log_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3626,7 +4246,7 @@ func (x *Token) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Token.ProtoReflect.Descriptor instead.
 func (*Token) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{39}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *Token) GetId() string {
@@ -3701,7 +4321,7 @@ type Claim struct {
 
 func (x *Claim) Reset() {
 	*x = Claim{}
-	mi := &file_jaco_v1_log_proto_msgTypes[40]
+	mi := &file_jaco_v1_log_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3713,7 +4333,7 @@ func (x *Claim) String() string {
 func (*Claim) ProtoMessage() {}
 
 func (x *Claim) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[40]
+	mi := &file_jaco_v1_log_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3726,7 +4346,7 @@ func (x *Claim) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Claim.ProtoReflect.Descriptor instead.
 func (*Claim) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{40}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *Claim) GetNumber() uint64 {
@@ -3795,7 +4415,7 @@ type Pending struct {
 
 func (x *Pending) Reset() {
 	*x = Pending{}
-	mi := &file_jaco_v1_log_proto_msgTypes[41]
+	mi := &file_jaco_v1_log_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3807,7 +4427,7 @@ func (x *Pending) String() string {
 func (*Pending) ProtoMessage() {}
 
 func (x *Pending) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[41]
+	mi := &file_jaco_v1_log_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3820,7 +4440,7 @@ func (x *Pending) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Pending.ProtoReflect.Descriptor instead.
 func (*Pending) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{41}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *Pending) GetUnit() string {
@@ -3894,7 +4514,7 @@ type Refusal struct {
 
 func (x *Refusal) Reset() {
 	*x = Refusal{}
-	mi := &file_jaco_v1_log_proto_msgTypes[42]
+	mi := &file_jaco_v1_log_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3906,7 +4526,7 @@ func (x *Refusal) String() string {
 func (*Refusal) ProtoMessage() {}
 
 func (x *Refusal) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[42]
+	mi := &file_jaco_v1_log_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3919,7 +4539,7 @@ func (x *Refusal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Refusal.ProtoReflect.Descriptor instead.
 func (*Refusal) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{42}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *Refusal) GetHead() []byte {
@@ -3985,7 +4605,7 @@ type Sync struct {
 
 func (x *Sync) Reset() {
 	*x = Sync{}
-	mi := &file_jaco_v1_log_proto_msgTypes[43]
+	mi := &file_jaco_v1_log_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3997,7 +4617,7 @@ func (x *Sync) String() string {
 func (*Sync) ProtoMessage() {}
 
 func (x *Sync) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[43]
+	mi := &file_jaco_v1_log_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4010,7 +4630,7 @@ func (x *Sync) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Sync.ProtoReflect.Descriptor instead.
 func (*Sync) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{43}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *Sync) GetState() string {
@@ -4095,7 +4715,7 @@ type Replica struct {
 
 func (x *Replica) Reset() {
 	*x = Replica{}
-	mi := &file_jaco_v1_log_proto_msgTypes[44]
+	mi := &file_jaco_v1_log_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4107,7 +4727,7 @@ func (x *Replica) String() string {
 func (*Replica) ProtoMessage() {}
 
 func (x *Replica) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[44]
+	mi := &file_jaco_v1_log_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4120,7 +4740,7 @@ func (x *Replica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Replica.ProtoReflect.Descriptor instead.
 func (*Replica) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{44}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *Replica) GetId() string {
@@ -4332,7 +4952,7 @@ type Restarts struct {
 
 func (x *Restarts) Reset() {
 	*x = Restarts{}
-	mi := &file_jaco_v1_log_proto_msgTypes[45]
+	mi := &file_jaco_v1_log_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4344,7 +4964,7 @@ func (x *Restarts) String() string {
 func (*Restarts) ProtoMessage() {}
 
 func (x *Restarts) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[45]
+	mi := &file_jaco_v1_log_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4357,7 +4977,7 @@ func (x *Restarts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Restarts.ProtoReflect.Descriptor instead.
 func (*Restarts) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{45}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *Restarts) GetCount() int64 {
@@ -4416,7 +5036,7 @@ type RunRequest struct {
 
 func (x *RunRequest) Reset() {
 	*x = RunRequest{}
-	mi := &file_jaco_v1_log_proto_msgTypes[46]
+	mi := &file_jaco_v1_log_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4428,7 +5048,7 @@ func (x *RunRequest) String() string {
 func (*RunRequest) ProtoMessage() {}
 
 func (x *RunRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[46]
+	mi := &file_jaco_v1_log_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4441,7 +5061,7 @@ func (x *RunRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunRequest.ProtoReflect.Descriptor instead.
 func (*RunRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{46}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *RunRequest) GetId() []byte {
@@ -4547,7 +5167,7 @@ type ReportBackupResult struct {
 
 func (x *ReportBackupResult) Reset() {
 	*x = ReportBackupResult{}
-	mi := &file_jaco_v1_log_proto_msgTypes[47]
+	mi := &file_jaco_v1_log_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4559,7 +5179,7 @@ func (x *ReportBackupResult) String() string {
 func (*ReportBackupResult) ProtoMessage() {}
 
 func (x *ReportBackupResult) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[47]
+	mi := &file_jaco_v1_log_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4572,7 +5192,7 @@ func (x *ReportBackupResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportBackupResult.ProtoReflect.Descriptor instead.
 func (*ReportBackupResult) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{47}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *ReportBackupResult) GetEngine() string {
@@ -4611,7 +5231,7 @@ type BackupResult struct {
 
 func (x *BackupResult) Reset() {
 	*x = BackupResult{}
-	mi := &file_jaco_v1_log_proto_msgTypes[48]
+	mi := &file_jaco_v1_log_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4623,7 +5243,7 @@ func (x *BackupResult) String() string {
 func (*BackupResult) ProtoMessage() {}
 
 func (x *BackupResult) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[48]
+	mi := &file_jaco_v1_log_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4636,7 +5256,7 @@ func (x *BackupResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupResult.ProtoReflect.Descriptor instead.
 func (*BackupResult) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{48}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *BackupResult) GetDeployment() string {
@@ -4715,7 +5335,7 @@ type ReportBackup struct {
 
 func (x *ReportBackup) Reset() {
 	*x = ReportBackup{}
-	mi := &file_jaco_v1_log_proto_msgTypes[49]
+	mi := &file_jaco_v1_log_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4727,7 +5347,7 @@ func (x *ReportBackup) String() string {
 func (*ReportBackup) ProtoMessage() {}
 
 func (x *ReportBackup) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[49]
+	mi := &file_jaco_v1_log_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4740,7 +5360,7 @@ func (x *ReportBackup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportBackup.ProtoReflect.Descriptor instead.
 func (*ReportBackup) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{49}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *ReportBackup) GetNode() string {
@@ -4801,7 +5421,7 @@ type Backup struct {
 
 func (x *Backup) Reset() {
 	*x = Backup{}
-	mi := &file_jaco_v1_log_proto_msgTypes[50]
+	mi := &file_jaco_v1_log_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4813,7 +5433,7 @@ func (x *Backup) String() string {
 func (*Backup) ProtoMessage() {}
 
 func (x *Backup) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[50]
+	mi := &file_jaco_v1_log_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4826,7 +5446,7 @@ func (x *Backup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Backup.ProtoReflect.Descriptor instead.
 func (*Backup) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{50}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *Backup) GetDeployment() string {
@@ -4984,7 +5604,7 @@ type BackupWarning struct {
 
 func (x *BackupWarning) Reset() {
 	*x = BackupWarning{}
-	mi := &file_jaco_v1_log_proto_msgTypes[51]
+	mi := &file_jaco_v1_log_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4996,7 +5616,7 @@ func (x *BackupWarning) String() string {
 func (*BackupWarning) ProtoMessage() {}
 
 func (x *BackupWarning) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[51]
+	mi := &file_jaco_v1_log_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5009,7 +5629,7 @@ func (x *BackupWarning) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupWarning.ProtoReflect.Descriptor instead.
 func (*BackupWarning) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{51}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *BackupWarning) GetKind() string {
@@ -5066,7 +5686,7 @@ type BackupEntry struct {
 
 func (x *BackupEntry) Reset() {
 	*x = BackupEntry{}
-	mi := &file_jaco_v1_log_proto_msgTypes[52]
+	mi := &file_jaco_v1_log_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5078,7 +5698,7 @@ func (x *BackupEntry) String() string {
 func (*BackupEntry) ProtoMessage() {}
 
 func (x *BackupEntry) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[52]
+	mi := &file_jaco_v1_log_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5091,7 +5711,7 @@ func (x *BackupEntry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupEntry.ProtoReflect.Descriptor instead.
 func (*BackupEntry) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{52}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *BackupEntry) GetAt() *timestamppb.Timestamp {
@@ -5173,7 +5793,7 @@ type Service struct {
 
 func (x *Service) Reset() {
 	*x = Service{}
-	mi := &file_jaco_v1_log_proto_msgTypes[53]
+	mi := &file_jaco_v1_log_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5185,7 +5805,7 @@ func (x *Service) String() string {
 func (*Service) ProtoMessage() {}
 
 func (x *Service) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[53]
+	mi := &file_jaco_v1_log_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5198,7 +5818,7 @@ func (x *Service) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Service.ProtoReflect.Descriptor instead.
 func (*Service) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{53}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *Service) GetDeployment() string {
@@ -5288,7 +5908,7 @@ type DataBranch struct {
 
 func (x *DataBranch) Reset() {
 	*x = DataBranch{}
-	mi := &file_jaco_v1_log_proto_msgTypes[54]
+	mi := &file_jaco_v1_log_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5300,7 +5920,7 @@ func (x *DataBranch) String() string {
 func (*DataBranch) ProtoMessage() {}
 
 func (x *DataBranch) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[54]
+	mi := &file_jaco_v1_log_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5313,7 +5933,7 @@ func (x *DataBranch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DataBranch.ProtoReflect.Descriptor instead.
 func (*DataBranch) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{54}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *DataBranch) GetEngine() string {
@@ -5345,7 +5965,7 @@ type Rollout struct {
 
 func (x *Rollout) Reset() {
 	*x = Rollout{}
-	mi := &file_jaco_v1_log_proto_msgTypes[55]
+	mi := &file_jaco_v1_log_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5357,7 +5977,7 @@ func (x *Rollout) String() string {
 func (*Rollout) ProtoMessage() {}
 
 func (x *Rollout) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[55]
+	mi := &file_jaco_v1_log_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5370,7 +5990,7 @@ func (x *Rollout) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Rollout.ProtoReflect.Descriptor instead.
 func (*Rollout) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{55}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *Rollout) GetState() string {
@@ -5432,7 +6052,7 @@ type ServiceKey struct {
 
 func (x *ServiceKey) Reset() {
 	*x = ServiceKey{}
-	mi := &file_jaco_v1_log_proto_msgTypes[56]
+	mi := &file_jaco_v1_log_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5444,7 +6064,7 @@ func (x *ServiceKey) String() string {
 func (*ServiceKey) ProtoMessage() {}
 
 func (x *ServiceKey) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[56]
+	mi := &file_jaco_v1_log_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5457,7 +6077,7 @@ func (x *ServiceKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ServiceKey.ProtoReflect.Descriptor instead.
 func (*ServiceKey) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{56}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *ServiceKey) GetDeployment() string {
@@ -5492,7 +6112,7 @@ type DeploymentStatus struct {
 
 func (x *DeploymentStatus) Reset() {
 	*x = DeploymentStatus{}
-	mi := &file_jaco_v1_log_proto_msgTypes[57]
+	mi := &file_jaco_v1_log_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5504,7 +6124,7 @@ func (x *DeploymentStatus) String() string {
 func (*DeploymentStatus) ProtoMessage() {}
 
 func (x *DeploymentStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[57]
+	mi := &file_jaco_v1_log_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5517,7 +6137,7 @@ func (x *DeploymentStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeploymentStatus.ProtoReflect.Descriptor instead.
 func (*DeploymentStatus) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{57}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *DeploymentStatus) GetName() string {
@@ -5587,7 +6207,7 @@ type KeptService struct {
 
 func (x *KeptService) Reset() {
 	*x = KeptService{}
-	mi := &file_jaco_v1_log_proto_msgTypes[58]
+	mi := &file_jaco_v1_log_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5599,7 +6219,7 @@ func (x *KeptService) String() string {
 func (*KeptService) ProtoMessage() {}
 
 func (x *KeptService) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[58]
+	mi := &file_jaco_v1_log_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5612,7 +6232,7 @@ func (x *KeptService) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KeptService.ProtoReflect.Descriptor instead.
 func (*KeptService) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{58}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *KeptService) GetService() string {
@@ -5647,7 +6267,7 @@ type Expectation struct {
 
 func (x *Expectation) Reset() {
 	*x = Expectation{}
-	mi := &file_jaco_v1_log_proto_msgTypes[59]
+	mi := &file_jaco_v1_log_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5659,7 +6279,7 @@ func (x *Expectation) String() string {
 func (*Expectation) ProtoMessage() {}
 
 func (x *Expectation) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[59]
+	mi := &file_jaco_v1_log_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5672,7 +6292,7 @@ func (x *Expectation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Expectation.ProtoReflect.Descriptor instead.
 func (*Expectation) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{59}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *Expectation) GetKind() ExpectKind {
@@ -5716,7 +6336,7 @@ type ReplicaReport struct {
 
 func (x *ReplicaReport) Reset() {
 	*x = ReplicaReport{}
-	mi := &file_jaco_v1_log_proto_msgTypes[60]
+	mi := &file_jaco_v1_log_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5728,7 +6348,7 @@ func (x *ReplicaReport) String() string {
 func (*ReplicaReport) ProtoMessage() {}
 
 func (x *ReplicaReport) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[60]
+	mi := &file_jaco_v1_log_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5741,7 +6361,7 @@ func (x *ReplicaReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplicaReport.ProtoReflect.Descriptor instead.
 func (*ReplicaReport) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{60}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *ReplicaReport) GetId() string {
@@ -5836,7 +6456,7 @@ type Event struct {
 
 func (x *Event) Reset() {
 	*x = Event{}
-	mi := &file_jaco_v1_log_proto_msgTypes[61]
+	mi := &file_jaco_v1_log_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5848,7 +6468,7 @@ func (x *Event) String() string {
 func (*Event) ProtoMessage() {}
 
 func (x *Event) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[61]
+	mi := &file_jaco_v1_log_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5861,7 +6481,7 @@ func (x *Event) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Event.ProtoReflect.Descriptor instead.
 func (*Event) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{61}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *Event) GetType() string {
@@ -5925,7 +6545,7 @@ type SealedItem struct {
 
 func (x *SealedItem) Reset() {
 	*x = SealedItem{}
-	mi := &file_jaco_v1_log_proto_msgTypes[62]
+	mi := &file_jaco_v1_log_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5937,7 +6557,7 @@ func (x *SealedItem) String() string {
 func (*SealedItem) ProtoMessage() {}
 
 func (x *SealedItem) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[62]
+	mi := &file_jaco_v1_log_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5950,7 +6570,7 @@ func (x *SealedItem) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SealedItem.ProtoReflect.Descriptor instead.
 func (*SealedItem) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{62}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *SealedItem) GetName() string {
@@ -6000,7 +6620,7 @@ type CertificateValue struct {
 
 func (x *CertificateValue) Reset() {
 	*x = CertificateValue{}
-	mi := &file_jaco_v1_log_proto_msgTypes[63]
+	mi := &file_jaco_v1_log_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6012,7 +6632,7 @@ func (x *CertificateValue) String() string {
 func (*CertificateValue) ProtoMessage() {}
 
 func (x *CertificateValue) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[63]
+	mi := &file_jaco_v1_log_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6025,7 +6645,7 @@ func (x *CertificateValue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CertificateValue.ProtoReflect.Descriptor instead.
 func (*CertificateValue) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{63}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *CertificateValue) GetKey() string {
@@ -6108,7 +6728,7 @@ type CertificateNote struct {
 
 func (x *CertificateNote) Reset() {
 	*x = CertificateNote{}
-	mi := &file_jaco_v1_log_proto_msgTypes[64]
+	mi := &file_jaco_v1_log_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6120,7 +6740,7 @@ func (x *CertificateNote) String() string {
 func (*CertificateNote) ProtoMessage() {}
 
 func (x *CertificateNote) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[64]
+	mi := &file_jaco_v1_log_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6133,7 +6753,7 @@ func (x *CertificateNote) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CertificateNote.ProtoReflect.Descriptor instead.
 func (*CertificateNote) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{64}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *CertificateNote) GetIssuer() string {
@@ -6192,7 +6812,7 @@ type CertificateLock struct {
 
 func (x *CertificateLock) Reset() {
 	*x = CertificateLock{}
-	mi := &file_jaco_v1_log_proto_msgTypes[65]
+	mi := &file_jaco_v1_log_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6204,7 +6824,7 @@ func (x *CertificateLock) String() string {
 func (*CertificateLock) ProtoMessage() {}
 
 func (x *CertificateLock) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[65]
+	mi := &file_jaco_v1_log_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6217,7 +6837,7 @@ func (x *CertificateLock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CertificateLock.ProtoReflect.Descriptor instead.
 func (*CertificateLock) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{65}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *CertificateLock) GetName() string {
@@ -6274,7 +6894,7 @@ type CertificateWriter struct {
 
 func (x *CertificateWriter) Reset() {
 	*x = CertificateWriter{}
-	mi := &file_jaco_v1_log_proto_msgTypes[66]
+	mi := &file_jaco_v1_log_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6286,7 +6906,7 @@ func (x *CertificateWriter) String() string {
 func (*CertificateWriter) ProtoMessage() {}
 
 func (x *CertificateWriter) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[66]
+	mi := &file_jaco_v1_log_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6299,7 +6919,7 @@ func (x *CertificateWriter) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CertificateWriter.ProtoReflect.Descriptor instead.
 func (*CertificateWriter) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{66}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *CertificateWriter) GetNode() string {
@@ -6328,7 +6948,7 @@ type Inventory struct {
 
 func (x *Inventory) Reset() {
 	*x = Inventory{}
-	mi := &file_jaco_v1_log_proto_msgTypes[67]
+	mi := &file_jaco_v1_log_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6340,7 +6960,7 @@ func (x *Inventory) String() string {
 func (*Inventory) ProtoMessage() {}
 
 func (x *Inventory) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[67]
+	mi := &file_jaco_v1_log_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6353,7 +6973,7 @@ func (x *Inventory) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Inventory.ProtoReflect.Descriptor instead.
 func (*Inventory) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{67}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *Inventory) GetNode() string {
@@ -6390,7 +7010,7 @@ type SnapshotHead struct {
 
 func (x *SnapshotHead) Reset() {
 	*x = SnapshotHead{}
-	mi := &file_jaco_v1_log_proto_msgTypes[68]
+	mi := &file_jaco_v1_log_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6402,7 +7022,7 @@ func (x *SnapshotHead) String() string {
 func (*SnapshotHead) ProtoMessage() {}
 
 func (x *SnapshotHead) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[68]
+	mi := &file_jaco_v1_log_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6415,7 +7035,7 @@ func (x *SnapshotHead) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotHead.ProtoReflect.Descriptor instead.
 func (*SnapshotHead) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{68}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *SnapshotHead) GetIndex() uint64 {
@@ -6459,7 +7079,7 @@ type AuditSegment struct {
 
 func (x *AuditSegment) Reset() {
 	*x = AuditSegment{}
-	mi := &file_jaco_v1_log_proto_msgTypes[69]
+	mi := &file_jaco_v1_log_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6471,7 +7091,7 @@ func (x *AuditSegment) String() string {
 func (*AuditSegment) ProtoMessage() {}
 
 func (x *AuditSegment) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[69]
+	mi := &file_jaco_v1_log_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6484,7 +7104,7 @@ func (x *AuditSegment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuditSegment.ProtoReflect.Descriptor instead.
 func (*AuditSegment) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{69}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *AuditSegment) GetFirst() uint64 {
@@ -6519,7 +7139,7 @@ var File_jaco_v1_log_proto protoreflect.FileDescriptor
 
 const file_jaco_v1_log_proto_rawDesc = "" +
 	"\n" +
-	"\x11jaco/v1/log.proto\x12\ajaco.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"\x9d\r\n" +
+	"\x11jaco/v1/log.proto\x12\ajaco.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"\x9a\x0f\n" +
 	"\x05Entry\x12.\n" +
 	"\x04time\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\x12$\n" +
 	"\x05actor\x18\x02 \x01(\v2\x0e.jaco.v1.ActorR\x05actor\x129\n" +
@@ -6556,7 +7176,12 @@ const file_jaco_v1_log_proto_rawDesc = "" +
 	"\vreport_copy\x18% \x01(\v2\x13.jaco.v1.ReportCopyH\x00R\n" +
 	"reportCopy\x12?\n" +
 	"\x0ereport_fencing\x18& \x01(\v2\x16.jaco.v1.ReportFencingH\x00R\rreportFencing\x12O\n" +
-	"\x14report_backup_result\x18' \x01(\v2\x1b.jaco.v1.ReportBackupResultH\x00R\x12reportBackupResult\x12?\n" +
+	"\x14report_backup_result\x18' \x01(\v2\x1b.jaco.v1.ReportBackupResultH\x00R\x12reportBackupResult\x120\n" +
+	"\trotate_ca\x18( \x01(\v2\x11.jaco.v1.RotateCAH\x00R\brotateCa\x126\n" +
+	"\vreport_keys\x18) \x01(\v2\x13.jaco.v1.ReportKeysH\x00R\n" +
+	"reportKeys\x12<\n" +
+	"\rrotate_secret\x18* \x01(\v2\x15.jaco.v1.RotateSecretH\x00R\frotateSecret\x12S\n" +
+	"\x16report_backup_key_read\x18+ \x01(\v2\x1c.jaco.v1.ReportBackupKeyReadH\x00R\x13reportBackupKeyRead\x12?\n" +
 	"\x0eobject_digests\x18\x0f \x01(\v2\x16.jaco.v1.ObjectDigestsH\x00R\robjectDigests\x12N\n" +
 	"\x13certificate_digests\x18\x0e \x01(\v2\x1b.jaco.v1.CertificateDigestsH\x00R\x12certificateDigestsB\t\n" +
 	"\acommand\"/\n" +
@@ -6723,7 +7348,7 @@ const file_jaco_v1_log_proto_rawDesc = "" +
 	"\fStoredObject\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\fR\x02id\x12'\n" +
 	"\x04type\x18\x02 \x01(\x0e2\x13.jaco.v1.ObjectTypeR\x04type\x12\x12\n" +
-	"\x04data\x18\x03 \x01(\fR\x04data\"\xaa\x02\n" +
+	"\x04data\x18\x03 \x01(\fR\x04data\"\xd0\x02\n" +
 	"\x04Meta\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x0e\n" +
@@ -6735,13 +7360,60 @@ const file_jaco_v1_log_proto_rawDesc = "" +
 	"\fmodify_index\x18\b \x01(\x04R\vmodifyIndex\x12\x12\n" +
 	"\x04pool\x18\t \x01(\tR\x04pool\x12\x16\n" +
 	"\x06format\x18\n" +
-	" \x01(\rR\x06format\"g\n" +
+	" \x01(\rR\x06format\x12$\n" +
+	"\x04keys\x18\v \x01(\v2\x10.jaco.v1.KeyringR\x04keys\"\x80\x02\n" +
+	"\aKeyring\x12\x1d\n" +
+	"\x03cas\x18\x01 \x03(\v2\v.jaco.v1.CAR\x03cas\x12$\n" +
+	"\anext_ca\x18\x02 \x01(\v2\v.jaco.v1.CAR\x06nextCa\x12+\n" +
+	"\x11secret_generation\x18\x03 \x01(\rR\x10secretGeneration\x12*\n" +
+	"\x11old_secrets_valid\x18\x04 \x01(\bR\x0foldSecretsValid\x12+\n" +
+	"\x05stale\x18\x05 \x01(\v2\x15.jaco.v1.StaleSecretsR\x05stale\x12*\n" +
+	"\x11backup_key_unread\x18\x06 \x01(\bR\x0fbackupKeyUnread\"h\n" +
+	"\x02CA\x12\x1e\n" +
+	"\n" +
+	"generation\x18\x01 \x01(\rR\n" +
+	"generation\x12 \n" +
+	"\vcertificate\x18\x02 \x01(\fR\vcertificate\x12 \n" +
+	"\vendorsement\x18\x03 \x01(\fR\vendorsement\"p\n" +
+	"\fStaleSecrets\x12(\n" +
+	"\x05files\x18\x01 \x03(\v2\x12.jaco.v1.StaleFileR\x05files\x12\x14\n" +
+	"\x05count\x18\x02 \x01(\x03R\x05count\x12 \n" +
+	"\vdeployments\x18\x03 \x03(\tR\vdeployments\"z\n" +
+	"\tStaleFile\x12\x12\n" +
+	"\x04path\x18\x01 \x01(\tR\x04path\x12\x14\n" +
+	"\x05field\x18\x02 \x01(\tR\x05field\x12\x1c\n" +
+	"\trecipient\x18\x03 \x01(\tR\trecipient\x12%\n" +
+	"\x0eold_recipients\x18\x04 \x03(\tR\roldRecipients\"b\n" +
+	"\bRotateCA\x12\x12\n" +
+	"\x04step\x18\x01 \x01(\tR\x04step\x12\x1b\n" +
+	"\x02ca\x18\x02 \x01(\v2\v.jaco.v1.CAR\x02ca\x12%\n" +
+	"\x03key\x18\x03 \x01(\v2\x13.jaco.v1.SealedItemR\x03key\"\x9a\x01\n" +
+	"\n" +
+	"ReportKeys\x12\x12\n" +
+	"\x04node\x18\x01 \x01(\tR\x04node\x12\x1e\n" +
+	"\n" +
+	"generation\x18\x02 \x01(\rR\n" +
+	"generation\x12\x14\n" +
+	"\x05stage\x18\x03 \x01(\tR\x05stage\x12'\n" +
+	"\x0fcertificate_key\x18\x04 \x01(\fR\x0ecertificateKey\x12\x19\n" +
+	"\bseal_key\x18\x05 \x01(\tR\asealKey\"\x9a\x01\n" +
+	"\fRotateSecret\x12\x12\n" +
+	"\x04step\x18\x01 \x01(\tR\x04step\x12\x1e\n" +
+	"\n" +
+	"generation\x18\x02 \x01(\rR\n" +
+	"generation\x12+\n" +
+	"\x05stale\x18\x03 \x01(\v2\x15.jaco.v1.StaleSecretsR\x05stale\x12)\n" +
+	"\x05items\x18\x04 \x03(\v2\x13.jaco.v1.SealedItemR\x05items\"5\n" +
+	"\x13ReportBackupKeyRead\x12\x1e\n" +
+	"\n" +
+	"generation\x18\x01 \x01(\rR\n" +
+	"generation\"g\n" +
 	"\x04Repo\x12\x10\n" +
 	"\x03url\x18\x01 \x01(\tR\x03url\x12\x16\n" +
 	"\x06branch\x18\x02 \x01(\tR\x06branch\x12\x14\n" +
 	"\x05owner\x18\x03 \x01(\tR\x05owner\x12\x1f\n" +
 	"\vknown_hosts\x18\x04 \x01(\fR\n" +
-	"knownHosts\"\xe8\x02\n" +
+	"knownHosts\"\xa0\x03\n" +
 	"\x04Node\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
 	"\aaddress\x18\x02 \x01(\tR\aaddress\x12'\n" +
@@ -6755,7 +7427,9 @@ const file_jaco_v1_log_proto_rawDesc = "" +
 	" \x01(\x03R\x06memory\x12!\n" +
 	"\fcreate_index\x18\v \x01(\x04R\vcreateIndex\x12!\n" +
 	"\fmodify_index\x18\f \x01(\x04R\vmodifyIndex\x120\n" +
-	"\x05since\x18\r \x01(\v2\x1a.google.protobuf.TimestampR\x05sinceJ\x04\b\x05\x10\x06\"\xeb\x01\n" +
+	"\x05since\x18\r \x01(\v2\x1a.google.protobuf.TimestampR\x05since\x12\x1b\n" +
+	"\tkey_stage\x18\x0e \x01(\tR\bkeyStage\x12\x19\n" +
+	"\bnext_key\x18\x0f \x01(\fR\anextKeyJ\x04\b\x05\x10\x06\"\xeb\x01\n" +
 	"\bMeshNode\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x1d\n" +
 	"\n" +
@@ -7162,7 +7836,7 @@ func file_jaco_v1_log_proto_rawDescGZIP() []byte {
 }
 
 var file_jaco_v1_log_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_jaco_v1_log_proto_msgTypes = make([]protoimpl.MessageInfo, 70)
+var file_jaco_v1_log_proto_msgTypes = make([]protoimpl.MessageInfo, 78)
 var file_jaco_v1_log_proto_goTypes = []any{
 	(ObjectType)(0),               // 0: jaco.v1.ObjectType
 	(Phase)(0),                    // 1: jaco.v1.Phase
@@ -7201,46 +7875,54 @@ var file_jaco_v1_log_proto_goTypes = []any{
 	(*ObjectDigest)(nil),          // 34: jaco.v1.ObjectDigest
 	(*StoredObject)(nil),          // 35: jaco.v1.StoredObject
 	(*Meta)(nil),                  // 36: jaco.v1.Meta
-	(*Repo)(nil),                  // 37: jaco.v1.Repo
-	(*Node)(nil),                  // 38: jaco.v1.Node
-	(*MeshNode)(nil),              // 39: jaco.v1.MeshNode
-	(*Slice)(nil),                 // 40: jaco.v1.Slice
-	(*Volume)(nil),                // 41: jaco.v1.Volume
-	(*Token)(nil),                 // 42: jaco.v1.Token
-	(*Claim)(nil),                 // 43: jaco.v1.Claim
-	(*Pending)(nil),               // 44: jaco.v1.Pending
-	(*Refusal)(nil),               // 45: jaco.v1.Refusal
-	(*Sync)(nil),                  // 46: jaco.v1.Sync
-	(*Replica)(nil),               // 47: jaco.v1.Replica
-	(*Restarts)(nil),              // 48: jaco.v1.Restarts
-	(*RunRequest)(nil),            // 49: jaco.v1.RunRequest
-	(*ReportBackupResult)(nil),    // 50: jaco.v1.ReportBackupResult
-	(*BackupResult)(nil),          // 51: jaco.v1.BackupResult
-	(*ReportBackup)(nil),          // 52: jaco.v1.ReportBackup
-	(*Backup)(nil),                // 53: jaco.v1.Backup
-	(*BackupWarning)(nil),         // 54: jaco.v1.BackupWarning
-	(*BackupEntry)(nil),           // 55: jaco.v1.BackupEntry
-	(*Service)(nil),               // 56: jaco.v1.Service
-	(*DataBranch)(nil),            // 57: jaco.v1.DataBranch
-	(*Rollout)(nil),               // 58: jaco.v1.Rollout
-	(*ServiceKey)(nil),            // 59: jaco.v1.ServiceKey
-	(*DeploymentStatus)(nil),      // 60: jaco.v1.DeploymentStatus
-	(*KeptService)(nil),           // 61: jaco.v1.KeptService
-	(*Expectation)(nil),           // 62: jaco.v1.Expectation
-	(*ReplicaReport)(nil),         // 63: jaco.v1.ReplicaReport
-	(*Event)(nil),                 // 64: jaco.v1.Event
-	(*SealedItem)(nil),            // 65: jaco.v1.SealedItem
-	(*CertificateValue)(nil),      // 66: jaco.v1.CertificateValue
-	(*CertificateNote)(nil),       // 67: jaco.v1.CertificateNote
-	(*CertificateLock)(nil),       // 68: jaco.v1.CertificateLock
-	(*CertificateWriter)(nil),     // 69: jaco.v1.CertificateWriter
-	(*Inventory)(nil),             // 70: jaco.v1.Inventory
-	(*SnapshotHead)(nil),          // 71: jaco.v1.SnapshotHead
-	(*AuditSegment)(nil),          // 72: jaco.v1.AuditSegment
-	(*timestamppb.Timestamp)(nil), // 73: google.protobuf.Timestamp
+	(*Keyring)(nil),               // 37: jaco.v1.Keyring
+	(*CA)(nil),                    // 38: jaco.v1.CA
+	(*StaleSecrets)(nil),          // 39: jaco.v1.StaleSecrets
+	(*StaleFile)(nil),             // 40: jaco.v1.StaleFile
+	(*RotateCA)(nil),              // 41: jaco.v1.RotateCA
+	(*ReportKeys)(nil),            // 42: jaco.v1.ReportKeys
+	(*RotateSecret)(nil),          // 43: jaco.v1.RotateSecret
+	(*ReportBackupKeyRead)(nil),   // 44: jaco.v1.ReportBackupKeyRead
+	(*Repo)(nil),                  // 45: jaco.v1.Repo
+	(*Node)(nil),                  // 46: jaco.v1.Node
+	(*MeshNode)(nil),              // 47: jaco.v1.MeshNode
+	(*Slice)(nil),                 // 48: jaco.v1.Slice
+	(*Volume)(nil),                // 49: jaco.v1.Volume
+	(*Token)(nil),                 // 50: jaco.v1.Token
+	(*Claim)(nil),                 // 51: jaco.v1.Claim
+	(*Pending)(nil),               // 52: jaco.v1.Pending
+	(*Refusal)(nil),               // 53: jaco.v1.Refusal
+	(*Sync)(nil),                  // 54: jaco.v1.Sync
+	(*Replica)(nil),               // 55: jaco.v1.Replica
+	(*Restarts)(nil),              // 56: jaco.v1.Restarts
+	(*RunRequest)(nil),            // 57: jaco.v1.RunRequest
+	(*ReportBackupResult)(nil),    // 58: jaco.v1.ReportBackupResult
+	(*BackupResult)(nil),          // 59: jaco.v1.BackupResult
+	(*ReportBackup)(nil),          // 60: jaco.v1.ReportBackup
+	(*Backup)(nil),                // 61: jaco.v1.Backup
+	(*BackupWarning)(nil),         // 62: jaco.v1.BackupWarning
+	(*BackupEntry)(nil),           // 63: jaco.v1.BackupEntry
+	(*Service)(nil),               // 64: jaco.v1.Service
+	(*DataBranch)(nil),            // 65: jaco.v1.DataBranch
+	(*Rollout)(nil),               // 66: jaco.v1.Rollout
+	(*ServiceKey)(nil),            // 67: jaco.v1.ServiceKey
+	(*DeploymentStatus)(nil),      // 68: jaco.v1.DeploymentStatus
+	(*KeptService)(nil),           // 69: jaco.v1.KeptService
+	(*Expectation)(nil),           // 70: jaco.v1.Expectation
+	(*ReplicaReport)(nil),         // 71: jaco.v1.ReplicaReport
+	(*Event)(nil),                 // 72: jaco.v1.Event
+	(*SealedItem)(nil),            // 73: jaco.v1.SealedItem
+	(*CertificateValue)(nil),      // 74: jaco.v1.CertificateValue
+	(*CertificateNote)(nil),       // 75: jaco.v1.CertificateNote
+	(*CertificateLock)(nil),       // 76: jaco.v1.CertificateLock
+	(*CertificateWriter)(nil),     // 77: jaco.v1.CertificateWriter
+	(*Inventory)(nil),             // 78: jaco.v1.Inventory
+	(*SnapshotHead)(nil),          // 79: jaco.v1.SnapshotHead
+	(*AuditSegment)(nil),          // 80: jaco.v1.AuditSegment
+	(*timestamppb.Timestamp)(nil), // 81: google.protobuf.Timestamp
 }
 var file_jaco_v1_log_proto_depIdxs = []int32{
-	73,  // 0: jaco.v1.Entry.time:type_name -> google.protobuf.Timestamp
+	81,  // 0: jaco.v1.Entry.time:type_name -> google.protobuf.Timestamp
 	4,   // 1: jaco.v1.Entry.actor:type_name -> jaco.v1.Actor
 	5,   // 2: jaco.v1.Entry.init_cluster:type_name -> jaco.v1.InitCluster
 	6,   // 3: jaco.v1.Entry.update_node:type_name -> jaco.v1.UpdateNode
@@ -7262,109 +7944,122 @@ var file_jaco_v1_log_proto_depIdxs = []int32{
 	13,  // 19: jaco.v1.Entry.report_volumes:type_name -> jaco.v1.ReportVolumes
 	11,  // 20: jaco.v1.Entry.move_repo:type_name -> jaco.v1.MoveRepo
 	12,  // 21: jaco.v1.Entry.request_run:type_name -> jaco.v1.RequestRun
-	52,  // 22: jaco.v1.Entry.report_backup:type_name -> jaco.v1.ReportBackup
+	60,  // 22: jaco.v1.Entry.report_backup:type_name -> jaco.v1.ReportBackup
 	15,  // 23: jaco.v1.Entry.report_copy:type_name -> jaco.v1.ReportCopy
 	16,  // 24: jaco.v1.Entry.report_fencing:type_name -> jaco.v1.ReportFencing
-	50,  // 25: jaco.v1.Entry.report_backup_result:type_name -> jaco.v1.ReportBackupResult
-	33,  // 26: jaco.v1.Entry.object_digests:type_name -> jaco.v1.ObjectDigests
-	21,  // 27: jaco.v1.Entry.certificate_digests:type_name -> jaco.v1.CertificateDigests
-	36,  // 28: jaco.v1.InitCluster.meta:type_name -> jaco.v1.Meta
-	38,  // 29: jaco.v1.InitCluster.node:type_name -> jaco.v1.Node
-	38,  // 30: jaco.v1.UpdateNode.node:type_name -> jaco.v1.Node
-	42,  // 31: jaco.v1.PutToken.token:type_name -> jaco.v1.Token
-	38,  // 32: jaco.v1.AdmitNode.node:type_name -> jaco.v1.Node
-	65,  // 33: jaco.v1.MoveRepo.credential:type_name -> jaco.v1.SealedItem
-	49,  // 34: jaco.v1.RequestRun.request:type_name -> jaco.v1.RunRequest
-	14,  // 35: jaco.v1.ReportVolumes.volumes:type_name -> jaco.v1.VolumeReport
-	73,  // 36: jaco.v1.VolumeReport.restored:type_name -> google.protobuf.Timestamp
-	73,  // 37: jaco.v1.VolumeReport.as_of:type_name -> google.protobuf.Timestamp
-	20,  // 38: jaco.v1.WriteCertificates.fences:type_name -> jaco.v1.CertificateFence
-	66,  // 39: jaco.v1.WriteCertificates.put:type_name -> jaco.v1.CertificateValue
-	20,  // 40: jaco.v1.LockCertificates.renew:type_name -> jaco.v1.CertificateFence
-	20,  // 41: jaco.v1.LockCertificates.release:type_name -> jaco.v1.CertificateFence
-	20,  // 42: jaco.v1.CertificateDigests.fences:type_name -> jaco.v1.CertificateFence
-	22,  // 43: jaco.v1.CertificateDigests.put:type_name -> jaco.v1.CertificateDigest
-	67,  // 44: jaco.v1.CertificateDigest.note:type_name -> jaco.v1.CertificateNote
-	35,  // 45: jaco.v1.PutObjects.objects:type_name -> jaco.v1.StoredObject
-	43,  // 46: jaco.v1.AdvanceRevision.claim:type_name -> jaco.v1.Claim
-	45,  // 47: jaco.v1.RecordRefusal.refusal:type_name -> jaco.v1.Refusal
-	44,  // 48: jaco.v1.SetSync.awaits:type_name -> jaco.v1.Pending
-	62,  // 49: jaco.v1.ApplyPlan.expect:type_name -> jaco.v1.Expectation
-	47,  // 50: jaco.v1.ApplyPlan.create:type_name -> jaco.v1.Replica
-	56,  // 51: jaco.v1.ApplyPlan.services:type_name -> jaco.v1.Service
-	59,  // 52: jaco.v1.ApplyPlan.drop_service:type_name -> jaco.v1.ServiceKey
-	60,  // 53: jaco.v1.ApplyPlan.deployments:type_name -> jaco.v1.DeploymentStatus
-	28,  // 54: jaco.v1.ApplyPlan.blocks:type_name -> jaco.v1.NodeBlock
-	40,  // 55: jaco.v1.ApplyPlan.slices:type_name -> jaco.v1.Slice
-	29,  // 56: jaco.v1.ApplyPlan.drop_slices:type_name -> jaco.v1.SliceKey
-	41,  // 57: jaco.v1.ApplyPlan.volumes:type_name -> jaco.v1.Volume
-	63,  // 58: jaco.v1.ReportReplicas.reports:type_name -> jaco.v1.ReplicaReport
-	64,  // 59: jaco.v1.RecordEvents.events:type_name -> jaco.v1.Event
-	65,  // 60: jaco.v1.PutSealed.items:type_name -> jaco.v1.SealedItem
-	34,  // 61: jaco.v1.ObjectDigests.objects:type_name -> jaco.v1.ObjectDigest
-	0,   // 62: jaco.v1.ObjectDigest.type:type_name -> jaco.v1.ObjectType
-	0,   // 63: jaco.v1.StoredObject.type:type_name -> jaco.v1.ObjectType
-	37,  // 64: jaco.v1.Meta.repo:type_name -> jaco.v1.Repo
-	73,  // 65: jaco.v1.Meta.initialized_at:type_name -> google.protobuf.Timestamp
-	73,  // 66: jaco.v1.Node.since:type_name -> google.protobuf.Timestamp
-	73,  // 67: jaco.v1.Volume.since:type_name -> google.protobuf.Timestamp
-	73,  // 68: jaco.v1.Volume.used_at:type_name -> google.protobuf.Timestamp
-	73,  // 69: jaco.v1.Volume.created_at:type_name -> google.protobuf.Timestamp
-	73,  // 70: jaco.v1.Volume.stepped_at:type_name -> google.protobuf.Timestamp
-	73,  // 71: jaco.v1.Volume.restored:type_name -> google.protobuf.Timestamp
-	73,  // 72: jaco.v1.Volume.as_of:type_name -> google.protobuf.Timestamp
-	73,  // 73: jaco.v1.Token.expires_at:type_name -> google.protobuf.Timestamp
-	73,  // 74: jaco.v1.Claim.time:type_name -> google.protobuf.Timestamp
-	73,  // 75: jaco.v1.Refusal.time:type_name -> google.protobuf.Timestamp
-	73,  // 76: jaco.v1.Sync.since:type_name -> google.protobuf.Timestamp
-	44,  // 77: jaco.v1.Sync.awaits:type_name -> jaco.v1.Pending
-	73,  // 78: jaco.v1.Replica.created_at:type_name -> google.protobuf.Timestamp
-	1,   // 79: jaco.v1.Replica.phase:type_name -> jaco.v1.Phase
-	73,  // 80: jaco.v1.Replica.started_at:type_name -> google.protobuf.Timestamp
-	73,  // 81: jaco.v1.Replica.healthy_at:type_name -> google.protobuf.Timestamp
-	73,  // 82: jaco.v1.Replica.finished_at:type_name -> google.protobuf.Timestamp
-	73,  // 83: jaco.v1.Replica.due:type_name -> google.protobuf.Timestamp
-	48,  // 84: jaco.v1.Replica.restarts:type_name -> jaco.v1.Restarts
-	73,  // 85: jaco.v1.Restarts.since:type_name -> google.protobuf.Timestamp
-	73,  // 86: jaco.v1.RunRequest.signed_at:type_name -> google.protobuf.Timestamp
-	73,  // 87: jaco.v1.RunRequest.created_at:type_name -> google.protobuf.Timestamp
-	51,  // 88: jaco.v1.ReportBackupResult.result:type_name -> jaco.v1.BackupResult
-	73,  // 89: jaco.v1.BackupResult.saved:type_name -> google.protobuf.Timestamp
-	73,  // 90: jaco.v1.BackupResult.keep_until:type_name -> google.protobuf.Timestamp
-	53,  // 91: jaco.v1.ReportBackup.backup:type_name -> jaco.v1.Backup
-	73,  // 92: jaco.v1.Backup.began:type_name -> google.protobuf.Timestamp
-	73,  // 93: jaco.v1.Backup.ended:type_name -> google.protobuf.Timestamp
-	73,  // 94: jaco.v1.Backup.saved:type_name -> google.protobuf.Timestamp
-	73,  // 95: jaco.v1.Backup.proved:type_name -> google.protobuf.Timestamp
-	73,  // 96: jaco.v1.Backup.kept:type_name -> google.protobuf.Timestamp
-	55,  // 97: jaco.v1.Backup.entries:type_name -> jaco.v1.BackupEntry
-	54,  // 98: jaco.v1.Backup.warnings:type_name -> jaco.v1.BackupWarning
-	73,  // 99: jaco.v1.BackupWarning.baseline:type_name -> google.protobuf.Timestamp
-	73,  // 100: jaco.v1.BackupEntry.at:type_name -> google.protobuf.Timestamp
-	73,  // 101: jaco.v1.BackupEntry.keep_until:type_name -> google.protobuf.Timestamp
-	58,  // 102: jaco.v1.Service.rollout:type_name -> jaco.v1.Rollout
-	73,  // 103: jaco.v1.Service.decided:type_name -> google.protobuf.Timestamp
-	57,  // 104: jaco.v1.Service.gate_data:type_name -> jaco.v1.DataBranch
-	73,  // 105: jaco.v1.Rollout.started_at:type_name -> google.protobuf.Timestamp
-	73,  // 106: jaco.v1.Rollout.step_at:type_name -> google.protobuf.Timestamp
-	73,  // 107: jaco.v1.DeploymentStatus.converged_at:type_name -> google.protobuf.Timestamp
-	61,  // 108: jaco.v1.DeploymentStatus.kept:type_name -> jaco.v1.KeptService
-	2,   // 109: jaco.v1.Expectation.kind:type_name -> jaco.v1.ExpectKind
-	1,   // 110: jaco.v1.ReplicaReport.phase:type_name -> jaco.v1.Phase
-	73,  // 111: jaco.v1.ReplicaReport.started_at:type_name -> google.protobuf.Timestamp
-	73,  // 112: jaco.v1.CertificateValue.modified:type_name -> google.protobuf.Timestamp
-	67,  // 113: jaco.v1.CertificateValue.note:type_name -> jaco.v1.CertificateNote
-	73,  // 114: jaco.v1.CertificateNote.not_before:type_name -> google.protobuf.Timestamp
-	73,  // 115: jaco.v1.CertificateNote.not_after:type_name -> google.protobuf.Timestamp
-	73,  // 116: jaco.v1.CertificateNote.next:type_name -> google.protobuf.Timestamp
-	73,  // 117: jaco.v1.CertificateLock.expires_at:type_name -> google.protobuf.Timestamp
-	73,  // 118: jaco.v1.Inventory.at:type_name -> google.protobuf.Timestamp
-	73,  // 119: jaco.v1.SnapshotHead.time:type_name -> google.protobuf.Timestamp
-	120, // [120:120] is the sub-list for method output_type
-	120, // [120:120] is the sub-list for method input_type
-	120, // [120:120] is the sub-list for extension type_name
-	120, // [120:120] is the sub-list for extension extendee
-	0,   // [0:120] is the sub-list for field type_name
+	58,  // 25: jaco.v1.Entry.report_backup_result:type_name -> jaco.v1.ReportBackupResult
+	41,  // 26: jaco.v1.Entry.rotate_ca:type_name -> jaco.v1.RotateCA
+	42,  // 27: jaco.v1.Entry.report_keys:type_name -> jaco.v1.ReportKeys
+	43,  // 28: jaco.v1.Entry.rotate_secret:type_name -> jaco.v1.RotateSecret
+	44,  // 29: jaco.v1.Entry.report_backup_key_read:type_name -> jaco.v1.ReportBackupKeyRead
+	33,  // 30: jaco.v1.Entry.object_digests:type_name -> jaco.v1.ObjectDigests
+	21,  // 31: jaco.v1.Entry.certificate_digests:type_name -> jaco.v1.CertificateDigests
+	36,  // 32: jaco.v1.InitCluster.meta:type_name -> jaco.v1.Meta
+	46,  // 33: jaco.v1.InitCluster.node:type_name -> jaco.v1.Node
+	46,  // 34: jaco.v1.UpdateNode.node:type_name -> jaco.v1.Node
+	50,  // 35: jaco.v1.PutToken.token:type_name -> jaco.v1.Token
+	46,  // 36: jaco.v1.AdmitNode.node:type_name -> jaco.v1.Node
+	73,  // 37: jaco.v1.MoveRepo.credential:type_name -> jaco.v1.SealedItem
+	57,  // 38: jaco.v1.RequestRun.request:type_name -> jaco.v1.RunRequest
+	14,  // 39: jaco.v1.ReportVolumes.volumes:type_name -> jaco.v1.VolumeReport
+	81,  // 40: jaco.v1.VolumeReport.restored:type_name -> google.protobuf.Timestamp
+	81,  // 41: jaco.v1.VolumeReport.as_of:type_name -> google.protobuf.Timestamp
+	20,  // 42: jaco.v1.WriteCertificates.fences:type_name -> jaco.v1.CertificateFence
+	74,  // 43: jaco.v1.WriteCertificates.put:type_name -> jaco.v1.CertificateValue
+	20,  // 44: jaco.v1.LockCertificates.renew:type_name -> jaco.v1.CertificateFence
+	20,  // 45: jaco.v1.LockCertificates.release:type_name -> jaco.v1.CertificateFence
+	20,  // 46: jaco.v1.CertificateDigests.fences:type_name -> jaco.v1.CertificateFence
+	22,  // 47: jaco.v1.CertificateDigests.put:type_name -> jaco.v1.CertificateDigest
+	75,  // 48: jaco.v1.CertificateDigest.note:type_name -> jaco.v1.CertificateNote
+	35,  // 49: jaco.v1.PutObjects.objects:type_name -> jaco.v1.StoredObject
+	51,  // 50: jaco.v1.AdvanceRevision.claim:type_name -> jaco.v1.Claim
+	53,  // 51: jaco.v1.RecordRefusal.refusal:type_name -> jaco.v1.Refusal
+	52,  // 52: jaco.v1.SetSync.awaits:type_name -> jaco.v1.Pending
+	70,  // 53: jaco.v1.ApplyPlan.expect:type_name -> jaco.v1.Expectation
+	55,  // 54: jaco.v1.ApplyPlan.create:type_name -> jaco.v1.Replica
+	64,  // 55: jaco.v1.ApplyPlan.services:type_name -> jaco.v1.Service
+	67,  // 56: jaco.v1.ApplyPlan.drop_service:type_name -> jaco.v1.ServiceKey
+	68,  // 57: jaco.v1.ApplyPlan.deployments:type_name -> jaco.v1.DeploymentStatus
+	28,  // 58: jaco.v1.ApplyPlan.blocks:type_name -> jaco.v1.NodeBlock
+	48,  // 59: jaco.v1.ApplyPlan.slices:type_name -> jaco.v1.Slice
+	29,  // 60: jaco.v1.ApplyPlan.drop_slices:type_name -> jaco.v1.SliceKey
+	49,  // 61: jaco.v1.ApplyPlan.volumes:type_name -> jaco.v1.Volume
+	71,  // 62: jaco.v1.ReportReplicas.reports:type_name -> jaco.v1.ReplicaReport
+	72,  // 63: jaco.v1.RecordEvents.events:type_name -> jaco.v1.Event
+	73,  // 64: jaco.v1.PutSealed.items:type_name -> jaco.v1.SealedItem
+	34,  // 65: jaco.v1.ObjectDigests.objects:type_name -> jaco.v1.ObjectDigest
+	0,   // 66: jaco.v1.ObjectDigest.type:type_name -> jaco.v1.ObjectType
+	0,   // 67: jaco.v1.StoredObject.type:type_name -> jaco.v1.ObjectType
+	45,  // 68: jaco.v1.Meta.repo:type_name -> jaco.v1.Repo
+	81,  // 69: jaco.v1.Meta.initialized_at:type_name -> google.protobuf.Timestamp
+	37,  // 70: jaco.v1.Meta.keys:type_name -> jaco.v1.Keyring
+	38,  // 71: jaco.v1.Keyring.cas:type_name -> jaco.v1.CA
+	38,  // 72: jaco.v1.Keyring.next_ca:type_name -> jaco.v1.CA
+	39,  // 73: jaco.v1.Keyring.stale:type_name -> jaco.v1.StaleSecrets
+	40,  // 74: jaco.v1.StaleSecrets.files:type_name -> jaco.v1.StaleFile
+	38,  // 75: jaco.v1.RotateCA.ca:type_name -> jaco.v1.CA
+	73,  // 76: jaco.v1.RotateCA.key:type_name -> jaco.v1.SealedItem
+	39,  // 77: jaco.v1.RotateSecret.stale:type_name -> jaco.v1.StaleSecrets
+	73,  // 78: jaco.v1.RotateSecret.items:type_name -> jaco.v1.SealedItem
+	81,  // 79: jaco.v1.Node.since:type_name -> google.protobuf.Timestamp
+	81,  // 80: jaco.v1.Volume.since:type_name -> google.protobuf.Timestamp
+	81,  // 81: jaco.v1.Volume.used_at:type_name -> google.protobuf.Timestamp
+	81,  // 82: jaco.v1.Volume.created_at:type_name -> google.protobuf.Timestamp
+	81,  // 83: jaco.v1.Volume.stepped_at:type_name -> google.protobuf.Timestamp
+	81,  // 84: jaco.v1.Volume.restored:type_name -> google.protobuf.Timestamp
+	81,  // 85: jaco.v1.Volume.as_of:type_name -> google.protobuf.Timestamp
+	81,  // 86: jaco.v1.Token.expires_at:type_name -> google.protobuf.Timestamp
+	81,  // 87: jaco.v1.Claim.time:type_name -> google.protobuf.Timestamp
+	81,  // 88: jaco.v1.Refusal.time:type_name -> google.protobuf.Timestamp
+	81,  // 89: jaco.v1.Sync.since:type_name -> google.protobuf.Timestamp
+	52,  // 90: jaco.v1.Sync.awaits:type_name -> jaco.v1.Pending
+	81,  // 91: jaco.v1.Replica.created_at:type_name -> google.protobuf.Timestamp
+	1,   // 92: jaco.v1.Replica.phase:type_name -> jaco.v1.Phase
+	81,  // 93: jaco.v1.Replica.started_at:type_name -> google.protobuf.Timestamp
+	81,  // 94: jaco.v1.Replica.healthy_at:type_name -> google.protobuf.Timestamp
+	81,  // 95: jaco.v1.Replica.finished_at:type_name -> google.protobuf.Timestamp
+	81,  // 96: jaco.v1.Replica.due:type_name -> google.protobuf.Timestamp
+	56,  // 97: jaco.v1.Replica.restarts:type_name -> jaco.v1.Restarts
+	81,  // 98: jaco.v1.Restarts.since:type_name -> google.protobuf.Timestamp
+	81,  // 99: jaco.v1.RunRequest.signed_at:type_name -> google.protobuf.Timestamp
+	81,  // 100: jaco.v1.RunRequest.created_at:type_name -> google.protobuf.Timestamp
+	59,  // 101: jaco.v1.ReportBackupResult.result:type_name -> jaco.v1.BackupResult
+	81,  // 102: jaco.v1.BackupResult.saved:type_name -> google.protobuf.Timestamp
+	81,  // 103: jaco.v1.BackupResult.keep_until:type_name -> google.protobuf.Timestamp
+	61,  // 104: jaco.v1.ReportBackup.backup:type_name -> jaco.v1.Backup
+	81,  // 105: jaco.v1.Backup.began:type_name -> google.protobuf.Timestamp
+	81,  // 106: jaco.v1.Backup.ended:type_name -> google.protobuf.Timestamp
+	81,  // 107: jaco.v1.Backup.saved:type_name -> google.protobuf.Timestamp
+	81,  // 108: jaco.v1.Backup.proved:type_name -> google.protobuf.Timestamp
+	81,  // 109: jaco.v1.Backup.kept:type_name -> google.protobuf.Timestamp
+	63,  // 110: jaco.v1.Backup.entries:type_name -> jaco.v1.BackupEntry
+	62,  // 111: jaco.v1.Backup.warnings:type_name -> jaco.v1.BackupWarning
+	81,  // 112: jaco.v1.BackupWarning.baseline:type_name -> google.protobuf.Timestamp
+	81,  // 113: jaco.v1.BackupEntry.at:type_name -> google.protobuf.Timestamp
+	81,  // 114: jaco.v1.BackupEntry.keep_until:type_name -> google.protobuf.Timestamp
+	66,  // 115: jaco.v1.Service.rollout:type_name -> jaco.v1.Rollout
+	81,  // 116: jaco.v1.Service.decided:type_name -> google.protobuf.Timestamp
+	65,  // 117: jaco.v1.Service.gate_data:type_name -> jaco.v1.DataBranch
+	81,  // 118: jaco.v1.Rollout.started_at:type_name -> google.protobuf.Timestamp
+	81,  // 119: jaco.v1.Rollout.step_at:type_name -> google.protobuf.Timestamp
+	81,  // 120: jaco.v1.DeploymentStatus.converged_at:type_name -> google.protobuf.Timestamp
+	69,  // 121: jaco.v1.DeploymentStatus.kept:type_name -> jaco.v1.KeptService
+	2,   // 122: jaco.v1.Expectation.kind:type_name -> jaco.v1.ExpectKind
+	1,   // 123: jaco.v1.ReplicaReport.phase:type_name -> jaco.v1.Phase
+	81,  // 124: jaco.v1.ReplicaReport.started_at:type_name -> google.protobuf.Timestamp
+	81,  // 125: jaco.v1.CertificateValue.modified:type_name -> google.protobuf.Timestamp
+	75,  // 126: jaco.v1.CertificateValue.note:type_name -> jaco.v1.CertificateNote
+	81,  // 127: jaco.v1.CertificateNote.not_before:type_name -> google.protobuf.Timestamp
+	81,  // 128: jaco.v1.CertificateNote.not_after:type_name -> google.protobuf.Timestamp
+	81,  // 129: jaco.v1.CertificateNote.next:type_name -> google.protobuf.Timestamp
+	81,  // 130: jaco.v1.CertificateLock.expires_at:type_name -> google.protobuf.Timestamp
+	81,  // 131: jaco.v1.Inventory.at:type_name -> google.protobuf.Timestamp
+	81,  // 132: jaco.v1.SnapshotHead.time:type_name -> google.protobuf.Timestamp
+	133, // [133:133] is the sub-list for method output_type
+	133, // [133:133] is the sub-list for method input_type
+	133, // [133:133] is the sub-list for extension type_name
+	133, // [133:133] is the sub-list for extension extendee
+	0,   // [0:133] is the sub-list for field type_name
 }
 
 func init() { file_jaco_v1_log_proto_init() }
@@ -7397,6 +8092,10 @@ func file_jaco_v1_log_proto_init() {
 		(*Entry_ReportCopy)(nil),
 		(*Entry_ReportFencing)(nil),
 		(*Entry_ReportBackupResult)(nil),
+		(*Entry_RotateCa)(nil),
+		(*Entry_ReportKeys)(nil),
+		(*Entry_RotateSecret)(nil),
+		(*Entry_ReportBackupKeyRead)(nil),
 		(*Entry_ObjectDigests)(nil),
 		(*Entry_CertificateDigests)(nil),
 	}
@@ -7406,7 +8105,7 @@ func file_jaco_v1_log_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_jaco_v1_log_proto_rawDesc), len(file_jaco_v1_log_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   70,
+			NumMessages:   78,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

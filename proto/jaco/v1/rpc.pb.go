@@ -1643,8 +1643,10 @@ func (x *UnitKeyRequest) GetUnit() string {
 
 type UnitKeyResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// An age identity: a secret.
-	Identity      string `protobuf:"bytes,1,opt,name=identity,proto3" json:"identity,omitempty"`
+	// The unit's age identities, one per line, newest first. They are secret.
+	Identity string `protobuf:"bytes,1,opt,name=identity,proto3" json:"identity,omitempty"`
+	// The generation of the cluster secret; absent before the first rotation.
+	Generation    uint32 `protobuf:"varint,2,opt,name=generation,proto3" json:"generation,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1684,6 +1686,13 @@ func (x *UnitKeyResponse) GetIdentity() string {
 		return x.Identity
 	}
 	return ""
+}
+
+func (x *UnitKeyResponse) GetGeneration() uint32 {
+	if x != nil {
+		return x.Generation
+	}
+	return 0
 }
 
 type ProposeRequest struct {
@@ -2673,7 +2682,9 @@ func (x *MemberKey) GetKey() []byte {
 }
 
 type RenewRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The ed25519 key that the caller announced for a CA rotation; absent: the key of its certificate.
+	NextPublicKey []byte `protobuf:"bytes,1,opt,name=next_public_key,json=nextPublicKey,proto3" json:"next_public_key,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2706,6 +2717,13 @@ func (x *RenewRequest) ProtoReflect() protoreflect.Message {
 // Deprecated: Use RenewRequest.ProtoReflect.Descriptor instead.
 func (*RenewRequest) Descriptor() ([]byte, []int) {
 	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{48}
+}
+
+func (x *RenewRequest) GetNextPublicKey() []byte {
+	if x != nil {
+		return x.NextPublicKey
+	}
+	return nil
 }
 
 type RenewResponse struct {
@@ -4180,9 +4198,12 @@ const file_jaco_v1_rpc_proto_rawDesc = "" +
 	"\x11RecipientResponse\x12\x1c\n" +
 	"\trecipient\x18\x01 \x01(\tR\trecipient\"$\n" +
 	"\x0eUnitKeyRequest\x12\x12\n" +
-	"\x04unit\x18\x01 \x01(\tR\x04unit\"-\n" +
+	"\x04unit\x18\x01 \x01(\tR\x04unit\"M\n" +
 	"\x0fUnitKeyResponse\x12\x1a\n" +
-	"\bidentity\x18\x01 \x01(\tR\bidentity\"&\n" +
+	"\bidentity\x18\x01 \x01(\tR\bidentity\x12\x1e\n" +
+	"\n" +
+	"generation\x18\x02 \x01(\rR\n" +
+	"generation\"&\n" +
 	"\x0eProposeRequest\x12\x14\n" +
 	"\x05entry\x18\x01 \x01(\fR\x05entry\"[\n" +
 	"\x0fProposeResponse\x12\x14\n" +
@@ -4240,8 +4261,9 @@ const file_jaco_v1_rpc_proto_rawDesc = "" +
 	"\tMemberKey\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
 	"\aaddress\x18\x02 \x01(\tR\aaddress\x12\x10\n" +
-	"\x03key\x18\x03 \x01(\fR\x03key\"\x0e\n" +
-	"\fRenewRequest\"1\n" +
+	"\x03key\x18\x03 \x01(\fR\x03key\"6\n" +
+	"\fRenewRequest\x12&\n" +
+	"\x0fnext_public_key\x18\x01 \x01(\fR\rnextPublicKey\"1\n" +
 	"\rRenewResponse\x12 \n" +
 	"\vcertificate\x18\x01 \x01(\fR\vcertificate\"#\n" +
 	"\vFeedRequest\x12\x14\n" +

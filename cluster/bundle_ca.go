@@ -1,0 +1,98 @@
+package cluster
+
+import (
+	"crypto/ed25519"
+	"crypto/sha256"
+	"crypto/x509"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+)
+
+// caHistory collects the CA rotations in a bundle's audit log.
+type caHistory struct {
+	added   []CA        // the successors of the first CA
+	retired []time.Time // when each CA was retired, starting with the first
+}
+
+func (h *caHistory) apply(c *RotateCA, at time.Time) {
+	switch c.Step {
+	case RotationBegin:
+	case RotationProgress:
+		h.added = append(h.added, c.CA)
+	case RotationFinish:
+		h.retired = append(h.retired, at)
+	}
+}
+
+// parse returns the certificates of all CAs, oldest first, and verifies that each endorsed the next.
+func (h *caHistory) parse(first []byte) ([]*x509.Certificate, error) {
+	ca, err := parseCertificate(first)
+	if err != nil {
+		return nil, err
+	}
+	if _, ok := ca.PublicKey.(ed25519.PublicKey); !ok {
+		return nil, errors.New("its key is not ed25519")
+	}
+	if err := ca.CheckSignatureFrom(ca); err != nil {
+		return nil, fmt.Errorf("it did not sign itself: %w", err)
+	}
+	chain := []*x509.Certificate{ca}
+	for _, added := range h.added {
+		if ca, err = added.Verify(ca); err != nil {
+			return nil, err
+		}
+		chain = append(chain, ca)
+	}
+	return chain, nil
+}
+
+// Verify checks that the CA previous endorsed this one, and returns its parsed certificate.
+func (c CA) Verify(previous *x509.Certificate) (*x509.Certificate, error) {
+	next, err := parseCertificate(c.Certificate)
+	if err != nil {
+		return nil, fmt.Errorf("CA generation %d: %w", c.Generation, err)
+	}
+	endorsement, err := parseCertificate(c.Endorsement)
+	if err == nil {
+		err = CheckEndorsement(previous, endorsement, next)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("CA generation %d: %w", c.Generation, err)
+	}
+	return next, nil
+}
+
+// checkIssuer verifies that a signer's certificate comes from a CA that is not retired, and that
+// this is the pinned CA or a successor. A predecessor of the pinned CA does not count: its key may
+// have been stolen, and the thief can endorse any later CA.
+func (v *bundleVerifier) checkIssuer(certificate *x509.Certificate) error {
+	chain, err := v.cas.parse(v.meta.CA)
+	if err != nil {
+		return fmt.Errorf("the cluster's authority: %w", err)
+	}
+	issuer := slices.IndexFunc(chain, func(ca *x509.Certificate) bool { return certificate.CheckSignatureFrom(ca) == nil })
+	if issuer < 0 {
+		return errors.New("the signer's certificate is not of this cluster's authority")
+	}
+	if issuer < len(v.cas.retired) {
+		return errors.New("the signer's certificate was issued by a retired CA")
+	}
+	hash := sha256.Sum256(chain[issuer].Raw)
+	v.report.CA = hex.EncodeToString(hash[:])
+	want := v.opts.CAHash
+	if want == nil {
+		return nil
+	}
+	pinned := slices.IndexFunc(chain[:issuer+1], func(ca *x509.Certificate) bool { return sha256.Sum256(ca.Raw) == *want })
+	if pinned < 0 {
+		return fmt.Errorf("the cluster's authority: its hash is %x, not %x", hash, *want)
+	}
+	if pinned < len(v.cas.retired) {
+		v.warn("the CA of --ca-hash was retired at %s; if its key may have been stolen, verify again with the hash that jaco status keys shows",
+			v.cas.retired[pinned].UTC().Format(time.RFC3339))
+	}
+	return nil
+}

@@ -1,0 +1,68 @@
+package cluster
+
+import jacov1 "github.com/jaco-sh/jaco/proto/jaco/v1"
+
+// keyring returns nil for an empty keyring, which keeps the record readable before FormatRevocation.
+func (w *encoder) keyring(k Keyring) *jacov1.Keyring {
+	if len(k.CAs) == 0 && k.NextCA.Generation == 0 && k.Secret.Generation == 0 {
+		return nil
+	}
+	return &jacov1.Keyring{
+		Cas: each(k.CAs, w.ca), NextCa: w.ca(k.NextCA), SecretGeneration: k.Secret.Generation,
+		OldSecretsValid: k.Secret.OldValid, Stale: w.staleSecrets(k.Secret.Stale), BackupKeyUnread: k.Secret.BackupKeyUnread,
+	}
+}
+
+func (r *decoder) keyring(m *jacov1.Keyring) Keyring {
+	return Keyring{CAs: each(m.GetCas(), r.ca), NextCA: r.ca(m.GetNextCa()), Secret: SecretState{
+		Generation: m.GetSecretGeneration(), OldValid: m.GetOldSecretsValid(),
+		Stale: r.staleSecrets(m.GetStale()), BackupKeyUnread: m.GetBackupKeyUnread(),
+	}}
+}
+
+func (w *encoder) ca(c CA) *jacov1.CA {
+	return &jacov1.CA{Generation: c.Generation, Certificate: c.Certificate, Endorsement: c.Endorsement}
+}
+
+func (r *decoder) ca(m *jacov1.CA) CA {
+	return CA{Generation: m.GetGeneration(), Certificate: r.bytes(m.GetCertificate()), Endorsement: r.bytes(m.GetEndorsement())}
+}
+
+func (w *encoder) staleSecrets(s StaleSecrets) *jacov1.StaleSecrets {
+	return &jacov1.StaleSecrets{Count: int64(s.Count), Deployments: s.Deployments, Files: each(s.Files, func(f StaleFile) *jacov1.StaleFile {
+		return &jacov1.StaleFile{Path: w.text(f.Path), Field: w.text(f.Field), Recipient: f.Recipient, OldRecipients: f.OldRecipients}
+	})}
+}
+
+func (r *decoder) staleSecrets(m *jacov1.StaleSecrets) StaleSecrets {
+	return StaleSecrets{Count: int(m.GetCount()), Deployments: m.GetDeployments(), Files: each(m.GetFiles(), func(f *jacov1.StaleFile) StaleFile {
+		return StaleFile{Path: f.GetPath(), Field: f.GetField(), Recipient: f.GetRecipient(), OldRecipients: f.GetOldRecipients()}
+	})}
+}
+
+func (w *encoder) rotateCA(c *RotateCA) *jacov1.RotateCA {
+	return &jacov1.RotateCA{Step: string(c.Step), Ca: w.ca(c.CA), Key: w.sealed(c.Key)}
+}
+
+func (r *decoder) rotateCA(m *jacov1.RotateCA) *RotateCA {
+	return &RotateCA{Step: RotationStep(m.GetStep()), CA: r.ca(m.GetCa()), Key: r.sealed(m.GetKey())}
+}
+
+func (w *encoder) reportKeys(c *ReportKeys) *jacov1.ReportKeys {
+	return &jacov1.ReportKeys{Node: c.Node, Generation: c.Generation, Stage: string(c.Stage), CertificateKey: w.digest(c.CertificateKey), SealKey: c.SealKey}
+}
+
+func (r *decoder) reportKeys(m *jacov1.ReportKeys) *ReportKeys {
+	return &ReportKeys{
+		Node: m.GetNode(), Generation: m.GetGeneration(), Stage: KeyStage(m.GetStage()),
+		CertificateKey: r.digest(m.GetCertificateKey()), SealKey: m.GetSealKey(),
+	}
+}
+
+func (w *encoder) rotateSecret(c *RotateSecret) *jacov1.RotateSecret {
+	return &jacov1.RotateSecret{Step: string(c.Step), Generation: c.Generation, Stale: w.staleSecrets(c.Stale), Items: each(c.Items, w.sealed)}
+}
+
+func (r *decoder) rotateSecret(m *jacov1.RotateSecret) *RotateSecret {
+	return &RotateSecret{Step: RotationStep(m.GetStep()), Generation: m.GetGeneration(), Stale: r.staleSecrets(m.GetStale()), Items: each(m.GetItems(), r.sealed)}
+}

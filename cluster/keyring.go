@@ -1,0 +1,175 @@
+package cluster
+
+import (
+	"slices"
+
+	"github.com/jaco-sh/jaco/desired"
+	"github.com/jaco-sh/jaco/signing"
+)
+
+// The names of the sealed items that hold the cluster's own keys. They are stored: never change them.
+const (
+	SealedCAKey      = "ca-key"
+	SealedNextCAKey  = "ca-key-next" // exists only during a CA rotation
+	SealedUnitSecret = "unit-secret" // the secrets from which unit keys are derived, newest first
+	// SealedBackupPasswords holds the default backup passwords of retired secrets.
+	SealedBackupPasswords = "backup-passwords"
+)
+
+// Keyring records the rotations of the cluster's own keys. It is empty until the first rotation,
+// and is written from FormatRevocation on.
+type Keyring struct {
+	// CAs lists the successors of Meta.CA, oldest first. The last one is the current CA.
+	CAs []CA
+	// NextCA is the CA of the rotation in progress. Its Generation is 0 if there is none, and it
+	// has no certificate until every node has announced new keys.
+	NextCA CA
+	Secret SecretState
+}
+
+// CA is one generation of the cluster CA.
+type CA struct {
+	Generation  uint32
+	Certificate []byte // self-signed, PEM
+	// Endorsement is a certificate for the same key that the previous CA signed, PEM. It lets a
+	// client that pinned the previous CA verify this one.
+	Endorsement []byte
+}
+
+// KeyStage is a node's progress in a CA rotation.
+type KeyStage string
+
+// The stages of a node in a CA rotation, in order. A node that has not started has none.
+const (
+	KeysAnnounced KeyStage = "announced" // the node has generated new keys
+	KeysTrusted   KeyStage = "trusted"   // it accepts the new CA and the new keys of all members
+	KeysSwitched  KeyStage = "switched"  // it presents its new key, certified by the new CA
+	// KeysContested means that two different keys were announced for the node, so a second machine
+	// holds its old key. The rotation does not continue until the node is removed.
+	KeysContested KeyStage = "contested"
+)
+
+// reached reports whether the stage is want or a later one.
+func (s KeyStage) reached(want KeyStage) bool {
+	order := []KeyStage{KeysAnnounced, KeysTrusted, KeysSwitched}
+	return slices.Index(order, s) >= slices.Index(order, want)
+}
+
+// NodeRotation is a node's part in the CA rotation in progress.
+type NodeRotation struct {
+	Stage KeyStage
+	// NextKey replaces Node.CertificateKey when the rotation finishes. Until then both are accepted.
+	NextKey [32]byte
+}
+
+// currentCA returns the newest CA whose rotation has finished.
+func (m *Meta) currentCA() CA {
+	chain := m.CAChain()
+	return chain[len(chain)-1]
+}
+
+// CAChain returns every CA that the cluster has used, oldest first. The last one is the current CA.
+// It does not include Keys.NextCA.
+func (m *Meta) CAChain() []CA {
+	return append([]CA{{Generation: 1, Certificate: m.CA}}, m.Keys.CAs...)
+}
+
+// CurrentCA returns the certificate of the CA that certifies new members, as PEM.
+func (m *Meta) CurrentCA() []byte { return m.currentCA().Certificate }
+
+// NodesBefore returns the names of the members that have not reached a stage of the CA rotation.
+func (s *Snapshot) NodesBefore(stage KeyStage) []string {
+	return nodesBefore(s.Nodes(), stage)
+}
+
+func nodesBefore(members []Node, stage KeyStage) []string {
+	var names []string
+	for i := range members {
+		if !members[i].Rotation.Stage.reached(stage) {
+			names = append(names, members[i].Name)
+		}
+	}
+	return names
+}
+
+// KeyAction is a step of a key rotation that the leader takes.
+type KeyAction int
+
+// The leader's steps.
+const (
+	KeyActionNone KeyAction = iota
+	KeyActionBeginCA
+	KeyActionAddCA
+	KeyActionFinishCA
+	KeyActionNewSecret
+)
+
+// KeyPlan is the next step of a key rotation and what delays it.
+type KeyPlan struct {
+	Action     KeyAction
+	Generation uint32
+	// NeedsUpgrade is set while FormatRevocation is not in force.
+	NeedsUpgrade bool
+	// Leaving lists the members that cluster.yaml removes. No new key is created while they can
+	// still receive it.
+	Leaving []string
+	// Waiting lists the members that have not reached the stage that the step needs.
+	Waiting []string
+}
+
+// Ready reports whether the leader can take the step now.
+func (p KeyPlan) Ready() bool {
+	return p.Action != KeyActionNone && !p.NeedsUpgrade && len(p.Leaving) == 0 && len(p.Waiting) == 0
+}
+
+// PlanKeys returns the next step towards the key generations that trust.yaml requests. The CA
+// goes first, because its rotation also replaces the node keys to which a new secret is encrypted.
+func PlanKeys(s *Snapshot, v *View) KeyPlan {
+	meta := s.Meta()
+	if meta == nil || v == nil {
+		return KeyPlan{}
+	}
+	var plan KeyPlan
+	have, next := meta.keyGenerations(v), meta.Keys.NextCA
+	switch {
+	case next.Certificate != nil:
+		waiting := s.NodesBefore(KeysTrusted)
+		if len(waiting) == 0 {
+			waiting = s.NodesBefore(KeysSwitched)
+		}
+		return KeyPlan{Action: KeyActionFinishCA, Generation: next.Generation, Waiting: waiting}
+	case next.Generation != 0:
+		plan = KeyPlan{Action: KeyActionAddCA, Generation: next.Generation, Waiting: s.NodesBefore(KeysAnnounced)}
+	case v.ClusterKeys.CA > have.CA:
+		plan = KeyPlan{Action: KeyActionBeginCA, Generation: v.ClusterKeys.CA}
+	case v.ClusterKeys.Secret > have.Secret:
+		plan = KeyPlan{Action: KeyActionNewSecret, Generation: v.ClusterKeys.Secret}
+	default:
+		return KeyPlan{}
+	}
+	plan.NeedsUpgrade = meta.format() < FormatRevocation
+	for _, node := range s.Nodes() {
+		if v.Cluster.Nodes[node.Name].Availability == desired.NodeRemoved {
+			plan.Leaving = append(plan.Leaving, node.Name)
+		}
+	}
+	return plan
+}
+
+// keyGenerations returns the current generations. The keys that a cluster was created with count as
+// the generations in its first trust.yaml, so that a new cluster does not begin with a rotation.
+func (m *Meta) keyGenerations(v *View) signing.KeyGenerations {
+	have := signing.KeyGenerations{CA: m.currentCA().Generation, Secret: max(m.Keys.Secret.Generation, 1)}
+	if v != nil {
+		have.CA, have.Secret = max(have.CA, v.InitialKeys.CA), max(have.Secret, v.InitialKeys.Secret)
+	}
+	return have
+}
+
+// putKeyring stores the keyring.
+func (t *tx) putKeyring(keys Keyring) error {
+	m := *metas().get(t.Txn, single)
+	m.Keys, m.ModifyIndex = keys, t.index
+	t.changed = true
+	return metas().put(t.Txn, m)
+}

@@ -1,0 +1,227 @@
+package cluster
+
+import (
+	"cmp"
+	"crypto/sha256"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"slices"
+)
+
+// The command kinds of a CA rotation.
+const (
+	KindRotateCA   CommandKind = "ca-rotation"
+	KindReportKeys CommandKind = "node-keys-reported"
+)
+
+// RotationStep is a step of RotateCA or RotateSecret.
+type RotationStep string
+
+// The steps of a rotation.
+const (
+	RotationBegin    RotationStep = "begin"
+	RotationProgress RotationStep = "progress"
+	RotationFinish   RotationStep = "finish"
+)
+
+// RotateCA takes one step of a CA rotation. Only the leader proposes it.
+//
+// RotationBegin asks every node to announce new keys. RotationProgress adds the new CA, once all
+// nodes have. RotationFinish retires the old CA and the old node keys, once all nodes have switched.
+// The first and the last step delete the unused join tokens.
+//
+// ErrConflict: the step is out of order, or a node has not reached the stage that it needs.
+// ErrInvalid: an unknown step, or a missing certificate or key.
+type RotateCA struct {
+	Step RotationStep
+	CA   CA // the certificates are set only for RotationProgress
+	// Key is the new CA's private key: as SealedNextCAKey for RotationProgress, and as SealedCAKey
+	// for RotationFinish.
+	Key SealedItem
+}
+
+// Kind implements Command.
+func (*RotateCA) Kind() CommandKind { return KindRotateCA }
+
+// ReportKeys reports that a node has reached a stage of the CA rotation. Repeating a report changes
+// nothing. Announcing other keys than before marks the node as KeysContested.
+//
+// ErrConflict: that rotation is not in progress, the node is not a member, or the stage is out of
+// order. ErrInvalid: an unknown stage, a missing key, or a key that is already in use.
+type ReportKeys struct {
+	Node       string
+	Generation uint32
+	Stage      KeyStage
+	// CertificateKey and SealKey are the node's new keys. They are set only for KeysAnnounced.
+	CertificateKey [32]byte
+	SealKey        string
+}
+
+// Kind implements Command.
+func (*ReportKeys) Kind() CommandKind { return KindReportKeys }
+
+func (t *tx) rotateCA(c *RotateCA) error {
+	if err := t.needFormat(FormatRevocation); err != nil {
+		return err
+	}
+	meta := metas().get(t.Txn, single)
+	keys := meta.Keys
+	switch c.Step {
+	case RotationBegin:
+		if keys.NextCA.Generation != 0 || c.CA.Generation <= meta.currentCA().Generation {
+			return fmt.Errorf("%w: CA generation %d cannot begin now", ErrConflict, c.CA.Generation)
+		}
+		keys.NextCA = CA{Generation: c.CA.Generation}
+		return errors.Join(t.dropJoinTokens(), t.putKeyring(keys))
+	case RotationProgress:
+		if err := t.checkCAStep(c, keys.NextCA.Certificate == nil, KeysAnnounced, SealedNextCAKey); err != nil {
+			return err
+		}
+		if len(c.CA.Certificate) == 0 || len(c.CA.Endorsement) == 0 {
+			return fmt.Errorf("%w: CA generation %d has no certificate or no endorsement", ErrInvalid, c.CA.Generation)
+		}
+		keys.NextCA = c.CA
+		return errors.Join(t.putSealed(&PutSealed{Items: []SealedItem{c.Key}}), t.putKeyring(keys))
+	case RotationFinish:
+		if err := t.checkCAStep(c, keys.NextCA.Certificate != nil, KeysSwitched, SealedCAKey); err != nil {
+			return err
+		}
+		keys.CAs, keys.NextCA = append(slices.Clone(keys.CAs), keys.NextCA), CA{}
+		return errors.Join(t.putSealed(&PutSealed{Items: []SealedItem{c.Key}}), sealedItems().drop(t.Txn, SealedNextCAKey),
+			t.retireNodeKeys(), t.dropJoinTokens(), t.putKeyring(keys))
+	}
+	return fmt.Errorf("%w: rotation step %q", ErrInvalid, c.Step)
+}
+
+// checkCAStep checks that a step belongs to the rotation in progress, that all nodes have reached
+// the stage, and that the step carries the sealed item of that name.
+func (t *tx) checkCAStep(c *RotateCA, inOrder bool, stage KeyStage, item string) error {
+	if next := metas().get(t.Txn, single).Keys.NextCA; next.Generation == 0 || next.Generation != c.CA.Generation || !inOrder {
+		return fmt.Errorf("%w: step %s of CA generation %d is out of order", ErrConflict, c.Step, c.CA.Generation)
+	}
+	if waiting := nodesBefore(nodes().list(t.Txn, keyIndex), stage); len(waiting) > 0 {
+		return fmt.Errorf("%w: node %s has not reached stage %s", ErrConflict, waiting[0], stage)
+	}
+	if c.Key.Name != item {
+		return fmt.Errorf("%w: step %s needs the sealed item %s", ErrInvalid, c.Step, item)
+	}
+	return nil
+}
+
+// retireNodeKeys makes every node's new key its only one.
+func (t *tx) retireNodeKeys() error {
+	for _, node := range nodes().list(t.Txn, keyIndex) {
+		node.CertificateKey, node.Rotation = node.Rotation.NextKey, NodeRotation{}
+		if err := t.putNode(node); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// dropJoinTokens deletes the unused join tokens. They pin the old CA, and an intruder may have
+// issued them.
+func (t *tx) dropJoinTokens() error {
+	for _, token := range tokens().list(t.Txn, keyIndex) {
+		if token.Kind != TokenJoin || token.UsedBy != "" {
+			continue
+		}
+		if err := tokens().drop(t.Txn, token.ID); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (t *tx) reportKeys(c *ReportKeys) error {
+	if err := t.needFormat(FormatRevocation); err != nil {
+		return err
+	}
+	next, old := metas().get(t.Txn, single).Keys.NextCA, nodes().get(t.Txn, c.Node)
+	if next.Generation == 0 || next.Generation != c.Generation || old == nil {
+		return fmt.Errorf("%w: node %q takes no part in a rotation to CA generation %d", ErrConflict, c.Node, c.Generation)
+	}
+	node := *old
+	switch have := node.Rotation.Stage; {
+	case c.Stage == KeysAnnounced:
+		return t.announceKeys(node, c)
+	case c.Stage != KeysTrusted && c.Stage != KeysSwitched:
+		return fmt.Errorf("%w: key stage %q", ErrInvalid, c.Stage)
+	case have.reached(c.Stage):
+		return nil
+	case next.Certificate != nil && (have == KeysAnnounced && c.Stage == KeysTrusted || have == KeysTrusted):
+		node.Rotation.Stage = c.Stage
+		return t.putNode(node)
+	}
+	return fmt.Errorf("%w: stage %s of node %s is out of order", ErrConflict, c.Stage, c.Node)
+}
+
+// announceKeys records a node's new keys. The seal key takes effect at once, because the node
+// keeps its earlier ones to decrypt older items.
+func (t *tx) announceKeys(node Node, c *ReportKeys) error {
+	if c.CertificateKey == [32]byte{} || c.SealKey == "" {
+		return fmt.Errorf("%w: node %s announces no keys", ErrInvalid, c.Node)
+	}
+	if node.Rotation.Stage != "" {
+		if node.Rotation.NextKey != c.CertificateKey || node.SealKey != c.SealKey {
+			node.Rotation.Stage = KeysContested
+		}
+		return t.putNode(node)
+	}
+	for _, other := range nodes().list(t.Txn, keyIndex) {
+		if other.CertificateKey == c.CertificateKey || other.Rotation.NextKey == c.CertificateKey || other.SealKey == c.SealKey {
+			return fmt.Errorf("%w: node %s announces a key of node %s", ErrInvalid, c.Node, other.Name)
+		}
+	}
+	node.SealKey, node.Rotation = c.SealKey, NodeRotation{Stage: KeysAnnounced, NextKey: c.CertificateKey}
+	return t.putNode(node)
+}
+
+// checkNoCASwitch refuses a new member while the nodes switch to a new CA, which it would not trust.
+func (t *tx) checkNoCASwitch() error {
+	if metas().get(t.Txn, single).Keys.NextCA.Certificate == nil {
+		return nil
+	}
+	return fmt.Errorf("%w: the cluster CA is being rotated; wait until jaco status keys shows that it has finished, then join with a new token", ErrInvalid)
+}
+
+// CheckEndorsement returns an error unless the CA previous has endorsed the CA next.
+func CheckEndorsement(previous, endorsement, next *x509.Certificate) error {
+	if err := endorsement.CheckSignatureFrom(previous); err != nil {
+		return fmt.Errorf("the previous CA did not sign the endorsement: %w", err)
+	}
+	// A CA also signs node certificates, which must not pass as endorsements.
+	if !endorsement.IsCA || !slices.Equal(endorsement.RawSubjectPublicKeyInfo, next.RawSubjectPublicKeyInfo) {
+		return errors.New("the endorsement is for another key")
+	}
+	if err := next.CheckSignatureFrom(next); err != nil {
+		return fmt.Errorf("the new CA is not self-signed: %w", err)
+	}
+	return nil
+}
+
+func (c *RotateCA) describe() string {
+	switch c.Step {
+	case RotationBegin:
+		return fmt.Sprintf("rotation to CA generation %d started; unused join tokens are deleted", c.CA.Generation)
+	case RotationProgress:
+		return fmt.Sprintf("CA generation %d created: %s", c.CA.Generation, caHashText(c.CA.Certificate))
+	default:
+		return fmt.Sprintf("rotation to CA generation %d finished; the old CA and the old node keys are retired", c.CA.Generation)
+	}
+}
+
+func (c *ReportKeys) describe() string {
+	what := map[KeyStage]string{KeysAnnounced: "announced new keys for", KeysTrusted: "trusts", KeysSwitched: "switched to"}[c.Stage]
+	return fmt.Sprintf("node %s %s CA generation %d", c.Node, cmp.Or(what, string(c.Stage)), c.Generation)
+}
+
+// caHashText returns the value of --ca-hash for a PEM certificate, or "" if it does not parse.
+func caHashText(certificate []byte) string {
+	parsed, err := parseCertificate(certificate)
+	if err != nil {
+		return ""
+	}
+	return fmt.Sprintf("sha256:%x", sha256.Sum256(parsed.Raw))
+}

@@ -1,0 +1,130 @@
+package cluster
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+)
+
+// The command kinds of a rotation of the cluster secret.
+const (
+	KindRotateSecret        CommandKind = "secret-rotation"
+	KindReportBackupKeyRead CommandKind = "backup-key-read"
+)
+
+// MaxStaleFiles is the number of files that StaleSecrets lists. It counts the others.
+const MaxStaleFiles = 100
+
+// SecretState describes the cluster secret, from which the key of each unit is derived.
+type SecretState struct {
+	Generation uint32 // 0 before the first rotation
+	// OldValid is set while earlier secrets still decrypt.
+	OldValid bool
+	Stale    StaleSecrets
+	// BackupKeyUnread is set from a rotation until an operator has read the new backup passwords.
+	BackupKeyUnread bool
+}
+
+// StaleSecrets lists what still depends on an earlier cluster secret.
+type StaleSecrets struct {
+	Files []StaleFile // at most MaxStaleFiles
+	Count int         // of all such files
+	// Deployments names the deployments whose files are re-encrypted, but which still run, or may
+	// roll back to, a revision that is not. It holds at most MaxStaleFiles names.
+	Deployments []string
+}
+
+// Empty reports whether nothing depends on an earlier secret.
+func (s *StaleSecrets) Empty() bool { return s.Count == 0 && len(s.Deployments) == 0 }
+
+// StaleFile is a file, or a value in cluster.yaml, that an earlier cluster secret decrypts.
+type StaleFile struct {
+	Path          string
+	Field         string // set only for cluster.yaml
+	Recipient     string // to encrypt it to
+	OldRecipients []string
+}
+
+// RotateSecret takes one step of a rotation of the cluster secret. Only the leader proposes it.
+//
+// RotationBegin stores a new secret beside the earlier ones. RotationProgress updates the list of
+// stale files. RotationFinish discards the earlier secrets.
+//
+// ErrConflict: the step is out of order. ErrInvalid: an unknown step, too many files, or sealed
+// items other than those that the step needs.
+type RotateSecret struct {
+	Step       RotationStep
+	Generation uint32
+	Stale      StaleSecrets
+	// Items holds SealedUnitSecret for RotationBegin, and for RotationFinish also
+	// SealedBackupPasswords.
+	Items []SealedItem
+}
+
+// Kind implements Command.
+func (*RotateSecret) Kind() CommandKind { return KindRotateSecret }
+
+// ReportBackupKeyRead records that an operator has read the backup passwords of a generation of
+// the cluster secret. A report for another generation changes nothing.
+type ReportBackupKeyRead struct {
+	Generation uint32
+}
+
+// Kind implements Command.
+func (*ReportBackupKeyRead) Kind() CommandKind { return KindReportBackupKeyRead }
+
+func (t *tx) rotateSecret(c *RotateSecret) error {
+	if err := t.needFormat(FormatRevocation); err != nil {
+		return err
+	}
+	keys := metas().get(t.Txn, single).Keys
+	secret := &keys.Secret
+	inOrder := secret.OldValid && c.Generation == secret.Generation
+	var items []string
+	switch c.Step {
+	case RotationBegin:
+		inOrder, items = c.Generation > max(secret.Generation, 1), []string{SealedUnitSecret}
+		*secret = SecretState{Generation: c.Generation, OldValid: true, Stale: c.Stale, BackupKeyUnread: true}
+	case RotationProgress:
+		secret.Stale = c.Stale
+	case RotationFinish:
+		items = []string{SealedUnitSecret, SealedBackupPasswords}
+		secret.OldValid, secret.Stale = false, StaleSecrets{}
+	default:
+		return fmt.Errorf("%w: rotation step %q", ErrInvalid, c.Step)
+	}
+	switch {
+	case !inOrder:
+		return fmt.Errorf("%w: step %s of secret generation %d is out of order", ErrConflict, c.Step, c.Generation)
+	case len(c.Stale.Files) > MaxStaleFiles || len(c.Stale.Deployments) > MaxStaleFiles:
+		return fmt.Errorf("%w: more than %d stale files or deployments", ErrInvalid, MaxStaleFiles)
+	case !slices.Equal(each(c.Items, func(item SealedItem) string { return item.Name }), items):
+		return fmt.Errorf("%w: step %s needs the sealed items %v", ErrInvalid, c.Step, items)
+	case len(items) == 0:
+		return t.putKeyring(keys)
+	}
+	return errors.Join(t.putSealed(&PutSealed{Items: c.Items}), t.putKeyring(keys))
+}
+
+func (t *tx) reportBackupKeyRead(c *ReportBackupKeyRead) error {
+	if err := t.needFormat(FormatRevocation); err != nil {
+		return err
+	}
+	keys := metas().get(t.Txn, single).Keys
+	if !keys.Secret.BackupKeyUnread || c.Generation != keys.Secret.Generation {
+		return nil
+	}
+	keys.Secret.BackupKeyUnread = false
+	return t.putKeyring(keys)
+}
+
+func (c *RotateSecret) describe() string {
+	switch c.Step {
+	case RotationBegin:
+		return fmt.Sprintf("secret generation %d created; files to re-encrypt: %d", c.Generation, c.Stale.Count)
+	case RotationProgress:
+		return fmt.Sprintf("files to re-encrypt for secret generation %d: %d", c.Generation, c.Stale.Count)
+	default:
+		return fmt.Sprintf("rotation to secret generation %d finished; earlier secrets are discarded", c.Generation)
+	}
+}
