@@ -42,10 +42,14 @@ type Backup struct {
 	Engine string
 	// Entries lists the backups in the repository, newest first.
 	Entries []BackupEntry
-	// Repository is the identity of the repository, and Place a fingerprint of its location.
+	// Repository is the identity of the target, and Place a fingerprint of its location.
 	Repository, Place string
 	// Warnings are doubts about the newest backup.
 	Warnings []BackupWarning
+
+	// Folder is the location of the newest backup's repository in the target, or "" for the shared
+	// repository. It is written from FormatRevocation on.
+	Folder string
 
 	CreateIndex uint64
 	ModifyIndex uint64
@@ -91,6 +95,11 @@ func (t *tx) reportBackup(c *ReportBackup) error {
 	b := c.Backup
 	if b.hasDetails() {
 		if err := t.needFormat(FormatLineage); err != nil {
+			return err
+		}
+	}
+	if b.Folder != "" {
+		if err := t.needFormat(FormatRevocation); err != nil {
 			return err
 		}
 	}
@@ -159,7 +168,7 @@ func (w *encoder) backup(v Backup) *jacov1.Backup {
 		Problem: w.text(v.Problem), Saved: w.time(v.Saved), Size: v.Size, Added: v.Added, Proved: w.time(v.Proved), Unproved: w.text(v.Unproved),
 		Kept: each(v.Kept, w.time), CreateIndex: v.CreateIndex, ModifyIndex: v.ModifyIndex,
 		Engine: w.text(v.Engine), Entries: each(v.Entries, w.backupEntry), Repository: w.text(v.Repository), Place: w.text(v.Place),
-		Warnings: each(v.Warnings, w.backupWarning),
+		Warnings: each(v.Warnings, w.backupWarning), Folder: w.text(v.Folder),
 	}
 }
 
@@ -169,6 +178,6 @@ func (r *decoder) backup(m *jacov1.Backup) Backup {
 		Problem: m.GetProblem(), Saved: r.time(m.GetSaved()), Size: m.GetSize(), Added: m.GetAdded(), Proved: r.time(m.GetProved()), Unproved: m.GetUnproved(),
 		Kept: each(m.GetKept(), r.time), CreateIndex: m.GetCreateIndex(), ModifyIndex: m.GetModifyIndex(),
 		Engine: m.GetEngine(), Entries: each(m.GetEntries(), r.backupEntry), Repository: m.GetRepository(), Place: m.GetPlace(),
-		Warnings: each(m.GetWarnings(), r.backupWarning),
+		Warnings: each(m.GetWarnings(), r.backupWarning), Folder: m.GetFolder(),
 	}
 }

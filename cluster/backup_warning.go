@@ -11,11 +11,12 @@ type BackupWarningKind string
 
 // The kinds of backup warnings. They appear in the log, in JSON and in metrics: never rename them.
 const (
-	BackupNotVerified  BackupWarningKind = "not-verified"  // the verification could not run
-	BackupShrank       BackupWarningKind = "shrank"        // less than half the size of the last good backup
-	BackupMissesPath   BackupWarningKind = "misses-path"   // the service writes outside the volume
-	BackupLiveDatabase BackupWarningKind = "live-database" // database files were read without pause
-	BackupFilesChanged BackupWarningKind = "files-changed" // files changed during the backup
+	BackupNotVerified   BackupWarningKind = "not-verified"   // the verification could not run
+	BackupShrank        BackupWarningKind = "shrank"         // less than half the size of the last good backup
+	BackupMissesPath    BackupWarningKind = "misses-path"    // the service writes outside the volume
+	BackupLiveDatabase  BackupWarningKind = "live-database"  // database files were read without pause
+	BackupFilesChanged  BackupWarningKind = "files-changed"  // files changed during the backup
+	BackupOlderUnlisted BackupWarningKind = "older-unlisted" // a repository with older backups cannot be read
 )
 
 // maxBackupWarnings bounds the warnings of one record.

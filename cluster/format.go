@@ -100,6 +100,9 @@ func FormatOf(c Command) uint32 {
 	case *ReportCopy:
 		return FormatCopies
 	case *ReportBackup:
+		if c.Backup.Folder != "" {
+			return FormatRevocation
+		}
 		if c.Backup.hasDetails() {
 			return FormatLineage
 		}

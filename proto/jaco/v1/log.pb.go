@@ -5414,7 +5414,9 @@ type Backup struct {
 	Repository string `protobuf:"bytes,18,opt,name=repository,proto3" json:"repository,omitempty"`
 	Place      string `protobuf:"bytes,19,opt,name=place,proto3" json:"place,omitempty"`
 	// From format 9 on: doubts about the newest backup.
-	Warnings      []*BackupWarning `protobuf:"bytes,20,rep,name=warnings,proto3" json:"warnings,omitempty"`
+	Warnings []*BackupWarning `protobuf:"bytes,20,rep,name=warnings,proto3" json:"warnings,omitempty"`
+	// From format 10 on: the folder in the target that holds the newest backup.
+	Folder        string `protobuf:"bytes,21,opt,name=folder,proto3" json:"folder,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5587,6 +5589,13 @@ func (x *Backup) GetWarnings() []*BackupWarning {
 		return x.Warnings
 	}
 	return nil
+}
+
+func (x *Backup) GetFolder() string {
+	if x != nil {
+		return x.Folder
+	}
+	return ""
 }
 
 // BackupWarning explains why a backup may not bring its service back.
@@ -7611,7 +7620,7 @@ const file_jaco_v1_log_proto_rawDesc = "" +
 	"\fReportBackup\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x16\n" +
 	"\x06engine\x18\x02 \x01(\tR\x06engine\x12'\n" +
-	"\x06backup\x18\x03 \x01(\v2\x0f.jaco.v1.BackupR\x06backup\"\xbe\x05\n" +
+	"\x06backup\x18\x03 \x01(\v2\x0f.jaco.v1.BackupR\x06backup\"\xd6\x05\n" +
 	"\x06Backup\x12\x1e\n" +
 	"\n" +
 	"deployment\x18\x01 \x01(\tR\n" +
@@ -7637,7 +7646,8 @@ const file_jaco_v1_log_proto_rawDesc = "" +
 	"repository\x18\x12 \x01(\tR\n" +
 	"repository\x12\x14\n" +
 	"\x05place\x18\x13 \x01(\tR\x05place\x122\n" +
-	"\bwarnings\x18\x14 \x03(\v2\x16.jaco.v1.BackupWarningR\bwarnings\"\xa1\x01\n" +
+	"\bwarnings\x18\x14 \x03(\v2\x16.jaco.v1.BackupWarningR\bwarnings\x12\x16\n" +
+	"\x06folder\x18\x15 \x01(\tR\x06folder\"\xa1\x01\n" +
 	"\rBackupWarning\x12\x12\n" +
 	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x18\n" +
 	"\amessage\x18\x02 \x01(\tR\amessage\x12\x16\n" +
