@@ -35,30 +35,7 @@ func ParseCluster(data []byte) (*Cluster, error) {
 	cluster := &Cluster{}
 	var dashboard *Dashboard
 	if tree := parseDocument(data, rep); tree != nil {
-		rep.fields(tree, "", map[string]func(entry, string){
-			"nodes": func(e entry, name string) { cluster.Nodes = readNodes(e.value, name, rep) },
-			"sync": func(e entry, name string) {
-				rep.fields(e.value, name, map[string]func(entry, string){
-					"interval": func(e entry, name string) { cluster.SyncInterval = readInterval(e.value, name, rep) },
-					"windows":  notYet(rep),
-				})
-			},
-			"notifications": func(e entry, name string) { cluster.Notifications = readNotifications(e.value, name, rep) },
-			"registries":    func(e entry, name string) { cluster.Registries = readRegistries(e.value, name, rep) },
-			"ingress":       func(e entry, name string) { cluster.Ingress = readIngress(e.value, name, rep) },
-			"dashboard":     func(e entry, name string) { dashboard = readDashboard(e.value, name, rep) },
-			"networks":      func(e entry, name string) { cluster.Networks = readSharedNetworks(e.value, name, rep) },
-			"rebalance":     func(e entry, name string) { cluster.NoRebalance = !rep.boolean(e.value, name) },
-			"rollout":       notYet(rep),
-			"placement":     notYet(rep),
-			"backup":        func(e entry, name string) { cluster.Backup = readBackup(e.value, name, rep) },
-			"upgrade":       func(e entry, name string) { cluster.Upgrade = readUpgrade(e.value, name, rep) },
-			"prune": func(e entry, name string) {
-				rep.fields(e.value, name, map[string]func(entry, string){
-					"max_deployments": func(e entry, name string) { cluster.MaxPrune, _ = rep.integer(e.value, name, 1, maxPrune) },
-				})
-			},
-		})
+		rep.fields(tree, "", sectionReaders(cluster, &dashboard, rep))
 	}
 	if err := rep.err(); err != nil {
 		return nil, err
@@ -70,6 +47,34 @@ func ParseCluster(data []byte) (*Cluster, error) {
 		cluster.Ingress.Dashboard = dashboard
 	}
 	return cluster, nil
+}
+
+// sectionReaders returns the reader of each top-level section of cluster.yaml.
+func sectionReaders(cluster *Cluster, dashboard **Dashboard, rep *report) map[string]func(entry, string) {
+	return map[string]func(entry, string){
+		"nodes": func(e entry, name string) { cluster.Nodes = readNodes(e.value, name, rep) },
+		"sync": func(e entry, name string) {
+			rep.fields(e.value, name, map[string]func(entry, string){
+				"interval": func(e entry, name string) { cluster.SyncInterval = readInterval(e.value, name, rep) },
+				"windows":  notYet(rep),
+			})
+		},
+		"notifications": func(e entry, name string) { cluster.Notifications = readNotifications(e.value, name, rep) },
+		"registries":    func(e entry, name string) { cluster.Registries = readRegistries(e.value, name, rep) },
+		"ingress":       func(e entry, name string) { cluster.Ingress = readIngress(e.value, name, rep) },
+		"dashboard":     func(e entry, name string) { *dashboard = readDashboard(e.value, name, rep) },
+		"networks":      func(e entry, name string) { cluster.Networks = readSharedNetworks(e.value, name, rep) },
+		"rebalance":     func(e entry, name string) { cluster.NoRebalance = !rep.boolean(e.value, name) },
+		"rollout":       notYet(rep),
+		"placement":     notYet(rep),
+		"backup":        func(e entry, name string) { cluster.Backup = readBackup(e.value, name, rep) },
+		"upgrade":       func(e entry, name string) { cluster.Upgrade = readUpgrade(e.value, name, rep) },
+		"prune": func(e entry, name string) {
+			rep.fields(e.value, name, map[string]func(entry, string){
+				"max_deployments": func(e entry, name string) { cluster.MaxPrune, _ = rep.integer(e.value, name, 1, maxPrune) },
+			})
+		},
+	}
 }
 
 // notYet answers a field of the design that this build does not know: taking

@@ -23,6 +23,9 @@ func Verify(src Source, from Position, tip Hash, opts Options) (*Verdict, error)
 		return nil, fmt.Errorf("judge from accepted commit %s: %w", from.Commit, err)
 	}
 	defer j.signatures.stop()
+	if err := j.addSectionGrounds(j.trust); err != nil {
+		return nil, fmt.Errorf("read the accepted %s: %w", clusterFile, err)
+	}
 	if err := j.revisit(); err != nil {
 		return nil, fmt.Errorf("judge tags at accepted commit %s: %w", from.Commit, err)
 	}
@@ -88,6 +91,8 @@ type judge struct {
 	passed   map[string][]Passed
 	counted  map[Hash]bool // the offered tags that counted
 
+	reapproved map[string]bool
+
 	tags  tagOffers
 	sides map[Hash][]Hash // what merges on the chain brought in
 	hold  *hold           // the trust change that is not approved yet; nil mostly
@@ -102,6 +107,9 @@ type judge struct {
 func newJudge(src Source, from Position, opts Options) (*judge, error) {
 	if opts.Now.IsZero() {
 		return nil, errors.New("no time to judge by")
+	}
+	if opts.Rules >= RulesSections && opts.Sections == nil {
+		return nil, errors.New("RulesSections requires Options.Sections")
 	}
 	if opts.MaxStep <= 0 {
 		opts.MaxStep = defaultMaxStep
@@ -118,6 +126,7 @@ func newJudge(src Source, from Position, opts Options) (*judge, error) {
 		anchor:     from.Anchor,
 		units:      unitsOf(from),
 		approved:   make(map[string]bool),
+		reapproved: make(map[string]bool),
 		counted:    make(map[Hash]bool),
 		tags:       newTagOffers(opts.Tags),
 		sides:      make(map[Hash][]Hash),
@@ -151,6 +160,7 @@ func (j *judge) finish(chain Hash, stopped error) (*Verdict, error) {
 		Position:   Position{Commit: j.commit, Anchor: j.anchor, Units: unitsFrom(j.units)},
 		Commits:    j.commits,
 		Approved:   slices.Sorted(maps.Keys(j.approved)),
+		Reapproved: slices.Sorted(maps.Keys(j.reapproved)),
 		Passed:     j.passed,
 		Pending:    j.pending(),
 		Tags:       sortedHashes(j.counted),

@@ -36,16 +36,19 @@ type history struct {
 	commits generations[*Commit]
 	trees   generations[[]TreeEntry]
 	twins   map[int]twin // by size of the tree in bytes
+
+	sections map[Hash]*clusterSections // parsed versions of cluster.yaml, by blob
 }
 
 func newHistory(src Source) *history {
 	return &history{
-		src:     guardedSource{src},
-		nodes:   make(map[Hash]node),
-		twins:   make(map[int]twin),
-		raw:     generations[[]byte]{limit: rawCacheSize},
-		commits: generations[*Commit]{limit: commitCacheSize},
-		trees:   generations[[]TreeEntry]{limit: treeCacheSize},
+		src:      guardedSource{src},
+		nodes:    make(map[Hash]node),
+		twins:    make(map[int]twin),
+		sections: make(map[Hash]*clusterSections),
+		raw:      generations[[]byte]{limit: rawCacheSize},
+		commits:  generations[*Commit]{limit: commitCacheSize},
+		trees:    generations[[]TreeEntry]{limit: treeCacheSize},
 	}
 }
 

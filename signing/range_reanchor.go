@@ -25,7 +25,7 @@ func Reanchor(src Source, from Position, to Hash) (Position, *Trust, error) {
 		if u.Revision.IsZero() {
 			continue
 		}
-		u.Vouched, u.Since, u.Waits = nil, Hash{}, Hash{}
+		u.Vouched, u.Reapprovals, u.Since, u.Waits = nil, nil, Hash{}, Hash{}
 		if at.Units == nil {
 			at.Units = make(map[string]Unit)
 		}

@@ -104,7 +104,7 @@ func (s *step) open(id Hash) error {
 	return nil
 }
 
-// member judges one commit: its signature, and what it changes itself.
+// member verifies one commit of the step and records who vouches for its own changes.
 func (s *step) member(id Hash) error {
 	j := s.judge
 	who, by, err := s.signer(id)
@@ -139,6 +139,11 @@ func (s *step) member(id Hash) error {
 	for _, change := range changes {
 		if change.area != areaTrust {
 			held[change.path] = []vouch{{content: change.now, signers: j.trust.vouchers(who)}}
+		}
+		if change.path == clusterFile && j.opts.Guards(j.trust) {
+			if err := s.ownSectionVouches(held, c, who); err != nil {
+				return err
+			}
 		}
 	}
 	if id == s.commit.ID {
@@ -178,9 +183,8 @@ func (t *Trust) vouchers(who Approval) []Approval {
 	return []Approval{who}
 }
 
-// vouchOnChain makes the signer of the chain's commit vouch for what that
-// stands for beyond its own changes: everything behind the anchor, and what a
-// merge brings in where merging approves.
+// vouchOnChain lets the signer of the chain's commit vouch for more than its own changes: for the
+// whole tree after an anchor, and for the merged changes if merges_approve is set.
 func (s *step) vouchOnChain(held vouches, who Approval) error {
 	j := s.judge
 	if j.anchor {
@@ -201,7 +205,14 @@ func (s *step) vouchOnChain(held vouches, who Approval) error {
 			held.add(change.path, []vouch{{content: change.now, signers: []Approval{who}}})
 		}
 	}
-	return nil
+	if !j.opts.Guards(j.trust) {
+		return nil
+	}
+	edited, err := s.editedSections(held, s.surface, []surface{j.surface}, who)
+	for path, list := range edited {
+		held.add(path, list)
+	}
+	return err
 }
 
 // note remembers what a good commit says. Whoever vouches for one means its files, not what

@@ -151,6 +151,7 @@ func (j *judge) save() *judge {
 	saved := *j
 	saved.units, saved.approved, saved.counted = maps.Clone(j.units), maps.Clone(j.approved), maps.Clone(j.counted)
 	saved.commits, saved.passed = slices.Clip(j.commits), maps.Clone(j.passed)
+	saved.reapproved = maps.Clone(j.reapproved)
 	return &saved
 }
 

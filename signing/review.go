@@ -61,7 +61,15 @@ type PathRefusal struct {
 // Base is the tree whose trust files are in force; with the zero hash they are
 // not compared. An error that wraps ErrNotFound says that content is missing.
 func (t *Trust) Review(src Source, base, tree Hash, units map[string]Unit, now time.Time) (*Review, error) {
-	r := &reviewer{trust: t, history: newHistory(src), now: now, review: &Review{}}
+	return t.ReviewWith(src, base, tree, units, Options{Now: now})
+}
+
+// ReviewWith is Review under the time and the approval rules of opts.
+func (t *Trust) ReviewWith(src Source, base, tree Hash, units map[string]Unit, opts Options) (*Review, error) {
+	r := &reviewer{trust: t, history: newHistory(src), now: opts.Now, review: &Review{}}
+	if opts.Guards(t) {
+		r.sections = opts.Sections
+	}
 	var err error
 	if r.after, err = r.surface(tree); err != nil {
 		return nil, err
@@ -92,6 +100,7 @@ type reviewer struct {
 	trust         *Trust
 	history       *history
 	now           time.Time
+	sections      SectionReader // nil under RulesWholeFile
 	before, after surface
 	review        *Review
 }
@@ -169,7 +178,7 @@ func (r *reviewer) unit(name string, approved Unit) error {
 		vouched[v.Path] = v
 	}
 	byRule := map[*rule]*Requirement{}
-	fault, err := r.history.eachDifference(name, approved.Tree, here, func(path string, now version) error {
+	visit := func(path string, now version) error {
 		var have []Approval
 		if v := vouched[path]; v.Content == now.id && v.Mode == now.mode {
 			have = r.trust.counting(path, v.Signers)
@@ -177,7 +186,14 @@ func (r *reviewer) unit(name string, approved Unit) error {
 		r.require(byRule, path, have)
 		u.Paths = append(u.Paths, path)
 		return nil
-	})
+	}
+	var fault string
+	if name == ClusterUnit && r.sections != nil {
+		// The caller reports a parse error with its line when it reads the file.
+		_, err = r.history.eachClusterDifference(r.sections, approved.Tree, here, visit)
+	} else {
+		fault, err = r.history.eachDifference(name, approved.Tree, here, visit)
+	}
 	if fault != "" {
 		r.refuse(name, deployDir+"/"+name+": "+fault)
 		return nil

@@ -99,6 +99,7 @@ type Trust struct {
 	ClusterKeys KeyGenerations
 
 	rules      []rule
+	sections   map[string]*rule    // cluster_sections, by SectionPath; nil if the field is absent
 	privileges map[string][]string // by deployment, sorted
 	owners     map[string]int      // fingerprint to index in Signers
 	revoked    map[string]int      // fingerprint of a listed key to index in Revoked
@@ -224,8 +225,12 @@ func (t *Trust) stands(a Approval) bool {
 	return listed && !revoked && !t.spent[a.Key] && t.Signers[at].Name == a.Signer
 }
 
-// rule returns the last rule that matches the path; nil when none does.
+// rule returns the last rule that matches the path, or nil. For a guarded section of cluster.yaml
+// it returns the entry of cluster_sections.
 func (t *Trust) rule(path string) *rule {
+	if isSectionPath(path) {
+		return t.sections[path]
+	}
 	for i := len(t.rules) - 1; i >= 0; i-- {
 		if t.rules[i].matches(path) {
 			return &t.rules[i]
@@ -239,7 +244,7 @@ func (t *Trust) mayApprove(path, signer string) bool {
 	r := t.rule(path)
 	switch {
 	case r == nil:
-		return path == clusterFile && t.isRoot(signer)
+		return defaultsToRoot(path) && t.isRoot(signer)
 	case r.signers != nil:
 		_, found := slices.BinarySearch(r.signers, signer)
 		return found

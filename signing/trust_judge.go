@@ -77,8 +77,7 @@ func (t *Trust) compromised(key string, at time.Time) *Revocation {
 	return nil
 }
 
-// outdated says why the approvals of a unit do not suffice any more; "" when
-// they do.
+// outdated returns why the approvals of a unit are no longer enough, or "" if they are.
 func (t *Trust) outdated(name string, u Unit) string {
 	for _, g := range u.Grounds {
 		if len(g.Approvals) > 0 {
@@ -86,7 +85,10 @@ func (t *Trust) outdated(name string, u Unit) string {
 		}
 		from := approvalsOf(u.Signers, g.Signers)
 		for _, path := range g.Paths {
-			if t.rule(path) == nil && path != clusterFile {
+			if isSectionPath(path) && len(g.Signers) == 0 {
+				return path + ": an earlier JACO version accepted this section without the separate approval that it needs now"
+			}
+			if t.rule(path) == nil && !defaultsToRoot(path) {
 				return path + ": no rule of trust.yaml matches it any more"
 			}
 			if have, need := signerNames(t.counting(path, from)), t.needed(path); len(have) < need {

@@ -66,7 +66,7 @@ type trustReader struct {
 // document reads the top level: signers first, since root and rules name them.
 func (r *trustReader) document(n *yaml.Node) error {
 	top, err := fields(n, trustFile, "version", "root", "signers", "rules", "revoked",
-		"allow", "history", "merges_approve", "require_target", "images", "freshness", "cluster_keys")
+		"allow", "history", "merges_approve", "require_target", "images", "freshness", "cluster_keys", "cluster_sections")
 	if err != nil {
 		return err
 	}
@@ -88,6 +88,9 @@ func (r *trustReader) document(n *yaml.Node) error {
 		return err
 	}
 	if err := r.rules(top["rules"]); err != nil {
+		return err
+	}
+	if err := r.clusterSections(top["cluster_sections"]); err != nil {
 		return err
 	}
 	if err := r.allow(top["allow"]); err != nil {
@@ -346,41 +349,11 @@ func (r *trustReader) rule(n *yaml.Node) error {
 		}
 		made.patterns = append(made.patterns, parsed)
 	}
-	if f["signers"] != nil {
-		if made.signers, err = r.names(f["signers"], "rule"); err != nil {
-			return err
-		}
-	}
-	for i, name := range made.signers {
-		if r.trust.signer(name).Class == Forge {
-			return trustError(f["signers"].Line, "rule: %s is a forge, which never counts as an approval", made.signers[i])
-		}
-	}
-	made.approvals = 1
-	if approvals := f["approvals"]; approvals != nil {
-		if made.approvals, err = number(approvals, "rule: approvals"); err != nil {
-			return err
-		}
-		if have := r.eligible(made); made.approvals > have {
-			return trustError(approvals.Line, "rule: approvals: %d of %d who may approve: nobody could change these paths", made.approvals, have)
-		}
+	if err := r.approvers(&made, f, "rule"); err != nil {
+		return err
 	}
 	r.trust.rules = append(r.trust.rules, made)
 	return nil
-}
-
-// eligible counts who may approve by the rule, dates and revocations aside.
-func (r *trustReader) eligible(made rule) int {
-	if made.signers != nil {
-		return len(made.signers)
-	}
-	people := 0
-	for _, s := range r.trust.Signers {
-		if s.Class == Person {
-			people++
-		}
-	}
-	return people
 }
 
 // revocations reads the list of revoked keys. A key may be revoked that no

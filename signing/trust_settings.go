@@ -73,6 +73,76 @@ func (r *trustReader) clusterKeys(n *yaml.Node) error {
 	return nil
 }
 
+// clusterSections reads the delegations of guarded sections of cluster.yaml.
+func (r *trustReader) clusterSections(n *yaml.Node) error {
+	if n == nil {
+		return nil
+	}
+	sections, err := fields(n, "cluster_sections", GuardedSections()...)
+	if err != nil {
+		return err
+	}
+	r.trust.sections = make(map[string]*rule)
+	for _, name := range GuardedSections() {
+		if sections[name] == nil {
+			continue
+		}
+		what := "cluster_sections: " + name
+		f, err := fields(sections[name], what, "signers", "approvals")
+		if err != nil {
+			return err
+		}
+		if f["signers"] == nil {
+			return trustError(sections[name].Line, "%s: field \"signers\" is missing", what)
+		}
+		made := &rule{}
+		if err := r.approvers(made, f, what); err != nil {
+			return err
+		}
+		r.trust.sections[SectionPath(name)] = made
+	}
+	return nil
+}
+
+// approvers reads the fields signers and approvals into a rule.
+func (r *trustReader) approvers(made *rule, f map[string]*yaml.Node, what string) error {
+	var err error
+	if f["signers"] != nil {
+		if made.signers, err = r.names(f["signers"], what); err != nil {
+			return err
+		}
+	}
+	for _, name := range made.signers {
+		if r.trust.signer(name).Class == Forge {
+			return trustError(f["signers"].Line, "%s: %s is a forge, which never counts as an approval", what, name)
+		}
+	}
+	made.approvals = 1
+	if approvals := f["approvals"]; approvals != nil {
+		if made.approvals, err = number(approvals, what+": approvals"); err != nil {
+			return err
+		}
+		if have := r.eligible(made); made.approvals > have {
+			return trustError(approvals.Line, "%s: approvals: %d of %d who may approve: nobody could change these paths", what, made.approvals, have)
+		}
+	}
+	return nil
+}
+
+// eligible counts the signers that a rule allows, ignoring expiry and revocations.
+func (r *trustReader) eligible(made *rule) int {
+	if made.signers != nil {
+		return len(made.signers)
+	}
+	people := 0
+	for _, s := range r.trust.Signers {
+		if s.Class == Person {
+			people++
+		}
+	}
+	return people
+}
+
 // freshness reads after how long without a commit there is an alert.
 func (r *trustReader) freshness(n *yaml.Node) error {
 	if n == nil {

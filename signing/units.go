@@ -175,6 +175,8 @@ type unitState struct {
 	since    Hash             // the chain's commit that brought the content that waits
 	waits    Hash             // that content, zero for a removed unit
 	blocked  *Blocked         // why nothing of it can be approved; nil mostly
+
+	reapprovals []Approval // collected so far for an incomplete reapproval
 }
 
 // unitsOf reads the units of a position.
@@ -183,7 +185,7 @@ func unitsOf(p Position) map[string]unitState {
 	for name, u := range p.Units {
 		s := unitState{
 			revision: u.Revision, tree: u.Tree, at: u.At, signers: u.Signers, grounds: u.Grounds,
-			since: u.Since, waits: u.Waits, blocked: u.Blocked,
+			since: u.Since, waits: u.Waits, blocked: u.Blocked, reapprovals: u.Reapprovals,
 		}
 		if len(u.Vouched) > 0 {
 			s.vouched = make(map[string]vouch, len(u.Vouched))
@@ -205,7 +207,7 @@ func unitsFrom(units map[string]unitState) map[string]Unit {
 	for name, s := range units {
 		u := Unit{
 			Revision: s.revision, Tree: s.tree, At: s.at, Signers: s.signers, Grounds: s.grounds,
-			Since: s.since, Waits: s.waits, Blocked: s.blocked,
+			Since: s.since, Waits: s.waits, Blocked: s.blocked, Reapprovals: s.reapprovals,
 		}
 		for _, path := range slices.Sorted(maps.Keys(s.vouched)) {
 			v := s.vouched[path]

@@ -71,11 +71,13 @@ func (s *step) vouchForAll(held vouches, who Approval) error {
 	return nil
 }
 
-// settle judges the units at the chain's commit and, when nothing is wrong
-// with them, moves the position there. Units are judged by the policy in force
-// after the commit: what a trust change allows need not wait for a next commit.
+// settle evaluates the units at the chain's commit and moves the position there. It uses the policy
+// in force after the commit, so a trust change takes effect without a further commit.
 func (s *step) settle() error {
-	trust := s.trustAfter()
+	j, trust := s.judge, s.trustAfter()
+	if err := j.addSectionGrounds(trust); err != nil {
+		return err
+	}
 	names, err := s.touched()
 	if err != nil {
 		return err
@@ -92,6 +94,15 @@ func (s *step) settle() error {
 			approved = append(approved, name)
 		}
 	}
+	if j.opts.Guards(trust) {
+		reapproved, err := s.reapproveUnits(trust, results)
+		if err != nil {
+			return err
+		}
+		for _, name := range reapproved {
+			j.reapproved[name] = true
+		}
+	}
 	s.apply(trust, results, approved)
 	return nil
 }
@@ -104,11 +115,11 @@ func (s *step) trustAfter() *Trust {
 	return s.judge.trust
 }
 
-// revisit judges the units that wait at the accepted commit again when tags
-// are offered: one that came later is an advance of its own.
+// revisit applies tags that were pushed after the accepted commit, to waiting units and as
+// reapprovals.
 func (j *judge) revisit() error {
 	waiting := slices.ContainsFunc(slices.Collect(maps.Values(j.units)), func(u unitState) bool { return len(u.vouched) > 0 })
-	if j.anchor || !waiting || len(j.tags.ids) == 0 {
+	if j.anchor || !waiting && !j.opts.Guards(j.trust) || len(j.tags.ids) == 0 {
 		return nil
 	}
 	c, err := j.history.commit(j.commit)

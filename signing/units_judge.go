@@ -13,8 +13,8 @@ type difference struct {
 	signers []Approval
 }
 
-// judgeUnit works out the state of a unit at the chain's commit, and whether
-// its approved revision moves there.
+// judgeUnit returns the state of a unit at the chain's commit, and whether that commit becomes its
+// approved revision.
 func (s *step) judgeUnit(name string, trust *Trust) (unitState, bool, error) {
 	state := s.judge.units[name]
 	here, err := s.judge.history.unitVersion(s.surface, name)
@@ -32,12 +32,12 @@ func (s *step) judgeUnit(name string, trust *Trust) (unitState, bool, error) {
 	if since.IsZero() || state.waits != here.id {
 		since = s.commit.ID
 	}
-	differing, fault, err := s.differences(name, state, here)
+	differing, fault, err := s.differences(name, trust, state, here)
 	if err != nil {
 		return state, false, err
 	}
 	if fault != "" {
-		blocked = s.since(state, &Blocked{Reason: deployDir + "/" + name + ": " + fault})
+		blocked = s.since(state, &Blocked{Reason: fault})
 	}
 	state.blocked = blocked
 	if len(differing) == 0 { // nothing differs, or nothing but empty folders
@@ -49,15 +49,19 @@ func (s *step) judgeUnit(name string, trust *Trust) (unitState, bool, error) {
 	}
 	approved := unitState{revision: s.commit.ID, tree: here.id, at: s.judge.opts.Now.UTC()}
 	waiting := blocked != nil
+	var grounded []difference
 	for _, d := range differing {
 		good := trust.counting(d.path, d.signers)
 		waiting = waiting || len(signerNames(good)) < trust.needed(d.path)
 		approved.signers = append(approved.signers, good...)
-		approved.addGround(d.path, signerNames(good))
+		if !trust.needsReapproval(state, d) {
+			approved.addGround(d.path, signerNames(good))
+			grounded = append(grounded, d)
+		}
 	}
 	if !waiting {
 		approved.signers = distinct(approved.signers)
-		approved.keepGrounds(state, differing)
+		approved.keepGrounds(state, grounded)
 		return approved, true, nil
 	}
 	state.vouched = make(map[string]vouch, len(differing))
@@ -68,11 +72,10 @@ func (s *step) judgeUnit(name string, trust *Trust) (unitState, bool, error) {
 	return state, false, nil
 }
 
-// differences lists the paths that differ from the approved content, with
-// those who signed that content of them or approved the unit earlier. Fault says why
-// these are not all.
-func (s *step) differences(name string, state unitState, here version) (all []difference, fault string, err error) {
-	fault, err = s.judge.history.eachDifference(name, state.tree, here, func(path string, now version) error {
+// differences lists the paths that differ from the approved content, with their approvals so far.
+// A fault means that the unit cannot be read completely and must not be approved.
+func (s *step) differences(name string, trust *Trust, state unitState, here version) (all []difference, fault string, err error) {
+	visit := func(path string, now version) error {
 		d := difference{path: path, now: now}
 		if before := state.vouched[path]; before.content == now {
 			for _, a := range before.signers {
@@ -86,7 +89,13 @@ func (s *step) differences(name string, state unitState, here version) (all []di
 		d.signers = oneOfEach(d.signers)
 		all = append(all, d)
 		return nil
-	})
+	}
+	j := s.judge
+	if name == ClusterUnit && j.opts.Guards(trust) {
+		fault, err = j.history.eachClusterDifference(j.opts.Sections, state.tree, here, visit)
+	} else if fault, err = j.history.eachDifference(name, state.tree, here, visit); fault != "" {
+		fault = deployDir + "/" + name + ": " + fault
+	}
 	return all, fault, err
 }
 

@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 )
 
 // pending lists the units that wait at the position reached. It depends on the
@@ -28,12 +29,32 @@ func (j *judge) pendingUnit(name string, state unitState) (Pending, bool) {
 	if p.Revision.IsZero() {
 		p.Revision = j.commit
 	}
+	lack := j.trust.missingApprovals(&p, state.vouched, j.opts.Now)
+	if len(p.Paths) == 0 {
+		return p, false
+	}
+	p.Reason = pendingReason(p, lack.strictest, lack.counted, lack.stuck)
+	if len(p.Eligible) > 0 {
+		p.Command = tagCommand(name, p.Revision, len(p.Have)+1, "Approve "+name)
+	}
+	return p, true
+}
+
+// shortfall summarizes the approvals that a unit lacks.
+type shortfall struct {
+	strictest string // the waiting path that needs the most approvals
+	counted   int    // the approvals that this path has
+	stuck     string // why the eligible signers are not enough; "" if they are
+}
+
+// missingApprovals fills in Paths, Need, Have and Eligible for the paths with too few approvals.
+func (t *Trust) missingApprovals(p *Pending, vouched map[string]vouch, now time.Time) shortfall {
+	var lack shortfall
 	have, eligible := make(map[string]bool), make(map[string]bool)
-	strictest, counted, stuck := "", 0, ""
-	for _, path := range slices.Sorted(maps.Keys(state.vouched)) {
-		signers := state.vouched[path].signers
-		counting := signerNames(j.trust.counting(path, signers))
-		need := j.trust.needed(path)
+	for _, path := range slices.Sorted(maps.Keys(vouched)) {
+		signers := vouched[path].signers
+		counting := signerNames(t.counting(path, signers))
+		need := t.needed(path)
 		if len(counting) >= need {
 			continue
 		}
@@ -42,28 +63,21 @@ func (j *judge) pendingUnit(name string, state unitState) (Pending, bool) {
 			have[a.Signer] = true
 		}
 		able := 0
-		for _, name := range j.trust.approvers(path, j.opts.Now) {
+		for _, name := range t.approvers(path, now) {
 			if !slices.Contains(counting, name) {
 				eligible[name] = true
 				able++
 			}
 		}
-		if stuck == "" && len(counting)+able < need {
-			stuck = j.trust.stuck(path)
+		if lack.stuck == "" && len(counting)+able < need {
+			lack.stuck = t.stuck(path)
 		}
-		if strictest == "" || need > p.Need || need == p.Need && len(counting) < counted {
-			strictest, p.Need, counted = path, need, len(counting)
+		if lack.strictest == "" || need > p.Need || need == p.Need && len(counting) < lack.counted {
+			lack.strictest, p.Need, lack.counted = path, need, len(counting)
 		}
-	}
-	if len(p.Paths) == 0 {
-		return p, false
 	}
 	p.Have, p.Eligible = slices.Sorted(maps.Keys(have)), slices.Sorted(maps.Keys(eligible))
-	p.Reason = pendingReason(p, strictest, counted, stuck)
-	if len(p.Eligible) > 0 {
-		p.Command = tagCommand(name, p.Revision, len(p.Have)+1, "Approve "+name)
-	}
-	return p, true
+	return lack
 }
 
 // pendingReason is a sentence for people.
@@ -91,7 +105,7 @@ func pendingReason(p Pending, strictest string, counted int, stuck string) strin
 
 // stuck says why nobody can give the approvals that a path lacks.
 func (t *Trust) stuck(path string) string {
-	if path != clusterFile && t.rule(path) == nil {
+	if !defaultsToRoot(path) && t.rule(path) == nil {
 		return fmt.Sprintf("no rule in trust.yaml matches %s: root must add one", path)
 	}
 	return fmt.Sprintf("by trust.yaml nobody may approve %s now: root must change trust.yaml", path)
@@ -112,6 +126,10 @@ func orNobody(names []string) string {
 // the branch alone, so that several may approve at once. N tells the tags of
 // one commit apart.
 func tagCommand(unit string, commit Hash, n int, message string) string {
-	name := fmt.Sprintf("%s%s/%s-%d", approvePrefix, unit, commit.Short(), n)
+	return signTagCommand(fmt.Sprintf("%s%s/%s-%d", approvePrefix, unit, commit.Short(), n), commit, message)
+}
+
+// signTagCommand returns the shell command that signs and pushes a tag.
+func signTagCommand(name string, commit Hash, message string) string {
 	return fmt.Sprintf(`git fetch origin && git tag -s -m "%s" %s %s && git push origin refs/tags/%s`, message, name, commit, name)
 }

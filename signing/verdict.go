@@ -61,6 +61,8 @@ type Unit struct {
 	Vouched []Vouch `json:"vouched,omitempty"`
 	// Blocked says why the unit stays as it was approved, whoever signs; nil mostly.
 	Blocked *Blocked `json:"blocked,omitempty"`
+	// Reapprovals are the approvals collected so far for an incomplete Reapproval.
+	Reapprovals []Approval `json:"reapprovals,omitempty"`
 }
 
 // Blocked is a fault of one folder below deployments/, or of cluster.yaml, that no
@@ -123,6 +125,8 @@ type Verdict struct {
 	Commits []SignedCommit
 	// Approved names the units whose approved revision moved, sorted.
 	Approved []string
+	// Reapproved names the units whose unchanged content was approved again, sorted.
+	Reapproved []string
 	// Passed has the revisions of units that were approved on the way and followed by
 	// another one of the same range, oldest first, by unit.
 	Passed map[string][]Passed
@@ -244,4 +248,8 @@ type Options struct {
 	// MaxStep is the number of commits that one step of the branch may bring
 	// in, itself included; default 500.
 	MaxStep int
+	// Rules selects the version of the approval rules.
+	Rules Rules
+	// Sections parses cluster.yaml. RulesSections requires it.
+	Sections SectionReader
 }

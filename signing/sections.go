@@ -1,0 +1,293 @@
+package signing
+
+import (
+	"crypto/sha256"
+	"maps"
+	"net/url"
+	"slices"
+	"strings"
+	"time"
+)
+
+// A guarded section of cluster.yaml is approved like a file of its own, under the path
+// "cluster.yaml#NAME". No pattern of trust.yaml matches such a path: it needs the root threshold,
+// unless cluster_sections delegates it.
+const sectionPrefix = clusterFile + "#"
+
+// Rules is a version of the approval rules. A history must always be verified under the version
+// that it was first accepted under.
+type Rules int
+
+// The versions of the approval rules. The values are stored: never renumber them.
+const (
+	// RulesWholeFile treats cluster.yaml as one path, and approves only changed content.
+	RulesWholeFile Rules = iota
+	// RulesSections adds the guarded sections of cluster.yaml, and reapproval of unchanged content.
+	RulesSections
+)
+
+// SectionReader returns a digest of each top-level section of a cluster.yaml. It must use the same
+// parser as the code that acts on the file.
+type SectionReader func(data []byte) (map[string][sha256.Size]byte, error)
+
+// RuleSections lists the sections of cluster.yaml that a rule for the file covers. Every other
+// section is guarded, including names that this version does not know. Never extend the list: that
+// would widen existing delegations and change the verdict on accepted commits.
+func RuleSections() []string {
+	return []string{"dashboard", "ingress", "networks", "nodes", "notifications", "prune", "rebalance", "registries", "sync"}
+}
+
+// GuardedSections lists the sections of cluster.yaml that cluster_sections in trust.yaml can delegate.
+func GuardedSections() []string { return []string{"backup", "upgrade"} }
+
+// SectionPath returns the path under which a guarded section of cluster.yaml is approved.
+func SectionPath(name string) string { return sectionPrefix + url.PathEscape(name) }
+
+func isSectionPath(path string) bool { return strings.HasPrefix(path, sectionPrefix) }
+
+// defaultsToRoot reports whether root approves the path when no rule applies to it.
+func defaultsToRoot(path string) bool { return path == clusterFile || isSectionPath(path) }
+
+// Guards reports whether RulesSections applies under the policy. A trust.yaml with cluster_sections
+// enables it regardless of Options.Rules: older versions refuse that field, so no history that they
+// accepted contains it.
+func (o Options) Guards(t *Trust) bool {
+	return o.Sections != nil && (o.Rules >= RulesSections || t.sections != nil)
+}
+
+// RuleExceedsRoot reports whether the rule for cluster.yaml accepts approvals that would not be
+// enough for a guarded section.
+func (t *Trust) RuleExceedsRoot() bool {
+	return slices.ContainsFunc(GuardedSections(), func(name string) bool { return t.ruleExceeds(SectionPath(name)) })
+}
+
+// ruleExceeds reports whether approvals can be enough for cluster.yaml but not for the section.
+func (t *Trust) ruleExceeds(section string) bool {
+	return t.needed(clusterFile) < t.needed(section) || slices.ContainsFunc(t.Signers, func(s Signer) bool {
+		return t.mayApprove(clusterFile, s.Name) && !t.mayApprove(section, s.Name)
+	})
+}
+
+// clusterSections is one parsed version of cluster.yaml.
+type clusterSections struct {
+	blob    Hash
+	problem string             // the parse error, if any
+	guarded map[string]version // by path
+	others  map[string][sha256.Size]byte
+}
+
+// at returns the content of a guarded section, zero if it is absent. In a file that cannot be
+// parsed, every section has the content of the whole file.
+func (c *clusterSections) at(path string) version {
+	if c.problem != "" {
+		return version{mode: ModeFile, id: c.blob}
+	}
+	return c.guarded[path]
+}
+
+// changedFrom returns the paths of the guarded sections that differ between the files, sorted.
+func (c *clusterSections) changedFrom(before *clusterSections) []string {
+	paths := slices.AppendSeq(slices.Collect(maps.Keys(c.guarded)), maps.Keys(before.guarded))
+	for _, name := range GuardedSections() {
+		paths = append(paths, SectionPath(name))
+	}
+	slices.Sort(paths)
+	return slices.DeleteFunc(slices.Compact(paths), func(path string) bool { return c.at(path) == before.at(path) })
+}
+
+// sectionsOf parses a blob of cluster.yaml. The zero hash is an empty file.
+func (h *history) sectionsOf(blob Hash, read SectionReader) (*clusterSections, error) {
+	if c := h.sections[blob]; c != nil {
+		return c, nil
+	}
+	c := &clusterSections{blob: blob, guarded: map[string]version{}, others: map[string][sha256.Size]byte{}}
+	if blob.IsZero() {
+		return c, nil
+	}
+	data, err := ReadObject(h.src, blob, BlobObject)
+	if err != nil {
+		return nil, err
+	}
+	digests, err := read(data)
+	if err != nil {
+		c.problem = err.Error()
+	}
+	for name, digest := range digests {
+		if slices.Contains(RuleSections(), name) {
+			c.others[name] = digest
+		} else {
+			c.guarded[SectionPath(name)] = version{mode: ModeFile, id: Hash(digest[:len(Hash{})])}
+		}
+	}
+	if len(h.sections) >= maxCachedSections {
+		clear(h.sections)
+	}
+	h.sections[blob] = c
+	return c, nil
+}
+
+// maxCachedSections bounds the parsed versions of cluster.yaml that one verification keeps.
+const maxCachedSections = 64
+
+// eachClusterDifference calls visit for each guarded section that differs from the approved
+// cluster.yaml, and for the file itself unless only guarded sections differ. Problem is the parse
+// error of the new file.
+func (h *history) eachClusterDifference(read SectionReader, approved Hash, here version, visit func(path string, now version) error) (problem string, err error) {
+	if here = here.deployable(ClusterUnit); here.id == approved {
+		return "", nil
+	}
+	before, err := h.sectionsOf(approved, read)
+	if err != nil {
+		return "", err
+	}
+	after, err := h.sectionsOf(here.id, read)
+	if err != nil {
+		return "", err
+	}
+	changed := after.changedFrom(before)
+	if len(changed) == 0 || before.problem != "" || after.problem != "" || !maps.Equal(before.others, after.others) {
+		if err := visit(clusterFile, here); err != nil {
+			return "", err
+		}
+	}
+	for _, path := range changed {
+		if err := visit(path, after.at(path)); err != nil {
+			return "", err
+		}
+	}
+	return after.problem, nil
+}
+
+// ownSectionVouches records who vouches for the guarded sections that a commit changes itself.
+func (s *step) ownSectionVouches(held vouches, c *Commit, who Approval) error {
+	j := s.judge
+	bases := []surface{{}}
+	switch {
+	case j.trust.FirstParent && len(c.Parents) > 1:
+		bases = []surface{j.surface}
+	case len(c.Parents) > 0:
+		bases = make([]surface, len(c.Parents))
+		for i, parent := range c.Parents {
+			var err error
+			if bases[i], err = j.history.surface(parent); err != nil {
+				return err
+			}
+		}
+	}
+	own, err := j.history.surface(c.ID)
+	if err != nil {
+		return err
+	}
+	edited, err := s.editedSections(held, own, bases, who)
+	maps.Copy(held, edited)
+	return err
+}
+
+// editedSections returns a vouch for each guarded section that differs from all bases. The signer
+// vouches for an edit only if it starts from approved content, or from content that the same signer
+// vouches for. Otherwise the edit would also approve lines that someone else wrote.
+func (s *step) editedSections(held vouches, own surface, bases []surface, who Approval) (vouches, error) {
+	j := s.judge
+	state := j.units[ClusterUnit]
+	blobs := []Hash{state.tree}
+	for _, at := range slices.Concat([]surface{own}, bases) {
+		blobs = append(blobs, at[surfaceCluster].deployable(ClusterUnit).id)
+	}
+	files := make([]*clusterSections, len(blobs))
+	for i, blob := range blobs {
+		var err error
+		if files[i], err = j.history.sectionsOf(blob, j.opts.Sections); err != nil {
+			return nil, err
+		}
+	}
+	approved, after, before := files[0], files[1], files[2:]
+	isSigner := func(a Approval) bool { return a.Signer == who.Signer && j.trust.stands(a) }
+	edited := vouches{}
+	for _, path := range after.changedFrom(before[0]) {
+		now := after.at(path)
+		if slices.ContainsFunc(before, func(c *clusterSections) bool { return c.at(path) == now }) {
+			continue
+		}
+		signers := j.trust.vouchers(who)
+		for _, base := range before {
+			was, waiting := base.at(path), state.vouched[path]
+			if was != approved.at(path) && !slices.ContainsFunc(held.of(path, was), isSigner) &&
+				(waiting.content != was || !slices.ContainsFunc(waiting.signers, isSigner)) {
+				signers = nil
+			}
+		}
+		edited[path] = []vouch{{content: now, signers: signers}}
+	}
+	return edited, nil
+}
+
+// addSectionGrounds converts the cluster unit to RulesSections, if those apply under the next policy.
+func (j *judge) addSectionGrounds(next *Trust) error {
+	state, found := j.units[ClusterUnit]
+	if !found || !j.opts.Guards(next) {
+		return nil
+	}
+	state, err := j.history.withSectionGrounds(j.opts.Sections, j.trust, state)
+	j.units[ClusterUnit] = state
+	return err
+}
+
+// withSectionGrounds adds a Ground for each guarded section that was approved under RulesWholeFile.
+// The section inherits the file's approvals, unless the rule for the file is weaker than the rule
+// for the section: then its author is unknown, and it gets a Ground without signers.
+func (h *history) withSectionGrounds(read SectionReader, trust *Trust, state unitState) (unitState, error) {
+	file, err := h.sectionsOf(state.tree, read)
+	if err != nil {
+		return state, err
+	}
+	approvals, at := state.signers, state.at
+	if g := groundOf(state.grounds, clusterFile); g != nil {
+		approvals, at = state.approvalsOf(*g)
+	}
+	for _, path := range slices.Sorted(maps.Keys(file.guarded)) {
+		if groundOf(state.grounds, path) != nil {
+			continue
+		}
+		g := Ground{Paths: []string{path}}
+		if !trust.ruleExceeds(path) && len(signerNames(trust.counting(path, approvals))) >= trust.needed(path) {
+			g.Signers, g.Approvals, g.At = signerNames(approvals), approvals, at
+		}
+		state.grounds = append(slices.Clip(state.grounds), g)
+	}
+	return state, nil
+}
+
+// needsReapproval reports whether the approved content of a guarded section is unapproved or
+// suspect. An edit keeps the section's other lines, so only a reapproval or a removal clears that.
+func (t *Trust) needsReapproval(state unitState, d difference) bool {
+	if !isSectionPath(d.path) || d.now.id.IsZero() {
+		return false
+	}
+	g := groundOf(state.grounds, d.path)
+	return g != nil && (len(g.Signers) == 0 || t.anyCompromised(state.approvalsOf(*g)))
+}
+
+// LacksApproval reports whether a guarded section was accepted under RulesWholeFile without the
+// approvals that it needs now, and has not been reapproved since.
+func (u Unit) LacksApproval(section string) bool {
+	g := groundOf(u.Grounds, SectionPath(section))
+	return g != nil && len(g.Signers) == 0
+}
+
+// groundOf returns the Ground of a path, or nil.
+func groundOf(grounds []Ground, path string) *Ground {
+	for i := range grounds {
+		if slices.Contains(grounds[i].Paths, path) {
+			return &grounds[i]
+		}
+	}
+	return nil
+}
+
+// approvalsOf returns the approvals behind one of the unit's grounds, and when they counted.
+func (u *unitState) approvalsOf(g Ground) ([]Approval, time.Time) {
+	if len(g.Approvals) > 0 {
+		return g.Approvals, g.At
+	}
+	return approvalsOf(u.signers, g.Signers), u.at
+}

@@ -1,0 +1,291 @@
+package signing
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+)
+
+// A unit that is outdated or suspect (Trust.Judge) can be reapproved by a tag or a trailer that
+// names its unchanged content. A reapproval replaces the unit's signers and grounds. Its revision
+// and its tree stay the same, so nothing is redeployed.
+
+// Reapproval describes a unit whose approved content needs to be approved again.
+type Reapproval struct {
+	// Suspect is set if a compromised key approved the content.
+	Suspect bool
+	// Pending has the reason, the eligible signers and the command. Command is empty if a tag cannot
+	// help at the moment; Reason then explains why.
+	Pending
+}
+
+// Reapprovals lists the units of a position that are outdated or suspect under the policy, sorted
+// by name. It returns nil unless the options enable RulesSections.
+func (t *Trust) Reapprovals(src Source, at Position, opts Options) ([]Reapproval, error) {
+	if !opts.Guards(t) {
+		return nil, nil
+	}
+	h, units := newHistory(src), unitsOf(at)
+	var list []Reapproval
+	for _, name := range slices.Sorted(maps.Keys(units)) {
+		state := units[name]
+		if name == ClusterUnit {
+			var err error
+			if state, err = h.withSectionGrounds(opts.Sections, t, state); err != nil {
+				return nil, fmt.Errorf("read %s: %w", clusterFile, err)
+			}
+		}
+		standing := t.Judge(name, state.approved())
+		if standing == (Standing{}) {
+			continue
+		}
+		r := Reapproval{Suspect: standing.Suspect, Pending: Pending{Unit: name, Revision: at.Commit}}
+		advice := "a newer change has to be approved or reverted before this can be cleared"
+		if !at.Anchor && state.current() {
+			paths, err := t.reapprovalPaths(h, name, state, standing)
+			if err != nil {
+				return nil, fmt.Errorf("read %s: %w", name, err)
+			}
+			advice = t.describeReapproval(&r.Pending, state, paths, opts.Now)
+		}
+		r.Reason = standing.Reason + "; " + advice
+		list = append(list, r)
+	}
+	return list, nil
+}
+
+// describeReapproval fills in the signers and the command of a reapproval, and returns the advice.
+func (t *Trust) describeReapproval(p *Pending, state unitState, paths []difference, now time.Time) string {
+	vouched := make(map[string]vouch, len(paths))
+	for _, d := range paths {
+		vouched[d.path] = vouch{signers: t.counting(d.path, d.signers)}
+	}
+	lack := t.missingApprovals(p, vouched, now)
+	if lack.stuck != "" {
+		return lack.stuck
+	}
+	name := fmt.Sprintf("%s%s/%s-again-%d", approvePrefix, p.Unit, p.Revision.Short(), len(state.reapprovals)+1)
+	p.Command = signTagCommand(name, p.Revision, "Approve "+p.Unit+" again")
+	who := strings.Join(p.Eligible, " or ")
+	if n := p.Need - lack.counted; n > 1 {
+		who = fmt.Sprintf("%d of %s", n, strings.Join(p.Eligible, ", "))
+	}
+	return "to clear this, " + who + " must review the content and sign an approval tag"
+}
+
+// approved returns the part of the unit that Trust.Judge reads.
+func (u *unitState) approved() Unit {
+	return Unit{Revision: u.revision, Tree: u.tree, At: u.at, Signers: u.signers, Grounds: u.grounds}
+}
+
+// current reports whether the branch holds the unit's approved content.
+func (u *unitState) current() bool {
+	return !u.tree.IsZero() && len(u.vouched) == 0 && u.blocked == nil
+}
+
+// anyCompromised reports whether one of the approvals, given at that time, used a compromised key.
+func (t *Trust) anyCompromised(approvals []Approval, at time.Time) bool {
+	return slices.ContainsFunc(approvals, func(a Approval) bool { return t.compromised(a.Key, at) != nil })
+}
+
+// reapprovalPaths lists the paths that a reapproval must satisfy, with their approvals so far.
+// Earlier approvals still count, except for a path that a compromised key approved.
+func (t *Trust) reapprovalPaths(h *history, name string, state unitState, standing Standing) ([]difference, error) {
+	var paths []difference
+	grounds := firstPaths(state.grounds)
+	for _, g := range grounds {
+		approvals, at := state.approvalsOf(g)
+		if t.anyCompromised(approvals, at) {
+			approvals = nil
+		} else if len(g.Approvals) > 0 {
+			continue // Judge does not hold earlier revisions to the current rules
+		}
+		for _, path := range g.Paths {
+			paths = append(paths, difference{path: path, signers: slices.Concat(approvals, state.reapprovals)})
+		}
+	}
+	if len(grounds) > 0 && (!standing.Suspect || countPaths(grounds) < maxGroundPaths) {
+		return paths, nil
+	}
+	// The approvers of the remaining paths are unknown.
+	content := version{mode: ModeTree, id: state.tree}
+	if name == ClusterUnit {
+		content.mode = ModeFile
+	}
+	_, err := h.eachDifference(name, Hash{}, content, func(path string, _ version) error {
+		if groundOf(grounds, path) == nil {
+			paths = append(paths, difference{path: path, signers: slices.Clip(state.reapprovals)})
+		}
+		return nil
+	})
+	return paths, err
+}
+
+// reapproveUnits applies the step's reapprovals to results, and returns the units that are now
+// fully reapproved.
+func (s *step) reapproveUnits(trust *Trust, results map[string]unitState) ([]string, error) {
+	names, err := s.reapprovalCandidates()
+	if err != nil {
+		return nil, err
+	}
+	var reapproved []string
+	for _, name := range names {
+		state, found := results[name]
+		if !found {
+			if state, found = s.judge.units[name]; !found {
+				continue
+			}
+		}
+		if s.trust != nil {
+			state.reapprovals = nil // they were given for the previous policy; tags are counted again
+		}
+		state, done, err := s.reapprove(name, trust, state)
+		if err != nil {
+			return nil, err
+		}
+		results[name] = state
+		if done {
+			reapproved = append(reapproved, name)
+		}
+	}
+	return reapproved, nil
+}
+
+// reapprovalCandidates returns the units for which the step may bring a reapproval, sorted.
+func (s *step) reapprovalCandidates() ([]string, error) {
+	j := s.judge
+	if s.revisit || s.trust != nil {
+		return slices.Sorted(maps.Keys(j.units)), nil
+	}
+	if err := j.tags.load(j.history); err != nil {
+		return nil, err
+	}
+	var names []string
+	for _, c := range s.claims {
+		names = append(names, c.unit)
+	}
+	for _, o := range s.mergeTags {
+		names = append(names, o.scope)
+	}
+	for _, id := range s.members {
+		for _, o := range j.tags.objects[id] {
+			names = append(names, o.scope)
+		}
+	}
+	slices.Sort(names)
+	return slices.Compact(names), nil
+}
+
+// reapprove adds the step's tags and trailers to a unit that is outdated or suspect, and reports
+// whether they complete its reapproval. An approval must name the unit: "all" does not count,
+// because its signer may not know that the unit is affected.
+func (s *step) reapprove(name string, trust *Trust, state unitState) (unitState, bool, error) {
+	j := s.judge
+	tags, err := j.tags.of(j.history, name)
+	if err != nil {
+		return state, false, err
+	}
+	offers := slices.DeleteFunc(slices.Concat(tags, s.mergeTags), func(o *tagOffer) bool { return o.scope != name })
+	claims := slices.DeleteFunc(slices.Clone(s.claims), func(c claim) bool { return c.unit != name })
+	if len(offers)+len(claims) == 0 || !state.current() {
+		return state, false, nil
+	}
+	standing := trust.Judge(name, state.approved())
+	if standing == (Standing{}) {
+		return state, false, nil
+	}
+	paths, err := trust.reapprovalPaths(j.history, name, state, standing)
+	if err != nil {
+		return state, false, err
+	}
+	add := func(who Approval, named Hash) (bool, error) {
+		if !trust.stands(who) || !trust.adds(who, trust.unsatisfied(paths)) {
+			return false, nil
+		}
+		if counts, err := s.namesCurrentContent(named, name, state, standing); err != nil || !counts {
+			return false, err
+		}
+		who.Tree = state.tree
+		state.reapprovals = append(slices.Clip(state.reapprovals), who)
+		for i := range paths {
+			paths[i].signers = append(paths[i].signers, who)
+		}
+		return true, nil
+	}
+	for _, c := range claims {
+		if _, err := add(c.who, c.named); err != nil {
+			return state, false, err
+		}
+	}
+	for _, o := range offers {
+		who, valid := o.signer(j, trust)
+		if !valid {
+			continue
+		}
+		added, err := add(who, o.tag.Object)
+		if err != nil {
+			return state, false, err
+		}
+		if added {
+			s.count(o)
+		}
+	}
+	if len(state.reapprovals) == 0 || len(trust.unsatisfied(paths)) > 0 {
+		return state, false, nil
+	}
+	renewed := unitState{revision: state.revision, tree: state.tree, at: j.opts.Now.UTC()}
+	for _, d := range paths {
+		good := trust.counting(d.path, d.signers)
+		renewed.signers = append(renewed.signers, good...)
+		renewed.addGround(d.path, signerNames(good))
+	}
+	renewed.signers = distinct(renewed.signers)
+	renewed.keepGrounds(state, paths)
+	return renewed, true, nil
+}
+
+// unsatisfied returns the paths that have too few approvals.
+func (t *Trust) unsatisfied(paths []difference) []difference {
+	return slices.DeleteFunc(slices.Clone(paths), func(d difference) bool {
+		return len(signerNames(t.counting(d.path, d.signers))) >= t.needed(d.path)
+	})
+}
+
+// namesCurrentContent reports whether a reapproval may name the commit: it is on the branch, not
+// older than the unit's revision, and holds the unit's current content. For a suspect unit it must
+// also hold the current trust.yaml, which proves that the approval was signed after the revocation.
+func (s *step) namesCurrentContent(named Hash, unit string, state unitState, standing Standing) (bool, error) {
+	h := s.judge.history
+	found := slices.Contains(s.members, named)
+	for id, n := s.commit.ID, 0; !found && n < approvalReach; n++ {
+		if found = id == named; found || id == state.revision {
+			break
+		}
+		node, err := h.node(id)
+		if isSourceError(err) {
+			return false, err
+		}
+		if err != nil || len(node.parents) == 0 {
+			break
+		}
+		id = node.parents[0]
+	}
+	if !found {
+		return false, nil
+	}
+	here, err := h.unitVersion(s.surface, unit)
+	if err != nil {
+		return false, err
+	}
+	there, err := h.unitAt(named, unit)
+	if err != nil && (isSourceError(err) || !isVerdictOnBytes(err)) {
+		return false, err
+	}
+	if err != nil || there != here {
+		return false, nil
+	}
+	at, err := h.surface(named)
+	return !standing.Suspect || at[surfaceTrust] == s.surface[surfaceTrust], err
+}
