@@ -8,8 +8,9 @@
 // When a save returns, the snapshot is on the target's disk. On an SFTP server it gets there a
 // moment later, because kopia cannot wait for that.
 //
-// Any number of nodes may use a repository at once. A lock in the repository serializes its
-// creation and its maintenance.
+// A target holds repositories in folders, each with its own password, and may hold one shared
+// repository at its top. Any number of nodes may use a repository at once. A lock in the repository
+// serializes its creation and its maintenance.
 //
 // A snapshot of files preserves content, owner, group, mode (with the setuid, setgid and sticky
 // bits), modification time, symbolic links, names in any encoding, and holes. It does not preserve:
@@ -29,30 +30,59 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"path"
 	"path/filepath"
 	"strconv"
 	"strings"
 	"time"
 )
 
-// Place is where a repository is: exactly one of Path, S3 and SFTP. It prints without its
-// secrets.
+// Place is the location of a repository. Exactly one of Path, S3 and SFTP names the target. A Place
+// prints without its secrets.
 type Place struct {
-	// Path is a directory of this machine, as of a mounted file server. The directory
-	// above it must be there.
+	// Path is a directory on this machine, such as a mounted file server. Its parent must exist.
 	Path string
 	S3   *S3
 	SFTP *SFTP
-	// Password encrypts everything in the repository. Nothing can be read without it.
+	// Folder is the repository's path relative to the target, or "" for the shared repository.
+	Folder string
+	// Password encrypts everything in the repository.
 	Password string
 	// Repository is the expected Snapshot.Repository, or "" if it is unknown. Used reports that the
-	// place has had a repository, even if its identity is unknown. With either set, a missing or
-	// different repository is ErrWrongRepository, and a save creates none.
+	// target has had a repository, even if its identity is unknown. With either set, an empty or
+	// different target is ErrWrongRepository, and a save creates nothing there.
 	Repository string
 	Used       bool
+	// FolderUsed reports that Folder has had a repository, so that a missing one is ErrWrongRepository.
+	FolderUsed bool
 }
 
-func (p Place) mustExist() bool { return p.Used || p.Repository != "" }
+// mustExist reports whether a missing repository is an error.
+func (p Place) mustExist() bool {
+	if p.Folder != "" {
+		return p.FolderUsed
+	}
+	return p.Used || p.Repository != ""
+}
+
+// resolved returns the place with its folder appended to the target's path or prefix.
+func (p Place) resolved() Place {
+	switch {
+	case p.Folder == "":
+	case p.S3 != nil:
+		s3 := *p.S3
+		s3.Prefix += p.Folder + "/"
+		p.S3 = &s3
+	case p.SFTP != nil:
+		sftp := *p.SFTP
+		sftp.Path = path.Join(sftp.Path, p.Folder)
+		p.SFTP = &sftp
+	default:
+		p.Path = filepath.Join(p.Path, p.Folder)
+	}
+	p.Folder = ""
+	return p
+}
 
 // S3 is a bucket, or a part of one.
 type S3 struct {
@@ -107,7 +137,7 @@ type Snapshot struct {
 	Labels Labels
 	// Verification is the last value given to SetVerification.
 	Verification string
-	// Repository is the identity of the repository that holds the snapshot.
+	// Repository is the identity of the target or, for the shared repository, of that repository.
 	Repository string
 }
 
@@ -151,7 +181,7 @@ func sentinels() map[string]error {
 
 // String names the place without its secrets.
 func (p Place) String() string {
-	switch {
+	switch p = p.resolved(); {
 	case p.S3 != nil:
 		return "s3://" + p.S3.Bucket + "/" + p.S3.Prefix + " at " + p.S3.Endpoint
 	case p.SFTP != nil:
@@ -203,6 +233,9 @@ func (p Place) Validate() error {
 	}
 	if p.Path != "" && !filepath.IsAbs(p.Path) {
 		return fmt.Errorf("the place %s is no absolute path", p)
+	}
+	if p.Folder != "" && !filepath.IsLocal(p.Folder) {
+		return fmt.Errorf("the folder %q is outside its target", p.Folder)
 	}
 	return nil
 }

@@ -35,11 +35,22 @@ const (
 	unused = 30 * 24 * time.Hour
 	// streamTag is the tag of snapshots that hold a stream, and the name of its only file.
 	streamTag = "stream"
+	// identityBytes is the size of the identity of a repository or a target.
+	identityBytes = 8
 )
 
 // open opens the repository. If there is none and create is set, it creates one.
 func (w *worker) open(ctx context.Context, create bool) (repo.DirectRepository, error) {
-	err := w.target.connect(ctx, create)
+	var err error
+	if w.Place.Folder != "" {
+		err = w.enterFolder(ctx, create)
+	}
+	if err == nil {
+		err = w.target.connect(ctx, create)
+	}
+	if create && w.target.Storage == nil {
+		return nil, err
+	}
 	if err == nil {
 		err = w.identify(ctx)
 	}
@@ -93,7 +104,7 @@ func (w *worker) identify(ctx context.Context) error {
 	if err != nil {
 		return as(ErrDamaged, err)
 	}
-	if found, want := identity(header.UniqueID), w.Place.Repository; want != "" && found != want {
+	if found, want := identity(header.UniqueID), w.Place.Repository; w.Place.Folder == "" && want != "" && found != want {
 		return fmt.Errorf("%w: %s has repository %s, expected %s", ErrWrongRepository, w.Place, found, want)
 	}
 	return nil
@@ -137,7 +148,7 @@ func (w *worker) configure() (string, error) {
 		// The content of files is not asked for, but kopia crashes without room for it.
 		ContentCacheSizeBytes: 1 << 20, ContentCacheSizeLimitBytes: 1 << 20,
 	}
-	if w.Task == restoreFiles || w.Task == restoreStream || w.Repair {
+	if w.Task == restoreFiles || w.Task == restoreStream || w.Task == exportFiles || w.Repair {
 		// A restore would copy every file through the cache, and blocks serves it better. A repair
 		// must see the data as the target has it.
 		caching = nil
@@ -227,7 +238,7 @@ func (w *worker) list(ctx context.Context, repository repo.Repository) ([]Snapsh
 // identity returns a short form of the random ID that kopia gave the repository at its creation.
 func identity(uniqueID []byte) string {
 	sum := sha256.Sum256(uniqueID)
-	return hex.EncodeToString(sum[:8])
+	return hex.EncodeToString(sum[:identityBytes])
 }
 
 // described converts a manifest to a Snapshot.

@@ -50,7 +50,9 @@ func (w *worker) restoreFiles(ctx context.Context, repository repo.Repository) e
 	if m.Tags[streamTag] != "" {
 		return fmt.Errorf("%w with files: %s holds a stream", ErrNoSnapshot, w.ID)
 	}
-	r := &restorer{repository: repository, destination: w.Directory, zeros: make([]byte, holeSize), open: map[string]*openDirectory{}}
+	r := newRestorer(w.Directory, func(ctx context.Context, entry *snapshot.DirEntry, w io.Writer) error {
+		return copyEntry(ctx, repository, entry, w)
+	})
 	defer r.close()
 	if err := walk(ctx, repository, m.RootEntry, r); err != nil {
 		return err
@@ -64,12 +66,19 @@ const holeSize = 64 << 10
 // restorer writes a snapshot to an empty directory. It creates every entry exclusively, by its base
 // name, in a directory that it created itself. It therefore never follows a link or overwrites a file.
 type restorer struct {
-	repository  repo.Repository
+	content     contentCopier
 	destination string
 	zeros       []byte // holeSize bytes
 
 	mu   sync.Mutex                // guards the field below
 	open map[string]*openDirectory // by path in the snapshot
+}
+
+// contentCopier writes the content of a file or link to w, in parts of at most holeSize bytes.
+type contentCopier func(ctx context.Context, entry *snapshot.DirEntry, w io.Writer) error
+
+func newRestorer(destination string, content contentCopier) *restorer {
+	return &restorer{content: content, destination: destination, zeros: make([]byte, holeSize), open: map[string]*openDirectory{}}
 }
 
 // openDirectory is a directory whose entries are being restored.
@@ -174,7 +183,7 @@ func (r *restorer) writeFile(ctx context.Context, parent *os.Root, name string, 
 		return err
 	}
 	var at, written int64
-	err = copyEntry(ctx, r.repository, entry, writerFunc(func(part []byte) (int, error) {
+	err = r.content(ctx, entry, writerFunc(func(part []byte) (int, error) {
 		at += int64(len(part))
 		if bytes.Equal(part, r.zeros[:len(part)]) {
 			return len(part), nil
@@ -196,7 +205,7 @@ func (r *restorer) writeLink(ctx context.Context, parent *os.Root, name string, 
 		return fmt.Errorf("%w: the link's target has %d bytes", ErrDamaged, entry.FileSize)
 	}
 	var target strings.Builder
-	if err := copyEntry(ctx, r.repository, entry, &target); err != nil {
+	if err := r.content(ctx, entry, &target); err != nil {
 		return err
 	}
 	if err := parent.Symlink(target.String(), name); err != nil {

@@ -77,7 +77,7 @@ func (t *target) connect(ctx context.Context, create bool) error {
 }
 
 func (t *target) dial(ctx context.Context, create bool) (blob.Storage, error) {
-	switch place := t.place; {
+	switch place := t.place.resolved(); {
 	case place.S3 != nil:
 		endpoint, plain := strings.CutPrefix(place.S3.Endpoint, "http://")
 		return s3.New(ctx, &s3.Options{
@@ -101,15 +101,19 @@ func (t *target) dial(ctx context.Context, create bool) (blob.Storage, error) {
 
 // openPath opens a directory of this machine. It creates only the last element of the path.
 func (t *target) openPath(ctx context.Context, create bool) (blob.Storage, error) {
-	path := t.place.Path
+	path := t.place.resolved().Path
 	if _, err := os.Stat(filepath.Dir(path)); create && err == nil {
 		if err := os.Mkdir(path, 0o700); err != nil && !errors.Is(err, os.ErrExist) {
 			return nil, err
 		}
 	}
 	// kopia writes a file into any directory that it opens, so look for the repository first.
-	if _, err := os.Stat(filepath.Join(path, format.KopiaRepositoryBlobID+sharded.CompleteBlobSuffix)); !create && errors.Is(err, os.ErrNotExist) {
-		if _, err := os.Stat(path); err == nil || t.place.mustExist() {
+	missing := func(id blob.ID) bool {
+		_, err := os.Stat(filepath.Join(path, string(id)+sharded.CompleteBlobSuffix))
+		return errors.Is(err, os.ErrNotExist)
+	}
+	if !create && missing(format.KopiaRepositoryBlobID) && missing(markerBlob) {
+		if _, err := os.Stat(path); err == nil || t.place.mustExist() || t.place.Folder != "" {
 			return nil, blob.ErrBlobNotFound
 		}
 	}

@@ -69,8 +69,8 @@ func (t *tree) walk(ctx context.Context, at string, entry *snapshot.DirEntry) er
 	err := readDirectory(inner, t.repository, entry.ObjectID, func(child *snapshot.DirEntry) error {
 		count++
 		name := decodeName(child.Name)
-		if t.checkNames && (name == "" || name == "." || name == ".." || strings.ContainsAny(name, "/\x00")) {
-			return fmt.Errorf("%w: invalid entry name %q in directory %q", ErrDamaged, name, at)
+		if err := checkEntryName(at, name); err != nil && t.checkNames {
+			return err
 		}
 		below := path.Join(at, name)
 		select {
@@ -88,6 +88,14 @@ func (t *tree) walk(ctx context.Context, at string, entry *snapshot.DirEntry) er
 		return err
 	}
 	return t.visitor.leave(ctx, at, entry, count)
+}
+
+// checkEntryName rejects a name that could lead outside its directory.
+func checkEntryName(directory, name string) error {
+	if name == "" || name == "." || name == ".." || strings.ContainsAny(name, "/\x00") {
+		return fmt.Errorf("%w: invalid entry name %q in directory %q", ErrDamaged, name, directory)
+	}
+	return nil
 }
 
 // firstCause prefers the error that made the other one end.

@@ -21,6 +21,8 @@ const (
 	list            task = "list"
 	restoreFiles    task = "restore-files"
 	restoreStream   task = "restore-stream"
+	exportFiles     task = "export-files"
+	probe           task = "probe"
 	compare         task = "compare"
 	remove          task = "remove"
 	setVerification task = "set-verification"
@@ -54,6 +56,7 @@ type answer struct {
 	Kind      string // in sentinels(), "" for other errors
 	Error     string // "" when all went well
 	Snapshots []Snapshot
+	Target    TargetInfo // set by probe
 }
 
 // failure is an error as it came from a worker.

@@ -127,6 +127,8 @@ type worker struct {
 	data   io.ReadCloser
 	stdout io.Writer
 	target *target
+	// targetIdentity is set once a repository in a folder has been opened.
+	targetIdentity string
 }
 
 // work runs the request. A cancellation or a storage failure takes precedence over the result,
@@ -143,7 +145,11 @@ func (w *worker) work(ctx context.Context) (a answer) {
 	return a
 }
 
-func (w *worker) do(ctx context.Context, a *answer) error {
+func (w *worker) do(ctx context.Context, a *answer) (err error) {
+	if w.Task == probe {
+		a.Target, err = w.target.probe(ctx, false)
+		return err
+	}
 	repository, err := w.open(ctx, (w.Task == saveFiles || w.Task == saveStream) && !w.Place.mustExist())
 	if err != nil {
 		return err
@@ -158,6 +164,8 @@ func (w *worker) do(ctx context.Context, a *answer) error {
 		err = w.restoreFiles(ctx, repository)
 	case restoreStream:
 		err = w.restoreStream(ctx, repository)
+	case exportFiles:
+		err = w.exportFiles(ctx, repository)
 	case compare:
 		err = w.compare(ctx, repository)
 	case setVerification:
@@ -168,7 +176,7 @@ func (w *worker) do(ctx context.Context, a *answer) error {
 		err = fmt.Errorf("unknown task %q: jacod was replaced while it ran", w.Task)
 	}
 	for i := range a.Snapshots {
-		a.Snapshots[i].Repository = identity(repository.UniqueID())
+		a.Snapshots[i].Repository = cmp.Or(w.targetIdentity, identity(repository.UniqueID()))
 	}
 	if w.target.failure() != nil {
 		return err
