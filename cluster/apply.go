@@ -48,6 +48,8 @@ func (t *tx) apply(e Entry) error {
 		return t.putSealed(c)
 	case *PutToken:
 		return t.putToken(c)
+	case *RevokeToken:
+		return t.revokeToken(c)
 	case *AdmitNode:
 		return t.admitNode(c)
 	case *RemoveNode:

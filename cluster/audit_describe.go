@@ -92,7 +92,9 @@ func (r *AuditRecord) describe(c Command) {
 		}
 		r.Message = "sealed " + strings.Join(items, ", ")
 	case *PutToken:
-		r.Message = fmt.Sprintf("%s token %s issued, until %s", c.Token.Kind, c.Token.ID, c.Token.ExpiresAt.UTC().Format(time.RFC3339))
+		r.Node, r.Message = c.Token.Node, c.describe()
+	case *RevokeToken:
+		r.Message = fmt.Sprintf("token %s (%s) revoked: %s", c.Name, c.ID, c.Reason)
 	case *AdmitNode:
 		r.Node = c.Node.Name
 		r.Message = fmt.Sprintf("node %s joined at %s with token %s", c.Node.Name, c.Node.Address, c.Token)

@@ -44,6 +44,8 @@ func (w *encoder) command(m *jacov1.Entry, c Command) {
 		m.Command = &jacov1.Entry_PutSealed{PutSealed: &jacov1.PutSealed{Items: each(c.Items, w.sealed)}}
 	case *PutToken:
 		m.Command = &jacov1.Entry_PutToken{PutToken: &jacov1.PutToken{Token: w.token(c.Token)}}
+	case *RevokeToken:
+		m.Command = &jacov1.Entry_RevokeToken{RevokeToken: &jacov1.RevokeToken{Id: c.ID, Name: c.Name, Reason: w.text(c.Reason)}}
 	case *AdmitNode:
 		m.Command = &jacov1.Entry_AdmitNode{AdmitNode: &jacov1.AdmitNode{Node: w.node(c.Node), Token: c.Token}}
 	case *RemoveNode:
@@ -115,6 +117,8 @@ func (r *decoder) command(m *jacov1.Entry) Command {
 		return &PutSealed{Items: each(c.PutSealed.GetItems(), r.sealed)}
 	case *jacov1.Entry_PutToken:
 		return &PutToken{Token: r.token(c.PutToken.GetToken())}
+	case *jacov1.Entry_RevokeToken:
+		return &RevokeToken{ID: c.RevokeToken.GetId(), Name: c.RevokeToken.GetName(), Reason: c.RevokeToken.GetReason()}
 	case *jacov1.Entry_AdmitNode:
 		return &AdmitNode{Node: r.node(c.AdmitNode.GetNode()), Token: c.AdmitNode.GetToken()}
 	case *jacov1.Entry_RemoveNode:

@@ -210,6 +210,7 @@ func (w *encoder) token(v Token) *jacov1.Token {
 	return &jacov1.Token{
 		Id: v.ID, Kind: string(v.Kind), Hash: w.digest(v.Hash), ExpiresAt: w.time(v.ExpiresAt), UsedBy: v.UsedBy,
 		Checkpoint: v.Checkpoint, CreateIndex: v.CreateIndex, ModifyIndex: v.ModifyIndex,
+		Name: v.Name, Owner: v.Owner, Node: v.Node, IssuedAt: w.time(v.IssuedAt), RevokedAt: w.time(v.RevokedAt), RevokeReason: w.text(v.RevokeReason),
 	}
 }
 
@@ -217,6 +218,7 @@ func (r *decoder) token(m *jacov1.Token) Token {
 	return Token{
 		ID: m.GetId(), Kind: TokenKind(m.GetKind()), Hash: r.digest(m.GetHash()), ExpiresAt: r.time(m.GetExpiresAt()), UsedBy: m.GetUsedBy(),
 		Checkpoint: r.bytes(m.GetCheckpoint()), CreateIndex: m.GetCreateIndex(), ModifyIndex: m.GetModifyIndex(),
+		Name: m.GetName(), Owner: m.GetOwner(), Node: m.GetNode(), IssuedAt: r.time(m.GetIssuedAt()), RevokedAt: r.time(m.GetRevokedAt()), RevokeReason: m.GetRevokeReason(),
 	}
 }
 

@@ -22,7 +22,7 @@ func allCommands() []Command {
 	return []Command{
 		&InitCluster{}, &UpdateNode{}, &PutObjects{}, &AdvanceRevision{}, &RecordRefusal{},
 		&SetSync{}, &ApplyPlan{}, &ReportReplicas{}, &RecordEvents{}, &PutSealed{},
-		&PutToken{}, &AdmitNode{}, &RemoveNode{}, &ReportMesh{},
+		&PutToken{}, &RevokeToken{}, &AdmitNode{}, &RemoveNode{}, &ReportMesh{},
 		&WriteCertificates{}, &LockCertificates{}, &SetFormat{}, &ReportVolumes{}, &MoveRepo{}, &RequestRun{}, &ReportBackup{}, &ReportCopy{}, &ReportFencing{},
 		&ReportBackupResult{}, &RotateCA{}, &ReportKeys{}, &RotateSecret{}, &ReportBackupKeyRead{},
 	}

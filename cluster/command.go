@@ -72,17 +72,8 @@ type UpdateNode struct {
 	Expect uint64
 }
 
-// PutToken issues a token and forgets those that have expired by the entry's
-// time. ErrInvalid: an id that is not 16 hexadecimal digits, an unknown kind,
-// no hash, a token that has expired, a join token without a checkpoint of at
-// most MaxCheckpointBytes, or a read token with one. ErrExists: there is one of
-// that id. UsedBy and the indexes are set by Apply.
-type PutToken struct {
-	Token Token
-}
-
 // AdmitNode makes a node a member and uses up its join token, both or neither.
-// ErrToken: there is no such token, it is of another kind, was used, or has
+// ErrToken: there is no such token, it is of another kind, was used or revoked, or has
 // expired by the entry's time. ErrInvalid: what UpdateNode refuses; a
 // certificate key that is missing, or another node's; another node's address.
 // ErrExists: a node of that name is a member and is not Down: only one that
@@ -360,9 +351,6 @@ func (*RecordEvents) Kind() CommandKind { return KindRecordEvents }
 
 // Kind implements Command.
 func (*PutSealed) Kind() CommandKind { return KindPutSealed }
-
-// Kind implements Command.
-func (*PutToken) Kind() CommandKind { return KindPutToken }
 
 // Kind implements Command.
 func (*AdmitNode) Kind() CommandKind { return KindAdmitNode }

@@ -95,6 +95,12 @@ func FormatOf(c Command) uint32 {
 		if c.Node.Rotation != (NodeRotation{}) {
 			return FormatRevocation
 		}
+	case *RevokeToken:
+		return FormatRevocation
+	case *PutToken:
+		if c.Token.hasDetails() {
+			return FormatRevocation
+		}
 	case *ReportFencing:
 		return FormatFailover
 	case *ReportCopy:

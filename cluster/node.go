@@ -37,6 +37,9 @@ func (t *tx) admitNode(c *AdmitNode) error {
 		}
 		return fmt.Errorf("%w: token %s was used by node %s", ErrToken, token.ID, token.UsedBy)
 	}
+	if token.RevokeReason != "" || token.issuerRemoved(nodes().get(t.Txn, token.Node)) {
+		return fmt.Errorf("%w: token %s", ErrTokenRevoked, token.ID)
+	}
 	if !t.proposed.Before(token.ExpiresAt) {
 		return fmt.Errorf("%w: token %s expired at %s", ErrToken, token.ID, token.ExpiresAt.UTC().Format(time.RFC3339))
 	}

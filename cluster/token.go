@@ -1,13 +1,129 @@
 package cluster
 
-import "fmt"
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+)
+
+// TokenKind is the purpose of a token.
+type TokenKind string
+
+// The kinds of tokens.
+const (
+	TokenJoin TokenKind = "join" // admits one node
+	TokenRead TokenKind = "read" // gives remote access to status, audit and logs
+)
+
+// Token is the stored record of a join or read token. The state never holds the secret.
+type Token struct {
+	ID   string // 16 hexadecimal digits; public
+	Kind TokenKind
+	// Hash is the SHA-256 of the secret.
+	Hash      [32]byte
+	ExpiresAt time.Time
+	UsedBy    string // the node that joined with the token; "" if none did
+	// Checkpoint is what a joining node pins (verifier.Checkpoint). The token's text contains
+	// its SHA-256. Join tokens only.
+	Checkpoint []byte
+
+	// The next four fields are empty in tokens issued before FormatRevocation.
+	Name     string // "" if the operator chose none; see DisplayName
+	Owner    string // a signer in trust.yaml; "" if no signer owns the token
+	Node     string // the node through which the token was issued
+	IssuedAt time.Time
+
+	// RevokeReason is not empty if the token is revoked. RevokedAt is the time of the
+	// RevokeToken entry; see EffectiveToken for revocations that the log does not have yet.
+	RevokedAt    time.Time
+	RevokeReason string
+
+	CreateIndex uint64
+	ModifyIndex uint64
+}
+
+// TokenState is the state of a token as status shows it.
+type TokenState string
+
+// The states of a token.
+const (
+	TokenActive  TokenState = "active"
+	TokenUsed    TokenState = "used"
+	TokenRevoked TokenState = "revoked"
+	TokenExpired TokenState = "expired"
+)
+
+// State returns the token's state at the given time.
+func (k *Token) State(now time.Time) TokenState {
+	switch {
+	case k.UsedBy != "":
+		return TokenUsed
+	case k.RevokeReason != "":
+		return TokenRevoked
+	case !now.Before(k.ExpiresAt):
+		return TokenExpired
+	}
+	return TokenActive
+}
+
+// DisplayName returns the token's name, or a name derived from its kind and ID if it has none.
+func (k *Token) DisplayName() string {
+	return cmp.Or(k.Name, fmt.Sprintf("%s-%.8s", k.Kind, k.ID))
+}
+
+// hasDetails reports whether the token has fields that need FormatRevocation.
+func (k *Token) hasDetails() bool {
+	return k.Name != "" || k.Owner != "" || k.Node != "" || k.RevokeReason != "" || !k.IssuedAt.IsZero() || !k.RevokedAt.IsZero()
+}
+
+const (
+	// MaxCheckpointBytes limits the checkpoint that a joining node pins.
+	MaxCheckpointBytes = 8 << 20
+	// MaxTokensPerNode limits the active tokens issued through one node, so that one node cannot
+	// use up the allowance of the others. The state keeps as many revoked and used tokens.
+	MaxTokensPerNode = 256
+)
+
+// CheckTokenName returns an error that wraps ErrInvalid if name is not a valid token name.
+func CheckTokenName(name string) error {
+	if checkName("token", name) != nil || validClusterID(name) {
+		return fmt.Errorf(`%w: token name %.140q: use up to %d letters, digits, "_", "-" and ".", start with a letter or digit, and do not use the form of a token ID`,
+			ErrInvalid, name, maxName)
+	}
+	return nil
+}
 
 func tokens() table[Token] {
 	return table[Token]{name: "token", key: func(k *Token) string { return k.ID }}
 }
 
-// MaxCheckpointBytes bounds what a joining node pins.
-const MaxCheckpointBytes = 8 << 20
+// PutToken issues a token, and deletes the tokens that have expired by the entry's time.
+// Apply sets UsedBy and the indexes, and IssuedAt if the token names its node.
+//
+// ErrInvalid: a malformed ID, name or owner, an unknown kind, no hash, an expired or revoked token,
+// a join token without a checkpoint of at most MaxCheckpointBytes, or a read token with one.
+// ErrExists: the ID is taken, or an active token has the name.
+// ErrConflict: the issuing node is not a member, or has MaxTokensPerNode active tokens.
+type PutToken struct {
+	Token Token
+}
+
+// Kind implements Command.
+func (*PutToken) Kind() CommandKind { return KindPutToken }
+
+// describe returns the message of the command's audit record.
+func (c *PutToken) describe() string {
+	k := &c.Token
+	text := fmt.Sprintf("%s token %s issued, until %s", k.Kind, k.ID, k.ExpiresAt.UTC().Format(time.RFC3339))
+	switch {
+	case !k.hasDetails():
+		return text
+	case k.Owner == "":
+		return fmt.Sprintf("%s, with the name %s and no owner", text, k.DisplayName())
+	}
+	return fmt.Sprintf("%s, with the name %s and the owner %s", text, k.DisplayName(), k.Owner)
+}
 
 func (t *tx) putToken(c *PutToken) error {
 	if err := t.initialized(); err != nil {
@@ -30,6 +146,15 @@ func (t *tx) putToken(c *PutToken) error {
 	case tokens().get(t.Txn, k.ID) != nil:
 		return fmt.Errorf("token %s: %w", k.ID, ErrExists)
 	}
+	if k.hasDetails() {
+		if err := t.checkTokenDetails(&k); err != nil {
+			return err
+		}
+		if err := t.pruneInactiveTokens(k.Node); err != nil {
+			return err
+		}
+		k.IssuedAt = t.now
+	}
 	for _, old := range tokens().list(t.Txn, keyIndex) {
 		if !t.proposed.Before(old.ExpiresAt) {
 			if err := tokens().drop(t.Txn, old.ID); err != nil {
@@ -40,4 +165,51 @@ func (t *tx) putToken(c *PutToken) error {
 	k.UsedBy, k.CreateIndex, k.ModifyIndex = "", t.index, t.index
 	t.changed = true
 	return tokens().put(t.Txn, k)
+}
+
+// checkTokenDetails validates the fields that FormatRevocation added, and enforces MaxTokensPerNode.
+func (t *tx) checkTokenDetails(k *Token) error {
+	if err := t.needFormat(FormatRevocation); err != nil {
+		return err
+	}
+	switch {
+	case k.Name != "" && CheckTokenName(k.Name) != nil:
+		return fmt.Errorf("%w: token %s has a malformed name", ErrInvalid, k.ID)
+	case len(k.Owner) > maxName:
+		return fmt.Errorf("%w: token %s has a malformed owner", ErrInvalid, k.ID)
+	case k.RevokeReason != "" || !k.RevokedAt.IsZero():
+		return fmt.Errorf("%w: token %s is already revoked", ErrInvalid, k.ID)
+	case nodes().get(t.Txn, k.Node) == nil:
+		return fmt.Errorf("%w: token %s is issued through a node that is not a member", ErrConflict, k.ID)
+	}
+	active := 0
+	for _, other := range tokens().list(t.Txn, keyIndex) {
+		if other.State(t.proposed) != TokenActive {
+			continue
+		}
+		if other.DisplayName() == k.Name {
+			return fmt.Errorf("an active token named %s %w: choose another name, or revoke token %s", k.Name, ErrExists, other.ID)
+		}
+		if other.Node == k.Node {
+			active++
+		}
+	}
+	if active >= MaxTokensPerNode {
+		return fmt.Errorf("%w: node %s has reached the limit of %d active tokens: revoke tokens that are no longer needed", ErrConflict, k.Node, MaxTokensPerNode)
+	}
+	return nil
+}
+
+// pruneInactiveTokens keeps the newest MaxTokensPerNode revoked and used tokens of a node.
+func (t *tx) pruneInactiveTokens(node string) error {
+	inactive := slices.DeleteFunc(tokens().list(t.Txn, keyIndex), func(k Token) bool {
+		return k.Node != node || k.State(t.proposed) == TokenActive
+	})
+	slices.SortStableFunc(inactive, func(a, b Token) int { return cmp.Compare(b.ModifyIndex, a.ModifyIndex) })
+	for i := MaxTokensPerNode; i < len(inactive); i++ {
+		if err := tokens().drop(t.Txn, inactive[i].ID); err != nil {
+			return err
+		}
+	}
+	return nil
 }

@@ -76,32 +76,6 @@ const (
 // Alive reports whether the node's jacod answers.
 func (s NodeState) Alive() bool { return s == NodeReady || s == NodeNotReady }
 
-// Token lets whoever holds its secret join the cluster, once, or read its
-// status until it expires. The secret itself is nowhere in the state.
-type Token struct {
-	ID   string // 16 hexadecimal digits; public
-	Kind TokenKind
-	// Hash is the SHA-256 of the secret.
-	Hash      [32]byte
-	ExpiresAt time.Time
-	UsedBy    string // the node that joined with it; "" when none did
-	// Checkpoint is what a joining node pins (verifier.Checkpoint); its
-	// SHA-256 is in the token that the operator carries. Join tokens only.
-	Checkpoint []byte
-
-	CreateIndex uint64
-	ModifyIndex uint64
-}
-
-// TokenKind says what a token is good for.
-type TokenKind string
-
-// The kinds of tokens.
-const (
-	TokenJoin TokenKind = "join" // to become a member, once
-	TokenRead TokenKind = "read" // to read status and audit from afar
-)
-
 // Claim is what a leader says that the repository's accepted revision is. It
 // is evidence to be judged, not an order.
 type Claim struct {

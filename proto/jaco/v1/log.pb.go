@@ -261,6 +261,7 @@ type Entry struct {
 	//	*Entry_ReportKeys
 	//	*Entry_RotateSecret
 	//	*Entry_ReportBackupKeyRead
+	//	*Entry_RevokeToken
 	//	*Entry_ObjectDigests
 	//	*Entry_CertificateDigests
 	Command       isEntry_Command `protobuf_oneof:"command"`
@@ -571,6 +572,15 @@ func (x *Entry) GetReportBackupKeyRead() *ReportBackupKeyRead {
 	return nil
 }
 
+func (x *Entry) GetRevokeToken() *RevokeToken {
+	if x != nil {
+		if x, ok := x.Command.(*Entry_RevokeToken); ok {
+			return x.RevokeToken
+		}
+	}
+	return nil
+}
+
 func (x *Entry) GetObjectDigests() *ObjectDigests {
 	if x != nil {
 		if x, ok := x.Command.(*Entry_ObjectDigests); ok {
@@ -713,6 +723,10 @@ type Entry_ReportBackupKeyRead struct {
 	ReportBackupKeyRead *ReportBackupKeyRead `protobuf:"bytes,43,opt,name=report_backup_key_read,json=reportBackupKeyRead,proto3,oneof"`
 }
 
+type Entry_RevokeToken struct {
+	RevokeToken *RevokeToken `protobuf:"bytes,44,opt,name=revoke_token,json=revokeToken,proto3,oneof"`
+}
+
 type Entry_ObjectDigests struct {
 	// Never in the log: what the audit log keeps of put_objects.
 	ObjectDigests *ObjectDigests `protobuf:"bytes,15,opt,name=object_digests,json=objectDigests,proto3,oneof"`
@@ -778,6 +792,8 @@ func (*Entry_ReportKeys) isEntry_Command() {}
 func (*Entry_RotateSecret) isEntry_Command() {}
 
 func (*Entry_ReportBackupKeyRead) isEntry_Command() {}
+
+func (*Entry_RevokeToken) isEntry_Command() {}
 
 func (*Entry_ObjectDigests) isEntry_Command() {}
 
@@ -984,6 +1000,66 @@ func (x *PutToken) GetToken() *Token {
 	return nil
 }
 
+type RevokeToken struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	Name          string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
+	Reason        string                 `protobuf:"bytes,3,opt,name=reason,proto3" json:"reason,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RevokeToken) Reset() {
+	*x = RevokeToken{}
+	mi := &file_jaco_v1_log_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RevokeToken) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RevokeToken) ProtoMessage() {}
+
+func (x *RevokeToken) ProtoReflect() protoreflect.Message {
+	mi := &file_jaco_v1_log_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RevokeToken.ProtoReflect.Descriptor instead.
+func (*RevokeToken) Descriptor() ([]byte, []int) {
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *RevokeToken) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+func (x *RevokeToken) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *RevokeToken) GetReason() string {
+	if x != nil {
+		return x.Reason
+	}
+	return ""
+}
+
 type AdmitNode struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Node          *Node                  `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
@@ -994,7 +1070,7 @@ type AdmitNode struct {
 
 func (x *AdmitNode) Reset() {
 	*x = AdmitNode{}
-	mi := &file_jaco_v1_log_proto_msgTypes[5]
+	mi := &file_jaco_v1_log_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1006,7 +1082,7 @@ func (x *AdmitNode) String() string {
 func (*AdmitNode) ProtoMessage() {}
 
 func (x *AdmitNode) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[5]
+	mi := &file_jaco_v1_log_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1019,7 +1095,7 @@ func (x *AdmitNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AdmitNode.ProtoReflect.Descriptor instead.
 func (*AdmitNode) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{5}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *AdmitNode) GetNode() *Node {
@@ -1046,7 +1122,7 @@ type RemoveNode struct {
 
 func (x *RemoveNode) Reset() {
 	*x = RemoveNode{}
-	mi := &file_jaco_v1_log_proto_msgTypes[6]
+	mi := &file_jaco_v1_log_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1058,7 +1134,7 @@ func (x *RemoveNode) String() string {
 func (*RemoveNode) ProtoMessage() {}
 
 func (x *RemoveNode) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[6]
+	mi := &file_jaco_v1_log_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1071,7 +1147,7 @@ func (x *RemoveNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveNode.ProtoReflect.Descriptor instead.
 func (*RemoveNode) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{6}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *RemoveNode) GetName() string {
@@ -1099,7 +1175,7 @@ type SetFormat struct {
 
 func (x *SetFormat) Reset() {
 	*x = SetFormat{}
-	mi := &file_jaco_v1_log_proto_msgTypes[7]
+	mi := &file_jaco_v1_log_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1111,7 +1187,7 @@ func (x *SetFormat) String() string {
 func (*SetFormat) ProtoMessage() {}
 
 func (x *SetFormat) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[7]
+	mi := &file_jaco_v1_log_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1124,7 +1200,7 @@ func (x *SetFormat) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetFormat.ProtoReflect.Descriptor instead.
 func (*SetFormat) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{7}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *SetFormat) GetFormat() uint32 {
@@ -1147,7 +1223,7 @@ type MoveRepo struct {
 
 func (x *MoveRepo) Reset() {
 	*x = MoveRepo{}
-	mi := &file_jaco_v1_log_proto_msgTypes[8]
+	mi := &file_jaco_v1_log_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1159,7 +1235,7 @@ func (x *MoveRepo) String() string {
 func (*MoveRepo) ProtoMessage() {}
 
 func (x *MoveRepo) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[8]
+	mi := &file_jaco_v1_log_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1172,7 +1248,7 @@ func (x *MoveRepo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveRepo.ProtoReflect.Descriptor instead.
 func (*MoveRepo) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{8}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *MoveRepo) GetUrl() string {
@@ -1206,7 +1282,7 @@ type RequestRun struct {
 
 func (x *RequestRun) Reset() {
 	*x = RequestRun{}
-	mi := &file_jaco_v1_log_proto_msgTypes[9]
+	mi := &file_jaco_v1_log_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1218,7 +1294,7 @@ func (x *RequestRun) String() string {
 func (*RequestRun) ProtoMessage() {}
 
 func (x *RequestRun) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[9]
+	mi := &file_jaco_v1_log_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1231,7 +1307,7 @@ func (x *RequestRun) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequestRun.ProtoReflect.Descriptor instead.
 func (*RequestRun) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{9}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *RequestRun) GetRequest() *RunRequest {
@@ -1256,7 +1332,7 @@ type ReportVolumes struct {
 
 func (x *ReportVolumes) Reset() {
 	*x = ReportVolumes{}
-	mi := &file_jaco_v1_log_proto_msgTypes[10]
+	mi := &file_jaco_v1_log_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1268,7 +1344,7 @@ func (x *ReportVolumes) String() string {
 func (*ReportVolumes) ProtoMessage() {}
 
 func (x *ReportVolumes) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[10]
+	mi := &file_jaco_v1_log_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1281,7 +1357,7 @@ func (x *ReportVolumes) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportVolumes.ProtoReflect.Descriptor instead.
 func (*ReportVolumes) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{10}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *ReportVolumes) GetNode() string {
@@ -1335,7 +1411,7 @@ type VolumeReport struct {
 
 func (x *VolumeReport) Reset() {
 	*x = VolumeReport{}
-	mi := &file_jaco_v1_log_proto_msgTypes[11]
+	mi := &file_jaco_v1_log_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1347,7 +1423,7 @@ func (x *VolumeReport) String() string {
 func (*VolumeReport) ProtoMessage() {}
 
 func (x *VolumeReport) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[11]
+	mi := &file_jaco_v1_log_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1360,7 +1436,7 @@ func (x *VolumeReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeReport.ProtoReflect.Descriptor instead.
 func (*VolumeReport) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{11}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *VolumeReport) GetEngine() string {
@@ -1463,7 +1539,7 @@ type ReportCopy struct {
 
 func (x *ReportCopy) Reset() {
 	*x = ReportCopy{}
-	mi := &file_jaco_v1_log_proto_msgTypes[12]
+	mi := &file_jaco_v1_log_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1475,7 +1551,7 @@ func (x *ReportCopy) String() string {
 func (*ReportCopy) ProtoMessage() {}
 
 func (x *ReportCopy) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[12]
+	mi := &file_jaco_v1_log_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1488,7 +1564,7 @@ func (x *ReportCopy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportCopy.ProtoReflect.Descriptor instead.
 func (*ReportCopy) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{12}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *ReportCopy) GetNode() string {
@@ -1553,7 +1629,7 @@ type ReportFencing struct {
 
 func (x *ReportFencing) Reset() {
 	*x = ReportFencing{}
-	mi := &file_jaco_v1_log_proto_msgTypes[13]
+	mi := &file_jaco_v1_log_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1565,7 +1641,7 @@ func (x *ReportFencing) String() string {
 func (*ReportFencing) ProtoMessage() {}
 
 func (x *ReportFencing) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[13]
+	mi := &file_jaco_v1_log_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1578,7 +1654,7 @@ func (x *ReportFencing) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportFencing.ProtoReflect.Descriptor instead.
 func (*ReportFencing) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{13}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *ReportFencing) GetNode() string {
@@ -1608,7 +1684,7 @@ type ReportMesh struct {
 
 func (x *ReportMesh) Reset() {
 	*x = ReportMesh{}
-	mi := &file_jaco_v1_log_proto_msgTypes[14]
+	mi := &file_jaco_v1_log_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1620,7 +1696,7 @@ func (x *ReportMesh) String() string {
 func (*ReportMesh) ProtoMessage() {}
 
 func (x *ReportMesh) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[14]
+	mi := &file_jaco_v1_log_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1633,7 +1709,7 @@ func (x *ReportMesh) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportMesh.ProtoReflect.Descriptor instead.
 func (*ReportMesh) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{14}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *ReportMesh) GetNode() string {
@@ -1688,7 +1764,7 @@ type WriteCertificates struct {
 
 func (x *WriteCertificates) Reset() {
 	*x = WriteCertificates{}
-	mi := &file_jaco_v1_log_proto_msgTypes[15]
+	mi := &file_jaco_v1_log_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1700,7 +1776,7 @@ func (x *WriteCertificates) String() string {
 func (*WriteCertificates) ProtoMessage() {}
 
 func (x *WriteCertificates) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[15]
+	mi := &file_jaco_v1_log_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1713,7 +1789,7 @@ func (x *WriteCertificates) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WriteCertificates.ProtoReflect.Descriptor instead.
 func (*WriteCertificates) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{15}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *WriteCertificates) GetNode() string {
@@ -1774,7 +1850,7 @@ type LockCertificates struct {
 
 func (x *LockCertificates) Reset() {
 	*x = LockCertificates{}
-	mi := &file_jaco_v1_log_proto_msgTypes[16]
+	mi := &file_jaco_v1_log_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1786,7 +1862,7 @@ func (x *LockCertificates) String() string {
 func (*LockCertificates) ProtoMessage() {}
 
 func (x *LockCertificates) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[16]
+	mi := &file_jaco_v1_log_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1799,7 +1875,7 @@ func (x *LockCertificates) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LockCertificates.ProtoReflect.Descriptor instead.
 func (*LockCertificates) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{16}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *LockCertificates) GetNode() string {
@@ -1862,7 +1938,7 @@ type CertificateFence struct {
 
 func (x *CertificateFence) Reset() {
 	*x = CertificateFence{}
-	mi := &file_jaco_v1_log_proto_msgTypes[17]
+	mi := &file_jaco_v1_log_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1874,7 +1950,7 @@ func (x *CertificateFence) String() string {
 func (*CertificateFence) ProtoMessage() {}
 
 func (x *CertificateFence) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[17]
+	mi := &file_jaco_v1_log_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1887,7 +1963,7 @@ func (x *CertificateFence) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CertificateFence.ProtoReflect.Descriptor instead.
 func (*CertificateFence) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{17}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *CertificateFence) GetLock() string {
@@ -1920,7 +1996,7 @@ type CertificateDigests struct {
 
 func (x *CertificateDigests) Reset() {
 	*x = CertificateDigests{}
-	mi := &file_jaco_v1_log_proto_msgTypes[18]
+	mi := &file_jaco_v1_log_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1932,7 +2008,7 @@ func (x *CertificateDigests) String() string {
 func (*CertificateDigests) ProtoMessage() {}
 
 func (x *CertificateDigests) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[18]
+	mi := &file_jaco_v1_log_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1945,7 +2021,7 @@ func (x *CertificateDigests) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CertificateDigests.ProtoReflect.Descriptor instead.
 func (*CertificateDigests) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{18}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *CertificateDigests) GetNode() string {
@@ -2004,7 +2080,7 @@ type CertificateDigest struct {
 
 func (x *CertificateDigest) Reset() {
 	*x = CertificateDigest{}
-	mi := &file_jaco_v1_log_proto_msgTypes[19]
+	mi := &file_jaco_v1_log_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2016,7 +2092,7 @@ func (x *CertificateDigest) String() string {
 func (*CertificateDigest) ProtoMessage() {}
 
 func (x *CertificateDigest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[19]
+	mi := &file_jaco_v1_log_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2029,7 +2105,7 @@ func (x *CertificateDigest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CertificateDigest.ProtoReflect.Descriptor instead.
 func (*CertificateDigest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{19}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *CertificateDigest) GetKey() string {
@@ -2083,7 +2159,7 @@ type PutObjects struct {
 
 func (x *PutObjects) Reset() {
 	*x = PutObjects{}
-	mi := &file_jaco_v1_log_proto_msgTypes[20]
+	mi := &file_jaco_v1_log_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2095,7 +2171,7 @@ func (x *PutObjects) String() string {
 func (*PutObjects) ProtoMessage() {}
 
 func (x *PutObjects) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[20]
+	mi := &file_jaco_v1_log_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2108,7 +2184,7 @@ func (x *PutObjects) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutObjects.ProtoReflect.Descriptor instead.
 func (*PutObjects) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{20}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *PutObjects) GetObjects() []*StoredObject {
@@ -2127,7 +2203,7 @@ type AdvanceRevision struct {
 
 func (x *AdvanceRevision) Reset() {
 	*x = AdvanceRevision{}
-	mi := &file_jaco_v1_log_proto_msgTypes[21]
+	mi := &file_jaco_v1_log_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2139,7 +2215,7 @@ func (x *AdvanceRevision) String() string {
 func (*AdvanceRevision) ProtoMessage() {}
 
 func (x *AdvanceRevision) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[21]
+	mi := &file_jaco_v1_log_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2152,7 +2228,7 @@ func (x *AdvanceRevision) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AdvanceRevision.ProtoReflect.Descriptor instead.
 func (*AdvanceRevision) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{21}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *AdvanceRevision) GetClaim() *Claim {
@@ -2171,7 +2247,7 @@ type RecordRefusal struct {
 
 func (x *RecordRefusal) Reset() {
 	*x = RecordRefusal{}
-	mi := &file_jaco_v1_log_proto_msgTypes[22]
+	mi := &file_jaco_v1_log_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2183,7 +2259,7 @@ func (x *RecordRefusal) String() string {
 func (*RecordRefusal) ProtoMessage() {}
 
 func (x *RecordRefusal) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[22]
+	mi := &file_jaco_v1_log_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2196,7 +2272,7 @@ func (x *RecordRefusal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordRefusal.ProtoReflect.Descriptor instead.
 func (*RecordRefusal) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{22}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *RecordRefusal) GetRefusal() *Refusal {
@@ -2219,7 +2295,7 @@ type SetSync struct {
 
 func (x *SetSync) Reset() {
 	*x = SetSync{}
-	mi := &file_jaco_v1_log_proto_msgTypes[23]
+	mi := &file_jaco_v1_log_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2231,7 +2307,7 @@ func (x *SetSync) String() string {
 func (*SetSync) ProtoMessage() {}
 
 func (x *SetSync) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[23]
+	mi := &file_jaco_v1_log_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2244,7 +2320,7 @@ func (x *SetSync) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetSync.ProtoReflect.Descriptor instead.
 func (*SetSync) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{23}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *SetSync) GetState() string {
@@ -2297,7 +2373,7 @@ type ApplyPlan struct {
 
 func (x *ApplyPlan) Reset() {
 	*x = ApplyPlan{}
-	mi := &file_jaco_v1_log_proto_msgTypes[24]
+	mi := &file_jaco_v1_log_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2309,7 +2385,7 @@ func (x *ApplyPlan) String() string {
 func (*ApplyPlan) ProtoMessage() {}
 
 func (x *ApplyPlan) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[24]
+	mi := &file_jaco_v1_log_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2322,7 +2398,7 @@ func (x *ApplyPlan) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ApplyPlan.ProtoReflect.Descriptor instead.
 func (*ApplyPlan) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{24}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *ApplyPlan) GetExpect() []*Expectation {
@@ -2427,7 +2503,7 @@ type NodeBlock struct {
 
 func (x *NodeBlock) Reset() {
 	*x = NodeBlock{}
-	mi := &file_jaco_v1_log_proto_msgTypes[25]
+	mi := &file_jaco_v1_log_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2439,7 +2515,7 @@ func (x *NodeBlock) String() string {
 func (*NodeBlock) ProtoMessage() {}
 
 func (x *NodeBlock) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[25]
+	mi := &file_jaco_v1_log_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2452,7 +2528,7 @@ func (x *NodeBlock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeBlock.ProtoReflect.Descriptor instead.
 func (*NodeBlock) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{25}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *NodeBlock) GetNode() string {
@@ -2480,7 +2556,7 @@ type SliceKey struct {
 
 func (x *SliceKey) Reset() {
 	*x = SliceKey{}
-	mi := &file_jaco_v1_log_proto_msgTypes[26]
+	mi := &file_jaco_v1_log_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2492,7 +2568,7 @@ func (x *SliceKey) String() string {
 func (*SliceKey) ProtoMessage() {}
 
 func (x *SliceKey) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[26]
+	mi := &file_jaco_v1_log_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2505,7 +2581,7 @@ func (x *SliceKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SliceKey.ProtoReflect.Descriptor instead.
 func (*SliceKey) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{26}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *SliceKey) GetNetwork() string {
@@ -2539,7 +2615,7 @@ type ReportReplicas struct {
 
 func (x *ReportReplicas) Reset() {
 	*x = ReportReplicas{}
-	mi := &file_jaco_v1_log_proto_msgTypes[27]
+	mi := &file_jaco_v1_log_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2551,7 +2627,7 @@ func (x *ReportReplicas) String() string {
 func (*ReportReplicas) ProtoMessage() {}
 
 func (x *ReportReplicas) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[27]
+	mi := &file_jaco_v1_log_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2564,7 +2640,7 @@ func (x *ReportReplicas) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportReplicas.ProtoReflect.Descriptor instead.
 func (*ReportReplicas) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{27}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *ReportReplicas) GetNode() string {
@@ -2590,7 +2666,7 @@ type RecordEvents struct {
 
 func (x *RecordEvents) Reset() {
 	*x = RecordEvents{}
-	mi := &file_jaco_v1_log_proto_msgTypes[28]
+	mi := &file_jaco_v1_log_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2602,7 +2678,7 @@ func (x *RecordEvents) String() string {
 func (*RecordEvents) ProtoMessage() {}
 
 func (x *RecordEvents) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[28]
+	mi := &file_jaco_v1_log_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2615,7 +2691,7 @@ func (x *RecordEvents) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordEvents.ProtoReflect.Descriptor instead.
 func (*RecordEvents) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{28}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *RecordEvents) GetEvents() []*Event {
@@ -2634,7 +2710,7 @@ type PutSealed struct {
 
 func (x *PutSealed) Reset() {
 	*x = PutSealed{}
-	mi := &file_jaco_v1_log_proto_msgTypes[29]
+	mi := &file_jaco_v1_log_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2646,7 +2722,7 @@ func (x *PutSealed) String() string {
 func (*PutSealed) ProtoMessage() {}
 
 func (x *PutSealed) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[29]
+	mi := &file_jaco_v1_log_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2659,7 +2735,7 @@ func (x *PutSealed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutSealed.ProtoReflect.Descriptor instead.
 func (*PutSealed) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{29}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *PutSealed) GetItems() []*SealedItem {
@@ -2680,7 +2756,7 @@ type ObjectDigests struct {
 
 func (x *ObjectDigests) Reset() {
 	*x = ObjectDigests{}
-	mi := &file_jaco_v1_log_proto_msgTypes[30]
+	mi := &file_jaco_v1_log_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2692,7 +2768,7 @@ func (x *ObjectDigests) String() string {
 func (*ObjectDigests) ProtoMessage() {}
 
 func (x *ObjectDigests) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[30]
+	mi := &file_jaco_v1_log_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2705,7 +2781,7 @@ func (x *ObjectDigests) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ObjectDigests.ProtoReflect.Descriptor instead.
 func (*ObjectDigests) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{30}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *ObjectDigests) GetObjects() []*ObjectDigest {
@@ -2727,7 +2803,7 @@ type ObjectDigest struct {
 
 func (x *ObjectDigest) Reset() {
 	*x = ObjectDigest{}
-	mi := &file_jaco_v1_log_proto_msgTypes[31]
+	mi := &file_jaco_v1_log_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2739,7 +2815,7 @@ func (x *ObjectDigest) String() string {
 func (*ObjectDigest) ProtoMessage() {}
 
 func (x *ObjectDigest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[31]
+	mi := &file_jaco_v1_log_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2752,7 +2828,7 @@ func (x *ObjectDigest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ObjectDigest.ProtoReflect.Descriptor instead.
 func (*ObjectDigest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{31}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *ObjectDigest) GetId() []byte {
@@ -2794,7 +2870,7 @@ type StoredObject struct {
 
 func (x *StoredObject) Reset() {
 	*x = StoredObject{}
-	mi := &file_jaco_v1_log_proto_msgTypes[32]
+	mi := &file_jaco_v1_log_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2806,7 +2882,7 @@ func (x *StoredObject) String() string {
 func (*StoredObject) ProtoMessage() {}
 
 func (x *StoredObject) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[32]
+	mi := &file_jaco_v1_log_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2819,7 +2895,7 @@ func (x *StoredObject) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoredObject.ProtoReflect.Descriptor instead.
 func (*StoredObject) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{32}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *StoredObject) GetId() []byte {
@@ -2864,7 +2940,7 @@ type Meta struct {
 
 func (x *Meta) Reset() {
 	*x = Meta{}
-	mi := &file_jaco_v1_log_proto_msgTypes[33]
+	mi := &file_jaco_v1_log_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2876,7 +2952,7 @@ func (x *Meta) String() string {
 func (*Meta) ProtoMessage() {}
 
 func (x *Meta) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[33]
+	mi := &file_jaco_v1_log_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2889,7 +2965,7 @@ func (x *Meta) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Meta.ProtoReflect.Descriptor instead.
 func (*Meta) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{33}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *Meta) GetId() string {
@@ -2985,7 +3061,7 @@ type Keyring struct {
 
 func (x *Keyring) Reset() {
 	*x = Keyring{}
-	mi := &file_jaco_v1_log_proto_msgTypes[34]
+	mi := &file_jaco_v1_log_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2997,7 +3073,7 @@ func (x *Keyring) String() string {
 func (*Keyring) ProtoMessage() {}
 
 func (x *Keyring) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[34]
+	mi := &file_jaco_v1_log_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3010,7 +3086,7 @@ func (x *Keyring) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Keyring.ProtoReflect.Descriptor instead.
 func (*Keyring) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{34}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *Keyring) GetCas() []*CA {
@@ -3068,7 +3144,7 @@ type CA struct {
 
 func (x *CA) Reset() {
 	*x = CA{}
-	mi := &file_jaco_v1_log_proto_msgTypes[35]
+	mi := &file_jaco_v1_log_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3080,7 +3156,7 @@ func (x *CA) String() string {
 func (*CA) ProtoMessage() {}
 
 func (x *CA) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[35]
+	mi := &file_jaco_v1_log_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3093,7 +3169,7 @@ func (x *CA) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CA.ProtoReflect.Descriptor instead.
 func (*CA) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{35}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *CA) GetGeneration() uint32 {
@@ -3129,7 +3205,7 @@ type StaleSecrets struct {
 
 func (x *StaleSecrets) Reset() {
 	*x = StaleSecrets{}
-	mi := &file_jaco_v1_log_proto_msgTypes[36]
+	mi := &file_jaco_v1_log_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3141,7 +3217,7 @@ func (x *StaleSecrets) String() string {
 func (*StaleSecrets) ProtoMessage() {}
 
 func (x *StaleSecrets) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[36]
+	mi := &file_jaco_v1_log_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3154,7 +3230,7 @@ func (x *StaleSecrets) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StaleSecrets.ProtoReflect.Descriptor instead.
 func (*StaleSecrets) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{36}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *StaleSecrets) GetFiles() []*StaleFile {
@@ -3190,7 +3266,7 @@ type StaleFile struct {
 
 func (x *StaleFile) Reset() {
 	*x = StaleFile{}
-	mi := &file_jaco_v1_log_proto_msgTypes[37]
+	mi := &file_jaco_v1_log_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3202,7 +3278,7 @@ func (x *StaleFile) String() string {
 func (*StaleFile) ProtoMessage() {}
 
 func (x *StaleFile) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[37]
+	mi := &file_jaco_v1_log_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3215,7 +3291,7 @@ func (x *StaleFile) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StaleFile.ProtoReflect.Descriptor instead.
 func (*StaleFile) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{37}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *StaleFile) GetPath() string {
@@ -3258,7 +3334,7 @@ type RotateCA struct {
 
 func (x *RotateCA) Reset() {
 	*x = RotateCA{}
-	mi := &file_jaco_v1_log_proto_msgTypes[38]
+	mi := &file_jaco_v1_log_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3270,7 +3346,7 @@ func (x *RotateCA) String() string {
 func (*RotateCA) ProtoMessage() {}
 
 func (x *RotateCA) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[38]
+	mi := &file_jaco_v1_log_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3283,7 +3359,7 @@ func (x *RotateCA) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateCA.ProtoReflect.Descriptor instead.
 func (*RotateCA) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{38}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *RotateCA) GetStep() string {
@@ -3321,7 +3397,7 @@ type ReportKeys struct {
 
 func (x *ReportKeys) Reset() {
 	*x = ReportKeys{}
-	mi := &file_jaco_v1_log_proto_msgTypes[39]
+	mi := &file_jaco_v1_log_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3333,7 +3409,7 @@ func (x *ReportKeys) String() string {
 func (*ReportKeys) ProtoMessage() {}
 
 func (x *ReportKeys) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[39]
+	mi := &file_jaco_v1_log_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3346,7 +3422,7 @@ func (x *ReportKeys) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportKeys.ProtoReflect.Descriptor instead.
 func (*ReportKeys) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{39}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *ReportKeys) GetNode() string {
@@ -3397,7 +3473,7 @@ type RotateSecret struct {
 
 func (x *RotateSecret) Reset() {
 	*x = RotateSecret{}
-	mi := &file_jaco_v1_log_proto_msgTypes[40]
+	mi := &file_jaco_v1_log_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3409,7 +3485,7 @@ func (x *RotateSecret) String() string {
 func (*RotateSecret) ProtoMessage() {}
 
 func (x *RotateSecret) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[40]
+	mi := &file_jaco_v1_log_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3422,7 +3498,7 @@ func (x *RotateSecret) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateSecret.ProtoReflect.Descriptor instead.
 func (*RotateSecret) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{40}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *RotateSecret) GetStep() string {
@@ -3463,7 +3539,7 @@ type ReportBackupKeyRead struct {
 
 func (x *ReportBackupKeyRead) Reset() {
 	*x = ReportBackupKeyRead{}
-	mi := &file_jaco_v1_log_proto_msgTypes[41]
+	mi := &file_jaco_v1_log_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3475,7 +3551,7 @@ func (x *ReportBackupKeyRead) String() string {
 func (*ReportBackupKeyRead) ProtoMessage() {}
 
 func (x *ReportBackupKeyRead) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[41]
+	mi := &file_jaco_v1_log_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3488,7 +3564,7 @@ func (x *ReportBackupKeyRead) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportBackupKeyRead.ProtoReflect.Descriptor instead.
 func (*ReportBackupKeyRead) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{41}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *ReportBackupKeyRead) GetGeneration() uint32 {
@@ -3510,7 +3586,7 @@ type Repo struct {
 
 func (x *Repo) Reset() {
 	*x = Repo{}
-	mi := &file_jaco_v1_log_proto_msgTypes[42]
+	mi := &file_jaco_v1_log_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3522,7 +3598,7 @@ func (x *Repo) String() string {
 func (*Repo) ProtoMessage() {}
 
 func (x *Repo) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[42]
+	mi := &file_jaco_v1_log_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3535,7 +3611,7 @@ func (x *Repo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Repo.ProtoReflect.Descriptor instead.
 func (*Repo) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{42}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *Repo) GetUrl() string {
@@ -3589,7 +3665,7 @@ type Node struct {
 
 func (x *Node) Reset() {
 	*x = Node{}
-	mi := &file_jaco_v1_log_proto_msgTypes[43]
+	mi := &file_jaco_v1_log_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3601,7 +3677,7 @@ func (x *Node) String() string {
 func (*Node) ProtoMessage() {}
 
 func (x *Node) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[43]
+	mi := &file_jaco_v1_log_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3614,7 +3690,7 @@ func (x *Node) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Node.ProtoReflect.Descriptor instead.
 func (*Node) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{43}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *Node) GetName() string {
@@ -3732,7 +3808,7 @@ type MeshNode struct {
 
 func (x *MeshNode) Reset() {
 	*x = MeshNode{}
-	mi := &file_jaco_v1_log_proto_msgTypes[44]
+	mi := &file_jaco_v1_log_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3744,7 +3820,7 @@ func (x *MeshNode) String() string {
 func (*MeshNode) ProtoMessage() {}
 
 func (x *MeshNode) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[44]
+	mi := &file_jaco_v1_log_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3757,7 +3833,7 @@ func (x *MeshNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MeshNode.ProtoReflect.Descriptor instead.
 func (*MeshNode) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{44}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *MeshNode) GetNode() string {
@@ -3837,7 +3913,7 @@ type Slice struct {
 
 func (x *Slice) Reset() {
 	*x = Slice{}
-	mi := &file_jaco_v1_log_proto_msgTypes[45]
+	mi := &file_jaco_v1_log_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3849,7 +3925,7 @@ func (x *Slice) String() string {
 func (*Slice) ProtoMessage() {}
 
 func (x *Slice) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[45]
+	mi := &file_jaco_v1_log_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3862,7 +3938,7 @@ func (x *Slice) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Slice.ProtoReflect.Descriptor instead.
 func (*Slice) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{45}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *Slice) GetNetwork() string {
@@ -3960,7 +4036,7 @@ type Volume struct {
 
 func (x *Volume) Reset() {
 	*x = Volume{}
-	mi := &file_jaco_v1_log_proto_msgTypes[46]
+	mi := &file_jaco_v1_log_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3972,7 +4048,7 @@ func (x *Volume) String() string {
 func (*Volume) ProtoMessage() {}
 
 func (x *Volume) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[46]
+	mi := &file_jaco_v1_log_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3985,7 +4061,7 @@ func (x *Volume) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Volume.ProtoReflect.Descriptor instead.
 func (*Volume) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{46}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *Volume) GetNode() string {
@@ -4206,22 +4282,29 @@ func (x *Volume) GetPath() string {
 }
 
 type Token struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
-	Kind          string                 `protobuf:"bytes,2,opt,name=kind,proto3" json:"kind,omitempty"`
-	Hash          []byte                 `protobuf:"bytes,3,opt,name=hash,proto3" json:"hash,omitempty"`
-	ExpiresAt     *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=expires_at,json=expiresAt,proto3" json:"expires_at,omitempty"`
-	UsedBy        string                 `protobuf:"bytes,5,opt,name=used_by,json=usedBy,proto3" json:"used_by,omitempty"`
-	Checkpoint    []byte                 `protobuf:"bytes,6,opt,name=checkpoint,proto3" json:"checkpoint,omitempty"`
-	CreateIndex   uint64                 `protobuf:"varint,7,opt,name=create_index,json=createIndex,proto3" json:"create_index,omitempty"`
-	ModifyIndex   uint64                 `protobuf:"varint,8,opt,name=modify_index,json=modifyIndex,proto3" json:"modify_index,omitempty"`
+	state       protoimpl.MessageState `protogen:"open.v1"`
+	Id          string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	Kind        string                 `protobuf:"bytes,2,opt,name=kind,proto3" json:"kind,omitempty"`
+	Hash        []byte                 `protobuf:"bytes,3,opt,name=hash,proto3" json:"hash,omitempty"`
+	ExpiresAt   *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=expires_at,json=expiresAt,proto3" json:"expires_at,omitempty"`
+	UsedBy      string                 `protobuf:"bytes,5,opt,name=used_by,json=usedBy,proto3" json:"used_by,omitempty"`
+	Checkpoint  []byte                 `protobuf:"bytes,6,opt,name=checkpoint,proto3" json:"checkpoint,omitempty"`
+	CreateIndex uint64                 `protobuf:"varint,7,opt,name=create_index,json=createIndex,proto3" json:"create_index,omitempty"`
+	ModifyIndex uint64                 `protobuf:"varint,8,opt,name=modify_index,json=modifyIndex,proto3" json:"modify_index,omitempty"`
+	// From format 10 on.
+	Name          string                 `protobuf:"bytes,9,opt,name=name,proto3" json:"name,omitempty"`
+	Owner         string                 `protobuf:"bytes,10,opt,name=owner,proto3" json:"owner,omitempty"`
+	Node          string                 `protobuf:"bytes,11,opt,name=node,proto3" json:"node,omitempty"`
+	IssuedAt      *timestamppb.Timestamp `protobuf:"bytes,12,opt,name=issued_at,json=issuedAt,proto3" json:"issued_at,omitempty"`
+	RevokedAt     *timestamppb.Timestamp `protobuf:"bytes,13,opt,name=revoked_at,json=revokedAt,proto3" json:"revoked_at,omitempty"`
+	RevokeReason  string                 `protobuf:"bytes,14,opt,name=revoke_reason,json=revokeReason,proto3" json:"revoke_reason,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Token) Reset() {
 	*x = Token{}
-	mi := &file_jaco_v1_log_proto_msgTypes[47]
+	mi := &file_jaco_v1_log_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4233,7 +4316,7 @@ func (x *Token) String() string {
 func (*Token) ProtoMessage() {}
 
 func (x *Token) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[47]
+	mi := &file_jaco_v1_log_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4246,7 +4329,7 @@ func (x *Token) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Token.ProtoReflect.Descriptor instead.
 func (*Token) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{47}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *Token) GetId() string {
@@ -4305,6 +4388,48 @@ func (x *Token) GetModifyIndex() uint64 {
 	return 0
 }
 
+func (x *Token) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *Token) GetOwner() string {
+	if x != nil {
+		return x.Owner
+	}
+	return ""
+}
+
+func (x *Token) GetNode() string {
+	if x != nil {
+		return x.Node
+	}
+	return ""
+}
+
+func (x *Token) GetIssuedAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.IssuedAt
+	}
+	return nil
+}
+
+func (x *Token) GetRevokedAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.RevokedAt
+	}
+	return nil
+}
+
+func (x *Token) GetRevokeReason() string {
+	if x != nil {
+		return x.RevokeReason
+	}
+	return ""
+}
+
 type Claim struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Number uint64                 `protobuf:"varint,1,opt,name=number,proto3" json:"number,omitempty"`
@@ -4321,7 +4446,7 @@ type Claim struct {
 
 func (x *Claim) Reset() {
 	*x = Claim{}
-	mi := &file_jaco_v1_log_proto_msgTypes[48]
+	mi := &file_jaco_v1_log_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4333,7 +4458,7 @@ func (x *Claim) String() string {
 func (*Claim) ProtoMessage() {}
 
 func (x *Claim) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[48]
+	mi := &file_jaco_v1_log_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4346,7 +4471,7 @@ func (x *Claim) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Claim.ProtoReflect.Descriptor instead.
 func (*Claim) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{48}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *Claim) GetNumber() uint64 {
@@ -4415,7 +4540,7 @@ type Pending struct {
 
 func (x *Pending) Reset() {
 	*x = Pending{}
-	mi := &file_jaco_v1_log_proto_msgTypes[49]
+	mi := &file_jaco_v1_log_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4427,7 +4552,7 @@ func (x *Pending) String() string {
 func (*Pending) ProtoMessage() {}
 
 func (x *Pending) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[49]
+	mi := &file_jaco_v1_log_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4440,7 +4565,7 @@ func (x *Pending) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Pending.ProtoReflect.Descriptor instead.
 func (*Pending) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{49}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *Pending) GetUnit() string {
@@ -4514,7 +4639,7 @@ type Refusal struct {
 
 func (x *Refusal) Reset() {
 	*x = Refusal{}
-	mi := &file_jaco_v1_log_proto_msgTypes[50]
+	mi := &file_jaco_v1_log_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4526,7 +4651,7 @@ func (x *Refusal) String() string {
 func (*Refusal) ProtoMessage() {}
 
 func (x *Refusal) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[50]
+	mi := &file_jaco_v1_log_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4539,7 +4664,7 @@ func (x *Refusal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Refusal.ProtoReflect.Descriptor instead.
 func (*Refusal) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{50}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *Refusal) GetHead() []byte {
@@ -4605,7 +4730,7 @@ type Sync struct {
 
 func (x *Sync) Reset() {
 	*x = Sync{}
-	mi := &file_jaco_v1_log_proto_msgTypes[51]
+	mi := &file_jaco_v1_log_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4617,7 +4742,7 @@ func (x *Sync) String() string {
 func (*Sync) ProtoMessage() {}
 
 func (x *Sync) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[51]
+	mi := &file_jaco_v1_log_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4630,7 +4755,7 @@ func (x *Sync) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Sync.ProtoReflect.Descriptor instead.
 func (*Sync) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{51}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *Sync) GetState() string {
@@ -4715,7 +4840,7 @@ type Replica struct {
 
 func (x *Replica) Reset() {
 	*x = Replica{}
-	mi := &file_jaco_v1_log_proto_msgTypes[52]
+	mi := &file_jaco_v1_log_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4727,7 +4852,7 @@ func (x *Replica) String() string {
 func (*Replica) ProtoMessage() {}
 
 func (x *Replica) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[52]
+	mi := &file_jaco_v1_log_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4740,7 +4865,7 @@ func (x *Replica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Replica.ProtoReflect.Descriptor instead.
 func (*Replica) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{52}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *Replica) GetId() string {
@@ -4952,7 +5077,7 @@ type Restarts struct {
 
 func (x *Restarts) Reset() {
 	*x = Restarts{}
-	mi := &file_jaco_v1_log_proto_msgTypes[53]
+	mi := &file_jaco_v1_log_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4964,7 +5089,7 @@ func (x *Restarts) String() string {
 func (*Restarts) ProtoMessage() {}
 
 func (x *Restarts) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[53]
+	mi := &file_jaco_v1_log_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4977,7 +5102,7 @@ func (x *Restarts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Restarts.ProtoReflect.Descriptor instead.
 func (*Restarts) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{53}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *Restarts) GetCount() int64 {
@@ -5036,7 +5161,7 @@ type RunRequest struct {
 
 func (x *RunRequest) Reset() {
 	*x = RunRequest{}
-	mi := &file_jaco_v1_log_proto_msgTypes[54]
+	mi := &file_jaco_v1_log_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5048,7 +5173,7 @@ func (x *RunRequest) String() string {
 func (*RunRequest) ProtoMessage() {}
 
 func (x *RunRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[54]
+	mi := &file_jaco_v1_log_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5061,7 +5186,7 @@ func (x *RunRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunRequest.ProtoReflect.Descriptor instead.
 func (*RunRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{54}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *RunRequest) GetId() []byte {
@@ -5167,7 +5292,7 @@ type ReportBackupResult struct {
 
 func (x *ReportBackupResult) Reset() {
 	*x = ReportBackupResult{}
-	mi := &file_jaco_v1_log_proto_msgTypes[55]
+	mi := &file_jaco_v1_log_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5179,7 +5304,7 @@ func (x *ReportBackupResult) String() string {
 func (*ReportBackupResult) ProtoMessage() {}
 
 func (x *ReportBackupResult) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[55]
+	mi := &file_jaco_v1_log_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5192,7 +5317,7 @@ func (x *ReportBackupResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportBackupResult.ProtoReflect.Descriptor instead.
 func (*ReportBackupResult) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{55}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *ReportBackupResult) GetEngine() string {
@@ -5231,7 +5356,7 @@ type BackupResult struct {
 
 func (x *BackupResult) Reset() {
 	*x = BackupResult{}
-	mi := &file_jaco_v1_log_proto_msgTypes[56]
+	mi := &file_jaco_v1_log_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5243,7 +5368,7 @@ func (x *BackupResult) String() string {
 func (*BackupResult) ProtoMessage() {}
 
 func (x *BackupResult) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[56]
+	mi := &file_jaco_v1_log_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5256,7 +5381,7 @@ func (x *BackupResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupResult.ProtoReflect.Descriptor instead.
 func (*BackupResult) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{56}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *BackupResult) GetDeployment() string {
@@ -5335,7 +5460,7 @@ type ReportBackup struct {
 
 func (x *ReportBackup) Reset() {
 	*x = ReportBackup{}
-	mi := &file_jaco_v1_log_proto_msgTypes[57]
+	mi := &file_jaco_v1_log_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5347,7 +5472,7 @@ func (x *ReportBackup) String() string {
 func (*ReportBackup) ProtoMessage() {}
 
 func (x *ReportBackup) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[57]
+	mi := &file_jaco_v1_log_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5360,7 +5485,7 @@ func (x *ReportBackup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportBackup.ProtoReflect.Descriptor instead.
 func (*ReportBackup) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{57}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *ReportBackup) GetNode() string {
@@ -5423,7 +5548,7 @@ type Backup struct {
 
 func (x *Backup) Reset() {
 	*x = Backup{}
-	mi := &file_jaco_v1_log_proto_msgTypes[58]
+	mi := &file_jaco_v1_log_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5435,7 +5560,7 @@ func (x *Backup) String() string {
 func (*Backup) ProtoMessage() {}
 
 func (x *Backup) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[58]
+	mi := &file_jaco_v1_log_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5448,7 +5573,7 @@ func (x *Backup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Backup.ProtoReflect.Descriptor instead.
 func (*Backup) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{58}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *Backup) GetDeployment() string {
@@ -5613,7 +5738,7 @@ type BackupWarning struct {
 
 func (x *BackupWarning) Reset() {
 	*x = BackupWarning{}
-	mi := &file_jaco_v1_log_proto_msgTypes[59]
+	mi := &file_jaco_v1_log_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5625,7 +5750,7 @@ func (x *BackupWarning) String() string {
 func (*BackupWarning) ProtoMessage() {}
 
 func (x *BackupWarning) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[59]
+	mi := &file_jaco_v1_log_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5638,7 +5763,7 @@ func (x *BackupWarning) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupWarning.ProtoReflect.Descriptor instead.
 func (*BackupWarning) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{59}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *BackupWarning) GetKind() string {
@@ -5695,7 +5820,7 @@ type BackupEntry struct {
 
 func (x *BackupEntry) Reset() {
 	*x = BackupEntry{}
-	mi := &file_jaco_v1_log_proto_msgTypes[60]
+	mi := &file_jaco_v1_log_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5707,7 +5832,7 @@ func (x *BackupEntry) String() string {
 func (*BackupEntry) ProtoMessage() {}
 
 func (x *BackupEntry) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[60]
+	mi := &file_jaco_v1_log_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5720,7 +5845,7 @@ func (x *BackupEntry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupEntry.ProtoReflect.Descriptor instead.
 func (*BackupEntry) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{60}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *BackupEntry) GetAt() *timestamppb.Timestamp {
@@ -5802,7 +5927,7 @@ type Service struct {
 
 func (x *Service) Reset() {
 	*x = Service{}
-	mi := &file_jaco_v1_log_proto_msgTypes[61]
+	mi := &file_jaco_v1_log_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5814,7 +5939,7 @@ func (x *Service) String() string {
 func (*Service) ProtoMessage() {}
 
 func (x *Service) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[61]
+	mi := &file_jaco_v1_log_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5827,7 +5952,7 @@ func (x *Service) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Service.ProtoReflect.Descriptor instead.
 func (*Service) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{61}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *Service) GetDeployment() string {
@@ -5917,7 +6042,7 @@ type DataBranch struct {
 
 func (x *DataBranch) Reset() {
 	*x = DataBranch{}
-	mi := &file_jaco_v1_log_proto_msgTypes[62]
+	mi := &file_jaco_v1_log_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5929,7 +6054,7 @@ func (x *DataBranch) String() string {
 func (*DataBranch) ProtoMessage() {}
 
 func (x *DataBranch) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[62]
+	mi := &file_jaco_v1_log_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5942,7 +6067,7 @@ func (x *DataBranch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DataBranch.ProtoReflect.Descriptor instead.
 func (*DataBranch) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{62}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *DataBranch) GetEngine() string {
@@ -5974,7 +6099,7 @@ type Rollout struct {
 
 func (x *Rollout) Reset() {
 	*x = Rollout{}
-	mi := &file_jaco_v1_log_proto_msgTypes[63]
+	mi := &file_jaco_v1_log_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5986,7 +6111,7 @@ func (x *Rollout) String() string {
 func (*Rollout) ProtoMessage() {}
 
 func (x *Rollout) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[63]
+	mi := &file_jaco_v1_log_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5999,7 +6124,7 @@ func (x *Rollout) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Rollout.ProtoReflect.Descriptor instead.
 func (*Rollout) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{63}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *Rollout) GetState() string {
@@ -6061,7 +6186,7 @@ type ServiceKey struct {
 
 func (x *ServiceKey) Reset() {
 	*x = ServiceKey{}
-	mi := &file_jaco_v1_log_proto_msgTypes[64]
+	mi := &file_jaco_v1_log_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6073,7 +6198,7 @@ func (x *ServiceKey) String() string {
 func (*ServiceKey) ProtoMessage() {}
 
 func (x *ServiceKey) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[64]
+	mi := &file_jaco_v1_log_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6086,7 +6211,7 @@ func (x *ServiceKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ServiceKey.ProtoReflect.Descriptor instead.
 func (*ServiceKey) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{64}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *ServiceKey) GetDeployment() string {
@@ -6121,7 +6246,7 @@ type DeploymentStatus struct {
 
 func (x *DeploymentStatus) Reset() {
 	*x = DeploymentStatus{}
-	mi := &file_jaco_v1_log_proto_msgTypes[65]
+	mi := &file_jaco_v1_log_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6133,7 +6258,7 @@ func (x *DeploymentStatus) String() string {
 func (*DeploymentStatus) ProtoMessage() {}
 
 func (x *DeploymentStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[65]
+	mi := &file_jaco_v1_log_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6146,7 +6271,7 @@ func (x *DeploymentStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeploymentStatus.ProtoReflect.Descriptor instead.
 func (*DeploymentStatus) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{65}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *DeploymentStatus) GetName() string {
@@ -6216,7 +6341,7 @@ type KeptService struct {
 
 func (x *KeptService) Reset() {
 	*x = KeptService{}
-	mi := &file_jaco_v1_log_proto_msgTypes[66]
+	mi := &file_jaco_v1_log_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6228,7 +6353,7 @@ func (x *KeptService) String() string {
 func (*KeptService) ProtoMessage() {}
 
 func (x *KeptService) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[66]
+	mi := &file_jaco_v1_log_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6241,7 +6366,7 @@ func (x *KeptService) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KeptService.ProtoReflect.Descriptor instead.
 func (*KeptService) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{66}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *KeptService) GetService() string {
@@ -6276,7 +6401,7 @@ type Expectation struct {
 
 func (x *Expectation) Reset() {
 	*x = Expectation{}
-	mi := &file_jaco_v1_log_proto_msgTypes[67]
+	mi := &file_jaco_v1_log_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6288,7 +6413,7 @@ func (x *Expectation) String() string {
 func (*Expectation) ProtoMessage() {}
 
 func (x *Expectation) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[67]
+	mi := &file_jaco_v1_log_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6301,7 +6426,7 @@ func (x *Expectation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Expectation.ProtoReflect.Descriptor instead.
 func (*Expectation) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{67}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *Expectation) GetKind() ExpectKind {
@@ -6345,7 +6470,7 @@ type ReplicaReport struct {
 
 func (x *ReplicaReport) Reset() {
 	*x = ReplicaReport{}
-	mi := &file_jaco_v1_log_proto_msgTypes[68]
+	mi := &file_jaco_v1_log_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6357,7 +6482,7 @@ func (x *ReplicaReport) String() string {
 func (*ReplicaReport) ProtoMessage() {}
 
 func (x *ReplicaReport) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[68]
+	mi := &file_jaco_v1_log_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6370,7 +6495,7 @@ func (x *ReplicaReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplicaReport.ProtoReflect.Descriptor instead.
 func (*ReplicaReport) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{68}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *ReplicaReport) GetId() string {
@@ -6465,7 +6590,7 @@ type Event struct {
 
 func (x *Event) Reset() {
 	*x = Event{}
-	mi := &file_jaco_v1_log_proto_msgTypes[69]
+	mi := &file_jaco_v1_log_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6477,7 +6602,7 @@ func (x *Event) String() string {
 func (*Event) ProtoMessage() {}
 
 func (x *Event) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[69]
+	mi := &file_jaco_v1_log_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6490,7 +6615,7 @@ func (x *Event) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Event.ProtoReflect.Descriptor instead.
 func (*Event) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{69}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *Event) GetType() string {
@@ -6554,7 +6679,7 @@ type SealedItem struct {
 
 func (x *SealedItem) Reset() {
 	*x = SealedItem{}
-	mi := &file_jaco_v1_log_proto_msgTypes[70]
+	mi := &file_jaco_v1_log_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6566,7 +6691,7 @@ func (x *SealedItem) String() string {
 func (*SealedItem) ProtoMessage() {}
 
 func (x *SealedItem) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[70]
+	mi := &file_jaco_v1_log_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6579,7 +6704,7 @@ func (x *SealedItem) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SealedItem.ProtoReflect.Descriptor instead.
 func (*SealedItem) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{70}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *SealedItem) GetName() string {
@@ -6629,7 +6754,7 @@ type CertificateValue struct {
 
 func (x *CertificateValue) Reset() {
 	*x = CertificateValue{}
-	mi := &file_jaco_v1_log_proto_msgTypes[71]
+	mi := &file_jaco_v1_log_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6641,7 +6766,7 @@ func (x *CertificateValue) String() string {
 func (*CertificateValue) ProtoMessage() {}
 
 func (x *CertificateValue) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[71]
+	mi := &file_jaco_v1_log_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6654,7 +6779,7 @@ func (x *CertificateValue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CertificateValue.ProtoReflect.Descriptor instead.
 func (*CertificateValue) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{71}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *CertificateValue) GetKey() string {
@@ -6737,7 +6862,7 @@ type CertificateNote struct {
 
 func (x *CertificateNote) Reset() {
 	*x = CertificateNote{}
-	mi := &file_jaco_v1_log_proto_msgTypes[72]
+	mi := &file_jaco_v1_log_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6749,7 +6874,7 @@ func (x *CertificateNote) String() string {
 func (*CertificateNote) ProtoMessage() {}
 
 func (x *CertificateNote) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[72]
+	mi := &file_jaco_v1_log_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6762,7 +6887,7 @@ func (x *CertificateNote) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CertificateNote.ProtoReflect.Descriptor instead.
 func (*CertificateNote) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{72}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *CertificateNote) GetIssuer() string {
@@ -6821,7 +6946,7 @@ type CertificateLock struct {
 
 func (x *CertificateLock) Reset() {
 	*x = CertificateLock{}
-	mi := &file_jaco_v1_log_proto_msgTypes[73]
+	mi := &file_jaco_v1_log_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6833,7 +6958,7 @@ func (x *CertificateLock) String() string {
 func (*CertificateLock) ProtoMessage() {}
 
 func (x *CertificateLock) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[73]
+	mi := &file_jaco_v1_log_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6846,7 +6971,7 @@ func (x *CertificateLock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CertificateLock.ProtoReflect.Descriptor instead.
 func (*CertificateLock) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{73}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *CertificateLock) GetName() string {
@@ -6903,7 +7028,7 @@ type CertificateWriter struct {
 
 func (x *CertificateWriter) Reset() {
 	*x = CertificateWriter{}
-	mi := &file_jaco_v1_log_proto_msgTypes[74]
+	mi := &file_jaco_v1_log_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6915,7 +7040,7 @@ func (x *CertificateWriter) String() string {
 func (*CertificateWriter) ProtoMessage() {}
 
 func (x *CertificateWriter) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[74]
+	mi := &file_jaco_v1_log_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6928,7 +7053,7 @@ func (x *CertificateWriter) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CertificateWriter.ProtoReflect.Descriptor instead.
 func (*CertificateWriter) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{74}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *CertificateWriter) GetNode() string {
@@ -6957,7 +7082,7 @@ type Inventory struct {
 
 func (x *Inventory) Reset() {
 	*x = Inventory{}
-	mi := &file_jaco_v1_log_proto_msgTypes[75]
+	mi := &file_jaco_v1_log_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6969,7 +7094,7 @@ func (x *Inventory) String() string {
 func (*Inventory) ProtoMessage() {}
 
 func (x *Inventory) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[75]
+	mi := &file_jaco_v1_log_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6982,7 +7107,7 @@ func (x *Inventory) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Inventory.ProtoReflect.Descriptor instead.
 func (*Inventory) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{75}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *Inventory) GetNode() string {
@@ -7019,7 +7144,7 @@ type SnapshotHead struct {
 
 func (x *SnapshotHead) Reset() {
 	*x = SnapshotHead{}
-	mi := &file_jaco_v1_log_proto_msgTypes[76]
+	mi := &file_jaco_v1_log_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7031,7 +7156,7 @@ func (x *SnapshotHead) String() string {
 func (*SnapshotHead) ProtoMessage() {}
 
 func (x *SnapshotHead) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[76]
+	mi := &file_jaco_v1_log_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7044,7 +7169,7 @@ func (x *SnapshotHead) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotHead.ProtoReflect.Descriptor instead.
 func (*SnapshotHead) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{76}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *SnapshotHead) GetIndex() uint64 {
@@ -7088,7 +7213,7 @@ type AuditSegment struct {
 
 func (x *AuditSegment) Reset() {
 	*x = AuditSegment{}
-	mi := &file_jaco_v1_log_proto_msgTypes[77]
+	mi := &file_jaco_v1_log_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7100,7 +7225,7 @@ func (x *AuditSegment) String() string {
 func (*AuditSegment) ProtoMessage() {}
 
 func (x *AuditSegment) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[77]
+	mi := &file_jaco_v1_log_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7113,7 +7238,7 @@ func (x *AuditSegment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuditSegment.ProtoReflect.Descriptor instead.
 func (*AuditSegment) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{77}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *AuditSegment) GetFirst() uint64 {
@@ -7148,7 +7273,7 @@ var File_jaco_v1_log_proto protoreflect.FileDescriptor
 
 const file_jaco_v1_log_proto_rawDesc = "" +
 	"\n" +
-	"\x11jaco/v1/log.proto\x12\ajaco.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"\x9a\x0f\n" +
+	"\x11jaco/v1/log.proto\x12\ajaco.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"\xd5\x0f\n" +
 	"\x05Entry\x12.\n" +
 	"\x04time\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\x12$\n" +
 	"\x05actor\x18\x02 \x01(\v2\x0e.jaco.v1.ActorR\x05actor\x129\n" +
@@ -7190,7 +7315,8 @@ const file_jaco_v1_log_proto_rawDesc = "" +
 	"\vreport_keys\x18) \x01(\v2\x13.jaco.v1.ReportKeysH\x00R\n" +
 	"reportKeys\x12<\n" +
 	"\rrotate_secret\x18* \x01(\v2\x15.jaco.v1.RotateSecretH\x00R\frotateSecret\x12S\n" +
-	"\x16report_backup_key_read\x18+ \x01(\v2\x1c.jaco.v1.ReportBackupKeyReadH\x00R\x13reportBackupKeyRead\x12?\n" +
+	"\x16report_backup_key_read\x18+ \x01(\v2\x1c.jaco.v1.ReportBackupKeyReadH\x00R\x13reportBackupKeyRead\x129\n" +
+	"\frevoke_token\x18, \x01(\v2\x14.jaco.v1.RevokeTokenH\x00R\vrevokeToken\x12?\n" +
 	"\x0eobject_digests\x18\x0f \x01(\v2\x16.jaco.v1.ObjectDigestsH\x00R\robjectDigests\x12N\n" +
 	"\x13certificate_digests\x18\x0e \x01(\v2\x1b.jaco.v1.CertificateDigestsH\x00R\x12certificateDigestsB\t\n" +
 	"\acommand\"/\n" +
@@ -7205,7 +7331,11 @@ const file_jaco_v1_log_proto_rawDesc = "" +
 	"\x04node\x18\x01 \x01(\v2\r.jaco.v1.NodeR\x04node\x12\x16\n" +
 	"\x06expect\x18\x02 \x01(\x04R\x06expect\"0\n" +
 	"\bPutToken\x12$\n" +
-	"\x05token\x18\x01 \x01(\v2\x0e.jaco.v1.TokenR\x05token\"D\n" +
+	"\x05token\x18\x01 \x01(\v2\x0e.jaco.v1.TokenR\x05token\"I\n" +
+	"\vRevokeToken\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
+	"\x04name\x18\x02 \x01(\tR\x04name\x12\x16\n" +
+	"\x06reason\x18\x03 \x01(\tR\x06reason\"D\n" +
 	"\tAdmitNode\x12!\n" +
 	"\x04node\x18\x01 \x01(\v2\r.jaco.v1.NodeR\x04node\x12\x14\n" +
 	"\x05token\x18\x02 \x01(\tR\x05token\"8\n" +
@@ -7495,7 +7625,7 @@ const file_jaco_v1_log_proto_rawDesc = "" +
 	"\x05as_of\x18\x1c \x01(\v2\x1a.google.protobuf.TimestampR\x04asOf\x12\x16\n" +
 	"\x06branch\x18\x1d \x01(\x04R\x06branch\x12\x18\n" +
 	"\awritten\x18\x1e \x01(\bR\awritten\x12\x12\n" +
-	"\x04path\x18\x1f \x01(\tR\x04path\"\xf9\x01\n" +
+	"\x04path\x18\x1f \x01(\tR\x04path\"\xd0\x03\n" +
 	"\x05Token\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04kind\x18\x02 \x01(\tR\x04kind\x12\x12\n" +
@@ -7507,7 +7637,15 @@ const file_jaco_v1_log_proto_rawDesc = "" +
 	"checkpoint\x18\x06 \x01(\fR\n" +
 	"checkpoint\x12!\n" +
 	"\fcreate_index\x18\a \x01(\x04R\vcreateIndex\x12!\n" +
-	"\fmodify_index\x18\b \x01(\x04R\vmodifyIndex\"\xbd\x01\n" +
+	"\fmodify_index\x18\b \x01(\x04R\vmodifyIndex\x12\x12\n" +
+	"\x04name\x18\t \x01(\tR\x04name\x12\x14\n" +
+	"\x05owner\x18\n" +
+	" \x01(\tR\x05owner\x12\x12\n" +
+	"\x04node\x18\v \x01(\tR\x04node\x127\n" +
+	"\tissued_at\x18\f \x01(\v2\x1a.google.protobuf.TimestampR\bissuedAt\x129\n" +
+	"\n" +
+	"revoked_at\x18\r \x01(\v2\x1a.google.protobuf.TimestampR\trevokedAt\x12#\n" +
+	"\rrevoke_reason\x18\x0e \x01(\tR\frevokeReason\"\xbd\x01\n" +
 	"\x05Claim\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x12\x12\n" +
 	"\x04from\x18\x02 \x01(\fR\x04from\x12\x16\n" +
@@ -7846,7 +7984,7 @@ func file_jaco_v1_log_proto_rawDescGZIP() []byte {
 }
 
 var file_jaco_v1_log_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_jaco_v1_log_proto_msgTypes = make([]protoimpl.MessageInfo, 78)
+var file_jaco_v1_log_proto_msgTypes = make([]protoimpl.MessageInfo, 79)
 var file_jaco_v1_log_proto_goTypes = []any{
 	(ObjectType)(0),               // 0: jaco.v1.ObjectType
 	(Phase)(0),                    // 1: jaco.v1.Phase
@@ -7856,220 +7994,224 @@ var file_jaco_v1_log_proto_goTypes = []any{
 	(*InitCluster)(nil),           // 5: jaco.v1.InitCluster
 	(*UpdateNode)(nil),            // 6: jaco.v1.UpdateNode
 	(*PutToken)(nil),              // 7: jaco.v1.PutToken
-	(*AdmitNode)(nil),             // 8: jaco.v1.AdmitNode
-	(*RemoveNode)(nil),            // 9: jaco.v1.RemoveNode
-	(*SetFormat)(nil),             // 10: jaco.v1.SetFormat
-	(*MoveRepo)(nil),              // 11: jaco.v1.MoveRepo
-	(*RequestRun)(nil),            // 12: jaco.v1.RequestRun
-	(*ReportVolumes)(nil),         // 13: jaco.v1.ReportVolumes
-	(*VolumeReport)(nil),          // 14: jaco.v1.VolumeReport
-	(*ReportCopy)(nil),            // 15: jaco.v1.ReportCopy
-	(*ReportFencing)(nil),         // 16: jaco.v1.ReportFencing
-	(*ReportMesh)(nil),            // 17: jaco.v1.ReportMesh
-	(*WriteCertificates)(nil),     // 18: jaco.v1.WriteCertificates
-	(*LockCertificates)(nil),      // 19: jaco.v1.LockCertificates
-	(*CertificateFence)(nil),      // 20: jaco.v1.CertificateFence
-	(*CertificateDigests)(nil),    // 21: jaco.v1.CertificateDigests
-	(*CertificateDigest)(nil),     // 22: jaco.v1.CertificateDigest
-	(*PutObjects)(nil),            // 23: jaco.v1.PutObjects
-	(*AdvanceRevision)(nil),       // 24: jaco.v1.AdvanceRevision
-	(*RecordRefusal)(nil),         // 25: jaco.v1.RecordRefusal
-	(*SetSync)(nil),               // 26: jaco.v1.SetSync
-	(*ApplyPlan)(nil),             // 27: jaco.v1.ApplyPlan
-	(*NodeBlock)(nil),             // 28: jaco.v1.NodeBlock
-	(*SliceKey)(nil),              // 29: jaco.v1.SliceKey
-	(*ReportReplicas)(nil),        // 30: jaco.v1.ReportReplicas
-	(*RecordEvents)(nil),          // 31: jaco.v1.RecordEvents
-	(*PutSealed)(nil),             // 32: jaco.v1.PutSealed
-	(*ObjectDigests)(nil),         // 33: jaco.v1.ObjectDigests
-	(*ObjectDigest)(nil),          // 34: jaco.v1.ObjectDigest
-	(*StoredObject)(nil),          // 35: jaco.v1.StoredObject
-	(*Meta)(nil),                  // 36: jaco.v1.Meta
-	(*Keyring)(nil),               // 37: jaco.v1.Keyring
-	(*CA)(nil),                    // 38: jaco.v1.CA
-	(*StaleSecrets)(nil),          // 39: jaco.v1.StaleSecrets
-	(*StaleFile)(nil),             // 40: jaco.v1.StaleFile
-	(*RotateCA)(nil),              // 41: jaco.v1.RotateCA
-	(*ReportKeys)(nil),            // 42: jaco.v1.ReportKeys
-	(*RotateSecret)(nil),          // 43: jaco.v1.RotateSecret
-	(*ReportBackupKeyRead)(nil),   // 44: jaco.v1.ReportBackupKeyRead
-	(*Repo)(nil),                  // 45: jaco.v1.Repo
-	(*Node)(nil),                  // 46: jaco.v1.Node
-	(*MeshNode)(nil),              // 47: jaco.v1.MeshNode
-	(*Slice)(nil),                 // 48: jaco.v1.Slice
-	(*Volume)(nil),                // 49: jaco.v1.Volume
-	(*Token)(nil),                 // 50: jaco.v1.Token
-	(*Claim)(nil),                 // 51: jaco.v1.Claim
-	(*Pending)(nil),               // 52: jaco.v1.Pending
-	(*Refusal)(nil),               // 53: jaco.v1.Refusal
-	(*Sync)(nil),                  // 54: jaco.v1.Sync
-	(*Replica)(nil),               // 55: jaco.v1.Replica
-	(*Restarts)(nil),              // 56: jaco.v1.Restarts
-	(*RunRequest)(nil),            // 57: jaco.v1.RunRequest
-	(*ReportBackupResult)(nil),    // 58: jaco.v1.ReportBackupResult
-	(*BackupResult)(nil),          // 59: jaco.v1.BackupResult
-	(*ReportBackup)(nil),          // 60: jaco.v1.ReportBackup
-	(*Backup)(nil),                // 61: jaco.v1.Backup
-	(*BackupWarning)(nil),         // 62: jaco.v1.BackupWarning
-	(*BackupEntry)(nil),           // 63: jaco.v1.BackupEntry
-	(*Service)(nil),               // 64: jaco.v1.Service
-	(*DataBranch)(nil),            // 65: jaco.v1.DataBranch
-	(*Rollout)(nil),               // 66: jaco.v1.Rollout
-	(*ServiceKey)(nil),            // 67: jaco.v1.ServiceKey
-	(*DeploymentStatus)(nil),      // 68: jaco.v1.DeploymentStatus
-	(*KeptService)(nil),           // 69: jaco.v1.KeptService
-	(*Expectation)(nil),           // 70: jaco.v1.Expectation
-	(*ReplicaReport)(nil),         // 71: jaco.v1.ReplicaReport
-	(*Event)(nil),                 // 72: jaco.v1.Event
-	(*SealedItem)(nil),            // 73: jaco.v1.SealedItem
-	(*CertificateValue)(nil),      // 74: jaco.v1.CertificateValue
-	(*CertificateNote)(nil),       // 75: jaco.v1.CertificateNote
-	(*CertificateLock)(nil),       // 76: jaco.v1.CertificateLock
-	(*CertificateWriter)(nil),     // 77: jaco.v1.CertificateWriter
-	(*Inventory)(nil),             // 78: jaco.v1.Inventory
-	(*SnapshotHead)(nil),          // 79: jaco.v1.SnapshotHead
-	(*AuditSegment)(nil),          // 80: jaco.v1.AuditSegment
-	(*timestamppb.Timestamp)(nil), // 81: google.protobuf.Timestamp
+	(*RevokeToken)(nil),           // 8: jaco.v1.RevokeToken
+	(*AdmitNode)(nil),             // 9: jaco.v1.AdmitNode
+	(*RemoveNode)(nil),            // 10: jaco.v1.RemoveNode
+	(*SetFormat)(nil),             // 11: jaco.v1.SetFormat
+	(*MoveRepo)(nil),              // 12: jaco.v1.MoveRepo
+	(*RequestRun)(nil),            // 13: jaco.v1.RequestRun
+	(*ReportVolumes)(nil),         // 14: jaco.v1.ReportVolumes
+	(*VolumeReport)(nil),          // 15: jaco.v1.VolumeReport
+	(*ReportCopy)(nil),            // 16: jaco.v1.ReportCopy
+	(*ReportFencing)(nil),         // 17: jaco.v1.ReportFencing
+	(*ReportMesh)(nil),            // 18: jaco.v1.ReportMesh
+	(*WriteCertificates)(nil),     // 19: jaco.v1.WriteCertificates
+	(*LockCertificates)(nil),      // 20: jaco.v1.LockCertificates
+	(*CertificateFence)(nil),      // 21: jaco.v1.CertificateFence
+	(*CertificateDigests)(nil),    // 22: jaco.v1.CertificateDigests
+	(*CertificateDigest)(nil),     // 23: jaco.v1.CertificateDigest
+	(*PutObjects)(nil),            // 24: jaco.v1.PutObjects
+	(*AdvanceRevision)(nil),       // 25: jaco.v1.AdvanceRevision
+	(*RecordRefusal)(nil),         // 26: jaco.v1.RecordRefusal
+	(*SetSync)(nil),               // 27: jaco.v1.SetSync
+	(*ApplyPlan)(nil),             // 28: jaco.v1.ApplyPlan
+	(*NodeBlock)(nil),             // 29: jaco.v1.NodeBlock
+	(*SliceKey)(nil),              // 30: jaco.v1.SliceKey
+	(*ReportReplicas)(nil),        // 31: jaco.v1.ReportReplicas
+	(*RecordEvents)(nil),          // 32: jaco.v1.RecordEvents
+	(*PutSealed)(nil),             // 33: jaco.v1.PutSealed
+	(*ObjectDigests)(nil),         // 34: jaco.v1.ObjectDigests
+	(*ObjectDigest)(nil),          // 35: jaco.v1.ObjectDigest
+	(*StoredObject)(nil),          // 36: jaco.v1.StoredObject
+	(*Meta)(nil),                  // 37: jaco.v1.Meta
+	(*Keyring)(nil),               // 38: jaco.v1.Keyring
+	(*CA)(nil),                    // 39: jaco.v1.CA
+	(*StaleSecrets)(nil),          // 40: jaco.v1.StaleSecrets
+	(*StaleFile)(nil),             // 41: jaco.v1.StaleFile
+	(*RotateCA)(nil),              // 42: jaco.v1.RotateCA
+	(*ReportKeys)(nil),            // 43: jaco.v1.ReportKeys
+	(*RotateSecret)(nil),          // 44: jaco.v1.RotateSecret
+	(*ReportBackupKeyRead)(nil),   // 45: jaco.v1.ReportBackupKeyRead
+	(*Repo)(nil),                  // 46: jaco.v1.Repo
+	(*Node)(nil),                  // 47: jaco.v1.Node
+	(*MeshNode)(nil),              // 48: jaco.v1.MeshNode
+	(*Slice)(nil),                 // 49: jaco.v1.Slice
+	(*Volume)(nil),                // 50: jaco.v1.Volume
+	(*Token)(nil),                 // 51: jaco.v1.Token
+	(*Claim)(nil),                 // 52: jaco.v1.Claim
+	(*Pending)(nil),               // 53: jaco.v1.Pending
+	(*Refusal)(nil),               // 54: jaco.v1.Refusal
+	(*Sync)(nil),                  // 55: jaco.v1.Sync
+	(*Replica)(nil),               // 56: jaco.v1.Replica
+	(*Restarts)(nil),              // 57: jaco.v1.Restarts
+	(*RunRequest)(nil),            // 58: jaco.v1.RunRequest
+	(*ReportBackupResult)(nil),    // 59: jaco.v1.ReportBackupResult
+	(*BackupResult)(nil),          // 60: jaco.v1.BackupResult
+	(*ReportBackup)(nil),          // 61: jaco.v1.ReportBackup
+	(*Backup)(nil),                // 62: jaco.v1.Backup
+	(*BackupWarning)(nil),         // 63: jaco.v1.BackupWarning
+	(*BackupEntry)(nil),           // 64: jaco.v1.BackupEntry
+	(*Service)(nil),               // 65: jaco.v1.Service
+	(*DataBranch)(nil),            // 66: jaco.v1.DataBranch
+	(*Rollout)(nil),               // 67: jaco.v1.Rollout
+	(*ServiceKey)(nil),            // 68: jaco.v1.ServiceKey
+	(*DeploymentStatus)(nil),      // 69: jaco.v1.DeploymentStatus
+	(*KeptService)(nil),           // 70: jaco.v1.KeptService
+	(*Expectation)(nil),           // 71: jaco.v1.Expectation
+	(*ReplicaReport)(nil),         // 72: jaco.v1.ReplicaReport
+	(*Event)(nil),                 // 73: jaco.v1.Event
+	(*SealedItem)(nil),            // 74: jaco.v1.SealedItem
+	(*CertificateValue)(nil),      // 75: jaco.v1.CertificateValue
+	(*CertificateNote)(nil),       // 76: jaco.v1.CertificateNote
+	(*CertificateLock)(nil),       // 77: jaco.v1.CertificateLock
+	(*CertificateWriter)(nil),     // 78: jaco.v1.CertificateWriter
+	(*Inventory)(nil),             // 79: jaco.v1.Inventory
+	(*SnapshotHead)(nil),          // 80: jaco.v1.SnapshotHead
+	(*AuditSegment)(nil),          // 81: jaco.v1.AuditSegment
+	(*timestamppb.Timestamp)(nil), // 82: google.protobuf.Timestamp
 }
 var file_jaco_v1_log_proto_depIdxs = []int32{
-	81,  // 0: jaco.v1.Entry.time:type_name -> google.protobuf.Timestamp
+	82,  // 0: jaco.v1.Entry.time:type_name -> google.protobuf.Timestamp
 	4,   // 1: jaco.v1.Entry.actor:type_name -> jaco.v1.Actor
 	5,   // 2: jaco.v1.Entry.init_cluster:type_name -> jaco.v1.InitCluster
 	6,   // 3: jaco.v1.Entry.update_node:type_name -> jaco.v1.UpdateNode
-	23,  // 4: jaco.v1.Entry.put_objects:type_name -> jaco.v1.PutObjects
-	24,  // 5: jaco.v1.Entry.advance_revision:type_name -> jaco.v1.AdvanceRevision
-	25,  // 6: jaco.v1.Entry.record_refusal:type_name -> jaco.v1.RecordRefusal
-	26,  // 7: jaco.v1.Entry.set_sync:type_name -> jaco.v1.SetSync
-	27,  // 8: jaco.v1.Entry.apply_plan:type_name -> jaco.v1.ApplyPlan
-	30,  // 9: jaco.v1.Entry.report_replicas:type_name -> jaco.v1.ReportReplicas
-	31,  // 10: jaco.v1.Entry.record_events:type_name -> jaco.v1.RecordEvents
-	32,  // 11: jaco.v1.Entry.put_sealed:type_name -> jaco.v1.PutSealed
+	24,  // 4: jaco.v1.Entry.put_objects:type_name -> jaco.v1.PutObjects
+	25,  // 5: jaco.v1.Entry.advance_revision:type_name -> jaco.v1.AdvanceRevision
+	26,  // 6: jaco.v1.Entry.record_refusal:type_name -> jaco.v1.RecordRefusal
+	27,  // 7: jaco.v1.Entry.set_sync:type_name -> jaco.v1.SetSync
+	28,  // 8: jaco.v1.Entry.apply_plan:type_name -> jaco.v1.ApplyPlan
+	31,  // 9: jaco.v1.Entry.report_replicas:type_name -> jaco.v1.ReportReplicas
+	32,  // 10: jaco.v1.Entry.record_events:type_name -> jaco.v1.RecordEvents
+	33,  // 11: jaco.v1.Entry.put_sealed:type_name -> jaco.v1.PutSealed
 	7,   // 12: jaco.v1.Entry.put_token:type_name -> jaco.v1.PutToken
-	8,   // 13: jaco.v1.Entry.admit_node:type_name -> jaco.v1.AdmitNode
-	9,   // 14: jaco.v1.Entry.remove_node:type_name -> jaco.v1.RemoveNode
-	17,  // 15: jaco.v1.Entry.report_mesh:type_name -> jaco.v1.ReportMesh
-	18,  // 16: jaco.v1.Entry.write_certificates:type_name -> jaco.v1.WriteCertificates
-	19,  // 17: jaco.v1.Entry.lock_certificates:type_name -> jaco.v1.LockCertificates
-	10,  // 18: jaco.v1.Entry.set_format:type_name -> jaco.v1.SetFormat
-	13,  // 19: jaco.v1.Entry.report_volumes:type_name -> jaco.v1.ReportVolumes
-	11,  // 20: jaco.v1.Entry.move_repo:type_name -> jaco.v1.MoveRepo
-	12,  // 21: jaco.v1.Entry.request_run:type_name -> jaco.v1.RequestRun
-	60,  // 22: jaco.v1.Entry.report_backup:type_name -> jaco.v1.ReportBackup
-	15,  // 23: jaco.v1.Entry.report_copy:type_name -> jaco.v1.ReportCopy
-	16,  // 24: jaco.v1.Entry.report_fencing:type_name -> jaco.v1.ReportFencing
-	58,  // 25: jaco.v1.Entry.report_backup_result:type_name -> jaco.v1.ReportBackupResult
-	41,  // 26: jaco.v1.Entry.rotate_ca:type_name -> jaco.v1.RotateCA
-	42,  // 27: jaco.v1.Entry.report_keys:type_name -> jaco.v1.ReportKeys
-	43,  // 28: jaco.v1.Entry.rotate_secret:type_name -> jaco.v1.RotateSecret
-	44,  // 29: jaco.v1.Entry.report_backup_key_read:type_name -> jaco.v1.ReportBackupKeyRead
-	33,  // 30: jaco.v1.Entry.object_digests:type_name -> jaco.v1.ObjectDigests
-	21,  // 31: jaco.v1.Entry.certificate_digests:type_name -> jaco.v1.CertificateDigests
-	36,  // 32: jaco.v1.InitCluster.meta:type_name -> jaco.v1.Meta
-	46,  // 33: jaco.v1.InitCluster.node:type_name -> jaco.v1.Node
-	46,  // 34: jaco.v1.UpdateNode.node:type_name -> jaco.v1.Node
-	50,  // 35: jaco.v1.PutToken.token:type_name -> jaco.v1.Token
-	46,  // 36: jaco.v1.AdmitNode.node:type_name -> jaco.v1.Node
-	73,  // 37: jaco.v1.MoveRepo.credential:type_name -> jaco.v1.SealedItem
-	57,  // 38: jaco.v1.RequestRun.request:type_name -> jaco.v1.RunRequest
-	14,  // 39: jaco.v1.ReportVolumes.volumes:type_name -> jaco.v1.VolumeReport
-	81,  // 40: jaco.v1.VolumeReport.restored:type_name -> google.protobuf.Timestamp
-	81,  // 41: jaco.v1.VolumeReport.as_of:type_name -> google.protobuf.Timestamp
-	20,  // 42: jaco.v1.WriteCertificates.fences:type_name -> jaco.v1.CertificateFence
-	74,  // 43: jaco.v1.WriteCertificates.put:type_name -> jaco.v1.CertificateValue
-	20,  // 44: jaco.v1.LockCertificates.renew:type_name -> jaco.v1.CertificateFence
-	20,  // 45: jaco.v1.LockCertificates.release:type_name -> jaco.v1.CertificateFence
-	20,  // 46: jaco.v1.CertificateDigests.fences:type_name -> jaco.v1.CertificateFence
-	22,  // 47: jaco.v1.CertificateDigests.put:type_name -> jaco.v1.CertificateDigest
-	75,  // 48: jaco.v1.CertificateDigest.note:type_name -> jaco.v1.CertificateNote
-	35,  // 49: jaco.v1.PutObjects.objects:type_name -> jaco.v1.StoredObject
-	51,  // 50: jaco.v1.AdvanceRevision.claim:type_name -> jaco.v1.Claim
-	53,  // 51: jaco.v1.RecordRefusal.refusal:type_name -> jaco.v1.Refusal
-	52,  // 52: jaco.v1.SetSync.awaits:type_name -> jaco.v1.Pending
-	70,  // 53: jaco.v1.ApplyPlan.expect:type_name -> jaco.v1.Expectation
-	55,  // 54: jaco.v1.ApplyPlan.create:type_name -> jaco.v1.Replica
-	64,  // 55: jaco.v1.ApplyPlan.services:type_name -> jaco.v1.Service
-	67,  // 56: jaco.v1.ApplyPlan.drop_service:type_name -> jaco.v1.ServiceKey
-	68,  // 57: jaco.v1.ApplyPlan.deployments:type_name -> jaco.v1.DeploymentStatus
-	28,  // 58: jaco.v1.ApplyPlan.blocks:type_name -> jaco.v1.NodeBlock
-	48,  // 59: jaco.v1.ApplyPlan.slices:type_name -> jaco.v1.Slice
-	29,  // 60: jaco.v1.ApplyPlan.drop_slices:type_name -> jaco.v1.SliceKey
-	49,  // 61: jaco.v1.ApplyPlan.volumes:type_name -> jaco.v1.Volume
-	71,  // 62: jaco.v1.ReportReplicas.reports:type_name -> jaco.v1.ReplicaReport
-	72,  // 63: jaco.v1.RecordEvents.events:type_name -> jaco.v1.Event
-	73,  // 64: jaco.v1.PutSealed.items:type_name -> jaco.v1.SealedItem
-	34,  // 65: jaco.v1.ObjectDigests.objects:type_name -> jaco.v1.ObjectDigest
-	0,   // 66: jaco.v1.ObjectDigest.type:type_name -> jaco.v1.ObjectType
-	0,   // 67: jaco.v1.StoredObject.type:type_name -> jaco.v1.ObjectType
-	45,  // 68: jaco.v1.Meta.repo:type_name -> jaco.v1.Repo
-	81,  // 69: jaco.v1.Meta.initialized_at:type_name -> google.protobuf.Timestamp
-	37,  // 70: jaco.v1.Meta.keys:type_name -> jaco.v1.Keyring
-	38,  // 71: jaco.v1.Keyring.cas:type_name -> jaco.v1.CA
-	38,  // 72: jaco.v1.Keyring.next_ca:type_name -> jaco.v1.CA
-	39,  // 73: jaco.v1.Keyring.stale:type_name -> jaco.v1.StaleSecrets
-	40,  // 74: jaco.v1.StaleSecrets.files:type_name -> jaco.v1.StaleFile
-	38,  // 75: jaco.v1.RotateCA.ca:type_name -> jaco.v1.CA
-	73,  // 76: jaco.v1.RotateCA.key:type_name -> jaco.v1.SealedItem
-	39,  // 77: jaco.v1.RotateSecret.stale:type_name -> jaco.v1.StaleSecrets
-	73,  // 78: jaco.v1.RotateSecret.items:type_name -> jaco.v1.SealedItem
-	81,  // 79: jaco.v1.Node.since:type_name -> google.protobuf.Timestamp
-	81,  // 80: jaco.v1.Volume.since:type_name -> google.protobuf.Timestamp
-	81,  // 81: jaco.v1.Volume.used_at:type_name -> google.protobuf.Timestamp
-	81,  // 82: jaco.v1.Volume.created_at:type_name -> google.protobuf.Timestamp
-	81,  // 83: jaco.v1.Volume.stepped_at:type_name -> google.protobuf.Timestamp
-	81,  // 84: jaco.v1.Volume.restored:type_name -> google.protobuf.Timestamp
-	81,  // 85: jaco.v1.Volume.as_of:type_name -> google.protobuf.Timestamp
-	81,  // 86: jaco.v1.Token.expires_at:type_name -> google.protobuf.Timestamp
-	81,  // 87: jaco.v1.Claim.time:type_name -> google.protobuf.Timestamp
-	81,  // 88: jaco.v1.Refusal.time:type_name -> google.protobuf.Timestamp
-	81,  // 89: jaco.v1.Sync.since:type_name -> google.protobuf.Timestamp
-	52,  // 90: jaco.v1.Sync.awaits:type_name -> jaco.v1.Pending
-	81,  // 91: jaco.v1.Replica.created_at:type_name -> google.protobuf.Timestamp
-	1,   // 92: jaco.v1.Replica.phase:type_name -> jaco.v1.Phase
-	81,  // 93: jaco.v1.Replica.started_at:type_name -> google.protobuf.Timestamp
-	81,  // 94: jaco.v1.Replica.healthy_at:type_name -> google.protobuf.Timestamp
-	81,  // 95: jaco.v1.Replica.finished_at:type_name -> google.protobuf.Timestamp
-	81,  // 96: jaco.v1.Replica.due:type_name -> google.protobuf.Timestamp
-	56,  // 97: jaco.v1.Replica.restarts:type_name -> jaco.v1.Restarts
-	81,  // 98: jaco.v1.Restarts.since:type_name -> google.protobuf.Timestamp
-	81,  // 99: jaco.v1.RunRequest.signed_at:type_name -> google.protobuf.Timestamp
-	81,  // 100: jaco.v1.RunRequest.created_at:type_name -> google.protobuf.Timestamp
-	59,  // 101: jaco.v1.ReportBackupResult.result:type_name -> jaco.v1.BackupResult
-	81,  // 102: jaco.v1.BackupResult.saved:type_name -> google.protobuf.Timestamp
-	81,  // 103: jaco.v1.BackupResult.keep_until:type_name -> google.protobuf.Timestamp
-	61,  // 104: jaco.v1.ReportBackup.backup:type_name -> jaco.v1.Backup
-	81,  // 105: jaco.v1.Backup.began:type_name -> google.protobuf.Timestamp
-	81,  // 106: jaco.v1.Backup.ended:type_name -> google.protobuf.Timestamp
-	81,  // 107: jaco.v1.Backup.saved:type_name -> google.protobuf.Timestamp
-	81,  // 108: jaco.v1.Backup.proved:type_name -> google.protobuf.Timestamp
-	81,  // 109: jaco.v1.Backup.kept:type_name -> google.protobuf.Timestamp
-	63,  // 110: jaco.v1.Backup.entries:type_name -> jaco.v1.BackupEntry
-	62,  // 111: jaco.v1.Backup.warnings:type_name -> jaco.v1.BackupWarning
-	81,  // 112: jaco.v1.BackupWarning.baseline:type_name -> google.protobuf.Timestamp
-	81,  // 113: jaco.v1.BackupEntry.at:type_name -> google.protobuf.Timestamp
-	81,  // 114: jaco.v1.BackupEntry.keep_until:type_name -> google.protobuf.Timestamp
-	66,  // 115: jaco.v1.Service.rollout:type_name -> jaco.v1.Rollout
-	81,  // 116: jaco.v1.Service.decided:type_name -> google.protobuf.Timestamp
-	65,  // 117: jaco.v1.Service.gate_data:type_name -> jaco.v1.DataBranch
-	81,  // 118: jaco.v1.Rollout.started_at:type_name -> google.protobuf.Timestamp
-	81,  // 119: jaco.v1.Rollout.step_at:type_name -> google.protobuf.Timestamp
-	81,  // 120: jaco.v1.DeploymentStatus.converged_at:type_name -> google.protobuf.Timestamp
-	69,  // 121: jaco.v1.DeploymentStatus.kept:type_name -> jaco.v1.KeptService
-	2,   // 122: jaco.v1.Expectation.kind:type_name -> jaco.v1.ExpectKind
-	1,   // 123: jaco.v1.ReplicaReport.phase:type_name -> jaco.v1.Phase
-	81,  // 124: jaco.v1.ReplicaReport.started_at:type_name -> google.protobuf.Timestamp
-	81,  // 125: jaco.v1.CertificateValue.modified:type_name -> google.protobuf.Timestamp
-	75,  // 126: jaco.v1.CertificateValue.note:type_name -> jaco.v1.CertificateNote
-	81,  // 127: jaco.v1.CertificateNote.not_before:type_name -> google.protobuf.Timestamp
-	81,  // 128: jaco.v1.CertificateNote.not_after:type_name -> google.protobuf.Timestamp
-	81,  // 129: jaco.v1.CertificateNote.next:type_name -> google.protobuf.Timestamp
-	81,  // 130: jaco.v1.CertificateLock.expires_at:type_name -> google.protobuf.Timestamp
-	81,  // 131: jaco.v1.Inventory.at:type_name -> google.protobuf.Timestamp
-	81,  // 132: jaco.v1.SnapshotHead.time:type_name -> google.protobuf.Timestamp
-	133, // [133:133] is the sub-list for method output_type
-	133, // [133:133] is the sub-list for method input_type
-	133, // [133:133] is the sub-list for extension type_name
-	133, // [133:133] is the sub-list for extension extendee
-	0,   // [0:133] is the sub-list for field type_name
+	9,   // 13: jaco.v1.Entry.admit_node:type_name -> jaco.v1.AdmitNode
+	10,  // 14: jaco.v1.Entry.remove_node:type_name -> jaco.v1.RemoveNode
+	18,  // 15: jaco.v1.Entry.report_mesh:type_name -> jaco.v1.ReportMesh
+	19,  // 16: jaco.v1.Entry.write_certificates:type_name -> jaco.v1.WriteCertificates
+	20,  // 17: jaco.v1.Entry.lock_certificates:type_name -> jaco.v1.LockCertificates
+	11,  // 18: jaco.v1.Entry.set_format:type_name -> jaco.v1.SetFormat
+	14,  // 19: jaco.v1.Entry.report_volumes:type_name -> jaco.v1.ReportVolumes
+	12,  // 20: jaco.v1.Entry.move_repo:type_name -> jaco.v1.MoveRepo
+	13,  // 21: jaco.v1.Entry.request_run:type_name -> jaco.v1.RequestRun
+	61,  // 22: jaco.v1.Entry.report_backup:type_name -> jaco.v1.ReportBackup
+	16,  // 23: jaco.v1.Entry.report_copy:type_name -> jaco.v1.ReportCopy
+	17,  // 24: jaco.v1.Entry.report_fencing:type_name -> jaco.v1.ReportFencing
+	59,  // 25: jaco.v1.Entry.report_backup_result:type_name -> jaco.v1.ReportBackupResult
+	42,  // 26: jaco.v1.Entry.rotate_ca:type_name -> jaco.v1.RotateCA
+	43,  // 27: jaco.v1.Entry.report_keys:type_name -> jaco.v1.ReportKeys
+	44,  // 28: jaco.v1.Entry.rotate_secret:type_name -> jaco.v1.RotateSecret
+	45,  // 29: jaco.v1.Entry.report_backup_key_read:type_name -> jaco.v1.ReportBackupKeyRead
+	8,   // 30: jaco.v1.Entry.revoke_token:type_name -> jaco.v1.RevokeToken
+	34,  // 31: jaco.v1.Entry.object_digests:type_name -> jaco.v1.ObjectDigests
+	22,  // 32: jaco.v1.Entry.certificate_digests:type_name -> jaco.v1.CertificateDigests
+	37,  // 33: jaco.v1.InitCluster.meta:type_name -> jaco.v1.Meta
+	47,  // 34: jaco.v1.InitCluster.node:type_name -> jaco.v1.Node
+	47,  // 35: jaco.v1.UpdateNode.node:type_name -> jaco.v1.Node
+	51,  // 36: jaco.v1.PutToken.token:type_name -> jaco.v1.Token
+	47,  // 37: jaco.v1.AdmitNode.node:type_name -> jaco.v1.Node
+	74,  // 38: jaco.v1.MoveRepo.credential:type_name -> jaco.v1.SealedItem
+	58,  // 39: jaco.v1.RequestRun.request:type_name -> jaco.v1.RunRequest
+	15,  // 40: jaco.v1.ReportVolumes.volumes:type_name -> jaco.v1.VolumeReport
+	82,  // 41: jaco.v1.VolumeReport.restored:type_name -> google.protobuf.Timestamp
+	82,  // 42: jaco.v1.VolumeReport.as_of:type_name -> google.protobuf.Timestamp
+	21,  // 43: jaco.v1.WriteCertificates.fences:type_name -> jaco.v1.CertificateFence
+	75,  // 44: jaco.v1.WriteCertificates.put:type_name -> jaco.v1.CertificateValue
+	21,  // 45: jaco.v1.LockCertificates.renew:type_name -> jaco.v1.CertificateFence
+	21,  // 46: jaco.v1.LockCertificates.release:type_name -> jaco.v1.CertificateFence
+	21,  // 47: jaco.v1.CertificateDigests.fences:type_name -> jaco.v1.CertificateFence
+	23,  // 48: jaco.v1.CertificateDigests.put:type_name -> jaco.v1.CertificateDigest
+	76,  // 49: jaco.v1.CertificateDigest.note:type_name -> jaco.v1.CertificateNote
+	36,  // 50: jaco.v1.PutObjects.objects:type_name -> jaco.v1.StoredObject
+	52,  // 51: jaco.v1.AdvanceRevision.claim:type_name -> jaco.v1.Claim
+	54,  // 52: jaco.v1.RecordRefusal.refusal:type_name -> jaco.v1.Refusal
+	53,  // 53: jaco.v1.SetSync.awaits:type_name -> jaco.v1.Pending
+	71,  // 54: jaco.v1.ApplyPlan.expect:type_name -> jaco.v1.Expectation
+	56,  // 55: jaco.v1.ApplyPlan.create:type_name -> jaco.v1.Replica
+	65,  // 56: jaco.v1.ApplyPlan.services:type_name -> jaco.v1.Service
+	68,  // 57: jaco.v1.ApplyPlan.drop_service:type_name -> jaco.v1.ServiceKey
+	69,  // 58: jaco.v1.ApplyPlan.deployments:type_name -> jaco.v1.DeploymentStatus
+	29,  // 59: jaco.v1.ApplyPlan.blocks:type_name -> jaco.v1.NodeBlock
+	49,  // 60: jaco.v1.ApplyPlan.slices:type_name -> jaco.v1.Slice
+	30,  // 61: jaco.v1.ApplyPlan.drop_slices:type_name -> jaco.v1.SliceKey
+	50,  // 62: jaco.v1.ApplyPlan.volumes:type_name -> jaco.v1.Volume
+	72,  // 63: jaco.v1.ReportReplicas.reports:type_name -> jaco.v1.ReplicaReport
+	73,  // 64: jaco.v1.RecordEvents.events:type_name -> jaco.v1.Event
+	74,  // 65: jaco.v1.PutSealed.items:type_name -> jaco.v1.SealedItem
+	35,  // 66: jaco.v1.ObjectDigests.objects:type_name -> jaco.v1.ObjectDigest
+	0,   // 67: jaco.v1.ObjectDigest.type:type_name -> jaco.v1.ObjectType
+	0,   // 68: jaco.v1.StoredObject.type:type_name -> jaco.v1.ObjectType
+	46,  // 69: jaco.v1.Meta.repo:type_name -> jaco.v1.Repo
+	82,  // 70: jaco.v1.Meta.initialized_at:type_name -> google.protobuf.Timestamp
+	38,  // 71: jaco.v1.Meta.keys:type_name -> jaco.v1.Keyring
+	39,  // 72: jaco.v1.Keyring.cas:type_name -> jaco.v1.CA
+	39,  // 73: jaco.v1.Keyring.next_ca:type_name -> jaco.v1.CA
+	40,  // 74: jaco.v1.Keyring.stale:type_name -> jaco.v1.StaleSecrets
+	41,  // 75: jaco.v1.StaleSecrets.files:type_name -> jaco.v1.StaleFile
+	39,  // 76: jaco.v1.RotateCA.ca:type_name -> jaco.v1.CA
+	74,  // 77: jaco.v1.RotateCA.key:type_name -> jaco.v1.SealedItem
+	40,  // 78: jaco.v1.RotateSecret.stale:type_name -> jaco.v1.StaleSecrets
+	74,  // 79: jaco.v1.RotateSecret.items:type_name -> jaco.v1.SealedItem
+	82,  // 80: jaco.v1.Node.since:type_name -> google.protobuf.Timestamp
+	82,  // 81: jaco.v1.Volume.since:type_name -> google.protobuf.Timestamp
+	82,  // 82: jaco.v1.Volume.used_at:type_name -> google.protobuf.Timestamp
+	82,  // 83: jaco.v1.Volume.created_at:type_name -> google.protobuf.Timestamp
+	82,  // 84: jaco.v1.Volume.stepped_at:type_name -> google.protobuf.Timestamp
+	82,  // 85: jaco.v1.Volume.restored:type_name -> google.protobuf.Timestamp
+	82,  // 86: jaco.v1.Volume.as_of:type_name -> google.protobuf.Timestamp
+	82,  // 87: jaco.v1.Token.expires_at:type_name -> google.protobuf.Timestamp
+	82,  // 88: jaco.v1.Token.issued_at:type_name -> google.protobuf.Timestamp
+	82,  // 89: jaco.v1.Token.revoked_at:type_name -> google.protobuf.Timestamp
+	82,  // 90: jaco.v1.Claim.time:type_name -> google.protobuf.Timestamp
+	82,  // 91: jaco.v1.Refusal.time:type_name -> google.protobuf.Timestamp
+	82,  // 92: jaco.v1.Sync.since:type_name -> google.protobuf.Timestamp
+	53,  // 93: jaco.v1.Sync.awaits:type_name -> jaco.v1.Pending
+	82,  // 94: jaco.v1.Replica.created_at:type_name -> google.protobuf.Timestamp
+	1,   // 95: jaco.v1.Replica.phase:type_name -> jaco.v1.Phase
+	82,  // 96: jaco.v1.Replica.started_at:type_name -> google.protobuf.Timestamp
+	82,  // 97: jaco.v1.Replica.healthy_at:type_name -> google.protobuf.Timestamp
+	82,  // 98: jaco.v1.Replica.finished_at:type_name -> google.protobuf.Timestamp
+	82,  // 99: jaco.v1.Replica.due:type_name -> google.protobuf.Timestamp
+	57,  // 100: jaco.v1.Replica.restarts:type_name -> jaco.v1.Restarts
+	82,  // 101: jaco.v1.Restarts.since:type_name -> google.protobuf.Timestamp
+	82,  // 102: jaco.v1.RunRequest.signed_at:type_name -> google.protobuf.Timestamp
+	82,  // 103: jaco.v1.RunRequest.created_at:type_name -> google.protobuf.Timestamp
+	60,  // 104: jaco.v1.ReportBackupResult.result:type_name -> jaco.v1.BackupResult
+	82,  // 105: jaco.v1.BackupResult.saved:type_name -> google.protobuf.Timestamp
+	82,  // 106: jaco.v1.BackupResult.keep_until:type_name -> google.protobuf.Timestamp
+	62,  // 107: jaco.v1.ReportBackup.backup:type_name -> jaco.v1.Backup
+	82,  // 108: jaco.v1.Backup.began:type_name -> google.protobuf.Timestamp
+	82,  // 109: jaco.v1.Backup.ended:type_name -> google.protobuf.Timestamp
+	82,  // 110: jaco.v1.Backup.saved:type_name -> google.protobuf.Timestamp
+	82,  // 111: jaco.v1.Backup.proved:type_name -> google.protobuf.Timestamp
+	82,  // 112: jaco.v1.Backup.kept:type_name -> google.protobuf.Timestamp
+	64,  // 113: jaco.v1.Backup.entries:type_name -> jaco.v1.BackupEntry
+	63,  // 114: jaco.v1.Backup.warnings:type_name -> jaco.v1.BackupWarning
+	82,  // 115: jaco.v1.BackupWarning.baseline:type_name -> google.protobuf.Timestamp
+	82,  // 116: jaco.v1.BackupEntry.at:type_name -> google.protobuf.Timestamp
+	82,  // 117: jaco.v1.BackupEntry.keep_until:type_name -> google.protobuf.Timestamp
+	67,  // 118: jaco.v1.Service.rollout:type_name -> jaco.v1.Rollout
+	82,  // 119: jaco.v1.Service.decided:type_name -> google.protobuf.Timestamp
+	66,  // 120: jaco.v1.Service.gate_data:type_name -> jaco.v1.DataBranch
+	82,  // 121: jaco.v1.Rollout.started_at:type_name -> google.protobuf.Timestamp
+	82,  // 122: jaco.v1.Rollout.step_at:type_name -> google.protobuf.Timestamp
+	82,  // 123: jaco.v1.DeploymentStatus.converged_at:type_name -> google.protobuf.Timestamp
+	70,  // 124: jaco.v1.DeploymentStatus.kept:type_name -> jaco.v1.KeptService
+	2,   // 125: jaco.v1.Expectation.kind:type_name -> jaco.v1.ExpectKind
+	1,   // 126: jaco.v1.ReplicaReport.phase:type_name -> jaco.v1.Phase
+	82,  // 127: jaco.v1.ReplicaReport.started_at:type_name -> google.protobuf.Timestamp
+	82,  // 128: jaco.v1.CertificateValue.modified:type_name -> google.protobuf.Timestamp
+	76,  // 129: jaco.v1.CertificateValue.note:type_name -> jaco.v1.CertificateNote
+	82,  // 130: jaco.v1.CertificateNote.not_before:type_name -> google.protobuf.Timestamp
+	82,  // 131: jaco.v1.CertificateNote.not_after:type_name -> google.protobuf.Timestamp
+	82,  // 132: jaco.v1.CertificateNote.next:type_name -> google.protobuf.Timestamp
+	82,  // 133: jaco.v1.CertificateLock.expires_at:type_name -> google.protobuf.Timestamp
+	82,  // 134: jaco.v1.Inventory.at:type_name -> google.protobuf.Timestamp
+	82,  // 135: jaco.v1.SnapshotHead.time:type_name -> google.protobuf.Timestamp
+	136, // [136:136] is the sub-list for method output_type
+	136, // [136:136] is the sub-list for method input_type
+	136, // [136:136] is the sub-list for extension type_name
+	136, // [136:136] is the sub-list for extension extendee
+	0,   // [0:136] is the sub-list for field type_name
 }
 
 func init() { file_jaco_v1_log_proto_init() }
@@ -8106,6 +8248,7 @@ func file_jaco_v1_log_proto_init() {
 		(*Entry_ReportKeys)(nil),
 		(*Entry_RotateSecret)(nil),
 		(*Entry_ReportBackupKeyRead)(nil),
+		(*Entry_RevokeToken)(nil),
 		(*Entry_ObjectDigests)(nil),
 		(*Entry_CertificateDigests)(nil),
 	}
@@ -8115,7 +8258,7 @@ func file_jaco_v1_log_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_jaco_v1_log_proto_rawDesc), len(file_jaco_v1_log_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   78,
+			NumMessages:   79,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
