@@ -8,6 +8,7 @@ import (
 
 	"github.com/hashicorp/go-memdb"
 
+	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/signing"
 )
 
@@ -87,8 +88,22 @@ func (t *tx) advanceRevision(a *AdvanceRevision) error {
 	// The time as proposed: raising it to that of an earlier entry would let
 	// one false entry from the future date every later claim.
 	c.Time, c.Index = t.proposed, t.index
+	c.Rules = RulesOf(metas().get(t.Txn, single).format())
 	t.changed = true
 	return claims().put(t.Txn, c)
+}
+
+// RulesOf returns the approval rules for claims that are made while a log format is in force.
+func RulesOf(format uint32) signing.Rules {
+	if format >= FormatRevocation {
+		return signing.RulesSections
+	}
+	return signing.RulesWholeFile
+}
+
+// VerifyOptions returns the options for verifying commits and tags under a version of the rules.
+func VerifyOptions(rules signing.Rules, now time.Time, branch string, tags []signing.Hash) signing.Options {
+	return signing.Options{Now: now, Branch: branch, Tags: tags, Rules: rules, Sections: desired.ClusterSections}
 }
 
 // checkTags checks the form of a claim's tags, and that they are there.

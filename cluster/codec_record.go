@@ -49,14 +49,14 @@ func (r *decoder) node(m *jacov1.Node) Node {
 func (w *encoder) claim(v Claim) *jacov1.Claim {
 	return &jacov1.Claim{
 		Number: v.Number, From: w.hash(v.From), Commit: w.hash(v.Commit), Digest: w.digest(v.Digest),
-		Time: w.time(v.Time), Index: v.Index, Tags: each(v.Tags, w.hash),
+		Time: w.time(v.Time), Index: v.Index, Tags: each(v.Tags, w.hash), Rules: uint32(v.Rules),
 	}
 }
 
 func (r *decoder) claim(m *jacov1.Claim) Claim {
 	return Claim{
 		Number: m.GetNumber(), From: r.hash(m.GetFrom()), Commit: r.hash(m.GetCommit()), Digest: r.digest(m.GetDigest()),
-		Time: r.time(m.GetTime()), Index: m.GetIndex(), Tags: each(m.GetTags(), r.hash),
+		Time: r.time(m.GetTime()), Index: m.GetIndex(), Tags: each(m.GetTags(), r.hash), Rules: signing.Rules(m.GetRules()),
 	}
 }
 

@@ -101,6 +101,10 @@ func FormatOf(c Command) uint32 {
 		if c.Token.hasDetails() {
 			return FormatRevocation
 		}
+	case *AdvanceRevision:
+		if c.Claim.Rules != 0 {
+			return FormatRevocation
+		}
 	case *ReportFencing:
 		return FormatFailover
 	case *ReportCopy:

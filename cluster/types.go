@@ -98,6 +98,9 @@ type Claim struct {
 	Time time.Time
 	// Index is the claim's raft index.
 	Index uint64
+	// Rules is the version of the approval rules for this claim. The state machine sets it from the
+	// log format in force, and ignores the proposer's value.
+	Rules signing.Rules
 }
 
 // Refusal records once, per head and reason, why the repository's head was

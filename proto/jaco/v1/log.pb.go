@@ -4439,7 +4439,9 @@ type Claim struct {
 	Time   *timestamppb.Timestamp `protobuf:"bytes,5,opt,name=time,proto3" json:"time,omitempty"`
 	Index  uint64                 `protobuf:"varint,6,opt,name=index,proto3" json:"index,omitempty"`
 	// The approval tags that the claim relies on, in the order of their ids.
-	Tags          [][]byte `protobuf:"bytes,7,rep,name=tags,proto3" json:"tags,omitempty"`
+	Tags [][]byte `protobuf:"bytes,7,rep,name=tags,proto3" json:"tags,omitempty"`
+	// The version of the approval rules. The state machine sets it from the log format.
+	Rules         uint32 `protobuf:"varint,8,opt,name=rules,proto3" json:"rules,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4521,6 +4523,13 @@ func (x *Claim) GetTags() [][]byte {
 		return x.Tags
 	}
 	return nil
+}
+
+func (x *Claim) GetRules() uint32 {
+	if x != nil {
+		return x.Rules
+	}
+	return 0
 }
 
 // Pending is what waits for signatures.
@@ -7645,7 +7654,7 @@ const file_jaco_v1_log_proto_rawDesc = "" +
 	"\tissued_at\x18\f \x01(\v2\x1a.google.protobuf.TimestampR\bissuedAt\x129\n" +
 	"\n" +
 	"revoked_at\x18\r \x01(\v2\x1a.google.protobuf.TimestampR\trevokedAt\x12#\n" +
-	"\rrevoke_reason\x18\x0e \x01(\tR\frevokeReason\"\xbd\x01\n" +
+	"\rrevoke_reason\x18\x0e \x01(\tR\frevokeReason\"\xd3\x01\n" +
 	"\x05Claim\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x12\x12\n" +
 	"\x04from\x18\x02 \x01(\fR\x04from\x12\x16\n" +
@@ -7653,7 +7662,8 @@ const file_jaco_v1_log_proto_rawDesc = "" +
 	"\x06digest\x18\x04 \x01(\fR\x06digest\x12.\n" +
 	"\x04time\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\x12\x14\n" +
 	"\x05index\x18\x06 \x01(\x04R\x05index\x12\x12\n" +
-	"\x04tags\x18\a \x03(\fR\x04tags\"\xc5\x01\n" +
+	"\x04tags\x18\a \x03(\fR\x04tags\x12\x14\n" +
+	"\x05rules\x18\b \x01(\rR\x05rules\"\xc5\x01\n" +
 	"\aPending\x12\x12\n" +
 	"\x04unit\x18\x01 \x01(\tR\x04unit\x12\x1a\n" +
 	"\brevision\x18\x02 \x01(\fR\brevision\x12\x12\n" +
