@@ -131,7 +131,8 @@ type puller struct {
 	hadHashes, hashes map[string][]byte
 	remembered        int
 
-	size, finished, received, checked int64
+	size, finished, received int64
+	unchecked                int64 // bytes written since the last check of free space
 }
 
 // prepare learns which files there are, removes what is none of them, and makes the directories.

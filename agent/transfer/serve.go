@@ -202,19 +202,14 @@ func newBlock(offset int64, data []byte, hole bool) *jacov1.CopyBlock {
 	return &jacov1.CopyBlock{Offset: offset, Data: data}
 }
 
-// open takes a file in hand. One that is gone meanwhile is none.
+// open makes a file the current one. If the file is gone, there is no current file.
 func (s *server) open(name string) error {
 	s.done()
 	s.path = name
 	entry, err := s.tree.stat(name)
 	if err == nil && kindOf(entry) == unix.S_IFREG {
-		var directory int
-		var base string
 		var file *os.File
-		if directory, base, err = s.tree.parent(name); err == nil {
-			file, err = openAt(directory, base, unix.O_RDONLY)
-		}
-		if err == nil {
+		if file, err = s.tree.openRegular(name); err == nil {
 			s.blocks = newBlocks(file)
 		}
 	}

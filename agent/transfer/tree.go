@@ -95,6 +95,29 @@ func openAt(directory int, base string, flags int) (*os.File, error) {
 	return os.NewFile(uintptr(fd), base), nil
 }
 
+// openRegular opens a regular file for reading. If the file has been replaced by anything else, it
+// returns fs.ErrNotExist without opening that: a container can create device nodes that only its own
+// cgroup keeps it from reading.
+func (t *tree) openRegular(name string) (*os.File, error) {
+	directory, base, err := t.parent(name)
+	if err != nil {
+		return nil, err
+	}
+	handle, err := openAt(directory, base, unix.O_PATH)
+	if err != nil {
+		return nil, err
+	}
+	defer handle.Close()
+	info, err := handle.Stat()
+	if err != nil {
+		return nil, err
+	}
+	if !info.Mode().IsRegular() {
+		return nil, fs.ErrNotExist
+	}
+	return os.OpenFile(fmt.Sprintf("/proc/self/fd/%d", handle.Fd()), os.O_RDONLY|unix.O_NONBLOCK, 0)
+}
+
 func retry[T any](call func() (T, error)) (T, error) {
 	for {
 		if v, err := call(); !errors.Is(err, unix.EINTR) {

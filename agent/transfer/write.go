@@ -57,10 +57,14 @@ func (p *puller) receive() error {
 	return nil
 }
 
-// receiveFile writes the blocks of one file that differ, and what else is known of it.
+// receiveFile writes the changed blocks of one file, and then its metadata.
+//
+// A source sends every block beyond the end of this node's copy, in order, even in a hole. A file
+// therefore grows only by blocks that were received, which bounds the memory for its hashes.
 func (p *puller) receiveFile(e *question) error {
 	changed := map[int64]wrote{}
 	name := string(e.GetPath())
+	blocks := (p.here[name].GetSize() + blockSize - 1) / blockSize
 	var file *os.File
 	defer func() {
 		if file != nil {
@@ -83,17 +87,24 @@ func (p *puller) receiveFile(e *question) error {
 		switch end := m.GetEnd(); {
 		case m.GetBlock() != nil && kindOf(e.CopyEntry) != unix.S_IFREG: // it is a file by now, which the next pass makes
 		case m.GetBlock() != nil:
-			if err := p.write(file, m.GetBlock()); err != nil {
+			b := m.GetBlock()
+			index := b.GetOffset() / blockSize
+			if index > blocks {
+				return fmt.Errorf("%w: it skips from block %d to block %d of %q", ErrMalformed, blocks, index, name)
+			}
+			blocks = max(blocks, index+1)
+			if err := p.write(file, b); err != nil {
 				return fmt.Errorf("write %q: %w", name, err)
 			}
 			if e.GetSize() >= largeFile {
-				b := m.GetBlock()
-				changed[b.GetOffset()/blockSize] = wrote{hashOf(b.GetData()), int64(len(b.GetData())) + b.GetZeros()}
+				changed[index] = wrote{hashOf(b.GetData()), int64(len(b.GetData())) + b.GetZeros()}
 			}
 		case end == nil:
 			return fmt.Errorf("%w: it sends nothing of %q", ErrMalformed, name)
+		case file != nil && end.GetEntry().GetSize() > blocks*blockSize:
+			return p.finish(e.CopyEntry, &jacov1.CopyEnd{}, file) // the file was truncated while it was read
 		default:
-			if end.GetEntry().GetSize() >= largeFile {
+			if file != nil && end.GetEntry().GetSize() >= largeFile {
 				p.rememberHashes(e, end.GetEntry().GetSize(), changed)
 			}
 			return p.finish(e.CopyEntry, end, file)
@@ -130,14 +141,15 @@ func (p *puller) rememberHashes(q *question, size int64, changed map[int64]wrote
 	p.hashes[string(q.GetPath())] = hashes
 }
 
-// write puts one block into its place.
+// write writes one block to a file, and checks the free disk space from time to time.
 func (p *puller) write(file *os.File, b *jacov1.CopyBlock) error {
 	n := int64(len(b.GetData()))
 	if b.GetOffset() < 0 || b.GetOffset()%blockSize != 0 || n > blockSize || b.GetZeros() < 0 || b.GetZeros() > blockSize || (n > 0) == (b.GetZeros() > 0) {
 		return fmt.Errorf("%w: %d bytes and %d zeros at %d", ErrMalformed, n, b.GetZeros(), b.GetOffset())
 	}
-	if p.received += n; p.received-p.checked >= checkEach {
-		p.checked = p.received
+	p.received += n
+	if p.unchecked += n + b.GetZeros(); p.unchecked >= checkEach {
+		p.unchecked = 0
 		if err := p.room(checkEach); err != nil {
 			return err
 		}
