@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"path"
 	"runtime"
@@ -14,6 +15,18 @@ import (
 	"github.com/kopia/kopia/repo/object"
 	"github.com/kopia/kopia/snapshot"
 	"golang.org/x/sync/errgroup"
+)
+
+// These limits bound the memory of a walk. A repository compresses and deduplicates listings, so a few
+// stored bytes can describe an entry of any size, or a tree of any depth.
+const (
+	maxEntrySize  = 1 << 20
+	maxPathLength = 32 << 10
+)
+
+var (
+	errEntryTooLarge = errors.New("a directory entry is larger than 1 MiB")
+	errPathTooLong   = errors.New("a path is longer than 32 KiB")
 )
 
 // tree walks the directories of a snapshot, several at a time. kopia's own walk holds all
@@ -73,6 +86,9 @@ func (t *tree) walk(ctx context.Context, at string, entry *snapshot.DirEntry) er
 			return err
 		}
 		below := path.Join(at, name)
+		if t.checkNames && len(below) > maxPathLength {
+			return fmt.Errorf("%w: %w: %.100q", ErrDamaged, errPathTooLong, below)
+		}
 		select {
 		case t.workers <- struct{}{}:
 			group.Go(func() error {
@@ -115,7 +131,8 @@ func readDirectory(ctx context.Context, repository repo.Repository, id object.ID
 		return damaged(err)
 	}
 	defer r.Close()
-	decoder := json.NewDecoder(r)
+	limited := &io.LimitedReader{R: r, N: maxEntrySize}
+	decoder := json.NewDecoder(limited)
 	for _, want := range []json.Token{json.Delim('{'), "stream", "kopia:directory", "entries"} {
 		if err := expectToken(decoder, want); err != nil {
 			return damaged(err)
@@ -131,9 +148,12 @@ func readDirectory(ctx context.Context, repository repo.Repository, id object.ID
 	}
 	for decoder.More() {
 		entry := &snapshot.DirEntry{}
-		if err := decoder.Decode(entry); err != nil {
+		if err := decoder.Decode(entry); err != nil && limited.N == 0 {
+			return damaged(errEntryTooLarge)
+		} else if err != nil {
 			return damaged(err)
 		}
+		limited.N = maxEntrySize
 		if err := each(entry); err != nil {
 			return err
 		}
