@@ -168,8 +168,12 @@ func loadTrust(directory string) (*verifier.Record, error) {
 	return store.Load()
 }
 
-// readState checks that a copy of the cluster's state is whole, and that this build can read it.
+// readState checks that a restored copy of the cluster's state is complete, safe to use, and readable
+// by this version.
 func readState(directory string, clock func() time.Time) (savedState, error) {
+	if err := adoptStateFiles(directory); err != nil {
+		return savedState{}, err
+	}
 	about, err := datadir.LoadNote[savedState](directory, aboutFile)
 	switch {
 	case errors.Is(err, datadir.ErrNewerFile):
