@@ -56,6 +56,7 @@ type Contents struct {
 
 	// The fields below are stored with the backup; see SavedData.
 	At        time.Time // the backup's start time; zero means now
+	Engine    string
 	Branch    uint64
 	KeepUntil time.Time
 	Reason    string
@@ -78,6 +79,7 @@ type SavedData struct {
 	Files   int       // number of regular files; 1 for a stream
 	Stream  bool      // the backup holds the output of a dump command
 
+	Engine       string // the engine's name of the saved volume; "" for the cluster's state and for older backups
 	Branch       uint64 // Volume.Branch of the saved copy; 0 if unknown
 	Verification cluster.Verification
 	KeepUntil    time.Time // the backup is exempt from retention until then

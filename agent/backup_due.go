@@ -64,7 +64,9 @@ func (k *backupKeeper) lookLocked() backupInput {
 		if a := in.view.Deployments[name.Deployment]; a != nil && a.Desired != nil && !known.Describes(a.Desired.EngineVolume(name.Volume)) {
 			known = cluster.Backup{}
 		}
-		if own := k.last[name]; own.Began.After(known.Began) || !own.Began.IsZero() && ahead(known.Began, in.now) { // the report failed
+		// The report may have failed. A record that hides this node's last backup must not cause another.
+		own := k.last[name]
+		if own.Began.After(known.Began) || own.Saved.After(known.Saved) || !own.Began.IsZero() && ahead(known.Began, in.now) {
 			return own
 		}
 		return known

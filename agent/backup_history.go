@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/desired"
 )
 
 // backupHistory lists the backups of one volume in its repository, under its present and former
@@ -14,46 +15,83 @@ import (
 type backupHistory struct {
 	own     []SavedData
 	foreign []SavedData // made by other clusters
-	// unstored are the own backups whose verification result is known only from a backup record.
+	// unstored are the own backups whose verification result has yet to be written to the repository.
 	unstored []SavedData
+	// unconfirmed holds the IDs of the own backups whose result may come from a backup record, which
+	// the leader can forge.
+	unconfirmed map[string]bool
 }
 
 // readHistory lists a volume's backups, and adds the results and holds that only backup records have.
 func (k *backupKeeper) readHistory(ctx context.Context, r *backupRun) (*backupHistory, error) {
 	snapshot := k.State.Read()
-	names := []DataName{r.name}
-	if !r.ofState() {
-		names = k.Views.View().InForce(snapshot.DeploymentStatuses()).BackupNames(snapshot.Backups(), r.name.Deployment, r.name.Volume)
+	all, err := listBackups(ctx, k.Archive, r.target, k.Views.View().InForce(snapshot.DeploymentStatuses()), snapshot.Backups(), r.name)
+	if err != nil {
+		return nil, err
 	}
-	h := &backupHistory{}
-	for _, name := range names {
-		all, err := k.Archive.List(ctx, r.target, name)
+	k.mu.Lock()
+	verified := k.verified[r.name]
+	k.mu.Unlock()
+	h := &backupHistory{unconfirmed: map[string]bool{}}
+	for _, b := range all {
+		if b.Cluster != k.cfg.Cluster {
+			h.foreign = append(h.foreign, b)
+			continue
+		}
+		stored := b.Verification
+		b.completeFrom(&r.before)
+		if b.Name != r.name {
+			former, _ := snapshot.Backup(b.Name.Deployment, b.Name.Volume)
+			b.completeFrom(&former)
+		}
+		h.own = append(h.own, b)
+		// Earlier releases stored neither the engine's name nor a result with a backup.
+		legacy := b.Engine == "" && !r.ofState()
+		// This process verified the backup, and may have failed to store the result.
+		own := b.At.Equal(verified.At) && b.Verification == verified.Verification
+		h.unconfirmed[b.ID] = b.Verification != stored && !own || legacy && stored == cluster.VerificationFailed
+		// Before FormatLineage, Unproved may also mean that the verification could not run.
+		if b.Verification != stored && (legacy || own) && (b.Verification.Passed() || snapshot.Format() >= cluster.FormatLineage) {
+			h.unstored = append(h.unstored, b)
+		}
+	}
+	return h, nil
+}
+
+// listBackups returns the backups of a volume under its present and former names, oldest first. A
+// former name that only a backup record gives is not trusted: under such a name, only backups that
+// were taken from the same engine volume count.
+func listBackups(ctx context.Context, archive Archive, target *desired.BackupTarget, view *cluster.View, records []cluster.Backup, volume DataName) ([]SavedData, error) {
+	signed := view.BackupNames(nil, volume.Deployment, volume.Volume)
+	var all []SavedData
+	for _, name := range view.BackupNames(records, volume.Deployment, volume.Volume) {
+		saved, err := archive.List(ctx, target, name)
 		if err != nil {
 			return nil, fmt.Errorf("list the backups of %s: %w", name, err)
 		}
-		former, _ := snapshot.Backup(name.Deployment, name.Volume)
-		for _, b := range all {
+		for _, b := range saved {
 			b.Name = name
-			if b.Cluster != k.cfg.Cluster {
-				h.foreign = append(h.foreign, b)
-				continue
-			}
-			stored := b.Verification
-			b.completeFrom(&r.before)
-			if name != r.name {
-				b.completeFrom(&former)
-			}
-			h.own = append(h.own, b)
-			// Before FormatLineage, Unproved may also mean that the verification could not run.
-			if b.Verification != stored && (b.Verification.Passed() || snapshot.Format() >= cluster.FormatLineage) {
-				h.unstored = append(h.unstored, b)
+			if slices.Contains(signed, name) ||
+				desired.BaseVolume(b.Engine) == desired.BaseVolume(view.Deployments[volume.Deployment].Desired.EngineVolume(volume.Volume)) {
+				all = append(all, b)
 			}
 		}
 	}
-	byTime := func(a, b SavedData) int { return a.At.Compare(b.At) }
-	slices.SortStableFunc(h.own, byTime)
-	slices.SortStableFunc(h.foreign, byTime)
-	return h, nil
+	slices.SortStableFunc(all, func(a, b SavedData) int { return a.At.Compare(b.At) })
+	return all, nil
+}
+
+// expired returns the IDs of the own backups that retention deletes. A result from a backup record can
+// keep a backup longer, but never expires one earlier.
+func (h *backupHistory) expired(keep desired.BackupKeep, now time.Time) []string {
+	confirmed := slices.Clone(h.own)
+	for i := range confirmed {
+		if h.unconfirmed[confirmed[i].ID] {
+			confirmed[i].Verification = cluster.NotVerified
+		}
+	}
+	anyway := expiredBackups(confirmed, keep, now)
+	return slices.DeleteFunc(expiredBackups(h.own, keep, now), func(id string) bool { return !slices.Contains(anyway, id) })
 }
 
 // completeFrom copies a backup's hold and, if the repository has none, its verification result from a

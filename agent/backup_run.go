@@ -50,7 +50,7 @@ func (k *backupKeeper) save(ctx context.Context, set backupSet) []saveResult {
 
 // contents returns the options for saving a run's backup.
 func (r *backupRun) contents() Contents {
-	return Contents{Repair: r.before.Unproved != "", Branch: r.branch, KeepUntil: r.keepUntil, Reason: r.reason}
+	return Contents{Repair: r.before.Unproved != "", Engine: r.engine, Branch: r.branch, KeepUntil: r.keepUntil, Reason: r.reason}
 }
 
 func (k *backupKeeper) saveFiles(ctx context.Context, r *backupRun, contents Contents) (saved SavedData, err error) {
@@ -93,6 +93,9 @@ func (k *backupKeeper) complete(ctx context.Context, r *backupRun, saved *SavedD
 		if saved.Verification != cluster.NotVerified {
 			h.own[slices.IndexFunc(h.own, func(o SavedData) bool { return o.ID == saved.ID })].Verification = saved.Verification
 			h.unstored = append(h.unstored, *saved)
+			k.mu.Lock()
+			k.verified[r.name] = *saved
+			k.mu.Unlock()
 		}
 	}
 	if !r.ofState() { // the state shrinks whenever its log is compacted
@@ -163,7 +166,7 @@ func (k *backupKeeper) applyRetention(ctx context.Context, r *backupRun, h *back
 			return fmt.Errorf("the backup was saved, but storing a verification result failed: %w", err)
 		}
 	}
-	expired := expiredBackups(h.own, r.volume.Backup.Keep, time.Now())
+	expired := h.expired(r.volume.Backup.Keep, time.Now())
 	err := k.Archive.Remove(ctx, r.target, expired)
 	// They may be gone even after an error, so a failover must not choose them.
 	h.own = slices.DeleteFunc(h.own, func(b SavedData) bool { return slices.Contains(expired, b.ID) })

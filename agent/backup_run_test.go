@@ -119,8 +119,8 @@ func TestRetentionCoversFormerNamesOfThisCluster(t *testing.T) {
 	withBackupDetails(t, view, func(w *world) {
 		former, now := DataName{Deployment: "store", Volume: "data"}, time.Now()
 		w.state.Backup(t.Context(), &cluster.ReportBackup{Engine: "jaco_shop_data", Backup: cluster.Backup{Deployment: "store", Volume: "data", Engine: "jaco_shop_data"}})
-		w.storeBackup(testCluster, former, now.Add(-3*time.Hour), "oldest", cluster.VerifiedReadBack)
-		w.storeBackup(testCluster, former, now.Add(-2*time.Hour), "renamed", cluster.VerifiedReadBack)
+		w.store("oldest", 3*time.Hour, SavedData{Name: former, Engine: "jaco_shop_data", Verification: cluster.VerifiedReadBack})
+		w.store("renamed", 2*time.Hour, SavedData{Name: former, Engine: "jaco_shop_data", Verification: cluster.VerifiedReadBack})
 		w.storeBackup("staging", DataName{Deployment: "shop", Volume: "data"}, now, "staging", cluster.VerifiedChecked)
 		w.pass(time.Hour)
 		w.expectStored("renamed:read-back", "staging:checked", "3 orders:read-back")

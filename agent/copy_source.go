@@ -21,9 +21,9 @@ const (
 	endsLook = 100 * time.Millisecond
 )
 
-// GiveVolume calls give with the directory of a volume, for a node that copies it. What this node
-// accepted decides who may have it, whatever the leader says. With last it waits until nobody can
-// write to the volume, and sees to it that nobody does until give returns.
+// GiveVolume calls give with the directory of a volume that another node is copying. That node must be
+// named by a revision that this node accepted. For the last pass, GiveVolume waits until the volume has
+// no writer, and starts none until give returns.
 func (a *Agent) GiveVolume(ctx context.Context, node, engine string, generation uint64, last bool, give func(directory string) error) error {
 	if a.Data == nil {
 		return errors.New("this node's volumes cannot be read")
@@ -45,7 +45,6 @@ func (a *Agent) GiveVolume(ctx context.Context, node, engine string, generation 
 		if err := a.awaitWriters(ctx, node, engine, generation); err != nil {
 			return err
 		}
-		a.markHandedOn(ctx, engine)
 	}
 	path, err := a.Data.VolumePath(ctx, engine)
 	if err != nil {
@@ -57,6 +56,9 @@ func (a *Agent) GiveVolume(ctx context.Context, node, engine string, generation 
 	writer, _, err := a.writerOf(ctx, engine)
 	if err == nil && writer != "" {
 		err = fmt.Errorf("container %s has begun to write to volume %s while its last difference was copied", writer, engine)
+	}
+	if err == nil {
+		a.markHandedOn(ctx, engine)
 	}
 	return err
 }

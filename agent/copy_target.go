@@ -5,14 +5,14 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"slices"
 
 	"github.com/jaco-sh/jaco/cluster"
 )
 
 // checkTarget returns an error unless a move may overwrite this node's volume. The record that
 // asks for the move is not enough: the volume must be absent, empty, already a partial copy, handed
-// on by this node and unused since, or discarded by a signed commit.
+// on by this node and unused since, or discarded by a signed commit and unused since. The caller
+// holds the volume's lock.
 func (a *Agent) checkTarget(ctx context.Context, engine string) error {
 	if err := a.Engine.FindVolume(ctx, engine); errors.Is(err, ErrNotFound) {
 		return nil
@@ -28,8 +28,8 @@ func (a *Agent) checkTarget(ctx context.Context, engine string) error {
 	if err != nil {
 		return fmt.Errorf("read the mark of volume %s: %w", engine, err)
 	}
-	givenUp := func(g cluster.GiveUp) bool { return g.Node == a.cfg.Node && g.Volume == engine }
-	if mark.Partial || mark.HandedOn || mark.Unused || slices.ContainsFunc(a.Views.View().GiveUps, givenUp) {
+	giveUp := giveUpCommit(a.Views.View(), a.cfg.Node, engine)
+	if mark.Partial || mark.HandedOn || mark.Unused || giveUp != "" && giveUp != mark.UsedAfter {
 		return nil
 	}
 	if path, err := a.Data.VolumePath(ctx, engine); err == nil {

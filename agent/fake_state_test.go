@@ -70,6 +70,8 @@ type fakeState struct {
 	arriving  []cluster.Service // see fakeSnapshot
 	statuses  []cluster.DeploymentStatus
 	demanded  fakeDemands
+
+	dropsVolumeReports bool // acknowledges them without recording anything
 }
 
 var (
@@ -240,6 +242,9 @@ func (s *fakeState) Volumes(_ context.Context, r *cluster.ReportVolumes) error {
 	defer s.mu.Unlock()
 	if err := s.faultLocked(); err != nil {
 		return err
+	}
+	if s.dropsVolumeReports {
+		return nil
 	}
 	s.log.print("state", "volumes "+volumesString(r))
 	told := map[string]bool{}

@@ -3,6 +3,7 @@ package agent
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	"github.com/jaco-sh/jaco/cluster"
 )
@@ -25,6 +26,9 @@ type CopyMark struct {
 	// HandedOn means that the final pass of a move has read the volume, and that no replica has
 	// started on it since.
 	HandedOn bool `json:"handed_on,omitempty"`
+	// UsedAfter is the commit of the newest Give-Up of the volume that this node knew when a replica
+	// last started on it. That Give-Up does not cover the replica's writes.
+	UsedAfter string `json:"used_after,omitempty"`
 }
 
 // These labels are on volumes that were created for a move or a restore. They keep such a volume
@@ -46,30 +50,47 @@ func MarkOf(labels map[string]string, mark CopyMark) CopyMark {
 // discardable reports whether the volume holds only the result of a restore that nothing has used.
 func (m CopyMark) discardable() bool { return m.Restoring || m.Unused }
 
-// markInUse updates the mark of a volume before a replica starts on it. It refuses a volume that
-// this node knows to be incomplete, whatever its record says.
-func (x *executor) markInUse(ctx context.Context, record *cluster.Volume) error {
-	if record == nil || x.data == nil {
+// markInUse updates the mark of a volume before a replica starts on it, so that nothing in the mark
+// allows discarding the replica's writes. It refuses a volume that this node knows to be incomplete.
+// Neither depends on the record, which is nil if the log has none.
+func (x *executor) markInUse(ctx context.Context, view *cluster.View, engine string, record *cluster.Volume) error {
+	if x.data == nil {
 		return nil
 	}
-	mark, err := x.data.VolumeMark(ctx, record.Engine)
+	mark, err := x.data.VolumeMark(ctx, engine)
 	if err != nil {
-		return fmt.Errorf("read the mark of volume %s: %w", record.Engine, err)
+		return fmt.Errorf("read the mark of volume %s: %w", engine, err)
 	}
-	want := CopyMark{Generation: max(record.Generation, mark.Generation), Restored: mark.Restored}
-	switch {
-	case mark == want, record.Generation == 0 && !mark.HandedOn && !mark.discardable():
+	if mark.Partial && (!mark.Whole || record == nil || mark.Generation != record.Generation) {
+		return x.retryLater(fmt.Errorf("volume %s is an incomplete copy, and nothing starts on it: see jaco status volumes", engine))
+	}
+	want := CopyMark{Generation: mark.Generation, Restored: mark.Restored, UsedAfter: giveUpCommit(view, x.cfg.Node, engine)}
+	if record != nil {
+		want.Generation = max(record.Generation, mark.Generation)
+	}
+	if mark == want {
 		return nil
-	case mark.Partial && (!mark.Whole || mark.Generation != record.Generation):
-		return x.retryLater(fmt.Errorf("volume %s is an incomplete copy, and nothing starts on it: see jaco status volumes", record.Engine))
 	}
-	if err := x.data.MarkVolume(ctx, record.Engine, want); err != nil {
-		return fmt.Errorf("mark volume %s: %w", record.Engine, err)
+	if _, err := x.data.VolumePath(ctx, engine); err != nil && mark == (CopyMark{}) && want.Generation == 0 {
+		return nil //nolint:nilerr // a volume with a driver has no mark, and no move can overwrite it
+	}
+	if err := x.data.MarkVolume(ctx, engine, want); err != nil {
+		return fmt.Errorf("mark volume %s: %w", engine, err)
 	}
 	return nil
 }
 
-// markHandedOn records that the final pass of a move reads the volume. Without this mark a later
+// giveUpCommit returns the commit of the newest Give-Up of a node's volume, or "" if there is none.
+func giveUpCommit(view *cluster.View, node, engine string) string {
+	for _, g := range slices.Backward(view.GiveUps) {
+		if g.Node == node && g.Volume == engine {
+			return g.Commit.String()
+		}
+	}
+	return ""
+}
+
+// markHandedOn records that the final pass of a move has read the volume. Without this mark a later
 // move back to this node does not overwrite it. A failure, as on a full disk, does not stop the move.
 func (a *Agent) markHandedOn(ctx context.Context, engine string) {
 	mark, err := a.Data.VolumeMark(ctx, engine)

@@ -54,14 +54,12 @@ func (x *executor) chooseBackup(ctx context.Context, a *action, v *desired.Volum
 func (x *executor) listCandidates(ctx context.Context, view *cluster.View, target *desired.BackupTarget, name DataName) (candidates, error) {
 	var c candidates
 	records := x.state.Read().Backups()
-	for _, n := range view.BackupNames(records, name.Deployment, name.Volume) {
-		saved, err := x.scratch.archive.List(ctx, target, n)
-		if err != nil {
-			return c, err
-		}
-		c.saved = append(c.saved, saved...)
+	saved, err := listBackups(ctx, x.scratch.archive, target, view, records, name)
+	if err != nil {
+		return c, err
 	}
-	slices.SortStableFunc(c.saved, func(a, b SavedData) int { return b.At.Compare(a.At) })
+	slices.SortStableFunc(saved, func(a, b SavedData) int { return b.At.Compare(a.At) })
+	c.saved = saved
 	record := view.BackupsOf(records, name)
 	known := record.Listed()
 	for _, s := range c.saved {

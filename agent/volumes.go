@@ -75,8 +75,8 @@ func (c *ContainerSpec) mountUnnamed(volumes []Volume) {
 	}
 }
 
-// slotVolumes are the unnamed volumes that slots had on this node, by path: the state says
-// so, and before it can, what the containers showed.
+// slotVolumes returns the unnamed volumes that slots have on this node, by mount path. It reads them
+// from the records or, where there is none yet, from the slots' containers.
 func (in *input) slotVolumes() map[slotKey]map[string]string {
 	found := make(map[slotKey]map[string]string, len(in.unnamed))
 	for slot, volumes := range in.unnamed {
@@ -89,7 +89,7 @@ func (in *input) slotVolumes() map[slotKey]map[string]string {
 	newest := map[place]time.Time{}
 	for i := range in.records {
 		v := &in.records[i]
-		if !v.Unnamed() || !v.GivenUp.IsZero() {
+		if !v.Unnamed() || !v.GivenUp.IsZero() || !in.belongsToSlot(v) {
 			continue
 		}
 		at := place{slotKey{v.Deployment, v.Service, v.Slot}, v.Target}
@@ -102,6 +102,23 @@ func (in *input) slotVolumes() map[slotKey]map[string]string {
 		newest[at], found[at.slotKey][v.Target] = v.UsedAt, v.Engine
 	}
 	return found
+}
+
+// belongsToSlot reports whether the record of an unnamed volume can be true. Otherwise a leader could
+// mount any volume of this node into a container by recording it for that container's slot.
+func (in *input) belongsToSlot(v *cluster.Volume) bool {
+	if !isEngineName(v.Engine) {
+		return v.Engine == unnamedName(cluster.Replica{Deployment: v.Deployment, Service: v.Service, Slot: v.Slot}, v.Target)
+	}
+	// Commit 813dd17 let the engine choose the name, so only a container shows the volume's owner.
+	for slot, volumes := range in.unnamed {
+		for _, name := range volumes {
+			if name == v.Engine && (slot.deployment != v.Deployment || slot.service != v.Service) {
+				return false
+			}
+		}
+	}
+	return true
 }
 
 // prepareVolumes creates or restores the volumes that a start needs. A new volume is recorded in
@@ -169,7 +186,7 @@ func (x *executor) prepareVolume(ctx context.Context, a *action, v *Volume, reco
 	if err != nil {
 		return nil, fmt.Errorf("volume %s: %w", v.Name, err)
 	}
-	return nil, x.markInUse(ctx, record)
+	return nil, x.markInUse(ctx, a.view, v.Name, record)
 }
 
 // reportOf returns the report on a volume that a start has prepared.
@@ -189,15 +206,15 @@ func (a *action) reportOf(v *Volume, record *cluster.Volume, saved *SavedData) c
 	return r
 }
 
-// confirmRestores marks restored volumes as in use once the log has accepted them. The log may
-// have cancelled a failover before the report arrived.
+// confirmRestores checks that the log has accepted restored volumes, and marks them as in use. The log
+// may have cancelled a failover before the report arrived.
 func (x *executor) confirmRestores(ctx context.Context, a *action, restored []string) error {
 	for _, name := range restored {
 		record := x.recordOf(name)
 		if record == nil || !record.Binds() || record.Generation != a.records[name].Generation {
 			return x.retryLater(fmt.Errorf("the failover of volume %s was cancelled", name))
 		}
-		if err := x.markInUse(ctx, record); err != nil {
+		if err := x.markInUse(ctx, a.view, name, record); err != nil {
 			return err
 		}
 	}

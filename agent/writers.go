@@ -79,9 +79,8 @@ func (c *ContainerSpec) writes() (volumes, paths []string) {
 	return volumes, paths
 }
 
-// startAlone starts a container once no other one writes, or may begin to write, to its
-// volumes. A container that was made for this start and has to wait is removed: others would
-// wait for it.
+// startAlone starts a container once no other container can write to its volumes. If it has to wait,
+// it removes a container that was created for this start, because other starts would wait for it.
 func (x *executor) startAlone(ctx context.Context, a *action, spec *ContainerSpec, id string) error {
 	volumes, paths := spec.writes()
 	unlock, err := x.volumes.lock(ctx, append(volumes, paths...))
@@ -90,6 +89,11 @@ func (x *executor) startAlone(ctx context.Context, a *action, spec *ContainerSpe
 	}
 	defer unlock()
 	err = x.alone(ctx, a, spec, id)
+	for _, name := range volumes {
+		if err == nil { // a move may have changed the mark since the volume was prepared
+			err = x.markInUse(ctx, a.view, name, x.recordOf(name))
+		}
+	}
 	if wait := (*laterError)(nil); errors.As(err, &wait) && (a.container == nil || a.again) {
 		_ = x.do(ctx, 0, func(ctx context.Context) error { return x.engine.Remove(ctx, id) }) // or the next attempt does
 	}

@@ -9,12 +9,14 @@ import (
 // tags that start with "tag:".
 const (
 	branchTag    = "tag:branch"
+	engineTag    = "tag:engine-volume"
 	keepUntilTag = "tag:keep-until"
 	reasonTag    = "tag:reason"
 )
 
 // Labels are values that the caller stores with a snapshot. This package does not interpret them.
 type Labels struct {
+	Engine    string
 	Branch    uint64
 	KeepUntil time.Time
 	Reason    string
@@ -23,6 +25,9 @@ type Labels struct {
 // tags encodes the labels that are set.
 func (l Labels) tags() map[string]string {
 	tags := map[string]string{}
+	if l.Engine != "" {
+		tags[engineTag] = l.Engine
+	}
 	if l.Branch != 0 {
 		tags[branchTag] = strconv.FormatUint(l.Branch, 10)
 	}
@@ -37,7 +42,7 @@ func (l Labels) tags() map[string]string {
 
 // labelsOf decodes a snapshot's tags. A missing or malformed tag yields the zero value.
 func labelsOf(tags map[string]string) Labels {
-	l := Labels{Reason: tags[reasonTag]}
+	l := Labels{Engine: tags[engineTag], Reason: tags[reasonTag]}
 	if branch, err := strconv.ParseUint(tags[branchTag], 10, 64); err == nil {
 		l.Branch = branch
 	}

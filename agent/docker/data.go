@@ -45,30 +45,42 @@ func (e *Engine) VolumePath(ctx context.Context, name string) (string, error) {
 // markFile is beside the directory of a volume's files, which containers see, and goes with the volume.
 const markFile = "jaco-copy.json"
 
-// markOf reads the mark of a listed volume. One that cannot be read is taken for a copy that is not
-// whole: nothing must start on that.
+// markOf returns the mark of a listed volume. A volume whose mark is unreadable counts as incomplete.
 func markOf(v volume.Volume) agent.CopyMark {
-	var mark agent.CopyMark
-	if v.Driver != "local" || v.Mountpoint == "" {
-		return agent.MarkOf(v.Labels, mark)
-	}
-	data, err := os.ReadFile(filepath.Join(filepath.Dir(v.Mountpoint), markFile))
-	if errors.Is(err, fs.ErrNotExist) {
-		return agent.MarkOf(v.Labels, mark)
-	}
-	if err != nil || json.Unmarshal(data, &mark) != nil {
+	mark, err := readMark(v)
+	if err != nil {
 		return agent.CopyMark{Partial: true}
 	}
 	return mark
 }
 
-// VolumeMark implements agent.DataEngine.
+func readMark(v volume.Volume) (agent.CopyMark, error) {
+	var mark agent.CopyMark
+	if v.Driver != "local" || v.Mountpoint == "" {
+		return agent.MarkOf(v.Labels, mark), nil
+	}
+	file := filepath.Join(filepath.Dir(v.Mountpoint), markFile)
+	data, err := os.ReadFile(file)
+	if errors.Is(err, fs.ErrNotExist) {
+		return agent.MarkOf(v.Labels, mark), nil
+	}
+	if err == nil {
+		err = json.Unmarshal(data, &mark)
+	}
+	if err != nil {
+		return mark, fmt.Errorf("%w; if the volume's data is complete, replace the content of %s with {}", err, file)
+	}
+	return mark, nil
+}
+
+// VolumeMark implements agent.DataEngine. An unreadable mark is an error, because a move may overwrite
+// a volume that is marked as incomplete.
 func (e *Engine) VolumeMark(ctx context.Context, name string) (agent.CopyMark, error) {
 	res, err := e.api.VolumeInspect(ctx, name, client.VolumeInspectOptions{})
 	if err != nil {
 		return agent.CopyMark{}, translate(err)
 	}
-	return markOf(res.Volume), nil
+	return readMark(res.Volume)
 }
 
 // MarkVolume implements agent.DataEngine.

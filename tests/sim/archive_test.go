@@ -128,7 +128,7 @@ func (s saver) Save(ctx context.Context, _ *desired.BackupTarget, name agent.Dat
 			return fmt.Errorf("read %s: %w", from.Directory, os.ErrNotExist)
 		}
 		b := s.addLocked(s.cluster, name, began, s.engine.written[volume])
-		b.Branch, b.KeepUntil, b.Reason = from.Branch, from.KeepUntil, from.Reason
+		b.Engine, b.Branch, b.KeepUntil, b.Reason = from.Engine, from.Branch, from.KeepUntil, from.Reason
 		b.bad, s.spoilNext = s.spoilNext, false
 		saved = b.SavedData
 		return nil

@@ -55,7 +55,7 @@ func (a *archiver) Save(ctx context.Context, to *desired.BackupTarget, of agent.
 	source := archive.Source{Cluster: a.Cluster, Deployment: of.Deployment, Volume: of.Volume}
 	saved, err := a.client.Save(ctx, place, source, archive.Input{
 		Directory: from.Directory, Stream: from.Stream, Draft: from.Draft, Repair: from.Repair, At: from.At,
-		Labels: archive.Labels{Branch: from.Branch, KeepUntil: from.KeepUntil, Reason: from.Reason},
+		Labels: archive.Labels{Engine: from.Engine, Branch: from.Branch, KeepUntil: from.KeepUntil, Reason: from.Reason},
 	})
 	if err != nil {
 		return agent.SavedData{}, targetError(to, err)
@@ -135,7 +135,7 @@ func savedData(s *archive.Snapshot) agent.SavedData {
 	return agent.SavedData{
 		ID: s.ID, Name: agent.DataName{Deployment: s.Source.Deployment, Volume: s.Source.Volume}, Cluster: s.Source.Cluster,
 		At: s.At, Size: s.Size, Added: s.Added, Files: s.Files, Stream: s.Stream,
-		Branch: s.Labels.Branch, Verification: cluster.Verification(s.Verification), KeepUntil: s.Labels.KeepUntil, Reason: s.Labels.Reason,
+		Engine: s.Labels.Engine, Branch: s.Labels.Branch, Verification: cluster.Verification(s.Verification), KeepUntil: s.Labels.KeepUntil, Reason: s.Labels.Reason,
 	}
 }
 
