@@ -11,7 +11,7 @@ import (
 // volume that it reports a backup for. It applies from FormatLineage on.
 //
 // The state machine cannot read compose files, so it cannot always know which volume a name stands for.
-// Readers have the files, and check Backup.Describes as well.
+// The leader has the files and checks HoldsVolume first, and readers check Backup.Describes.
 func (t *tx) checkBackupOwner(node, engine string, name DataName) error {
 	live := t.liveCopy(engine)
 	if live == nil || live.Node != node {
@@ -45,4 +45,23 @@ func (t *tx) isVolumeOf(v *Volume, name DataName) bool {
 	return !slices.ContainsFunc(volumes().list(t.Txn, keyIndex), func(other Volume) bool {
 		return other.Node != v.Node && other.Engine != v.Engine && other.Binds() && (DataName{other.Deployment, other.Name}) == name
 	})
+}
+
+// HoldsVolume reports whether engine is the volume that the accepted files call name, and the node
+// has its live copy. The leader requires this of every backup report.
+//
+// A backup can finish after a commit has replaced its volume, so earlier revisions count too, but
+// only for a copy that this cluster has used: any node can report a volume with an old name.
+func (s *Snapshot) HoldsVolume(view *View, node, engine string, name DataName) bool {
+	live := LiveCopy(volumes().list(s.tx, "engine", engine), engine)
+	if view == nil || live == nil || live.Node != node {
+		return false
+	}
+	declares := func(d *desired.Deployment) bool {
+		return d != nil && volumeOf(d, name.Volume) != nil && d.EngineVolume(name.Volume) == engine
+	}
+	if a := view.InForce(s.DeploymentStatuses()).Deployments[name.Deployment]; a != nil && declares(a.Desired) {
+		return true
+	}
+	return !live.Found() && slices.ContainsFunc(slices.Collect(view.Deployments[name.Deployment].revisions()), declares)
 }

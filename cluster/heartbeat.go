@@ -130,6 +130,8 @@ type LeaderStatus struct {
 	// FormatHeldBy names the members that are not known to read the newest format of
 	// the log, once they have kept it from coming into force for a while.
 	FormatHeldBy []string `json:"format_held_by,omitempty"`
+	// OverQuota holds, by node, the kind of entry that the leader recently refused for a quota.
+	OverQuota map[string]CommandKind `json:"over_quota,omitempty"`
 	// Head is the newest tip seen, zero when none was; FetchedAt when the
 	// remote last answered.
 	Head      signing.Hash `json:"head"`

@@ -45,6 +45,7 @@ func warnings(in StatusInput, nodes []NodeStatus) []string {
 	if text := formatText(in); text != "" {
 		out = append(out, text)
 	}
+	out = append(out, quotaWarnings(in.Soft.FromLeader)...)
 	for i := range nodes {
 		if f := nodes[i].Firewall; f != nil && f.Blocked != "" && !silent(in, nodes[i].Name) {
 			out = append(out, fmt.Sprintf("node %s: %s", nodes[i].Name, f.Blocked))

@@ -35,8 +35,9 @@ func (t *tx) reportFencing(c *ReportFencing) error {
 	if nodes().get(t.Txn, c.Node) == nil {
 		return fmt.Errorf("%w: no node %q to have volumes", ErrConflict, c.Node)
 	}
+	fenced := slices.Sorted(slices.Values(c.Volumes))
 	for _, v := range volumes().list(t.Txn, "node", c.Node) {
-		v.Fenced = slices.Contains(c.Volumes, v.Engine)
+		_, v.Fenced = slices.BinarySearch(fenced, v.Engine)
 		if err := t.putVolume(v); err != nil {
 			return err
 		}

@@ -30,6 +30,9 @@ var (
 	// ErrForbidden is returned when a node speaks for another, or asks for what
 	// a member may not do.
 	ErrForbidden = errors.New("not allowed")
+	// ErrQuota is returned when a node has exceeded its quota at the leader. The same request
+	// may succeed later.
+	ErrQuota = errors.New("quota exceeded")
 	// ErrClosed is returned by Peers after its Run ended.
 	ErrClosed = errors.New("the connections to other nodes are closed")
 )
@@ -76,6 +79,7 @@ const (
 	reasonNotMember = "not-member"
 	reasonForbidden = "forbidden"
 	reasonFormat    = "format"
+	reasonQuota     = "quota"
 
 	leaderKey = "leader" // in the metadata of reasonNotLeader
 )
@@ -89,6 +93,8 @@ func refusal(err error) (string, codes.Code) {
 		return reasonNotMember, codes.PermissionDenied
 	case errors.Is(err, ErrForbidden):
 		return reasonForbidden, codes.PermissionDenied
+	case errors.Is(err, ErrQuota):
+		return reasonQuota, codes.ResourceExhausted
 	case errors.Is(err, cluster.ErrFormat):
 		return reasonFormat, codes.FailedPrecondition
 	case errors.Is(err, cluster.ErrToken):
@@ -123,6 +129,8 @@ func meaning(reason string) error {
 		return identity.ErrNotMember
 	case reasonForbidden:
 		return ErrForbidden
+	case reasonQuota:
+		return ErrQuota
 	case reasonFormat:
 		return cluster.ErrFormat
 	}

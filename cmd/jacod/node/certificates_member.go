@@ -4,21 +4,9 @@ import (
 	"context"
 	"crypto/rand"
 	"fmt"
-	"sync"
-	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/rpc"
-)
-
-// What one node may write into the certificate storage: so much at once, and so
-// much a second after that. Ten thousand names that are issued at once take
-// minutes by it, and the log is not filled by a node that is not what it was.
-const (
-	certificateEntries       = 500
-	certificateEntriesSecond = 100
-	certificateBytes         = 16 << 20
-	certificateBytesSecond   = 1 << 20
 )
 
 // openCertificates wires the certificate storage to the member's parts.
@@ -96,73 +84,4 @@ func (n networkLog) ReadIndex(ctx context.Context) (uint64, error) {
 	}
 	index := m.state.Read().Index() // before the question, whose answer is about now
 	return index, m.toPeer(m.consensus.VerifyLeader(ctx))
-}
-
-// permit returns an error unless this leader lets a node write the command. Only
-// ingress nodes write in the certificate storage, and no more than they may; and a
-// request for a run must be signed by somebody who may make it.
-func (t *term) permit(node string, command cluster.Command) error {
-	size, releases := 0, false
-	switch command := command.(type) {
-	default:
-		return nil
-	case *cluster.RequestRun:
-		if command.Request.Refused != "" {
-			return nil
-		}
-		if err := t.member.checkRequest(&command.Request); err != nil {
-			return fmt.Errorf("%w: tag %s: %w", rpc.ErrForbidden, command.Request.Tag, err)
-		}
-		return nil
-	case *cluster.LockCertificates: // who is no ingress node any more may still let go
-		releases = command.Acquire == "" && len(command.Renew) == 0
-	case *cluster.WriteCertificates:
-		for _, v := range command.Put {
-			size += len(v.Ciphertext)
-		}
-	}
-	m := t.member
-	if !releases && !isIngress(m.verifier.View(), node) {
-		return fmt.Errorf("%w: node %s is no ingress node, as far as node %s knows", rpc.ErrForbidden, node, m.info.Node)
-	}
-	if !t.writes.allow(node, size, m.clock()) {
-		return fmt.Errorf("node %s writes too many certificates: the leader %w to it for a moment", node, rpc.ErrUnreachable)
-	}
-	return nil
-}
-
-// writeLimit bounds what nodes write, each by itself.
-type writeLimit struct {
-	mu    sync.Mutex // guards the field below
-	nodes map[string]*writeBudget
-}
-
-// writeBudget is what a node has left.
-type writeBudget struct {
-	entries, bytes float64
-	at             time.Time
-}
-
-// allow takes an entry of a size off what a node has left, if that is enough.
-func (l *writeLimit) allow(node string, size int, now time.Time) bool {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.nodes == nil {
-		l.nodes = map[string]*writeBudget{}
-	}
-	b := l.nodes[node]
-	if b == nil {
-		b = &writeBudget{entries: certificateEntries, bytes: certificateBytes, at: now}
-		l.nodes[node] = b
-	}
-	passed := max(now.Sub(b.at).Seconds(), 0)
-	b.at = now
-	b.entries = min(b.entries+passed*certificateEntriesSecond, certificateEntries)
-	b.bytes = min(b.bytes+passed*certificateBytesSecond, certificateBytes)
-	if b.entries < 1 || b.bytes < float64(size) {
-		return false
-	}
-	b.entries--
-	b.bytes -= float64(size)
-	return true
 }

@@ -472,25 +472,7 @@ func operate(ctx context.Context, s *storage.Storage, in certificateInput) (stri
 	return string(data), err
 }
 
-func TestCertificatePermit(t *testing.T) {
-	var limit writeLimit
-	now := time.Now()
-	for i := range certificateEntries {
-		if !limit.allow("n1", 1, now) {
-			t.Fatalf("only %d entries at once", i)
-		}
-	}
-	if limit.allow("n1", 1, now) || !limit.allow("n2", 1, now) {
-		t.Error("the bound on entries is not of each node")
-	}
-	if !limit.allow("n1", 1, now.Add(time.Second)) || !limit.allow("n3", certificateBytes, now) || limit.allow("n3", 1000, now) || !limit.allow("n3", 1000, now.Add(time.Second)) {
-		t.Error("the bounds do not hold, or do not pass")
-	}
-	for _, command := range []cluster.Command{&cluster.ReportMesh{}, &cluster.RecordEvents{}} {
-		if err := new(term).permit("n1", command); err != nil {
-			t.Errorf("%s: %v", command.Kind(), err)
-		}
-	}
+func TestKeptNamesDifferFromStateNames(t *testing.T) {
 	if strings.Contains(edge.KeptName("a"), cluster.SealedCertificate("")) {
 		t.Error("what the edge keeps could be taken for the state's")
 	}

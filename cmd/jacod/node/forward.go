@@ -21,11 +21,13 @@ const askAgain = 100 * time.Millisecond
 // has put into the log: one that lies must not be waited for.
 const followTimeout = 10 * time.Second
 
-// propose puts a command into the log in this node's name, by whoever leads,
-// and waits until this node has applied it. It is tried again until ctx ends
-// while there is no leader: what a node says of itself may be said twice. It returns
-// cluster.ErrFormat for what some member cannot read yet: whoever reports it goes on
-// without, and reports it again later.
+// quotaRetryDelay is the pause before a command is sent again that exceeded a quota.
+const quotaRetryDelay = time.Second
+
+// propose sends a command to the leader in this node's name, and waits until this node has
+// applied it. It retries until ctx ends while there is no leader or the node is over its quota,
+// so commands must be safe to apply twice. It returns cluster.ErrFormat if some member cannot
+// read the command yet; the caller continues without it and reports it again later.
 func (m *member) propose(ctx context.Context, command cluster.Command) error {
 	// A leader of an older build would say it in other words.
 	if err := m.state.Permits(command); err != nil {
@@ -40,7 +42,11 @@ func (m *member) propose(ctx context.Context, command cluster.Command) error {
 			return err
 		}
 		m.logger.Debug("proposal is tried again", "kind", string(command.Kind()), "leader", leader, "error", err)
-		if !pause(ctx, askAgain) {
+		delay := askAgain
+		if errors.Is(err, rpc.ErrQuota) {
+			delay = quotaRetryDelay
+		}
+		if !pause(ctx, delay) {
 			return fmt.Errorf("%w: %w", err, context.Cause(ctx))
 		}
 	}
@@ -48,8 +54,8 @@ func (m *member) propose(ctx context.Context, command cluster.Command) error {
 
 func (m *member) proposeTo(ctx context.Context, leader string, command cluster.Command) error {
 	if leader == m.info.Node {
-		if term := m.term.Load(); term != nil {
-			if err := term.permit(leader, command); err != nil {
+		if m.term.Load() != nil {
+			if err := m.permit(leader, command); err != nil {
 				return err
 			}
 		}
@@ -77,11 +83,10 @@ func (m *member) actor() cluster.Actor {
 	return cluster.Actor{Kind: cluster.ActorNode, Name: m.info.Node}
 }
 
-// passing reports whether another leader, or the same in a moment, may well
-// take what was refused with err.
+// passing reports whether a request that failed with err may succeed when it is retried.
 func passing(err error) bool {
 	return errors.Is(err, consensus.ErrNotLeader) || errors.Is(err, consensus.ErrUncertain) || errors.Is(err, consensus.ErrBusy) ||
-		errors.Is(err, consensus.ErrDisk) || errors.Is(err, rpc.ErrNotLeader) || errors.Is(err, rpc.ErrUnreachable)
+		errors.Is(err, consensus.ErrDisk) || errors.Is(err, rpc.ErrNotLeader) || errors.Is(err, rpc.ErrUnreachable) || errors.Is(err, rpc.ErrQuota)
 }
 
 // waitApplied waits until this node has applied an index of the log.

@@ -67,6 +67,8 @@ type member struct {
 	syncer atomic.Pointer[gitsync.Syncer]
 	// term is set while this node leads and has applied what came before.
 	term atomic.Pointer[term]
+	// quotas limits what other nodes add to the log while this node leads.
+	quotas quotas
 	// engineStatus is what the agent said last of its engine.
 	engineStatus atomic.Pointer[agent.NodeStatus]
 	// coming is what it said last of the images that are needed next.

@@ -41,21 +41,13 @@ func (m *member) serveMembers(ctx context.Context) error {
 	})
 }
 
-// Propose implements rpc.PeerLog: the entry becomes this leader's, with its
-// time.
+// Propose implements rpc.PeerLog. The leader replaces the entry's time with its own.
 func (n networkLog) Propose(ctx context.Context, node string, entry cluster.Entry) (cluster.Result, error) {
 	m := n.member
-	term := m.term.Load()
-	if term == nil {
+	if m.term.Load() == nil {
 		return cluster.Result{}, m.notLeader()
 	}
-	switch entry.Command.(type) {
-	case *cluster.PutObjects, *cluster.AdvanceRevision, *cluster.RecordRefusal, *cluster.SetSync, *cluster.RequestRun:
-		if meta := m.state.Read().Meta(); meta == nil || meta.Repo.Owner != node {
-			return cluster.Result{}, fmt.Errorf("%w: node %s does not hold the repository", rpc.ErrForbidden, node)
-		}
-	}
-	if err := term.permit(node, entry.Command); err != nil {
+	if err := m.permit(node, entry.Command); err != nil {
 		return cluster.Result{}, err
 	}
 	result, err := m.consensus.Propose(ctx, cluster.Actor{Kind: cluster.ActorNode, Name: node}, entry.Command)
@@ -74,7 +66,13 @@ func (m *member) toPeer(err error) error {
 }
 
 // IssueToken implements rpc.PeerLog.
-func (n networkLog) IssueToken(ctx context.Context, _ string, request rpc.IssueTokenRequest) (*rpc.IssuedToken, error) {
+func (n networkLog) IssueToken(ctx context.Context, node string, request rpc.IssueTokenRequest) (*rpc.IssuedToken, error) {
+	if n.member.term.Load() == nil {
+		return nil, n.member.notLeader()
+	}
+	if err := n.member.permitToken(node, &request); err != nil {
+		return nil, err
+	}
 	issued, err := n.member.issue(ctx, request)
 	return issued, n.member.toPeer(err)
 }
@@ -109,11 +107,15 @@ func (n peerService) Soft(context.Context) (*cluster.LeaderStatus, error) {
 	return t.status(), nil
 }
 
-// Release implements rpc.PeerLiveness.
+// Release implements rpc.PeerLiveness. It refuses an index that the leader has not applied: no
+// node could confirm it, and the leader would stop waiting for any of them before it stops replicas.
 func (n peerService) Release(ctx context.Context, q cluster.ReleaseRequest) error {
 	t := n.member.term.Load()
 	if t == nil {
 		return n.member.notLeader()
+	}
+	if applied := n.member.state.Read().Index(); q.Index > applied {
+		return fmt.Errorf("%w: release at index %d, but the leader has applied only %d", cluster.ErrConflict, q.Index, applied)
 	}
 	return t.release(ctx, q)
 }

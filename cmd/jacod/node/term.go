@@ -37,9 +37,6 @@ type term struct {
 	// decides by the other.
 	admitting sync.Mutex
 
-	// writes is what nodes may still write into the certificate storage.
-	writes writeLimit
-
 	over <-chan struct{} // closed when the term ends
 
 	images comingImages
@@ -144,10 +141,11 @@ func (t *term) massLossUntil() time.Time {
 	return t.massUntil
 }
 
-// status is what this leader knows and the log does not carry.
+// status returns the leader's soft state, which is not in the log.
 func (t *term) status() *cluster.LeaderStatus {
 	m := t.member
 	status := &cluster.LeaderStatus{Leader: m.info.Node, Index: m.state.Read().Index(), Nodes: t.soft(), MassLossUntil: t.massLossUntil(), FormatHeldBy: t.formatHeldBy()}
+	status.OverQuota = m.quotas.recentlyExceeded(m.clock())
 	if syncer := m.syncer.Load(); syncer != nil {
 		soft := syncer.Status()
 		status.Head, status.FetchedAt, status.Fetching = soft.Head, soft.FetchedAt, soft.Fetching
@@ -206,8 +204,8 @@ func (t *term) assess(ctx context.Context) error {
 	return err
 }
 
-// look assesses the nodes and writes what has changed. It returns when to look
-// again by the clock alone, and whom to ask about whom.
+// look assesses the nodes and writes the changes to the log. It returns when the next
+// assessment is due, and the probes to send.
 func (t *term) look(ctx context.Context) (next time.Time, probes []cluster.Probe, err error) {
 	select {
 	case t.assessing <- struct{}{}:
@@ -223,6 +221,9 @@ func (t *term) look(ctx context.Context) (next time.Time, probes []cluster.Probe
 	t.massUntil = found.MassLossUntil
 	t.mu.Unlock()
 	for _, node := range found.Updates {
+		if !m.permitNodeUpdate(&node) {
+			continue // the next assessment returns it again
+		}
 		err := m.proposeHere(ctx, &cluster.UpdateNode{Node: node, Expect: node.ModifyIndex})
 		if err != nil && !errors.Is(err, cluster.ErrConflict) {
 			return next, nil, fmt.Errorf("record the state of node %s: %w", node.Name, err)

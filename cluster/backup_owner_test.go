@@ -1,0 +1,54 @@
+package cluster
+
+import (
+	"testing"
+
+	"github.com/jaco-sh/jaco/desired"
+)
+
+// TestHoldsVolume checks that only the node with the live copy may write a volume's backup record.
+func TestHoldsVolume(t *testing.T) {
+	s := initialized(t)
+	s.must(&SetFormat{Format: FormatNewest})
+	revision := func(volume desired.Volume) *desired.Deployment {
+		return &desired.Deployment{Name: "shop", Volumes: []desired.Volume{volume}}
+	}
+	current, previous := revision(desired.Volume{Name: "data"}), revision(desired.Volume{Name: "old"})
+	view := &View{Deployments: map[string]*Accepted{"shop": {Name: "shop", Desired: current, Previous: &Accepted{Name: "shop", Desired: previous}}}}
+	data, old := DataName{"shop", "data"}, DataName{"shop", "old"}
+	holds := func(node, engine string, name DataName) bool {
+		return s.state.Read().HoldsVolume(view, node, engine, name)
+	}
+
+	s.must(&ReportVolumes{Node: "node-2", Volumes: []VolumeReport{
+		{Engine: "anything"},
+		{Engine: "labelled", Deployment: "shop", Name: "data"},
+		{Engine: "jaco_shop_data", Deployment: "shop", Name: "data", Generation: 99},
+		{Engine: "jaco_shop_old", Deployment: "shop", Name: "old"},
+	}})
+	used := func(name string) *ApplyPlan {
+		return &ApplyPlan{Volumes: []Volume{{
+			Node: "node-1", Engine: "jaco_shop_" + name, Deployment: "shop", Name: name, State: VolumeHeld, Begun: true, UsedAt: s.now,
+			Lineage: Lineage{Origin: OriginEmpty, Written: true},
+		}}}
+	}
+	s.must(used("data"))
+	if !holds("node-1", "jaco_shop_data", data) {
+		t.Error("the node with the live copy is refused")
+	}
+	for _, engine := range []string{"anything", "labelled", "jaco_shop_data", "jaco_shop_old"} {
+		if holds("node-2", engine, data) {
+			t.Errorf("node-2 may write the record of %s with its volume %s", data, engine)
+		}
+	}
+	if holds("node-2", "anything", DataName{"invented", "data"}) {
+		t.Error("node-2 may create a record for a volume that no file declares")
+	}
+	if holds("node-2", "jaco_shop_old", old) {
+		t.Error("node-2 may write the record of a former volume that it only reported")
+	}
+	s.must(used("old"))
+	if !holds("node-1", "jaco_shop_old", old) {
+		t.Error("a backup that ends after a commit has removed its volume is refused")
+	}
+}

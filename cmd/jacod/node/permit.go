@@ -1,0 +1,159 @@
+package node
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/consensus"
+	"github.com/jaco-sh/jaco/cluster/rpc"
+)
+
+// The leader runs the checks in this file before it appends a node's command to the log. They
+// need the accepted files, the raft configuration or a clock, which the state machine does not
+// have. Package rpc has already checked that the command names no other node.
+
+// nodeEvents are the event types that any node may record about itself, and repositoryEvents the
+// types that the node with the embedded repository may record. All other types are the leader's:
+// a later leader reads some of them back, and users take them for the cluster's decisions.
+var (
+	nodeEvents = []cluster.EventType{
+		cluster.EventDriftCorrected, cluster.EventEngineLost, cluster.EventEngineBack, cluster.EventVolumePruned, cluster.EventStopUnconfirmed,
+		cluster.EventLeaderMisbehaviour, cluster.EventReanchored, cluster.EventUpgraded, cluster.EventUpgradeFailed,
+		cluster.EventFirewallRepaired, cluster.EventMeshRepaired,
+	}
+	repositoryEvents = []cluster.EventType{
+		cluster.EventInvalid, cluster.EventAwaitingApproval, cluster.EventPolicyOutdated, cluster.EventRunRefused, cluster.EventBackupRefused,
+	}
+)
+
+// maxWorkerTokens is the number of tokens in the state above which a worker gets no more.
+const maxWorkerTokens = 10_000
+
+// permit returns an error unless the node may add the command to the log now.
+func (m *member) permit(node string, command cluster.Command) error {
+	if node != m.info.Node {
+		data, err := cluster.Encode(cluster.Entry{Time: m.clock(), Actor: cluster.Actor{Kind: cluster.ActorNode, Name: node}, Command: command})
+		if err != nil {
+			return err
+		}
+		if err := m.quotas.charge(node, command.Kind(), len(data), m.clock()); err != nil {
+			return err
+		}
+	}
+	snapshot, view := m.state.Read(), m.verifier.View()
+	switch c := command.(type) {
+	case *cluster.PutObjects, *cluster.AdvanceRevision, *cluster.RecordRefusal, *cluster.SetSync:
+		return m.permitSync(node)
+	case *cluster.RequestRun:
+		return m.permitRun(node, &c.Request)
+	case *cluster.RecordEvents:
+		return m.permitEvents(node, c.Events)
+	case *cluster.ReportVolumes:
+		if err := snapshot.CheckVolumeRoom(c); err != nil {
+			return m.quotas.exceed(node, c.Kind(), m.clock(), err)
+		}
+	case *cluster.ReportBackup:
+		if c.Backup.Deployment != cluster.StateBackup {
+			return permitBackup(snapshot, view, node, c.Engine, cluster.DataName{Deployment: c.Backup.Deployment, Volume: c.Backup.Volume})
+		}
+	case *cluster.ReportBackupResult:
+		return permitBackup(snapshot, view, node, c.Engine, c.Result.DataName)
+	case *cluster.LockCertificates:
+		if c.Acquire != "" || len(c.Renew) > 0 { // a former ingress node may still release its locks
+			return permitIngress(view, node)
+		}
+	case *cluster.WriteCertificates:
+		return permitCertificates(view, c)
+	}
+	return nil
+}
+
+// permitSync allows the commands of the repository sync, which runs on the node with the embedded
+// repository, or else on the leader.
+func (m *member) permitSync(node string) error {
+	if meta := m.state.Read().Meta(); node != m.info.Node && (meta == nil || meta.Repo.Owner != node) {
+		return fmt.Errorf("%w: node %s does not hold the repository", rpc.ErrForbidden, node)
+	}
+	return nil
+}
+
+// permitRun verifies the tag of an accepted request under the leader's own trust.
+func (m *member) permitRun(node string, request *cluster.RunRequest) error {
+	if err := m.permitSync(node); err != nil || request.Refused != "" {
+		return err
+	}
+	if err := m.checkRequest(request); err != nil {
+		return fmt.Errorf("%w: tag %s: %w", rpc.ErrForbidden, request.Tag, err)
+	}
+	return nil
+}
+
+func (m *member) permitEvents(node string, events []cluster.Event) error {
+	if node == m.info.Node {
+		return nil
+	}
+	for i := range events {
+		switch kind := events[i].Type; {
+		case slices.Contains(nodeEvents, kind):
+		case slices.Contains(repositoryEvents, kind):
+			if err := m.permitSync(node); err != nil {
+				return err
+			}
+		default:
+			return fmt.Errorf("%w: node %s cannot record an event of type %.64q: only the leader can", rpc.ErrForbidden, node, kind)
+		}
+	}
+	return nil
+}
+
+func permitBackup(snapshot *cluster.Snapshot, view *cluster.View, node, engine string, name cluster.DataName) error {
+	if !snapshot.HoldsVolume(view, node, engine, name) {
+		return fmt.Errorf("%w: node %s reports a backup of %s, but does not hold the live copy of that volume", rpc.ErrForbidden, node, name)
+	}
+	return nil
+}
+
+func permitIngress(view *cluster.View, node string) error {
+	if !isIngress(view, node) {
+		return fmt.Errorf("%w: node %s is not an ingress node in the leader's accepted cluster.yaml", rpc.ErrForbidden, node)
+	}
+	return nil
+}
+
+// permitCertificates also bounds the recipient lists, because the size limit of the certificate
+// storage counts only ciphertext. Encryption adds about 100 bytes per real recipient.
+func permitCertificates(view *cluster.View, c *cluster.WriteCertificates) error {
+	const minBytesPerRecipient = 64
+	for i := range c.Put {
+		if v := &c.Put[i]; len(v.Recipients)*minBytesPerRecipient > len(v.Ciphertext) {
+			return fmt.Errorf("%w: a certificate value of %d bytes cannot have %d recipients", cluster.ErrInvalid, len(v.Ciphertext), len(v.Recipients))
+		}
+	}
+	return permitIngress(view, c.Node)
+}
+
+// permitToken returns an error unless the leader may issue a token for another node. Join tokens
+// are for voters only: a worker could otherwise add machines until one of them becomes a voter,
+// which gets the CA key and all secrets.
+func (m *member) permitToken(node string, request *rpc.IssueTokenRequest) error {
+	if voters := consensus.Voters(m.consensus.Servers()); !slices.Contains(voters, node) {
+		if request.Kind == cluster.TokenJoin {
+			return fmt.Errorf("%w: node %s is not a voter and cannot issue join tokens: run the command on %s", rpc.ErrForbidden, node, strings.Join(voters, " or "))
+		}
+		if len(m.state.Read().Tokens()) >= maxWorkerTokens {
+			return fmt.Errorf("%w: the cluster has %d tokens: run the command on %s", rpc.ErrForbidden, maxWorkerTokens, strings.Join(voters, " or "))
+		}
+	}
+	return m.quotas.charge(node, cluster.KindPutToken, len(request.Checkpoint)+len(request.Operator), m.clock())
+}
+
+// permitNodeUpdate reports whether the leader may write a node's record now. Updates that follow
+// from the node's heartbeats count against its quota. Updates that follow from its silence do not.
+func (m *member) permitNodeUpdate(node *cluster.Node) bool {
+	if node.Name == m.info.Node || node.State == cluster.NodeDown || node.State == cluster.NodeSuspect {
+		return true
+	}
+	return m.quotas.charge(node.Name, cluster.KindUpdateNode, len(node.Reason)+len(node.Version), m.clock()) == nil
+}

@@ -1,0 +1,88 @@
+package node
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/rpc"
+)
+
+var quotaStart = time.Date(2026, 12, 27, 12, 0, 0, 0, time.UTC)
+
+func TestQuotaLimitsEntriesPerNodeAndKind(t *testing.T) {
+	var q quotas
+	const kind = cluster.KindRecordEvents
+	for range quotaOf(kind).entryBurst {
+		check(t, q.charge("n1", kind, 1, quotaStart))
+	}
+	if err := q.charge("n1", kind, 1, quotaStart); !errors.Is(err, rpc.ErrQuota) || !passing(err) {
+		t.Errorf("entry beyond the burst: %v, want an error that is retried", err)
+	}
+	check(t, q.charge("n2", kind, 1, quotaStart))
+	check(t, q.charge("n1", cluster.KindReportReplicas, 1, quotaStart))
+	check(t, q.charge("n1", kind, 1, quotaStart.Add(time.Second)))
+
+	if diff := cmp.Diff(map[string]cluster.CommandKind{"n1": kind}, q.recentlyExceeded(quotaStart.Add(quotaWarningDuration))); diff != "" {
+		t.Errorf("nodes in the warning (-want +got):\n%s", diff)
+	}
+	if got := q.recentlyExceeded(quotaStart.Add(quotaWarningDuration + time.Second)); len(got) != 0 {
+		t.Errorf("the warning does not end: %v", got)
+	}
+}
+
+func TestQuotaLimitsBytes(t *testing.T) {
+	var q quotas
+	const kind = cluster.CommandKind("a-kind-without-its-own-quota")
+	limit := quotaOf(kind)
+	if err := q.charge("n1", kind, limit.maxSize+1, quotaStart); !errors.Is(err, cluster.ErrInvalid) || passing(err) {
+		t.Errorf("oversized entry: %v, want an error that is not retried", err)
+	}
+	for range limit.byteBurst / limit.maxSize {
+		check(t, q.charge("n1", kind, limit.maxSize, quotaStart))
+	}
+	for range limit.entryBurst { // refused attempts must not use up the entries
+		if err := q.charge("n1", kind, limit.maxSize, quotaStart); !errors.Is(err, rpc.ErrQuota) {
+			t.Fatalf("bytes beyond the burst: %v", err)
+		}
+	}
+	check(t, q.charge("n1", kind, int(limit.byteRate), quotaStart.Add(time.Second)))
+}
+
+// TestHonestNodeStaysWithinQuotas charges the heaviest honest workloads without any refill.
+func TestHonestNodeStaysWithinQuotas(t *testing.T) {
+	var q quotas
+	charge := func(command cluster.Command) {
+		t.Helper()
+		data, err := cluster.Encode(cluster.Entry{Time: quotaStart, Actor: cluster.Actor{Kind: cluster.ActorNode, Name: "n1"}, Command: command})
+		check(t, err)
+		check(t, q.charge("n1", command.Kind(), len(data), quotaStart))
+	}
+	name := strings.Repeat("n", 63)
+	inventory := &cluster.ReportVolumes{Node: "n1", Complete: true}
+	for i := range cluster.MaxVolumeReports {
+		inventory.Volumes = append(inventory.Volumes, cluster.VolumeReport{Engine: fmt.Sprintf("jaco_%s_%s_%d", name, name, i), Deployment: name, Name: name, Service: name, Size: 1 << 40})
+	}
+	charge(inventory)
+	charge(inventory)
+
+	all := &cluster.ReportReplicas{Node: "n1"}
+	for i := range 1000 {
+		report := cluster.ReplicaReport{
+			ID: fmt.Sprintf("%012d", i), Reason: strings.Repeat("r", 1000), ContainerID: strings.Repeat("c", 64), StartedAt: quotaStart,
+			ImageDigest: name + "@sha256:" + strings.Repeat("d", 64), Addresses: cluster.NetworkAddresses(name + "=10.64.0.1"),
+		}
+		all.Reports = append(all.Reports, report)
+		charge(&cluster.ReportVolumes{Node: "n1", Volumes: inventory.Volumes[i : i+1]})
+		charge(&cluster.RecordEvents{Events: []cluster.Event{{Type: cluster.EventDriftCorrected, Node: "n1", Message: report.Reason}}})
+		for _, report.Phase = range []cluster.Phase{cluster.Preparing, cluster.Starting, cluster.Running, cluster.Healthy, cluster.Stopping, cluster.Failed} {
+			charge(&cluster.ReportReplicas{Node: "n1", Reports: []cluster.ReplicaReport{report}})
+		}
+	}
+	charge(all)
+}
