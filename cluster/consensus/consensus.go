@@ -33,6 +33,7 @@ type Consensus struct {
 	fsm     *fsm
 	faults  *faults
 	leading *leadership
+	started chan struct{} // closed when Run has opened raft
 	done    chan struct{} // closed when Run has returned
 	pacing  sync.Mutex    // held while raft's timers are changed
 
@@ -63,6 +64,7 @@ func New(cfg Config, state State, stream Stream) (*Consensus, error) {
 		},
 		faults:  faults,
 		leading: leading,
+		started: make(chan struct{}),
 		done:    make(chan struct{}),
 	}, nil
 }
@@ -127,6 +129,7 @@ func (c *Consensus) Run(ctx context.Context) error {
 	c.mu.Lock()
 	c.raft, c.guard = n.raft, n.stores.guard
 	c.mu.Unlock()
+	close(c.started)
 	c.leading.observe()
 	if errors.Is(c.Halted(), ErrCutOff) {
 		c.pace(false)
@@ -167,7 +170,7 @@ func (c *Consensus) start(ctx context.Context) (*node, error) {
 	}
 	n := &node{stores: s, stopWatch: make(chan struct{})}
 	n.gate = newGate(raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
-		Stream:  newLayer(ctx, c.stream, c.cfg.Address),
+		Stream:  newLayer(ctx, c.stream.authorizeAfter(c.started), c.cfg.Address),
 		MaxPool: pooledConns,
 		Timeout: transportTimeout,
 		Logger:  newLogger(c.cfg.Logger).Named("transport"),

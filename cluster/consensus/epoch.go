@@ -15,6 +15,8 @@ import (
 //   - What comes from an earlier epoch is refused, by an error that does not tell the
 //     present term: who learns it could stand for election in it.
 //   - A server comes into a later epoch by its leader alone, never by a vote.
+//   - A server that leads or follows a leader stays in its epoch: a recovery needs a cluster
+//     without a leader.
 
 // epochTerms is how many terms an epoch has: more than elections can use up. It reaches
 // disk and wire: never change it.
@@ -30,10 +32,13 @@ var ErrEarlierEpoch = errors.New("the cluster was recovered without this server,
 // errLaterEpoch is returned for what only a leader may bring.
 var errLaterEpoch = errors.New("the cluster was recovered, and this server has not heard of its leader yet")
 
+// errHasLeader is returned to the leader of a later epoch while the present epoch has a leader.
+var errHasLeader = errors.New("this server follows a leader of its own epoch, so the cluster needs no recovery")
+
 // EpochOf returns the epoch of a term.
 func EpochOf(term uint64) uint64 { return term / epochTerms }
 
-// checkEpoch refuses what comes from another epoch.
+// checkEpoch refuses requests from another epoch, and requests with an implausible term.
 func (g *gate) checkEpoch(rpc raft.RPC) error {
 	var term uint64
 	leads := false
@@ -49,20 +54,23 @@ func (g *gate) checkEpoch(rpc raft.RPC) error {
 	default:
 		return nil
 	}
-	switch have, theirs := EpochOf(g.guard.term.Load()), EpochOf(term); {
+	own := g.guard.term.Load()
+	switch have, theirs := EpochOf(own), EpochOf(term); {
 	case theirs < have:
 		return fmt.Errorf("%w (epoch %d, now %d)", ErrEarlierEpoch, theirs, have)
 	case theirs > have && !leads:
 		return errLaterEpoch
+	case theirs > have && g.quorum():
+		return errHasLeader
 	}
-	return nil
+	return checkTerm(own, term, g.clock())
 }
 
-// checkAnswer keeps the term of a later epoch from raft, which would take it over. Builds
-// that know of no epochs tell theirs.
-func checkAnswer(asked, told uint64) error {
+// checkAnswer refuses the answer to a vote request if its term is implausible or of a later epoch,
+// because raft would adopt it. Versions that do not know epochs answer with their own term.
+func (g *gate) checkAnswer(asked, told uint64) error {
 	if EpochOf(told) > EpochOf(asked) {
 		return fmt.Errorf("%w (epoch %d, now %d)", ErrEarlierEpoch, EpochOf(asked), EpochOf(told))
 	}
-	return nil
+	return checkTerm(asked, told, g.clock())
 }

@@ -19,6 +19,7 @@ import (
 //     for votes and accepts no leadership: it would lose it at the next entry.
 //   - What comes from another epoch stays out (checkEpoch), and so does everything on a
 //     server that was cut off.
+//   - Terms that would prevent elections, or cause them constantly, stay out (term_limit.go).
 //   - A leader whose state or log is stuck falls silent, and the voters elect
 //     another. Raft's heartbeats come from goroutines of their own, which would
 //     go on for ever while everything else stands still.
@@ -33,6 +34,10 @@ type gate struct {
 	leads   func(term uint64) (commit uint64, leads bool)
 	open    *pipelines
 	pulse   func()
+	clock   func() time.Time
+	quorum  func() bool // Consensus.Quorum
+
+	stepDowns stepDowns
 	// overdue fires when no leader was heard for as long as patience.
 	overdue  *time.Timer
 	patience time.Duration
@@ -62,7 +67,7 @@ var errStuck = errors.New("busy with its disk")
 func newGate(transport *raft.NetworkTransport, guard *guard, c *Consensus) *gate {
 	g := &gate{
 		NetworkTransport: transport, guard: guard, faults: c.faults, members: c.fsm.members, hangs: c.hangs,
-		leads: c.leads, open: c.fsm.pipelines, pulse: c.cfg.Pulse,
+		leads: c.leads, open: c.fsm.pipelines, pulse: c.cfg.Pulse, clock: c.cfg.Clock, quorum: c.Quorum,
 		overdue: time.NewTimer(c.cfg.Heartbeat), patience: c.cfg.Heartbeat,
 		rpcs: make(chan raft.RPC), closed: make(chan struct{}),
 	}
@@ -199,7 +204,7 @@ func (g *gate) RequestPreVote(id raft.ServerID, target raft.ServerAddress, args 
 	if err := g.NetworkTransport.RequestPreVote(id, target, args, resp); err != nil {
 		return err
 	}
-	return checkAnswer(args.Term, resp.Term)
+	return g.checkAnswer(args.Term, resp.Term)
 }
 
 // RequestVote implements raft.Transport.
@@ -207,7 +212,7 @@ func (g *gate) RequestVote(id raft.ServerID, target raft.ServerAddress, args *ra
 	if err := g.NetworkTransport.RequestVote(id, target, args, resp); err != nil {
 		return err
 	}
-	return checkAnswer(args.Term, resp.Term)
+	return g.checkAnswer(args.Term, resp.Term)
 }
 
 // AppendEntries implements raft.Transport.
@@ -217,6 +222,12 @@ func (g *gate) AppendEntries(id raft.ServerID, target raft.ServerAddress, args *
 	}
 	if err := g.NetworkTransport.AppendEntries(id, target, args, resp); err != nil {
 		g.open.doubt(id)
+		return err
+	}
+	if len(args.Entries) == 0 && args.PrevLogEntry == 0 && args.LeaderCommitIndex == 0 {
+		return nil // raft ignores the term in the answer to a heartbeat
+	}
+	if err := g.checkFollowerTerm(id, args.Term, resp.Term); err != nil {
 		return err
 	}
 	if last := afterEntries(args); resp.Success && last.PrevLogEntry > 0 { // a heartbeat has none
@@ -234,7 +245,8 @@ func (g *gate) AppendEntriesPipeline(id raft.ServerID, target raft.ServerAddress
 	if err != nil {
 		return nil, err
 	}
-	p := newGatedPipeline(pipeline, g, func(args *raft.AppendEntriesRequest) (bool, error) {
+	checked := checkedPipeline{pipeline, make(chan raft.AppendFuture)}
+	p := newGatedPipeline(checked, g, func(args *raft.AppendEntriesRequest) (bool, error) {
 		resp := new(raft.AppendEntriesResponse)
 		err := g.NetworkTransport.AppendEntries(id, target, args, resp)
 		return resp.Success, err
@@ -244,6 +256,7 @@ func (g *gate) AppendEntriesPipeline(id raft.ServerID, target raft.ServerAddress
 		p.begin(last.(raft.AppendEntriesRequest))
 	}
 	g.pump.Go(func() { g.open.follow(p, g.closed) })
+	g.pump.Go(func() { checked.forward(p.closed, g.closed) })
 	return p, nil
 }
 
@@ -252,5 +265,8 @@ func (g *gate) InstallSnapshot(id raft.ServerID, target raft.ServerAddress, args
 	if err := g.silent(); err != nil {
 		return err
 	}
-	return g.NetworkTransport.InstallSnapshot(id, target, args, resp, data)
+	if err := g.NetworkTransport.InstallSnapshot(id, target, args, resp, data); err != nil {
+		return err
+	}
+	return g.checkFollowerTerm(id, args.Term, resp.Term)
 }

@@ -17,6 +17,25 @@ type Stream struct {
 	Listener net.Listener
 	// Dial connects to the node with the given address.
 	Dial func(ctx context.Context, address string) (net.Conn, error)
+	// Authorize returns an error unless the peer of an accepted connection may send raft
+	// requests. It is called before raft sees any data that arrives, until it reports that its
+	// answer is final. Nil allows every peer.
+	Authorize func(ctx context.Context, conn net.Conn) (final bool, err error)
+}
+
+// authorizeAfter delays Authorize until started is closed, so that it can call Consensus.Servers.
+func (s Stream) authorizeAfter(started <-chan struct{}) Stream {
+	if authorize := s.Authorize; authorize != nil {
+		s.Authorize = func(ctx context.Context, conn net.Conn) (bool, error) {
+			select {
+			case <-started:
+				return authorize(ctx, conn)
+			case <-ctx.Done():
+				return false, net.ErrClosed
+			}
+		}
+	}
+	return s
 }
 
 // layer is the stream as raft wants it. It knows every connection in use:
@@ -27,6 +46,8 @@ type layer struct {
 	address  advertised
 	dial     func(address string, timeout time.Duration) (net.Conn, error)
 	cancel   context.CancelFunc // ends dials that are under way
+
+	authorize func(net.Conn) (final bool, err error) // nil allows every peer
 
 	mu     sync.Mutex // guards the fields below
 	conns  map[*conn]struct{}
@@ -39,7 +60,7 @@ var _ raft.StreamLayer = (*layer)(nil)
 // leadership over at the end needs them; Close ends them.
 func newLayer(ctx context.Context, s Stream, address string) *layer {
 	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx))
-	return &layer{
+	l := &layer{
 		listener: s.Listener,
 		address:  advertised(address),
 		cancel:   cancel,
@@ -50,6 +71,10 @@ func newLayer(ctx context.Context, s Stream, address string) *layer {
 			return s.Dial(ctx, address)
 		},
 	}
+	if s.Authorize != nil {
+		l.authorize = func(c net.Conn) (bool, error) { return s.Authorize(ctx, c) }
+	}
+	return l
 }
 
 // Accept implements net.Listener.
@@ -58,7 +83,7 @@ func (l *layer) Accept() (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	return l.track(c)
+	return l.track(&conn{Conn: c, layer: l, authorize: l.authorize})
 }
 
 // Dial implements raft.StreamLayer.
@@ -67,7 +92,7 @@ func (l *layer) Dial(address raft.ServerAddress, timeout time.Duration) (net.Con
 	if err != nil {
 		return nil, fmt.Errorf("dial raft at %s: %w", address, err)
 	}
-	return l.track(c)
+	return l.track(&conn{Conn: c, layer: l})
 }
 
 // Addr implements net.Listener: the address that other nodes know.
@@ -87,8 +112,7 @@ func (l *layer) Close() error {
 	return l.listener.Close()
 }
 
-func (l *layer) track(c net.Conn) (net.Conn, error) {
-	tracked := &conn{Conn: c, layer: l}
+func (l *layer) track(tracked *conn) (net.Conn, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.closed {
@@ -109,6 +133,24 @@ func (l *layer) forget(c *conn) {
 type conn struct {
 	net.Conn
 	layer *layer
+	// authorize is nil for outgoing connections, and once the peer is finally authorized.
+	authorize func(net.Conn) (final bool, err error)
+}
+
+// Read implements net.Conn. It discards the data of a peer that is not authorized.
+func (c *conn) Read(p []byte) (int, error) {
+	n, err := c.Conn.Read(p)
+	if n == 0 || c.authorize == nil {
+		return n, err
+	}
+	final, refusal := c.authorize(c.Conn)
+	if refusal != nil {
+		return 0, refusal
+	}
+	if final {
+		c.authorize = nil
+	}
+	return n, err
 }
 
 // Close implements net.Conn.

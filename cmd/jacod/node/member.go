@@ -151,7 +151,9 @@ func (m *member) openConsensus(directory string) (err error) {
 	settings.Clock, settings.Logger = m.clock, m.logger
 	setTimers(&settings, m.config.Raft)
 	settings.Join, settings.RaiseFormat, settings.Pulse = m.info.Joining, m.raiseFormat, m.pulse
-	m.consensus, err = consensus.New(settings, m.state, consensus.Stream{Listener: m.control.Raft(), Dial: rpc.Dialer(m.raftConfig, m.machine.Dial)})
+	m.consensus, err = consensus.New(settings, m.state, consensus.Stream{
+		Listener: m.control.Raft(), Dial: rpc.Dialer(m.raftConfig, m.machine.Dial), Authorize: m.authorizeRaft,
+	})
 	if err != nil {
 		return err
 	}

@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"syscall"
 
 	"github.com/jaco-sh/jaco/cluster/atomicfile"
@@ -82,8 +83,8 @@ func (s *Store) Change(change func(*Choice)) (Choice, error) {
 	return choice, nil
 }
 
-// Prune removes all programs but those that the choice may still run, and what a crash left.
-func (s *Store) Prune() error {
+// Prune removes all programs except those that the choice may still run and the versions in keep.
+func (s *Store) Prune(keep ...string) error {
 	choice, err := s.Load()
 	if err != nil {
 		return err
@@ -93,7 +94,7 @@ func (s *Store) Prune() error {
 		return nil
 	}
 	for _, entry := range entries {
-		if name := entry.Name(); entry.IsDir() && name != choice.Version && name != choice.Before {
+		if name := entry.Name(); entry.IsDir() && name != choice.Version && name != choice.Before && !slices.Contains(keep, name) {
 			err = errors.Join(err, os.RemoveAll(filepath.Join(s.directory, name)))
 		}
 	}

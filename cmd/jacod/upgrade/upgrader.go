@@ -206,6 +206,7 @@ func (u *Upgrader) fetch(ctx context.Context, wanted *desired.Upgrade) error {
 	if err != nil {
 		return err
 	}
+	u.prune(wanted.Version) // earlier downloads may have failed their check
 	path, err := u.deps.Process.Store.Fetch(ctx, u.deps.Download, wanted)
 	if err != nil {
 		return err
@@ -262,10 +263,15 @@ func (u *Upgrader) settle(ctx context.Context, version string) {
 		return
 	}
 	u.deps.Logger.Info("this version has proved itself", "version", version)
-	if err := u.deps.Process.Store.Prune(); err != nil {
-		u.deps.Logger.Warn("older versions were not removed", "error", err)
-	}
+	u.prune()
 	u.record(ctx, cluster.EventUpgraded, "jacod "+version+" runs, as a commit asked for")
+}
+
+// prune removes the programs that this node no longer needs.
+func (u *Upgrader) prune(keep ...string) {
+	if err := u.deps.Process.Store.Prune(keep...); err != nil {
+		u.deps.Logger.Warn("cannot remove unused versions", "error", err)
+	}
 }
 
 func (u *Upgrader) giveUp(ctx context.Context, version, problem string) {
@@ -277,13 +283,14 @@ func (u *Upgrader) giveUp(ctx context.Context, version, problem string) {
 	<-ctx.Done()
 }
 
-// recordFailure has the audit log tell of a version that was given up, once, and returns when
-// to try again.
+// recordFailure removes the program of a failed upgrade and records the failure in the audit log,
+// once. It returns when to try again.
 func (u *Upgrader) recordFailure(ctx context.Context, choice *Choice) time.Duration {
 	failure := choice.GivenUp
 	if failure == nil || failure.Recorded {
 		return 0
 	}
+	u.prune()
 	if !u.record(ctx, cluster.EventUpgradeFailed, fmt.Sprintf("jacod %s was given up: %s", failure.Version, failure.Reason)) {
 		return retryFirst
 	}

@@ -151,9 +151,29 @@ func TestUpgraderGivesUp(t *testing.T) {
 		if len(next.events) != 1 || next.events[0].Type != cluster.EventUpgradeFailed {
 			t.Errorf("recorded is %v", next.events)
 		}
+		if _, err := os.Stat(store.Program("v2.0.0")); !os.IsNotExist(err) {
+			t.Errorf("the program that was given up is still stored: %v", err)
+		}
 		again := newNode(t, store, "v1.0.0", release("v2.0.1", "https://example.com", "other"))
 		if again.run(t, time.Hour); again.replaced || !again.upgrader.Status().Failed || !strings.Contains(again.upgrader.Status().Text(), "its SHA-256 is") {
 			t.Errorf("with a wrong sum: %+v", again.upgrader.Status())
+		}
+	})
+}
+
+// TestUpgraderPrunesRejectedPrograms downloads programs that report another version than the
+// commit names. Only the last download is kept.
+func TestUpgraderPrunesRejectedPrograms(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		store := NewStore(t.TempDir(), atomicfile.Disk{})
+		for _, version := range []string{"v3.0.0", "v3.0.1"} {
+			newNode(t, store, "v1.0.0", release(version, "https://example.com", answering)).run(t, time.Minute)
+			if _, err := os.Stat(store.Program(version)); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if _, err := os.Stat(store.Program("v3.0.0")); !os.IsNotExist(err) {
+			t.Errorf("the rejected program is still stored: %v", err)
 		}
 	})
 }
