@@ -15,6 +15,9 @@ func warnings(in StatusInput, nodes []NodeStatus) []string {
 	if in.Soft.CutOff != "" { // nothing else that it shows is of any use
 		return append(out, in.Soft.CutOff)
 	}
+	if in.Soft.RefusedCutOff != "" {
+		out = append(out, in.Soft.RefusedCutOff)
+	}
 	if in.Soft.Problem != "" {
 		out = append(out, fmt.Sprintf("node %s does not follow the log: %s", in.Soft.Node, in.Soft.Problem))
 	}

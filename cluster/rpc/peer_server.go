@@ -208,8 +208,15 @@ func (s *peerServer) ReadIndex(ctx context.Context, _ *jacov1.ReadIndexRequest) 
 	return &jacov1.ReadIndexResponse{Index: index}, nil
 }
 
+// maxHeartbeat bounds the JSON of a heartbeat. The leader keeps each node's last heartbeat, and
+// returns all of them in Soft.
+const maxHeartbeat = 1 << 20
+
 // Heartbeat implements the service.
 func (s *peerServer) Heartbeat(ctx context.Context, in *jacov1.HeartbeatRequest) (*jacov1.HeartbeatResponse, error) {
+	if size := len(in.GetHeartbeatJson()); size > maxHeartbeat {
+		return nil, toStatus(fmt.Errorf("%w: heartbeat of %d bytes; the limit is %d", cluster.ErrInvalid, size, maxHeartbeat))
+	}
 	var beat cluster.Heartbeat
 	if err := json.Unmarshal(in.GetHeartbeatJson(), &beat); err != nil {
 		return nil, toStatus(fmt.Errorf("%w: heartbeat: %w", cluster.ErrInvalid, err))

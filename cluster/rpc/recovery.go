@@ -17,6 +17,8 @@ type RecoverRequest struct {
 	// this was said of. Without it nothing is changed.
 	Confirmed bool
 	Lost      []string
+	// Resume takes a cut-off of the local node back instead of recovering the cluster.
+	Resume bool
 }
 
 // RecoverResult is what a recovery costs or, once confirmed, has brought about.
@@ -30,6 +32,8 @@ type LogState struct {
 	End   cluster.LogEnd
 	Epoch uint64 // how often the cluster was recovered
 	Voter bool   // the node votes, as it has it
+	// Steady reports that the node has a leader and has not just returned from an outage.
+	Steady bool
 }
 
 // PeerRecovery is what members ask each other when most voters are lost. node is the
@@ -50,7 +54,7 @@ func (s *Server) Recover(ctx context.Context, in *jacov1.RecoverRequest) (*jacov
 	if err != nil {
 		return nil, err
 	}
-	result, err := member.Recover(ctx, operatorOf(ctx), &RecoverRequest{Confirmed: in.GetConfirmed(), Lost: in.GetLost()})
+	result, err := member.Recover(ctx, operatorOf(ctx), &RecoverRequest{Confirmed: in.GetConfirmed(), Lost: in.GetLost(), Resume: in.GetResume()})
 	if err != nil {
 		return nil, toStatus(err)
 	}
@@ -60,7 +64,7 @@ func (s *Server) Recover(ctx context.Context, in *jacov1.RecoverRequest) (*jacov
 // Recover has the local node go on as the cluster's only voter or, before that is
 // confirmed, say what would be lost.
 func (c *Client) Recover(ctx context.Context, request *RecoverRequest) (*RecoverResult, error) {
-	out, err := c.api.Recover(ctx, &jacov1.RecoverRequest{Confirmed: request.Confirmed, Lost: request.Lost})
+	out, err := c.api.Recover(ctx, &jacov1.RecoverRequest{Confirmed: request.Confirmed, Lost: request.Lost, Resume: request.Resume})
 	if err != nil {
 		return nil, c.explain(err)
 	}
@@ -74,7 +78,7 @@ func (s *peerServer) LogEnd(ctx context.Context, _ *jacov1.LogEndRequest) (*jaco
 		return nil, toStatus(err)
 	}
 	return &jacov1.LogEndResponse{
-		Index: state.End.Index, Term: state.End.Term, Time: toTimestamp(state.End.Time), Epoch: state.Epoch, Voter: state.Voter,
+		Index: state.End.Index, Term: state.End.Term, Time: toTimestamp(state.End.Time), Epoch: state.Epoch, Voter: state.Voter, Steady: state.Steady,
 	}, nil
 }
 
@@ -96,7 +100,7 @@ func (p *Peers) LogEnd(ctx context.Context, node string) (state LogState, known 
 		known = err == nil
 		state = LogState{
 			End:   cluster.LogEnd{Index: out.GetIndex(), Term: out.GetTerm(), Time: fromTimestamp(out.GetTime())},
-			Epoch: out.GetEpoch(), Voter: out.GetVoter(),
+			Epoch: out.GetEpoch(), Voter: out.GetVoter(), Steady: out.GetSteady(),
 		}
 		return err
 	})

@@ -13,25 +13,29 @@ import (
 const recoverWord = "recover"
 
 func newRecover(global *globals) *cobra.Command {
-	var yes bool
+	var yes, resume bool
 	cmd := &cobra.Command{
 		Use:   "recover",
 		Short: "Go on with the local node alone, when most voters are lost for good",
 		Long: "Recover makes the local node, which has to be a voter, the only one: it leads, with its own log, and the voters\n" +
 			"that do not answer are cut off for good. Nodes that answer stay members, and containers run on everywhere.\n" +
 			"It shows first what is lost, and asks. It changes nothing while a majority of the voters answers, or while\n" +
-			"another one that answers has a longer log. Run it on one node, once.",
+			"another one that answers has a longer log. Run it on one node, once.\n\n" +
+			"With --resume it does the opposite: the local node, which another voter has cut off, takes part in its cluster again.",
 		Example: "  jaco bootstrap recover",
 		Args:    usageArgs(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return withLocal(global, func(client *rpc.Client) error {
 				out := cmd.OutOrStdout()
-				plan, err := client.Recover(cmd.Context(), &rpc.RecoverRequest{})
+				plan, err := client.Recover(cmd.Context(), &rpc.RecoverRequest{Resume: resume})
 				if err != nil {
 					return err
 				}
 				for _, line := range plan.Lines {
 					fmt.Fprintln(out, line)
+				}
+				if resume {
+					return nil
 				}
 				if !yes {
 					if err := confirm(cmd, recoverWord); err != nil {
@@ -50,6 +54,7 @@ func newRecover(global *globals) *cobra.Command {
 		},
 	}
 	cmd.Flags().BoolVar(&yes, "yes", false, "do not ask")
+	cmd.Flags().BoolVar(&resume, "resume", false, "take back a cut-off of the local node")
 	return cmd
 }
 

@@ -28,6 +28,8 @@ type Membership struct {
 	// another one has, without this node.
 	Recovery *Recovery `json:"recovery,omitempty"`
 	CutOff   *CutOff   `json:"cut_off,omitempty"`
+	// IgnoreCutOff names the voters whose cut-off root has taken back. They cannot repeat it.
+	IgnoreCutOff []string `json:"ignore_cut_off,omitempty"`
 }
 
 const membershipFile = "member.json"

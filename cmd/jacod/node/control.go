@@ -55,6 +55,7 @@ func (a *controlService) addProblems(soft *cluster.SoftStatus) {
 	if soft.CutOff = m.wasCutOff(); soft.CutOff != "" {
 		return
 	}
+	soft.RefusedCutOff = m.refusedCutOffText()
 	if halted := m.consensus.Halted(); halted != nil {
 		soft.Problem = m.haltedText(halted, soft.FromLeader)
 		return

@@ -15,15 +15,17 @@ import (
 	"github.com/jaco-sh/jaco/cmd/jacod/datadir"
 )
 
-// This file is about the nodes that a recovery left behind. Nobody in the recovered
-// cluster lets them in. But several of them are a majority of what they remember, and
-// would go on by themselves: so they are told.
+// The recovered cluster refuses the nodes that a recovery left behind. But several of them can be
+// a majority of their old membership and would continue as a second cluster, so the node that
+// recovered the cluster sends them a cut-off.
 
 const (
-	// tellEvery is how often it is tried to reach such a node that does not show up by itself.
-	tellEvery = 30 * time.Second
-	// tellPause is the least time between two attempts: an older build does not understand.
-	tellPause = time.Second
+	// cutOffInterval is how often a lost node is contacted that does not connect by itself.
+	cutOffInterval = 30 * time.Second
+	// cutOffRetryDelay is the minimum time between two attempts. Older versions refuse every one.
+	cutOffRetryDelay = time.Second
+	// refusedCutOffWarningDuration is how long status shows a cut-off that this node refused.
+	refusedCutOffWarningDuration = 10 * time.Minute
 )
 
 // noteKey has a node be told that this one has left behind, when it tries to connect.
@@ -36,10 +38,10 @@ func (m *member) noteKey(key [32]byte) {
 
 // awaitLost waits until it is time to look for them. It returns false when ctx ended.
 func (m *member) awaitLost(ctx context.Context) bool {
-	if !pause(ctx, tellPause) {
+	if !pause(ctx, cutOffRetryDelay) {
 		return false
 	}
-	timer := time.NewTimer(tellEvery)
+	timer := time.NewTimer(cutOffInterval)
 	defer timer.Stop()
 	select {
 	case <-ctx.Done():
@@ -97,20 +99,31 @@ func (m *member) lostConfig(node string) (address string, config *tls.Config, er
 
 // LogEnd implements rpc.PeerRecovery.
 func (n peerService) LogEnd(context.Context) (rpc.LogState, error) {
-	c := n.member.consensus
+	m, c := n.member, n.member.consensus
 	end, err := c.LogEnd()
-	return rpc.LogState{End: end, Epoch: consensus.EpochOf(c.Term()), Voter: slices.Contains(consensus.Voters(c.Servers()), n.member.info.Node)}, err
+	return rpc.LogState{
+		End: end, Epoch: consensus.EpochOf(c.Term()), Voter: slices.Contains(consensus.Voters(c.Servers()), m.info.Node), Steady: m.continuity.steady(time.Now()),
+	}, err
 }
 
-// CutOff implements rpc.PeerRecovery. Any member may say so: one that lies could as well
-// send entries of a later term, which raft takes from everybody.
-func (n peerService) CutOff(_ context.Context, node string, epoch uint64, at time.Time) error {
+// CutOff implements rpc.PeerRecovery. Only a voter can recover a cluster, and only while the cluster
+// has no leader. So the claim is refused if this node or another voter is steady (continuity).
+func (n peerService) CutOff(ctx context.Context, node string, epoch uint64, at time.Time) error {
 	m := n.member
-	if m.saved.Load().CutOff != nil {
+	saved := m.saved.Load()
+	if saved.CutOff != nil {
 		return nil
+	}
+	if !slices.Contains(consensus.Voters(m.consensus.Servers()), node) {
+		return fmt.Errorf("%w: node %s is not a voter and cannot have recovered the cluster", rpc.ErrForbidden, node)
 	}
 	if have := consensus.EpochOf(m.consensus.Term()); epoch <= have {
 		return fmt.Errorf("%w: node %s is in epoch %d itself", cluster.ErrConflict, m.info.Node, have)
+	}
+	// The sender must not be able to shorten the question to the other voters with its deadline.
+	if slices.Contains(saved.IgnoreCutOff, node) || m.continuity.steady(time.Now()) || m.hasSteadyVoter(context.WithoutCancel(ctx), node) {
+		m.refusedCutOff.Store(&refusedCutOff{by: node, at: m.clock()})
+		return fmt.Errorf("%w: node %s refuses the cut-off: its cluster is running", cluster.ErrConflict, m.info.Node)
 	}
 	cut := &datadir.CutOff{By: node, Epoch: epoch, Time: at}
 	if err := m.updateSaved(func(saved *datadir.Membership) { saved.CutOff = cut }); err != nil {
@@ -120,14 +133,52 @@ func (n peerService) CutOff(_ context.Context, node string, epoch uint64, at tim
 	return nil
 }
 
-// cutOffText says what has become of this node, and what to do.
-func (m *member) cutOffText(cut *datadir.CutOff) string {
-	return fmt.Sprintf("the cluster was recovered on node %[1]s at %[2]s without this node, which changes nothing any more; what runs here runs on. "+
-		"To take the machine back in, with its volumes: systemctl stop jacod jacod-edge && mv %[3]s %[3]s.old && systemctl start jacod-edge jacod, "+
-		"then jaco bootstrap join with a new token of %[1]s", cut.By, cut.Time.UTC().Format(time.DateTime), m.config.DataDir)
+// refusedCutOff is the last cut-off that this node refused from a voter.
+type refusedCutOff struct {
+	by string
+	at time.Time
 }
 
-// wasCutOff is that text, "" on a node of the cluster as it is.
+// refusedCutOffText returns the status warning for a recently refused cut-off, or "".
+func (m *member) refusedCutOffText() string {
+	refused := m.refusedCutOff.Load()
+	if refused == nil || m.clock().Sub(refused.at) > refusedCutOffWarningDuration {
+		return ""
+	}
+	return fmt.Sprintf("node %[1]s claims to have recovered the cluster without node %[2]s, which ignores the claim. "+
+		"If you ran `jaco bootstrap recover` or `restore` on %[1]s, two clusters are running: stop jacod here and join again. "+
+		"If not, %[1]s is compromised: remove it (docs/disaster.md#a-false-cut-off)", refused.by, m.info.Node)
+}
+
+// resume takes this node's cut-off back and reopens its stores.
+func (m *member) resume(operator string) (*rpc.RecoverResult, error) {
+	cut := m.saved.Load().CutOff
+	if cut == nil {
+		return nil, fmt.Errorf("%w: node %s is not cut off", consensus.ErrNoRecovery, m.info.Node)
+	}
+	err := m.updateSaved(func(saved *datadir.Membership) {
+		saved.CutOff, saved.IgnoreCutOff = nil, append(slices.Clip(saved.IgnoreCutOff), cut.By)
+	})
+	if err != nil {
+		return nil, err
+	}
+	m.logger.Warn("the cut-off of this node was taken back", "by", cut.By, "operator", operator)
+	poke(m.reopen)
+	return &rpc.RecoverResult{Lines: []string{
+		fmt.Sprintf("Node %s takes part in its cluster again, and ignores further cut-offs from node %s.", m.info.Node, cut.By),
+		fmt.Sprintf("Run the same command on every node that was cut off, then remove node %s (docs/disaster.md#a-false-cut-off).", cut.By),
+	}}, nil
+}
+
+// cutOffText explains a cut-off, and what to do about it.
+func (m *member) cutOffText(cut *datadir.CutOff) string {
+	return fmt.Sprintf("the cluster was recovered on node %[1]s at %[2]s without this node, which makes no more changes; its containers keep running. "+
+		"To add the machine again, with its volumes: systemctl stop jacod jacod-edge && mv %[3]s %[3]s.old && systemctl start jacod-edge jacod, "+
+		"then jaco bootstrap join with a new token from %[1]s. If no operator recovered the cluster: jaco bootstrap recover --resume",
+		cut.By, cut.Time.UTC().Format(time.DateTime), m.config.DataDir)
+}
+
+// wasCutOff returns cutOffText, or "" if this node is not cut off.
 func (m *member) wasCutOff() string {
 	if cut := m.saved.Load().CutOff; cut != nil && errors.Is(m.consensus.Halted(), consensus.ErrCutOff) {
 		return m.cutOffText(cut)

@@ -58,6 +58,7 @@ func (p *heartbeats) run(ctx context.Context) error {
 		latest.Reset(beatLatest)
 		p.beat(ctx)
 		p.member.contact.overdue()
+		p.member.trackContinuity()
 		select {
 		case <-ctx.Done():
 			return nil

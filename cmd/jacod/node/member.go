@@ -89,6 +89,10 @@ type member struct {
 	reopen     chan struct{} // has this member end, and another one take its place
 	present    func() *member
 	returned   chan struct{} // a node tried to connect that a recovery has left behind
+
+	continuity    continuity
+	leaderBack    chan struct{} // this node has a leader again after an outage
+	refusedCutOff atomic.Pointer[refusedCutOff]
 }
 
 // openMember opens every store of a member and wires its parts; nothing runs
@@ -99,6 +103,8 @@ func (d *Node) openMember(info datadir.Membership, port net.Listener) (*member, 
 		usage: newUsageRecord(), current: make(chan struct{}), misbehaved: make(chan struct{}, 1), beatNow: make(chan struct{}, 1), catchUp: newCatchUp(),
 		pokes: make(chan struct{}, 1), planning: make(chan struct{}, 1), reopen: make(chan struct{}, 1), present: d.member.Load, returned: make(chan struct{}, 1),
 	}
+	m.leaderBack = make(chan struct{}, 1)
+	m.continuity.begin(time.Now())
 	m.contact = newContact(m)
 	m.units = &unitKeys{member: m, known: map[string]*identity.UnitKey{}}
 	m.saved.Store(&info)
@@ -220,7 +226,7 @@ func (m *member) Run(ctx context.Context) error {
 	for _, part := range []func(context.Context) error{
 		m.control.Run, m.peers.Run, m.consensus.Run, m.verifier.Run, m.agent.Run, m.serveMembers, m.lead,
 		(&heartbeats{member: m}).run, m.awaitCurrent, m.watchMembers, m.syncOwn, m.passPokes, m.fetchSegments, m.renew, m.reportMisbehaviour, m.feed.run,
-		m.certificates.serve, m.certificates.keepSealed, m.awaitReopen, m.tellLost, m.upgrade, m.recordUsage, m.adoptHostMounts,
+		m.certificates.serve, m.certificates.keepSealed, m.awaitReopen, m.tellLost, m.confirmContinuity, m.upgrade, m.recordUsage, m.adoptHostMounts,
 	} {
 		group.Go(func() error { return part(partsContext) })
 	}

@@ -215,6 +215,7 @@ func (d *Node) runMember(ctx context.Context, info datadir.Membership) error {
 	if err != nil {
 		return err
 	}
+	m.continuity = continuity{} // the cluster may have been recovered while this node was down
 	d.attach(m)
 	return m.Run(ctx)
 }

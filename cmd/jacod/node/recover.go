@@ -27,10 +27,13 @@ const (
 // errReopen ends a member whose stores are to be opened anew: the node goes on with them.
 var errReopen = errors.New("the member is opened anew")
 
-// Recover implements rpc.Member. The order is written down, and carried out when this
-// node opens its log the next time, which is at once: raft cannot be running.
+// Recover implements rpc.Member. It saves the order and reopens the member, which carries the
+// order out before it starts raft.
 func (a *controlService) Recover(ctx context.Context, operator string, request *rpc.RecoverRequest) (*rpc.RecoverResult, error) {
 	m := a.member
+	if request.Resume {
+		return m.resume(operator)
+	}
 	plan, err := m.planRecovery(ctx)
 	if err != nil {
 		return nil, err

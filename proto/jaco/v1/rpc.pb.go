@@ -3505,7 +3505,9 @@ type RecoverRequest struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	Confirmed bool                   `protobuf:"varint,1,opt,name=confirmed,proto3" json:"confirmed,omitempty"`
 	// With confirmed: the voters that the operator was shown as lost.
-	Lost          []string `protobuf:"bytes,2,rep,name=lost,proto3" json:"lost,omitempty"`
+	Lost []string `protobuf:"bytes,2,rep,name=lost,proto3" json:"lost,omitempty"`
+	// Take a cut-off of this node back instead of recovering the cluster.
+	Resume        bool `protobuf:"varint,3,opt,name=resume,proto3" json:"resume,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3552,6 +3554,13 @@ func (x *RecoverRequest) GetLost() []string {
 		return x.Lost
 	}
 	return nil
+}
+
+func (x *RecoverRequest) GetResume() bool {
+	if x != nil {
+		return x.Resume
+	}
+	return false
 }
 
 type RecoverResponse struct {
@@ -3916,7 +3925,9 @@ type LogEndResponse struct {
 	// How often the cluster was recovered, as the answering node knows.
 	Epoch uint64 `protobuf:"varint,4,opt,name=epoch,proto3" json:"epoch,omitempty"`
 	// Whether the answering node votes, as it knows.
-	Voter         bool `protobuf:"varint,5,opt,name=voter,proto3" json:"voter,omitempty"`
+	Voter bool `protobuf:"varint,5,opt,name=voter,proto3" json:"voter,omitempty"`
+	// The answering node has a leader and has not just returned from an outage.
+	Steady        bool `protobuf:"varint,6,opt,name=steady,proto3" json:"steady,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3982,6 +3993,13 @@ func (x *LogEndResponse) GetEpoch() uint64 {
 func (x *LogEndResponse) GetVoter() bool {
 	if x != nil {
 		return x.Voter
+	}
+	return false
+}
+
+func (x *LogEndResponse) GetSteady() bool {
+	if x != nil {
+		return x.Steady
 	}
 	return false
 }
@@ -4314,10 +4332,11 @@ const file_jaco_v1_rpc_proto_rawDesc = "" +
 	"\x10ReanchorResponse\x12#\n" +
 	"\rtrust_version\x18\x01 \x01(\x03R\ftrustVersion\x12\x12\n" +
 	"\x04root\x18\x02 \x03(\tR\x04root\x12\x14\n" +
-	"\x05lines\x18\x03 \x03(\tR\x05lines\"B\n" +
+	"\x05lines\x18\x03 \x03(\tR\x05lines\"Z\n" +
 	"\x0eRecoverRequest\x12\x1c\n" +
 	"\tconfirmed\x18\x01 \x01(\bR\tconfirmed\x12\x12\n" +
-	"\x04lost\x18\x02 \x03(\tR\x04lost\";\n" +
+	"\x04lost\x18\x02 \x03(\tR\x04lost\x12\x16\n" +
+	"\x06resume\x18\x03 \x01(\bR\x06resume\";\n" +
 	"\x0fRecoverResponse\x12\x12\n" +
 	"\x04lost\x18\x01 \x03(\tR\x04lost\x12\x14\n" +
 	"\x05lines\x18\x02 \x03(\tR\x05lines\"\xac\x01\n" +
@@ -4336,13 +4355,14 @@ const file_jaco_v1_rpc_proto_rawDesc = "" +
 	"\tBackupKey\x12\x16\n" +
 	"\x06target\x18\x01 \x01(\tR\x06target\x12\x1a\n" +
 	"\bpassword\x18\x02 \x01(\tR\bpassword\"\x0f\n" +
-	"\rLogEndRequest\"\x96\x01\n" +
+	"\rLogEndRequest\"\xae\x01\n" +
 	"\x0eLogEndResponse\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12\x12\n" +
 	"\x04term\x18\x02 \x01(\x04R\x04term\x12.\n" +
 	"\x04time\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\x12\x14\n" +
 	"\x05epoch\x18\x04 \x01(\x04R\x05epoch\x12\x14\n" +
-	"\x05voter\x18\x05 \x01(\bR\x05voter\"U\n" +
+	"\x05voter\x18\x05 \x01(\bR\x05voter\x12\x16\n" +
+	"\x06steady\x18\x06 \x01(\bR\x06steady\"U\n" +
 	"\rCutOffRequest\x12\x14\n" +
 	"\x05epoch\x18\x01 \x01(\x04R\x05epoch\x12.\n" +
 	"\x04time\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\"\x10\n" +

@@ -1,0 +1,84 @@
+package node
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/jaco-sh/jaco/cluster/consensus"
+)
+
+const (
+	// outageGap is the shortest time without a leader that counts as an outage. Elections are shorter.
+	outageGap = 15 * time.Second
+	// cutOffWindow is how long after an outage a node still believes that the cluster was
+	// recovered meanwhile. The node that recovered it tries every cutOffInterval at the latest.
+	cutOffWindow = 2 * time.Minute
+)
+
+// continuity tracks whether this node's cluster is steady: it has a leader, and has not just
+// returned from an outage. A real recovery needs an outage, so a steady cluster refuses a cut-off.
+// The zero value is a node that has just restarted.
+type continuity struct {
+	mu        sync.Mutex // guards the fields below
+	lastLed   time.Time  // when this node last had a leader
+	returned  time.Time  // when its last outage ended
+	confirmed bool       // the cluster had no outage then, only this node did
+}
+
+// begin marks the cluster as steady, for a node that has just created or joined it.
+func (c *continuity) begin(now time.Time) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.lastLed, c.confirmed = now, true
+}
+
+// noteLeader records that this node has a leader, and reports whether that ends an outage.
+func (c *continuity) noteLeader(now time.Time) (returned bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if returned = now.Sub(c.lastLed) > outageGap; returned {
+		c.returned, c.confirmed = now, false
+	}
+	c.lastLed = now
+	return returned
+}
+
+func (c *continuity) steady(now time.Time) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return now.Sub(c.lastLed) <= outageGap && (c.confirmed || now.Sub(c.returned) >= cutOffWindow)
+}
+
+// trackContinuity is called with every heartbeat of this node. After an outage it asks the voters
+// whether they had one too, so that a rolling restart does not count as an outage of the cluster.
+func (m *member) trackContinuity() {
+	if m.consensus.Quorum() && m.continuity.noteLeader(time.Now()) {
+		poke(m.leaderBack)
+	}
+}
+
+// confirmContinuity asks that question until ctx ends.
+func (m *member) confirmContinuity(ctx context.Context) error {
+	for {
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-m.leaderBack:
+		}
+		if m.hasSteadyVoter(ctx, "") {
+			m.continuity.begin(time.Now())
+		}
+	}
+}
+
+// hasSteadyVoter reports whether another voter of this node's epoch, other than except, is steady.
+func (m *member) hasSteadyVoter(ctx context.Context, except string) bool {
+	epoch := consensus.EpochOf(m.consensus.Term())
+	voters := slices.DeleteFunc(consensus.Voters(m.consensus.Servers()), func(name string) bool { return name == m.info.Node || name == except })
+	return anyNode(ctx, voters, surveyTimeout, func(ctx context.Context, voter string) bool {
+		state, _, err := m.peers.LogEnd(ctx, voter)
+		return err == nil && state.Steady && state.Epoch == epoch
+	})
+}
