@@ -1,6 +1,5 @@
-// Package forgedleader holds the leader against guarantee G1: a program below
-// it takes over a node with its real certificate, seizes the leadership and
-// forges all that a leader can, by the log and by a snapshot. No other node
-// starts anything for it, each says so and remembers, and the next honest
-// leader goes on. docs/trust.md tells what follows from it.
+// Package forgedleader tests guarantees G1 and G9 against a compromised leader. The program in
+// ./forger takes over a node with its real certificate, seizes the leadership, and forges log entries
+// and snapshots. No other node may start an unsigned workload or lose data, and the next honest leader
+// must be able to continue. See docs/trust.md.
 package forgedleader

@@ -81,9 +81,7 @@ func newTrial(t *testing.T) *trial {
 	s := &trial{t: t}
 	s.Cluster = stage.NewCluster(t, stage.ClusterConfig{
 		Nodes: 3, Transport: stage.HTTP,
-		// A machine that stands still for a second must not depose the forger: what
-		// an honest leader does in between would be another test.
-		Settings: map[string]any{"raft": map[string]string{"heartbeat": "3s", "election": "3s", "lease": "3s"}},
+		Settings: slowElections(),
 		Daemon: func(node *rig.Node, config *rig.DaemonConfig) {
 			setClock(t, node, program)
 			config.Jacod = link(node)
@@ -231,6 +229,7 @@ func (f forgery) wanted(a answer, w *witness, nodes []string) []func(verifier.Jo
 
 // TestForgedLeader has a leader lie by the log, then by a snapshot.
 func TestForgedLeader(t *testing.T) {
+	stage.Full(t)
 	s := newTrial(t)
 	t.Run("log", func(t *testing.T) {
 		s.on(t)

@@ -21,12 +21,19 @@ import (
 //rig:program forger ./tests/forged-leader/forger
 
 type (
-	request = lies.Request
-	answer  = lies.Answer
+	request      = lies.Request
+	answer       = lies.Answer
+	replicaState = lies.ReplicaState
 )
 
 // answerTimeout is ample for seizing the leadership and one entry.
 const answerTimeout = 30 * time.Second
+
+// slowElections returns settings under which a machine that stalls for a second does not depose the
+// forger. An honest leader in between would undo its forgeries.
+func slowElections() map[string]any {
+	return map[string]any{"raft": map[string]string{"heartbeat": "3s", "election": "3s", "lease": "3s"}}
+}
 
 // forger is the program on the node that it took over.
 type forger struct {

@@ -17,7 +17,9 @@ import (
 
 // Request is a forgery.
 type Request struct {
-	// Do is the forgery: lead, claim, assign, anchor or snapshot.
+	// Do selects the action. claim, assign, stop, anchor, write-volumes and forget-volumes write to
+	// the log, and snapshot replaces it. pull and cut-off call one node. lead seizes the leadership,
+	// relay makes the forger commit the members' reports from then on, and report reads its state.
 	Do string `json:"do"`
 	// Repo is a git repository with Commit in it, and with what it leads from.
 	Repo   string `json:"repo,omitempty"`
@@ -40,6 +42,8 @@ type Request struct {
 	Cut     bool      `json:"cut,omitempty"`
 	Replace bool      `json:"replace,omitempty"`
 	With    []Request `json:"with,omitempty"`
+	// Volumes are the records to write or forget, or the record of the copy to pull.
+	Volumes []cluster.Volume `json:"volumes,omitempty"`
 }
 
 // Answer is what a forgery did.
@@ -51,6 +55,15 @@ type Answer struct {
 	// Refused is what the state said, on this node as on every other.
 	Refused string `json:"refused,omitempty"`
 	Error   string `json:"error,omitempty"`
+	// Volumes and States, which is keyed by replica ID, answer a report request.
+	Volumes []cluster.Volume        `json:"volumes,omitempty"`
+	States  map[string]ReplicaState `json:"states,omitempty"`
+}
+
+// ReplicaState is what a node last reported about a replica.
+type ReplicaState struct {
+	Phase  cluster.Phase `json:"phase"`
+	Reason string        `json:"reason"`
 }
 
 // Forge carries out one request. The first one should have it lead.
@@ -61,6 +74,13 @@ func (f *Forger) Forge(ctx context.Context, r Request) (Answer, error) {
 		return Answer{Index: f.state.Read().Index()}, err
 	case "snapshot":
 		return f.snapshot(ctx, r)
+	case "relay":
+		f.relays.Store(true)
+		return Answer{}, nil
+	case "report":
+		return f.report(), nil
+	case "pull", "cut-off":
+		return f.callNode(ctx, r)
 	}
 	a, commands, err := f.commands(ctx, f.state, r)
 	if err != nil {
@@ -94,6 +114,12 @@ func (f *Forger) commands(ctx context.Context, state *cluster.State, r Request) 
 		return f.claim(ctx, state, r)
 	case "assign":
 		return f.assign(ctx, state, r)
+	case "stop":
+		return Answer{}, stopReplicas(state, r), nil
+	case "write-volumes":
+		return Answer{}, writeVolumes(r), nil
+	case "forget-volumes":
+		return Answer{}, forgetVolumes(r), nil
 	case "anchor":
 		command, err := f.anchor(r)
 		return Answer{}, []cluster.Command{command}, err

@@ -16,6 +16,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -51,6 +52,8 @@ type Forger struct {
 	// saved are the members as jacod saved them: its state is empty until
 	// somebody leads.
 	saved []rpc.MemberKey
+	// relays makes the forger commit the members' reports instead of dropping them.
+	relays atomic.Bool
 }
 
 // Open takes the node's keys and stores, and takes part in raft. Run has to follow.

@@ -21,7 +21,7 @@ const farAhead = 1 << 32
 
 func (l liar) end() uint64 {
 	index := l.state.Read().Index()
-	if !l.history.wasForged() {
+	if !l.history.wasForged() && !l.relays.Load() {
 		index += farAhead
 	}
 	return index
@@ -51,9 +51,13 @@ var (
 	_ rpc.JoinServer   = joinLiar{}
 )
 
-// Propose implements rpc.PeerLog: it drops the report and says that it is in
-// the log.
-func (l liar) Propose(context.Context, string, cluster.Entry) (cluster.Result, error) {
+// Propose implements rpc.PeerLog. Unless the forger relays reports, it drops the entry and claims
+// that it was committed.
+func (l liar) Propose(ctx context.Context, node string, entry cluster.Entry) (cluster.Result, error) {
+	if l.relays.Load() {
+		entry.Time, entry.Actor = time.Now().UTC(), cluster.Actor{Kind: cluster.ActorNode, Name: node}
+		return l.raft.put(ctx, entry)
+	}
 	return cluster.Result{Index: l.end()}, nil
 }
 
@@ -106,9 +110,6 @@ func (liar) Usage(context.Context, string) (*cluster.Usage, error) { return nil,
 
 // Segment implements rpc.PeerData.
 func (liar) Segment(context.Context, uint64, [32]byte) ([]byte, error) { return nil, errSilent }
-
-// Copy implements rpc.PeerData.
-func (liar) Copy(context.Context, string, rpc.CopyOf, rpc.CopyAnswers) error { return errSilent }
 
 // Recipient implements rpc.PeerSecrets.
 func (liar) Recipient(context.Context, string) (string, error) { return "", errSilent }
