@@ -1260,7 +1260,13 @@ type IssueTokenRequest struct {
 	// What a joining node pins: the issuing node's own. Set between peers only.
 	Checkpoint []byte `protobuf:"bytes,3,opt,name=checkpoint,proto3" json:"checkpoint,omitempty"`
 	// The operator, as audit shows it. Set between peers only.
-	Operator      string `protobuf:"bytes,4,opt,name=operator,proto3" json:"operator,omitempty"`
+	Operator string `protobuf:"bytes,4,opt,name=operator,proto3" json:"operator,omitempty"`
+	// Empty: a name derived from the token's ID.
+	Name string `protobuf:"bytes,5,opt,name=name,proto3" json:"name,omitempty"`
+	// A signer in trust.yaml. Empty: the node that the operator asks picks a default.
+	Owner string `protobuf:"bytes,6,opt,name=owner,proto3" json:"owner,omitempty"`
+	// The operator's login name, used to pick the default owner. Not set between peers.
+	Login         string `protobuf:"bytes,7,opt,name=login,proto3" json:"login,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1323,12 +1329,36 @@ func (x *IssueTokenRequest) GetOperator() string {
 	return ""
 }
 
+func (x *IssueTokenRequest) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *IssueTokenRequest) GetOwner() string {
+	if x != nil {
+		return x.Owner
+	}
+	return ""
+}
+
+func (x *IssueTokenRequest) GetLogin() string {
+	if x != nil {
+		return x.Login
+	}
+	return ""
+}
+
 type IssueTokenResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The token as it is handed over: it holds a secret.
-	Token         string                 `protobuf:"bytes,1,opt,name=token,proto3" json:"token,omitempty"`
-	Id            string                 `protobuf:"bytes,2,opt,name=id,proto3" json:"id,omitempty"`
-	ExpiresAt     *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=expires_at,json=expiresAt,proto3" json:"expires_at,omitempty"`
+	Token     string                 `protobuf:"bytes,1,opt,name=token,proto3" json:"token,omitempty"`
+	Id        string                 `protobuf:"bytes,2,opt,name=id,proto3" json:"id,omitempty"`
+	ExpiresAt *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=expires_at,json=expiresAt,proto3" json:"expires_at,omitempty"`
+	Name      string                 `protobuf:"bytes,4,opt,name=name,proto3" json:"name,omitempty"`
+	// Empty if no signer owns the token.
+	Owner         string `protobuf:"bytes,5,opt,name=owner,proto3" json:"owner,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1384,6 +1414,142 @@ func (x *IssueTokenResponse) GetExpiresAt() *timestamppb.Timestamp {
 	return nil
 }
 
+func (x *IssueTokenResponse) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *IssueTokenResponse) GetOwner() string {
+	if x != nil {
+		return x.Owner
+	}
+	return ""
+}
+
+type RevokeTokenRequest struct {
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	NameOrId string                 `protobuf:"bytes,1,opt,name=name_or_id,json=nameOrId,proto3" json:"name_or_id,omitempty"`
+	// The operator, as audit shows it. Set between peers only.
+	Operator      string `protobuf:"bytes,2,opt,name=operator,proto3" json:"operator,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RevokeTokenRequest) Reset() {
+	*x = RevokeTokenRequest{}
+	mi := &file_jaco_v1_rpc_proto_msgTypes[23]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RevokeTokenRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RevokeTokenRequest) ProtoMessage() {}
+
+func (x *RevokeTokenRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_jaco_v1_rpc_proto_msgTypes[23]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RevokeTokenRequest.ProtoReflect.Descriptor instead.
+func (*RevokeTokenRequest) Descriptor() ([]byte, []int) {
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{23}
+}
+
+func (x *RevokeTokenRequest) GetNameOrId() string {
+	if x != nil {
+		return x.NameOrId
+	}
+	return ""
+}
+
+func (x *RevokeTokenRequest) GetOperator() string {
+	if x != nil {
+		return x.Operator
+	}
+	return ""
+}
+
+type RevokeTokenResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Id    string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	Name  string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
+	Kind  string                 `protobuf:"bytes,3,opt,name=kind,proto3" json:"kind,omitempty"`
+	// The log index from which the token is revoked.
+	Index         uint64 `protobuf:"varint,4,opt,name=index,proto3" json:"index,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RevokeTokenResponse) Reset() {
+	*x = RevokeTokenResponse{}
+	mi := &file_jaco_v1_rpc_proto_msgTypes[24]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RevokeTokenResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RevokeTokenResponse) ProtoMessage() {}
+
+func (x *RevokeTokenResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_jaco_v1_rpc_proto_msgTypes[24]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RevokeTokenResponse.ProtoReflect.Descriptor instead.
+func (*RevokeTokenResponse) Descriptor() ([]byte, []int) {
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{24}
+}
+
+func (x *RevokeTokenResponse) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+func (x *RevokeTokenResponse) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *RevokeTokenResponse) GetKind() string {
+	if x != nil {
+		return x.Kind
+	}
+	return ""
+}
+
+func (x *RevokeTokenResponse) GetIndex() uint64 {
+	if x != nil {
+		return x.Index
+	}
+	return 0
+}
+
 type JoinClusterRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// host:port of any member's control port.
@@ -1395,7 +1561,7 @@ type JoinClusterRequest struct {
 
 func (x *JoinClusterRequest) Reset() {
 	*x = JoinClusterRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[23]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1407,7 +1573,7 @@ func (x *JoinClusterRequest) String() string {
 func (*JoinClusterRequest) ProtoMessage() {}
 
 func (x *JoinClusterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[23]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1420,7 +1586,7 @@ func (x *JoinClusterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinClusterRequest.ProtoReflect.Descriptor instead.
 func (*JoinClusterRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{23}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *JoinClusterRequest) GetServer() string {
@@ -1450,7 +1616,7 @@ type JoinClusterResponse struct {
 
 func (x *JoinClusterResponse) Reset() {
 	*x = JoinClusterResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[24]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1462,7 +1628,7 @@ func (x *JoinClusterResponse) String() string {
 func (*JoinClusterResponse) ProtoMessage() {}
 
 func (x *JoinClusterResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[24]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1475,7 +1641,7 @@ func (x *JoinClusterResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinClusterResponse.ProtoReflect.Descriptor instead.
 func (*JoinClusterResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{24}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *JoinClusterResponse) GetClusterId() string {
@@ -1516,7 +1682,7 @@ type RecipientRequest struct {
 
 func (x *RecipientRequest) Reset() {
 	*x = RecipientRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[25]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1528,7 +1694,7 @@ func (x *RecipientRequest) String() string {
 func (*RecipientRequest) ProtoMessage() {}
 
 func (x *RecipientRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[25]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1541,7 +1707,7 @@ func (x *RecipientRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecipientRequest.ProtoReflect.Descriptor instead.
 func (*RecipientRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{25}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *RecipientRequest) GetUnit() string {
@@ -1561,7 +1727,7 @@ type RecipientResponse struct {
 
 func (x *RecipientResponse) Reset() {
 	*x = RecipientResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[26]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1573,7 +1739,7 @@ func (x *RecipientResponse) String() string {
 func (*RecipientResponse) ProtoMessage() {}
 
 func (x *RecipientResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[26]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1586,7 +1752,7 @@ func (x *RecipientResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecipientResponse.ProtoReflect.Descriptor instead.
 func (*RecipientResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{26}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *RecipientResponse) GetRecipient() string {
@@ -1606,7 +1772,7 @@ type UnitKeyRequest struct {
 
 func (x *UnitKeyRequest) Reset() {
 	*x = UnitKeyRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[27]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1618,7 +1784,7 @@ func (x *UnitKeyRequest) String() string {
 func (*UnitKeyRequest) ProtoMessage() {}
 
 func (x *UnitKeyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[27]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1631,7 +1797,7 @@ func (x *UnitKeyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnitKeyRequest.ProtoReflect.Descriptor instead.
 func (*UnitKeyRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{27}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *UnitKeyRequest) GetUnit() string {
@@ -1653,7 +1819,7 @@ type UnitKeyResponse struct {
 
 func (x *UnitKeyResponse) Reset() {
 	*x = UnitKeyResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[28]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1665,7 +1831,7 @@ func (x *UnitKeyResponse) String() string {
 func (*UnitKeyResponse) ProtoMessage() {}
 
 func (x *UnitKeyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[28]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1678,7 +1844,7 @@ func (x *UnitKeyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnitKeyResponse.ProtoReflect.Descriptor instead.
 func (*UnitKeyResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{28}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *UnitKeyResponse) GetIdentity() string {
@@ -1705,7 +1871,7 @@ type ProposeRequest struct {
 
 func (x *ProposeRequest) Reset() {
 	*x = ProposeRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[29]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1717,7 +1883,7 @@ func (x *ProposeRequest) String() string {
 func (*ProposeRequest) ProtoMessage() {}
 
 func (x *ProposeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[29]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1730,7 +1896,7 @@ func (x *ProposeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProposeRequest.ProtoReflect.Descriptor instead.
 func (*ProposeRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{29}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *ProposeRequest) GetEntry() []byte {
@@ -1753,7 +1919,7 @@ type ProposeResponse struct {
 
 func (x *ProposeResponse) Reset() {
 	*x = ProposeResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[30]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1765,7 +1931,7 @@ func (x *ProposeResponse) String() string {
 func (*ProposeResponse) ProtoMessage() {}
 
 func (x *ProposeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[30]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1778,7 +1944,7 @@ func (x *ProposeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProposeResponse.ProtoReflect.Descriptor instead.
 func (*ProposeResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{30}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *ProposeResponse) GetIndex() uint64 {
@@ -1812,7 +1978,7 @@ type HeartbeatRequest struct {
 
 func (x *HeartbeatRequest) Reset() {
 	*x = HeartbeatRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[31]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1824,7 +1990,7 @@ func (x *HeartbeatRequest) String() string {
 func (*HeartbeatRequest) ProtoMessage() {}
 
 func (x *HeartbeatRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[31]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1837,7 +2003,7 @@ func (x *HeartbeatRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeartbeatRequest.ProtoReflect.Descriptor instead.
 func (*HeartbeatRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{31}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *HeartbeatRequest) GetHeartbeatJson() []byte {
@@ -1857,7 +2023,7 @@ type HeartbeatResponse struct {
 
 func (x *HeartbeatResponse) Reset() {
 	*x = HeartbeatResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[32]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1869,7 +2035,7 @@ func (x *HeartbeatResponse) String() string {
 func (*HeartbeatResponse) ProtoMessage() {}
 
 func (x *HeartbeatResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[32]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1882,7 +2048,7 @@ func (x *HeartbeatResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeartbeatResponse.ProtoReflect.Descriptor instead.
 func (*HeartbeatResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{32}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *HeartbeatResponse) GetTime() *timestamppb.Timestamp {
@@ -1900,7 +2066,7 @@ type SoftRequest struct {
 
 func (x *SoftRequest) Reset() {
 	*x = SoftRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[33]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1912,7 +2078,7 @@ func (x *SoftRequest) String() string {
 func (*SoftRequest) ProtoMessage() {}
 
 func (x *SoftRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[33]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1925,7 +2091,7 @@ func (x *SoftRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SoftRequest.ProtoReflect.Descriptor instead.
 func (*SoftRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{33}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{35}
 }
 
 type SoftResponse struct {
@@ -1938,7 +2104,7 @@ type SoftResponse struct {
 
 func (x *SoftResponse) Reset() {
 	*x = SoftResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[34]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1950,7 +2116,7 @@ func (x *SoftResponse) String() string {
 func (*SoftResponse) ProtoMessage() {}
 
 func (x *SoftResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[34]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1963,7 +2129,7 @@ func (x *SoftResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SoftResponse.ProtoReflect.Descriptor instead.
 func (*SoftResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{34}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *SoftResponse) GetSoftJson() []byte {
@@ -1986,7 +2152,7 @@ type ReleaseRequest struct {
 
 func (x *ReleaseRequest) Reset() {
 	*x = ReleaseRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[35]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1998,7 +2164,7 @@ func (x *ReleaseRequest) String() string {
 func (*ReleaseRequest) ProtoMessage() {}
 
 func (x *ReleaseRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[35]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2011,7 +2177,7 @@ func (x *ReleaseRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseRequest.ProtoReflect.Descriptor instead.
 func (*ReleaseRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{35}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *ReleaseRequest) GetIndex() uint64 {
@@ -2043,7 +2209,7 @@ type ReleaseResponse struct {
 
 func (x *ReleaseResponse) Reset() {
 	*x = ReleaseResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[36]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2055,7 +2221,7 @@ func (x *ReleaseResponse) String() string {
 func (*ReleaseResponse) ProtoMessage() {}
 
 func (x *ReleaseResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[36]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2068,7 +2234,7 @@ func (x *ReleaseResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseResponse.ProtoReflect.Descriptor instead.
 func (*ReleaseResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{36}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{38}
 }
 
 type PokeRequest struct {
@@ -2079,7 +2245,7 @@ type PokeRequest struct {
 
 func (x *PokeRequest) Reset() {
 	*x = PokeRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[37]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2091,7 +2257,7 @@ func (x *PokeRequest) String() string {
 func (*PokeRequest) ProtoMessage() {}
 
 func (x *PokeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[37]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2104,7 +2270,7 @@ func (x *PokeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PokeRequest.ProtoReflect.Descriptor instead.
 func (*PokeRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{37}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{39}
 }
 
 type PokeResponse struct {
@@ -2115,7 +2281,7 @@ type PokeResponse struct {
 
 func (x *PokeResponse) Reset() {
 	*x = PokeResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[38]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2127,7 +2293,7 @@ func (x *PokeResponse) String() string {
 func (*PokeResponse) ProtoMessage() {}
 
 func (x *PokeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[38]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2140,7 +2306,7 @@ func (x *PokeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PokeResponse.ProtoReflect.Descriptor instead.
 func (*PokeResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{38}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{40}
 }
 
 type ProbeRequest struct {
@@ -2152,7 +2318,7 @@ type ProbeRequest struct {
 
 func (x *ProbeRequest) Reset() {
 	*x = ProbeRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[39]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2164,7 +2330,7 @@ func (x *ProbeRequest) String() string {
 func (*ProbeRequest) ProtoMessage() {}
 
 func (x *ProbeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[39]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2177,7 +2343,7 @@ func (x *ProbeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProbeRequest.ProtoReflect.Descriptor instead.
 func (*ProbeRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{39}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *ProbeRequest) GetNode() string {
@@ -2196,7 +2362,7 @@ type ProbeResponse struct {
 
 func (x *ProbeResponse) Reset() {
 	*x = ProbeResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[40]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2208,7 +2374,7 @@ func (x *ProbeResponse) String() string {
 func (*ProbeResponse) ProtoMessage() {}
 
 func (x *ProbeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[40]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2221,7 +2387,7 @@ func (x *ProbeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProbeResponse.ProtoReflect.Descriptor instead.
 func (*ProbeResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{40}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *ProbeResponse) GetAnswers() bool {
@@ -2242,7 +2408,7 @@ type SegmentRequest struct {
 
 func (x *SegmentRequest) Reset() {
 	*x = SegmentRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[41]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2254,7 +2420,7 @@ func (x *SegmentRequest) String() string {
 func (*SegmentRequest) ProtoMessage() {}
 
 func (x *SegmentRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[41]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2267,7 +2433,7 @@ func (x *SegmentRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SegmentRequest.ProtoReflect.Descriptor instead.
 func (*SegmentRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{41}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *SegmentRequest) GetFirst() uint64 {
@@ -2293,7 +2459,7 @@ type SegmentResponse struct {
 
 func (x *SegmentResponse) Reset() {
 	*x = SegmentResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[42]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2305,7 +2471,7 @@ func (x *SegmentResponse) String() string {
 func (*SegmentResponse) ProtoMessage() {}
 
 func (x *SegmentResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[42]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2318,7 +2484,7 @@ func (x *SegmentResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SegmentResponse.ProtoReflect.Descriptor instead.
 func (*SegmentResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{42}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *SegmentResponse) GetChunk() []byte {
@@ -2338,7 +2504,7 @@ type HelloRequest struct {
 
 func (x *HelloRequest) Reset() {
 	*x = HelloRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[43]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2350,7 +2516,7 @@ func (x *HelloRequest) String() string {
 func (*HelloRequest) ProtoMessage() {}
 
 func (x *HelloRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[43]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2363,7 +2529,7 @@ func (x *HelloRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HelloRequest.ProtoReflect.Descriptor instead.
 func (*HelloRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{43}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *HelloRequest) GetTokenId() string {
@@ -2390,7 +2556,7 @@ type HelloResponse struct {
 
 func (x *HelloResponse) Reset() {
 	*x = HelloResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[44]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2402,7 +2568,7 @@ func (x *HelloResponse) String() string {
 func (*HelloResponse) ProtoMessage() {}
 
 func (x *HelloResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[44]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2415,7 +2581,7 @@ func (x *HelloResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HelloResponse.ProtoReflect.Descriptor instead.
 func (*HelloResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{44}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *HelloResponse) GetClusterId() string {
@@ -2481,7 +2647,7 @@ type JoinRequest struct {
 
 func (x *JoinRequest) Reset() {
 	*x = JoinRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[45]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2493,7 +2659,7 @@ func (x *JoinRequest) String() string {
 func (*JoinRequest) ProtoMessage() {}
 
 func (x *JoinRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[45]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2506,7 +2672,7 @@ func (x *JoinRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinRequest.ProtoReflect.Descriptor instead.
 func (*JoinRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{45}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *JoinRequest) GetTokenId() string {
@@ -2577,7 +2743,7 @@ type JoinResponse struct {
 
 func (x *JoinResponse) Reset() {
 	*x = JoinResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[46]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2589,7 +2755,7 @@ func (x *JoinResponse) String() string {
 func (*JoinResponse) ProtoMessage() {}
 
 func (x *JoinResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[46]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2602,7 +2768,7 @@ func (x *JoinResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinResponse.ProtoReflect.Descriptor instead.
 func (*JoinResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{46}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *JoinResponse) GetCertificate() []byte {
@@ -2632,7 +2798,7 @@ type MemberKey struct {
 
 func (x *MemberKey) Reset() {
 	*x = MemberKey{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[47]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2644,7 +2810,7 @@ func (x *MemberKey) String() string {
 func (*MemberKey) ProtoMessage() {}
 
 func (x *MemberKey) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[47]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2657,7 +2823,7 @@ func (x *MemberKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MemberKey.ProtoReflect.Descriptor instead.
 func (*MemberKey) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{47}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *MemberKey) GetName() string {
@@ -2691,7 +2857,7 @@ type RenewRequest struct {
 
 func (x *RenewRequest) Reset() {
 	*x = RenewRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[48]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2703,7 +2869,7 @@ func (x *RenewRequest) String() string {
 func (*RenewRequest) ProtoMessage() {}
 
 func (x *RenewRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[48]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2716,7 +2882,7 @@ func (x *RenewRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewRequest.ProtoReflect.Descriptor instead.
 func (*RenewRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{48}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *RenewRequest) GetNextPublicKey() []byte {
@@ -2735,7 +2901,7 @@ type RenewResponse struct {
 
 func (x *RenewResponse) Reset() {
 	*x = RenewResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[49]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2747,7 +2913,7 @@ func (x *RenewResponse) String() string {
 func (*RenewResponse) ProtoMessage() {}
 
 func (x *RenewResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[49]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2760,7 +2926,7 @@ func (x *RenewResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewResponse.ProtoReflect.Descriptor instead.
 func (*RenewResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{49}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *RenewResponse) GetCertificate() []byte {
@@ -2780,7 +2946,7 @@ type FeedRequest struct {
 
 func (x *FeedRequest) Reset() {
 	*x = FeedRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[50]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2792,7 +2958,7 @@ func (x *FeedRequest) String() string {
 func (*FeedRequest) ProtoMessage() {}
 
 func (x *FeedRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[50]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2805,7 +2971,7 @@ func (x *FeedRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FeedRequest.ProtoReflect.Descriptor instead.
 func (*FeedRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{50}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *FeedRequest) GetState() []byte {
@@ -2825,7 +2991,7 @@ type FeedResponse struct {
 
 func (x *FeedResponse) Reset() {
 	*x = FeedResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[51]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2837,7 +3003,7 @@ func (x *FeedResponse) String() string {
 func (*FeedResponse) ProtoMessage() {}
 
 func (x *FeedResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[51]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2850,7 +3016,7 @@ func (x *FeedResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FeedResponse.ProtoReflect.Descriptor instead.
 func (*FeedResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{51}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *FeedResponse) GetReport() []byte {
@@ -2881,7 +3047,7 @@ type StorageRequest struct {
 
 func (x *StorageRequest) Reset() {
 	*x = StorageRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[52]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2893,7 +3059,7 @@ func (x *StorageRequest) String() string {
 func (*StorageRequest) ProtoMessage() {}
 
 func (x *StorageRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[52]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2906,7 +3072,7 @@ func (x *StorageRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StorageRequest.ProtoReflect.Descriptor instead.
 func (*StorageRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{52}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *StorageRequest) GetNumber() uint64 {
@@ -2983,7 +3149,7 @@ type StorageResponse struct {
 
 func (x *StorageResponse) Reset() {
 	*x = StorageResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[53]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2995,7 +3161,7 @@ func (x *StorageResponse) String() string {
 func (*StorageResponse) ProtoMessage() {}
 
 func (x *StorageResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[53]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3008,7 +3174,7 @@ func (x *StorageResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StorageResponse.ProtoReflect.Descriptor instead.
 func (*StorageResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{53}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *StorageResponse) GetNumber() uint64 {
@@ -3094,7 +3260,7 @@ type StorageEntry struct {
 
 func (x *StorageEntry) Reset() {
 	*x = StorageEntry{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[54]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3106,7 +3272,7 @@ func (x *StorageEntry) String() string {
 func (*StorageEntry) ProtoMessage() {}
 
 func (x *StorageEntry) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[54]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3119,7 +3285,7 @@ func (x *StorageEntry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StorageEntry.ProtoReflect.Descriptor instead.
 func (*StorageEntry) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{54}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *StorageEntry) GetKey() string {
@@ -3160,7 +3326,7 @@ type StorageFence struct {
 
 func (x *StorageFence) Reset() {
 	*x = StorageFence{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[55]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3172,7 +3338,7 @@ func (x *StorageFence) String() string {
 func (*StorageFence) ProtoMessage() {}
 
 func (x *StorageFence) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[55]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3185,7 +3351,7 @@ func (x *StorageFence) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StorageFence.ProtoReflect.Descriptor instead.
 func (*StorageFence) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{55}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *StorageFence) GetLock() string {
@@ -3210,7 +3376,7 @@ type ReadIndexRequest struct {
 
 func (x *ReadIndexRequest) Reset() {
 	*x = ReadIndexRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[56]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3222,7 +3388,7 @@ func (x *ReadIndexRequest) String() string {
 func (*ReadIndexRequest) ProtoMessage() {}
 
 func (x *ReadIndexRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[56]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3235,7 +3401,7 @@ func (x *ReadIndexRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadIndexRequest.ProtoReflect.Descriptor instead.
 func (*ReadIndexRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{56}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{58}
 }
 
 type ReadIndexResponse struct {
@@ -3247,7 +3413,7 @@ type ReadIndexResponse struct {
 
 func (x *ReadIndexResponse) Reset() {
 	*x = ReadIndexResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[57]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3259,7 +3425,7 @@ func (x *ReadIndexResponse) String() string {
 func (*ReadIndexResponse) ProtoMessage() {}
 
 func (x *ReadIndexResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[57]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3272,7 +3438,7 @@ func (x *ReadIndexResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadIndexResponse.ProtoReflect.Descriptor instead.
 func (*ReadIndexResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{57}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *ReadIndexResponse) GetIndex() uint64 {
@@ -3295,7 +3461,7 @@ type MoveRepositoryRequest struct {
 
 func (x *MoveRepositoryRequest) Reset() {
 	*x = MoveRepositoryRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[58]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3307,7 +3473,7 @@ func (x *MoveRepositoryRequest) String() string {
 func (*MoveRepositoryRequest) ProtoMessage() {}
 
 func (x *MoveRepositoryRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[58]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3320,7 +3486,7 @@ func (x *MoveRepositoryRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveRepositoryRequest.ProtoReflect.Descriptor instead.
 func (*MoveRepositoryRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{58}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *MoveRepositoryRequest) GetUrl() string {
@@ -3361,7 +3527,7 @@ type MoveRepositoryResponse struct {
 
 func (x *MoveRepositoryResponse) Reset() {
 	*x = MoveRepositoryResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[59]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3373,7 +3539,7 @@ func (x *MoveRepositoryResponse) String() string {
 func (*MoveRepositoryResponse) ProtoMessage() {}
 
 func (x *MoveRepositoryResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[59]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3386,7 +3552,7 @@ func (x *MoveRepositoryResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveRepositoryResponse.ProtoReflect.Descriptor instead.
 func (*MoveRepositoryResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{59}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *MoveRepositoryResponse) GetLines() []string {
@@ -3405,7 +3571,7 @@ type ReanchorRequest struct {
 
 func (x *ReanchorRequest) Reset() {
 	*x = ReanchorRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[60]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3417,7 +3583,7 @@ func (x *ReanchorRequest) String() string {
 func (*ReanchorRequest) ProtoMessage() {}
 
 func (x *ReanchorRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[60]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3430,7 +3596,7 @@ func (x *ReanchorRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReanchorRequest.ProtoReflect.Descriptor instead.
 func (*ReanchorRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{60}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *ReanchorRequest) GetCommit() []byte {
@@ -3452,7 +3618,7 @@ type ReanchorResponse struct {
 
 func (x *ReanchorResponse) Reset() {
 	*x = ReanchorResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[61]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3464,7 +3630,7 @@ func (x *ReanchorResponse) String() string {
 func (*ReanchorResponse) ProtoMessage() {}
 
 func (x *ReanchorResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[61]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3477,7 +3643,7 @@ func (x *ReanchorResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReanchorResponse.ProtoReflect.Descriptor instead.
 func (*ReanchorResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{61}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *ReanchorResponse) GetTrustVersion() int64 {
@@ -3514,7 +3680,7 @@ type RecoverRequest struct {
 
 func (x *RecoverRequest) Reset() {
 	*x = RecoverRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[62]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3526,7 +3692,7 @@ func (x *RecoverRequest) String() string {
 func (*RecoverRequest) ProtoMessage() {}
 
 func (x *RecoverRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[62]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3539,7 +3705,7 @@ func (x *RecoverRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecoverRequest.ProtoReflect.Descriptor instead.
 func (*RecoverRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{62}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *RecoverRequest) GetConfirmed() bool {
@@ -3575,7 +3741,7 @@ type RecoverResponse struct {
 
 func (x *RecoverResponse) Reset() {
 	*x = RecoverResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[63]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3587,7 +3753,7 @@ func (x *RecoverResponse) String() string {
 func (*RecoverResponse) ProtoMessage() {}
 
 func (x *RecoverResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[63]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3600,7 +3766,7 @@ func (x *RecoverResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecoverResponse.ProtoReflect.Descriptor instead.
 func (*RecoverResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{63}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *RecoverResponse) GetLost() []string {
@@ -3634,7 +3800,7 @@ type RestoreRequest struct {
 
 func (x *RestoreRequest) Reset() {
 	*x = RestoreRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[64]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3646,7 +3812,7 @@ func (x *RestoreRequest) String() string {
 func (*RestoreRequest) ProtoMessage() {}
 
 func (x *RestoreRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[64]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3659,7 +3825,7 @@ func (x *RestoreRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreRequest.ProtoReflect.Descriptor instead.
 func (*RestoreRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{64}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *RestoreRequest) GetTarget() []byte {
@@ -3707,7 +3873,7 @@ type RestoreResponse struct {
 
 func (x *RestoreResponse) Reset() {
 	*x = RestoreResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[65]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3719,7 +3885,7 @@ func (x *RestoreResponse) String() string {
 func (*RestoreResponse) ProtoMessage() {}
 
 func (x *RestoreResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[65]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3732,7 +3898,7 @@ func (x *RestoreResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreResponse.ProtoReflect.Descriptor instead.
 func (*RestoreResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{65}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *RestoreResponse) GetBackup() string {
@@ -3757,7 +3923,7 @@ type BackupKeysRequest struct {
 
 func (x *BackupKeysRequest) Reset() {
 	*x = BackupKeysRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[66]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3769,7 +3935,7 @@ func (x *BackupKeysRequest) String() string {
 func (*BackupKeysRequest) ProtoMessage() {}
 
 func (x *BackupKeysRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[66]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3782,7 +3948,7 @@ func (x *BackupKeysRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupKeysRequest.ProtoReflect.Descriptor instead.
 func (*BackupKeysRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{66}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{68}
 }
 
 type BackupKeysResponse struct {
@@ -3794,7 +3960,7 @@ type BackupKeysResponse struct {
 
 func (x *BackupKeysResponse) Reset() {
 	*x = BackupKeysResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[67]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3806,7 +3972,7 @@ func (x *BackupKeysResponse) String() string {
 func (*BackupKeysResponse) ProtoMessage() {}
 
 func (x *BackupKeysResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[67]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3819,7 +3985,7 @@ func (x *BackupKeysResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupKeysResponse.ProtoReflect.Descriptor instead.
 func (*BackupKeysResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{67}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *BackupKeysResponse) GetKeys() []*BackupKey {
@@ -3839,7 +4005,7 @@ type BackupKey struct {
 
 func (x *BackupKey) Reset() {
 	*x = BackupKey{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[68]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3851,7 +4017,7 @@ func (x *BackupKey) String() string {
 func (*BackupKey) ProtoMessage() {}
 
 func (x *BackupKey) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[68]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3864,7 +4030,7 @@ func (x *BackupKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupKey.ProtoReflect.Descriptor instead.
 func (*BackupKey) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{68}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *BackupKey) GetTarget() string {
@@ -3889,7 +4055,7 @@ type LogEndRequest struct {
 
 func (x *LogEndRequest) Reset() {
 	*x = LogEndRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[69]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3901,7 +4067,7 @@ func (x *LogEndRequest) String() string {
 func (*LogEndRequest) ProtoMessage() {}
 
 func (x *LogEndRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[69]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3914,7 +4080,7 @@ func (x *LogEndRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogEndRequest.ProtoReflect.Descriptor instead.
 func (*LogEndRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{69}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{71}
 }
 
 type LogEndResponse struct {
@@ -3934,7 +4100,7 @@ type LogEndResponse struct {
 
 func (x *LogEndResponse) Reset() {
 	*x = LogEndResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[70]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3946,7 +4112,7 @@ func (x *LogEndResponse) String() string {
 func (*LogEndResponse) ProtoMessage() {}
 
 func (x *LogEndResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[70]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3959,7 +4125,7 @@ func (x *LogEndResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogEndResponse.ProtoReflect.Descriptor instead.
 func (*LogEndResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{70}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *LogEndResponse) GetIndex() uint64 {
@@ -4014,7 +4180,7 @@ type CutOffRequest struct {
 
 func (x *CutOffRequest) Reset() {
 	*x = CutOffRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[71]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4026,7 +4192,7 @@ func (x *CutOffRequest) String() string {
 func (*CutOffRequest) ProtoMessage() {}
 
 func (x *CutOffRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[71]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4039,7 +4205,7 @@ func (x *CutOffRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CutOffRequest.ProtoReflect.Descriptor instead.
 func (*CutOffRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{71}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *CutOffRequest) GetEpoch() uint64 {
@@ -4064,7 +4230,7 @@ type CutOffResponse struct {
 
 func (x *CutOffResponse) Reset() {
 	*x = CutOffResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[72]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4076,7 +4242,7 @@ func (x *CutOffResponse) String() string {
 func (*CutOffResponse) ProtoMessage() {}
 
 func (x *CutOffResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[72]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4089,7 +4255,7 @@ func (x *CutOffResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CutOffResponse.ProtoReflect.Descriptor instead.
 func (*CutOffResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{72}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{74}
 }
 
 var File_jaco_v1_rpc_proto protoreflect.FileDescriptor
@@ -4188,7 +4354,7 @@ const file_jaco_v1_rpc_proto_rawDesc = "" +
 	"deployment\".\n" +
 	"\rUsageResponse\x12\x1d\n" +
 	"\n" +
-	"usage_json\x18\x01 \x01(\fR\tusageJson\"\x84\x01\n" +
+	"usage_json\x18\x01 \x01(\fR\tusageJson\"\xc4\x01\n" +
 	"\x11IssueTokenRequest\x12\x12\n" +
 	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x1f\n" +
 	"\vttl_seconds\x18\x02 \x01(\x03R\n" +
@@ -4196,12 +4362,26 @@ const file_jaco_v1_rpc_proto_rawDesc = "" +
 	"\n" +
 	"checkpoint\x18\x03 \x01(\fR\n" +
 	"checkpoint\x12\x1a\n" +
-	"\boperator\x18\x04 \x01(\tR\boperator\"u\n" +
+	"\boperator\x18\x04 \x01(\tR\boperator\x12\x12\n" +
+	"\x04name\x18\x05 \x01(\tR\x04name\x12\x14\n" +
+	"\x05owner\x18\x06 \x01(\tR\x05owner\x12\x14\n" +
+	"\x05login\x18\a \x01(\tR\x05login\"\x9f\x01\n" +
 	"\x12IssueTokenResponse\x12\x14\n" +
 	"\x05token\x18\x01 \x01(\tR\x05token\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\tR\x02id\x129\n" +
 	"\n" +
-	"expires_at\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\texpiresAt\"B\n" +
+	"expires_at\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\texpiresAt\x12\x12\n" +
+	"\x04name\x18\x04 \x01(\tR\x04name\x12\x14\n" +
+	"\x05owner\x18\x05 \x01(\tR\x05owner\"N\n" +
+	"\x12RevokeTokenRequest\x12\x1c\n" +
+	"\n" +
+	"name_or_id\x18\x01 \x01(\tR\bnameOrId\x12\x1a\n" +
+	"\boperator\x18\x02 \x01(\tR\boperator\"c\n" +
+	"\x13RevokeTokenResponse\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
+	"\x04name\x18\x02 \x01(\tR\x04name\x12\x12\n" +
+	"\x04kind\x18\x03 \x01(\tR\x04kind\x12\x14\n" +
+	"\x05index\x18\x04 \x01(\x04R\x05index\"B\n" +
 	"\x12JoinClusterRequest\x12\x16\n" +
 	"\x06server\x18\x01 \x01(\tR\x06server\x12\x14\n" +
 	"\x05token\x18\x02 \x01(\tR\x05token\"\x81\x01\n" +
@@ -4366,7 +4546,7 @@ const file_jaco_v1_rpc_proto_rawDesc = "" +
 	"\rCutOffRequest\x12\x14\n" +
 	"\x05epoch\x18\x01 \x01(\x04R\x05epoch\x12.\n" +
 	"\x04time\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\"\x10\n" +
-	"\x0eCutOffResponse2\xba\b\n" +
+	"\x0eCutOffResponse2\x84\t\n" +
 	"\aControl\x123\n" +
 	"\x04Init\x12\x14.jaco.v1.InitRequest\x1a\x15.jaco.v1.InitResponse\x12;\n" +
 	"\x06Status\x12\x16.jaco.v1.StatusRequest\x1a\x17.jaco.v1.StatusResponse0\x01\x12<\n" +
@@ -4378,6 +4558,7 @@ const file_jaco_v1_rpc_proto_rawDesc = "" +
 	"\x05Usage\x12\x15.jaco.v1.UsageRequest\x1a\x16.jaco.v1.UsageResponse\x12E\n" +
 	"\n" +
 	"IssueToken\x12\x1a.jaco.v1.IssueTokenRequest\x1a\x1b.jaco.v1.IssueTokenResponse\x12H\n" +
+	"\vRevokeToken\x12\x1b.jaco.v1.RevokeTokenRequest\x1a\x1c.jaco.v1.RevokeTokenResponse\x12H\n" +
 	"\vJoinCluster\x12\x1b.jaco.v1.JoinClusterRequest\x1a\x1c.jaco.v1.JoinClusterResponse\x12B\n" +
 	"\tRecipient\x12\x19.jaco.v1.RecipientRequest\x1a\x1a.jaco.v1.RecipientResponse\x125\n" +
 	"\x04Plan\x12\x14.jaco.v1.PlanRequest\x1a\x15.jaco.v1.PlanResponse(\x01\x12?\n" +
@@ -4386,7 +4567,7 @@ const file_jaco_v1_rpc_proto_rawDesc = "" +
 	"\aRecover\x12\x17.jaco.v1.RecoverRequest\x1a\x18.jaco.v1.RecoverResponse\x12E\n" +
 	"\n" +
 	"BackupKeys\x12\x1a.jaco.v1.BackupKeysRequest\x1a\x1b.jaco.v1.BackupKeysResponse\x12<\n" +
-	"\aRestore\x12\x17.jaco.v1.RestoreRequest\x1a\x18.jaco.v1.RestoreResponse2\xc6\b\n" +
+	"\aRestore\x12\x17.jaco.v1.RestoreRequest\x1a\x18.jaco.v1.RestoreResponse2\x90\t\n" +
 	"\x04Peer\x12<\n" +
 	"\aPropose\x12\x17.jaco.v1.ProposeRequest\x1a\x18.jaco.v1.ProposeResponse\x12B\n" +
 	"\tHeartbeat\x12\x19.jaco.v1.HeartbeatRequest\x1a\x1a.jaco.v1.HeartbeatResponse\x123\n" +
@@ -4398,7 +4579,8 @@ const file_jaco_v1_rpc_proto_rawDesc = "" +
 	"\aSegment\x12\x17.jaco.v1.SegmentRequest\x1a\x18.jaco.v1.SegmentResponse0\x01\x127\n" +
 	"\x04Copy\x12\x14.jaco.v1.CopyRequest\x1a\x15.jaco.v1.CopyResponse(\x010\x01\x12E\n" +
 	"\n" +
-	"IssueToken\x12\x1a.jaco.v1.IssueTokenRequest\x1a\x1b.jaco.v1.IssueTokenResponse\x123\n" +
+	"IssueToken\x12\x1a.jaco.v1.IssueTokenRequest\x1a\x1b.jaco.v1.IssueTokenResponse\x12H\n" +
+	"\vRevokeToken\x12\x1b.jaco.v1.RevokeTokenRequest\x1a\x1c.jaco.v1.RevokeTokenResponse\x123\n" +
 	"\x04Join\x12\x14.jaco.v1.JoinRequest\x1a\x15.jaco.v1.JoinResponse\x12B\n" +
 	"\tRecipient\x12\x19.jaco.v1.RecipientRequest\x1a\x1a.jaco.v1.RecipientResponse\x12<\n" +
 	"\aUnitKey\x12\x17.jaco.v1.UnitKeyRequest\x1a\x18.jaco.v1.UnitKeyResponse\x12B\n" +
@@ -4428,7 +4610,7 @@ func file_jaco_v1_rpc_proto_rawDescGZIP() []byte {
 	return file_jaco_v1_rpc_proto_rawDescData
 }
 
-var file_jaco_v1_rpc_proto_msgTypes = make([]protoimpl.MessageInfo, 74)
+var file_jaco_v1_rpc_proto_msgTypes = make([]protoimpl.MessageInfo, 76)
 var file_jaco_v1_rpc_proto_goTypes = []any{
 	(*MetricsRequest)(nil),         // 0: jaco.v1.MetricsRequest
 	(*MetricsResponse)(nil),        // 1: jaco.v1.MetricsResponse
@@ -4453,79 +4635,81 @@ var file_jaco_v1_rpc_proto_goTypes = []any{
 	(*UsageResponse)(nil),          // 20: jaco.v1.UsageResponse
 	(*IssueTokenRequest)(nil),      // 21: jaco.v1.IssueTokenRequest
 	(*IssueTokenResponse)(nil),     // 22: jaco.v1.IssueTokenResponse
-	(*JoinClusterRequest)(nil),     // 23: jaco.v1.JoinClusterRequest
-	(*JoinClusterResponse)(nil),    // 24: jaco.v1.JoinClusterResponse
-	(*RecipientRequest)(nil),       // 25: jaco.v1.RecipientRequest
-	(*RecipientResponse)(nil),      // 26: jaco.v1.RecipientResponse
-	(*UnitKeyRequest)(nil),         // 27: jaco.v1.UnitKeyRequest
-	(*UnitKeyResponse)(nil),        // 28: jaco.v1.UnitKeyResponse
-	(*ProposeRequest)(nil),         // 29: jaco.v1.ProposeRequest
-	(*ProposeResponse)(nil),        // 30: jaco.v1.ProposeResponse
-	(*HeartbeatRequest)(nil),       // 31: jaco.v1.HeartbeatRequest
-	(*HeartbeatResponse)(nil),      // 32: jaco.v1.HeartbeatResponse
-	(*SoftRequest)(nil),            // 33: jaco.v1.SoftRequest
-	(*SoftResponse)(nil),           // 34: jaco.v1.SoftResponse
-	(*ReleaseRequest)(nil),         // 35: jaco.v1.ReleaseRequest
-	(*ReleaseResponse)(nil),        // 36: jaco.v1.ReleaseResponse
-	(*PokeRequest)(nil),            // 37: jaco.v1.PokeRequest
-	(*PokeResponse)(nil),           // 38: jaco.v1.PokeResponse
-	(*ProbeRequest)(nil),           // 39: jaco.v1.ProbeRequest
-	(*ProbeResponse)(nil),          // 40: jaco.v1.ProbeResponse
-	(*SegmentRequest)(nil),         // 41: jaco.v1.SegmentRequest
-	(*SegmentResponse)(nil),        // 42: jaco.v1.SegmentResponse
-	(*HelloRequest)(nil),           // 43: jaco.v1.HelloRequest
-	(*HelloResponse)(nil),          // 44: jaco.v1.HelloResponse
-	(*JoinRequest)(nil),            // 45: jaco.v1.JoinRequest
-	(*JoinResponse)(nil),           // 46: jaco.v1.JoinResponse
-	(*MemberKey)(nil),              // 47: jaco.v1.MemberKey
-	(*RenewRequest)(nil),           // 48: jaco.v1.RenewRequest
-	(*RenewResponse)(nil),          // 49: jaco.v1.RenewResponse
-	(*FeedRequest)(nil),            // 50: jaco.v1.FeedRequest
-	(*FeedResponse)(nil),           // 51: jaco.v1.FeedResponse
-	(*StorageRequest)(nil),         // 52: jaco.v1.StorageRequest
-	(*StorageResponse)(nil),        // 53: jaco.v1.StorageResponse
-	(*StorageEntry)(nil),           // 54: jaco.v1.StorageEntry
-	(*StorageFence)(nil),           // 55: jaco.v1.StorageFence
-	(*ReadIndexRequest)(nil),       // 56: jaco.v1.ReadIndexRequest
-	(*ReadIndexResponse)(nil),      // 57: jaco.v1.ReadIndexResponse
-	(*MoveRepositoryRequest)(nil),  // 58: jaco.v1.MoveRepositoryRequest
-	(*MoveRepositoryResponse)(nil), // 59: jaco.v1.MoveRepositoryResponse
-	(*ReanchorRequest)(nil),        // 60: jaco.v1.ReanchorRequest
-	(*ReanchorResponse)(nil),       // 61: jaco.v1.ReanchorResponse
-	(*RecoverRequest)(nil),         // 62: jaco.v1.RecoverRequest
-	(*RecoverResponse)(nil),        // 63: jaco.v1.RecoverResponse
-	(*RestoreRequest)(nil),         // 64: jaco.v1.RestoreRequest
-	(*RestoreResponse)(nil),        // 65: jaco.v1.RestoreResponse
-	(*BackupKeysRequest)(nil),      // 66: jaco.v1.BackupKeysRequest
-	(*BackupKeysResponse)(nil),     // 67: jaco.v1.BackupKeysResponse
-	(*BackupKey)(nil),              // 68: jaco.v1.BackupKey
-	(*LogEndRequest)(nil),          // 69: jaco.v1.LogEndRequest
-	(*LogEndResponse)(nil),         // 70: jaco.v1.LogEndResponse
-	(*CutOffRequest)(nil),          // 71: jaco.v1.CutOffRequest
-	(*CutOffResponse)(nil),         // 72: jaco.v1.CutOffResponse
-	nil,                            // 73: jaco.v1.LogsRequest.FromEntry
-	(*timestamppb.Timestamp)(nil),  // 74: google.protobuf.Timestamp
-	(*CopyRequest)(nil),            // 75: jaco.v1.CopyRequest
-	(*CopyResponse)(nil),           // 76: jaco.v1.CopyResponse
+	(*RevokeTokenRequest)(nil),     // 23: jaco.v1.RevokeTokenRequest
+	(*RevokeTokenResponse)(nil),    // 24: jaco.v1.RevokeTokenResponse
+	(*JoinClusterRequest)(nil),     // 25: jaco.v1.JoinClusterRequest
+	(*JoinClusterResponse)(nil),    // 26: jaco.v1.JoinClusterResponse
+	(*RecipientRequest)(nil),       // 27: jaco.v1.RecipientRequest
+	(*RecipientResponse)(nil),      // 28: jaco.v1.RecipientResponse
+	(*UnitKeyRequest)(nil),         // 29: jaco.v1.UnitKeyRequest
+	(*UnitKeyResponse)(nil),        // 30: jaco.v1.UnitKeyResponse
+	(*ProposeRequest)(nil),         // 31: jaco.v1.ProposeRequest
+	(*ProposeResponse)(nil),        // 32: jaco.v1.ProposeResponse
+	(*HeartbeatRequest)(nil),       // 33: jaco.v1.HeartbeatRequest
+	(*HeartbeatResponse)(nil),      // 34: jaco.v1.HeartbeatResponse
+	(*SoftRequest)(nil),            // 35: jaco.v1.SoftRequest
+	(*SoftResponse)(nil),           // 36: jaco.v1.SoftResponse
+	(*ReleaseRequest)(nil),         // 37: jaco.v1.ReleaseRequest
+	(*ReleaseResponse)(nil),        // 38: jaco.v1.ReleaseResponse
+	(*PokeRequest)(nil),            // 39: jaco.v1.PokeRequest
+	(*PokeResponse)(nil),           // 40: jaco.v1.PokeResponse
+	(*ProbeRequest)(nil),           // 41: jaco.v1.ProbeRequest
+	(*ProbeResponse)(nil),          // 42: jaco.v1.ProbeResponse
+	(*SegmentRequest)(nil),         // 43: jaco.v1.SegmentRequest
+	(*SegmentResponse)(nil),        // 44: jaco.v1.SegmentResponse
+	(*HelloRequest)(nil),           // 45: jaco.v1.HelloRequest
+	(*HelloResponse)(nil),          // 46: jaco.v1.HelloResponse
+	(*JoinRequest)(nil),            // 47: jaco.v1.JoinRequest
+	(*JoinResponse)(nil),           // 48: jaco.v1.JoinResponse
+	(*MemberKey)(nil),              // 49: jaco.v1.MemberKey
+	(*RenewRequest)(nil),           // 50: jaco.v1.RenewRequest
+	(*RenewResponse)(nil),          // 51: jaco.v1.RenewResponse
+	(*FeedRequest)(nil),            // 52: jaco.v1.FeedRequest
+	(*FeedResponse)(nil),           // 53: jaco.v1.FeedResponse
+	(*StorageRequest)(nil),         // 54: jaco.v1.StorageRequest
+	(*StorageResponse)(nil),        // 55: jaco.v1.StorageResponse
+	(*StorageEntry)(nil),           // 56: jaco.v1.StorageEntry
+	(*StorageFence)(nil),           // 57: jaco.v1.StorageFence
+	(*ReadIndexRequest)(nil),       // 58: jaco.v1.ReadIndexRequest
+	(*ReadIndexResponse)(nil),      // 59: jaco.v1.ReadIndexResponse
+	(*MoveRepositoryRequest)(nil),  // 60: jaco.v1.MoveRepositoryRequest
+	(*MoveRepositoryResponse)(nil), // 61: jaco.v1.MoveRepositoryResponse
+	(*ReanchorRequest)(nil),        // 62: jaco.v1.ReanchorRequest
+	(*ReanchorResponse)(nil),       // 63: jaco.v1.ReanchorResponse
+	(*RecoverRequest)(nil),         // 64: jaco.v1.RecoverRequest
+	(*RecoverResponse)(nil),        // 65: jaco.v1.RecoverResponse
+	(*RestoreRequest)(nil),         // 66: jaco.v1.RestoreRequest
+	(*RestoreResponse)(nil),        // 67: jaco.v1.RestoreResponse
+	(*BackupKeysRequest)(nil),      // 68: jaco.v1.BackupKeysRequest
+	(*BackupKeysResponse)(nil),     // 69: jaco.v1.BackupKeysResponse
+	(*BackupKey)(nil),              // 70: jaco.v1.BackupKey
+	(*LogEndRequest)(nil),          // 71: jaco.v1.LogEndRequest
+	(*LogEndResponse)(nil),         // 72: jaco.v1.LogEndResponse
+	(*CutOffRequest)(nil),          // 73: jaco.v1.CutOffRequest
+	(*CutOffResponse)(nil),         // 74: jaco.v1.CutOffResponse
+	nil,                            // 75: jaco.v1.LogsRequest.FromEntry
+	(*timestamppb.Timestamp)(nil),  // 76: google.protobuf.Timestamp
+	(*CopyRequest)(nil),            // 77: jaco.v1.CopyRequest
+	(*CopyResponse)(nil),           // 78: jaco.v1.CopyResponse
 }
 var file_jaco_v1_rpc_proto_depIdxs = []int32{
 	3,  // 0: jaco.v1.InitRequest.signers:type_name -> jaco.v1.Signer
-	74, // 1: jaco.v1.AuditRequest.since:type_name -> google.protobuf.Timestamp
-	74, // 2: jaco.v1.LogsRequest.since:type_name -> google.protobuf.Timestamp
-	73, // 3: jaco.v1.LogsRequest.from:type_name -> jaco.v1.LogsRequest.FromEntry
-	74, // 4: jaco.v1.LogsResponse.time:type_name -> google.protobuf.Timestamp
-	74, // 5: jaco.v1.IssueTokenResponse.expires_at:type_name -> google.protobuf.Timestamp
-	74, // 6: jaco.v1.HeartbeatResponse.time:type_name -> google.protobuf.Timestamp
-	47, // 7: jaco.v1.JoinResponse.members:type_name -> jaco.v1.MemberKey
-	54, // 8: jaco.v1.StorageRequest.entries:type_name -> jaco.v1.StorageEntry
-	55, // 9: jaco.v1.StorageRequest.held:type_name -> jaco.v1.StorageFence
-	55, // 10: jaco.v1.StorageResponse.fences:type_name -> jaco.v1.StorageFence
-	74, // 11: jaco.v1.StorageEntry.modified:type_name -> google.protobuf.Timestamp
-	74, // 12: jaco.v1.RestoreRequest.before:type_name -> google.protobuf.Timestamp
-	68, // 13: jaco.v1.BackupKeysResponse.keys:type_name -> jaco.v1.BackupKey
-	74, // 14: jaco.v1.LogEndResponse.time:type_name -> google.protobuf.Timestamp
-	74, // 15: jaco.v1.CutOffRequest.time:type_name -> google.protobuf.Timestamp
-	74, // 16: jaco.v1.LogsRequest.FromEntry.value:type_name -> google.protobuf.Timestamp
+	76, // 1: jaco.v1.AuditRequest.since:type_name -> google.protobuf.Timestamp
+	76, // 2: jaco.v1.LogsRequest.since:type_name -> google.protobuf.Timestamp
+	75, // 3: jaco.v1.LogsRequest.from:type_name -> jaco.v1.LogsRequest.FromEntry
+	76, // 4: jaco.v1.LogsResponse.time:type_name -> google.protobuf.Timestamp
+	76, // 5: jaco.v1.IssueTokenResponse.expires_at:type_name -> google.protobuf.Timestamp
+	76, // 6: jaco.v1.HeartbeatResponse.time:type_name -> google.protobuf.Timestamp
+	49, // 7: jaco.v1.JoinResponse.members:type_name -> jaco.v1.MemberKey
+	56, // 8: jaco.v1.StorageRequest.entries:type_name -> jaco.v1.StorageEntry
+	57, // 9: jaco.v1.StorageRequest.held:type_name -> jaco.v1.StorageFence
+	57, // 10: jaco.v1.StorageResponse.fences:type_name -> jaco.v1.StorageFence
+	76, // 11: jaco.v1.StorageEntry.modified:type_name -> google.protobuf.Timestamp
+	76, // 12: jaco.v1.RestoreRequest.before:type_name -> google.protobuf.Timestamp
+	70, // 13: jaco.v1.BackupKeysResponse.keys:type_name -> jaco.v1.BackupKey
+	76, // 14: jaco.v1.LogEndResponse.time:type_name -> google.protobuf.Timestamp
+	76, // 15: jaco.v1.CutOffRequest.time:type_name -> google.protobuf.Timestamp
+	76, // 16: jaco.v1.LogsRequest.FromEntry.value:type_name -> google.protobuf.Timestamp
 	2,  // 17: jaco.v1.Control.Init:input_type -> jaco.v1.InitRequest
 	5,  // 18: jaco.v1.Control.Status:input_type -> jaco.v1.StatusRequest
 	7,  // 19: jaco.v1.Control.Refresh:input_type -> jaco.v1.RefreshRequest
@@ -4535,81 +4719,85 @@ var file_jaco_v1_rpc_proto_depIdxs = []int32{
 	17, // 23: jaco.v1.Control.Logs:input_type -> jaco.v1.LogsRequest
 	19, // 24: jaco.v1.Control.Usage:input_type -> jaco.v1.UsageRequest
 	21, // 25: jaco.v1.Control.IssueToken:input_type -> jaco.v1.IssueTokenRequest
-	23, // 26: jaco.v1.Control.JoinCluster:input_type -> jaco.v1.JoinClusterRequest
-	25, // 27: jaco.v1.Control.Recipient:input_type -> jaco.v1.RecipientRequest
-	15, // 28: jaco.v1.Control.Plan:input_type -> jaco.v1.PlanRequest
-	60, // 29: jaco.v1.Control.Reanchor:input_type -> jaco.v1.ReanchorRequest
-	58, // 30: jaco.v1.Control.MoveRepository:input_type -> jaco.v1.MoveRepositoryRequest
-	62, // 31: jaco.v1.Control.Recover:input_type -> jaco.v1.RecoverRequest
-	66, // 32: jaco.v1.Control.BackupKeys:input_type -> jaco.v1.BackupKeysRequest
-	64, // 33: jaco.v1.Control.Restore:input_type -> jaco.v1.RestoreRequest
-	29, // 34: jaco.v1.Peer.Propose:input_type -> jaco.v1.ProposeRequest
-	31, // 35: jaco.v1.Peer.Heartbeat:input_type -> jaco.v1.HeartbeatRequest
-	33, // 36: jaco.v1.Peer.Soft:input_type -> jaco.v1.SoftRequest
-	37, // 37: jaco.v1.Peer.Poke:input_type -> jaco.v1.PokeRequest
-	7,  // 38: jaco.v1.Peer.Refresh:input_type -> jaco.v1.RefreshRequest
-	39, // 39: jaco.v1.Peer.Probe:input_type -> jaco.v1.ProbeRequest
-	17, // 40: jaco.v1.Peer.Logs:input_type -> jaco.v1.LogsRequest
-	41, // 41: jaco.v1.Peer.Segment:input_type -> jaco.v1.SegmentRequest
-	75, // 42: jaco.v1.Peer.Copy:input_type -> jaco.v1.CopyRequest
-	21, // 43: jaco.v1.Peer.IssueToken:input_type -> jaco.v1.IssueTokenRequest
-	45, // 44: jaco.v1.Peer.Join:input_type -> jaco.v1.JoinRequest
-	25, // 45: jaco.v1.Peer.Recipient:input_type -> jaco.v1.RecipientRequest
-	27, // 46: jaco.v1.Peer.UnitKey:input_type -> jaco.v1.UnitKeyRequest
-	56, // 47: jaco.v1.Peer.ReadIndex:input_type -> jaco.v1.ReadIndexRequest
-	35, // 48: jaco.v1.Peer.Release:input_type -> jaco.v1.ReleaseRequest
-	69, // 49: jaco.v1.Peer.LogEnd:input_type -> jaco.v1.LogEndRequest
-	71, // 50: jaco.v1.Peer.CutOff:input_type -> jaco.v1.CutOffRequest
-	19, // 51: jaco.v1.Peer.Usage:input_type -> jaco.v1.UsageRequest
-	43, // 52: jaco.v1.Join.Hello:input_type -> jaco.v1.HelloRequest
-	45, // 53: jaco.v1.Join.Join:input_type -> jaco.v1.JoinRequest
-	48, // 54: jaco.v1.Join.Renew:input_type -> jaco.v1.RenewRequest
-	50, // 55: jaco.v1.Edge.Feed:input_type -> jaco.v1.FeedRequest
-	52, // 56: jaco.v1.Edge.Storage:input_type -> jaco.v1.StorageRequest
-	0,  // 57: jaco.v1.Edge.Metrics:input_type -> jaco.v1.MetricsRequest
-	4,  // 58: jaco.v1.Control.Init:output_type -> jaco.v1.InitResponse
-	6,  // 59: jaco.v1.Control.Status:output_type -> jaco.v1.StatusResponse
-	8,  // 60: jaco.v1.Control.Refresh:output_type -> jaco.v1.RefreshResponse
-	10, // 61: jaco.v1.Control.Audit:output_type -> jaco.v1.AuditResponse
-	12, // 62: jaco.v1.Control.Trace:output_type -> jaco.v1.TraceResponse
-	14, // 63: jaco.v1.Control.Export:output_type -> jaco.v1.ExportResponse
-	18, // 64: jaco.v1.Control.Logs:output_type -> jaco.v1.LogsResponse
-	20, // 65: jaco.v1.Control.Usage:output_type -> jaco.v1.UsageResponse
-	22, // 66: jaco.v1.Control.IssueToken:output_type -> jaco.v1.IssueTokenResponse
-	24, // 67: jaco.v1.Control.JoinCluster:output_type -> jaco.v1.JoinClusterResponse
-	26, // 68: jaco.v1.Control.Recipient:output_type -> jaco.v1.RecipientResponse
-	16, // 69: jaco.v1.Control.Plan:output_type -> jaco.v1.PlanResponse
-	61, // 70: jaco.v1.Control.Reanchor:output_type -> jaco.v1.ReanchorResponse
-	59, // 71: jaco.v1.Control.MoveRepository:output_type -> jaco.v1.MoveRepositoryResponse
-	63, // 72: jaco.v1.Control.Recover:output_type -> jaco.v1.RecoverResponse
-	67, // 73: jaco.v1.Control.BackupKeys:output_type -> jaco.v1.BackupKeysResponse
-	65, // 74: jaco.v1.Control.Restore:output_type -> jaco.v1.RestoreResponse
-	30, // 75: jaco.v1.Peer.Propose:output_type -> jaco.v1.ProposeResponse
-	32, // 76: jaco.v1.Peer.Heartbeat:output_type -> jaco.v1.HeartbeatResponse
-	34, // 77: jaco.v1.Peer.Soft:output_type -> jaco.v1.SoftResponse
-	38, // 78: jaco.v1.Peer.Poke:output_type -> jaco.v1.PokeResponse
-	8,  // 79: jaco.v1.Peer.Refresh:output_type -> jaco.v1.RefreshResponse
-	40, // 80: jaco.v1.Peer.Probe:output_type -> jaco.v1.ProbeResponse
-	18, // 81: jaco.v1.Peer.Logs:output_type -> jaco.v1.LogsResponse
-	42, // 82: jaco.v1.Peer.Segment:output_type -> jaco.v1.SegmentResponse
-	76, // 83: jaco.v1.Peer.Copy:output_type -> jaco.v1.CopyResponse
-	22, // 84: jaco.v1.Peer.IssueToken:output_type -> jaco.v1.IssueTokenResponse
-	46, // 85: jaco.v1.Peer.Join:output_type -> jaco.v1.JoinResponse
-	26, // 86: jaco.v1.Peer.Recipient:output_type -> jaco.v1.RecipientResponse
-	28, // 87: jaco.v1.Peer.UnitKey:output_type -> jaco.v1.UnitKeyResponse
-	57, // 88: jaco.v1.Peer.ReadIndex:output_type -> jaco.v1.ReadIndexResponse
-	36, // 89: jaco.v1.Peer.Release:output_type -> jaco.v1.ReleaseResponse
-	70, // 90: jaco.v1.Peer.LogEnd:output_type -> jaco.v1.LogEndResponse
-	72, // 91: jaco.v1.Peer.CutOff:output_type -> jaco.v1.CutOffResponse
-	20, // 92: jaco.v1.Peer.Usage:output_type -> jaco.v1.UsageResponse
-	44, // 93: jaco.v1.Join.Hello:output_type -> jaco.v1.HelloResponse
-	46, // 94: jaco.v1.Join.Join:output_type -> jaco.v1.JoinResponse
-	49, // 95: jaco.v1.Join.Renew:output_type -> jaco.v1.RenewResponse
-	51, // 96: jaco.v1.Edge.Feed:output_type -> jaco.v1.FeedResponse
-	53, // 97: jaco.v1.Edge.Storage:output_type -> jaco.v1.StorageResponse
-	1,  // 98: jaco.v1.Edge.Metrics:output_type -> jaco.v1.MetricsResponse
-	58, // [58:99] is the sub-list for method output_type
-	17, // [17:58] is the sub-list for method input_type
+	23, // 26: jaco.v1.Control.RevokeToken:input_type -> jaco.v1.RevokeTokenRequest
+	25, // 27: jaco.v1.Control.JoinCluster:input_type -> jaco.v1.JoinClusterRequest
+	27, // 28: jaco.v1.Control.Recipient:input_type -> jaco.v1.RecipientRequest
+	15, // 29: jaco.v1.Control.Plan:input_type -> jaco.v1.PlanRequest
+	62, // 30: jaco.v1.Control.Reanchor:input_type -> jaco.v1.ReanchorRequest
+	60, // 31: jaco.v1.Control.MoveRepository:input_type -> jaco.v1.MoveRepositoryRequest
+	64, // 32: jaco.v1.Control.Recover:input_type -> jaco.v1.RecoverRequest
+	68, // 33: jaco.v1.Control.BackupKeys:input_type -> jaco.v1.BackupKeysRequest
+	66, // 34: jaco.v1.Control.Restore:input_type -> jaco.v1.RestoreRequest
+	31, // 35: jaco.v1.Peer.Propose:input_type -> jaco.v1.ProposeRequest
+	33, // 36: jaco.v1.Peer.Heartbeat:input_type -> jaco.v1.HeartbeatRequest
+	35, // 37: jaco.v1.Peer.Soft:input_type -> jaco.v1.SoftRequest
+	39, // 38: jaco.v1.Peer.Poke:input_type -> jaco.v1.PokeRequest
+	7,  // 39: jaco.v1.Peer.Refresh:input_type -> jaco.v1.RefreshRequest
+	41, // 40: jaco.v1.Peer.Probe:input_type -> jaco.v1.ProbeRequest
+	17, // 41: jaco.v1.Peer.Logs:input_type -> jaco.v1.LogsRequest
+	43, // 42: jaco.v1.Peer.Segment:input_type -> jaco.v1.SegmentRequest
+	77, // 43: jaco.v1.Peer.Copy:input_type -> jaco.v1.CopyRequest
+	21, // 44: jaco.v1.Peer.IssueToken:input_type -> jaco.v1.IssueTokenRequest
+	23, // 45: jaco.v1.Peer.RevokeToken:input_type -> jaco.v1.RevokeTokenRequest
+	47, // 46: jaco.v1.Peer.Join:input_type -> jaco.v1.JoinRequest
+	27, // 47: jaco.v1.Peer.Recipient:input_type -> jaco.v1.RecipientRequest
+	29, // 48: jaco.v1.Peer.UnitKey:input_type -> jaco.v1.UnitKeyRequest
+	58, // 49: jaco.v1.Peer.ReadIndex:input_type -> jaco.v1.ReadIndexRequest
+	37, // 50: jaco.v1.Peer.Release:input_type -> jaco.v1.ReleaseRequest
+	71, // 51: jaco.v1.Peer.LogEnd:input_type -> jaco.v1.LogEndRequest
+	73, // 52: jaco.v1.Peer.CutOff:input_type -> jaco.v1.CutOffRequest
+	19, // 53: jaco.v1.Peer.Usage:input_type -> jaco.v1.UsageRequest
+	45, // 54: jaco.v1.Join.Hello:input_type -> jaco.v1.HelloRequest
+	47, // 55: jaco.v1.Join.Join:input_type -> jaco.v1.JoinRequest
+	50, // 56: jaco.v1.Join.Renew:input_type -> jaco.v1.RenewRequest
+	52, // 57: jaco.v1.Edge.Feed:input_type -> jaco.v1.FeedRequest
+	54, // 58: jaco.v1.Edge.Storage:input_type -> jaco.v1.StorageRequest
+	0,  // 59: jaco.v1.Edge.Metrics:input_type -> jaco.v1.MetricsRequest
+	4,  // 60: jaco.v1.Control.Init:output_type -> jaco.v1.InitResponse
+	6,  // 61: jaco.v1.Control.Status:output_type -> jaco.v1.StatusResponse
+	8,  // 62: jaco.v1.Control.Refresh:output_type -> jaco.v1.RefreshResponse
+	10, // 63: jaco.v1.Control.Audit:output_type -> jaco.v1.AuditResponse
+	12, // 64: jaco.v1.Control.Trace:output_type -> jaco.v1.TraceResponse
+	14, // 65: jaco.v1.Control.Export:output_type -> jaco.v1.ExportResponse
+	18, // 66: jaco.v1.Control.Logs:output_type -> jaco.v1.LogsResponse
+	20, // 67: jaco.v1.Control.Usage:output_type -> jaco.v1.UsageResponse
+	22, // 68: jaco.v1.Control.IssueToken:output_type -> jaco.v1.IssueTokenResponse
+	24, // 69: jaco.v1.Control.RevokeToken:output_type -> jaco.v1.RevokeTokenResponse
+	26, // 70: jaco.v1.Control.JoinCluster:output_type -> jaco.v1.JoinClusterResponse
+	28, // 71: jaco.v1.Control.Recipient:output_type -> jaco.v1.RecipientResponse
+	16, // 72: jaco.v1.Control.Plan:output_type -> jaco.v1.PlanResponse
+	63, // 73: jaco.v1.Control.Reanchor:output_type -> jaco.v1.ReanchorResponse
+	61, // 74: jaco.v1.Control.MoveRepository:output_type -> jaco.v1.MoveRepositoryResponse
+	65, // 75: jaco.v1.Control.Recover:output_type -> jaco.v1.RecoverResponse
+	69, // 76: jaco.v1.Control.BackupKeys:output_type -> jaco.v1.BackupKeysResponse
+	67, // 77: jaco.v1.Control.Restore:output_type -> jaco.v1.RestoreResponse
+	32, // 78: jaco.v1.Peer.Propose:output_type -> jaco.v1.ProposeResponse
+	34, // 79: jaco.v1.Peer.Heartbeat:output_type -> jaco.v1.HeartbeatResponse
+	36, // 80: jaco.v1.Peer.Soft:output_type -> jaco.v1.SoftResponse
+	40, // 81: jaco.v1.Peer.Poke:output_type -> jaco.v1.PokeResponse
+	8,  // 82: jaco.v1.Peer.Refresh:output_type -> jaco.v1.RefreshResponse
+	42, // 83: jaco.v1.Peer.Probe:output_type -> jaco.v1.ProbeResponse
+	18, // 84: jaco.v1.Peer.Logs:output_type -> jaco.v1.LogsResponse
+	44, // 85: jaco.v1.Peer.Segment:output_type -> jaco.v1.SegmentResponse
+	78, // 86: jaco.v1.Peer.Copy:output_type -> jaco.v1.CopyResponse
+	22, // 87: jaco.v1.Peer.IssueToken:output_type -> jaco.v1.IssueTokenResponse
+	24, // 88: jaco.v1.Peer.RevokeToken:output_type -> jaco.v1.RevokeTokenResponse
+	48, // 89: jaco.v1.Peer.Join:output_type -> jaco.v1.JoinResponse
+	28, // 90: jaco.v1.Peer.Recipient:output_type -> jaco.v1.RecipientResponse
+	30, // 91: jaco.v1.Peer.UnitKey:output_type -> jaco.v1.UnitKeyResponse
+	59, // 92: jaco.v1.Peer.ReadIndex:output_type -> jaco.v1.ReadIndexResponse
+	38, // 93: jaco.v1.Peer.Release:output_type -> jaco.v1.ReleaseResponse
+	72, // 94: jaco.v1.Peer.LogEnd:output_type -> jaco.v1.LogEndResponse
+	74, // 95: jaco.v1.Peer.CutOff:output_type -> jaco.v1.CutOffResponse
+	20, // 96: jaco.v1.Peer.Usage:output_type -> jaco.v1.UsageResponse
+	46, // 97: jaco.v1.Join.Hello:output_type -> jaco.v1.HelloResponse
+	48, // 98: jaco.v1.Join.Join:output_type -> jaco.v1.JoinResponse
+	51, // 99: jaco.v1.Join.Renew:output_type -> jaco.v1.RenewResponse
+	53, // 100: jaco.v1.Edge.Feed:output_type -> jaco.v1.FeedResponse
+	55, // 101: jaco.v1.Edge.Storage:output_type -> jaco.v1.StorageResponse
+	1,  // 102: jaco.v1.Edge.Metrics:output_type -> jaco.v1.MetricsResponse
+	60, // [60:103] is the sub-list for method output_type
+	17, // [17:60] is the sub-list for method input_type
 	17, // [17:17] is the sub-list for extension type_name
 	17, // [17:17] is the sub-list for extension extendee
 	0,  // [0:17] is the sub-list for field type_name
@@ -4627,7 +4815,7 @@ func file_jaco_v1_rpc_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_jaco_v1_rpc_proto_rawDesc), len(file_jaco_v1_rpc_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   74,
+			NumMessages:   76,
 			NumExtensions: 0,
 			NumServices:   4,
 		},

@@ -28,6 +28,7 @@ const (
 	Control_Logs_FullMethodName           = "/jaco.v1.Control/Logs"
 	Control_Usage_FullMethodName          = "/jaco.v1.Control/Usage"
 	Control_IssueToken_FullMethodName     = "/jaco.v1.Control/IssueToken"
+	Control_RevokeToken_FullMethodName    = "/jaco.v1.Control/RevokeToken"
 	Control_JoinCluster_FullMethodName    = "/jaco.v1.Control/JoinCluster"
 	Control_Recipient_FullMethodName      = "/jaco.v1.Control/Recipient"
 	Control_Plan_FullMethodName           = "/jaco.v1.Control/Plan"
@@ -64,8 +65,10 @@ type ControlClient interface {
 	Logs(ctx context.Context, in *LogsRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[LogsResponse], error)
 	// Usage returns what a deployment used over the last day.
 	Usage(ctx context.Context, in *UsageRequest, opts ...grpc.CallOption) (*UsageResponse, error)
-	// IssueToken makes a token to join with, or to read from afar.
+	// IssueToken issues a join token or a read token.
 	IssueToken(ctx context.Context, in *IssueTokenRequest, opts ...grpc.CallOption) (*IssueTokenResponse, error)
+	// RevokeToken revokes a token on all nodes.
+	RevokeToken(ctx context.Context, in *RevokeTokenRequest, opts ...grpc.CallOption) (*RevokeTokenResponse, error)
 	// JoinCluster makes this node a member of another node's cluster.
 	JoinCluster(ctx context.Context, in *JoinClusterRequest, opts ...grpc.CallOption) (*JoinClusterResponse, error)
 	// Recipient returns what the secrets of a deployment, or of cluster.yaml, are
@@ -224,6 +227,16 @@ func (c *controlClient) IssueToken(ctx context.Context, in *IssueTokenRequest, o
 	return out, nil
 }
 
+func (c *controlClient) RevokeToken(ctx context.Context, in *RevokeTokenRequest, opts ...grpc.CallOption) (*RevokeTokenResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(RevokeTokenResponse)
+	err := c.cc.Invoke(ctx, Control_RevokeToken_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *controlClient) JoinCluster(ctx context.Context, in *JoinClusterRequest, opts ...grpc.CallOption) (*JoinClusterResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(JoinClusterResponse)
@@ -333,8 +346,10 @@ type ControlServer interface {
 	Logs(*LogsRequest, grpc.ServerStreamingServer[LogsResponse]) error
 	// Usage returns what a deployment used over the last day.
 	Usage(context.Context, *UsageRequest) (*UsageResponse, error)
-	// IssueToken makes a token to join with, or to read from afar.
+	// IssueToken issues a join token or a read token.
 	IssueToken(context.Context, *IssueTokenRequest) (*IssueTokenResponse, error)
+	// RevokeToken revokes a token on all nodes.
+	RevokeToken(context.Context, *RevokeTokenRequest) (*RevokeTokenResponse, error)
 	// JoinCluster makes this node a member of another node's cluster.
 	JoinCluster(context.Context, *JoinClusterRequest) (*JoinClusterResponse, error)
 	// Recipient returns what the secrets of a deployment, or of cluster.yaml, are
@@ -393,6 +408,9 @@ func (UnimplementedControlServer) Usage(context.Context, *UsageRequest) (*UsageR
 }
 func (UnimplementedControlServer) IssueToken(context.Context, *IssueTokenRequest) (*IssueTokenResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method IssueToken not implemented")
+}
+func (UnimplementedControlServer) RevokeToken(context.Context, *RevokeTokenRequest) (*RevokeTokenResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method RevokeToken not implemented")
 }
 func (UnimplementedControlServer) JoinCluster(context.Context, *JoinClusterRequest) (*JoinClusterResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method JoinCluster not implemented")
@@ -573,6 +591,24 @@ func _Control_IssueToken_Handler(srv interface{}, ctx context.Context, dec func(
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Control_RevokeToken_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(RevokeTokenRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ControlServer).RevokeToken(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Control_RevokeToken_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ControlServer).RevokeToken(ctx, req.(*RevokeTokenRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _Control_JoinCluster_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(JoinClusterRequest)
 	if err := dec(in); err != nil {
@@ -734,6 +770,10 @@ var Control_ServiceDesc = grpc.ServiceDesc{
 			Handler:    _Control_IssueToken_Handler,
 		},
 		{
+			MethodName: "RevokeToken",
+			Handler:    _Control_RevokeToken_Handler,
+		},
+		{
 			MethodName: "JoinCluster",
 			Handler:    _Control_JoinCluster_Handler,
 		},
@@ -793,24 +833,25 @@ var Control_ServiceDesc = grpc.ServiceDesc{
 }
 
 const (
-	Peer_Propose_FullMethodName    = "/jaco.v1.Peer/Propose"
-	Peer_Heartbeat_FullMethodName  = "/jaco.v1.Peer/Heartbeat"
-	Peer_Soft_FullMethodName       = "/jaco.v1.Peer/Soft"
-	Peer_Poke_FullMethodName       = "/jaco.v1.Peer/Poke"
-	Peer_Refresh_FullMethodName    = "/jaco.v1.Peer/Refresh"
-	Peer_Probe_FullMethodName      = "/jaco.v1.Peer/Probe"
-	Peer_Logs_FullMethodName       = "/jaco.v1.Peer/Logs"
-	Peer_Segment_FullMethodName    = "/jaco.v1.Peer/Segment"
-	Peer_Copy_FullMethodName       = "/jaco.v1.Peer/Copy"
-	Peer_IssueToken_FullMethodName = "/jaco.v1.Peer/IssueToken"
-	Peer_Join_FullMethodName       = "/jaco.v1.Peer/Join"
-	Peer_Recipient_FullMethodName  = "/jaco.v1.Peer/Recipient"
-	Peer_UnitKey_FullMethodName    = "/jaco.v1.Peer/UnitKey"
-	Peer_ReadIndex_FullMethodName  = "/jaco.v1.Peer/ReadIndex"
-	Peer_Release_FullMethodName    = "/jaco.v1.Peer/Release"
-	Peer_LogEnd_FullMethodName     = "/jaco.v1.Peer/LogEnd"
-	Peer_CutOff_FullMethodName     = "/jaco.v1.Peer/CutOff"
-	Peer_Usage_FullMethodName      = "/jaco.v1.Peer/Usage"
+	Peer_Propose_FullMethodName     = "/jaco.v1.Peer/Propose"
+	Peer_Heartbeat_FullMethodName   = "/jaco.v1.Peer/Heartbeat"
+	Peer_Soft_FullMethodName        = "/jaco.v1.Peer/Soft"
+	Peer_Poke_FullMethodName        = "/jaco.v1.Peer/Poke"
+	Peer_Refresh_FullMethodName     = "/jaco.v1.Peer/Refresh"
+	Peer_Probe_FullMethodName       = "/jaco.v1.Peer/Probe"
+	Peer_Logs_FullMethodName        = "/jaco.v1.Peer/Logs"
+	Peer_Segment_FullMethodName     = "/jaco.v1.Peer/Segment"
+	Peer_Copy_FullMethodName        = "/jaco.v1.Peer/Copy"
+	Peer_IssueToken_FullMethodName  = "/jaco.v1.Peer/IssueToken"
+	Peer_RevokeToken_FullMethodName = "/jaco.v1.Peer/RevokeToken"
+	Peer_Join_FullMethodName        = "/jaco.v1.Peer/Join"
+	Peer_Recipient_FullMethodName   = "/jaco.v1.Peer/Recipient"
+	Peer_UnitKey_FullMethodName     = "/jaco.v1.Peer/UnitKey"
+	Peer_ReadIndex_FullMethodName   = "/jaco.v1.Peer/ReadIndex"
+	Peer_Release_FullMethodName     = "/jaco.v1.Peer/Release"
+	Peer_LogEnd_FullMethodName      = "/jaco.v1.Peer/LogEnd"
+	Peer_CutOff_FullMethodName      = "/jaco.v1.Peer/CutOff"
+	Peer_Usage_FullMethodName       = "/jaco.v1.Peer/Usage"
 )
 
 // PeerClient is the client API for Peer service.
@@ -842,6 +883,8 @@ type PeerClient interface {
 	Copy(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[CopyRequest, CopyResponse], error)
 	// IssueToken is Control's, for the leader; the checkpoint is the caller's.
 	IssueToken(ctx context.Context, in *IssueTokenRequest, opts ...grpc.CallOption) (*IssueTokenResponse, error)
+	// RevokeToken forwards Control's RevokeToken to the leader.
+	RevokeToken(ctx context.Context, in *RevokeTokenRequest, opts ...grpc.CallOption) (*RevokeTokenResponse, error)
 	// Join passes a stranger's request on to the leader.
 	Join(ctx context.Context, in *JoinRequest, opts ...grpc.CallOption) (*JoinResponse, error)
 	// Recipient is Control's, for a voter.
@@ -992,6 +1035,16 @@ func (c *peerClient) IssueToken(ctx context.Context, in *IssueTokenRequest, opts
 	return out, nil
 }
 
+func (c *peerClient) RevokeToken(ctx context.Context, in *RevokeTokenRequest, opts ...grpc.CallOption) (*RevokeTokenResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(RevokeTokenResponse)
+	err := c.cc.Invoke(ctx, Peer_RevokeToken_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *peerClient) Join(ctx context.Context, in *JoinRequest, opts ...grpc.CallOption) (*JoinResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(JoinResponse)
@@ -1101,6 +1154,8 @@ type PeerServer interface {
 	Copy(grpc.BidiStreamingServer[CopyRequest, CopyResponse]) error
 	// IssueToken is Control's, for the leader; the checkpoint is the caller's.
 	IssueToken(context.Context, *IssueTokenRequest) (*IssueTokenResponse, error)
+	// RevokeToken forwards Control's RevokeToken to the leader.
+	RevokeToken(context.Context, *RevokeTokenRequest) (*RevokeTokenResponse, error)
 	// Join passes a stranger's request on to the leader.
 	Join(context.Context, *JoinRequest) (*JoinResponse, error)
 	// Recipient is Control's, for a voter.
@@ -1159,6 +1214,9 @@ func (UnimplementedPeerServer) Copy(grpc.BidiStreamingServer[CopyRequest, CopyRe
 }
 func (UnimplementedPeerServer) IssueToken(context.Context, *IssueTokenRequest) (*IssueTokenResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method IssueToken not implemented")
+}
+func (UnimplementedPeerServer) RevokeToken(context.Context, *RevokeTokenRequest) (*RevokeTokenResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method RevokeToken not implemented")
 }
 func (UnimplementedPeerServer) Join(context.Context, *JoinRequest) (*JoinResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Join not implemented")
@@ -1360,6 +1418,24 @@ func _Peer_IssueToken_Handler(srv interface{}, ctx context.Context, dec func(int
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Peer_RevokeToken_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(RevokeTokenRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(PeerServer).RevokeToken(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Peer_RevokeToken_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(PeerServer).RevokeToken(ctx, req.(*RevokeTokenRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _Peer_Join_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(JoinRequest)
 	if err := dec(in); err != nil {
@@ -1538,6 +1614,10 @@ var Peer_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "IssueToken",
 			Handler:    _Peer_IssueToken_Handler,
+		},
+		{
+			MethodName: "RevokeToken",
+			Handler:    _Peer_RevokeToken_Handler,
 		},
 		{
 			MethodName: "Join",
