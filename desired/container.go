@@ -61,7 +61,7 @@ func (b *builder) container(svc types.ServiceConfig, over *overlayService) Conta
 		GroupAdd:    svc.GroupAdd,
 		DomainName:  svc.DomainName,
 		DNSOptions:  svc.DNSOpts,
-		Annotations: svc.Annotations,
+		Annotations: b.annotations(svc),
 		StorageOpt:  svc.StorageOpt,
 		Runtime:     b.runtime(svc),
 		PostStart:   b.hooks(svc.Name, "post_start", svc.PostStart),

@@ -100,7 +100,7 @@ func serviceFields() []field {
 		{path: s + ".labels.*", verdict: honoured},
 		{path: s + ".label_file", verdict: honoured, note: "inside the deployment's folder; `labels` wins"},
 		{path: s + ".annotations", verdict: honoured},
-		{path: s + ".annotations.*", verdict: honoured},
+		{path: s + ".annotations.*", verdict: honoured, note: "keys that a runtime interprets need `allow: annotation:KEY`, see [Annotations](#annotations)"},
 	}
 }
 
@@ -258,7 +258,7 @@ func isolationFields() []field {
 		{path: s + ".ulimits.*.soft", verdict: honoured},
 		{path: s + ".ulimits.*.hard", verdict: honoured},
 		{path: s + ".oom_kill_disable", verdict: ignored, note: "kernels with cgroup v2 have no such setting"},
-		{path: s + ".oom_score_adj", verdict: honoured},
+		{path: s + ".oom_score_adj", verdict: honoured, note: "a negative value needs `allow: oom_score_adj`"},
 		{path: s + ".blkio_config", verdict: honoured},
 		{path: s + ".blkio_config.weight", verdict: honoured},
 		{path: s + ".blkio_config.weight_device", verdict: honoured},

@@ -35,11 +35,14 @@ func (b *builder) logging(svc types.ServiceConfig) Logging {
 	return l
 }
 
-// logReach says what of the node, or of other deployments, an option of a log driver
-// reaches; "" for nothing. A name is not looked up: what it leads to may change.
+// logFileOptions always name a file. The engine opens a relative path from its working directory.
+var logFileOptions = []string{"syslog-tls-ca-cert", "syslog-tls-cert", "syslog-tls-key", "splunk-capath"}
+
+// logReach explains how an option of a log driver reaches the node or another deployment, or
+// returns "" if it does not. Host names are not resolved, because their addresses can change.
 func logReach(option, value string) string {
 	for _, end := range []string{"-cert", "-key", "-capath", "-file", "-path"} {
-		if strings.HasSuffix(option, end) && strings.HasPrefix(value, "/") {
+		if strings.HasSuffix(option, end) && (strings.HasPrefix(value, "/") || value != "" && slices.Contains(logFileOptions, option)) {
 			return quoted(value) + " is a file of the node"
 		}
 	}

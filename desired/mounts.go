@@ -12,7 +12,7 @@ import (
 	"github.com/compose-spec/compose-go/v2/types"
 )
 
-// mounts are the volumes and tmpfs of a service, sorted by target.
+// mounts returns the volumes, bind mounts and tmpfs mounts of a service, sorted by target.
 func (b *builder) mounts(svc types.ServiceConfig) []Mount {
 	var out []Mount
 	add := func(m Mount, err error, place ...string) {
@@ -34,8 +34,8 @@ func (b *builder) mounts(svc types.ServiceConfig) []Mount {
 		m, err := b.volumeMount(v, []string{"services", svc.Name, "volumes", strconv.Itoa(i)})
 		add(m, err, "volumes", strconv.Itoa(i))
 		if err == nil && m.Kind == BindMount && (!m.ReadOnly || !slices.Contains(harmlessPaths, m.Source)) {
-			b.need(privilegeBind+m.Source, weakens, "services", svc.Name, "volumes", strconv.Itoa(i))
-			b.needs[len(b.needs)-1].Below = m.Propagation == "" // the engine has none there
+			// A confined mount is a volume subpath, which has no propagation setting.
+			b.needBind(m.Source, m.Propagation == "", "services", svc.Name, "volumes", strconv.Itoa(i))
 		}
 	}
 	for i, text := range svc.Tmpfs {

@@ -56,6 +56,8 @@ const (
 	privilegeRuntime    = "runtime:" // and the engine's name of it
 
 	privilegeVolumeDriver = "volume-driver:" // and the driver
+	privilegeAnnotation   = "annotation:"    // and the key
+	privilegeOOMScore     = "oom_score_adj"  // a negative value
 )
 
 // Needs that no entry of `allow` gives: one that `images: pinned` alone refuses, and
@@ -68,7 +70,7 @@ const (
 
 // Need is one privilege that a deployment asks for, and where.
 type Need struct {
-	// Privilege is its name in `allow` of trust.yaml.
+	// Privilege is its exact name in `allow` of trust.yaml. It may contain control characters.
 	Privilege string
 	File      string // path inside the repository
 	Line      int
@@ -170,17 +172,18 @@ func yamlWord(text string) string {
 	return text
 }
 
-// need notes a privilege that a place of the compose file asks for.
+// need records that a field of the compose file needs a privilege.
 func (b *builder) need(privilege, why string, steps ...string) {
 	at := locate(b.tree, steps)
 	b.needAt(b.rep.file, privilege, why, at)
 }
 
+// needAt records a privilege unchanged, because the gate compares it. The other fields are only displayed.
 func (b *builder) needAt(file, privilege, why string, at place) {
 	if line := at.line; line > lineMask { // of another compose file
 		file, at.line = b.rep.place(line)
 	}
-	b.needs = append(b.needs, Need{Privilege: clean(privilege), File: clean(file), Line: at.line, Field: clean(b.rep.asWritten(at.name)), Why: clean(why)})
+	b.needs = append(b.needs, Need{Privilege: privilege, File: clean(file), Line: at.line, Field: clean(b.rep.asWritten(at.name)), Why: clean(why)})
 }
 
 var deviceRule = regexp.MustCompile(`^[acb] ([0-9]+|\*):([0-9]+|\*) [rwm]{1,3}$`)

@@ -33,6 +33,9 @@ func TestPrivileges(t *testing.T) {
 		{"    cap_add: [CAP_SYS_TIME]\n", "cap:SYS_TIME", "services.web.cap_add[0]", isolated(func(i Isolation) bool { return slices.Equal(i.CapAdd, []string{"SYS_TIME"}) })},
 		{"    cap_add: [chown, all]\n", "cap:ALL", "services.web.cap_add[1]", isolated(func(i Isolation) bool { return slices.Equal(i.CapAdd, []string{"ALL", "CHOWN"}) })},
 		{"    security_opt: [\"apparmor:unconfined\"]\n", "security_opt", "services.web.security_opt[0]", isolated(func(i Isolation) bool { return slices.Equal(i.SecurityOpt, []string{"apparmor=unconfined"}) })},
+		{"    oom_score_adj: -1\n", "oom_score_adj", "services.web.oom_score_adj", func(d *Deployment) bool {
+			return d.Services[0].Container.Resources.OOMScoreAdj == -1
+		}},
 		{"    devices: [\"/dev/fuse\"]\n", "devices", "services.web.devices[0]", isolated(func(i Isolation) bool {
 			return slices.Equal(i.Devices, []Device{{"/dev/fuse", "/dev/fuse", "rwm"}})
 		})},
@@ -94,7 +97,7 @@ func mounted(want Mount) func(*Deployment) bool {
 func TestHarmless(t *testing.T) {
 	for _, lines := range []string{
 		"    privileged: false\n", "    cap_add: [CHOWN, CAP_NET_BIND_SERVICE]\n    cap_drop: [ALL]\n",
-		"    security_opt: [\"no-new-privileges:true\", \"no-new-privileges\"]\n", "    network_mode: none\n",
+		"    security_opt: [\"no-new-privileges:true\", \"no-new-privileges\"]\n", "    network_mode: none\n", "    oom_score_adj: 500\n",
 	} {
 		d, err := compose(privileged(lines, ""))
 		if err != nil {

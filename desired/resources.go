@@ -8,8 +8,8 @@ import (
 	"github.com/compose-spec/compose-go/v2/types"
 )
 
-// resources are the limits and reservations of a service: compose has two places for
-// most of them.
+// resources returns the limits and reservations of a service. Most can be set either on the
+// service or under deploy.resources.
 func (b *builder) resources(svc types.ServiceConfig) Resources {
 	r := Resources{
 		CPULimit:          billionths(types.NanoCPUs(svc.CPUS)),
@@ -23,6 +23,9 @@ func (b *builder) resources(svc types.ServiceConfig) Resources {
 		CPUSet:            svc.CPUSet,
 		OOMScoreAdj:       svc.OomScoreAdj,
 		Disks:             b.disks(svc.BlkioConfig),
+	}
+	if r.OOMScoreAdj < 0 {
+		b.need(privilegeOOMScore, "a negative value makes the kernel kill the node's other processes first", "services", svc.Name, "oom_score_adj")
 	}
 	if svc.BlkioConfig != nil {
 		r.DiskWeight = svc.BlkioConfig.Weight

@@ -67,7 +67,7 @@ func (b *builder) volume(name string, config types.VolumeConfig) Volume {
 	return v
 }
 
-// volumeDriver reads the driver and its options, which can reach anywhere.
+// volumeDriver reads a volume's driver and options, and records the privilege that they need.
 func (b *builder) volumeDriver(v *Volume, config types.VolumeConfig) {
 	place, driver := []string{"volumes", v.Name}, config.Driver
 	if driver == "local" {
@@ -78,7 +78,7 @@ func (b *builder) volumeDriver(v *Volume, config types.VolumeConfig) {
 	}
 	v.Driver, v.Options = driver, config.DriverOpts
 	if path := config.DriverOpts["device"]; driver == "" && cleanAbsolute(path) && slices.Contains(strings.Split(config.DriverOpts["o"], ","), "bind") {
-		b.need(privilegeBind+path, weakens, append(place, "driver_opts")...)
+		b.needBind(path, false, append(place, "driver_opts")...)
 		return
 	}
 	field := "driver"

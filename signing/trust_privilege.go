@@ -24,6 +24,7 @@ type Privilege struct {
 // `allow` is checked against. Sorted by name.
 func PrivilegeTable() []Privilege {
 	return []Privilege{
+		{"annotation:", "pass this annotation to the container runtime", isDriver, "the annotation's key, as in annotation:org.systemd.property.CollectMode"},
 		{"bind:", "mount this path of the node; with /** at its end, any path below it", isBindPath, "a clean absolute path, as in bind:/srv/backup or bind:/srv/**"},
 		{"cap:", "add this capability beyond Docker's default set", isCapability, "a name without CAP_, as in cap:NET_ADMIN"},
 		{"clear-secrets", "use files as secrets that stand in the repository in clear", nil, ""},
@@ -35,6 +36,7 @@ func PrivilegeTable() []Privilege {
 		{"logging:", "log by this driver with the node's own credentials, or to the node itself", isDriver, "the name of a log driver, as in logging:awslogs"},
 		{"network:", "join this network, which belongs to no deployment or to another", isEngineName, "the engine's name of the network"},
 		{"network_mode:host", "use the node's own network", nil, ""},
+		{"oom_score_adj", "make the kernel kill the node's other processes first when memory runs out", nil, ""},
 		{"pid:host", "see and signal every process of the node", nil, ""},
 		{"privileged", "have every capability and device of the node", nil, ""},
 		{"runtime:", "run by this program instead of the engine's own", isEngineName, "the engine's name of it, as in runtime:nvidia"},
@@ -110,7 +112,7 @@ func isEngineName(s string) bool {
 	return s != "" && len(s) <= maxEngineName && strings.IndexByte(first, s[0]) >= 0 && strings.Trim(s, first+"_.-") == ""
 }
 
-// isDriver takes the names of plugins too, which are image references.
+// isDriver reports whether s is a driver name, a plugin's image reference or an annotation key.
 func isDriver(s string) bool {
 	const first = lowerLetters + upperLetters + digits
 	return s != "" && len(s) <= maxEngineName && strings.IndexByte(first, s[0]) >= 0 && strings.Trim(s, first+"_.-/:") == ""

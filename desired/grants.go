@@ -1,0 +1,42 @@
+package desired
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+)
+
+// AssumedGrants returns the privileges and HostRoots of a revision that was accepted by a release
+// that did not record privileges. That release's gate passed the revision, so it keeps every
+// privilege that it needs. recorded are the HostRoots that the release stored.
+func (d *Deployment) AssumedGrants(recorded map[string]string) (privileges []string, roots map[string]string) {
+	roots = map[string]string{}
+	for _, n := range d.Needs {
+		privilege := n.Privilege
+		if source := strings.TrimPrefix(privilege, privilegeBind); n.Below {
+			// Those releases stored a root under the display text of the source, and stored
+			// none for a source that equals the pattern.
+			root := cmp.Or(recorded[source], recorded[strings.TrimPrefix(clean(privilege), privilegeBind)], patternRoot([]string{privilege}, source))
+			if root != "" {
+				roots[source], privilege = root, privilegeBind+strings.TrimSuffix(root, "/")+everythingBelow
+			}
+		}
+		if privilege != unpinnedImage && privilege != forbidden {
+			privileges = append(privileges, privilege)
+		}
+	}
+	slices.Sort(privileges)
+	return slices.Compact(privileges), roots
+}
+
+// TakeOverGrants returns a volume: privilege for each volume that the deployment takes over with
+// x-jaco-from. Approvals grant these, so trust.yaml need not list them.
+func (d *Deployment) TakeOverGrants() []string {
+	var privileges []string
+	for i := range d.Volumes {
+		if v := &d.Volumes[i]; v.takesOver() {
+			privileges = append(privileges, privilegeVolume+v.Engine)
+		}
+	}
+	return privileges
+}
