@@ -101,8 +101,10 @@ type Accepted struct {
 	// HostGateway says that the policy in force lets its containers reach the node that
 	// they run on, where their spec has a name for it.
 	HostGateway bool
-	// HostRoots are the paths of the node that its services may mount as long as they lead
-	// nowhere out of a folder, with that folder.
+	// Privileges were granted to this revision when it was accepted. The agent checks its
+	// requests to the engine against them. A later trust.yaml does not change them.
+	Privileges []string
+	// HostRoots maps the sources of bind mounts to the directories that must confine them.
 	HostRoots map[string]string
 	// NoReturn, of a Previous, says why nothing is rolled back to it: the policy
 	// in force would not approve it, or a signed rollback floor lies between. "":

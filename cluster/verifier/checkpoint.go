@@ -75,6 +75,9 @@ func (v *Verifier) Checkpoint(snapshot *cluster.Snapshot) ([]byte, error) {
 	}
 	record.Checkpoint, record.Prune, record.GiveUpProblems = nil, nil, nil
 	record.Branch = cmp.Or(v.config.Branch, "main")
+	if snapshot.Format() < cluster.FormatRevocation {
+		record.Units = withoutPrivileges(record.Units)
+	}
 	head := snapshot.AuditHead()
 	c := &Checkpoint{Version: checkpointVersion, Record: record, Pinned: Pinned{
 		Audit: AuditMark{Number: head.Number, Hash: head.Hash}, Units: map[string]PinnedUnit{},

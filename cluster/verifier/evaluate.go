@@ -160,7 +160,8 @@ func (e *Evaluation) compileUnits(src signing.Source, record *Record, options si
 		pin := &Pin{Revision: unit.Revision, Tree: unit.Tree, Signers: unit.Signers, TrustVersion: e.Trust.Version, At: unit.At, Grounds: unit.Grounds}
 		pin.HostGateway = reachesNode(e.Trust, name)
 		if result.deployment != nil {
-			pin.HostRoots = result.deployment.HostRoots(e.Trust.Privileges(name))
+			pin.Privileges = append([]string{}, e.Trust.Privileges(name)...)
+			pin.HostRoots = result.deployment.HostRoots(pin.Privileges)
 		}
 		e.Units[name] = before.next(pin)
 	}

@@ -164,8 +164,11 @@ type Pin struct {
 	Standing *Standing `json:"standing,omitempty"`
 	// HostGateway says that the policy in force lets its containers reach their node.
 	HostGateway bool `json:"host_gateway,omitempty"`
-	// HostRoots are the paths of the node that the policy under which it was accepted let in
-	// for the folder that they are below (desired.Deployment.HostRoots).
+	// Privileges are the deployment's privileges in the trust.yaml that accepted this revision.
+	// It is nil, as opposed to empty, if the accepting release did not record them.
+	Privileges []string `json:"privileges,omitzero"`
+	// HostRoots is desired.Deployment.HostRoots under that trust.yaml. It is read only if
+	// Privileges is nil, and written so that a node can return to the previous release.
 	HostRoots map[string]string `json:"host_roots,omitempty"`
 }
 

@@ -46,6 +46,7 @@ func (v *Verifier) publish(record Record, fresh map[contentKey]*compiled) error 
 		}
 		view.Deployments[name] = accepted
 	}
+	v.warnOfAssumedGrants(view, &record)
 	viewBlocked(view, record.Position.Units)
 	handedOn(view)
 	for _, left := range record.LeftVolumes {
@@ -96,7 +97,8 @@ func (v *Verifier) viewPin(name string, pin *Pin, fresh, known map[contentKey]*c
 	}
 	accepted.Revision, accepted.Claim, accepted.ClaimIndex = pin.Revision, pin.Claim, pin.Index
 	accepted.Signers, accepted.Desired, accepted.Outdated = pin.Signers, result.deployment, pin.outdated()
-	accepted.HostGateway, accepted.HostRoots = pin.HostGateway, pin.HostRoots
+	accepted.HostGateway = pin.HostGateway
+	accepted.Privileges, accepted.HostRoots = pin.grants(result.deployment)
 	return accepted, nil
 }
 

@@ -1,0 +1,65 @@
+package verifier
+
+import (
+	"slices"
+
+	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/desired"
+	"github.com/jaco-sh/jaco/signing"
+)
+
+// grants returns the privileges of the pinned revision d, and the roots of its bind mounts.
+//
+// The agent refuses anything beyond these privileges. A release that adds a privilege for an
+// existing feature must therefore add it here for the pins of earlier releases.
+func (p *Pin) grants(d *desired.Deployment) (privileges []string, roots map[string]string) {
+	if p.Privileges == nil {
+		privileges, roots = d.AssumedGrants(p.HostRoots)
+	} else {
+		privileges, roots = p.Privileges, d.HostRoots(p.Privileges)
+	}
+	return slices.Concat(privileges, d.TakeOverGrants()), roots
+}
+
+// warnOfAssumedGrants marks a deployment as outdated if an earlier release accepted its active
+// revision and this release would refuse it. The revision keeps running.
+func (v *Verifier) warnOfAssumedGrants(view *cluster.View, record *Record) {
+	var trust *signing.Trust
+	for name, a := range view.Deployments {
+		if a.Desired == nil || a.Outdated != nil || len(a.Privileges) == 0 || record.Units[name].Active.Privileges != nil {
+			continue
+		}
+		if trust == nil {
+			var err error
+			if trust, err = signing.LoadTrust(v.config.Objects, record.Position.Commit); err != nil {
+				v.config.Logger.Warn("cannot check running deployments against trust.yaml", "error", err)
+				return
+			}
+		}
+		if err := Outdated(trust, a.Desired); err != nil {
+			a.Outdated = &cluster.Outdated{Reason: err.Error()}
+		}
+	}
+}
+
+// withoutPrivileges returns a copy of units without Pin.Privileges. Earlier releases refuse a
+// checkpoint that has the field.
+func withoutPrivileges(units map[string]UnitRecord) map[string]UnitRecord {
+	strip := func(p *Pin) *Pin {
+		if p == nil {
+			return nil
+		}
+		stripped := *p
+		stripped.Privileges = nil
+		return &stripped
+	}
+	out := make(map[string]UnitRecord, len(units))
+	for name, unit := range units {
+		unit.Active, unit.Previous, unit.Earlier = strip(unit.Active), strip(unit.Previous), slices.Clone(unit.Earlier)
+		for i, pin := range unit.Earlier {
+			unit.Earlier[i] = strip(pin)
+		}
+		out[name] = unit
+	}
+	return out
+}
