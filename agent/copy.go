@@ -253,7 +253,7 @@ func (k *copyKeeper) newVolume(v *cluster.Volume) (Volume, error) {
 	}
 	if a := k.Views.View().Deployments[v.Deployment]; a != nil && a.Desired != nil {
 		for i := range a.Desired.Services {
-			volumes := volumesOf(k.cfg.Cluster, r, a.Desired, &a.Desired.Services[i])
+			volumes := volumesOf(k.cfg.Cluster, r, a, &a.Desired.Services[i])
 			if at := slices.IndexFunc(volumes, func(o Volume) bool { return o.Name == v.Engine }); at >= 0 {
 				return volumes[at], nil
 			}

@@ -404,7 +404,7 @@ func (d *differ) stray(c *Container) {
 	if key == "" {
 		key = "container:" + c.ID
 	}
-	d.act(action{kind: actRemove, key: key, container: c, why: "no assignment"})
+	d.act(action{kind: actRemove, key: key, container: c, view: d.view, why: "no assignment"})
 }
 
 // decide fixes a replica's outcome and reports it.

@@ -80,7 +80,7 @@ type Engine interface {
 	// Create makes a container, attached to all its networks, without starting
 	// it, and returns its id. ErrConflict: the name is taken. ErrNotFound: the
 	// image or a network is gone. After any error but ErrUnavailable no
-	// container was left behind.
+	// container was left behind. It refuses a spec that needs more than its Privileges.
 	Create(ctx context.Context, c ContainerSpec) (string, error)
 	// Start starts a created container; one that runs is left alone.
 	Start(ctx context.Context, id string) error
@@ -97,8 +97,9 @@ type Engine interface {
 	// and reports whether it passed. What it answers does not change the health
 	// that the engine shows. A container without a healthcheck passes none.
 	Check(ctx context.Context, id string) (passed bool, err error)
-	// Exec runs a command in a container, and returns its exit status and what it wrote.
-	Exec(ctx context.Context, id string, command desired.Hook) (status int, output string, err error)
+	// Exec runs a command in a container, and returns its exit status and output. It refuses a
+	// command that needs more than the given privileges.
+	Exec(ctx context.Context, id string, command desired.Hook, privileges []string) (status int, output string, err error)
 	// Remove removes a container that does not run. Its volumes stay. ErrNotFound is not
 	// reported. ErrConflict: it runs, as after a docker restart, and has to be stopped first: a
 	// database that is killed in its first moments may never start on its data again.
@@ -190,6 +191,8 @@ type Image struct {
 	Digest string
 	// Volumes are the paths that the image declares as volumes.
 	Volumes []string
+	// PreStopLabel is the value of LabelPreStop in the image itself.
+	PreStopLabel string
 }
 
 // Volume is one volume.
@@ -199,6 +202,8 @@ type Volume struct {
 	// Options are the driver's.
 	Options map[string]string
 	Labels  map[string]string
+	// Privileges must cover Driver and Options for the volume to be created.
+	Privileges []string
 	// External says that it is there already, made by somebody else.
 	External bool
 	// Empty says, of a listed one of another cluster, that there was nothing in it. False
@@ -219,6 +224,9 @@ type ContainerSpec struct {
 	Name      string
 	Labels    map[string]string // JACO's; they win over the user's
 	Container desired.Container
+	// Deployment owns the container, and Privileges were granted to its accepted revision.
+	Deployment string
+	Privileges []string
 	// Networks are in the order of Container.Networks, with the engine's names:
 	// those of the mesh are bridges with room, and have no aliases here, which the
 	// engine would answer with the replicas of this node alone.
@@ -228,8 +236,7 @@ type ContainerSpec struct {
 	DNS []netip.Addr
 	// Volumes maps the volumes that Container.Mounts names to the engine's names.
 	Volumes map[string]string
-	// HostRoots maps paths of the node that Container.Mounts names to a folder above them, out
-	// of which no link may lead: other containers may write there.
+	// HostRoots maps the sources of bind mounts to the directories that must confine them.
 	HostRoots map[string]string
 	// Files maps the targets of mounts that hold files to their paths on the node.
 	Files map[string]string

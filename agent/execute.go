@@ -138,7 +138,7 @@ func (x *executor) start(ctx, run context.Context, a action) (d done) {
 	}
 	d.digest = img.Digest
 	unnamed := a.unnamedVolumes(x.cluster, img)
-	volumes := append(volumesOf(x.cluster, a.replica, a.accepted.Desired, a.service), unnamed...)
+	volumes := append(volumesOf(x.cluster, a.replica, a.accepted, a.service), unnamed...)
 	spec := containerSpec(x.cluster, a.replica, a.service, a.accepted)
 	spec.mountUnnamed(unnamed)
 	if a.joins != "" {
@@ -303,7 +303,7 @@ func (x *executor) remove(ctx, run context.Context, a action) (d done) {
 func (x *executor) end(ctx, run context.Context, a action, running bool) (d done) {
 	deployment := a.container.Labels[LabelDeployment]
 	if running {
-		x.preStop(ctx, a.container)
+		x.preStop(ctx, &a)
 		err := x.stops.do(ctx, deployment, func() error {
 			return x.do(ctx, a.container.StopGrace, func(ctx context.Context) error { return x.engine.Stop(ctx, a.container.ID) })
 		})

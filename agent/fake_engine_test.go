@@ -22,32 +22,33 @@ import (
 type fakeEngine struct {
 	log *journal
 
-	mu         sync.Mutex // guards the fields below
-	containers map[string]*fakeContainer
-	names      map[string]string // taken names: container id
-	networks   map[string]bool   // that somebody has made
-	volumes    map[string]Volume
-	images     map[string]Image
-	logs       map[string][]LogLine // by replica label
-	logPace    time.Duration        // between two lines
-	logsCut    bool                 // a log ends when its container is removed
-	serial     int
-	address    int
-	down       bool
-	streams    map[*fakeStream]bool
-	faults     map[string][]error       // by operation: errors of the next calls
-	stuck      map[string]bool          // calls that hang for ever
-	lag        map[string]time.Duration // by operation: how long its answer is under way
-	grace      time.Duration            // that containers take to end when they are stopped
-	starting   map[string]string        // by image: what its containers do at once ("exit 1")
-	failing    map[string]int           // checks by the agent that will fail, by replica; none: all
-	hooks      []string                 // that were run, with what their container did
-	unchecked  bool                     // containers have no healthcheck
-	pulledBy   *Account                 // the last one
-	created    map[string]ContainerSpec // by name: what was asked for last
-	doubled    []string                 // replicas that had two running containers at a time
-	writers    []string                 // containers that began to write beside another one
-	began      map[string]int           // by replica: how often its process began
+	mu          sync.Mutex // guards the fields below
+	containers  map[string]*fakeContainer
+	names       map[string]string // taken names: container id
+	networks    map[string]bool   // that somebody has made
+	volumes     map[string]Volume
+	images      map[string]Image
+	imageLabels map[string]string    // of every image
+	logs        map[string][]LogLine // by replica label
+	logPace     time.Duration        // between two lines
+	logsCut     bool                 // a log ends when its container is removed
+	serial      int
+	address     int
+	down        bool
+	streams     map[*fakeStream]bool
+	faults      map[string][]error       // by operation: errors of the next calls
+	stuck       map[string]bool          // calls that hang for ever
+	lag         map[string]time.Duration // by operation: how long its answer is under way
+	grace       time.Duration            // that containers take to end when they are stopped
+	starting    map[string]string        // by image: what its containers do at once ("exit 1")
+	failing     map[string]int           // checks by the agent that will fail, by replica; none: all
+	hooks       []string                 // that were run, with what their container did
+	unchecked   bool                     // containers have no healthcheck
+	pulledBy    *Account                 // the last one
+	created     map[string]ContainerSpec // by name: what was asked for last
+	doubled     []string                 // replicas that had two running containers at a time
+	writers     []string                 // containers that began to write beside another one
+	began       map[string]int           // by replica: how often its process began
 }
 
 type fakeContainer struct {
@@ -282,16 +283,6 @@ func (h *fakeHandle) Inspect(ctx context.Context, idOrName string) (Container, e
 	})
 }
 
-func (h *fakeHandle) Image(ctx context.Context, reference string) (Image, error) {
-	return serve(ctx, h, "image", reference, fakeQuick, func() (Image, error) {
-		img, ok := h.images[reference]
-		if !ok {
-			return Image{}, fmt.Errorf("no such image: %w", ErrNotFound)
-		}
-		return img, nil
-	})
-}
-
 func (h *fakeHandle) FindNetwork(ctx context.Context, name string) error {
 	return serveErr(ctx, h, "find-network", name, fakeQuick, func() error {
 		if !h.networks[name] {
@@ -327,6 +318,11 @@ func (f *fakeEngine) createLocked(spec ContainerSpec) (string, error) {
 		Networks:  map[string]netip.Addr{},
 		StopGrace: spec.Container.StopGrace,
 	}}
+	for key, value := range f.imageLabels {
+		if _, set := c.Labels[key]; !set {
+			c.Labels[key] = value
+		}
+	}
 	for f.containers[c.ID] != nil {
 		c.ID += "+"
 	}

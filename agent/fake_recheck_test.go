@@ -2,6 +2,8 @@ package agent
 
 import (
 	"context"
+	"errors"
+	"slices"
 	"strings"
 	"time"
 
@@ -60,8 +62,11 @@ func (h *fakeHandle) Check(ctx context.Context, id string) (bool, error) {
 	return passed, err
 }
 
-// Exec runs a hook: "fail" ends with 3, and all are written down.
-func (h *fakeHandle) Exec(ctx context.Context, id string, hook desired.Hook) (status int, output string, err error) {
+// Exec records a hook, and refuses a privileged one without the privilege. "fail" exits with 3.
+func (h *fakeHandle) Exec(ctx context.Context, id string, hook desired.Hook, privileges []string) (status int, output string, err error) {
+	if hook.Privileged && !slices.Contains(privileges, desired.PrivilegePrivileged) {
+		return 0, "", errors.New("refused")
+	}
 	err = serveErr(ctx, h, "exec", id, fakeQuick, func() error {
 		c, err := h.findLocked(id)
 		if err != nil {

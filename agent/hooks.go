@@ -3,21 +3,29 @@ package agent
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
+	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/desired"
 )
 
 // hookTimeout bounds a command of post_start.
 const hookTimeout = 5 * time.Minute
 
-// hooked gives a container the commands that are to run before it is stopped: who stops it may
-// not know its spec any more.
+// hooked stores the pre_stop commands in a label, because the spec may be gone when the container
+// stops. The label then also stands for the privilege, so the privilege is checked here.
 func (s *ContainerSpec) hooked() error {
 	if len(s.Container.PreStop) == 0 {
 		return nil
+	}
+	privileged := slices.ContainsFunc(s.Container.PreStop, func(h desired.Hook) bool { return h.Privileged })
+	if privileged && !slices.Contains(s.Privileges, desired.PrivilegePrivileged) {
+		return &finalError{errors.New(`pre_stop needs the privilege "privileged", which was not granted to this revision: ` +
+			"add it to `allow` in trust.yaml and commit the deployment again")}
 	}
 	text, err := json.Marshal(s.Container.PreStop)
 	if err != nil {
@@ -27,39 +35,62 @@ func (s *ContainerSpec) hooked() error {
 	return nil
 }
 
-// postStart runs the commands of post_start in a container that has just started. One that
-// fails ends the container, as with docker compose.
+// postStart runs the post_start commands in a container that has just started. A failure ends the
+// replica, as in docker compose.
 func (x *executor) postStart(ctx context.Context, a *action, id string) error {
 	for i := range a.service.Container.PostStart {
-		if err := x.hook(ctx, id, &a.service.Container.PostStart[i], hookTimeout); err != nil {
+		if err := x.hook(ctx, id, &a.service.Container.PostStart[i], a.accepted.Privileges, hookTimeout); err != nil {
 			return x.final(ctx, false, "post_start", err)
 		}
 	}
 	return nil
 }
 
-// preStop runs the commands of pre_stop, within the time that the container has to stop. One
-// that fails holds nothing up.
-func (x *executor) preStop(ctx context.Context, c *Container) {
-	var hooks []desired.Hook
-	if err := json.Unmarshal([]byte(c.Labels[LabelPreStop]), &hooks); err != nil {
-		return // it has none
+// preStop runs the pre_stop commands within the container's stop grace period. A failure does not
+// delay the stop.
+func (x *executor) preStop(ctx context.Context, a *action) {
+	c := a.container
+	hooks, privileges, err := x.preStopHooks(ctx, a.view, c)
+	if err != nil {
+		x.log.Warn("skipping pre_stop", "replica", c.Labels[LabelReplica], "error", err)
 	}
 	until := time.Now().Add(c.StopGrace)
 	for i := range hooks {
-		if err := x.hook(ctx, c.ID, &hooks[i], time.Until(until)); err != nil {
+		if err := x.hook(ctx, c.ID, &hooks[i], privileges, time.Until(until)); err != nil {
 			x.log.Warn("a command of pre_stop failed", "replica", c.Labels[LabelReplica], "error", err)
 		}
 	}
 }
 
-func (x *executor) hook(ctx context.Context, id string, h *desired.Hook, limit time.Duration) error {
+// preStopHooks returns a container's pre_stop commands and their privileges. They come from the
+// accepted spec. If that is gone, as after the deployment was removed, they come from the label,
+// unless the container inherited the label from its image.
+func (x *executor) preStopHooks(ctx context.Context, view *cluster.View, c *Container) (hooks []desired.Hook, privileges []string, err error) {
+	if service, accepted := view.Spec(c.Labels[LabelDeployment], c.Labels[LabelService], c.Labels[LabelSpec]); service != nil {
+		return service.Container.PreStop, accepted.Privileges, nil
+	}
+	label := c.Labels[LabelPreStop]
+	if label == "" {
+		return nil, nil, nil
+	}
+	image, err := x.prep.lookup(ctx, c.ImageID)
+	if err != nil || image.PreStopLabel == label {
+		return nil, nil, err
+	}
+	if err := json.Unmarshal([]byte(label), &hooks); err != nil {
+		return nil, nil, fmt.Errorf("read label %s: %w", LabelPreStop, err)
+	}
+	return hooks, []string{desired.PrivilegePrivileged}, nil
+}
+
+// hook runs one command, and returns an error unless it exits with status 0 within limit.
+func (x *executor) hook(ctx context.Context, id string, h *desired.Hook, privileges []string, limit time.Duration) error {
 	type result struct {
 		status int
 		output string
 	}
 	ran, err := call(ctx, limit, func(ctx context.Context) (result, error) {
-		status, output, err := x.engine.Exec(ctx, id, *h)
+		status, output, err := x.engine.Exec(ctx, id, *h, privileges)
 		return result{status, output}, err
 	})
 	command := clip(strings.Join(h.Command, " "), 80)

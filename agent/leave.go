@@ -70,7 +70,7 @@ func (d *differ) dismiss(r cluster.Replica, c *Container, why string) {
 		d.act(action{kind: actLeave, key: r.ID, replica: r, container: c, departure: how, why: why})
 		return
 	}
-	d.act(action{kind: actRemove, key: r.ID, container: c, why: why})
+	d.act(action{kind: actRemove, key: r.ID, container: c, view: d.view, why: why})
 }
 
 // covered finds the replicas that are to stop while others of their service serve.

@@ -9,7 +9,8 @@ import (
 )
 
 // The labels of everything that JACO makes on an engine. They are how a
-// container is found again after a restart; never rename one.
+// container is found again after a restart; never rename one. Add each label that is read from
+// containers to containerLabels.
 const (
 	LabelCluster    = "sh.jaco.cluster"    // Meta.ID
 	LabelDeployment = "sh.jaco.deployment" // containers, networks, volumes
@@ -37,13 +38,12 @@ func NetworkName(deployment, network string) string {
 	return (&desired.Deployment{Name: deployment}).EngineNetwork(network)
 }
 
-// containerSpec is what the engine is asked to make for r, but for its networks.
-// The labels name the revision that this node accepted, not the one that the
-// assignment claims.
+// containerSpec returns the spec of r's container, without its networks. The revision in the
+// labels and the privileges come from this node's own view, and not from the assignment.
 func containerSpec(clusterID string, r cluster.Replica, s *desired.Service, a *cluster.Accepted) ContainerSpec {
 	spec := ContainerSpec{
 		Name: ContainerName(r),
-		Labels: map[string]string{
+		Labels: maskImageLabels(map[string]string{
 			LabelCluster:    clusterID,
 			LabelDeployment: r.Deployment,
 			LabelService:    r.Service,
@@ -51,10 +51,12 @@ func containerSpec(clusterID string, r cluster.Replica, s *desired.Service, a *c
 			LabelReplica:    r.ID,
 			LabelRevision:   a.Revision.String(),
 			LabelSpec:       s.SpecHash,
-		},
-		Container: s.Container,
-		HostRoots: a.HostRoots,
-		Volumes:   map[string]string{},
+		}),
+		Deployment: a.Desired.Name,
+		Privileges: a.Privileges,
+		Container:  s.Container,
+		HostRoots:  a.HostRoots,
+		Volumes:    map[string]string{},
 	}
 	for _, m := range s.Container.Mounts {
 		if m.Kind == desired.VolumeMount && m.Volume != "" {

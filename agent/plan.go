@@ -156,7 +156,7 @@ type action struct {
 	// whose network it has instead.
 	attachments []attachment
 	joins       string
-	// With start: what the node accepted, and what the state has of its volumes.
+	// view is set for start and remove. The recorded volumes after it are set for start.
 	view      *cluster.View
 	format    uint32
 	records   map[string]*cluster.Volume // by the engine's name

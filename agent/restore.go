@@ -88,7 +88,7 @@ func (x *executor) restoreVolume(ctx context.Context, a *action, v *Volume, reco
 	}
 	report(name.String() + " from " + source)
 	r := &restoration{
-		name: name, target: target, volume: v.declared, accepted: a.accepted, into: v.Name, container: "jaco-restore_" + name.Deployment + "_" + name.Volume,
+		name: name, target: target, volume: v.declared, accepted: a.accepted, into: v.Name, container: restorePrefix + name.Deployment + "_" + name.Volume,
 	}
 	if err := x.fill(ctx, v, record.Generation, r, saved); err != nil {
 		x.discardRestore(ctx, v.Name)

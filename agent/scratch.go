@@ -98,7 +98,7 @@ func (s *scratch) sweep(ctx context.Context) {
 
 // verify restores a backup into a temporary volume, checks it there, and removes the volume.
 func (s *scratch) verify(ctx context.Context, r *backupRun, saved *SavedData) error {
-	name := "jaco-scratch_" + r.name.Deployment + "_" + r.name.Volume
+	name := verifyPrefix + r.name.Deployment + "_" + r.name.Volume
 	remove := func(ctx context.Context) error {
 		return errors.Join(s.engine.Destroy(ctx, name), s.engine.RemoveVolume(ctx, name))
 	}
@@ -300,7 +300,7 @@ func (s *scratch) stopCleanly(ctx context.Context, id, service string, grace tim
 // spec returns the service's container without its network, ports, hooks and other writable mounts.
 func (s *scratch) spec(r *restoration, a *action, img Image) ContainerSpec {
 	spec := containerSpec(s.cluster, a.replica, a.service, a.accepted)
-	spec.Name, spec.Labels = r.container, map[string]string{LabelScratch: s.cfg.Node}
+	spec.Name, spec.Labels = r.container, maskImageLabels(map[string]string{LabelScratch: s.cfg.Node})
 	c := &spec.Container
 	c.Ports, c.Networks, c.PostStart, c.PreStop, c.DNS = nil, nil, nil, nil, nil
 	c.Isolation.Network, c.Isolation.HostPID, c.Isolation.HostIPC, c.Isolation.HostUTS = desired.NoNetwork, false, false, false

@@ -15,11 +15,12 @@ import (
 	"github.com/jaco-sh/jaco/desired"
 )
 
-// volumesOf are the engine's volumes that a replica mounts by name.
-func volumesOf(clusterID string, r cluster.Replica, d *desired.Deployment, s *desired.Service) []Volume {
+// volumesOf returns the named volumes that a replica of s mounts.
+func volumesOf(clusterID string, r cluster.Replica, a *cluster.Accepted, s *desired.Service) []Volume {
+	d := a.Desired
 	var out []Volume
 	for _, u := range cluster.VolumesOf(d, s) {
-		v := Volume{Name: u.Engine, External: u.External, Labels: map[string]string{}}
+		v := Volume{Name: u.Engine, External: u.External, Privileges: a.Privileges, Labels: map[string]string{}}
 		for i := range d.Volumes {
 			if declared := &d.Volumes[i]; declared.Name == u.Name {
 				v.Driver, v.Options, v.declared = declared.Driver, declared.Options, declared

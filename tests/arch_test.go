@@ -34,7 +34,8 @@ var allowed = map[string][]string{
 	"scheduler":          {"cluster", "desired", "signing"}, // signing for its Hash
 	"scheduler/preview":  {"cluster", "desired", "scheduler", "signing"},
 	"agent":              {"cluster", "desired", "desired/sops", "signing"}, // likewise
-	"agent/docker":       {"agent", "cluster/atomicfile", "desired"},
+	"agent/docker":       {"agent", "agent/docker/guard", "cluster/atomicfile", "desired"},
+	"agent/docker/guard": {}, // an independent check shares no code
 	"agent/archive":      {"cluster/atomicfile"},
 	"agent/checkout":     {"desired"},
 	"agent/logfiles":     {"agent", "cluster/atomicfile"},
@@ -85,7 +86,7 @@ var heavy = map[string][]string{
 	"filippo.io/age":                         {"cluster/identity"},
 	"github.com/kopia/kopia":                 {"agent/archive"},
 	"github.com/minio/minio-go":              {"agent/archive"},
-	"github.com/moby/moby/":                  {"agent/docker", "mesh/bridge"},
+	"github.com/moby/moby/":                  {"agent/docker", "agent/docker/guard", "mesh/bridge"},
 	"github.com/google/nftables":             {"mesh/firewall"},
 	"golang.zx2c4.com/wireguard":             {"mesh/wireguard"},
 	"github.com/miekg/dns":                   {"mesh/dns"},

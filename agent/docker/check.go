@@ -23,7 +23,7 @@ func (e *Engine) Check(ctx context.Context, id string) (bool, error) {
 	if command == nil {
 		return false, nil
 	}
-	status, err := e.exec(ctx, id, client.ExecCreateOptions{Cmd: command, AttachStdout: true, AttachStderr: true}, io.Discard)
+	status, err := e.exec(ctx, id, client.ExecCreateOptions{Cmd: command, AttachStdout: true, AttachStderr: true}, nil, io.Discard)
 	if err != nil {
 		return false, fmt.Errorf("run the healthcheck: %w", err)
 	}
@@ -34,13 +34,13 @@ func (e *Engine) Check(ctx context.Context, id string) (bool, error) {
 const maxHookOutput = 4096
 
 // Exec implements agent.Engine.
-func (e *Engine) Exec(ctx context.Context, id string, h desired.Hook) (status int, output string, err error) {
+func (e *Engine) Exec(ctx context.Context, id string, h desired.Hook, privileges []string) (status int, output string, err error) {
 	kept := &head{left: maxHookOutput}
 	// With a terminal there is one stream of plain text.
 	status, err = e.exec(ctx, id, client.ExecCreateOptions{
 		Cmd: h.Command, User: h.User, WorkingDir: h.WorkingDir, Env: environment(h.Environment), Privileged: h.Privileged,
 		AttachStdout: true, AttachStderr: true, TTY: true,
-	}, kept)
+	}, privileges, kept)
 	return status, kept.String(), err
 }
 
@@ -57,23 +57,23 @@ func (h *head) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// exec runs a command in a container until it has ended.
-func (e *Engine) exec(ctx context.Context, id string, options client.ExecCreateOptions, output io.Writer) (status int, err error) {
-	made, err := e.api.ExecCreate(ctx, id, options)
+// exec runs a command in a container and waits for it to exit.
+func (e *Engine) exec(ctx context.Context, id string, options client.ExecCreateOptions, privileges []string, output io.Writer) (status int, err error) {
+	execID, err := e.createExec(ctx, id, options, privileges)
 	if err != nil {
-		return 0, translate(err)
+		return 0, err
 	}
-	attached, err := e.api.ExecAttach(ctx, made.ID, client.ExecAttachOptions{TTY: options.TTY})
+	attached, err := e.api.ExecAttach(ctx, execID, client.ExecAttachOptions{TTY: options.TTY})
 	if err != nil {
 		return 0, translate(err)
 	}
 	defer attached.Close()
-	// Its output ends when it does; the connection knows nothing of ctx.
+	// The hijacked connection does not observe ctx.
 	defer context.AfterFunc(ctx, attached.Close)()
 	if _, err := io.Copy(output, attached.Reader); err != nil || ctx.Err() != nil {
 		return 0, first(ctx.Err(), translate(err))
 	}
-	ran, err := e.api.ExecInspect(ctx, made.ID, client.ExecInspectOptions{})
+	ran, err := e.api.ExecInspect(ctx, execID, client.ExecInspectOptions{})
 	if err != nil {
 		return 0, translate(err)
 	}

@@ -1,6 +1,7 @@
 package docker
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -29,19 +30,29 @@ const (
 	logMaxFiles = "3"
 )
 
-// Create implements agent.Engine. Engines before API 1.44 take one network at
-// creation; the others are joined before the container is started.
+// Create implements agent.Engine. The request passes the guard before it is sent. Engines before
+// API 1.44 accept only one network at creation, so the others are connected afterwards.
 func (e *Engine) Create(ctx context.Context, spec agent.ContainerSpec) (string, error) {
+	if e.minor() < subpathSince {
+		spec.HostRoots = requiredRoots(spec)
+	}
 	options, err := createOptions(spec)
 	if err != nil {
 		return "", err
 	}
-	// An earlier engine does not know the field, and would mount the whole volume.
+	// An older engine ignores the subpath and would mount the whole volume.
 	if slices.ContainsFunc(spec.Container.Mounts, func(m desired.Mount) bool { return m.Subpath != "" }) && e.minor() < subpathSince {
 		return "", fmt.Errorf("a volume's subpath needs Docker 26, and this engine speaks API %s", e.api.ClientVersion())
 	}
 	if node, err := os.ReadFile(resolvConf); err == nil && len(spec.DNS) > 0 { // without the file the engine has no options either
 		options.HostConfig.DNSOptions = append(resolverOptions(string(node)), spec.Container.DNSOptions...)
+	}
+	grant, err := e.grantOf(ctx, spec)
+	if err != nil {
+		return "", err
+	}
+	if err := grant.CheckCreate(options); err != nil {
+		return "", err
 	}
 	if err := e.prepareRoots(ctx, spec); err != nil {
 		return "", err
@@ -51,13 +62,8 @@ func (e *Engine) Create(ctx context.Context, spec agent.ContainerSpec) (string, 
 		return "", translate(err)
 	}
 	for _, at := range spec.Networks[min(1, len(spec.Networks)):] {
-		_, err := e.api.NetworkConnect(ctx, at.Network, client.NetworkConnectOptions{
-			Container:      res.ID,
-			EndpointConfig: &network.EndpointSettings{Aliases: at.Aliases},
-		})
-		if err != nil {
-			err = fmt.Errorf("join network %s: %w", at.Network, translate(err))
-			return "", errors.Join(err, e.Remove(ctx, res.ID))
+		if err := e.connect(ctx, grant, res.ID, at); err != nil {
+			return "", errors.Join(fmt.Errorf("join network %s: %w", at.Network, err), e.Remove(ctx, res.ID))
 		}
 	}
 	return res.ID, nil
@@ -289,11 +295,10 @@ func (e *Engine) List(ctx context.Context) ([]agent.Container, error) {
 	return out, nil
 }
 
-// summarized maps what the engine's list says of a container.
+// summarized converts an entry of the engine's container list.
 func summarized(in container.Summary) agent.Container {
 	c := agent.Container{
 		ID:        in.ID,
-		Labels:    in.Labels,
 		Status:    status(in.State),
 		Dead:      in.State == container.StateDead,
 		ImageID:   in.ImageID,
@@ -304,6 +309,7 @@ func summarized(in container.Summary) agent.Container {
 	if len(in.Names) > 0 {
 		c.Name = trimSlash(in.Names[0])
 	}
+	c.Labels = agent.TrustedLabels(c.Name, in.HostConfig.NetworkMode, in.Labels)
 	if in.NetworkSettings != nil {
 		for name, at := range in.NetworkSettings.Networks {
 			c.Networks[name] = netip.Addr{}
@@ -327,7 +333,7 @@ func (e *Engine) Inspect(ctx context.Context, idOrName string) (agent.Container,
 // defaultGrace is the engine's own when a container has none.
 const defaultGrace = 10 * time.Second
 
-// observed maps the engine's answer.
+// observed converts the result of a container inspection.
 func observed(in container.InspectResponse) agent.Container {
 	c := agent.Container{
 		ID:        in.ID,
@@ -338,7 +344,8 @@ func observed(in container.InspectResponse) agent.Container {
 		Mounts:    mountsOf(in.Mounts),
 	}
 	if in.Config != nil {
-		c.Labels = in.Config.Labels
+		host := cmp.Or(in.HostConfig, &container.HostConfig{})
+		c.Labels = agent.TrustedLabels(c.Name, string(host.NetworkMode), in.Config.Labels)
 		if t := in.Config.StopTimeout; t != nil {
 			c.StopGrace = time.Duration(*t) * time.Second
 		}

@@ -35,7 +35,7 @@ var unmapped = map[string]string{
 	"PostStart.WorkingDir":     "likewise",
 	"PostStart.Environment":    "likewise",
 	"PostStart.Privileged":     "likewise",
-	"PreStop.Command":          "likewise, from a label",
+	"PreStop.Command":          "likewise",
 	"PreStop.User":             "likewise",
 	"PreStop.WorkingDir":       "likewise",
 	"PreStop.Environment":      "likewise",

@@ -123,12 +123,12 @@ const maxProblems = 4096
 // Pipe implements agent.DataEngine. out may block for any length of time: it receives the whole
 // output, or Pipe returns an error (see readAhead).
 func (e *Engine) Pipe(ctx context.Context, id string, command []string, in io.Reader, out io.Writer) (status int, problems string, err error) {
-	made, err := e.api.ExecCreate(ctx, id, client.ExecCreateOptions{Cmd: command, AttachStdin: in != nil, AttachStdout: true, AttachStderr: true})
+	execID, err := e.createExec(ctx, id, client.ExecCreateOptions{Cmd: command, AttachStdin: in != nil, AttachStdout: true, AttachStderr: true}, nil)
 	if err != nil {
-		return 0, "", translate(err)
+		return 0, "", err
 	}
 	started := time.Now()
-	attached, err := e.api.ExecAttach(ctx, made.ID, client.ExecAttachOptions{})
+	attached, err := e.api.ExecAttach(ctx, execID, client.ExecAttachOptions{})
 	if err != nil {
 		return 0, "", translate(err)
 	}
@@ -147,7 +147,7 @@ func (e *Engine) Pipe(ctx context.Context, id string, command []string, in io.Re
 		out = io.Discard
 	} else {
 		buffered := newReadAhead(ctx, stream, started, func(ctx context.Context) bool {
-			res, err := e.api.ExecInspect(ctx, made.ID, client.ExecInspectOptions{})
+			res, err := e.api.ExecInspect(ctx, execID, client.ExecInspectOptions{})
 			return err == nil && res.Running
 		})
 		defer buffered.close()
@@ -157,7 +157,7 @@ func (e *Engine) Pipe(ctx context.Context, id string, command []string, in io.Re
 	if _, err := stdcopy.StdCopy(out, kept, stream); err != nil || ctx.Err() != nil {
 		return 0, string(kept.data), first(ctx.Err(), translate(err))
 	}
-	ran, err := e.api.ExecInspect(ctx, made.ID, client.ExecInspectOptions{})
+	ran, err := e.api.ExecInspect(ctx, execID, client.ExecInspectOptions{})
 	switch {
 	case err != nil:
 		return 0, string(kept.data), translate(err)

@@ -1,6 +1,7 @@
 // Package docker is agent.Engine over the Docker Engine's API.
 //
-// It translates and decides nothing: the spec of a container to the engine's
+// Requests that can weaken isolation pass package guard first. Otherwise
+// it only translates: the spec of a container to the engine's
 // three structures, the engine's answers to the agent's types, its errors to
 // the agent's sentinels. The version of the API is agreed on at the first call:
 // no version is right for all, as Engine 20.10 speaks up to 1.41 and Engine 29.0
@@ -87,6 +88,7 @@ func (e *Engine) Image(ctx context.Context, reference string) (agent.Image, erro
 	}
 	img := agent.Image{ID: res.ID, Digest: digestOf(reference, res.ID, res.RepoDigests)}
 	if res.Config != nil {
+		img.PreStopLabel = res.Config.Labels[agent.LabelPreStop]
 		for target := range res.Config.Volumes {
 			img.Volumes = append(img.Volumes, path.Clean(target))
 		}

@@ -56,7 +56,7 @@ func hangsUp(w http.ResponseWriter, _ *http.Request) {
 
 func TestErrors(t *testing.T) {
 	spec := agent.ContainerSpec{Name: "x"}
-	spec.Container.Image = "web:1"
+	spec.Container.Image, spec.Container.Isolation.Network = "web:1", desired.NoNetwork
 	tests := []struct {
 		name   string
 		answer http.HandlerFunc

@@ -23,7 +23,7 @@ func TestLiveExec(t *testing.T) {
 		{desired.Hook{Command: []string{"/helper", "exists", "helper"}, WorkingDir: "/proc"}, 1, "no such file"},
 		{desired.Hook{Command: []string{"/helper", "exit", "3"}, User: "1000", Environment: map[string]string{"A": "b"}}, 3, "reason: asked to"},
 	} {
-		status, output, err := e.Exec(t.Context(), c.ID, test.hook)
+		status, output, err := e.Exec(t.Context(), c.ID, test.hook, nil)
 		if err != nil || status != test.status || !strings.Contains(output, test.output) {
 			t.Errorf("%v: status %d, output %q, %v", test.hook.Command, status, output, err)
 		}
@@ -31,7 +31,7 @@ func TestLiveExec(t *testing.T) {
 	if err := e.Destroy(t.Context(), c.ID); err != nil {
 		t.Fatal(err)
 	}
-	if _, _, err := e.Exec(t.Context(), c.ID, desired.Hook{Command: []string{"/helper"}}); !errors.Is(err, agent.ErrNotFound) {
+	if _, _, err := e.Exec(t.Context(), c.ID, desired.Hook{Command: []string{"/helper"}}, nil); !errors.Is(err, agent.ErrNotFound) {
 		t.Errorf("in a container that is gone: %v", err)
 	}
 }
@@ -41,7 +41,7 @@ func TestLiveSubpath(t *testing.T) {
 	e := live(t)
 	spec := e.spec("subpath", e.network(t, "a"))
 	spec.Container.Mounts = []desired.Mount{{Kind: desired.VolumeMount, Volume: "data", Target: "/part", Subpath: "missing"}}
-	const volume = "jaco-test-subpath"
+	volume := e.name("subpath")
 	spec.Volumes = map[string]string{"data": volume}
 	if err := e.EnsureVolume(t.Context(), agent.Volume{Name: volume}); err != nil {
 		t.Fatal(err)

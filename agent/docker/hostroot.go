@@ -7,8 +7,10 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"os"
 	"path/filepath"
+	"slices"
 
 	"github.com/moby/moby/api/types/mount"
 	"github.com/moby/moby/client"
@@ -36,11 +38,28 @@ func pathHash(path string) string {
 	return hex.EncodeToString(sum[:8])
 }
 
-// belowRoot is a path as seen from the folder above it.
+// rootOf returns the root of a bind mount, or "" if it has none. A mount with a propagation mode
+// cannot be a subpath, so it needs an exact privilege.
+func rootOf(m desired.Mount, spec agent.ContainerSpec) string {
+	if m.Kind != desired.BindMount || m.Propagation != "" {
+		return ""
+	}
+	return spec.HostRoots[m.Source]
+}
+
+// requiredRoots returns the roots of the sources that have no exact privilege. An engine without
+// subpaths needs no others: it mounts nothing through a pattern, so no container can create links.
+func requiredRoots(spec agent.ContainerSpec) map[string]string {
+	roots := maps.Clone(spec.HostRoots)
+	maps.DeleteFunc(roots, func(source, _ string) bool { return slices.Contains(spec.Privileges, "bind:"+source) })
+	return roots
+}
+
+// belowRoot returns path relative to root.
 func belowRoot(path, root string) string {
 	relative, err := filepath.Rel(root, path)
 	if err != nil || !filepath.IsLocal(relative) {
-		return "." // desired lets in none that is not below it
+		return "." // the guard refuses the root itself
 	}
 	return relative
 }
@@ -57,8 +76,8 @@ func rootedMount(m desired.Mount, root string) mount.Mount {
 // failure to create a directory is ignored: the engine reports a missing source at start.
 func (e *Engine) prepareRoots(ctx context.Context, spec agent.ContainerSpec) error {
 	for _, m := range spec.Container.Mounts {
-		root := spec.HostRoots[m.Source]
-		if m.Kind != desired.BindMount || root == "" {
+		root := rootOf(m, spec)
+		if root == "" {
 			continue
 		}
 		if e.minor() < subpathSince {

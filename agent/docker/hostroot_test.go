@@ -20,8 +20,8 @@ import (
 	"github.com/jaco-sh/jaco/desired"
 )
 
-// TestLiveHostRoot mounts what is below a folder, makes it where it is missing, and follows no
-// link, in whatever part of the path one is.
+// TestLiveHostRoot mounts paths below a root, creates missing ones, and checks that no link in
+// any part of a path leads out of the root.
 func TestLiveHostRoot(t *testing.T) {
 	e := live(t)
 	root, outside := t.TempDir(), t.TempDir()
@@ -30,7 +30,11 @@ func TestLiveHostRoot(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	for name, target := range map[string]string{"link": outside, "there/up": "../..", "there/abs": "/"} {
+	long := strings.Repeat(strings.Repeat("d", 100)+"/", 6)
+	if err := os.MkdirAll(filepath.Join(root, long), 0o755); err != nil {
+		t.Fatal(err)
+	}
+	for name, target := range map[string]string{"link": outside, "a\tb": outside, "**": outside, long + "link": outside, "there/up": "../..", "there/abs": "/"} {
 		if err := os.Symlink(target, filepath.Join(root, name)); err != nil {
 			t.Fatal(err)
 		}
@@ -41,7 +45,7 @@ func TestLiveHostRoot(t *testing.T) {
 		spec := e.spec("hostroot", network)
 		source := filepath.Join(root, path)
 		spec.Container.Mounts = []desired.Mount{{Kind: desired.BindMount, Source: source, Target: "/mounted"}}
-		spec.HostRoots = map[string]string{source: root}
+		spec.HostRoots, spec.Privileges = map[string]string{source: root}, []string{"bind:" + root + "/**"}
 		id, err := e.Create(t.Context(), spec)
 		if err != nil {
 			return err
@@ -54,7 +58,7 @@ func TestLiveHostRoot(t *testing.T) {
 		if err := e.Start(t.Context(), id); err != nil {
 			return err
 		}
-		status, output, err := e.Exec(t.Context(), id, desired.Hook{Command: []string{"/helper", "exists", "/mounted/" + holds}})
+		status, output, err := e.Exec(t.Context(), id, desired.Hook{Command: []string{"/helper", "exists", "/mounted/" + holds}}, nil)
 		if err == nil && status != 0 {
 			t.Errorf("%s is not what is mounted: %s", path, output)
 		}
@@ -66,12 +70,12 @@ func TestLiveHostRoot(t *testing.T) {
 		}
 		return
 	}
-	for path, holds := range map[string]string{"there": "there", "new/deep": ""} {
+	for path, holds := range map[string]string{"there": "there", "new/deep": "", "new/a\tb": "", long + "new": ""} {
 		if err := start(path, holds); err != nil {
 			t.Errorf("%s: %v", path, err)
 		}
 	}
-	for _, path := range []string{"link", "link/secret", "link/made", "there/up", "there/abs/etc"} {
+	for _, path := range []string{"link", "a\tb", "**", long + "link", "link/secret", "link/made", "there/up", "there/abs/etc"} {
 		if err := start(path, ""); err == nil {
 			t.Errorf("%s was mounted, which leads out", path)
 		}
@@ -97,8 +101,8 @@ func TestRootVolumeIsSlave(t *testing.T) {
 		fmt.Fprint(w, "{}")
 	})
 	root := t.TempDir()
-	spec := agent.ContainerSpec{Name: "db", HostRoots: map[string]string{root + "/pg": root}}
-	spec.Container.Image = "db:1"
+	spec := agent.ContainerSpec{Name: "db", HostRoots: map[string]string{root + "/pg": root}, Privileges: []string{"bind:" + root + "/**"}}
+	spec.Container.Image, spec.Container.Isolation.Network = "db:1", desired.NoNetwork
 	spec.Container.Mounts = []desired.Mount{{Kind: desired.BindMount, Source: root + "/pg", Target: "/data"}}
 	if _, err := e.Create(t.Context(), spec); err != nil {
 		t.Fatal(err)
@@ -141,7 +145,7 @@ func TestLiveHostRootKeepsMounts(t *testing.T) {
 
 	spec := e.spec("current", network)
 	spec.Container.Mounts = []desired.Mount{{Kind: desired.BindMount, Source: disk + "/pg", Target: "/data"}}
-	spec.HostRoots = map[string]string{disk + "/pg": root}
+	spec.HostRoots, spec.Privileges = map[string]string{disk + "/pg": root}, []string{"bind:" + root + "/**"}
 	stop(e.run(t, spec).ID)
 
 	legacy := legacyRootPrefix + pathHash(root)
@@ -152,7 +156,7 @@ func TestLiveHostRootKeepsMounts(t *testing.T) {
 		t.Fatal(err)
 	}
 	spec = e.spec("legacy", network)
-	spec.Volumes = map[string]string{"root": legacy}
+	spec.Volumes, spec.Privileges = map[string]string{"root": legacy}, []string{"volume:" + legacy}
 	spec.Container.Mounts = []desired.Mount{{Kind: desired.VolumeMount, Volume: "root", Subpath: "disk/pg", NoCopy: true, Target: "/data"}}
 	id := e.run(t, spec).ID
 	if left, err := e.retireLegacyRoots(t.Context()); left != 1 || err != nil {

@@ -25,6 +25,9 @@ func TestLiveIsolation(t *testing.T) {
 		Devices: []desired.Device{{Source: "/dev/null", Target: "/dev/planned", Permissions: "r"}},
 		Network: desired.HostNetwork, HostPID: true, HostIPC: true, HostUTS: true, HostUsers: true,
 	}
+	spec.Privileges = []string{
+		"bind:" + dir, "cap:SYS_TIME", "security_opt", "devices", "network_mode:host", "pid:host", "ipc:host", "uts:host", "userns_mode:host",
+	}
 	c := e.run(t, spec)
 	if len(c.Networks) != 1 || c.Status != agent.StatusRunning {
 		t.Errorf("running it is %+v", c)
@@ -54,6 +57,7 @@ func TestLiveIsolation(t *testing.T) {
 	}
 	whole := e.spec("whole")
 	whole.Container.Isolation.Privileged = true
+	whole.Privileges = append(whole.Privileges, "privileged")
 	// It is not started: where these tests run, an engine may lack capabilities.
 	id, err := e.Create(t.Context(), whole)
 	if err != nil {
@@ -64,6 +68,7 @@ func TestLiveIsolation(t *testing.T) {
 	}
 
 	missing := e.spec("missing")
+	missing.Privileges = append(missing.Privileges, "bind:"+dir+"/nothing")
 	missing.Container.Mounts = []desired.Mount{{Kind: desired.BindMount, Source: dir + "/nothing", Target: "/host", MustExist: true}}
 	_, err = e.Create(t.Context(), missing)
 	if err == nil || errors.Is(err, agent.ErrUnavailable) || !strings.Contains(err.Error(), "nothing") {

@@ -139,8 +139,10 @@ func (e *Engine) network(t *testing.T, s string) string {
 // spec is a container that serves on the given networks.
 func (e *Engine) spec(s string, networks ...string) agent.ContainerSpec {
 	spec := agent.ContainerSpec{
-		Name:   e.name(s),
-		Labels: map[string]string{agent.LabelCluster: e.cluster, agent.LabelReplica: s},
+		Name:       e.name(s),
+		Deployment: e.cluster,
+		Privileges: []string{"network:bridge"},
+		Labels:     map[string]string{agent.LabelCluster: e.cluster, agent.LabelReplica: s},
 		Container: desired.Container{
 			Image: testImage, StopGrace: 5 * time.Second, Environment: map[string]string{"GREETING": "hello"},
 		},

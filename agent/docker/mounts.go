@@ -26,7 +26,7 @@ func mounts(ms []desired.Mount, spec agent.ContainerSpec) []mount.Mount {
 			// kernel's bits, not Go's.
 			to.TmpfsOptions = &mount.TmpfsOptions{SizeBytes: m.Size, Mode: os.FileMode(m.FileMode)}
 		case desired.BindMount:
-			if root := spec.HostRoots[m.Source]; root != "" {
+			if root := rootOf(m, spec); root != "" {
 				out = append(out, rootedMount(m, root))
 				continue
 			}
@@ -50,10 +50,10 @@ func mounts(ms []desired.Mount, spec agent.ContainerSpec) []mount.Mount {
 	return out
 }
 
-// isBind reports whether a path of the node is given to the engine in the form in which it
-// makes one that is not there. That form cannot say a colon.
+// isBind reports whether a mount goes into HostConfig.Binds, for which the engine creates a missing
+// source. That syntax cannot express a path with a colon.
 func isBind(m desired.Mount, spec agent.ContainerSpec) bool {
-	return m.Kind == desired.BindMount && !m.MustExist && spec.HostRoots[m.Source] == "" && !strings.Contains(m.Source+m.Target, ":")
+	return m.Kind == desired.BindMount && !m.MustExist && rootOf(m, spec) == "" && !strings.Contains(m.Source+m.Target, ":")
 }
 
 func binds(ms []desired.Mount, spec agent.ContainerSpec) []string {

@@ -93,14 +93,15 @@ func (e *Engine) event(m events.Message) (agent.Event, bool) {
 		out.Volume = m.Actor.ID
 		return out, m.Action == events.ActionCreate || m.Action == events.ActionUnmount || m.Action == events.ActionDestroy
 	}
-	if attr[agent.LabelCluster] != e.cluster {
+	labels := agent.TrustedLabels(attr["name"], "", attr)
+	if labels[agent.LabelCluster] != e.cluster {
 		return out, false
 	}
 	if strings.HasPrefix(string(m.Action), string(events.ActionHealthStatus)) {
 		out.Action = agent.ActionHealth
 	}
 	out.Container = m.Actor.ID
-	out.Replica = attr[agent.LabelReplica]
+	out.Replica = labels[agent.LabelReplica]
 	// Absent or malformed numbers are 0, which says nothing.
 	out.Signal, _ = strconv.Atoi(attr["signal"])
 	out.ExitCode, _ = strconv.Atoi(attr["exitCode"])

@@ -19,6 +19,7 @@ import (
 	"github.com/moby/moby/client"
 
 	"github.com/jaco-sh/jaco/agent"
+	"github.com/jaco-sh/jaco/agent/docker/guard"
 )
 
 // FindVolume implements agent.Engine.
@@ -32,7 +33,11 @@ func (e *Engine) EnsureVolume(ctx context.Context, v agent.Volume) error {
 	if v.External {
 		return e.FindVolume(ctx, v.Name)
 	}
-	_, err := e.api.VolumeCreate(ctx, client.VolumeCreateOptions{Name: v.Name, Driver: v.Driver, DriverOpts: driverOptions(v), Labels: v.Labels})
+	options := client.VolumeCreateOptions{Name: v.Name, Driver: v.Driver, DriverOpts: driverOptions(v), Labels: v.Labels}
+	if err := (&guard.Grant{Privileges: v.Privileges}).CheckVolume(options); err != nil {
+		return err
+	}
+	_, err := e.api.VolumeCreate(ctx, options)
 	return translate(err)
 }
 

@@ -443,6 +443,6 @@ func imageOf(reference string) agent.Image {
 func isEngineNamed(name string) bool { return len(name) == 64 }
 
 // Exec implements agent.Engine: no history has commands of post_start.
-func (p *process) Exec(context.Context, string, desired.Hook) (status int, output string, err error) {
+func (p *process) Exec(context.Context, string, desired.Hook, []string) (status int, output string, err error) {
 	return 0, "", errors.New("no commands are run here")
 }

@@ -128,8 +128,11 @@ func (b *bench) ours(t *testing.T, d *desired.Deployment) map[string]request {
 	out := map[string]request{}
 	for _, s := range d.Services {
 		spec := agent.ContainerSpec{Name: "ours-" + s.Name, Container: s.Container, Volumes: map[string]string{}, Files: map[string]string{}}
+		spec.Privileges, _ = d.AssumedGrants(nil)
+		spec.Privileges = append(spec.Privileges, "network:bridge")
 		for _, m := range s.Container.Mounts {
 			spec.Volumes[m.Volume] = project + "_" + m.Volume
+			spec.Privileges = append(spec.Privileges, "volume:"+spec.Volumes[m.Volume])
 			spec.Files[m.Target] = b.node.Dir
 		}
 		id, err := b.engine.Create(t.Context(), spec)

@@ -380,7 +380,7 @@ func (c *client) Check(ctx context.Context, id string) (passed bool, err error) 
 	return passed, err
 }
 
-func (c *client) Exec(ctx context.Context, id string, _ desired.Hook) (status int, output string, err error) {
+func (c *client) Exec(ctx context.Context, id string, _ desired.Hook, _ []string) (status int, output string, err error) {
 	return 0, "", c.call(ctx, createTime, func() error { _, err := c.findLocked(id); return err })
 }
 

@@ -1,0 +1,58 @@
+package docker
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/moby/moby/api/types/network"
+	"github.com/moby/moby/client"
+
+	"github.com/jaco-sh/jaco/agent"
+	"github.com/jaco-sh/jaco/agent/docker/guard"
+	"github.com/jaco-sh/jaco/desired"
+)
+
+// grantOf returns what the guard allows the container of a spec.
+func (e *Engine) grantOf(ctx context.Context, spec agent.ContainerSpec) (*guard.Grant, error) {
+	g := &guard.Grant{
+		Deployment: spec.Deployment, Privileges: spec.Privileges,
+		Files: slices.Collect(maps.Values(spec.Files)), Roots: map[string]string{},
+	}
+	for _, secret := range spec.Secrets {
+		g.Files = append(g.Files, secret.Source)
+	}
+	for _, root := range spec.HostRoots {
+		g.Roots[rootVolume(root)] = root
+	}
+	if id := spec.Labels[agent.LabelJoins]; id != "" {
+		owner, err := e.Inspect(ctx, id)
+		if err != nil {
+			return nil, fmt.Errorf("inspect the container whose network is shared: %w", err)
+		}
+		if owner.Labels[agent.LabelCluster] == e.cluster && owner.Labels[agent.LabelDeployment] == spec.Deployment {
+			g.Sibling = id
+		}
+	}
+	return g, nil
+}
+
+// connect attaches a container to a further network, if the grant allows it.
+func (e *Engine) connect(ctx context.Context, grant *guard.Grant, id string, at desired.Attachment) error {
+	options := client.NetworkConnectOptions{Container: id, EndpointConfig: &network.EndpointSettings{Aliases: at.Aliases}}
+	if err := grant.CheckConnect(at.Network, options); err != nil {
+		return err
+	}
+	_, err := e.api.NetworkConnect(ctx, at.Network, options)
+	return translate(err)
+}
+
+// createExec checks an exec request against the privileges, sends it, and returns the exec's ID.
+func (e *Engine) createExec(ctx context.Context, id string, options client.ExecCreateOptions, privileges []string) (string, error) {
+	if err := (&guard.Grant{Privileges: privileges}).CheckExec(options); err != nil {
+		return "", err
+	}
+	made, err := e.api.ExecCreate(ctx, id, options)
+	return made.ID, translate(err)
+}

@@ -1,0 +1,126 @@
+package docker
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	"github.com/moby/moby/api/types/events"
+	"github.com/moby/moby/client"
+
+	"github.com/jaco-sh/jaco/agent"
+	"github.com/jaco-sh/jaco/agent/docker/guard"
+	"github.com/jaco-sh/jaco/desired"
+)
+
+// TestSharedNetworkStaysInTheDeployment checks the owner of a shared network on the engine, and
+// that a refused request is never sent.
+func TestSharedNetworkStaysInTheDeployment(t *testing.T) {
+	for owner, refused := range map[string]bool{"shop": false, "bank": true} {
+		var created atomic.Bool
+		e := scripted(t, func(w http.ResponseWriter, r *http.Request) {
+			if strings.HasSuffix(r.URL.Path, "/create") {
+				created.Store(true)
+			}
+			fmt.Fprintf(w, `{"Config": {"Labels": {%q: "c0ffee", %q: %q}}}`, agent.LabelCluster, agent.LabelDeployment, owner)
+		})
+		_, err := e.Create(t.Context(), agent.ContainerSpec{
+			Deployment: "shop", Labels: map[string]string{agent.LabelJoins: "owner"}, Container: desired.Container{Image: "web:1"},
+		})
+		if errors.Is(err, guard.ErrRefused) != refused || created.Load() == refused {
+			t.Errorf("owner %s: error %v, request sent: %v", owner, err, created.Load())
+		}
+	}
+}
+
+// TestExactPrivilegeOnOldEngine checks that an engine without subpaths still mounts a path that
+// has an exact privilege, although a pattern also covers it.
+func TestExactPrivilegeOnOldEngine(t *testing.T) {
+	e := scripted(t, func(w http.ResponseWriter, _ *http.Request) {
+		w.Header().Set("Api-Version", "1.41")
+		fmt.Fprint(w, "{}")
+	})
+	if _, err := e.Info(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	root := t.TempDir()
+	source := root + "/shop/media"
+	spec := agent.ContainerSpec{HostRoots: map[string]string{source: root}, Privileges: []string{"bind:" + root + "/**"}, Container: desired.Container{
+		Image: "web:1", Isolation: desired.Isolation{Network: desired.NoNetwork}, Mounts: []desired.Mount{{Kind: desired.BindMount, Source: source, Target: "/m"}},
+	}}
+	if _, err := e.Create(t.Context(), spec); err == nil || !strings.Contains(err.Error(), "needs Docker 26") {
+		t.Errorf("with only the pattern: %v", err)
+	}
+	spec.Privileges = append(spec.Privileges, "bind:"+source)
+	if _, err := e.Create(t.Context(), spec); err != nil {
+		t.Errorf("with the exact privilege: %v", err)
+	}
+}
+
+func TestEventOfTemporaryContainerIsIgnored(t *testing.T) {
+	e := &Engine{cluster: "c0ffee"}
+	attributes := map[string]string{"name": "jaco-scratch_shop_data", agent.LabelCluster: "c0ffee", agent.LabelReplica: "victim"}
+	if event, ours := e.event(events.Message{Type: events.ContainerEventType, Action: events.ActionDie, Actor: events.Actor{Attributes: attributes}}); ours {
+		t.Errorf("delivered %+v", event)
+	}
+}
+
+// TestLiveImageLabels checks what the agent assumes about the engine: an empty label masks the
+// image's label, and labels that were not masked are filtered or can be recognized.
+func TestLiveImageLabels(t *testing.T) {
+	e, ctx := live(t), t.Context()
+	const image, hook = "jaco-agent-test:labels", "hook"
+	archive, _ := buildImage()
+	progress, err := e.api.ImageImport(ctx, client.ImageImportSource{Source: bytes.NewReader(archive), SourceName: "-"}, image, client.ImageImportOptions{Changes: []string{
+		`CMD ["/helper", "serve"]`,
+		fmt.Sprintf("LABEL %s=%s %s=node-1 %s=other %s=bank", agent.LabelPreStop, hook, agent.LabelScratch, agent.LabelJoins, agent.LabelDeployment),
+	}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, err := io.Copy(io.Discard, progress); err != nil {
+		t.Fatal(err)
+	}
+	run := func(spec agent.ContainerSpec) agent.Container {
+		spec.Container.Image = image
+		spec.Container.Mounts = []desired.Mount{{Kind: desired.VolumeMount, Target: "/data"}}
+		return e.run(t, spec)
+	}
+
+	masked := e.spec("masked")
+	masked.Labels[agent.LabelPreStop] = ""
+	if c := run(masked); c.Labels[agent.LabelPreStop] != "" {
+		t.Errorf("an empty label does not mask the image's: %v", c.Labels)
+	}
+
+	replica := run(e.spec("unmasked"))
+	if replica.Labels[agent.LabelScratch] != "" || replica.Labels[agent.LabelJoins] != "" {
+		t.Errorf("replica has labels %v", replica.Labels)
+	}
+	if img, err := e.Image(ctx, replica.ImageID); err != nil || img.PreStopLabel != hook || replica.Labels[agent.LabelPreStop] != hook {
+		t.Errorf("image %+v, container labels %v, error %v", img, replica.Labels, err)
+	}
+
+	temporary := e.spec("temporary")
+	temporary.Name = "jaco-scratch_" + e.cluster + "_data"
+	id := run(temporary).ID
+	listed, err := e.Mounted(ctx)
+	if err != nil {
+		t.Fatal(err)
+	}
+	found := false
+	for _, c := range listed {
+		found = found || c.ID == id
+		if c.ID == id && c.Labels[agent.LabelDeployment] != "" {
+			t.Errorf("temporary container has labels %v", c.Labels)
+		}
+	}
+	if !found {
+		t.Error("the temporary container is not listed")
+	}
+}

@@ -1,0 +1,121 @@
+package guard
+
+import (
+	"reflect"
+	"strings"
+)
+
+// class says how the guard treats a field of a request.
+type class int
+
+const (
+	// unclassified fields must be empty. A test fails if a request type has one.
+	unclassified class = iota
+	// harmless fields affect only the container itself, whatever their value.
+	harmless
+	// checked fields are compared with the grant.
+	checked
+	// unused fields must be empty: JACO never sets them, and no privilege allows them.
+	unused
+	// nested fields contain structs, whose fields are classified one by one.
+	nested
+)
+
+// fieldTable maps the path of a field, such as "HostConfig.Mounts.Source", to its class.
+type fieldTable map[string]class
+
+// with classifies the space-separated fields of the struct at parent, which is "" for the request.
+func (t fieldTable) with(parent string, fields map[class]string) fieldTable {
+	if parent != "" {
+		t[parent] = nested
+		parent += "."
+	}
+	for class, names := range fields {
+		for name := range strings.FieldsSeq(names) {
+			t[parent+name] = class
+		}
+	}
+	return t
+}
+
+var endpointFields = map[class]string{
+	harmless: "Aliases",
+	unused: `IPAMConfig Links DriverOpts GwPriority NetworkID EndpointID Gateway IPAddress MacAddress IPPrefixLen
+		IPv6Gateway GlobalIPv6Address GlobalIPv6PrefixLen DNSNames`,
+}
+
+var createFields = fieldTable{}.
+	with("", map[class]string{harmless: "Name", unused: "Platform Image"}).
+	with("Config", map[class]string{
+		harmless: "Hostname Domainname User ExposedPorts Tty OpenStdin Env Cmd Healthcheck Image WorkingDir Entrypoint Labels StopSignal StopTimeout",
+		unused:   "AttachStdin AttachStdout AttachStderr StdinOnce ArgsEscaped Volumes NetworkDisabled OnBuild Shell",
+	}).
+	with("HostConfig", map[class]string{
+		// The runtime refuses sysctls that are not namespaced. The mesh's firewall decides whether
+		// the addresses in DNS and ExtraHosts can be reached.
+		harmless: "PortBindings RestartPolicy CapDrop DNS DNSOptions DNSSearch ExtraHosts GroupAdd ReadonlyRootfs StorageOpt Tmpfs ShmSize Sysctls Init",
+		checked:  "Binds NetworkMode Annotations CapAdd IpcMode OomScoreAdj PidMode Privileged SecurityOpt UTSMode UsernsMode Runtime",
+		unused: `ContainerIDFile AutoRemove VolumeDriver VolumesFrom ConsoleSize CgroupnsMode Cgroup Links PublishAllPorts Umask Isolation
+			MaskedPaths ReadonlyPaths`,
+	}).
+	with("HostConfig.LogConfig", map[class]string{checked: "Type Config"}).
+	with("HostConfig.Resources", map[class]string{
+		harmless: `CPUShares Memory NanoCPUs BlkioWeight BlkioWeightDevice BlkioDeviceReadBps BlkioDeviceWriteBps BlkioDeviceReadIOps
+			BlkioDeviceWriteIOps CPUPeriod CPUQuota CpusetCpus MemoryReservation MemorySwap PidsLimit Ulimits`,
+		checked: "Devices DeviceCgroupRules DeviceRequests",
+		unused: `CgroupParent CPURealtimePeriod CPURealtimeRuntime CpusetMems MemorySwappiness OomKillDisable CPUCount CPUPercent
+			IOMaximumIOps IOMaximumBandwidth`,
+	}).
+	with("HostConfig.Mounts", map[class]string{harmless: "Target", checked: "Type Source ReadOnly", unused: "Consistency ImageOptions ClusterOptions"}).
+	with("HostConfig.Mounts.BindOptions", map[class]string{
+		harmless: "Propagation", // covered by the privilege for the source
+		unused:   "NonRecursive CreateMountpoint ReadOnlyNonRecursive ReadOnlyForceRecursive",
+	}).
+	with("HostConfig.Mounts.VolumeOptions", map[class]string{harmless: "NoCopy", checked: "Subpath", unused: "Labels DriverConfig"}).
+	with("HostConfig.Mounts.TmpfsOptions", map[class]string{harmless: "SizeBytes Mode", unused: "Options"}).
+	with("NetworkingConfig", nil).
+	with("NetworkingConfig.EndpointsConfig", endpointFields)
+
+var connectFields = fieldTable{}.with("", map[class]string{harmless: "Container"}).with("EndpointConfig", endpointFields)
+
+var execFields = fieldTable{}.with("", map[class]string{
+	harmless: "User TTY AttachStdin AttachStderr AttachStdout Env WorkingDir Cmd",
+	checked:  "Privileged",
+	unused:   "ConsoleSize DetachKeys",
+})
+
+var volumeFields = fieldTable{}.with("", map[class]string{harmless: "Name Labels", checked: "Driver DriverOpts", unused: "ClusterVolumeSpec"})
+
+// checkFields refuses a request that sets an unused or unclassified field. An empty slice counts
+// as set: an empty MaskedPaths, for example, unmasks everything.
+func checkFields(table fieldTable, request any) error {
+	return table.walk("", reflect.ValueOf(request))
+}
+
+func (t fieldTable) walk(prefix string, v reflect.Value) error {
+	switch v.Kind() {
+	case reflect.Pointer:
+		return t.walk(prefix, v.Elem())
+	case reflect.Slice, reflect.Map:
+		for _, element := range v.Seq2() {
+			if err := t.walk(prefix, element); err != nil {
+				return err
+			}
+		}
+	case reflect.Struct:
+		for i := range v.NumField() {
+			name := prefix + v.Type().Field(i).Name
+			switch class := t[name]; {
+			case class == harmless, class == checked, v.Field(i).IsZero():
+			case class == nested:
+				if err := t.walk(name+".", v.Field(i)); err != nil {
+					return err
+				}
+			default:
+				return refuse("no privilege allows the field %s", name)
+			}
+		}
+	default: // a nil pointer
+	}
+	return nil
+}

@@ -1,0 +1,171 @@
+// Package guard checks requests to the Docker Engine against the privileges of a revision.
+//
+// The compiler lists the privileges that a compose file needs, and the verifier refuses a revision
+// that lacks one. This package is a second check, on the request that is actually sent, in case
+// that list or the translation to a request is wrong. It imports no other package of JACO and
+// repeats their rules on purpose: do not share code with them.
+package guard
+
+import (
+	"errors"
+	"fmt"
+	"path"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/moby/moby/api/types/container"
+	"github.com/moby/moby/client"
+)
+
+// ErrRefused is wrapped by every error of this package.
+var ErrRefused = errors.New("refused by the agent's privilege check")
+
+// Grant describes what one container may use.
+type Grant struct {
+	// Deployment owns the container, and the volumes and networks that are named after it.
+	Deployment string
+	// Privileges are written as in `allow` of trust.yaml.
+	Privileges []string
+	// Files are the host paths of the secrets and repository files that the agent wrote for it.
+	Files []string
+	// Roots maps each volume that exposes a host directory to that directory.
+	Roots map[string]string
+	// Sibling is the ID of a container of the same deployment whose network it may share.
+	Sibling string
+}
+
+func (g *Grant) has(privilege string) bool { return slices.Contains(g.Privileges, privilege) }
+
+// require returns an error unless the privilege that a field of the request needs is granted.
+func (g *Grant) require(privilege, field string) error {
+	if g.has(privilege) {
+		return nil
+	}
+	return refuse("%s needs the privilege %q, which was not granted to this revision: add it to `allow` in trust.yaml and commit the deployment again", field, privilege)
+}
+
+func refuse(format string, args ...any) error {
+	return fmt.Errorf("%w: %s", ErrRefused, fmt.Sprintf(format, args...))
+}
+
+// CheckCreate checks a request to create a container.
+func (g *Grant) CheckCreate(request client.ContainerCreateOptions) error {
+	if err := checkFields(createFields, request); err != nil {
+		return err
+	}
+	host := request.HostConfig
+	if host == nil {
+		host = &container.HostConfig{}
+	}
+	errs := []error{g.checkIsolation(host), g.checkNetworkMode(host.NetworkMode), g.checkMounts(host), g.checkRuntime(host), g.checkLogging(host.LogConfig)}
+	if request.NetworkingConfig != nil {
+		for name := range request.NetworkingConfig.EndpointsConfig {
+			errs = append(errs, g.checkNetwork(name))
+		}
+	}
+	return errors.Join(errs...)
+}
+
+// CheckConnect checks a request to attach a container to a further network.
+func (g *Grant) CheckConnect(network string, request client.NetworkConnectOptions) error {
+	return errors.Join(checkFields(connectFields, request), g.checkNetwork(network))
+}
+
+// CheckExec checks a request to run a command in a container.
+func (g *Grant) CheckExec(request client.ExecCreateOptions) error {
+	if err := checkFields(execFields, request); err != nil || !request.Privileged {
+		return err
+	}
+	return g.require("privileged", "a privileged command")
+}
+
+// defaultCapabilities are the capabilities that the engine gives every container.
+var defaultCapabilities = strings.Fields(
+	"CHOWN DAC_OVERRIDE FSETID FOWNER MKNOD NET_RAW SETGID SETUID SETFCAP SETPCAP NET_BIND_SERVICE SYS_CHROOT KILL AUDIT_WRITE")
+
+// checkIsolation checks capabilities, devices, security options and namespaces other than the network.
+func (g *Grant) checkIsolation(host *container.HostConfig) error {
+	var errs []error
+	requireIf := func(used bool, privilege, field string) {
+		if used {
+			errs = append(errs, g.require(privilege, field))
+		}
+	}
+	requireIf(host.Privileged, "privileged", "Privileged")
+	requireIf(len(host.Devices)+len(host.DeviceCgroupRules)+len(host.DeviceRequests) > 0, "devices", "access to a device")
+	requireIf(host.OomScoreAdj < 0, "oom_score_adj", "a negative OomScoreAdj")
+	for _, capability := range host.CapAdd {
+		name := strings.TrimPrefix(strings.ToUpper(capability), "CAP_")
+		requireIf(!slices.Contains(defaultCapabilities, name), "cap:"+name, "CapAdd")
+	}
+	for _, option := range host.SecurityOpt {
+		requireIf(option != "no-new-privileges=true", "security_opt", "SecurityOpt")
+	}
+	for _, namespace := range []struct{ name, mode string }{
+		{"pid", string(host.PidMode)}, {"ipc", string(host.IpcMode)}, {"uts", string(host.UTSMode)}, {"userns_mode", string(host.UsernsMode)},
+	} {
+		if namespace.mode != "" && namespace.mode != "host" {
+			errs = append(errs, refuse("no privilege allows %s %q", namespace.name, namespace.mode))
+		}
+		requireIf(namespace.mode == "host", namespace.name+":host", "the host's namespace")
+	}
+	return errors.Join(errs...)
+}
+
+func (g *Grant) checkNetworkMode(mode container.NetworkMode) error {
+	id, shared := strings.CutPrefix(string(mode), "container:")
+	switch {
+	case mode == "none", shared && id != "" && id == g.Sibling:
+		return nil
+	case shared:
+		return refuse("container %q, whose network would be shared, does not belong to deployment %s", id, g.Deployment)
+	case mode == "host" && !g.has("network:host"): // an external network may be named host
+		return g.require("network_mode:host", "NetworkMode")
+	case mode == "":
+		return g.checkNetwork("bridge") // the engine's default
+	}
+	return g.checkNetwork(string(mode))
+}
+
+// sliceSuffix ends the names of the additional bridges of a network.
+var sliceSuffix = regexp.MustCompile(`\.jaco-[0-9]+$`)
+
+func (g *Grant) checkNetwork(name string) error {
+	if g.owns("jaco_", name) || g.has("network:"+name) {
+		return nil
+	}
+	return g.require("network:"+sliceSuffix.ReplaceAllString(name, ""), "a network of another owner")
+}
+
+// owns reports whether a name has the form PREFIX DEPLOYMENT_NAME. Deployment names have no underscore.
+func (g *Grant) owns(prefix, name string) bool {
+	return g.Deployment != "" && strings.HasPrefix(name, prefix+g.Deployment+"_")
+}
+
+// interpretedAnnotation matches the lower-case keys that containerd, its plugins or an OCI runtime act on.
+var interpretedAnnotation = regexp.MustCompile(`^(` +
+	`bundle|krun|run\.oci|module\.wasm|containerd\.io|nvidia\.com|dev\.gvisor|` +
+	`org\.(systemd|criu|opencontainers|youki|mobyproject)|` +
+	`io\.(containerd|kubernetes|cri-o|containers|podman|katacontainers|microsoft|nestybox)|` +
+	`com\.(docker|github\.containers|urunc|nvidia)` +
+	`)([./]|$)|^([^/]*\.)?(cdi\.k8s\.io|nri\.io|noderesource\.dev)(/|$)`)
+
+// checkRuntime checks the choice of runtime and the annotations that are passed to it.
+func (g *Grant) checkRuntime(host *container.HostConfig) error {
+	var errs []error
+	custom := host.Runtime != "" && host.Runtime != "runc"
+	if custom {
+		errs = append(errs, g.require("runtime:"+host.Runtime, "Runtime"))
+	}
+	for key := range host.Annotations {
+		lower := strings.ToLower(key)
+		if custom || interpretedAnnotation.MatchString(lower) && !strings.HasPrefix(lower, "org.opencontainers.image.") {
+			errs = append(errs, g.require("annotation:"+key, "an annotation"))
+		}
+	}
+	return errors.Join(errs...)
+}
+
+// isClean reports whether a host path is absolute and has only one spelling.
+func isClean(hostPath string) bool { return path.IsAbs(hostPath) && path.Clean(hostPath) == hostPath }

@@ -1,0 +1,139 @@
+package agent
+
+import (
+	"maps"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/desired"
+)
+
+const imageHook = `[{"Command":["from-the-image"],"User":"0","Privileged":true}]`
+
+// hostileLabels returns image labels that set everything that the agent reads from a container.
+func hostileLabels() map[string]string {
+	return map[string]string{
+		LabelCluster: testCluster, LabelDeployment: "bank", LabelService: "db", LabelSlot: "1", LabelReplica: "z",
+		LabelRevision: rev2.String(), LabelSpec: "hash-1", LabelJoins: "z-c", LabelScratch: "node-1", LabelPreStop: imageHook,
+	}
+}
+
+// TestReplicaIgnoresImageLabels runs and stops a replica whose image sets every label.
+func TestReplicaIgnoresImageLabels(t *testing.T) {
+	inWorld(t, "", func(w *world) {
+		w.engine.set("the image has labels", func() { w.engine.imageLabels = hostileLabels() })
+		w.state.assign(assigned("a")...)
+		w.pass(5 * time.Second)
+		w.expect("a=Running")
+		for key := range hostileLabels() {
+			if _, set := w.engine.created[ContainerName(assigned("a")[0])].Labels[key]; !set {
+				t.Errorf("the image can set %s", key)
+			}
+		}
+		w.state.stop("a")
+		w.pass(15 * time.Second)
+		w.expect("a=Stopped")
+		if len(w.engine.hooks) > 0 {
+			t.Errorf("ran %q", w.engine.hooks)
+		}
+	})
+}
+
+func TestVerificationIgnoresImageLabels(t *testing.T) {
+	withBackups(t, backedUp(commands), func(w *world) {
+		w.pass(61 * time.Minute)
+		for key := range hostileLabels() {
+			if _, set := w.engine.created["jaco-scratch_shop_data"].Labels[key]; !set {
+				t.Errorf("the image can set %s", key)
+			}
+		}
+	})
+}
+
+// TestSourceOfPreStop stops a container with and without its spec in the view.
+func TestSourceOfPreStop(t *testing.T) {
+	for name, test := range map[string]struct {
+		declared  bool // the compose file has a privileged pre_stop
+		inherited bool // an earlier release created the container, so it has the image's label
+		removed   bool // the deployment is removed before the container stops
+	}{
+		"declared":           {declared: true},
+		"declared, removed":  {declared: true, removed: true},
+		"inherited":          {inherited: true},
+		"inherited, removed": {inherited: true, removed: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inWorld(t, "", func(w *world) {
+				view := accepted(rev1, shop("1", 1), nil)
+				var want []string
+				if a := view.Deployments["shop"]; test.declared {
+					a.Privileges = []string{desired.PrivilegePrivileged}
+					a.Desired.Services[0].Container.PreStop = []desired.Hook{{Command: []string{"drain"}, Privileged: true}}
+					want = []string{"web running: drain"}
+				}
+				w.engine.set("the image has a hook", func() { w.engine.imageLabels = map[string]string{LabelPreStop: imageHook} })
+				w.state.accept(view)
+				w.state.assign(assigned("a")...)
+				w.pass(5 * time.Second)
+				w.expect("a=Running")
+				if test.inherited {
+					w.kill()
+					w.engine.set("upgrade", func() { w.engine.containers["a-c"].Labels[LabelPreStop] = imageHook })
+					w.start()
+					w.pass(5 * time.Second)
+				}
+				if test.removed {
+					w.state.accept(&cluster.View{})
+				}
+				w.state.stop("a")
+				w.pass(time.Minute)
+				w.expect("a=Stopped")
+				if !slices.Equal(w.engine.hooks, want) {
+					t.Errorf("ran %q, want %q", w.engine.hooks, want)
+				}
+			})
+		})
+	}
+}
+
+// TestPrivilegedHookNeedsItsPrivilege gives the agent revisions that the gate should have refused.
+func TestPrivilegedHookNeedsItsPrivilege(t *testing.T) {
+	hooks := []desired.Hook{{Command: []string{"mount"}, Privileged: true}}
+	for _, change := range []func(*desired.Container){
+		func(c *desired.Container) { c.PostStart = hooks },
+		func(c *desired.Container) { c.PreStop = hooks },
+	} {
+		inWorld(t, "", func(w *world) {
+			d := shop("1", 1)
+			change(&d.Services[0].Container)
+			w.state.accept(accepted(rev1, d, nil))
+			w.state.assign(assigned("a")...)
+			w.pass(15 * time.Second)
+			w.expect("a=Failed")
+		})
+	}
+}
+
+func TestTrustedLabels(t *testing.T) {
+	for _, test := range []struct {
+		name, networkMode string
+		want              []string // of JACO's labels; nil is all
+		dropped           []string
+	}{
+		{name: "jaco_bank_db_1_z", networkMode: "jaco_bank_default", dropped: []string{LabelScratch, LabelJoins}},
+		{name: "jaco_bank_db_1_z", networkMode: "container:z-c", dropped: []string{LabelScratch}},
+		{name: "jaco-scratch_shop_data", networkMode: "none", want: []string{LabelScratch}},
+		{name: "jaco-restore_shop_data", networkMode: "none", want: []string{LabelScratch}},
+	} {
+		labels, want := hostileLabels(), hostileLabels()
+		maps.DeleteFunc(want, func(key, _ string) bool {
+			return slices.Contains(test.dropped, key) || test.want != nil && !slices.Contains(test.want, key)
+		})
+		labels["team"], want["team"] = "shop", "shop"
+		if got := TrustedLabels(test.name, test.networkMode, labels); !maps.Equal(got, want) {
+			t.Errorf("%s on %s: %v, want %v", test.name, test.networkMode, got, want)
+		}
+	}
+}
