@@ -79,6 +79,7 @@ type extras struct {
 	volume  string // of the database's volume
 	data    string // of the database's service
 	cluster string // of cluster.yaml
+	nodes   string // further entries of nodes in cluster.yaml, each after a comma
 	moves   bool   // each step has the database's data on one of homes
 }
 
@@ -123,7 +124,7 @@ func newFleet(t *testing.T, more extras) *fleet {
 		wants["shop/db"] = want{1, fmt.Sprintf("db:%d", 1+i/3)}
 		files := shop(image, replicas, wants["shop/db"].image, more.at(home, ""))
 		availability = availabilities[i%len(availabilities)]
-		files["cluster.yaml"] = fmt.Sprintf("sync: {interval: 5s}\nrebalance: false\nnodes: {%s: {availability: %s}}\n", spareNode, availability) + more.cluster
+		files["cluster.yaml"] = fmt.Sprintf("sync: {interval: 5s}\nrebalance: false\nnodes: {%s: {availability: %s}%s}\n", spareNode, availability, more.nodes) + more.cluster
 		commit(fmt.Sprintf("%d replicas of %s, %s is at %s", replicas, image, spareNode, availability), files)
 	}
 	if err := repo.Push(ctx); err != nil {

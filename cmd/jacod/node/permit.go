@@ -60,6 +60,10 @@ func (m *member) permit(node string, command cluster.Command) error {
 		}
 	case *cluster.ReportBackupResult:
 		return permitBackup(snapshot, view, node, c.Engine, c.Result.DataName)
+	case *cluster.ReportBackupKeyRead:
+		if !slices.Contains(consensus.Voters(m.consensus.Servers()), node) {
+			return fmt.Errorf("%w: node %s is not a voter and cannot have shown the backup passwords", rpc.ErrForbidden, node)
+		}
 	case *cluster.LockCertificates:
 		if c.Acquire != "" || len(c.Renew) > 0 { // a former ingress node may still release its locks
 			return permitIngress(view, node)

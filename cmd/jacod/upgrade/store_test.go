@@ -113,7 +113,7 @@ func TestPowerIsLost(t *testing.T) {
 			change(func(c *Choice) { c.Try("v2", "") }),
 			change(func(c *Choice) { c.Begin("v1") }),
 			change((*Choice).Settle),
-			store.Prune,
+			func() error { return store.Prune() },
 		} {
 			if err := step(); err != nil {
 				return err
