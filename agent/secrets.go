@@ -15,6 +15,9 @@ import (
 type Key interface {
 	// Recipient is what secrets are encrypted to, for people: "age1…".
 	Recipient() string
+	// Accepts reports whether the key decrypts what is encrypted to a recipient. During a rotation
+	// of the cluster secret that is true of earlier recipients too.
+	Accepts(recipient string) bool
 	// Open decrypts an age file in armor.
 	Open(armored string) ([]byte, error)
 }
@@ -203,7 +206,7 @@ var errOtherRecipient = errors.New("it is not encrypted to the recipient")
 // unwrap finds the data key that is encrypted to this deployment.
 func unwrap(key Key, file *sops.File) ([]byte, error) {
 	for _, wrapped := range file.WrappedKeys() {
-		if wrapped.Recipient != key.Recipient() {
+		if !key.Accepts(wrapped.Recipient) {
 			continue
 		}
 		// An entry that only says so is one for somebody else.

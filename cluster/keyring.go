@@ -156,6 +156,12 @@ func PlanKeys(s *Snapshot, v *View) KeyPlan {
 	return plan
 }
 
+// SecretRotationDue reports whether trust.yaml requests a cluster secret that does not exist yet.
+func (s *Snapshot) SecretRotationDue(v *View) bool {
+	meta := s.Meta()
+	return meta != nil && v != nil && v.ClusterKeys.Secret > meta.keyGenerations(v).Secret
+}
+
 // keyGenerations returns the current generations. The keys that a cluster was created with count as
 // the generations in its first trust.yaml, so that a new cluster does not begin with a rotation.
 func (m *Meta) keyGenerations(v *View) signing.KeyGenerations {

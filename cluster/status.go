@@ -16,6 +16,7 @@ type Status struct {
 	Backups      []BackupStatus      `json:"backups"`
 	// BackupRequests lists the backups that tags and before_update requested.
 	BackupRequests []BackupRequestStatus `json:"backup_requests"`
+	Keys           KeysStatus            `json:"keys"`
 }
 
 // ClusterStatus is the cluster as a whole, as the answering node sees it.

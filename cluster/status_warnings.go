@@ -32,6 +32,7 @@ func warnings(in StatusInput, nodes []NodeStatus) []string {
 	out = append(out, refusedRunTexts(in)...)
 	out = append(out, backupTagWarnings(in)...)
 	out = append(out, backupWarnings(in)...)
+	out = append(out, keyWarnings(in)...)
 	if !in.Soft.Quorum {
 		if removesItself(in) {
 			return append(out, fmt.Sprintf("a signed commit removed node %s from the cluster, and no member answers it any more: what it shows is old; "+

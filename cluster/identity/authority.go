@@ -15,8 +15,7 @@ import (
 )
 
 const (
-	// authorityLifetime is long because nothing renews the authority yet:
-	// every node pins its certificate.
+	// authorityLifetime is long because only a signed commit rotates the CA.
 	authorityLifetime = 10 * 365 * 24 * time.Hour
 	// nodeLifetime bounds what a stolen backup of a node's key is worth.
 	nodeLifetime = 90 * 24 * time.Hour

@@ -3,69 +3,31 @@ package identity
 import (
 	"crypto/ed25519"
 	"crypto/sha256"
-	"crypto/tls"
 	"crypto/x509"
 	"errors"
 	"fmt"
 	"sync/atomic"
 	"time"
-
-	"filippo.io/age"
 )
 
-// Identity is one node's own: its keys, its certificate and the authority that
-// it trusts. It is safe for concurrent use; a renewed certificate takes effect
-// with the next connection.
+// Identity holds one node's keys, its certificate and the CAs that it trusts. It is safe for
+// concurrent use. Changes made through a Store take effect with the next connection.
 type Identity struct {
 	cluster string
 	node    string
-	key     ed25519.PrivateKey
-	seal    *age.X25519Identity
-	roots   *x509.CertPool
-	ca      *x509.Certificate
 	clock   func() time.Time
 
-	current atomic.Pointer[tls.Certificate]
+	current atomic.Pointer[credentials]
 }
 
-// newIdentity puts together what the files hold and checks that it fits.
-// An expired certificate loads, so that a node can be renewed after a long
-// power-off.
 func newIdentity(f files, clock func() time.Time) (*Identity, error) {
-	ca, cluster, err := parseAuthorityCertificate(f.ca)
+	c, err := parseCredentials(f)
 	if err != nil {
-		return nil, fmt.Errorf("%s: %w", caFile, err)
+		return nil, err
 	}
-	key, err := parseKey(f.key)
-	if err != nil {
-		return nil, fmt.Errorf("%s: %w", keyFile, err)
-	}
-	seal, err := parseSealKey(f.seal)
-	if err != nil {
-		return nil, fmt.Errorf("%s: %w", sealFile, err)
-	}
-	id := &Identity{cluster: cluster, key: key, seal: seal, ca: ca, roots: x509.NewCertPool(), clock: clock}
-	id.roots.AddCert(ca)
-	leaf, err := parseCertificate(f.cert)
-	if err != nil {
-		return nil, fmt.Errorf("%s: %w", certFile, err)
-	}
-	if id.node, err = verifyNode(leaf, ca, cluster); err != nil {
-		return nil, fmt.Errorf("%s: %w", certFile, err)
-	}
-	if err := id.use(leaf); err != nil {
-		return nil, fmt.Errorf("%s: %w", certFile, err)
-	}
+	id := &Identity{cluster: c.cluster, node: c.node, clock: clock}
+	id.current.Store(c)
 	return id, nil
-}
-
-// use makes leaf the certificate of the next connections.
-func (i *Identity) use(leaf *x509.Certificate) error {
-	if !i.key.Public().(ed25519.PublicKey).Equal(leaf.PublicKey) {
-		return fmt.Errorf("%w: it belongs to another key than %s", ErrBadCertificate, keyFile)
-	}
-	i.current.Store(&tls.Certificate{Certificate: [][]byte{leaf.Raw}, PrivateKey: i.key, Leaf: leaf})
-	return nil
 }
 
 // verifyNode checks that cert is a node certificate of the cluster, issued by
@@ -90,24 +52,31 @@ func (i *Identity) Cluster() string { return i.cluster }
 // Node returns the node's name.
 func (i *Identity) Node() string { return i.node }
 
-// KeyHash returns the hash of the node's public key, as it stands in the
-// member table. Renewing the certificate does not change it.
-func (i *Identity) KeyHash() [32]byte { return KeyHash(i.current.Load().Leaf) }
+// KeyHash returns the hash of the public key in the node's certificate, as it appears in the member
+// table. A CA rotation changes it; a renewal does not.
+func (i *Identity) KeyHash() [32]byte { return KeyHash(i.current.Load().certificate.Leaf) }
 
-// Recipient returns the age recipient ("age1…") to which secrets for this
-// node are sealed.
-func (i *Identity) Recipient() string { return i.seal.Recipient().String() }
+// PublicKey returns the public key in the node's certificate.
+func (i *Identity) PublicKey() ed25519.PublicKey { return publicKey(i.current.Load().key) }
 
-// CertificatePEM returns the node's present certificate.
-func (i *Identity) CertificatePEM() []byte {
-	return encodePEM(pemCertificate, i.current.Load().Certificate[0])
+// Recipient returns the age recipient ("age1…") of the node's newest seal key.
+func (i *Identity) Recipient() string {
+	seals := i.current.Load().seals
+	return seals[len(seals)-1].Recipient().String()
 }
 
-// AuthorityPEM returns the certificate of the authority that the node trusts.
-func (i *Identity) AuthorityPEM() []byte { return encodePEM(pemCertificate, i.ca.Raw) }
+// CertificatePEM returns the node's certificate.
+func (i *Identity) CertificatePEM() []byte {
+	return encodePEM(pemCertificate, i.current.Load().certificate.Leaf.Raw)
+}
 
-// NotAfter returns the end of the present certificate.
-func (i *Identity) NotAfter() time.Time { return i.current.Load().Leaf.NotAfter }
+// AuthorityPEM returns the certificate of the CA that issued the node's certificate.
+func (i *Identity) AuthorityPEM() []byte {
+	return encodePEM(pemCertificate, i.current.Load().issuer.Raw)
+}
+
+// NotAfter returns the time at which the node's certificate expires.
+func (i *Identity) NotAfter() time.Time { return i.current.Load().certificate.Leaf.NotAfter }
 
 // NeedsRenewal reports whether less than 30 days of the present certificate
 // are left at now, or none.
@@ -139,7 +108,8 @@ func (i *Identity) Sign(digest []byte) (signature, certPEM []byte, err error) {
 	if len(digest) != sha256.Size {
 		return nil, nil, fmt.Errorf("sign digest: want %d bytes, got %d", sha256.Size, len(digest))
 	}
-	return ed25519.Sign(i.key, append([]byte(signaturePrefix), digest...)), i.CertificatePEM(), nil
+	c := i.current.Load()
+	return ed25519.Sign(c.key, append([]byte(signaturePrefix), digest...)), encodePEM(pemCertificate, c.certificate.Leaf.Raw), nil
 }
 
 // Verify checks a signature that Sign made and returns the name of the node

@@ -9,9 +9,12 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"slices"
 	"time"
 
 	"filippo.io/age"
+
+	"github.com/jaco-sh/jaco/cluster"
 )
 
 // The ways in which a server is refused by whoever knows its cluster by the
@@ -39,8 +42,8 @@ func AuthorityHash(authorityPEM []byte) ([32]byte, error) {
 	return sha256.Sum256(ca.Raw), nil
 }
 
-// AuthorityHash returns the hash of the authority that the node trusts.
-func (i *Identity) AuthorityHash() [32]byte { return sha256.Sum256(i.ca.Raw) }
+// AuthorityHash returns the hash of the CA that issued the node's certificate.
+func (i *Identity) AuthorityHash() [32]byte { return sha256.Sum256(i.current.Load().issuer.Raw) }
 
 // Candidate is the keys of a node that has no certificate yet. They are in
 // memory alone until Store.Admit writes them with their certificate: a crash
@@ -65,8 +68,7 @@ func NewCandidate(rand io.Reader) (*Candidate, error) {
 
 // PublicKey returns the key that the node's certificate is to be for.
 func (c *Candidate) PublicKey() ed25519.PublicKey {
-	public, _ := c.key.Public().(ed25519.PublicKey)
-	return public
+	return publicKey(c.key)
 }
 
 // Recipient returns the age recipient to which secrets for the node are sealed.
@@ -164,7 +166,7 @@ func (i *Identity) VerifyRenewal(state tls.ConnectionState, members MemberCheck)
 	}
 	// That the caller holds its key was proved in the handshake.
 	leaf := state.PeerCertificates[0]
-	if _, err := verifyNode(leaf, i.ca, i.cluster); err != nil {
+	if _, _, err := i.current.Load().verifyNode(leaf); err != nil {
 		return "", nil, fmt.Errorf("renew certificate: %w", err)
 	}
 	node, err := i.checkMember(leaf, members)
@@ -206,26 +208,46 @@ func StrangerConfig(authority [32]byte, protocol string, clock func() time.Time)
 func (i *Identity) RenewConfig() *tls.Config {
 	config := StrangerConfig(i.AuthorityHash(), ProtocolJoin, i.clock)
 	config.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
-		return i.current.Load(), nil
+		return i.current.Load().certificate, nil
 	}
 	return config
 }
 
-// verifyServer checks that chain is a node's certificate followed by that of
-// the authority with the given hash, and that both are valid now.
+// followEndorsements returns the last CA of a server's history, after checking that it is the
+// pinned CA or follows from it by endorsements. The history alternates CAs and endorsements.
+func followEndorsements(history []*x509.Certificate, pinned [32]byte) (*x509.Certificate, error) {
+	last := history[len(history)-1]
+	at := slices.IndexFunc(history, func(ca *x509.Certificate) bool { return sha256.Sum256(ca.Raw) == pinned })
+	if at < 0 {
+		return nil, fmt.Errorf("%w: its authority is sha256:%x, wanted sha256:%x", ErrForeignCluster, sha256.Sum256(last.Raw), pinned)
+	}
+	for history = history[at:]; len(history) >= 3; history = history[2:] {
+		if err := cluster.CheckEndorsement(history[0], history[1], history[2]); err != nil {
+			return nil, fmt.Errorf("the server's CA: %w: %w", ErrBadCertificate, err)
+		}
+	}
+	if len(history) != 1 {
+		return nil, fmt.Errorf("the server's CA: %w: it has no endorsement", ErrBadCertificate)
+	}
+	return last, nil
+}
+
+// verifyServer checks that chain starts with a node certificate that is valid now, issued by the CA
+// with the given hash or by one of its successors.
 func verifyServer(chain []*x509.Certificate, authority [32]byte, now time.Time) error {
 	if len(chain) < 2 {
 		return fmt.Errorf("%w: it does not show its authority", ErrForeignCluster)
 	}
-	leaf, ca := chain[0], chain[len(chain)-1]
-	if got := sha256.Sum256(ca.Raw); got != authority {
-		return fmt.Errorf("%w: its authority is sha256:%x, wanted sha256:%x", ErrForeignCluster, got, authority)
+	leaf := chain[0]
+	ca, err := followEndorsements(chain[1:], authority)
+	if err != nil {
+		return err
 	}
-	_, cluster, err := parseAuthorityCertificate(encodePEM(pemCertificate, ca.Raw))
+	_, clusterID, err := parseAuthorityCertificate(encodePEM(pemCertificate, ca.Raw))
 	if err != nil {
 		return fmt.Errorf("the server's authority: %w", err)
 	}
-	if _, err := verifyNode(leaf, ca, cluster); err != nil {
+	if _, err := verifyNode(leaf, ca, clusterID); err != nil {
 		return fmt.Errorf("the server's certificate: %w", err)
 	}
 	if now.Before(leaf.NotBefore) || now.After(leaf.NotAfter) {

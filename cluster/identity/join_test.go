@@ -1,7 +1,6 @@
 package identity
 
 import (
-	"crypto/ed25519"
 	"crypto/sha256"
 	"crypto/tls"
 	"errors"
@@ -92,7 +91,7 @@ func TestStrangerRefuses(t *testing.T) {
 	shows := func(id *Identity, chain ...[]byte) func(*tls.Config) {
 		return func(c *tls.Config) {
 			c.GetCertificate = func(*tls.ClientHelloInfo) (*tls.Certificate, error) {
-				own := *id.current.Load()
+				own := *id.current.Load().certificate
 				own.Certificate = chain
 				return &own, nil
 			}
@@ -111,8 +110,8 @@ func TestStrangerRefuses(t *testing.T) {
 		text   string
 	}{
 		"another cluster":               {foreign.ServerConfig(none), epoch, ErrForeignCluster, fmt.Sprintf("its authority is sha256:%x", foreign.AuthorityHash())},
-		"no authority shown":            {server(one, shows(one, one.current.Load().Leaf.Raw)), epoch, ErrForeignCluster, "does not show its authority"},
-		"another's leaf, our authority": {server(foreign, shows(foreign, foreign.current.Load().Leaf.Raw, a.cert.Raw)), epoch, ErrBadCertificate, "not issued by this cluster's authority"},
+		"no authority shown":            {server(one, shows(one, one.current.Load().certificate.Leaf.Raw)), epoch, ErrForeignCluster, "does not show its authority"},
+		"another's leaf, our authority": {server(foreign, shows(foreign, foreign.current.Load().certificate.Leaf.Raw, a.cert.Raw)), epoch, ErrBadCertificate, "not issued by this cluster's authority"},
 		"the authority as a node":       {server(one, asAuthority), epoch, ErrBadCertificate, "not a node's"},
 		"the clock is behind":           {one.ServerConfig(none), epoch.Add(-2 * time.Hour), ErrClock, "it is 2026-11-23T10:00:00Z here"},
 		"the certificate expired":       {one.ServerConfig(none), epoch.Add(91 * 24 * time.Hour), ErrClock, "valid from 2026-11-23T11:00:00Z"},
@@ -224,7 +223,7 @@ func TestShownCertificateMustBeHeld(t *testing.T) {
 		t.Fatal(err)
 	}
 	config.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
-		return &tls.Certificate{Certificate: two.current.Load().Certificate, PrivateKey: thief}, nil
+		return &tls.Certificate{Certificate: two.current.Load().certificate.Certificate, PrivateKey: thief}, nil
 	}
 	_, _, serverErr, _ := connect(t, one.ServerConfig(members(one, two)), config)
 	if serverErr == nil || !strings.Contains(serverErr.Error(), "invalid signature") {
@@ -314,7 +313,7 @@ func TestReplaceTakesNoShorterCertificate(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	older, err := a.Issue("node-1", id.key.Public().(ed25519.PublicKey), epoch.Add(-time.Hour), seeded("older"))
+	older, err := a.Issue("node-1", id.PublicKey(), epoch.Add(-time.Hour), seeded("older"))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -71,10 +71,10 @@ func Seal(name string, plaintext []byte, recipients map[string]string) (cluster.
 	return item, nil
 }
 
-// Open decrypts an item with the node's own seal key. Errors wrap
+// Open decrypts an item with any of the node's seal keys. Errors wrap
 // ErrNotRecipient or ErrBadSeal and never hold plaintext.
 func (i *Identity) Open(item cluster.SealedItem) ([]byte, error) {
-	r, err := age.Decrypt(bytes.NewReader(item.Ciphertext), i.seal)
+	r, err := age.Decrypt(bytes.NewReader(item.Ciphertext), ageIdentities(i.current.Load().seals)...)
 	var noMatch *age.NoIdentityMatchError
 	if errors.As(err, &noMatch) {
 		return nil, fmt.Errorf("open item %s on node %s: %w, but to %s: a node that can open it must seal it again",
@@ -93,13 +93,4 @@ func (i *Identity) Open(item cluster.SealedItem) ([]byte, error) {
 		return nil, fmt.Errorf("open item %s on node %s: %w: it was sealed under another name", item.Name, i.node, ErrBadSeal)
 	}
 	return plaintext, nil
-}
-
-// parseSealKey never repeats what it read: the input is a secret.
-func parseSealKey(data []byte) (*age.X25519Identity, error) {
-	id, err := age.ParseX25519Identity(strings.TrimSpace(string(data)))
-	if err != nil {
-		return nil, fmt.Errorf("%w: not an age identity", ErrBadKey)
-	}
-	return id, nil
 }

@@ -133,7 +133,7 @@ func TestSignVerify(t *testing.T) {
 // mustSignBare signs as TLS or another protocol might: without our prefix.
 func mustSignBare(t *testing.T, id *Identity, digest []byte) []byte {
 	t.Helper()
-	signature, err := id.key.Sign(nil, digest, crypto.Hash(0))
+	signature, err := id.current.Load().key.Sign(nil, digest, crypto.Hash(0))
 	if err != nil {
 		t.Fatal(err)
 	}

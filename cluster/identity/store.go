@@ -1,8 +1,8 @@
 package identity
 
 import (
+	"bytes"
 	"cmp"
-	"crypto/ed25519"
 	"errors"
 	"fmt"
 	"io"
@@ -22,6 +22,8 @@ const (
 	certFile = "node.crt"
 	caFile   = "ca.crt"
 	sealFile = "seal.key"
+	// historyFile lists earlier CAs. It exists only after a CA rotation.
+	historyFile = "ca-history.crt"
 
 	fileMode = 0o600
 	dirMode  = 0o700
@@ -55,9 +57,6 @@ type Store struct {
 func NewStore(dir string, clock func() time.Time, rand io.Reader) *Store {
 	return &Store{dir: dir, clock: clock, rand: rand}
 }
-
-// files is the content of the four files.
-type files struct{ key, cert, ca, seal []byte }
 
 // Create makes a new node's keys, has the authority certify them and writes
 // all to disk, as Admit does.
@@ -95,6 +94,10 @@ func (s *Store) Load() (*Identity, error) {
 		}
 		*step.data = data
 	}
+	var err error
+	if f.history, err = s.read(historyFile, false); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return nil, fmt.Errorf("load identity: %w", err)
+	}
 	id, err := newIdentity(f, s.clock)
 	if err != nil {
 		return nil, fmt.Errorf("load identity from %s: %w: restore the file from a backup, or empty the directory and join the node again", s.dir, err)
@@ -105,7 +108,7 @@ func (s *Store) Load() (*Identity, error) {
 // Renew issues a new certificate for the node's present key, writes it and
 // puts it to use. The key stays, so the member table does too.
 func (s *Store) Renew(id *Identity, authority *Authority) error {
-	cert, err := authority.Issue(id.node, id.key.Public().(ed25519.PublicKey), s.clock(), s.rand)
+	cert, err := authority.Issue(id.node, id.PublicKey(), s.clock(), s.rand)
 	if err != nil {
 		return fmt.Errorf("renew certificate of node %s: %w", id.node, err)
 	}
@@ -115,30 +118,48 @@ func (s *Store) Renew(id *Identity, authority *Authority) error {
 	return nil
 }
 
-// Replace writes a certificate that the authority issued elsewhere for the
-// node's present key and puts it to use: the next connection shows it, and a
-// crash leaves the old one or the new one. Anything else, and one that ends
-// before the present one does, is refused with an error that wraps
-// ErrBadCertificate, and the old one stays. Calls must not overlap.
+// Replace stores a certificate for the node's current or next key, and uses it for new connections.
+// It returns an error that wraps ErrBadCertificate, and keeps the old certificate, if the new one is
+// for another node, comes from an untrusted CA, or renews the current key but expires earlier.
 func (s *Store) Replace(id *Identity, certPEM []byte) error {
-	leaf, err := parseCertificate(certPEM)
+	old := id.current.Load()
+	f := old.files
+	f.cert = certPEM
+	c, err := parseCredentials(f)
+	switch {
+	case err != nil:
+	case c.node != id.node:
+		err = fmt.Errorf("%w: it is for node %s", ErrBadCertificate, c.node)
+	case c.key.Equal(old.key) && c.certificate.Leaf.NotAfter.Before(id.NotAfter()):
+		err = fmt.Errorf("%w: it ends on %s, before the present one", ErrBadCertificate, c.certificate.Leaf.NotAfter.Format(time.RFC3339))
+	default:
+		err = s.update(id, certFile, func(*files) []byte { return certPEM })
+	}
 	if err != nil {
 		return fmt.Errorf("replace certificate: %w", err)
 	}
-	node, err := verifyNode(leaf, id.ca, id.cluster)
+	return nil
+}
+
+// update replaces one file of an identity, if its content changes and the identity stays valid. The
+// write is atomic, so the identity on disk is valid after a crash. Calls must not overlap.
+func (s *Store) update(id *Identity, name string, content func(*files) []byte) error {
+	f := id.current.Load().files
+	file := map[string]*[]byte{keyFile: &f.key, certFile: &f.cert, caFile: &f.ca, sealFile: &f.seal, historyFile: &f.history}[name]
+	data := content(&f)
+	if bytes.Equal(data, *file) {
+		return nil
+	}
+	*file = data
+	c, err := parseCredentials(f)
 	if err != nil {
-		return fmt.Errorf("replace certificate: %w", err)
+		return err
 	}
-	if node != id.node || KeyHash(leaf) != id.KeyHash() {
-		return fmt.Errorf("replace certificate: %w: it is another node's or key's", ErrBadCertificate)
+	if err := s.write(name, data); err != nil {
+		return err
 	}
-	if leaf.NotAfter.Before(id.NotAfter()) {
-		return fmt.Errorf("replace certificate: %w: it ends on %s, before the present one", ErrBadCertificate, leaf.NotAfter.Format(time.RFC3339))
-	}
-	if err := s.write(certFile, certPEM); err != nil {
-		return fmt.Errorf("replace certificate: %w", err)
-	}
-	return id.use(leaf)
+	id.current.Store(c)
+	return nil
 }
 
 func (s *Store) path(name string) string { return filepath.Join(s.dir, name) }

@@ -43,33 +43,35 @@ type MemberCheck func(keyHash [32]byte) (node string, ok bool)
 // which they know by its hash.
 func (i *Identity) ServerConfig(members MemberCheck) *tls.Config {
 	join, read := i.openConfig(ProtocolJoin, tls.RequestClientCert), i.openConfig(ProtocolRead, tls.NoClientCert)
-	return &tls.Config{
+	config := &tls.Config{
 		MinVersion:             tls.VersionTLS13,
 		MaxVersion:             tls.VersionTLS13,
 		ClientAuth:             tls.RequireAndVerifyClientCert,
-		ClientCAs:              i.roots,
 		NextProtos:             []string{ProtocolRaft, ProtocolGRPC},
 		SessionTicketsDisabled: true,
 		Time:                   i.clock,
-		GetConfigForClient: func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
-			// Each of the two agrees on its own protocol and no other: who
-			// offers one of them can never end among the members.
-			switch {
-			case slices.Contains(hello.SupportedProtos, ProtocolJoin):
-				return join, nil
-			case slices.Contains(hello.SupportedProtos, ProtocolRead):
-				return read, nil
-			}
-			return nil, nil
-		},
 		GetCertificate: func(*tls.ClientHelloInfo) (*tls.Certificate, error) {
-			return i.current.Load(), nil
+			return i.current.Load().certificate, nil
 		},
 		VerifyConnection: func(state tls.ConnectionState) error {
 			_, err := i.CheckPeer(state, members)
 			return err
 		},
 	}
+	config.GetConfigForClient = func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
+		// A client that offers one of these two protocols can negotiate no other.
+		switch {
+		case slices.Contains(hello.SupportedProtos, ProtocolJoin):
+			return join, nil
+		case slices.Contains(hello.SupportedProtos, ProtocolRead):
+			return read, nil
+		}
+		// The trusted CAs change during a rotation.
+		member := config.Clone()
+		member.ClientCAs = i.current.Load().roots
+		return member, nil
+	}
+	return config
 }
 
 // openConfig is for clients of whom no certificate is demanded.
@@ -82,9 +84,8 @@ func (i *Identity) openConfig(protocol string, ask tls.ClientAuthType) *tls.Conf
 		SessionTicketsDisabled: true,
 		Time:                   i.clock,
 		GetCertificate: func(*tls.ClientHelloInfo) (*tls.Certificate, error) {
-			chain := *i.current.Load()
-			chain.Certificate = [][]byte{chain.Certificate[0], i.ca.Raw}
-			return &chain, nil
+			c := i.current.Load()
+			return &tls.Certificate{Certificate: c.chain, PrivateKey: c.key, Leaf: c.certificate.Leaf}, nil
 		},
 	}
 }
@@ -95,13 +96,13 @@ func (i *Identity) ClientConfig(node, protocol string, members MemberCheck) *tls
 	return &tls.Config{
 		MinVersion:             tls.VersionTLS13,
 		MaxVersion:             tls.VersionTLS13,
-		RootCAs:                i.roots,
+		RootCAs:                i.current.Load().roots,
 		ServerName:             node,
 		NextProtos:             []string{protocol},
 		SessionTicketsDisabled: true,
 		Time:                   i.clock,
 		GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
-			return i.current.Load(), nil
+			return i.current.Load().certificate, nil
 		},
 		VerifyConnection: func(state tls.ConnectionState) error {
 			peer, err := i.CheckPeer(state, members)

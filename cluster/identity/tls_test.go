@@ -99,10 +99,10 @@ func TestTLSRefuses(t *testing.T) {
 			one.ServerConfig(all), two.ClientConfig("node-3", ProtocolRaft, all), nil, "valid for node-1, not node-3",
 		},
 		"client of another cluster": {
-			one.ServerConfig(all), without(func(c *tls.Config) { c.RootCAs, c.VerifyConnection = one.roots, nil }, foreign.ClientConfig("node-1", ProtocolRaft, all)), nil, "unknown authority",
+			one.ServerConfig(all), without(func(c *tls.Config) { c.RootCAs, c.VerifyConnection = one.current.Load().roots, nil }, foreign.ClientConfig("node-1", ProtocolRaft, all)), nil, "unknown authority",
 		},
 		"client of a forged authority": {
-			one.ServerConfig(all), without(func(c *tls.Config) { c.RootCAs = one.roots }, forged.ClientConfig("node-1", ProtocolRaft, all)), nil, "verify certificate",
+			one.ServerConfig(all), without(func(c *tls.Config) { c.RootCAs = one.current.Load().roots }, forged.ClientConfig("node-1", ProtocolRaft, all)), nil, "verify certificate",
 		},
 		"server of another cluster": {
 			foreign.ServerConfig(all), two.ClientConfig("node-2", ProtocolRaft, all), nil, "unknown authority",
@@ -182,7 +182,7 @@ func TestRenewedCertificateServesNextConnection(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if before.PeerCertificates[0].Equal(after.PeerCertificates[0]) || !after.PeerCertificates[0].Equal(one.current.Load().Leaf) {
+	if before.PeerCertificates[0].Equal(after.PeerCertificates[0]) || !after.PeerCertificates[0].Equal(one.current.Load().certificate.Leaf) {
 		t.Error("the server still shows its old certificate")
 	}
 }
@@ -193,7 +193,7 @@ func TestPeerNodeOfNobody(t *testing.T) {
 	}
 	one := newTestNode(t, newTestAuthority(t, "0123456789abcdef"), "node-1", fixed(epoch))
 	unverified := tls.ConnectionState{HandshakeComplete: true}
-	unverified.PeerCertificates = append(unverified.PeerCertificates, one.current.Load().Leaf)
+	unverified.PeerCertificates = append(unverified.PeerCertificates, one.current.Load().certificate.Leaf)
 	if got := PeerNode(unverified); got != "" {
 		t.Errorf("an unverified certificate names %q", got)
 	}

@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 
 	"filippo.io/age"
@@ -47,36 +48,65 @@ var (
 	ErrBadArmor = errors.New("not an age file in armor")
 )
 
-// UnitKey is the identity of one unit. It prints as its recipient.
-type UnitKey struct{ identity *age.X25519Identity }
-
-// DeriveUnitKey returns the identity of the unit of that name: a deployment's,
-// or ClusterUnit.
-func DeriveUnitKey(secret []byte, unit string) (*UnitKey, error) {
-	if len(secret) != UnitSecretBytes || unit == "" {
-		return nil, fmt.Errorf("derive the identity of %q: %w: a secret of %d bytes", unit, ErrBadKey, len(secret))
-	}
-	scalar, err := hkdf.Key(sha256.New, secret, nil, unitDomain+unit, 32)
-	if err != nil {
-		return nil, fmt.Errorf("derive the identity of %q: %w", unit, err)
-	}
-	return ParseUnitKey(bech32(secretPrefix, scalar))
+// UnitKey holds the age identities of one unit: one for each valid cluster secret, newest first. It
+// prints as its recipient.
+type UnitKey struct {
+	identities []*age.X25519Identity
+	// Generation is that of the newest cluster secret; 0 before the first rotation.
+	Generation uint32
 }
 
-// ParseUnitKey reads what Secret returned. Its errors never repeat it.
+// DeriveUnitKey returns the key of a deployment, or of ClusterUnit. The argument secrets is the
+// concatenation of the valid cluster secrets, newest first.
+func DeriveUnitKey(secrets []byte, unit string) (*UnitKey, error) {
+	if len(secrets) == 0 || len(secrets)%UnitSecretBytes != 0 || unit == "" {
+		return nil, fmt.Errorf("derive the identity of %q: %w: a secret of %d bytes", unit, ErrBadKey, len(secrets))
+	}
+	var lines []string
+	for secret := range slices.Chunk(secrets, UnitSecretBytes) {
+		scalar, err := hkdf.Key(sha256.New, secret, nil, unitDomain+unit, 32)
+		if err != nil {
+			return nil, fmt.Errorf("derive the identity of %q: %w", unit, err)
+		}
+		lines = append(lines, bech32(secretPrefix, scalar))
+	}
+	return ParseUnitKey(strings.Join(lines, "\n"))
+}
+
+// ParseUnitKey parses the result of Secret. Its errors never quote the input.
 func ParseUnitKey(secret string) (*UnitKey, error) {
-	id, err := parseSealKey([]byte(secret))
+	identities, err := parseAgeKeys(secret)
 	if err != nil {
 		return nil, err
 	}
-	return &UnitKey{id}, nil
+	return &UnitKey{identities: identities}, nil
 }
 
-// Secret is the identity itself, to be handed to a node that may have it.
-func (k *UnitKey) Secret() string { return k.identity.String() }
+// Secret returns the private keys, one per line, for a node that may have them.
+func (k *UnitKey) Secret() string {
+	lines := make([]string, len(k.identities))
+	for i, id := range k.identities {
+		lines[i] = id.String()
+	}
+	return strings.Join(lines, "\n")
+}
 
-// Recipient is what secrets of the unit are encrypted to: "age1…".
-func (k *UnitKey) Recipient() string { return k.identity.Recipient().String() }
+// Recipient returns the age recipient ("age1…") to which new secrets of the unit are encrypted.
+func (k *UnitKey) Recipient() string { return k.identities[0].Recipient().String() }
+
+// Earlier returns a key for each of the unit's identities but the newest, newest first.
+func (k *UnitKey) Earlier() []*UnitKey {
+	var keys []*UnitKey
+	for _, id := range k.identities[1:] {
+		keys = append(keys, &UnitKey{identities: []*age.X25519Identity{id}})
+	}
+	return keys
+}
+
+// Accepts reports whether the key decrypts what is encrypted to a recipient.
+func (k *UnitKey) Accepts(recipient string) bool {
+	return slices.ContainsFunc(k.identities, func(id *age.X25519Identity) bool { return id.Recipient().String() == recipient })
+}
 
 // String implements fmt.Stringer.
 func (k *UnitKey) String() string { return k.Recipient() }
@@ -84,10 +114,10 @@ func (k *UnitKey) String() string { return k.Recipient() }
 // GoString implements fmt.GoStringer.
 func (k *UnitKey) GoString() string { return k.Recipient() }
 
-// Derive returns a secret of 160 bits as text that follows from the identity, for a purpose.
+// Derive returns a secret of 160 bits as text that follows from the newest identity, for a purpose.
 func (k *UnitKey) Derive(purpose string) string {
 	const size = 20
-	secret, err := hkdf.Key(sha256.New, []byte(k.identity.String()), nil, purpose, size)
+	secret, err := hkdf.Key(sha256.New, []byte(k.identities[0].String()), nil, purpose, size)
 	if err != nil {
 		return "" // it fails for a size that is too large alone
 	}
@@ -100,7 +130,7 @@ func (k *UnitKey) Open(armored string) ([]byte, error) {
 	if len(armored) > 2*maxUnwrapped {
 		return nil, fmt.Errorf("%w: larger than %d bytes", ErrBadArmor, maxUnwrapped)
 	}
-	r, err := age.Decrypt(armor.NewReader(strings.NewReader(strings.TrimSpace(armored)+"\n")), k.identity)
+	r, err := age.Decrypt(armor.NewReader(strings.NewReader(strings.TrimSpace(armored)+"\n")), ageIdentities(k.identities)...)
 	var noMatch *age.NoIdentityMatchError
 	switch {
 	case errors.As(err, &noMatch):

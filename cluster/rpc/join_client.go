@@ -3,6 +3,7 @@ package rpc
 import (
 	"context"
 	"crypto/sha256"
+	"crypto/ed25519"
 	"crypto/tls"
 	"errors"
 	"fmt"
@@ -112,12 +113,16 @@ func (c *JoinClient) Join(ctx context.Context, token Token, request *JoinRequest
 	return admissionOf(out)
 }
 
-// Renew returns a new certificate, PEM, for the key of a member whose present
-// one may have expired.
-func (c *JoinClient) Renew(ctx context.Context, id *identity.Identity) ([]byte, error) {
+// Renew requests a certificate, as PEM, for a member's current key or for the key that it announced
+// for a CA rotation. The member's present certificate may have expired.
+func (c *JoinClient) Renew(ctx context.Context, id *identity.Identity, key ed25519.PublicKey) ([]byte, error) {
+	request := &jacov1.RenewRequest{}
+	if !key.Equal(id.PublicKey()) {
+		request.NextPublicKey = key
+	}
 	var out *jacov1.RenewResponse
 	err := c.call(ctx, greetTimeout, id.RenewConfig(), func(ctx context.Context, api jacov1.JoinClient) (err error) {
-		out, err = api.Renew(ctx, &jacov1.RenewRequest{})
+		out, err = api.Renew(ctx, request)
 		return err
 	})
 	if err != nil {

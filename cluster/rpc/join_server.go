@@ -19,8 +19,8 @@ type JoinServer interface {
 	Hello(ctx context.Context, tokenID string) (*HelloResult, error)
 	// Join admits a node. The request has been checked but for its token.
 	Join(ctx context.Context, request *JoinRequest) (*Admission, error)
-	// Renew issues a certificate to a member for the key that it has. That the
-	// caller is that member, and holds the key, has been checked.
+	// Renew issues a certificate to a member, which has been authenticated. It must refuse a key
+	// that the member table does not list for that member.
 	Renew(ctx context.Context, node string, public ed25519.PublicKey) (certPEM []byte, err error)
 }
 
@@ -61,7 +61,7 @@ func (s *joinServer) Join(ctx context.Context, in *jacov1.JoinRequest) (*jacov1.
 }
 
 // Renew implements the service.
-func (s *joinServer) Renew(ctx context.Context, _ *jacov1.RenewRequest) (*jacov1.RenewResponse, error) {
+func (s *joinServer) Renew(ctx context.Context, in *jacov1.RenewRequest) (*jacov1.RenewResponse, error) {
 	state, ok := stateOf(ctx)
 	if !ok {
 		return nil, toStatus(fmt.Errorf("renew certificate: %w: not over the control port", identity.ErrNotMember))
@@ -69,6 +69,12 @@ func (s *joinServer) Renew(ctx context.Context, _ *jacov1.RenewRequest) (*jacov1
 	node, public, err := s.network.Identity.VerifyRenewal(state, s.network.Members)
 	if err != nil {
 		return nil, toStatus(err)
+	}
+	if next := in.GetNextPublicKey(); len(next) > 0 {
+		if len(next) != ed25519.PublicKeySize {
+			return nil, toStatus(fmt.Errorf("%w: a public key of %d bytes", cluster.ErrInvalid, len(next)))
+		}
+		public = next
 	}
 	certPEM, err := s.network.Join.Renew(ctx, node, public)
 	if err != nil {

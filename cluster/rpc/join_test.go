@@ -132,7 +132,7 @@ func TestRenewFromAfar(t *testing.T) {
 		return c.authority.Issue(node, public, c.clock(), c.random)
 	}
 	client := NewJoinClient(s.address(), c.clock)
-	_, err = client.Renew(t.Context(), two)
+	_, err = client.Renew(t.Context(), two, two.PublicKey())
 	if !errors.Is(err, identity.ErrNotMember) || !strings.Contains(err.Error(), "joins anew, with a token and an empty data directory") {
 		t.Errorf("a removed node renews: %v", err)
 	}
@@ -144,7 +144,7 @@ func TestRenewFromAfar(t *testing.T) {
 	if err := peers.Poke(t.Context(), "node-1"); !errors.Is(err, ErrUnreachable) || !strings.Contains(err.Error(), "certificate has expired") {
 		t.Errorf("before the renewal: %v", err)
 	}
-	cert, err := client.Renew(t.Context(), two)
+	cert, err := client.Renew(t.Context(), two, two.PublicKey())
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -342,7 +342,7 @@ func (s *peerServer) UnitKey(ctx context.Context, in *jacov1.UnitKeyRequest) (*j
 	if err != nil {
 		return nil, toStatus(err)
 	}
-	return &jacov1.UnitKeyResponse{Identity: key.Secret()}, nil
+	return &jacov1.UnitKeyResponse{Identity: key.Secret(), Generation: key.Generation}, nil
 }
 
 // CheckUnit returns an error that wraps cluster.ErrInvalid unless the name is a

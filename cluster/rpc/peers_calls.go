@@ -221,7 +221,9 @@ func (p *Peers) UnitKey(ctx context.Context, node, unit string) (*identity.UnitK
 		if err != nil {
 			return err
 		}
-		key, err = identity.ParseUnitKey(out.GetIdentity())
+		if key, err = identity.ParseUnitKey(out.GetIdentity()); err == nil {
+			key.Generation = out.GetGeneration()
+		}
 		return err
 	})
 	return key, err

@@ -45,6 +45,7 @@ func newStatus(global *globals) *cobra.Command {
 		newStatusPart(global, &flags, "nodes", "The nodes", renderNodes, func(s *cluster.Status) any { return s.Nodes }),
 		newStatusPart(global, &flags, "routes", "The routes from outside, and whether something answers", renderRoutes, func(s *cluster.Status) any { return s.Routes }),
 		newStatusPart(global, &flags, "certs", "The certificates of the routes: who issued them, until when, and what went wrong", renderCertificates, func(s *cluster.Status) any { return s.Certificates }),
+		newLaterPart(global, &flags, "keys", "The cluster CA and secret, their rotation, and the files to re-encrypt", renderKeys, func(s *cluster.Status) any { return s.Keys }),
 		newVolumes(global, &flags),
 		newBackups(global, &flags),
 		newBackupRequests(global, &flags),

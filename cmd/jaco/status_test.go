@@ -78,6 +78,10 @@ func TestStatusFieldsAreDocumented(t *testing.T) {
 func fieldsOfType(kind reflect.Type, prefix string) []string {
 	var fields []string
 	for i := range kind.NumField() {
+		if kind.Field(i).Anonymous {
+			fields = append(fields, fieldsOfType(kind.Field(i).Type, prefix)...)
+			continue
+		}
 		name, _, _ := strings.Cut(kind.Field(i).Tag.Get("json"), ",")
 		path, inner := prefix+name, kind.Field(i).Type
 		if inner.Kind() == reflect.Slice {

@@ -1,3 +1,3 @@
-// Package rotation is the suite of changes of trust: who signs comes and goes,
-// on nodes that were there, that were down, and that join later.
+// Package rotation tests changes of trust and of the cluster's own keys, on nodes that are up, that
+// were down, and that join later.
 package rotation

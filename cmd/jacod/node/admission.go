@@ -4,16 +4,12 @@ import (
 	"context"
 	"crypto/ed25519"
 	"crypto/rand"
-	"crypto/sha256"
-	"crypto/x509"
 	"errors"
 	"fmt"
-	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/identity"
 	"github.com/jaco-sh/jaco/cluster/rpc"
-	"github.com/jaco-sh/jaco/cmd/jacod/datadir"
 	"github.com/jaco-sh/jaco/desired"
 )
 
@@ -40,7 +36,7 @@ func (d admissionService) Hello(ctx context.Context, id string) (*rpc.HelloResul
 		return nil, errors.New("this node does not know its cluster yet: ask another one")
 	}
 	return &rpc.HelloResult{
-		ClusterID: meta.ID, ClusterName: meta.Name, Authority: meta.CA, Checkpoint: token.Checkpoint, Branch: meta.Repo.Branch, Pool: meta.Pool, Now: m.clock(),
+		ClusterID: meta.ID, ClusterName: meta.Name, Authority: meta.CurrentCA(), Checkpoint: token.Checkpoint, Branch: meta.Repo.Branch, Pool: meta.Pool, Now: m.clock(),
 	}, nil
 }
 
@@ -62,26 +58,8 @@ func (d admissionService) Join(ctx context.Context, request *rpc.JoinRequest) (*
 
 // Renew implements rpc.JoinServer. Any voter can.
 func (d admissionService) Renew(_ context.Context, node string, public ed25519.PublicKey) ([]byte, error) {
-	authority, err := d.member.authority()
-	if err != nil {
-		return nil, err
-	}
-	return authority.Issue(node, public, d.member.clock(), rand.Reader)
-}
-
-// authority opens the cluster's authority, which is sealed to voters.
-func (m *member) authority() (*identity.Authority, error) {
-	snapshot := m.state.Read()
-	item, found := snapshot.Sealed(identity.AuthorityItem)
-	meta := snapshot.Meta()
-	if !found || meta == nil {
-		return nil, errors.New("this node does not have the cluster's authority: ask a voter")
-	}
-	key, err := m.identity.Open(item)
-	if err != nil {
-		return nil, err
-	}
-	return identity.ParseAuthority(meta.CA, key)
+	m := d.member
+	return m.identity.Certify(m.state.Read(), node, public, m.clock(), rand.Reader)
 }
 
 // admit makes a stranger with a token a member. The certificate is issued
@@ -104,11 +82,11 @@ func (t *term) admit(ctx context.Context, request *rpc.JoinRequest) (*rpc.Admiss
 	if err := t.readsLog(request); err != nil {
 		return nil, err
 	}
-	authority, err := m.authority()
+	authority, err := m.identity.CA(snapshot)
 	if err != nil {
 		return nil, err
 	}
-	key, err := publicKeyHash(request.PublicKey)
+	key, err := identity.PublicKeyHash(request.PublicKey)
 	if err != nil {
 		return nil, err
 	}
@@ -132,56 +110,6 @@ func (t *term) admit(ctx context.Context, request *rpc.JoinRequest) (*rpc.Admiss
 	m.logger.Info("node admitted", "node", request.Name, "address", request.Address, "token", request.TokenID)
 	poke(t.wake)
 	return &rpc.Admission{Certificate: certificate, Members: memberKeys(m.state.Read().Nodes())}, nil
-}
-
-// publicKeyHash is identity.KeyHash of a key that has no certificate yet.
-func publicKeyHash(key ed25519.PublicKey) ([32]byte, error) {
-	der, err := x509.MarshalPKIXPublicKey(key)
-	if err != nil {
-		return [32]byte{}, fmt.Errorf("encode public key: %w", err)
-	}
-	return sha256.Sum256(der), nil
-}
-
-// renewEvery is how often it is looked whether the certificate ends soon.
-const renewEvery = time.Hour
-
-// renew has this node's certificate issued anew long before it ends, or as soon
-// as possible after.
-func (m *member) renew(ctx context.Context) error {
-	store := datadir.Identity(m.config.DataDir, m.clock)
-	for {
-		wait := renewEvery
-		if m.identity.NeedsRenewal(m.clock()) {
-			if err := m.renewOnce(ctx, store); err != nil {
-				m.logger.Warn("certificate was not renewed yet", "ends", m.identity.NotAfter(), "error", err)
-				wait = time.Minute
-			} else {
-				m.logger.Info("certificate renewed", "ends", m.identity.NotAfter())
-			}
-		}
-		if !pause(ctx, wait) {
-			return nil
-		}
-	}
-}
-
-func (m *member) renewOnce(ctx context.Context, store *identity.Store) error {
-	if authority, err := m.authority(); err == nil {
-		return store.Renew(m.identity, authority)
-	}
-	var errs []error
-	for _, peer := range m.known() {
-		if peer.Name == m.info.Node {
-			continue
-		}
-		certificate, err := m.joinClient(peer.Address).Renew(ctx, m.identity)
-		if err == nil {
-			return store.Replace(m.identity, certificate)
-		}
-		errs = append(errs, err)
-	}
-	return fmt.Errorf("ask every member: %w", errors.Join(errs...))
 }
 
 func (m *member) joinClient(address string) *rpc.JoinClient {

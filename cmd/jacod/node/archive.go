@@ -184,6 +184,7 @@ func (a *controlService) BackupKeys(ctx context.Context, operator string) ([]rpc
 	if view == nil || view.Cluster.Backup == nil {
 		return nil, nil
 	}
+	before := a.member.state.Read()
 	key, err := a.member.units.key(ctx, identity.ClusterUnit)
 	if err != nil {
 		return nil, err
@@ -197,6 +198,7 @@ func (a *controlService) BackupKeys(ctx context.Context, operator string) ([]rpc
 		}
 		keys = append(keys, rpc.BackupKey{Target: t.Name, Password: text})
 	}
+	a.member.reportBackupKeyRead(ctx, before)
 	a.member.logger.Info("the passwords of the backup targets were read", "operator", operator)
 	return keys, nil
 }

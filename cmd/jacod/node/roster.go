@@ -21,7 +21,7 @@ func (m *member) memberName(keyHash [32]byte) (string, bool) {
 		return m.info.Node, true
 	}
 	for _, peer := range m.known() {
-		if peer.Key == keyHash {
+		if peer.Key == keyHash || peer.NextKey == keyHash {
 			return peer.Name, true
 		}
 	}
@@ -51,7 +51,7 @@ func (m *member) known() []rpc.MemberKey {
 func memberKeys(nodes []cluster.Node) []rpc.MemberKey {
 	keys := make([]rpc.MemberKey, len(nodes))
 	for i := range nodes {
-		keys[i] = rpc.MemberKey{Name: nodes[i].Name, Address: nodes[i].Address, Key: nodes[i].CertificateKey}
+		keys[i] = rpc.MemberKey{Name: nodes[i].Name, Address: nodes[i].Address, Key: nodes[i].CertificateKey, NextKey: nodes[i].Rotation.NextKey}
 	}
 	return keys
 }

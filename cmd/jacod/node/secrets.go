@@ -10,6 +10,7 @@ import (
 	"sync"
 
 	"github.com/jaco-sh/jaco/agent"
+	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/consensus"
 	"github.com/jaco-sh/jaco/cluster/identity"
 	"github.com/jaco-sh/jaco/cluster/rpc"
@@ -26,9 +27,22 @@ func (m *member) linesDirectory() string {
 	return filepath.Join(filepath.Dir(m.config.Socket), "lines", m.info.Cluster+"."+m.info.Node)
 }
 
-// derive returns the identity of a unit on a node that can open their secret.
+// derive returns the key of a unit. It succeeds only on a voter.
 func (m *member) derive(unit string) (*identity.UnitKey, error) {
-	return m.identity.UnitKey(m.state.Read(), unit)
+	snapshot := m.state.Read()
+	key, err := m.identity.UnitKey(snapshot, unit)
+	if err == nil {
+		key.Generation = secretGeneration(snapshot)
+	}
+	return key, err
+}
+
+// secretGeneration returns the generation of the cluster secret; 0 before the first rotation.
+func secretGeneration(s *cluster.Snapshot) uint32 {
+	if meta := s.Meta(); meta != nil {
+		return meta.Keys.Secret.Generation
+	}
+	return 0
 }
 
 // noVoter reports whether derive failed because others have the secret.
@@ -87,21 +101,29 @@ func (u *unitKeys) Key(ctx context.Context, unit string) (agent.Key, error) {
 	return key, nil
 }
 
+// key returns a unit's key from the cache, or else from a voter. A rotation of the cluster secret
+// outdates the cache, but the cached key still serves while no voter answers.
 func (u *unitKeys) key(ctx context.Context, unit string) (*identity.UnitKey, error) {
 	u.forget()
-	u.mu.Lock()
-	key := u.known[unit]
-	u.mu.Unlock()
-	if key != nil {
-		return key, nil
-	}
 	m := u.member
+	generation := secretGeneration(m.state.Read())
+	u.mu.Lock()
+	cached := u.known[unit]
+	u.mu.Unlock()
+	if cached != nil && cached.Generation >= generation {
+		return cached, nil
+	}
 	key, err := m.derive(unit)
 	if noVoter(err) {
 		err = m.askVoters(ctx, func(ctx context.Context, voter string) (err error) {
-			key, err = m.peers.UnitKey(ctx, voter, unit)
+			if key, err = m.peers.UnitKey(ctx, voter, unit); err == nil && key.Generation < generation {
+				return fmt.Errorf("node %s does not have the new cluster secret yet", voter)
+			}
 			return err
 		})
+	}
+	if errors.Is(err, errNoVoter) && cached != nil {
+		return cached, nil
 	}
 	if err != nil {
 		return nil, err

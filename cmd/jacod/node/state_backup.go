@@ -56,7 +56,7 @@ var _ agent.ClusterState = stateKeeper{}
 func (k stateKeeper) Whole() bool {
 	m := k.member
 	key, found := m.state.Read().Sealed(identity.AuthorityItem)
-	return found && slices.Contains(key.Recipients, m.info.Node) && slices.Contains(consensus.Voters(m.consensus.Servers()), m.info.Node)
+	return found && m.checkNoSecretRotationDue(m.state.Read()) == nil && slices.Contains(key.Recipients, m.info.Node) && slices.Contains(consensus.Voters(m.consensus.Servers()), m.info.Node)
 }
 
 // Save implements agent.ClusterState.
@@ -97,11 +97,13 @@ func withDirectory(dataDir, name string, use func(directory string) error) error
 // writeState writes down all that this node has of the cluster. It holds nobody up: a snapshot
 // stays as it is while entries are applied.
 func (m *member) writeState(directory string) error {
-	// What this node has accepted comes first: the state may know more than that, not less.
-	for _, part := range []string{datadir.TrustDirectory, datadir.IdentityDirectory} {
-		if err := copyFiles(filepath.Join(m.config.DataDir, part), filepath.Join(directory, part)); err != nil {
-			return err
-		}
+	// The order matters: the state may be newer than the trust store, and the identity newer than the
+	// state, but not the other way round.
+	copyPart := func(part string) error {
+		return copyFiles(filepath.Join(m.config.DataDir, part), filepath.Join(directory, part))
+	}
+	if err := copyPart(datadir.TrustDirectory); err != nil {
+		return err
 	}
 	record, err := loadTrust(directory)
 	if err != nil {
@@ -109,6 +111,9 @@ func (m *member) writeState(directory string) error {
 	}
 	snapshot := m.state.Read()
 	if err := m.sound.problem(snapshot); err != nil {
+		return err
+	}
+	if err := errors.Join(copyPart(datadir.IdentityDirectory), m.checkNoSecretRotationDue(snapshot)); err != nil {
 		return err
 	}
 	meta := snapshot.Meta()

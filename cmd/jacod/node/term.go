@@ -32,6 +32,7 @@ type term struct {
 	second     chan struct{}      // holds a token once a second: with this node's own heartbeat
 	assessing  chan struct{}      // holds a token while somebody looks at the nodes and writes what it found
 	departures cluster.Departures // the reconciler's alone
+	stale      staleFinder        // used only by the reconciler
 
 	// admitting is held by whoever admits a node or raises the log's format: the one
 	// decides by the other.

@@ -33,7 +33,7 @@ func (t *term) step(ctx context.Context) (again bool, err error) {
 	}
 	name, found := members.Dismissed(servers)
 	if !found {
-		return false, nil
+		return t.rotateKeys(ctx, consensus.Voters(servers))
 	}
 	err = m.proposeHere(ctx, &cluster.RemoveNode{Name: name, Reason: "cluster.yaml of " + view.Commit.Short() + " removes it"})
 	if err != nil {

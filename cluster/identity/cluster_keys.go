@@ -1,0 +1,170 @@
+package identity
+
+import (
+	"crypto/ed25519"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/jaco-sh/jaco/cluster"
+)
+
+// This file holds the operations on the cluster's own keys, which only a voter can decrypt.
+
+// backupPasswordPurpose derives the default password of backup targets. Changing it would make
+// existing backups unreadable.
+const backupPasswordPurpose = "jaco backup password 1"
+
+// ErrNoCA is returned by a node whose state does not hold the CA's key.
+var ErrNoCA = errors.New("this node does not have the key of the cluster CA: ask a voter")
+
+// CA decrypts the cluster's current CA.
+func (i *Identity) CA(s *cluster.Snapshot) (*Authority, error) {
+	meta := s.Meta()
+	if meta == nil {
+		return nil, ErrNoCA
+	}
+	return i.openCA(s, cluster.SealedCAKey, meta.CurrentCA())
+}
+
+func (i *Identity) openCA(s *cluster.Snapshot, name string, certificate []byte) (*Authority, error) {
+	item, found := s.Sealed(name)
+	if !found {
+		return nil, ErrNoCA
+	}
+	key, err := i.Open(item)
+	if err != nil {
+		return nil, err
+	}
+	return ParseAuthority(certificate, key)
+}
+
+// Certify issues a certificate for a member's key. The current CA certifies the member's current
+// key. During a rotation, the next CA certifies its next key, once every member trusts that CA.
+func (i *Identity) Certify(s *cluster.Snapshot, name string, key ed25519.PublicKey, now time.Time, random io.Reader) ([]byte, error) {
+	hash, err := PublicKeyHash(key)
+	if err != nil {
+		return nil, err
+	}
+	var ca *Authority
+	switch node, _ := s.Node(name); hash {
+	case node.CertificateKey:
+		ca, err = i.CA(s)
+	case node.Rotation.NextKey:
+		if waiting := s.NodesBefore(cluster.KeysTrusted); len(waiting) > 0 {
+			return nil, fmt.Errorf("%w: node %s does not trust the new CA yet", cluster.ErrConflict, waiting[0])
+		}
+		ca, err = i.openCA(s, cluster.SealedNextCAKey, s.Meta().Keys.NextCA.Certificate)
+	default:
+		err = fmt.Errorf("%w: the member table does not list this key for node %s", ErrNotMember, name)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return ca.Issue(name, key, now, random)
+}
+
+// KeyCommand returns the command that takes a step of a key rotation. New keys are sealed to the
+// given voters.
+func (i *Identity) KeyCommand(s *cluster.Snapshot, plan cluster.KeyPlan, voters map[string]string, now time.Time, random io.Reader) (cluster.Command, error) {
+	generation := cluster.CA{Generation: plan.Generation}
+	switch plan.Action {
+	case cluster.KeyActionBeginCA:
+		return &cluster.RotateCA{Step: cluster.RotationBegin, CA: generation}, nil
+	case cluster.KeyActionAddCA:
+		current, err := i.CA(s)
+		if err != nil {
+			return nil, err
+		}
+		next, ca, err := current.Successor(plan.Generation, now, random)
+		if err != nil {
+			return nil, err
+		}
+		key, err := next.seal(cluster.SealedNextCAKey, voters)
+		return &cluster.RotateCA{Step: cluster.RotationProgress, CA: ca, Key: key}, err
+	case cluster.KeyActionFinishCA:
+		next, err := i.openCA(s, cluster.SealedNextCAKey, s.Meta().Keys.NextCA.Certificate)
+		if err != nil {
+			return nil, err
+		}
+		key, err := next.seal(cluster.SealedCAKey, voters)
+		return &cluster.RotateCA{Step: cluster.RotationFinish, CA: generation, Key: key}, err
+	case cluster.KeyActionNewSecret:
+		earlier, err := i.unitSecrets(s)
+		if err != nil {
+			return nil, err
+		}
+		secret := make([]byte, UnitSecretBytes)
+		if _, err := io.ReadFull(random, secret); err != nil {
+			return nil, fmt.Errorf("generate the cluster secret: %w", err)
+		}
+		item, err := Seal(cluster.SealedUnitSecret, slices.Concat(secret, earlier), voters)
+		return &cluster.RotateSecret{Step: cluster.RotationBegin, Generation: plan.Generation, Items: []cluster.SealedItem{item}}, err
+	default:
+		return nil, errors.New("no key rotation is due")
+	}
+}
+
+func (a *Authority) seal(name string, voters map[string]string) (cluster.SealedItem, error) {
+	key, err := a.KeyPEM()
+	if err != nil {
+		return cluster.SealedItem{}, err
+	}
+	return Seal(name, key, voters)
+}
+
+// unitSecrets decrypts the valid cluster secrets, in the form that DeriveUnitKey takes.
+func (i *Identity) unitSecrets(s *cluster.Snapshot) ([]byte, error) {
+	item, found := s.Sealed(cluster.SealedUnitSecret)
+	if !found {
+		return nil, ErrNoUnitSecret
+	}
+	return i.Open(item)
+}
+
+// RetireSecrets returns the command that discards all cluster secrets but the newest. It keeps
+// their backup passwords, so that older backups stay readable.
+func (i *Identity) RetireSecrets(s *cluster.Snapshot, voters map[string]string) (*cluster.RotateSecret, error) {
+	passwords, err := i.BackupPasswords(s)
+	if err != nil {
+		return nil, err
+	}
+	secrets, err := i.unitSecrets(s)
+	if err != nil {
+		return nil, err
+	}
+	newest, err := Seal(cluster.SealedUnitSecret, secrets[:UnitSecretBytes], voters)
+	if err != nil {
+		return nil, err
+	}
+	retired, err := Seal(cluster.SealedBackupPasswords, []byte(strings.Join(passwords[1:], "\n")), voters)
+	if err != nil {
+		return nil, err
+	}
+	return &cluster.RotateSecret{Step: cluster.RotationFinish, Generation: s.Meta().Keys.Secret.Generation, Items: []cluster.SealedItem{newest, retired}}, nil
+}
+
+// BackupPasswords returns the default password of backup targets for every cluster secret that the
+// cluster has had, newest first.
+func (i *Identity) BackupPasswords(s *cluster.Snapshot) ([]string, error) {
+	key, err := i.UnitKey(s, ClusterUnit)
+	if err != nil {
+		return nil, err
+	}
+	passwords := []string{key.Derive(backupPasswordPurpose)}
+	for _, earlier := range key.Earlier() {
+		passwords = append(passwords, earlier.Derive(backupPasswordPurpose))
+	}
+	item, found := s.Sealed(cluster.SealedBackupPasswords)
+	if !found {
+		return passwords, nil
+	}
+	retired, err := i.Open(item)
+	if err != nil {
+		return nil, err
+	}
+	return append(passwords, strings.Fields(string(retired))...), nil
+}

@@ -1,0 +1,133 @@
+package cluster
+
+import (
+	"errors"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/jaco-sh/jaco/desired"
+	"github.com/jaco-sh/jaco/signing"
+)
+
+func sealedAs(name string) SealedItem {
+	return SealedItem{Name: name, Recipients: []string{"node-1"}, Ciphertext: []byte(name)}
+}
+
+// TestCARotationOrder applies every step of a rotation at every point, and accepts only the step
+// that is due.
+func TestCARotationOrder(t *testing.T) {
+	next := CA{Generation: 2, Certificate: []byte("certificate"), Endorsement: []byte("endorsement")}
+	report := func(stage KeyStage) *ReportKeys {
+		return &ReportKeys{Node: "node-1", Generation: 2, Stage: stage, CertificateKey: [32]byte{9}, SealKey: "age1next"}
+	}
+	steps := []Command{
+		&RotateCA{Step: RotationBegin, CA: CA{Generation: 2}},
+		report(KeysAnnounced),
+		&RotateCA{Step: RotationProgress, CA: next, Key: sealedAs(SealedNextCAKey)},
+		report(KeysTrusted),
+		report(KeysSwitched),
+		&RotateCA{Step: RotationFinish, CA: CA{Generation: 2}, Key: sealedAs(SealedCAKey)},
+	}
+	r := initialized(t)
+	if err := r.apply(steps[0]).Err; !errors.Is(err, ErrConflict) || FormatOf(steps[0]) != FormatRevocation {
+		t.Errorf("a rotation before its format is in force: %v", err)
+	}
+	r.must(&SetFormat{Format: FormatRevocation})
+	for due, step := range steps {
+		for i, other := range steps {
+			if i != due && r.apply(other).Changed {
+				t.Fatalf("step %d changed the state when step %d was due", i, due)
+			}
+		}
+		r.must(step)
+	}
+	s := r.state.Read()
+	node, _ := s.Node("node-1")
+	if _, left := s.Sealed(SealedNextCAKey); left || node.CertificateKey != [32]byte{9} || node.SealKey != "age1next" ||
+		node.Rotation != (NodeRotation{}) || string(s.Meta().CurrentCA()) != "certificate" {
+		t.Errorf("after the rotation: node %+v, keys %+v", node, s.Meta().Keys)
+	}
+	if r.apply(steps[0]).Changed {
+		t.Error("the same generation can begin twice")
+	}
+}
+
+func TestJoinDuringCARotation(t *testing.T) {
+	r := initialized(t)
+	r.must(&SetFormat{Format: FormatRevocation})
+	token := func(id string, kind TokenKind) {
+		k := Token{ID: id, Kind: kind, Hash: [32]byte{1}, ExpiresAt: start.Add(time.Hour)}
+		if kind == TokenJoin {
+			k.Checkpoint = []byte("checkpoint")
+		}
+		r.must(&PutToken{Token: k})
+	}
+	join := func(token, name string, key byte) error {
+		node := testNode(name)
+		node.CertificateKey = [32]byte{key}
+		return r.apply(&AdmitNode{Token: token, Node: node}).Err
+	}
+	const before, reader, early, late = "00000000000000a1", "00000000000000a2", "00000000000000a3", "00000000000000a4"
+	token(before, TokenJoin)
+	token(reader, TokenRead)
+	r.must(&RotateCA{Step: RotationBegin, CA: CA{Generation: 2}})
+	if err := join(before, "node-2", 2); !errors.Is(err, ErrToken) {
+		t.Errorf("a join token from before the rotation: %v", err)
+	}
+	if _, found := r.state.Read().Token(reader); !found {
+		t.Error("the rotation deleted a read token")
+	}
+	token(early, TokenJoin)
+	token(late, TokenJoin)
+	if err := join(early, "node-2", 2); err != nil {
+		t.Fatalf("a join while the nodes announce keys: %v", err)
+	}
+	for i, name := range []string{"node-1", "node-2"} {
+		r.must(&ReportKeys{Node: name, Generation: 2, Stage: KeysAnnounced, CertificateKey: [32]byte{byte(10 + i)}, SealKey: "next of " + name})
+	}
+	r.must(&RotateCA{Step: RotationProgress, CA: CA{Generation: 2, Certificate: []byte("c"), Endorsement: []byte("e")}, Key: sealedAs(SealedNextCAKey)})
+	if err := join(late, "node-3", 3); err == nil || !strings.Contains(err.Error(), "jaco status keys") {
+		t.Errorf("a join while the nodes switch: %v", err)
+	}
+}
+
+func TestKeysStatus(t *testing.T) {
+	r := initialized(t)
+	view := &View{ClusterKeys: signing.KeyGenerations{CA: 3, Secret: 3}, InitialKeys: signing.KeyGenerations{CA: 3, Secret: 3}}
+	view.Cluster.Backup = &desired.Backup{Targets: []desired.BackupTarget{{Name: "nas", Path: "/mnt"}}}
+	input := func() StatusInput { return StatusInput{Snapshot: r.state.Read(), View: view} }
+	wantWarnings := func(parts ...string) {
+		t.Helper()
+		if got := keyWarnings(input()); !slices.EqualFunc(got, parts, strings.Contains) {
+			t.Errorf("warnings %q, want %q", got, parts)
+		}
+	}
+	wantWarnings() // a cluster does not begin with a rotation
+	view.ClusterKeys.Secret = 4
+	wantWarnings("upgrade the nodes")
+
+	r.must(&SetFormat{Format: FormatRevocation})
+	r.must(&RotateSecret{Step: RotationBegin, Generation: 4, Items: []SealedItem{sealedAs(SealedUnitSecret)}})
+	r.must(&RotateSecret{Step: RotationProgress, Generation: 4, Stale: StaleSecrets{Count: 2, Files: []StaleFile{
+		{Path: "cluster.yaml", Field: "registries.example.password", Recipient: "age1new", OldRecipients: []string{"age1old"}},
+		{Path: "deployments/shop/it's $(here).sops.env", Recipient: "age1new", OldRecipients: []string{"age1old", "age1older"}},
+	}}})
+	wantWarnings("2 files are still encrypted to an old key", "jaco bootstrap backup key")
+	files := keysStatus(input()).Secret.StaleFiles
+	if got, want := []string{files[0].Command, files[1].Command}, []string{
+		`printf %s "$SECRET" | age -a -r age1new`,
+		`sops rotate --in-place --add-age age1new --rm-age age1old,age1older 'deployments/shop/it'\''s $(here).sops.env'`,
+	}; !slices.Equal(got, want) {
+		t.Errorf("commands %q, want %q", got, want)
+	}
+
+	r.must(&ReportBackupKeyRead{Generation: 3})
+	r.must(&RotateSecret{Step: RotationFinish, Generation: 4, Items: []SealedItem{sealedAs(SealedUnitSecret), sealedAs(SealedBackupPasswords)}})
+	wantWarnings("jaco bootstrap backup key")
+	r.must(&ReportBackupKeyRead{Generation: 4})
+	wantWarnings()
+	view.ClusterKeys.Secret = 2
+	wantWarnings("cannot go back; set it to 4")
+}

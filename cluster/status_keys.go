@@ -1,0 +1,157 @@
+package cluster
+
+import (
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/jaco-sh/jaco/desired"
+)
+
+// KeysStatus describes the cluster's own keys and their rotation.
+type KeysStatus struct {
+	CA     CAStatus     `json:"ca"`
+	Secret SecretStatus `json:"secret"`
+}
+
+// KeyStatus holds what the CA and the cluster secret have in common.
+type KeyStatus struct {
+	Generation uint32 `json:"generation"`
+	// Rotating is set from the commit that requests a rotation until the old key is retired.
+	Rotating bool   `json:"rotating"`
+	Reason   string `json:"reason"` // what the rotation waits for
+}
+
+// CAStatus describes the cluster CA.
+type CAStatus struct {
+	KeyStatus
+	Hash string `json:"hash"` // of the current CA, as --ca-hash takes it
+}
+
+// SecretStatus describes the secret from which the keys of deployments are derived.
+type SecretStatus struct {
+	KeyStatus
+	// StaleFiles lists up to MaxStaleFiles of the StaleCount files that need re-encrypting.
+	StaleFiles []StaleFileStatus `json:"stale_files"`
+	StaleCount int               `json:"stale_count"`
+}
+
+// StaleFileStatus is a file, or a value in cluster.yaml, that needs re-encrypting.
+type StaleFileStatus struct {
+	Path      string `json:"path"`
+	Field     string `json:"field"` // set only for cluster.yaml
+	Recipient string `json:"recipient"`
+	Command   string `json:"command"`
+}
+
+func keysStatus(in StatusInput) KeysStatus {
+	status := KeysStatus{Secret: SecretStatus{StaleFiles: []StaleFileStatus{}}}
+	meta := in.Snapshot.Meta()
+	if meta == nil {
+		return status
+	}
+	ca, secret, have := &status.CA, &status.Secret, meta.keyGenerations(in.View)
+	ca.Generation, ca.Hash, secret.Generation = have.CA, caHashText(meta.CurrentCA()), have.Secret
+
+	stale := meta.Keys.Secret.Stale
+	secret.Rotating, secret.StaleCount = meta.Keys.Secret.OldValid, stale.Count
+	for _, file := range stale.Files {
+		secret.StaleFiles = append(secret.StaleFiles, StaleFileStatus{Path: file.Path, Field: file.Field, Recipient: file.Recipient, Command: file.command()})
+	}
+	switch {
+	case stale.Count > 0:
+		secret.Reason = fmt.Sprintf("%d %s still encrypted to an old key; re-encrypt with the commands that jaco status keys lists",
+			stale.Count, oneOrMany(stale.Count, "file is", "files are"))
+	case len(stale.Deployments) > 0:
+		secret.Reason = "the old key is kept until the re-encrypted files are rolled out in " + shortList(stale.Deployments)
+	}
+
+	switch plan := PlanKeys(in.Snapshot, in.View); plan.Action {
+	case KeyActionNone:
+	case KeyActionNewSecret:
+		secret.Rotating, secret.Reason = true, plan.reason(in.Snapshot)
+	default:
+		ca.Rotating, ca.Reason = true, plan.reason(in.Snapshot)
+		if in.Snapshot.SecretRotationDue(in.View) {
+			secret.Rotating, secret.Reason = true, "waiting for the CA rotation to finish; the cluster's state is not backed up until then"
+		}
+	}
+	return status
+}
+
+// reason explains what delays the plan's step.
+func (p KeyPlan) reason(s *Snapshot) string {
+	contested := slices.DeleteFunc(slices.Clone(p.Waiting), func(name string) bool {
+		node, _ := s.Node(name)
+		return node.Rotation.Stage != KeysContested
+	})
+	switch {
+	case p.NeedsUpgrade:
+		return "waiting until every node runs a version of jacod that can rotate keys; upgrade the nodes"
+	case len(p.Leaving) > 0:
+		return "waiting until the removal of " + shortList(p.Leaving) + " has finished"
+	case len(contested) > 0:
+		return "two machines announced new keys as " + shortList(contested) +
+			", so the old key was stolen; set availability: removed for that node in cluster.yaml, then rotate both keys again"
+	case len(p.Waiting) > 0:
+		return "waiting for " + shortList(p.Waiting) + "; if a node is down, start it, or set availability: removed for it in cluster.yaml"
+	}
+	return ""
+}
+
+// shortList joins the first few names, and counts the others.
+func shortList(names []string) string {
+	const shown = 5
+	if len(names) <= shown {
+		return strings.Join(names, ", ")
+	}
+	return fmt.Sprintf("%s and %d more", strings.Join(names[:shown], ", "), len(names)-shown)
+}
+
+// command returns the shell command that re-encrypts the file, or encrypts the value again.
+func (f *StaleFile) command() string {
+	if f.Field != "" {
+		return `printf %s "$SECRET" | age -a -r ` + shellWord(f.Recipient)
+	}
+	return fmt.Sprintf("sops rotate --in-place --add-age %s --rm-age %s %s",
+		shellWord(f.Recipient), shellWord(strings.Join(f.OldRecipients, ",")), shellWord(f.Path))
+}
+
+var plainWord = regexp.MustCompile(`^[A-Za-z0-9_,./-]+$`)
+
+// shellWord quotes text for a POSIX shell, if it needs quoting.
+func shellWord(text string) string {
+	if plainWord.MatchString(text) {
+		return text
+	}
+	return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'"
+}
+
+// keyWarnings reports rotations that wait for something, and steps that an operator has missed.
+func keyWarnings(in StatusInput) []string {
+	meta := in.Snapshot.Meta()
+	if meta == nil || in.View == nil {
+		return nil
+	}
+	var out []string
+	status := keysStatus(in)
+	for _, key := range []struct {
+		name, field string
+		requested   uint32
+		KeyStatus
+	}{{"CA", "ca", in.View.ClusterKeys.CA, status.CA.KeyStatus}, {"secret", "secret", in.View.ClusterKeys.Secret, status.Secret.KeyStatus}} {
+		if key.Reason != "" {
+			out = append(out, fmt.Sprintf("rotation of the cluster %s: %s", key.name, key.Reason))
+		}
+		if key.requested != 0 && key.requested < key.Generation {
+			out = append(out, fmt.Sprintf("cluster_keys.%s in trust.yaml is %d, but the cluster %s is at generation %d and cannot go back; set it to %[4]d, or higher to rotate",
+				key.field, key.requested, key.name, key.Generation))
+		}
+	}
+	backup := in.View.Cluster.Backup
+	if meta.Keys.Secret.BackupKeyUnread && backup != nil && slices.ContainsFunc(backup.Targets, func(t desired.BackupTarget) bool { return t.Password == "" }) {
+		out = append(out, "the rotation of the cluster secret changed the password of new backups; run jaco bootstrap backup key on a voter and store the output outside the cluster")
+	}
+	return out
+}

@@ -1,0 +1,48 @@
+package main
+
+import (
+	"fmt"
+	"io"
+	"strconv"
+
+	"github.com/jaco-sh/jaco/cluster"
+)
+
+// renderKeys prints the cluster's own keys, and the files that need re-encrypting.
+func renderKeys(out io.Writer, status *cluster.Status, _ bool) error {
+	keys := &status.Keys
+	if keys.CA.Generation == 0 {
+		_, err := fmt.Fprintln(out, "This node does not report the cluster's keys: its jacod is too old, or has not loaded the cluster's state yet.")
+		return err
+	}
+	t := newTable(out, "KEY", "GENERATION", "STATE", "REASON")
+	for _, key := range []struct {
+		name string
+		cluster.KeyStatus
+	}{{"ca", keys.CA.KeyStatus}, {"secret", keys.Secret.KeyStatus}} {
+		state := cell{"current", green}
+		if key.Rotating {
+			state = cell{"rotating", yellow}
+		}
+		t.add(text(key.name), text(strconv.FormatUint(uint64(key.Generation), 10)), state, text(key.Reason))
+	}
+	if err := t.flush(); err != nil {
+		return err
+	}
+	fmt.Fprintf(out, "\nCA hash: %s\n", keys.CA.Hash)
+	if keys.Secret.StaleCount == 0 {
+		return nil
+	}
+	fmt.Fprint(out, "\nRun these commands in the repository, replace the old recipients in .sops.yaml, and commit:\n")
+	for _, file := range keys.Secret.StaleFiles {
+		if file.Field != "" {
+			fmt.Fprintf(out, "  %s  # the new value of %s in %s\n", text(file.Command).text, text(file.Field).text, text(file.Path).text)
+		} else {
+			fmt.Fprintf(out, "  %s\n", text(file.Command).text)
+		}
+	}
+	if more := keys.Secret.StaleCount - len(keys.Secret.StaleFiles); more > 0 {
+		fmt.Fprintf(out, "%d more will be listed when these are committed.\n", more)
+	}
+	return nil
+}

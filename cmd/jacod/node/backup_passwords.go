@@ -1,0 +1,42 @@
+package node
+
+import (
+	"context"
+	"errors"
+
+	"github.com/jaco-sh/jaco/cluster"
+)
+
+// backupPasswords returns the default passwords of backup targets, newest first, including those of
+// retired cluster secrets. It succeeds only on a voter.
+func (m *member) backupPasswords() ([]string, error) {
+	return m.identity.BackupPasswords(m.state.Read())
+}
+
+// reportBackupKeyRead clears the warning that asks the operator to store the new backup passwords.
+// The snapshot must have been taken before the passwords were read. A failure is only logged,
+// because an operator needs the passwords most when the cluster has no leader.
+func (m *member) reportBackupKeyRead(ctx context.Context, s *cluster.Snapshot) {
+	meta := s.Meta()
+	if meta == nil || !meta.Keys.Secret.BackupKeyUnread {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, followTimeout)
+	defer cancel()
+	if err := m.propose(ctx, &cluster.ReportBackupKeyRead{Generation: meta.Keys.Secret.Generation}); err != nil {
+		m.logger.Warn("could not record that the backup passwords were read", "error", err)
+	}
+}
+
+// errSecretRotationDue is returned instead of a backup of the cluster's state that would store new
+// keys under a backup password that is about to be replaced.
+var errSecretRotationDue = errors.New("the cluster's state is not backed up until the rotation of its keys has finished; see jaco status keys")
+
+// checkNoSecretRotationDue returns errSecretRotationDue between the commit that requests a new
+// cluster secret and the creation of that secret.
+func (m *member) checkNoSecretRotationDue(s *cluster.Snapshot) error {
+	if s.SecretRotationDue(m.verifier.View()) {
+		return errSecretRotationDue
+	}
+	return nil
+}

@@ -1,0 +1,143 @@
+package node
+
+import (
+	"maps"
+	"slices"
+
+	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/identity"
+	"github.com/jaco-sh/jaco/desired"
+	"github.com/jaco-sh/jaco/desired/sops"
+)
+
+// staleFinder finds the files that an earlier cluster secret still decrypts. The leader runs it
+// after every change of the state during a rotation, so it caches its answers. It is not safe for
+// concurrent use.
+type staleFinder struct {
+	generation uint32
+	derive     func(unit string) (*identity.UnitKey, error)
+	keys       map[string]*identity.UnitKey
+	answers    map[encryptedItem]cluster.StaleFile // the zero value for a file that is not stale
+}
+
+// encryptedItem identifies a SOPS file, or with field set, a value in cluster.yaml.
+type encryptedItem struct{ unit, path, field, data string }
+
+// reset empties the caches if the secret has a new generation.
+func (f *staleFinder) reset(generation uint32, derive func(unit string) (*identity.UnitKey, error)) {
+	if f.generation != generation {
+		*f = staleFinder{generation: generation, derive: derive, keys: map[string]*identity.UnitKey{}, answers: map[encryptedItem]cluster.StaleFile{}}
+	}
+}
+
+// find lists the stale files of the accepted revisions, and the deployments that depend on stale
+// files of an earlier revision.
+func (f *staleFinder) find(s *cluster.Snapshot, view *cluster.View, values []desired.EncryptedValue) (cluster.StaleSecrets, error) {
+	var items []encryptedItem
+	for _, value := range values {
+		items = append(items, encryptedItem{unit: identity.ClusterUnit, path: desired.ClusterFile, field: value.Field, data: value.Armored})
+	}
+	files, err := f.stale(items)
+	if err != nil {
+		return cluster.StaleSecrets{}, err
+	}
+	var found cluster.StaleSecrets
+	for _, name := range slices.Sorted(maps.Keys(view.Deployments)) {
+		a := view.Deployments[name]
+		if a.Desired == nil {
+			continue
+		}
+		current, err := f.stale(fileItems(name, a.Desired.EncryptedFiles()))
+		if err != nil {
+			return found, err
+		}
+		earlier, err := f.stale(fileItems(name, filesStillNeeded(s, view, a)))
+		if err != nil {
+			return found, err
+		}
+		files = append(files, current...)
+		if len(current) == 0 && len(earlier) > 0 && len(found.Deployments) < cluster.MaxStaleFiles {
+			found.Deployments = append(found.Deployments, name)
+		}
+	}
+	found.Files, found.Count = files[:min(len(files), cluster.MaxStaleFiles)], len(files)
+	return found, nil
+}
+
+// filesStillNeeded returns the files that a deployment's replicas would need to restart, and those
+// that an automatic rollback would need.
+func filesStillNeeded(s *cluster.Snapshot, view *cluster.View, a *cluster.Accepted) []desired.EncryptedFile {
+	var files []desired.EncryptedFile
+	for _, r := range s.ReplicasOf(a.Name) {
+		if spec, _ := view.Spec(r.Deployment, r.Service, r.SpecHash); spec != nil && !r.Phase.Final() {
+			files = append(files, spec.EncryptedFiles()...)
+		}
+	}
+	if status, _ := s.DeploymentStatus(a.Name); status.Converged != a.Revision {
+		if target := a.RollbackTarget(status); target != nil {
+			files = append(files, target.Desired.EncryptedFiles()...)
+		}
+	}
+	return files
+}
+
+func fileItems(unit string, files []desired.EncryptedFile) []encryptedItem {
+	items := make([]encryptedItem, len(files))
+	for i, file := range files {
+		items[i] = encryptedItem{unit: unit, path: file.Path, data: file.Data}
+	}
+	return items
+}
+
+// stale returns those of the items that an earlier secret decrypts, each once.
+func (f *staleFinder) stale(items []encryptedItem) ([]cluster.StaleFile, error) {
+	var files []cluster.StaleFile
+	seen := map[encryptedItem]bool{}
+	for _, item := range items {
+		answer, known := f.answers[item]
+		if !known {
+			key, err := f.key(item.unit)
+			if err != nil {
+				return nil, err
+			}
+			answer = item.check(key)
+			f.answers[item] = answer
+		}
+		if len(answer.OldRecipients) > 0 && !seen[item] {
+			files, seen[item] = append(files, answer), true
+		}
+	}
+	return files, nil
+}
+
+func (f *staleFinder) key(unit string) (key *identity.UnitKey, err error) {
+	if key = f.keys[unit]; key == nil {
+		key, err = f.derive(unit)
+		f.keys[unit] = key
+	}
+	return key, err
+}
+
+// check tries the unit's earlier keys on the item. A file that is encrypted to the new recipient as
+// well is still stale, because a stolen key would decrypt it.
+func (item encryptedItem) check(key *identity.UnitKey) cluster.StaleFile {
+	ciphertexts := []string{item.data}
+	if item.field == "" {
+		ciphertexts = nil
+		if file, err := sops.Parse(item.path, []byte(item.data)); err == nil {
+			for _, wrapped := range file.WrappedKeys() {
+				ciphertexts = append(ciphertexts, wrapped.Armored)
+			}
+		}
+	}
+	var old []string
+	for _, earlier := range key.Earlier() {
+		if slices.ContainsFunc(ciphertexts, func(text string) bool { _, err := earlier.Open(text); return err == nil }) {
+			old = append(old, earlier.Recipient())
+		}
+	}
+	if len(old) == 0 {
+		return cluster.StaleFile{}
+	}
+	return cluster.StaleFile{Path: item.path, Field: item.field, Recipient: key.Recipient(), OldRecipients: old}
+}

@@ -1,0 +1,56 @@
+package desired
+
+import "strconv"
+
+// EncryptedValue is a value in cluster.yaml that is encrypted to the cluster's recipient.
+type EncryptedValue struct {
+	Field   string // such as backup.targets.nas.password
+	Armored string
+}
+
+// EncryptedValues returns every encrypted value of a cluster.yaml, in the order of the file. It
+// returns nil if the file is not valid YAML.
+func EncryptedValues(data []byte) []EncryptedValue {
+	var values []EncryptedValue
+	var walk func(v *value, field string)
+	walk = func(v *value, field string) {
+		if v.shape == scalar && IsEncrypted(v.text) {
+			values = append(values, EncryptedValue{Field: field, Armored: v.text})
+		}
+		for _, e := range v.entries {
+			walk(e.value, join(field, e.key))
+		}
+		for i, item := range v.items {
+			walk(item, field+"["+strconv.Itoa(i)+"]")
+		}
+	}
+	if tree := parseDocument(data, newReport(ClusterFile)); tree != nil {
+		walk(tree, "")
+	}
+	return values
+}
+
+// EncryptedFiles returns the SOPS files that the service reads. A file may appear more than once.
+func (s *Service) EncryptedFiles() []EncryptedFile {
+	var files []EncryptedFile
+	for i := range s.Container.Secrets {
+		files = append(files, s.Container.Secrets[i].File)
+	}
+	for i := range s.Container.SecretEnvironment {
+		files = append(files, s.Container.SecretEnvironment[i].File)
+	}
+	return files
+}
+
+// EncryptedFiles returns the SOPS files that the deployment's services and routes read. A file may
+// appear more than once.
+func (d *Deployment) EncryptedFiles() []EncryptedFile {
+	var files []EncryptedFile
+	for i := range d.Services {
+		files = append(files, d.Services[i].EncryptedFiles()...)
+	}
+	for i := range d.RouteSecrets {
+		files = append(files, d.RouteSecrets[i].File)
+	}
+	return files
+}
