@@ -160,7 +160,7 @@ func (v *bundleVerifier) verifyClaim(at signing.Position, claim bundledClaim) (s
 			signers.add(c.Signer)
 		}
 		signers.join() // sorts
-		reported.Commits, reported.Signers = len(verdict.Commits), signers
+		reported.Commits, reported.Signers, reported.Reapproved = len(verdict.Commits), signers, verdict.Reapproved
 		reported.Reanchored = reported.Reanchored || verdict.Reanchored != nil
 	}
 	v.report.Claims = append(v.report.Claims, reported)
@@ -225,7 +225,7 @@ func (v *bundleVerifier) wrongTime(claim Claim) string {
 // judge verifies one claim from a position and says what is wrong with it, or
 // "".
 func (v *bundleVerifier) judge(at signing.Position, claim Claim) (*signing.Verdict, string) {
-	verdict, err := signing.Verify(v.objects, at, claim.Commit, signing.Options{Now: claim.Time, Branch: v.meta.Repo.Branch, Tags: claim.Tags})
+	verdict, err := signing.Verify(v.objects, at, claim.Commit, VerifyOptions(claim.Rules, claim.Time, v.meta.Repo.Branch, claim.Tags))
 	switch {
 	case err != nil:
 		return nil, err.Error()

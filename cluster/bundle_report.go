@@ -53,6 +53,8 @@ type BundleClaim struct {
 	Signers []string     `json:"signers"` // of those commits, sorted
 	// Tags are the approval tags that the claim relies on.
 	Tags []BundleTag `json:"tags"`
+	// Reapproved names the units whose unchanged content was approved again, sorted.
+	Reapproved []string `json:"reapproved,omitempty"`
 	// Reanchored says that the claim left the history before it: root vouched for
 	// a rewritten one.
 	Reanchored bool `json:"reanchored,omitempty"`

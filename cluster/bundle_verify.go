@@ -48,6 +48,7 @@ type bundleVerifier struct {
 	meta    *Meta
 	audit   AuditHead
 	index   uint64 // raft's, of the last audit entry
+	format  uint32 // the log format in force at that entry
 	init    *InitCluster
 	cas     caHistory
 	keys    map[[32]byte]string // node certificate keys that the log recorded, with the node's name
@@ -232,9 +233,11 @@ func (v *bundleVerifier) applied(e AuditEntry, entry Entry) error {
 		}
 	case *RotateCA:
 		v.cas.apply(c, e.Time)
+	case *SetFormat:
+		v.format = max(v.format, c.Format)
 	case *AdvanceRevision:
 		claim := c.Claim
-		claim.Time, claim.Index = entry.Time, e.Index
+		claim.Time, claim.Index, claim.Rules = entry.Time, e.Index, RulesOf(v.format)
 		if n := len(v.claims); n > 0 && v.claims[n-1].repeats(claim) {
 			return nil
 		}

@@ -46,6 +46,14 @@ type View struct {
 	LeftVolumes []LeftVolume
 	// Pending lists the units that wait for a signature.
 	Pending []signing.Pending
+	// Outdated lists the units in force that the policy would not accept again, sorted by name, each
+	// with its remedy.
+	Outdated []signing.Reapproval
+	// Rules is the version of the approval rules for the next claim.
+	Rules signing.Rules
+	// SectionsUnguarded is set while the old approval rules let the rule for cluster.yaml change
+	// sections that would otherwise need root.
+	SectionsUnguarded bool
 	// Refusal is why this node did not follow the newest claim; nil when it did.
 	Refusal *signing.Refusal
 }

@@ -41,7 +41,10 @@ type Evaluation struct {
 	Units map[string]UnitRecord
 	// Trust is the policy in force afterwards.
 	Trust *signing.Trust
+	// Rules is the version of the approval rules that was requested.
+	Rules signing.Rules
 
+	guarded  bool // signing.RulesSections applies, by Rules or by Trust
 	compiled map[contentKey]*compiled
 }
 
@@ -96,7 +99,7 @@ func evaluate(src signing.Source, record *Record, tip signing.Hash, options sign
 	if err != nil {
 		return nil, fmt.Errorf("verify %s: %w", tip.Short(), err)
 	}
-	e := &Evaluation{From: record.Position, Verdict: verdict, compiled: map[contentKey]*compiled{}}
+	e := &Evaluation{From: record.Position, Verdict: verdict, Rules: options.Rules, compiled: map[contentKey]*compiled{}}
 	guard, err := cluster.PruneGuard(src, record.Position, verdict, options.Branch)
 	if err != nil {
 		return nil, err
@@ -123,6 +126,7 @@ func evaluate(src signing.Source, record *Record, tip signing.Hash, options sign
 	if e.Trust, err = signing.LoadTrust(src, e.Verdict.Position.Commit); err != nil {
 		return nil, fmt.Errorf("load trust: %w", err)
 	}
+	e.guarded = options.Guards(e.Trust)
 	return e, e.compileUnits(src, record, options, known)
 }
 
@@ -133,6 +137,7 @@ func (e *Evaluation) compileUnits(src signing.Source, record *Record, options si
 	if e.Units == nil {
 		e.Units = map[string]UnitRecord{}
 	}
+	e.applyReapprovals()
 	results := map[string]*compiled{}
 	for _, name := range e.candidates() {
 		unit, exists := e.Verdict.Position.Units[name]
@@ -145,6 +150,9 @@ func (e *Evaluation) compileUnits(src signing.Source, record *Record, options si
 			return err
 		}
 		results[name] = result
+	}
+	if err := e.refuseUnapprovedSections(src, results); err != nil {
+		return err
 	}
 	if err := e.refuseConflicts(src, record, results, options, known); err != nil {
 		return err

@@ -35,9 +35,10 @@ func (v *Verifier) judge(snapshot *cluster.Snapshot, claim cluster.Claim) error 
 	return v.judgeAt(snapshot, record, claim, at)
 }
 
-// judgeAt does it by a time at which signatures have to count.
+// judgeAt accepts or refuses a claim, checking its signatures as of the given time.
 func (v *Verifier) judgeAt(snapshot *cluster.Snapshot, record Record, claim cluster.Claim, at time.Time) error {
-	evaluation, err := evaluate(v.config.Objects, &record, claim.Commit, v.options(at, claim.Tags), v.compiledOf(nil))
+	record.Rules = max(record.Rules, claim.Rules)
+	evaluation, err := evaluate(v.config.Objects, &record, claim.Commit, v.options(record.Rules, at, claim.Tags), v.compiledOf(nil))
 	if errors.Is(err, signing.ErrNotFound) {
 		return v.refuse(record, claim, &signing.Refusal{Commit: claim.Commit, Reason: ReasonEvidence, Detail: err.Error()})
 	}
@@ -47,7 +48,7 @@ func (v *Verifier) judgeAt(snapshot *cluster.Snapshot, record Record, claim clus
 	refusal := disagreement(evaluation, claim)
 	if refusal != nil {
 		if tags := tagsBefore(snapshot, &record, claim); len(tags) > 0 {
-			completed, err := evaluate(v.config.Objects, &record, claim.Commit, v.options(at, append(tags, claim.Tags...)), v.compiledOf(nil))
+			completed, err := evaluate(v.config.Objects, &record, claim.Commit, v.options(record.Rules, at, append(tags, claim.Tags...)), v.compiledOf(nil))
 			switch {
 			case errors.Is(err, signing.ErrNotFound): // the first reading stands
 			case err != nil:
@@ -143,6 +144,8 @@ func (v *Verifier) accept(record Record, claim cluster.Claim, e *Evaluation, at 
 	}
 	if newTrust {
 		record.Units = judgeAgain(record.Units, e.Trust, v.compiledOf(e.compiled))
+	} else if e.guarded {
+		e.updateStanding(record.Units, claim.Number, v.compiledOf(e.compiled))
 	}
 	if err := v.save(record, e.compiled); err != nil {
 		return err

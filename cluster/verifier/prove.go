@@ -39,7 +39,7 @@ func (v *Verifier) Prove(deployment, service string, revision signing.Hash, spec
 			}
 			moved = moved[1:]
 		}
-		verdict, err := signing.Verify(v.config.Objects, position, claim.Commit, v.options(claim.Time, claim.Tags))
+		verdict, err := signing.Verify(v.config.Objects, position, claim.Commit, v.options(claim.Rules, claim.Time, claim.Tags))
 		if err != nil || verdict.Refusal != nil || verdict.Position.Commit != claim.Commit {
 			continue // this node refused it at the time, for the same reason
 		}

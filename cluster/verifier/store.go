@@ -57,6 +57,9 @@ type Record struct {
 	ClusterKeys signing.KeyGenerations `json:"cluster_keys,omitzero"`
 	// InitialKeys is that section at the anchor with which the cluster was created.
 	InitialKeys signing.KeyGenerations `json:"initial_keys,omitzero"`
+	// Rules is the oldest version of the approval rules that this node still applies. It never
+	// decreases, so a leader cannot present a new claim as an old one.
+	Rules signing.Rules `json:"rules,omitempty"`
 	// Time is that of the last accepted claim; a later one is never earlier.
 	Time time.Time `json:"time"`
 	// Advanced is the time of the last accepted claim that brought a commit, and

@@ -99,6 +99,7 @@ func PinAnchor(directory, clusterID string, src signing.Source, anchor signing.H
 		return nil, fmt.Errorf("pin anchor %s: %w", anchor.Short(), err)
 	}
 	record := &Record{ClusterID: clusterID, Anchor: anchor, Position: position, Digest: digest, TrustVersion: trust.Version, InitialKeys: trust.ClusterKeys}
+	record.Rules = cluster.RulesOf(cluster.FormatNewest) // a new cluster has no old claims
 	if err := create(directory, record); err != nil {
 		return nil, fmt.Errorf("pin anchor %s: %w", anchor.Short(), err)
 	}
@@ -201,7 +202,7 @@ func (v *Verifier) setRecord(record Record) {
 // accepted position and changes nothing. An error means "try again".
 func (v *Verifier) Evaluate(src signing.Source, tip signing.Hash, tags []signing.Hash) (*Evaluation, error) {
 	record := v.Record()
-	return evaluate(src, &record, tip, v.options(v.config.Now(), tags), v.compiledOf(nil))
+	return evaluate(src, &record, tip, v.options(v.Rules(), v.config.Now(), tags), v.compiledOf(nil))
 }
 
 // CountedTags says which of the tags that are offered count for a tip, in the order
@@ -209,7 +210,7 @@ func (v *Verifier) Evaluate(src signing.Source, tip signing.Hash, tags []signing
 // deployments does. It is what Evaluate finds, without compiling anything.
 func (v *Verifier) CountedTags(src signing.Source, tip signing.Hash, tags []signing.Hash) ([]signing.Hash, *signing.Pending, error) {
 	record := v.Record()
-	verdict, err := signing.Verify(src, record.Position, tip, v.options(v.config.Now(), tags))
+	verdict, err := signing.Verify(src, record.Position, tip, v.options(v.Rules(), v.config.Now(), tags))
 	if err != nil {
 		return nil, nil, fmt.Errorf("verify %s: %w", tip.Short(), err)
 	}
@@ -217,8 +218,13 @@ func (v *Verifier) CountedTags(src signing.Source, tip signing.Hash, tags []sign
 	return e.Tags(), e.WaitsFor(), nil
 }
 
-func (v *Verifier) options(at time.Time, tags []signing.Hash) signing.Options {
-	return signing.Options{Now: at, Branch: v.config.Branch, Tags: tags}
+// Rules returns the version of the approval rules for a claim that is made now.
+func (v *Verifier) Rules() signing.Rules {
+	return max(v.Record().Rules, cluster.RulesOf(v.config.State.Read().Format()))
+}
+
+func (v *Verifier) options(rules signing.Rules, at time.Time, tags []signing.Hash) signing.Options {
+	return cluster.VerifyOptions(rules, at, v.config.Branch, tags)
 }
 
 // Run publishes the view of what was accepted before, then judges every claim
@@ -273,6 +279,11 @@ func (v *Verifier) step() error {
 	}
 	if err := v.reconsider(snapshot); err != nil {
 		return err
+	}
+	// All claims from before the current format are verified, so any further claim is new.
+	if record, rules := v.Record(), cluster.RulesOf(snapshot.Format()); rules > record.Rules {
+		record.Rules = rules
+		v.setRecord(record)
 	}
 	if v.unkept {
 		if err := v.save(v.Record(), nil); err != nil {

@@ -48,6 +48,7 @@ func (v *Verifier) publish(record Record, fresh map[contentKey]*compiled) error 
 	}
 	v.warnOfAssumedGrants(view, &record)
 	viewBlocked(view, record.Position.Units)
+	v.viewOutdated(view, &record)
 	handedOn(view)
 	for _, left := range record.LeftVolumes {
 		if a := view.Deployments[left.Deployment]; a != nil && a.Desired != nil {

@@ -375,6 +375,9 @@ func showBundleReport(out io.Writer, report *cluster.BundleReport, output string
 	t := newTable(out, "CLAIM", "RAFT INDEX", "COMMIT", "COMMITS", "SIGNED BY")
 	for _, c := range report.Claims {
 		signed := text(strings.Join(c.Signers, ", "))
+		if len(c.Reapproved) > 0 {
+			signed = text(strings.TrimSpace(strings.Join(c.Signers, ", ") + " (approves again: " + strings.Join(c.Reapproved, ", ") + ")"))
+		}
 		if c.Refused != "" {
 			signed = cell{"not followed: " + c.Refused, red}
 		}

@@ -112,6 +112,9 @@ func (l *syncLog) Advance(ctx context.Context, advance gitsync.Advance) error {
 			return fmt.Errorf("store evidence: %w", err)
 		}
 	}
+	if evaluation.Rules != m.verifier.Rules() { // every node would refuse the claim
+		return errors.New("the approval rules changed with the log format; the commit will be verified again")
+	}
 	before := m.verifier.Record()
 	last, _ := m.state.Read().LastClaim()
 	claim := cluster.Claim{

@@ -269,7 +269,8 @@ func (g *genesis) propose(ctx context.Context, m *member) error {
 	if err != nil {
 		return err
 	}
-	commands := []cluster.Command{&cluster.InitCluster{Meta: g.meta, Node: g.node}}
+	// The format comes before the first claim: verifier.PinAnchor pins the newest approval rules.
+	commands := []cluster.Command{&cluster.InitCluster{Meta: g.meta, Node: g.node}, &cluster.SetFormat{Format: cluster.FormatNewest}}
 	for _, chunk := range chunkObjects(g.evidence) {
 		commands = append(commands, &cluster.PutObjects{Objects: chunk})
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/jaco-sh/jaco/cluster/identity"
 	"github.com/jaco-sh/jaco/cmd/jacod/datadir"
 	"github.com/jaco-sh/jaco/gitsync"
+	"github.com/jaco-sh/jaco/signing"
 )
 
 // errNoSync is returned while no node follows the repository.
@@ -132,6 +133,7 @@ func (m *member) fetch(ctx context.Context, repository gitsync.Repository) error
 	m.syncer.Store(syncer)
 	// Where the repository moves from this node to a server, the next one may be there already.
 	defer m.syncer.CompareAndSwap(syncer, nil)
+	rules := cluster.RulesOf(m.state.Read().Format())
 	group, ctx := errgroup.WithContext(ctx)
 	group.Go(func() error { return syncer.Run(ctx) })
 	group.Go(func() error {
@@ -142,6 +144,13 @@ func (m *member) fetch(ctx context.Context, repository gitsync.Repository) error
 		}
 		return nil
 	})
+	if rules < signing.RulesSections {
+		group.Go(func() error { // tags that did not count may count under the new rules
+			m.await(ctx, func(now *cluster.Snapshot) bool { return cluster.RulesOf(now.Format()) > rules })
+			syncer.Rejudge()
+			return nil
+		})
+	}
 	return group.Wait()
 }
 

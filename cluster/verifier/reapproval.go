@@ -1,0 +1,137 @@
+package verifier
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/desired"
+	"github.com/jaco-sh/jaco/signing"
+)
+
+// holds reports whether the pin is the unit's approved revision.
+func (p *Pin) holds(unit signing.Unit) bool {
+	return p != nil && p.Revision == unit.Revision && p.Tree == unit.Tree
+}
+
+// applyReapprovals copies the new approvals of unchanged content to the active pins. The pins keep
+// their revision and claim, so no rollout starts.
+func (e *Evaluation) applyReapprovals() {
+	for _, name := range e.Verdict.Reapproved {
+		unit, record := e.Verdict.Position.Units[name], e.Units[name]
+		if !record.Active.holds(unit) {
+			continue
+		}
+		pin := *record.Active
+		pin.Signers, pin.At, pin.Grounds, pin.TrustVersion = unit.Signers, unit.At, unit.Grounds, e.Trust.Version
+		record.Active = &pin
+		e.Units[name] = record
+	}
+}
+
+// updateStanding recomputes the standing of the pins that a claim activated or reapproved. A new
+// revision stays suspect while it keeps files that a compromised key approved.
+func (e *Evaluation) updateStanding(units map[string]UnitRecord, claim uint64, content func(string, *Pin) *desired.Deployment) {
+	for name, unit := range units {
+		if unit.Active != nil && (unit.Active.Claim == claim || slices.Contains(e.Verdict.Reapproved, name)) {
+			unit.Active = unit.Active.judgedAgain(name, e.Trust, content(name, unit.Active))
+			units[name] = unit
+		}
+	}
+}
+
+// refuseUnapprovedSections keeps a guarded section from taking effect if it was accepted under the
+// old rules as part of an invalid cluster.yaml. Such a file can become valid without a change to
+// the section, for example because a newer jacod supports it.
+func (e *Evaluation) refuseUnapprovedSections(src signing.Source, results map[string]*compiled) error {
+	result, record := results[signing.ClusterUnit], e.Units[signing.ClusterUnit]
+	if !e.guarded || result == nil || result.invalid != nil || record.Invalid == nil {
+		return nil
+	}
+	unit := e.Verdict.Position.Units[signing.ClusterUnit]
+	next, err := sectionDigests(src, unit.Tree)
+	if err != nil {
+		return err
+	}
+	var active map[string][32]byte
+	if record.Active != nil {
+		if active, err = sectionDigests(src, record.Active.Tree); err != nil {
+			return err
+		}
+	}
+	for _, section := range signing.GuardedSections() {
+		if unit.LacksApproval(section) && next[section] != active[section] {
+			results[signing.ClusterUnit] = &compiled{invalid: fmt.Errorf(
+				"%s: the section %s needs its own approval before it takes effect: `jaco status sync` prints the command", desired.ClusterFile, section)}
+			break
+		}
+	}
+	return nil
+}
+
+// sectionDigests returns the digests of the sections in a cluster.yaml that is known to be valid.
+func sectionDigests(src signing.Source, blob signing.Hash) (map[string][32]byte, error) {
+	data, err := signing.ReadObject(src, blob, signing.BlobObject)
+	if err != nil {
+		return nil, fmt.Errorf("read %s: %w", desired.ClusterFile, err)
+	}
+	return desired.ClusterSections(data)
+}
+
+// viewOutdated adds the approval rules, and the remedy for each outdated or suspect unit, to a view.
+// This is only advice, so a failure is logged and does not hold up the view.
+func (v *Verifier) viewOutdated(view *cluster.View, record *Record) {
+	view.Rules = record.Rules
+	options := v.options(record.Rules, v.config.Now(), nil)
+	trust, err := signing.LoadTrust(v.config.Objects, record.Position.Commit)
+	var list []signing.Reapproval
+	if err == nil {
+		list, err = trust.Reapprovals(v.config.Objects, record.Position, options)
+	}
+	if err != nil {
+		v.config.Logger.Warn("cannot list the units that need a new approval", "error", err)
+		return
+	}
+	guarded := options.Guards(trust)
+	view.SectionsUnguarded = !guarded && trust.RuleExceedsRoot()
+	reapprovals := map[string]signing.Reapproval{}
+	for _, r := range list {
+		reapprovals[r.Unit] = r
+	}
+	for _, name := range slices.Sorted(maps.Keys(record.Units)) {
+		r, found := reapprovals[name]
+		if name == signing.ClusterUnit {
+			if found {
+				view.Outdated = append(view.Outdated, r)
+			}
+			continue
+		}
+		accepted, pin := view.Deployments[name], record.Units[name].Active
+		if accepted == nil || accepted.Outdated == nil {
+			continue
+		}
+		refused := Outdated(trust, accepted.Desired)
+		if found && pin.holds(record.Position.Units[name]) {
+			if refused != nil {
+				r.Reason += "\n" + refused.Error()
+			}
+		} else {
+			r = signing.Reapproval{
+				Suspect: accepted.Outdated.Suspect,
+				Pending: signing.Pending{Unit: name, Revision: pin.Revision, Reason: accepted.Outdated.Reason},
+			}
+			if !guarded && trust.Judge(name, pin.unit()) != (signing.Standing{}) {
+				r.Reason += "\nan approval tag can clear this once every node is upgraded; until then, sign a change to the affected files"
+			}
+		}
+		if refused != nil {
+			r.Reason += "\nan approval does not lift this restriction: change the deployment to comply with trust.yaml, or ask root to change trust.yaml"
+		}
+		accepted.Outdated.Reason = r.Reason
+		if r.Command != "" {
+			accepted.Outdated.Reason += "\n" + r.Command
+		}
+		view.Outdated = append(view.Outdated, r)
+	}
+}
