@@ -3,7 +3,8 @@ package desired
 import (
 	"cmp"
 	"fmt"
-	"regexp"
+	"net/netip"
+	"path"
 	"slices"
 	"strconv"
 	"strings"
@@ -11,102 +12,222 @@ import (
 	"github.com/compose-spec/compose-go/v2/types"
 )
 
-// Other proxies find their routes in labels and variables. Nothing is taken from those
-// silently: what they ask for is said in the words of jaco.yaml, to be copied there.
+// Traefik, caddy-docker-proxy and nginx-proxy read routes from labels and variables. JACO ignores
+// those, and suggests the equivalent routes for jaco.yaml. A suggestion must never be less protected
+// than the original, so every setting that is not known to be harmless prevents one.
 
-var (
-	traefikRule = regexp.MustCompile(`^traefik\.http\.routers\.[^.]+\.rule$`)
-	traefikPort = regexp.MustCompile(`^traefik\.http\.services\.[^.]+\.loadbalancer\.server\.port$`)
-	traefikHost = regexp.MustCompile(`\bHost\(([^)]*)\)`)
-	traefikPath = regexp.MustCompile("\\bPathPrefix\\(`([^`]*)`\\)")
-	caddySite   = regexp.MustCompile(`^caddy(_\d+)?$`)
-	caddyPort   = regexp.MustCompile(`\{\{\s*upstreams\s+(?:https?\s+)?(\d+)\s*\}\}`)
-	quotedName  = regexp.MustCompile("[`\"']([^`\"']+)[`\"']")
+// maxProxyRoutes bounds the routes that are compared with each other.
+const maxProxyRoutes = 200
+
+// proxyRoute is a route in the configuration of another proxy.
+type proxyRoute struct {
+	proxy    string
+	service  string // "" if the entry only restricts other routes
+	field    string // of the service, for the note
+	domain   string // "" if it is unknown, and so may be any
+	path     string // without a trailing slash; "" is all paths
+	port     string
+	strip    bool
+	tls      RouteTLSMode
+	allow    []netip.Prefix // nil allows all clients
+	priority int            // of routes that match a request, the proxy uses the highest
+	// obstacle names the first setting that cannot be translated. It never includes a label's
+	// value, which may hold credentials.
+	obstacle string
+}
+
+func (r *proxyRoute) block(obstacle string) { r.obstacle = cmp.Or(r.obstacle, obstacle) }
+
+// setPath sets the path prefix, or blocks the route if jaco.yaml cannot express the prefix.
+func (r *proxyRoute) setPath(prefix string) {
+	prefix = strings.TrimSuffix(prefix, "/")
+	if prefix != "" && (!path.IsAbs(prefix) || path.Clean(prefix) != prefix || len(prefix) > maxRoutePath || strings.Trim(prefix, routePathCharacters) != "") {
+		r.block("the path pattern")
+		return
+	}
+	r.path = prefix
+}
+
+// restrict limits the route to the clients that it already allows and that are in one of ranges.
+func (r *proxyRoute) restrict(ranges []string) {
+	var prefixes []netip.Prefix
+	for _, text := range ranges {
+		prefix, err := netip.ParsePrefix(text)
+		if address, errAddress := netip.ParseAddr(text); errAddress == nil && address.Zone() == "" {
+			prefix, err = netip.PrefixFrom(address, address.BitLen()), nil
+		}
+		if err != nil || prefix.Addr().Is4In6() || len(ranges) > maxProxyRoutes {
+			r.block("the IP allow list")
+			return
+		}
+		prefixes = append(prefixes, prefix.Masked())
+	}
+	if r.allow != nil {
+		prefixes = append(prefixesInside(prefixes, r.allow), prefixesInside(r.allow, prefixes)...)
+	}
+	if len(prefixes) == 0 {
+		r.block("an IP allow list that allows no client")
+	}
+	slices.SortFunc(prefixes, netip.Prefix.Compare)
+	r.allow = slices.Compact(prefixes)
+}
+
+// prefixesInside returns the prefixes that lie inside one of outer.
+func prefixesInside(prefixes, outer []netip.Prefix) []netip.Prefix {
+	return slices.DeleteFunc(slices.Clone(prefixes), func(p netip.Prefix) bool {
+		return !slices.ContainsFunc(outer, func(o netip.Prefix) bool { return o.Bits() <= p.Bits() && o.Contains(p.Addr()) })
+	})
+}
+
+// exposes reports whether suggesting r could serve a request that the route other protects. Paths
+// are compared as text, because a prefix /admin of the other proxies also matches /admin.php.
+func (r *proxyRoute) exposes(other *proxyRoute) bool {
+	stricter := other.obstacle != "" || other.allow != nil && (r.allow == nil || len(prefixesInside(r.allow, other.allow)) < len(r.allow))
+	matches := func(pattern, domain string) bool {
+		return pattern == domain || strings.HasPrefix(pattern, "*.") && strings.HasSuffix(domain, pattern[1:])
+	}
+	if !stricter || other.domain != "" && !matches(r.domain, other.domain) && !matches(other.domain, r.domain) {
+		return false
+	}
+	own, others := strings.ToLower(r.path), strings.ToLower(other.path)
+	takesPrecedence := r.proxy == other.proxy && r.priority > other.priority
+	return strings.HasPrefix(others, own) || strings.HasPrefix(own, others) && !takesPrecedence
+}
+
+// address returns the domain and path for a message.
+func (r *proxyRoute) address() string { return cmp.Or(r.domain, "*") + r.path }
+
+// yaml returns the route as an entry of `routes` in jaco.yaml.
+func (r *proxyRoute) yaml() string {
+	text := "{domain: " + yamlWord(r.domain)
+	if r.path != "" {
+		text += ", path: " + yamlWord(r.path)
+		if r.strip {
+			text += ", strip_path: true"
+		}
+	}
+	if r.tls != "" {
+		text += ", tls: " + string(r.tls)
+	}
+	text += fmt.Sprintf(", service: %s, port: %s", r.service, r.port)
+	if r.allow != nil {
+		words := make([]string, len(r.allow))
+		for i, prefix := range r.allow {
+			words[i] = yamlWord(prefix.String())
+		}
+		text += ", allow: [" + strings.Join(words, ", ") + "]"
+	}
+	return text + "}"
+}
+
+// proxiedService is the part of a service that another proxy reads.
+type proxiedService struct {
+	name      string
+	labels    map[string]string // including label_file
+	container *Container
+}
+
+// proxyRoutes returns the routes that the deployment's services configure in other proxies.
+func (b *builder) proxyRoutes(d *Deployment) []proxyRoute {
+	var services []proxiedService
+	for i := range d.Services {
+		s := &d.Services[i]
+		services = append(services, proxiedService{s.Name, s.Container.Labels, &s.Container})
+	}
+	routes := slices.Concat(traefikRoutes(services), caddyRoutes(services), nginxProxyRoutes(services))
+	obstacles := map[string]string{}
+	for _, proxy := range []string{proxyTraefik, proxyCaddy, proxyNginx} {
+		obstacles[proxy] = listenerObstacle(services, proxy)
+	}
+	// In Swarm mode these two proxies also read deploy.labels, which the compiler has dropped by now.
+	if slices.ContainsFunc(*b.rep.notes, func(n Note) bool { return strings.HasSuffix(n.Field, ".deploy.labels") }) {
+		obstacles[proxyTraefik], obstacles[proxyCaddy] = "deploy.labels", "deploy.labels"
+	}
+	for i := range routes {
+		r := &routes[i]
+		r.domain, _ = parseDomain(r.domain)
+		r.port = cmp.Or(r.port, firstPort(b.project.Services[r.service]))
+		r.block(obstacles[r.proxy])
+		if len(suggestion(r.yaml())) > maxMessage { // a message is cut at that length
+			r.block("an IP allow list of this length")
+		}
+	}
+	return routes
+}
+
+// The proxies, by a part of their image's name.
+const (
+	proxyTraefik = "traefik"
+	proxyCaddy   = "caddy-docker-proxy"
+	proxyNginx   = "nginx-proxy"
 )
 
-// wishedRoute is a route that a service asks for in another proxy's words.
-type wishedRoute struct{ domain, path, port string }
+// listenerObstacle returns an obstacle if the deployment runs the proxy itself and publishes its
+// HTTP ports on only one address.
+func listenerObstacle(services []proxiedService, proxy string) string {
+	for _, s := range services {
+		if strings.Contains(s.container.Image, proxy) && slices.ContainsFunc(s.container.Ports, func(p Port) bool {
+			return (p.Container == 80 || p.Container == 443) && !isAnyAddress(p.HostIP)
+		}) {
+			return "the host address in ports of service " + s.name
+		}
+	}
+	return ""
+}
 
-// suggestRoutes notes the routes that services ask other proxies for and jaco.yaml does not
-// have.
+func isAnyAddress(host string) bool { return host == "" || host == "0.0.0.0" || host == "::" }
+
+func suggestion(routes ...string) string {
+	return "ignored: these configure another proxy; unless that proxy's own configuration restricts access, use in " +
+		OverlayFile + ": routes: [" + strings.Join(routes, ", ") + "]"
+}
+
+// suggestRoutes adds a note for each route of another proxy whose domain has no route in jaco.yaml.
+// The note has either the equivalent route or the reason why there is none.
 func (b *builder) suggestRoutes(d *Deployment) {
-	for _, name := range sortedKeys(b.project.Services) {
-		svc := b.project.Services[name]
-		wished, field := routesOfLabels(svc.Labels), "labels"
-		if len(wished) == 0 {
-			wished, field = routesOfVariables(svc.Environment), "environment"
-		}
-		var lines []string
-		for _, w := range wished {
-			domain := strings.ToLower(w.domain)
-			if !isDomain(strings.TrimPrefix(domain, "*.")) || slices.ContainsFunc(d.Routes, func(r Route) bool { return r.Domain == domain }) {
-				continue
-			}
-			line := "{domain: " + yamlWord(domain)
-			if w.path != "" && w.path != "/" {
-				line += ", path: " + yamlWord(w.path)
-			}
-			lines = append(lines, fmt.Sprintf("%s, service: %s, port: %s}", line, name, cmp.Or(w.port, firstPort(svc))))
-		}
-		if slices.Sort(lines); len(lines) > 0 {
-			b.notef([]string{"services", name, field}, "ignored, as they are another proxy's; the same in %s: routes: [%s]",
-				OverlayFile, strings.Join(slices.Compact(lines), ", "))
-		}
+	routes := b.proxyRoutes(d)
+	if len(routes) > maxProxyRoutes {
+		b.notef([]string{"services"}, "no route is suggested: the services configure more than %d in other proxies", maxProxyRoutes)
+		return
 	}
-}
-
-// routesOfLabels reads the labels of Traefik and of caddy-docker-proxy.
-func routesOfLabels(labels types.Labels) (out []wishedRoute) {
-	port := ""
-	for _, key := range sortedKeys(labels) {
-		value := labels[key]
+	type place struct{ service, field string }
+	suggested, translated := map[place][]string{}, map[string]bool{}
+	refusals := map[*proxyRoute]string{}
+	for i := range routes {
+		r := &routes[i]
+		exposed := slices.IndexFunc(routes, func(other proxyRoute) bool { return r.exposes(&other) })
 		switch {
-		case traefikPort.MatchString(key):
-			port = number(value)
-		case traefikRule.MatchString(key):
-			path := ""
-			if m := traefikPath.FindStringSubmatch(value); m != nil {
-				path = m[1]
-			}
-			for _, hosts := range traefikHost.FindAllStringSubmatch(value, -1) {
-				for _, host := range quotedName.FindAllStringSubmatch(hosts[1], -1) {
-					out = append(out, wishedRoute{domain: host[1], path: path})
-				}
-			}
-		case caddySite.MatchString(key):
-			for site := range strings.FieldsFuncSeq(value, func(r rune) bool { return r == ' ' || r == ',' }) {
-				site = strings.TrimPrefix(strings.TrimPrefix(site, "https://"), "http://")
-				out = append(out, wishedRoute{domain: site})
-			}
-		case strings.HasPrefix(key, "caddy") && strings.HasSuffix(key, "reverse_proxy"):
-			if m := caddyPort.FindStringSubmatch(value); m != nil {
-				port = m[1]
-			}
+		case r.service == "" || r.domain != "" && slices.ContainsFunc(d.Routes, func(have Route) bool { return have.Domain == r.domain }):
+		case r.obstacle != "":
+			refusals[r] = "cannot translate " + r.obstacle + ", which may restrict access"
+		case r.domain == "":
+		case exposed >= 0:
+			refusals[r] = "cannot translate the protection of " + routes[exposed].address() + ", which this route would bypass"
+		default:
+			at := place{r.service, r.field}
+			suggested[at], translated[r.address()] = append(suggested[at], r.yaml()), true
 		}
 	}
-	for i := range out {
-		out[i].port = port
+	for r, reason := range refusals {
+		if !translated[r.address()] {
+			b.notef([]string{"services", r.service, r.field}, "ignored, and no route is suggested for %s: %s; keep the other proxy in front of the service",
+				r.address(), reason)
+		}
 	}
-	return out
+	for at, lines := range suggested {
+		lines = slices.Compact(slices.Sorted(slices.Values(lines)))
+		for len(lines) > 0 {
+			n := 1
+			for n < len(lines) && len(suggestion(lines[:n+1]...)) <= maxMessage {
+				n++
+			}
+			b.notef([]string{"services", at.service, at.field}, "%s", suggestion(lines[:n]...))
+			lines = lines[n:]
+		}
+	}
 }
 
-// routesOfVariables reads what nginx-proxy goes by.
-func routesOfVariables(env types.MappingWithEquals) (out []wishedRoute) {
-	value := func(name string) string {
-		if v := env[name]; v != nil {
-			return *v
-		}
-		return ""
-	}
-	for host := range strings.SplitSeq(value("VIRTUAL_HOST"), ",") {
-		if host = strings.TrimSpace(host); host != "" {
-			out = append(out, wishedRoute{domain: host, path: value("VIRTUAL_PATH"), port: number(value("VIRTUAL_PORT"))})
-		}
-	}
-	return out
-}
-
-// number is a text that is a port; else "".
+// number returns text if it is a port number, and "" otherwise.
 func number(text string) string {
 	if n, err := strconv.ParseUint(text, 10, 16); err != nil || n == 0 {
 		return ""
@@ -114,10 +235,15 @@ func number(text string) string {
 	return text
 }
 
-// firstPort is where a service most likely answers.
+// firstPort returns the port on which a service most likely listens.
 func firstPort(svc types.ServiceConfig) string {
 	for _, p := range svc.Ports {
 		return strconv.Itoa(int(p.Target))
 	}
 	return "80"
+}
+
+// commaList splits a comma-separated list and drops spaces and empty entries.
+func commaList(text string) []string {
+	return strings.Fields(strings.ReplaceAll(text, ",", " "))
 }

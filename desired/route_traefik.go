@@ -1,0 +1,181 @@
+package desired
+
+import (
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+var (
+	traefikObject = regexp.MustCompile(`^traefik\.http\.(routers|services|middlewares)\.([^.]+)\.(.+)$`)
+	// These match the labels and options that do not restrict access to an HTTP route.
+	traefikHarmlessLabel      = regexp.MustCompile(`^traefik\.(enable|(docker|swarm)\.(network|lbswarm)|(tcp|udp)\..*)$`)
+	traefikHarmlessRouter     = regexp.MustCompile(`^(rule|rulesyntax|tls|tls\.certresolver|tls\.domains\[.*|observability\..*)$`)
+	traefikHarmlessService    = regexp.MustCompile(`^loadbalancer\.(passhostheader|(sticky|healthcheck|responseforwarding)(\..*)?)$`)
+	traefikHarmlessMiddleware = regexp.MustCompile(`^((compress|redirectscheme|retry)(\..*)?|ip(allow|white)list\.rejectstatuscode)$`)
+	// traefikEntryPointSetting matches flags and variables of Traefik itself that restrict an entry
+	// point: middlewares, TLS options, or an address with a host.
+	traefikEntryPointSetting = regexp.MustCompile(`(?i)entrypoints[._][^.= ]+[._](http[._](middlewares|tls[._]options)|address[= ](\[?[0-9a-z]|\[::1))`)
+)
+
+// traefikPublicEntryPoints are the conventional names of entry points on ports 80 and 443.
+var traefikPublicEntryPoints = []string{"web", "websecure", "http", "https"}
+
+// maxMiddlewares bounds the middlewares of one router, including those in chains.
+const maxMiddlewares = 32
+
+// traefikObjects holds the options of routers, services or middlewares, by name and option.
+type traefikObjects map[string]map[string]string
+
+// add sets an option. Labels are case-insensitive, so an option can occur twice. If the values
+// differ, the object gets an option that is never recognized.
+func (o traefikObjects) add(name, option, value string) {
+	if o[name] == nil {
+		o[name] = map[string]string{}
+	}
+	if before, twice := o[name][option]; twice && before != value {
+		option = "conflicting " + option
+	}
+	o[name][option] = value
+}
+
+// traefikLabels are the Traefik labels of one service.
+type traefikLabels struct {
+	routers, services traefikObjects
+	disabled          bool
+	unknown           string // a label that is not recognized
+}
+
+// readTraefikLabels sorts a service's labels, and adds its middlewares to those of the deployment.
+func readTraefikLabels(labels map[string]string, middlewares traefikObjects) traefikLabels {
+	l := traefikLabels{routers: traefikObjects{}, services: traefikObjects{}}
+	kinds := map[string]traefikObjects{"routers": l.routers, "services": l.services, "middlewares": middlewares}
+	for _, written := range sortedKeys(labels) {
+		key, value := strings.ToLower(written), labels[written]
+		if !strings.HasPrefix(key, "traefik.") {
+			continue
+		}
+		if m := traefikObject.FindStringSubmatch(key); m != nil {
+			kinds[m[1]].add(m[2], m[3], value)
+		} else if !traefikHarmlessLabel.MatchString(key) {
+			l.unknown = "the label " + quoted(written)
+		} else if key == "traefik.enable" {
+			enabled, _ := strconv.ParseBool(value)
+			l.disabled = !enabled
+		}
+	}
+	return l
+}
+
+// traefikRoutes returns the routes of Traefik's HTTP routers.
+func traefikRoutes(services []proxiedService) (routes []proxyRoute) {
+	middlewares, entryPoint := traefikObjects{}, ""
+	labels := make([]traefikLabels, len(services))
+	for i, s := range services {
+		labels[i] = readTraefikLabels(s.labels, middlewares)
+		settings := strings.Join(slices.Concat(s.container.Entrypoint, s.container.Command), " ")
+		for name, value := range s.container.Environment {
+			if strings.HasPrefix(name, "TRAEFIK_") {
+				settings += " " + name + "=" + value
+			}
+		}
+		if traefikEntryPointSetting.MatchString(strings.ReplaceAll(settings, "0.0.0.0:", ":")) {
+			entryPoint = "the entry point settings of service " + s.name
+		}
+	}
+	for i, l := range labels {
+		for _, name := range sortedKeys(l.routers) {
+			if l.disabled || len(routes) > maxProxyRoutes {
+				break
+			}
+			for _, r := range parseTraefikRule(l.routers[name]["rule"]) {
+				r.proxy, r.service, r.field = proxyTraefik, services[i].name, "labels"
+				r.applyTraefikRouter(l.routers[name], middlewares)
+				r.applyTraefikService(l.routers[name]["service"], l.services)
+				r.block(l.unknown)
+				r.block(entryPoint)
+				routes = append(routes, r)
+			}
+		}
+	}
+	return routes
+}
+
+func (r *proxyRoute) applyTraefikRouter(options map[string]string, middlewares traefikObjects) {
+	r.priority = len(options["rule"])
+	for _, option := range sortedKeys(options) {
+		switch value := options[option]; {
+		case option == "service", traefikHarmlessRouter.MatchString(option):
+		case option == "middlewares":
+			r.applyTraefikMiddlewares(commaList(value), middlewares)
+		case option == "priority":
+			if priority, err := strconv.Atoi(value); err == nil && priority != 0 {
+				r.priority = priority
+			}
+		case option == "entrypoints":
+			for _, name := range commaList(value) {
+				if !slices.Contains(traefikPublicEntryPoints, strings.ToLower(name)) {
+					r.block("the entry point " + quoted(name))
+				}
+			}
+		default:
+			r.block("the router option " + quoted(option))
+		}
+	}
+}
+
+// traefikName returns the name of an object that labels define, without its provider.
+func traefikName(reference string) string {
+	return strings.TrimSuffix(strings.TrimSuffix(strings.ToLower(reference), "@docker"), "@swarm")
+}
+
+func (r *proxyRoute) applyTraefikMiddlewares(names []string, middlewares traefikObjects) {
+	for i := 0; i < len(names); i++ { // a chain appends to names
+		if len(names) > maxMiddlewares {
+			r.block("the chain of middlewares")
+			return
+		}
+		options := middlewares[traefikName(names[i])]
+		if options == nil {
+			r.block("the middleware " + quoted(names[i]) + " (defined elsewhere)")
+		}
+		for _, option := range sortedKeys(options) {
+			switch value := options[option]; {
+			case traefikHarmlessMiddleware.MatchString(option):
+			case option == "chain.middlewares":
+				names = append(names, commaList(value)...)
+			case option == "ipallowlist.sourcerange", option == "ipwhitelist.sourcerange":
+				r.restrict(commaList(value))
+			case option == "stripprefix.prefixes" && r.path != "" && strings.TrimSuffix(value, "/") == r.path:
+				r.strip = true
+			default:
+				r.block("the option " + quoted(option) + " of middleware " + quoted(names[i]))
+			}
+		}
+	}
+}
+
+// applyTraefikService sets the port. A router without a service uses the container's only one.
+func (r *proxyRoute) applyTraefikService(reference string, services traefikObjects) {
+	options := services[traefikName(reference)]
+	switch {
+	case reference != "" && options == nil:
+		r.block("the service " + quoted(reference) + " (defined elsewhere)")
+	case reference == "" && len(services) > 1:
+		r.block("a router that names none of several services")
+	case reference == "":
+		for _, only := range services {
+			options = only
+		}
+	}
+	for _, option := range sortedKeys(options) {
+		switch value := options[option]; {
+		case option == "loadbalancer.server.port" && number(value) != "":
+			r.port = value
+		case option == "loadbalancer.server.scheme" && value == "http", traefikHarmlessService.MatchString(option):
+		default:
+			r.block("the service option " + quoted(option))
+		}
+	}
+}

@@ -1,0 +1,130 @@
+package desired
+
+import (
+	"cmp"
+	"regexp"
+	"strings"
+)
+
+// maxTraefikRule bounds a rule in bytes, and with it the depth of the parser's recursion.
+const maxTraefikRule = 2048
+
+var (
+	traefikMatcher  = regexp.MustCompile("^(\\w+)\\(((?:\\s*(?:`[^`]*`|\"[^\"\\\\]*\")\\s*,?)+)\\s*\\)")
+	traefikArgument = regexp.MustCompile("`[^`]*`|\"[^\"]*\"")
+)
+
+// parseTraefikRule returns one route for each alternative of a router's rule. An empty or
+// unreadable rule may match any request.
+func parseTraefikRule(rule string) []proxyRoute {
+	if rule == "" {
+		return []proxyRoute{{}}
+	}
+	if len(rule) <= maxTraefikRule {
+		p := &ruleParser{rest: rule}
+		if routes := p.or(); !p.failed && strings.TrimSpace(p.rest) == "" {
+			return routes
+		}
+	}
+	return []proxyRoute{{obstacle: "the router's rule"}}
+}
+
+// ruleParser parses matchers that are combined with ||, &&, ! and parentheses.
+type ruleParser struct {
+	rest   string
+	failed bool
+}
+
+// accept consumes token if it is next.
+func (p *ruleParser) accept(token string) (found bool) {
+	p.rest, found = strings.CutPrefix(strings.TrimSpace(p.rest), token)
+	return found
+}
+
+func (p *ruleParser) or() []proxyRoute {
+	routes := p.and()
+	for p.accept("||") {
+		routes = append(routes, p.and()...)
+	}
+	return routes
+}
+
+func (p *ruleParser) and() []proxyRoute {
+	routes := p.operand()
+	for p.accept("&&") {
+		right := p.operand()
+		if len(routes)*len(right) > maxProxyRoutes {
+			p.failed = true
+			return nil
+		}
+		var product []proxyRoute
+		for i := range routes {
+			for j := range right {
+				product = append(product, bothConditions(routes[i], &right[j]))
+			}
+		}
+		routes = product
+	}
+	return routes
+}
+
+// bothConditions returns the route for the requests that match both a and b.
+func bothConditions(a proxyRoute, b *proxyRoute) proxyRoute {
+	if a.domain != "" && b.domain != "" || a.path != "" && b.path != "" || a.allow != nil && b.allow != nil {
+		a.block("a rule that repeats a matcher")
+	}
+	a.domain, a.path = cmp.Or(a.domain, b.domain), cmp.Or(a.path, b.path)
+	if a.allow == nil {
+		a.allow = b.allow
+	}
+	a.block(b.obstacle)
+	return a
+}
+
+func (p *ruleParser) operand() []proxyRoute {
+	if p.accept("!") {
+		p.operand()
+		return []proxyRoute{{obstacle: "the negation in the router's rule"}}
+	}
+	if p.accept("(") {
+		routes := p.or()
+		p.failed = p.failed || !p.accept(")")
+		return routes
+	}
+	m := traefikMatcher.FindStringSubmatch(p.rest)
+	if m == nil {
+		p.failed = true
+		return nil
+	}
+	p.rest = p.rest[len(m[0]):]
+	var arguments []string
+	for _, argument := range traefikArgument.FindAllString(m[2], -1) {
+		arguments = append(arguments, argument[1:len(argument)-1])
+	}
+	return matcherRoutes(m[1], arguments)
+}
+
+// matcherRoutes returns the alternatives of one matcher.
+func matcherRoutes(matcher string, arguments []string) []proxyRoute {
+	routes := make([]proxyRoute, len(arguments))
+	for i, argument := range arguments {
+		switch r := &routes[i]; strings.ToLower(matcher) {
+		case "host":
+			r.domain = cmp.Or(argument, "?")
+		case "hostregexp":
+			r.domain = "?" // not a domain, so it counts as unknown
+		case "pathprefix":
+			r.setPath(argument)
+		case "path":
+			r.setPath(argument)
+			r.block("the matcher Path")
+		case "clientip":
+			r.restrict(arguments)
+			return routes[:1]
+		default:
+			r.block("the matcher " + quoted(matcher))
+			return routes[:1]
+		}
+	}
+	return routes
+}
