@@ -11,6 +11,7 @@ import (
 	"net/http"
 	"net/url"
 	"os"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -136,7 +137,7 @@ type Container struct {
 	Ports  []struct{ PrivatePort, PublicPort int }
 }
 
-// Containers lists containers in every state that carry all the labels, each
+// Containers lists containers in every state that have all the labels, each
 // written "name" or "name=value".
 func (d *Docker) Containers(ctx context.Context, labels ...string) ([]Container, error) {
 	filter, err := json.Marshal(map[string][]string{"label": labels})
@@ -145,7 +146,10 @@ func (d *Docker) Containers(ctx context.Context, labels ...string) ([]Container,
 	}
 	var list []Container
 	err = d.Do(ctx, http.MethodGet, "/containers/json?all=1&filters="+url.QueryEscape(string(filter)), nil, &list)
-	return list, err
+	// An empty label only masks the label of an image, and counts as missing.
+	return slices.DeleteFunc(list, func(c Container) bool {
+		return slices.ContainsFunc(labels, func(label string) bool { return !strings.Contains(label, "=") && c.Labels[label] == "" })
+	}), err
 }
 
 // Details is what suites ask about one container.
