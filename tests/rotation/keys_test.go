@@ -47,7 +47,7 @@ func TestCompromisedVoter(t *testing.T) {
 	oldCA, readToken := operator.Status().Keys.CA.Hash, operator.Token("--read")
 	loot := steal(t, victim, operator)
 	joinToken := operator.Token()
-	if secrets := loot.recipients(t, exportBundle(operator), "shop"); !slices.Contains(secrets, oldRecipient) {
+	if secrets := loot.recipients(t, exportBundle(t, operator), "shop"); !slices.Contains(secrets, oldRecipient) {
 		t.Fatalf("before the rotation the stolen keys give the recipients %q, not %s", secrets, oldRecipient)
 	}
 	if err := loot.connect(t, c, others[1]); err != nil {
@@ -119,7 +119,7 @@ func TestCompromisedVoter(t *testing.T) {
 	}
 
 	t.Run("the stolen keys open no new secret", func(t *testing.T) {
-		if stolen := loot.recipients(t, exportBundle(operator), "shop"); !slices.Equal(stolen, []string{oldRecipient}) {
+		if stolen := loot.recipients(t, exportBundle(t, operator), "shop"); !slices.Equal(stolen, []string{oldRecipient}) {
 			t.Errorf("the stolen keys give the recipients %q; the old one is %s", stolen, oldRecipient)
 		}
 	})
@@ -136,7 +136,7 @@ func TestCompromisedVoter(t *testing.T) {
 	t.Run("read tokens and audit bundles still verify", func(t *testing.T) {
 		operator.Jaco("--server", others[1].Server(), "--token", readToken, "status")
 		for _, hash := range []string{oldCA, operator.Status().Keys.CA.Hash} {
-			operator.Jaco("audit", "verify", exportBundle(operator), "--anchor", c.Anchor, "--ca-hash", hash)
+			operator.Jaco("audit", "verify", exportBundle(t, operator), "--anchor", c.Anchor, "--ca-hash", hash)
 		}
 	})
 	t.Run("the nodes restart with their new keys", func(t *testing.T) {
@@ -174,9 +174,9 @@ func waitKeys(m stage.Member, what string, holds func(cluster.KeysStatus) bool) 
 	m.Eventually(2*patience, what, func(s *cluster.Status) (bool, string) { return holds(s.Keys), fmt.Sprintf("%+v", s.Keys) })
 }
 
-func exportBundle(m stage.Member) string {
-	m.T.Helper()
-	file := filepath.Join(m.T.TempDir(), "bundle")
+func exportBundle(t *testing.T, m stage.Member) string {
+	t.Helper()
+	file := filepath.Join(t.TempDir(), "bundle")
 	m.Jaco("audit", "export", "--output", file)
 	return file
 }

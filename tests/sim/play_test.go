@@ -370,6 +370,9 @@ func (p *player) wrong() string {
 				return fmt.Sprintf("%s says that %s is %s, %s: %s", m.name, d.Name, d.Sync, d.Health, d.Reason)
 			}
 		}
+		if wrong := p.unrotated(m, status); wrong != "" {
+			return wrong
+		}
 		if wrong := p.misled(m, alive); wrong != "" {
 			return wrong
 		}
