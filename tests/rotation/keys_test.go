@@ -6,6 +6,7 @@ import (
 	"io"
 	"net/http"
 	"net/netip"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -118,34 +119,36 @@ func TestCompromisedVoter(t *testing.T) {
 		t.Log(report)
 	}
 
-	t.Run("the stolen keys open no new secret", func(t *testing.T) {
-		if stolen := loot.recipients(t, exportBundle(t, operator), "shop"); !slices.Equal(stolen, []string{oldRecipient}) {
-			t.Errorf("the stolen keys give the recipients %q; the old one is %s", stolen, oldRecipient)
+	// The stolen keys open no new secret and admit no node.
+	bundle := exportBundle(t, operator)
+	if stolen := loot.recipients(t, bundle, "shop"); !slices.Equal(stolen, []string{oldRecipient}) {
+		t.Errorf("the stolen keys give the recipients %q; the old one is %s", stolen, oldRecipient)
+	}
+	for _, m := range others {
+		if loot.connect(t, c, m) == nil {
+			t.Errorf("%s accepts a stolen key", m.Name())
 		}
-	})
-	t.Run("the stolen keys admit no node", func(t *testing.T) {
-		for _, m := range others {
-			if loot.connect(t, c, m) == nil {
-				t.Errorf("%s accepts a stolen key", m.Name())
-			}
-		}
-		newcomer := c.AddDaemon()
-		newcomer.JacoFails(1, stage.JoinArgs(operator.Server(), joinToken)...)
-		c.Join(newcomer)
-	})
-	t.Run("read tokens and audit bundles still verify", func(t *testing.T) {
-		operator.Jaco("--server", others[1].Server(), "--token", readToken, "status")
-		for _, hash := range []string{oldCA, operator.Status().Keys.CA.Hash} {
-			operator.Jaco("audit", "verify", exportBundle(t, operator), "--anchor", c.Anchor, "--ca-hash", hash)
-		}
-	})
-	t.Run("the nodes restart with their new keys", func(t *testing.T) {
-		running := c.Running()
-		c.Kill(running...)
-		c.Start(running...)
-		c.Eventually(2*patience, "all nodes to be ready", func(s *cluster.Status) (bool, string) {
-			return s.Cluster.Quorum && s.Cluster.Ready == len(running), stage.Summary(s)
-		})
+	}
+	newcomer := c.AddDaemon()
+	newcomer.JacoFails(1, stage.JoinArgs(operator.Server(), joinToken)...)
+	c.Join(newcomer)
+
+	// The old read token works, and the bundle verifies with either CA.
+	tokenFile := filepath.Join(t.TempDir(), "token")
+	c.Check(os.WriteFile(tokenFile, []byte(readToken), 0o600))
+	for _, m := range []stage.Member{others[1], newcomer} {
+		operator.Jaco("--server", m.Server(), "--token-file", tokenFile, "status")
+	}
+	for _, hash := range []string{oldCA, operator.Status().Keys.CA.Hash} {
+		operator.Jaco("audit", "verify", bundle, "--anchor", c.Anchor, "--ca-hash", hash)
+	}
+
+	// The nodes find each other again after a restart with their new keys.
+	running := c.Running()
+	c.Kill(running...)
+	c.Start(running...)
+	c.Eventually(2*patience, "all nodes to be ready", func(s *cluster.Status) (bool, string) {
+		return s.Cluster.Quorum && s.Cluster.Ready == len(running), stage.Summary(s)
 	})
 }
 
