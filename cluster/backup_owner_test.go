@@ -26,6 +26,9 @@ func TestHoldsVolume(t *testing.T) {
 		{Engine: "jaco_shop_data", Deployment: "shop", Name: "data", Generation: 99},
 		{Engine: "jaco_shop_old", Deployment: "shop", Name: "old"},
 	}})
+	if holds("node-2", "anything", data) {
+		t.Error("node-2 may write the record of a volume that has no copy yet, with an unrelated volume")
+	}
 	used := func(name string) *ApplyPlan {
 		return &ApplyPlan{Volumes: []Volume{{
 			Node: "node-1", Engine: "jaco_shop_" + name, Deployment: "shop", Name: name, State: VolumeHeld, Begun: true, UsedAt: s.now,

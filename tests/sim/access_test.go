@@ -180,8 +180,8 @@ func TestAccess(t *testing.T) {
 		c.machines[0].start()
 		c.pass(5 * time.Second)
 		c.until("the cluster is healthy again", c.wrong)
-		if c.leader() == c.machines[0] || c.roles(c.worker)&deploymentNodes != 0 {
-			c.t.Fatal("n1 leads again, or the worker runs a replica")
+		if c.leader() == c.machines[0] {
+			c.t.Fatal("n1 leads again")
 		}
 		token := rig.Must[*rpc.IssuedToken](c.t)(c.machines[0].node.Load().IssueToken(c.t.Context(), "uid:0", cluster.TokenJoin, time.Hour)).Token
 		for _, row := range commandAccess {

@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"bytes"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -208,5 +209,41 @@ func TestQuotaAtTheLeader(t *testing.T) {
 			c.t.Error("the warning does not end")
 		}
 		c.until("the cluster is healthy again", c.wrong)
+	})
+}
+
+// TestReportsOutlastQuota keeps the worker over its quota while it has an event to record.
+func TestReportsOutlastQuota(t *testing.T) {
+	runMemberTest(t, func(c *memberTest) {
+		leader := c.leader()
+		peers := c.peers(c.worker, leader)
+		exhaust := func(size int) {
+			for ; size > 0; size /= 2 {
+				events := &cluster.RecordEvents{Events: []cluster.Event{{Type: cluster.EventEngineBack, Message: strings.Repeat("x", size)}}}
+				entry := cluster.Entry{Time: time.Now(), Actor: cluster.Actor{Kind: cluster.ActorNode, Name: c.worker.name}, Command: events}
+				for err := error(nil); err == nil; {
+					_, err = peers.Propose(c.t.Context(), leader.name, entry)
+				}
+			}
+		}
+		recorded := func() bool {
+			var bundle bytes.Buffer
+			if err := leader.node.Load().Export(c.t.Context(), &bundle); err != nil {
+				c.t.Fatal(err)
+			}
+			return bytes.Contains(bundle.Bytes(), []byte(cluster.EventEngineLost))
+		}
+		exhaust(1 << 20)
+		c.worker.engine.answer(false)
+		for end := time.Now().Add(20 * time.Second); time.Now().Before(end); <-time.After(10 * time.Millisecond) {
+			exhaust(1)
+		}
+		if recorded() {
+			c.t.Fatal("the event was recorded although the node was over its quota")
+		}
+		<-time.After(5 * time.Second)
+		if !recorded() {
+			c.t.Error("the event was lost")
+		}
 	})
 }
