@@ -208,7 +208,7 @@ func TestJoinAtTheWrongDoor(t *testing.T) {
 			hello(other.address(), token), identity.ErrForeignCluster, "name a member of the token's cluster, or have a token made there",
 		},
 		"read token": {
-			hello(s.address(), c.token(t, cluster.TokenRead, [32]byte{})), ErrTokenKind, "`jaco bootstrap token` on a member makes one to join with",
+			hello(s.address(), c.token(t, cluster.TokenRead, [32]byte{})), ErrTokenKind, "`jaco bootstrap token` on a voter makes one to join with",
 		},
 		"not reachable":   {hello(free, token), ErrUnreachable, "is jacod running there"},
 		"no such host":    {lookup, ErrUnreachable, "node-9:7000: does not answer: its name leads nowhere"},
@@ -250,10 +250,10 @@ func TestJoinRefusals(t *testing.T) {
 		"unknown": {
 			hello(nil, CheckToken(nil, token.ID, token.Secret, cluster.TokenJoin, noon)), cluster.ErrToken, "knows no token " + token.ID,
 		},
-		"used, at hello": {hello(&HelloResult{}, nil), cluster.ErrToken, "was used: `jaco bootstrap token` on a member makes another"},
+		"used, at hello": {hello(&HelloResult{}, nil), cluster.ErrToken, "was used: `jaco bootstrap token` on a voter makes another"},
 		"used": {
 			join(fmt.Errorf("%w: token x was used by node node-2", cluster.ErrToken)),
-			cluster.ErrToken, "was used by node node-2: `jaco bootstrap token` on a member makes another",
+			cluster.ErrToken, "was used by node node-2: `jaco bootstrap token` on a voter makes another",
 		},
 		"expired": {join(fmt.Errorf("%w: token x expired at noon", cluster.ErrToken)), cluster.ErrToken, "expired at noon: `jaco bootstrap token`"},
 		"name taken": {

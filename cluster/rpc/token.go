@@ -185,7 +185,7 @@ func (t Token) WantKind(kind cluster.TokenKind) error {
 	case t.Kind == kind:
 		return nil
 	case kind == cluster.TokenJoin:
-		return fmt.Errorf("%w: it is to read with: `jaco bootstrap token` on a member makes one to join with", ErrTokenKind)
+		return fmt.Errorf("%w: it is to read with: `jaco bootstrap token` on a voter makes one to join with", ErrTokenKind)
 	default:
 		return fmt.Errorf("%w: it is to join with: `jaco bootstrap token --read` on a member makes one to read with", ErrTokenKind)
 	}
@@ -253,5 +253,5 @@ func another(kind cluster.TokenKind) string {
 	if kind == cluster.TokenRead {
 		return "`jaco bootstrap token --read` on a member makes another"
 	}
-	return "`jaco bootstrap token` on a member makes another"
+	return "`jaco bootstrap token` on a voter makes another"
 }

@@ -171,7 +171,7 @@ func TestWantKind(t *testing.T) {
 	if err := errors.Join(join.WantKind(cluster.TokenJoin), read.WantKind(cluster.TokenRead)); err != nil {
 		t.Error(err)
 	}
-	if err := read.WantKind(cluster.TokenJoin); !errors.Is(err, ErrTokenKind) || !strings.Contains(err.Error(), "`jaco bootstrap token` on a member") {
+	if err := read.WantKind(cluster.TokenJoin); !errors.Is(err, ErrTokenKind) || !strings.Contains(err.Error(), "`jaco bootstrap token` on a voter") {
 		t.Errorf("a read token to join with: %v", err)
 	}
 	if err := join.WantKind(cluster.TokenRead); !errors.Is(err, ErrTokenKind) || !strings.Contains(err.Error(), "`jaco bootstrap token --read`") {
@@ -220,7 +220,7 @@ func TestCheckToken(t *testing.T) {
 	}{
 		"good":              {stored(same), token.Secret, cluster.TokenJoin, noon, ""},
 		"in its last sec":   {stored(same), token.Secret, cluster.TokenJoin, noon.Add(time.Hour - 1), ""},
-		"expired":           {stored(same), token.Secret, cluster.TokenJoin, noon.Add(time.Hour), "expired at 2026-11-23T13:00:00Z: `jaco bootstrap token` on a member"},
+		"expired":           {stored(same), token.Secret, cluster.TokenJoin, noon.Add(time.Hour), "expired at 2026-11-23T13:00:00Z: `jaco bootstrap token` on a voter"},
 		"used":              {stored(func(s *cluster.Token) { s.UsedBy = "node-2" }), token.Secret, cluster.TokenJoin, noon.Add(2 * time.Hour), ""},
 		"unknown":           {nil, token.Secret, cluster.TokenJoin, noon, "knows no token " + token.ID},
 		"unknown, no hash":  {&cluster.Token{}, token.Secret, cluster.TokenJoin, noon, "knows no token " + token.ID},
