@@ -35,11 +35,11 @@ func (k *backupKeeper) saveDump(ctx context.Context, r *backupRun, contents Cont
 	d := &dump{run: func(out io.Writer) error {
 		start := &strings.Builder{}
 		status, stderr, err := k.Data.Pipe(ctx, id, withPipefail(plan.Dump), nil, io.MultiWriter(out, &head{Builder: start, left: maxEmptyDump + 1}))
-		if err := commandError(plan.Dump, status, stderr, err); err != nil || !isEmptyDump(start.String()) {
+		if err := commandError(k.Log, k.cfg.Node, plan.Dump, status, stderr, err); err != nil || !isEmptyDump(start.String()) {
 			return err
 		}
-		if stderr = clip(clean(strings.TrimSpace(stderr)), maxQuoted); stderr != "" {
-			return fmt.Errorf("%s: the dump is empty: %s", commandText(plan.Dump), stderr)
+		if strings.TrimSpace(stderr) != "" {
+			return errorWithOutput(k.Log, k.cfg.Node, commandText(plan.Dump)+": the dump is empty", stderr)
 		}
 		return fmt.Errorf("%s: the dump is empty: dump.command must write the dump to its standard output", commandText(plan.Dump))
 	}}

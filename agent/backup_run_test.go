@@ -248,7 +248,7 @@ func TestEmptyDumpFails(t *testing.T) {
 	withBackupDetails(t, keepOne(func(b *desired.VolumeBackup) { commands(b); b.Dump, b.Check = []string{"print", ""}, nil }), func(w *world) {
 		w.pass(time.Hour)
 		w.expectStored()
-		if b := w.backup(); !strings.Contains(b.Problem, "the dump is empty: no such database") {
+		if b := w.backup(); !strings.Contains(b.Problem, "the dump is empty") || strings.Contains(b.Problem, "no such database") {
 			t.Errorf("record: %+v", b)
 		}
 	})

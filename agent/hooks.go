@@ -98,7 +98,7 @@ func (x *executor) hook(ctx context.Context, id string, h *desired.Hook, privile
 	case err != nil:
 		return fmt.Errorf("%s: %w", command, err)
 	case ran.status != 0:
-		return fmt.Errorf("%s: exit status %d: %s", command, ran.status, clip(clean(strings.TrimSpace(ran.output)), 200))
+		return errorWithOutput(x.log, x.cfg.Node, fmt.Sprintf("%s: exit status %d", command, ran.status), ran.output)
 	}
 	return nil
 }

@@ -2,6 +2,7 @@ package agent
 
 import (
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -34,6 +35,9 @@ func TestHooks(t *testing.T) {
 			w.state.assign(assigned("a")...)
 			w.pass(15 * time.Second)
 			w.expect("a=Failed")
+			if reason := w.state.get("a").Reason; strings.Contains(reason, "no such table") {
+				w.t.Errorf("the reason contains the command's output: %s", reason)
+			}
 		}},
 	})
 	if want := []string{"web running: warm the cache", "web running: fail", "web running: drain"}; !slices.Equal(ran, want) {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"log/slog"
 	"maps"
 	"slices"
 	"strings"
@@ -176,7 +177,7 @@ func (s *scratch) check(ctx context.Context, command []string, id string) error 
 		return err
 	}
 	if saysNo(answer.String()) {
-		return badBackupError{fmt.Errorf("%s answers %s", commandText(command), clip(clean(strings.Join(strings.Fields(answer.String()), " ")), maxQuoted))}
+		return badBackupError{errorWithOutput(s.log, s.cfg.Node, commandText(command)+" answers with a false value", answer.String())}
 	}
 	return nil
 }
@@ -208,7 +209,7 @@ func (s *scratch) runOnBackup(ctx context.Context, id string, command []string, 
 	if status == exitBrokenPipe && !slices.Equal(strict, command) {
 		status = 0 // a later command succeeded without reading all its input, as grep -q does
 	}
-	failure := commandError(command, status, stderr, err)
+	failure := commandError(s.log, s.cfg.Node, command, status, stderr, err)
 	if failure != nil && err == nil {
 		return badBackupError{failure}
 	}
@@ -337,7 +338,7 @@ func (s *scratch) waitReady(ctx context.Context, id string) error {
 			return first(context.Cause(ctx), err)
 		}
 		if c.Status != StatusRunning {
-			return fmt.Errorf("the container exited with status %d: %s", c.ExitCode, s.lastWords(ctx, id))
+			return errorWithOutput(s.log, s.cfg.Node, fmt.Sprintf("the container exited with status %d", c.ExitCode), s.lastWords(ctx, id))
 		}
 		switch {
 		case s.initializing(ctx, id):
@@ -393,14 +394,11 @@ func (s *scratch) lastWords(ctx context.Context, id string) string {
 		words = append(words, strings.TrimSpace(l.Text))
 		return nil
 	})
-	return clip(clean(strings.Join(words, "; ")), maxQuoted)
+	return strings.Join(words, "; ")
 }
 
-const (
-	// maxQuoted and maxAnswer bound how much of a command's output is quoted in errors, and is read.
-	maxQuoted = 300
-	maxAnswer = 4 << 10
-)
+// maxAnswer limits how much of the output of verify.check is read.
+const maxAnswer = 4 << 10
 
 // head is a writer that keeps only the first bytes.
 type head struct {
@@ -436,12 +434,12 @@ func saysNo(answer string) bool {
 func commandText(command []string) string { return clip(clean(strings.Join(command, " ")), 80) }
 
 // commandError describes the failure of a command, or returns nil if it succeeded.
-func commandError(command []string, status int, problems string, err error) error {
+func commandError(log *slog.Logger, node string, command []string, status int, stderr string, err error) error {
 	switch {
 	case err != nil:
 		return fmt.Errorf("%s: %w", commandText(command), err)
 	case status != 0:
-		return fmt.Errorf("%s: exit status %d: %s", commandText(command), status, clip(clean(strings.TrimSpace(problems)), maxQuoted))
+		return errorWithOutput(log, node, fmt.Sprintf("%s: exit status %d", commandText(command), status), stderr)
 	}
 	return nil
 }
