@@ -97,6 +97,15 @@ func TestRemovingNodeRevokesItsJoinTokens(t *testing.T) {
 	wantRefusal(r, putNamedToken(3, TokenJoin, ""), ErrConflict)
 	r.must(&UpdateNode{Node: testNode("node-2")}) // another machine with the same name
 	wantRefusal(r, newcomer(nil), ErrTokenRevoked)
+
+	commands := UnrecordedRevocations(r.state.Read(), &View{}, r.now)
+	if len(commands) != 1 || commands[0].ID != join.Token.ID || !strings.Contains(commands[0].Reason, "node-2") {
+		t.Fatalf("unrecorded revocations: %+v, want only the join token", commands)
+	}
+	r.must(commands[0])
+	if again := UnrecordedRevocations(r.state.Read(), &View{}, r.now); len(again) > 0 {
+		t.Errorf("the revocation would be recorded twice: %+v", again)
+	}
 }
 
 func TestUsedTokenCannotBeRevoked(t *testing.T) {
@@ -105,4 +114,27 @@ func TestUsedTokenCannotBeRevoked(t *testing.T) {
 	r.must(join)
 	r.must(newcomer(nil))
 	wantRefusal(r, revokeCommand(join), ErrConflict)
+}
+
+func TestTokenStatusFollowsOwner(t *testing.T) {
+	r := tokenRig(t)
+	issued := r.must(putNamedToken(1, TokenRead, "ci")).Index
+	for _, test := range []struct {
+		name   string
+		alice  TokenOwner
+		state  TokenState
+		reason string
+	}{
+		{"listed", TokenOwner{}, TokenActive, ""},
+		{"removed", TokenOwner{Removed: true}, TokenRevoked, "removed from trust.yaml"},
+		{"added again", TokenOwner{RevokedThrough: issued + 1}, TokenRevoked, "removed from trust.yaml"},
+		{"compromised", TokenOwner{RevokedThrough: issued, Compromised: true}, TokenRevoked, "compromised"},
+		{"issued afterwards", TokenOwner{RevokedThrough: issued - 1, Compromised: true}, TokenActive, ""},
+	} {
+		view := &View{TokenOwners: map[string]TokenOwner{"alice": test.alice}}
+		got := tokenStatuses(StatusInput{Snapshot: r.state.Read(), View: view, Now: r.now})
+		if len(got) != 1 || got[0].State != test.state || !strings.Contains(got[0].RevokeReason, test.reason) || got[0].Node != "node-2" {
+			t.Errorf("%s: %+v, want state %s and reason %q", test.name, got, test.state, test.reason)
+		}
+	}
 }

@@ -25,6 +25,9 @@ type View struct {
 	// ClusterKeys holds the generations that trust.yaml requests for the cluster's own keys.
 	// InitialKeys holds those that it named when the cluster was created.
 	ClusterKeys, InitialKeys signing.KeyGenerations
+	// TokenOwners holds the current and former signers by name. It is nil while the node has
+	// not loaded its accepted trust.yaml.
+	TokenOwners map[string]TokenOwner
 	// Advanced is the time of the newest claim that brought a commit; MaxAge is
 	// how long there may be none before status warns, 0: for ever.
 	Advanced    time.Time

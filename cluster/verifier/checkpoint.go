@@ -74,6 +74,9 @@ func (v *Verifier) Checkpoint(snapshot *cluster.Snapshot) ([]byte, error) {
 		return nil, fmt.Errorf("make checkpoint: %w", ErrUnsettled)
 	}
 	record.Checkpoint, record.Prune, record.GiveUpProblems = nil, nil, nil
+	if snapshot.Format() < cluster.FormatRevocation {
+		record.Owners = nil // an older jacod rejects the field, and no token has an owner yet
+	}
 	record.Branch = cmp.Or(v.config.Branch, "main")
 	if snapshot.Format() < cluster.FormatRevocation {
 		record.Units = withoutPrivileges(record.Units)

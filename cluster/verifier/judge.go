@@ -120,6 +120,7 @@ func (v *Verifier) refuse(record Record, claim cluster.Claim, refusal *signing.R
 
 func (v *Verifier) accept(record Record, claim cluster.Claim, e *Evaluation, at time.Time) error {
 	record.Claim, record.Judged, record.Accepted, record.Diverged = claim.Number, markOf(claim), markOf(claim), false
+	record.Owners = v.ownersAfter(&record, e, claim.Index)
 	if e.Verdict.Position.Commit != record.Position.Commit {
 		record.Advanced = at
 	}

@@ -93,6 +93,7 @@ func (v *Verifier) moveAnchor(order reanchorOrder) (*signing.Trust, error) {
 	}
 	v.config.Logger.Warn("the operator moved this node's pin", "operator", moved.By,
 		"from", moved.From.String(), "commit", moved.Commit.String(), "trust_version", trust.Version)
+	record.Owners = nextOwners(v.owners(&record), trust, v.config.State.Read().Index())
 	record.Position, record.Digest, record.TrustVersion, record.MaxAge = position, digest, trust.Version, trust.MaxAge
 	record.ClusterKeys = trust.ClusterKeys
 	record.Signers, record.Pending = nil, nil

@@ -60,6 +60,9 @@ type Record struct {
 	// Rules is the oldest version of the approval rules that this node still applies. It never
 	// decreases, so a leader cannot present a new claim as an old one.
 	Rules signing.Rules `json:"rules,omitempty"`
+	// Owners holds the current and former signers by name, as owners of tokens. It is nil in a
+	// record from an older version, until the next claim is accepted.
+	Owners map[string]OwnerRecord `json:"owners,omitempty"`
 	// Time is that of the last accepted claim; a later one is never earlier.
 	Time time.Time `json:"time"`
 	// Advanced is the time of the last accepted claim that brought a commit, and

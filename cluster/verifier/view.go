@@ -19,6 +19,7 @@ func (v *Verifier) publish(record Record, fresh map[contentKey]*compiled) error 
 		Pending: record.Pending, Refusal: record.Refusal, Prune: record.Prune,
 		GiveUps: record.GiveUps, GiveUpProblems: record.GiveUpProblems, ClusterKeys: record.ClusterKeys, InitialKeys: record.InitialKeys,
 	}
+	view.TokenOwners = v.viewOwners(&record)
 	for name, unit := range record.Units {
 		if name == signing.ClusterUnit {
 			if err := v.viewCluster(view, unit, fresh, known); err != nil {

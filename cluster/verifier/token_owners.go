@@ -1,0 +1,97 @@
+package verifier
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/signing"
+)
+
+// OwnerRecord tracks whether the tokens of a current or former signer are valid.
+type OwnerRecord struct {
+	cluster.TokenOwner
+	// Keys holds the fingerprints of all keys that the signer has had, except compromised keys.
+	// A key that was replaced earlier can still be revoked as compromised later.
+	Keys []string `json:"keys,omitempty"`
+}
+
+// nextOwners returns the owners after a trust.yaml has come into force at the given log index.
+func nextOwners(before map[string]OwnerRecord, trust *signing.Trust, index uint64) map[string]OwnerRecord {
+	after := make(map[string]OwnerRecord, len(before))
+	for name := range before {
+		after[name] = OwnerRecord{TokenOwner: cluster.TokenOwner{Removed: true}}
+	}
+	for _, signer := range trust.Signers {
+		owner := before[signer.Name]
+		switch {
+		case owner.Removed:
+			owner.TokenOwner = cluster.TokenOwner{RevokedThrough: index}
+		case slices.ContainsFunc(owner.Keys, trust.Compromised):
+			owner.TokenOwner = cluster.TokenOwner{RevokedThrough: index, Compromised: true}
+		}
+		keys := slices.Clone(owner.Keys)
+		for _, key := range signer.Keys {
+			keys = append(keys, key.Fingerprint)
+		}
+		slices.Sort(keys)
+		owner.Keys, owner.Person = slices.DeleteFunc(slices.Compact(keys), trust.Compromised), signer.Class == signing.Person
+		after[signer.Name] = owner
+	}
+	return after
+}
+
+// owners returns the record's owners. A record from an older version has none, so they are read
+// from the accepted trust.yaml. The result is nil if the node does not have that file yet.
+func (v *Verifier) owners(record *Record) map[string]OwnerRecord {
+	if record.Owners != nil {
+		return record.Owners
+	}
+	trust, err := signing.LoadTrust(v.config.Objects, record.Position.Commit)
+	if err != nil {
+		return nil
+	}
+	return nextOwners(nil, trust, 0)
+}
+
+// ownersAfter returns the owners after the claim at the given log index is accepted. It applies
+// every version of trust.yaml in the claim: one push may remove a signer and add the name again.
+func (v *Verifier) ownersAfter(record *Record, e *Evaluation, index uint64) map[string]OwnerRecord {
+	owners := v.owners(record)
+	if e.Trust.Version > record.TrustVersion+1 || e.Verdict.Reanchored != nil {
+		for _, trust := range v.trustVersions(e.Verdict.Commits) {
+			if trust.Version > record.TrustVersion || e.Verdict.Reanchored != nil {
+				owners = nextOwners(owners, trust, index)
+			}
+		}
+	}
+	return nextOwners(owners, e.Trust, index)
+}
+
+// trustVersions returns the distinct trust.yaml files of the commits, oldest version first.
+func (v *Verifier) trustVersions(commits []signing.SignedCommit) []*signing.Trust {
+	var versions []*signing.Trust
+	for _, commit := range commits {
+		// The evidence contains every trust.yaml that came into force. It may lack the outdated
+		// file of a side branch.
+		trust, err := signing.LoadTrust(v.config.Objects, commit.Commit)
+		if err == nil && !slices.ContainsFunc(versions, func(seen *signing.Trust) bool { return seen.Digest == trust.Digest }) {
+			versions = append(versions, trust)
+		}
+	}
+	slices.SortStableFunc(versions, func(a, b *signing.Trust) int { return cmp.Compare(a.Version, b.Version) })
+	return versions
+}
+
+// viewOwners returns View.TokenOwners for a record.
+func (v *Verifier) viewOwners(record *Record) map[string]cluster.TokenOwner {
+	owners := v.owners(record)
+	if owners == nil {
+		return nil
+	}
+	view := make(map[string]cluster.TokenOwner, len(owners))
+	for name, owner := range owners {
+		view[name] = owner.TokenOwner
+	}
+	return view
+}
