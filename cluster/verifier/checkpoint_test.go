@@ -42,7 +42,6 @@ func TestCheckpointHoldsWhatTheNodeAccepted(t *testing.T) {
 	}
 	want := leader.Record()
 	want.Branch = "main"
-	want.Owners = nil // see TestCheckpointHasOwnersOnlyInTheirFormat
 	if diff := cmp.Diff(want, c.Record); diff != "" {
 		t.Errorf("the record (-node +checkpoint):\n%s", diff)
 	}
