@@ -17,6 +17,9 @@ var (
 	// ErrBackupDamaged is wrapped by an Archive when stored data is missing or wrong. A network
 	// error is never reported as damage.
 	ErrBackupDamaged = errors.New("the backup is damaged")
+	// ErrListIncomplete is wrapped by Archive.List when it could not read every repository of a
+	// volume. List then returns the backups of the other repositories too.
+	ErrListIncomplete = errors.New("some backups could not be listed")
 )
 
 // Archive stores backups of volumes outside this node. It is safe for concurrent use. Its errors
@@ -34,9 +37,9 @@ type Archive interface {
 	// SetVerification stores a backup's verification result in the repository. The backup keeps
 	// its ID.
 	SetVerification(ctx context.Context, at *desired.BackupTarget, id string, v cluster.Verification) error
-	// Remove deletes backups, then runs repository maintenance if it is due, so call it even
-	// with no IDs. It skips unknown IDs and the backups of other clusters.
-	Remove(ctx context.Context, at *desired.BackupTarget, ids []string) error
+	// Remove deletes backups of a volume, then runs repository maintenance if it is due, so call it
+	// even with no IDs. It skips unknown IDs and the backups of other volumes and clusters.
+	Remove(ctx context.Context, at *desired.BackupTarget, of DataName, ids []string) error
 }
 
 // DataName identifies the volume that a backup belongs to.
@@ -85,7 +88,7 @@ type SavedData struct {
 	KeepUntil    time.Time // the backup is exempt from retention until then
 	Reason       string    // "" for a scheduled backup
 
-	// Repository is the repository's identity and Place a fingerprint of the target's location.
-	// Only Save sets them.
-	Repository, Place string
+	// Repository is the target's identity, Place a fingerprint of its location, and Folder the
+	// location of the backup's repository in it. Only Save sets them.
+	Repository, Place, Folder string
 }

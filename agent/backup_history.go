@@ -2,6 +2,7 @@ package agent
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -20,19 +21,24 @@ type backupHistory struct {
 	// unconfirmed holds the IDs of the own backups whose result may come from a backup record, which
 	// the leader can forge.
 	unconfirmed map[string]bool
+	// names are the volume's present and former names.
+	names []DataName
+	// incomplete is why some backups could not be listed, or nil.
+	incomplete error
 }
 
 // readHistory lists a volume's backups, and adds the results and holds that only backup records have.
 func (k *backupKeeper) readHistory(ctx context.Context, r *backupRun) (*backupHistory, error) {
 	snapshot := k.State.Read()
-	all, err := listBackups(ctx, k.Archive, r.target, k.Views.View().InForce(snapshot.DeploymentStatuses()), snapshot.Backups(), r.name)
-	if err != nil {
+	view, records := k.Views.View().InForce(snapshot.DeploymentStatuses()), snapshot.Backups()
+	all, err := listBackups(ctx, k.Archive, r.target, view, records, r.name)
+	if err != nil && !errors.Is(err, ErrListIncomplete) {
 		return nil, err
 	}
 	k.mu.Lock()
 	verified := k.verified[r.name]
 	k.mu.Unlock()
-	h := &backupHistory{unconfirmed: map[string]bool{}}
+	h := &backupHistory{unconfirmed: map[string]bool{}, names: view.BackupNames(records, r.name.Deployment, r.name.Volume), incomplete: err}
 	for _, b := range all {
 		if b.Cluster != k.cfg.Cluster {
 			h.foreign = append(h.foreign, b)
@@ -60,14 +66,19 @@ func (k *backupKeeper) readHistory(ctx context.Context, r *backupRun) (*backupHi
 
 // listBackups returns the backups of a volume under its present and former names, oldest first. A
 // former name that only a backup record gives is not trusted: under such a name, only backups that
-// were taken from the same engine volume count.
+// were taken from the same engine volume count. With ErrListIncomplete, it returns the backups that
+// could be listed.
 func listBackups(ctx context.Context, archive Archive, target *desired.BackupTarget, view *cluster.View, records []cluster.Backup, volume DataName) ([]SavedData, error) {
 	signed := view.BackupNames(nil, volume.Deployment, volume.Volume)
 	var all []SavedData
+	var incomplete error
 	for _, name := range view.BackupNames(records, volume.Deployment, volume.Volume) {
 		saved, err := archive.List(ctx, target, name)
 		if err != nil {
-			return nil, fmt.Errorf("list the backups of %s: %w", name, err)
+			if err = fmt.Errorf("list the backups of %s: %w", name, err); !errors.Is(err, ErrListIncomplete) {
+				return nil, err
+			}
+			incomplete = first(incomplete, err)
 		}
 		for _, b := range saved {
 			b.Name = name
@@ -78,7 +89,7 @@ func listBackups(ctx context.Context, archive Archive, target *desired.BackupTar
 		}
 	}
 	slices.SortStableFunc(all, func(a, b SavedData) int { return a.At.Compare(b.At) })
-	return all, nil
+	return all, incomplete
 }
 
 // expired returns the IDs of the own backups that retention deletes. A result from a backup record can

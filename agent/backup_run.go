@@ -68,13 +68,14 @@ func (k *backupKeeper) saveFiles(ctx context.Context, r *backupRun, contents Con
 // complete verifies a new backup, applies retention after that, and updates the record b.
 func (k *backupKeeper) complete(ctx context.Context, r *backupRun, saved *SavedData, b *cluster.Backup) error {
 	b.Saved, b.Size, b.Added, b.Repository, b.Place = saved.At, saved.Size, saved.Added, saved.Repository, saved.Place
+	b.Folder = saved.Folder
 	if ahead(b.Proved, saved.At) {
 		b.Proved = time.Time{}
 	}
 	b.Warnings = k.inspectSource(ctx, r, saved)
 	h, err := k.readHistory(ctx, r)
 	if err == nil && !slices.ContainsFunc(h.own, func(o SavedData) bool { return o.ID == saved.ID }) {
-		err = fmt.Errorf("target %s does not list it", r.target.Name)
+		err = first(h.incomplete, fmt.Errorf("target %s does not list it", r.target.Name))
 	}
 	if err != nil {
 		if w := r.before.Warning(cluster.BackupShrank); w != nil {
@@ -83,6 +84,12 @@ func (k *backupKeeper) complete(ctx context.Context, r *backupRun, saved *SavedD
 		entry := cluster.BackupEntry{At: saved.At, Size: saved.Size, Branch: r.branch, KeepUntil: r.keepUntil, Reason: r.reason}
 		b.SetEntries(append(slices.Clone(r.before.Listed()), entry), time.Now())
 		return fmt.Errorf("the backup was saved, but not verified: %w", err)
+	}
+	if h.incomplete != nil {
+		b.Warnings = append(b.Warnings, cluster.BackupWarning{
+			Kind: cluster.BackupOlderUnlisted, Message: "older backups could not be listed: " + problemText(h.incomplete),
+			Remedy: "until that is fixed they are neither restored nor deleted; see docs/backup-keys.md",
+		})
 	}
 	b.Proved = time.Time{} // an earlier release may have deleted that backup
 	if verified := newestVerified(h.before(saved.At)); verified != nil {
@@ -167,7 +174,16 @@ func (k *backupKeeper) applyRetention(ctx context.Context, r *backupRun, h *back
 		}
 	}
 	expired := h.expired(r.volume.Backup.Keep, time.Now())
-	err := k.Archive.Remove(ctx, r.target, expired)
+	var err error
+	for _, name := range h.names {
+		var ids []string
+		for _, b := range h.own {
+			if b.Name == name && slices.Contains(expired, b.ID) {
+				ids = append(ids, b.ID)
+			}
+		}
+		err = first(err, k.Archive.Remove(ctx, r.target, name, ids))
+	}
 	// They may be gone even after an error, so a failover must not choose them.
 	h.own = slices.DeleteFunc(h.own, func(b SavedData) bool { return slices.Contains(expired, b.ID) })
 	if err != nil {

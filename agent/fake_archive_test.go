@@ -19,18 +19,19 @@ import (
 // fakeArchive keeps backups in memory. The path of a volume is its name, and what is in it is a
 // text.
 type fakeArchive struct {
-	mu      sync.Mutex // guards the fields below
-	data    map[string]string
-	saved   map[string][]fakeBackup // by target
-	faults  map[string]error        // by target, until it is taken away
-	takes   time.Duration           // that Save and Restore take
-	frozen  []string                // names of containers, as they were while a volume was read
-	paused  map[string]bool         // by name
-	serial  int
-	spoilt  bool // what is restored is not what was saved
-	restore int  // calls of Restore
-	repairs int  // calls of Save with Repair
-	freezes int  // calls of Pause
+	mu       sync.Mutex // guards the fields below
+	data     map[string]string
+	saved    map[string][]fakeBackup // by target
+	faults   map[string]error        // by target, until it is taken away
+	takes    time.Duration           // that Save and Restore take
+	frozen   []string                // names of containers, as they were while a volume was read
+	paused   map[string]bool         // by name
+	serial   int
+	spoilt   bool   // what is restored is not what was saved
+	restore  int    // calls of Restore
+	repairs  int    // calls of Save with Repair
+	freezes  int    // calls of Pause
+	unlisted string // the text of a backup whose repository cannot be listed
 	fakeInspection
 }
 
@@ -102,11 +103,13 @@ func (a *fakeArchive) List(ctx context.Context, at *desired.BackupTarget, of Dat
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	for _, b := range a.saved[at.Name] {
-		if b.name == of {
+		if b.name == of && a.unlisted != "" && b.text == a.unlisted {
+			err = fmt.Errorf("%w: %w", ErrListIncomplete, ErrTargetAway)
+		} else if b.name == of {
 			out = append(out, b.SavedData)
 		}
 	}
-	return out, nil
+	return out, err
 }
 
 func (a *fakeArchive) find(target, id string) (string, error) {
@@ -163,7 +166,7 @@ func (a *fakeArchive) SetVerification(_ context.Context, at *desired.BackupTarge
 	return nil
 }
 
-func (a *fakeArchive) Remove(ctx context.Context, at *desired.BackupTarget, ids []string) error {
+func (a *fakeArchive) Remove(ctx context.Context, at *desired.BackupTarget, _ DataName, ids []string) error {
 	if err := a.do(ctx, at.Name); err != nil {
 		return err
 	}

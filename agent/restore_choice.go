@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -15,6 +16,9 @@ import (
 type candidates struct {
 	saved   []SavedData
 	entries []cluster.BackupEntry // the same backups, in the same order
+	// incomplete is why some backups could not be listed, or nil.
+	incomplete error
+	newest     time.Time // of this cluster's newest backup, according to the volume's record
 }
 
 // chooseBackup returns the target and the backup that a planned volume is restored from.
@@ -43,10 +47,26 @@ func (x *executor) chooseBackup(ctx context.Context, a *action, v *desired.Volum
 	} else {
 		i, err = cluster.ChooseRestore(c.entries, v.Restore, x.cluster, time.Now())
 	}
+	if c.incomplete != nil && (err != nil || !c.isExact(i, v, record, x.cluster)) {
+		return nil, nil, c.incomplete
+	}
 	if err != nil {
 		return nil, nil, fmt.Errorf("%s at target %s: %w; list the backups with jaco status backups %s", name, target.Name, err, name.Deployment)
 	}
 	return target, &c.saved[i], nil
+}
+
+// isExact reports whether candidate i is the very backup that was requested, so that the choice does
+// not depend on the backups that could not be listed. self is this cluster's ID.
+func (c *candidates) isExact(i int, v *desired.Volume, record *cluster.Volume, self string) bool {
+	from, at := self, record.Restored
+	if at.IsZero() {
+		from, at = cmp.Or(v.Restore.Cluster, self), v.Restore.At
+	}
+	if at.IsZero() && from == self {
+		at = c.newest
+	}
+	return !at.IsZero() && c.saved[i].Cluster == from && !c.saved[i].At.Before(at.Truncate(time.Second))
 }
 
 // listCandidates lists the backups of a volume under its current and former names. A backup
@@ -55,12 +75,13 @@ func (x *executor) listCandidates(ctx context.Context, view *cluster.View, targe
 	var c candidates
 	records := x.state.Read().Backups()
 	saved, err := listBackups(ctx, x.scratch.archive, target, view, records, name)
-	if err != nil {
+	if err != nil && !errors.Is(err, ErrListIncomplete) {
 		return c, err
 	}
 	slices.SortStableFunc(saved, func(a, b SavedData) int { return b.At.Compare(a.At) })
 	c.saved = saved
 	record := view.BackupsOf(records, name)
+	c.incomplete, c.newest = err, record.Saved
 	known := record.Listed()
 	for _, s := range c.saved {
 		e := cluster.BackupEntry{At: s.At, Cluster: s.Cluster, Branch: s.Branch, Verification: s.Verification}

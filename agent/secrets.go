@@ -22,15 +22,19 @@ type Key interface {
 	Open(armored string) ([]byte, error)
 }
 
-// Keys gives out identities. It is safe for concurrent use.
+// Keys provides the secrets that this node needs. It is safe for concurrent use. Its methods may
+// call other nodes, so an error may be temporary.
 type Keys interface {
-	// Key returns the identity of a deployment that this node runs, or that of
-	// "cluster". It may ask other nodes; an error is for now, not for good.
+	// Key returns the identity of a deployment that this node runs.
 	Key(ctx context.Context, unit string) (Key, error)
+	ClusterSecrets
 }
 
-// clusterUnit is the unit that cluster.yaml is.
-const clusterUnit = "cluster"
+// ClusterSecrets decrypts the values of cluster.yaml that this node needs.
+type ClusterSecrets interface {
+	// Decrypt decrypts an age file in armor, exactly as cluster.yaml has it.
+	Decrypt(ctx context.Context, encrypted string) ([]byte, error)
+}
 
 // SecretFiles keeps decrypted files in memory, where the engine can mount them
 // from. It may be used concurrently for different replicas.
@@ -269,8 +273,7 @@ func (k *replicaFiles) sweep(wanted func(replica string) bool) error {
 	return errors.Join(errs...)
 }
 
-// account finds who pulls an image, by what cluster.yaml says now; nil: nobody
-// in particular.
+// account returns the registry account for an image from the accepted cluster.yaml, or nil.
 func (k *secretKeeper) account(ctx context.Context, view Views, reference string) (*Account, error) {
 	v := view.View()
 	if v == nil {
@@ -280,13 +283,9 @@ func (k *secretKeeper) account(ctx context.Context, view Views, reference string
 	if registry == nil {
 		return nil, nil
 	}
-	key, err := k.keys.Key(ctx, clusterUnit)
+	password, err := k.keys.Decrypt(ctx, registry.Password)
 	if err != nil {
-		return nil, fmt.Errorf("the key to the password for %s: %w", registry.Prefix, err)
-	}
-	password, err := key.Open(registry.Password)
-	if err != nil {
-		return nil, fmt.Errorf("%s: registries.%s.password: %w; encrypt it to %s", desired.ClusterFile, registry.Prefix, err, key.Recipient())
+		return nil, fmt.Errorf("%s: registries.%s.password: %w", desired.ClusterFile, registry.Prefix, err)
 	}
 	return &Account{Username: registry.Username, Password: string(password)}, nil
 }

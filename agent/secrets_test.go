@@ -36,6 +36,15 @@ func (f *fakeKeys) Key(_ context.Context, unit string) (Key, error) {
 	return f.key, f.err
 }
 
+func (f *fakeKeys) Decrypt(_ context.Context, encrypted string) ([]byte, error) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.err != nil {
+		return nil, f.err
+	}
+	return f.key.Open(encrypted)
+}
+
 func (f *fakeKeys) set(key Key, err error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -297,7 +306,7 @@ func TestPullAccount(t *testing.T) {
 		w.state.accept(view)
 		w.state.assign(assigned("a")...)
 		w.pass(time.Second)
-		if reason := w.state.get("a").Reason; !strings.Contains(reason, "the key to the password for registry.example.com/team: no voter answers") {
+		if reason := w.state.get("a").Reason; !strings.Contains(reason, "registries.registry.example.com/team.password: no voter answers") {
 			t.Errorf("reason %q", reason)
 		}
 		w.keys.set(key, nil)
@@ -306,7 +315,7 @@ func TestPullAccount(t *testing.T) {
 		if got := w.engine.pulledBy; got == nil || *got != (Account{Username: "deploy", Password: "correct horse"}) {
 			t.Errorf("pulled by %v", got)
 		}
-		if asked := slices.Compact(w.keys.asked); !slices.Equal(asked, []string{"cluster"}) {
+		if asked := w.keys.asked; len(asked) > 0 {
 			t.Errorf("asked for the keys of %v", asked)
 		}
 	})

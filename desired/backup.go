@@ -29,9 +29,11 @@ type BackupTarget struct {
 	Path string      // a folder of each node, such as a mounted file system
 	S3   *S3Target   `json:",omitempty"`
 	SFTP *SFTPTarget `json:",omitempty"`
-	// Password encrypts all that is there: an age file in armor, encrypted to the cluster's
-	// recipient. "": one that follows from the cluster's own secret.
+	// Password is the password from which those of the target's repositories are derived. It is an
+	// age file in armor, encrypted to the cluster's recipient. "" selects the cluster's default.
 	Password string `json:",omitempty"`
+	// PreviousPasswords are earlier values of Password. They keep older backups readable.
+	PreviousPasswords []string `json:",omitempty"`
 	// Generation is raised to make the cluster forget the target's repository and accept a new one.
 	Generation int `json:",omitempty"`
 }
@@ -172,11 +174,12 @@ func readBackupTargets(v *value, name string, rep *report) []BackupTarget {
 func readBackupTarget(e entry, here string, rep *report) BackupTarget {
 	t := BackupTarget{Name: e.key}
 	ok := rep.fields(e.value, here, map[string]func(entry, string){
-		"path":       func(e entry, name string) { t.Path = readFolder(e.value, name, rep) },
-		"s3":         func(e entry, name string) { t.S3 = readS3(e.value, name, rep) },
-		"sftp":       func(e entry, name string) { t.SFTP = readSFTP(e.value, name, rep) },
-		"password":   func(e entry, name string) { t.Password = readPassword(e.value, name, rep) },
-		"generation": func(e entry, name string) { t.Generation, _ = rep.integer(e.value, name, 0, math.MaxInt32) },
+		"path":               func(e entry, name string) { t.Path = readFolder(e.value, name, rep) },
+		"s3":                 func(e entry, name string) { t.S3 = readS3(e.value, name, rep) },
+		"sftp":               func(e entry, name string) { t.SFTP = readSFTP(e.value, name, rep) },
+		"password":           func(e entry, name string) { t.Password = readPassword(e.value, name, rep) },
+		"previous_passwords": func(e entry, name string) { t.PreviousPasswords = readPreviousPasswords(e.value, name, rep) },
+		"generation":         func(e entry, name string) { t.Generation, _ = rep.integer(e.value, name, 0, math.MaxInt32) },
 	})
 	places := 0
 	for _, key := range []string{"path", "s3", "sftp"} {
@@ -188,6 +191,21 @@ func readBackupTarget(e entry, here string, rep *report) BackupTarget {
 		rep.addf(e.line, here, "must have one of path, s3 and sftp")
 	}
 	return t
+}
+
+// maxPreviousPasswords bounds previous_passwords, because every listing looks for a repository of each.
+const maxPreviousPasswords = 16
+
+func readPreviousPasswords(v *value, name string, rep *report) []string {
+	if v.shape != list || len(v.items) > maxPreviousPasswords {
+		rep.addf(v.line, name, "must be a list of at most %d passwords", maxPreviousPasswords)
+		return nil
+	}
+	var passwords []string
+	for _, item := range v.items {
+		passwords = append(passwords, readPassword(item, name, rep))
+	}
+	return passwords
 }
 
 // readFolder reads the path of a folder of every node.

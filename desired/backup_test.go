@@ -24,6 +24,8 @@ backup:
         access_key: acme
         secret_key: SEALED
       password: SEALED
+      previous_passwords:
+        - SEALED
     box:
       sftp:
         host: box.example.com
@@ -41,7 +43,7 @@ backup:
 			Host: "box.example.com", Port: 22, User: "acme", Path: "/backups", Key: sealed,
 			HostKey: "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIGQwbmV2ZXJ1c2VkbmV2ZXJ1c2VkbmV2ZXJ1",
 		}},
-		{Name: "main", S3: &S3Target{Endpoint: "s3.example.com", Bucket: "acme-backups", Region: "eu", AccessKey: "acme", SecretKey: sealed}, Password: sealed},
+		{Name: "main", S3: &S3Target{Endpoint: "s3.example.com", Bucket: "acme-backups", Region: "eu", AccessKey: "acme", SecretKey: sealed}, Password: sealed, PreviousPasswords: []string{sealed}},
 		{Name: "nas", Path: "/mnt/nas/jaco", Generation: 2},
 	}}
 	if diff := cmp.Diff(want, c.Backup); diff != "" {
@@ -88,13 +90,15 @@ func TestTargetFingerprint(t *testing.T) {
 // TestBackupTargetsWrong refuses what cannot work, and never repeats a password.
 func TestBackupTargetsWrong(t *testing.T) {
 	for text, want := range map[string]string{
-		"{Main: {path: /x}}":                       "not the name of a target",
-		"{main: {}}":                               "must have one of path, s3 and sftp",
-		"{main: {path: /x, s3: {}}}":               "must have one of path, s3 and sftp",
-		"{main: {path: /}}":                        "absolute path of a folder",
-		"{main: {path: backups}}":                  "absolute path of a folder",
-		"{main: {path: /x, password: hunter2}}":    "must be an age file in armor",
-		"{main: {s3: {endpoint: s3.example.com}}}": "main.s3.bucket: must be set",
+		"{Main: {path: /x}}":         "not the name of a target",
+		"{main: {}}":                 "must have one of path, s3 and sftp",
+		"{main: {path: /x, s3: {}}}": "must have one of path, s3 and sftp",
+		"{main: {path: /}}":          "absolute path of a folder",
+		"{main: {path: /x, previous_passwords: [hunter2]}}": "must be an age file in armor",
+		"{main: {path: /x, previous_passwords: hunter2}}":   "must be a list",
+		"{main: {path: backups}}":                           "absolute path of a folder",
+		"{main: {path: /x, password: hunter2}}":             "must be an age file in armor",
+		"{main: {s3: {endpoint: s3.example.com}}}":          "main.s3.bucket: must be set",
 		"{main: {s3: {endpoint: 'http://s3.example.com', bucket: abc, access_key: a, secret_key: hunter2}}}": "insecure: true",
 		"{main: {s3: {endpoint: 's3.example.com/x', bucket: abc}}}":                                          "is no host",
 		"{main: {s3: {endpoint: s3.example.com, bucket: a/b}}}":                                              "not the name of a bucket",

@@ -2,6 +2,7 @@ package archive
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -36,13 +37,16 @@ func (w *worker) exportFiles(ctx context.Context, repository repo.Repository) er
 		return fmt.Errorf("%w with files: %s holds a stream", ErrNoSnapshot, w.ID)
 	}
 	out := bufio.NewWriterSize(w.stdout, holeSize)
-	if err := exportEntry(ctx, repository, m.RootEntry, out); err != nil {
+	if err := exportEntry(ctx, repository, "", m.RootEntry, out); err != nil {
 		return err
 	}
 	return out.Flush()
 }
 
-func exportEntry(ctx context.Context, repository repo.Repository, entry *snapshot.DirEntry, out io.Writer) error {
+func exportEntry(ctx context.Context, repository repo.Repository, at string, entry *snapshot.DirEntry, out io.Writer) error {
+	if err := checkPathLength(at); err != nil {
+		return err
+	}
 	header := *entry
 	header.DirSummary = nil
 	encoder := json.NewEncoder(out)
@@ -53,7 +57,7 @@ func exportEntry(ctx context.Context, repository repo.Repository, entry *snapsho
 		return copyEntry(ctx, repository, entry, out)
 	}
 	err := readDirectory(ctx, repository, entry.ObjectID, func(child *snapshot.DirEntry) error {
-		return exportEntry(ctx, repository, child, out)
+		return exportEntry(ctx, repository, at+"/"+child.Name, child, out)
 	})
 	if err != nil {
 		return err
@@ -107,7 +111,7 @@ func (i *importer) next() (*snapshot.DirEntry, error) {
 }
 
 func (i *importer) restore(ctx context.Context, at string, entry *snapshot.DirEntry) error {
-	if err := context.Cause(ctx); err != nil {
+	if err := cmp.Or(context.Cause(ctx), checkPathLength(at)); err != nil {
 		return err
 	}
 	if entry.Type != snapshot.EntryTypeDirectory {
@@ -153,4 +157,11 @@ func unexpectedEnd(err error) error {
 		return io.ErrUnexpectedEOF
 	}
 	return err
+}
+
+func checkPathLength(at string) error {
+	if len(at) > maxPathLength {
+		return fmt.Errorf("%w: %w: %.100q", ErrDamaged, errPathTooLong, at)
+	}
+	return nil
 }

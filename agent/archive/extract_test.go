@@ -29,6 +29,7 @@ func TestExtractOneFile(t *testing.T) {
 	}
 
 	client, place, data := newClient(t), newPlace(t), newSample(t)
+	place.Folder = "deployments/shop/5f0c1d9e7a3b2c48"
 	photo := []byte("a photo")
 	must(t, os.Mkdir(filepath.Join(data.root, "photos"), 0o755))
 	must(t, os.WriteFile(filepath.Join(data.root, "photos/cat.jpg"), photo, 0o644))
@@ -44,7 +45,7 @@ func TestExtractOneFile(t *testing.T) {
 		command.Dir = home
 		command.Env = []string{
 			"PATH=" + filepath.Dir(kopia) + ":" + os.Getenv("PATH"), "HOME=" + home, "KOPIA_CHECK_FOR_UPDATES=false",
-			"KOPIA_PASSWORD=" + place.Password, "TARGET=" + place.Path, "BACKUP=" + backup,
+			"KOPIA_PASSWORD=" + place.Password, "TARGET=" + place.Path, "FOLDER=" + place.Folder, "BACKUP=" + backup,
 		}
 		output, err := command.CombinedOutput()
 		if err != nil {

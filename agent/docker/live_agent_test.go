@@ -168,6 +168,8 @@ func (noTraffic) Release(context.Context, cluster.ReleaseRequest) error { return
 // noKeys is for a node whose deployments have no secrets.
 type noKeys struct{}
 
+func (noKeys) Decrypt(context.Context, string) ([]byte, error) { return nil, errors.New("no key") }
+
 func (noKeys) Key(context.Context, string) (agent.Key, error) { return nil, errors.New("no key") }
 
 // newLiveState accepts a deployment named after the cluster, with a service

@@ -98,11 +98,15 @@ func (i *Identity) UnitKey(s *cluster.Snapshot, unit string) (*UnitKey, error) {
 	return DeriveUnitKey(secret, unit)
 }
 
-// UnitKeysOf names the units whose identity a node may have: the deployments that it runs,
-// on an ingress node those of which a route has a certificate of its own, and cluster.yaml.
+// UnitKeysOf returns the units whose identity a voter gives to a node: the deployments that the node
+// runs and, on an ingress node, those with a route that has its own certificate. The identity of
+// cluster.yaml is included only before log format 10, because older members cannot work without it.
 func UnitKeysOf(s *cluster.Snapshot, v *cluster.View, node string) map[string]bool {
 	units := s.DeploymentsOn(node)
-	units[ClusterUnit] = true
+	delete(units, ClusterUnit)
+	if s.Format() < cluster.FormatRevocation {
+		units[ClusterUnit] = true
+	}
 	if v != nil && v.Cluster.IngressNode(node) {
 		for _, c := range v.RouteCertificates() {
 			units[c.Deployment] = true

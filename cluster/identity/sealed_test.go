@@ -136,4 +136,7 @@ func TestUnitKeysOf(t *testing.T) {
 	want("node-2", view, "cluster shop")
 	s.apply(&cluster.ReportReplicas{Node: "node-2", Reports: []cluster.ReplicaReport{{ID: replicaID(), Phase: cluster.Failed}}})
 	want("node-2", view, "cluster") // what ran and runs no more is no reason
+	s.apply(&cluster.SetFormat{Format: cluster.FormatRevocation})
+	want("node-1", view, "blog")
+	want("node-2", view, "")
 }

@@ -10,6 +10,7 @@ import (
 type BackupKey struct {
 	Target   string
 	Password string
+	Previous []string // passwords that may open older backups
 }
 
 // String implements fmt.Stringer.
@@ -33,7 +34,7 @@ func (s *Server) BackupKeys(ctx context.Context, _ *jacov1.BackupKeysRequest) (*
 	}
 	out := &jacov1.BackupKeysResponse{}
 	for _, k := range keys {
-		out.Keys = append(out.Keys, &jacov1.BackupKey{Target: k.Target, Password: k.Password})
+		out.Keys = append(out.Keys, &jacov1.BackupKey{Target: k.Target, Password: k.Password, PreviousPasswords: k.Previous})
 	}
 	return out, nil
 }
@@ -46,7 +47,7 @@ func (c *Client) BackupKeys(ctx context.Context) ([]BackupKey, error) {
 	}
 	var keys []BackupKey
 	for _, k := range in.GetKeys() {
-		keys = append(keys, BackupKey{k.GetTarget(), k.GetPassword()})
+		keys = append(keys, BackupKey{k.GetTarget(), k.GetPassword(), k.GetPreviousPasswords()})
 	}
 	return keys, nil
 }

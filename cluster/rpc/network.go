@@ -40,6 +40,7 @@ type Network struct {
 	Sync     PeerSync
 	Data     PeerData
 	Secrets  PeerSecrets
+	Grants   PeerGrants // optional
 	Recovery PeerRecovery
 	Join     JoinServer
 	Tokens   ReadTokens

@@ -100,7 +100,7 @@ func (m *fakeMember) Recover(_ context.Context, operator string, request *Recove
 
 // BackupKeys implements Member.
 func (m *fakeMember) BackupKeys(_ context.Context, operator string) ([]BackupKey, error) {
-	return []BackupKey{{"main", "password for " + operator}}, nil
+	return []BackupKey{{Target: "main", Password: "password for " + operator}}, nil
 }
 
 // Reanchor implements Member.

@@ -1,53 +1,123 @@
 package main
 
 import (
+	"errors"
 	"fmt"
+	"io"
+	"os"
+	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 
+	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/rpc"
 )
 
-// newBackup is about what backups need outside of the cluster.
+// newBackup returns the command that groups the tools for backups.
 func newBackup(global *globals) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "backup",
-		Short: "Keep what opens the backups outside of the cluster",
+		Short: "Get the passwords of backups",
 		Args:  usageArgs(cobra.NoArgs),
 		RunE:  func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
-	cmd.AddCommand(&cobra.Command{
+	cmd.AddCommand(newBackupKey(global))
+	return cmd
+}
+
+type backupKeyFlags struct {
+	deployment, passwordFile string
+	all                      bool
+}
+
+func (f *backupKeyFlags) check(args []string) error {
+	switch {
+	case f.passwordFile != "" && (f.deployment == "" || len(args) > 0):
+		return errors.New("--password-file needs --deployment, and replaces TARGET")
+	case f.deployment == "":
+		return nil
+	case f.passwordFile == "" && len(args) == 0:
+		return errors.New("--deployment needs a TARGET or --password-file")
+	}
+	return rpc.CheckUnit(f.deployment)
+}
+
+func newBackupKey(global *globals) *cobra.Command {
+	var flags backupKeyFlags
+	cmd := &cobra.Command{
 		Use:   "key [TARGET]",
 		Short: "Print the passwords of the backup targets",
-		Long: "Key prints each target of backup.targets in cluster.yaml with its password. Keep them where you find them when\n" +
-			"the cluster is gone: without the password nobody can read a backup. With a target it prints that password alone.",
-		Example: "  jaco bootstrap backup key",
-		Args:    usageArgs(cobra.MaximumNArgs(1)),
+		Long: "Print each backup target with its password, or only the password of TARGET. Run it on a voter, and store the\n" +
+			"passwords outside the cluster: the backups of a lost cluster cannot be read without them.\n\n" +
+			"With --deployment, print the folder and the password of that deployment's repository, for kopia's CLI.",
+		Example: "  jaco bootstrap backup key\n" +
+			"  jaco bootstrap backup key nas --deployment shop\n" +
+			"  jaco bootstrap backup key --password-file nas.password --deployment shop",
+		Args: usageArgs(cobra.MatchAll(cobra.MaximumNArgs(1), func(_ *cobra.Command, args []string) error { return flags.check(args) })),
 		RunE: func(cmd *cobra.Command, args []string) error {
+			if flags.passwordFile != "" {
+				data, err := os.ReadFile(flags.passwordFile)
+				if err != nil {
+					return fmt.Errorf("read --password-file: %w", err)
+				}
+				return printRepository(cmd.OutOrStdout(), strings.TrimSuffix(string(data), "\n"), flags.deployment)
+			}
 			return withLocal(global, func(client *rpc.Client) error {
 				keys, err := client.BackupKeys(cmd.Context())
 				if err != nil {
 					return err
 				}
-				out, found := cmd.OutOrStdout(), false
-				for _, k := range keys {
-					switch {
-					case len(args) == 0:
-						fmt.Fprintf(out, "%s\t%s\n", k.Target, k.Password)
-					case args[0] == k.Target:
-						found = true
-						fmt.Fprintln(out, k.Password)
-					}
-				}
-				if len(args) > 0 && !found {
-					return fmt.Errorf("no target %s: see backup.targets in cluster.yaml", args[0])
-				}
-				if len(keys) == 0 {
-					return fmt.Errorf("cluster.yaml has no backup.targets (docs/backup.md)")
-				}
-				return nil
+				return printBackupKeys(cmd.OutOrStdout(), keys, args, &flags)
 			})
 		},
-	})
+	}
+	cmd.Flags().StringVar(&flags.deployment, "deployment", "", "print the repository of this deployment, or of the cluster's state for \"cluster\"")
+	cmd.Flags().StringVar(&flags.passwordFile, "password-file", "", "read the target's password from this file instead of asking the cluster")
+	cmd.Flags().BoolVar(&flags.all, "all", false, "also print a line for each earlier password")
 	return cmd
+}
+
+func printBackupKeys(out io.Writer, keys []rpc.BackupKey, args []string, flags *backupKeyFlags) error {
+	if len(args) > 0 {
+		if keys = slices.DeleteFunc(keys, func(k rpc.BackupKey) bool { return k.Target != args[0] }); len(keys) == 0 {
+			return fmt.Errorf("no target %s: see backup.targets in cluster.yaml", args[0])
+		}
+	}
+	if len(keys) == 0 {
+		return errors.New("cluster.yaml has no backup.targets (docs/backup.md)")
+	}
+	for _, k := range keys {
+		passwords := []string{k.Password}
+		if flags.all {
+			passwords = append(passwords, k.Previous...)
+		}
+		for _, password := range passwords {
+			switch {
+			case flags.deployment != "":
+				if err := printRepository(out, password, flags.deployment); err != nil {
+					return err
+				}
+			case len(args) > 0:
+				fmt.Fprintln(out, password)
+			default:
+				fmt.Fprintf(out, "%s\t%s\n", k.Target, password)
+			}
+		}
+	}
+	return nil
+}
+
+// printRepository prints the folder and the password of a deployment's repository.
+func printRepository(out io.Writer, targetPassword, deployment string) error {
+	key, err := cluster.NewBackupTargetKey(targetPassword)
+	if err != nil {
+		return err
+	}
+	password, err := key.Password(deployment)
+	if err != nil {
+		return err
+	}
+	fmt.Fprintf(out, "%s\t%s\n", cluster.BackupFolder(deployment, password), password)
+	return nil
 }

@@ -187,7 +187,7 @@ func (m *fakeMember) Recover(_ context.Context, _ string, request *rpc.RecoverRe
 
 // BackupKeys implements rpc.Member.
 func (m *fakeMember) BackupKeys(context.Context, string) ([]rpc.BackupKey, error) {
-	return []rpc.BackupKey{{Target: "main", Password: "abc"}, {Target: "nas", Password: "def"}}, nil
+	return []rpc.BackupKey{{Target: "main", Password: "abc"}, {Target: "nas", Password: "def", Previous: []string{"old"}}}, nil
 }
 
 // Reanchor implements rpc.Member: the commit must be known.

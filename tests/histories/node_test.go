@@ -280,6 +280,8 @@ type (
 
 func (openGate) Await(context.Context, []string) (map[string][]agent.Bridge, error) { return nil, nil }
 func (noTraffic) Release(context.Context, cluster.ReleaseRequest) error             { return nil }
+func (noKeys) Decrypt(context.Context, string) ([]byte, error)                      { return nil, errors.New("no key") }
+
 func (noKeys) Key(context.Context, string) (agent.Key, error) {
 	return nil, errors.New("there are no keys")
 }

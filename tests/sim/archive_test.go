@@ -190,7 +190,7 @@ func (s saver) SetVerification(ctx context.Context, _ *desired.BackupTarget, id 
 	})
 }
 
-func (s saver) Remove(ctx context.Context, _ *desired.BackupTarget, ids []string) error {
+func (s saver) Remove(ctx context.Context, _ *desired.BackupTarget, _ agent.DataName, ids []string) error {
 	return s.do(ctx, func() error {
 		for i := range s.saved {
 			if b := &s.saved[i]; b.Cluster == s.cluster && !b.removed && slices.Contains(ids, b.ID) {

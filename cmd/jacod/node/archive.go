@@ -1,18 +1,22 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"io"
+	"maps"
 	"os"
 	"path/filepath"
 	"strconv"
 	"strings"
+	"sync"
+	"time"
 
 	"github.com/jaco-sh/jaco/agent"
 	"github.com/jaco-sh/jaco/agent/archive"
 	"github.com/jaco-sh/jaco/cluster"
-	"github.com/jaco-sh/jaco/cluster/identity"
 	"github.com/jaco-sh/jaco/cluster/rpc"
 	"github.com/jaco-sh/jaco/desired"
 )
@@ -21,18 +25,44 @@ import (
 type ArchiveConfig struct {
 	Cluster   string // the cluster's ID
 	Directory string // for caches of repositories
-	// Key returns the identity that decrypts the secrets in cluster.yaml. It may call other nodes.
-	Key func(ctx context.Context) (*identity.UnitKey, error)
-	// Records returns the cluster's backup records, which hold the identity of each repository.
+	Secrets   BackupSecrets
+	// Isolated reports whether each deployment has its own repositories.
+	Isolated func() bool
+	// AskVoters has a voter run a request and write its result to w.
+	AskVoters func(ctx context.Context, request *rpc.BackupRequest, w io.Writer) error
+	// Records returns the cluster's backup records, which hold the identity of each target.
 	Records func() []cluster.Backup
 }
 
-// archiver adapts archive.Client to agent.Archive. It resolves the targets in cluster.yaml and
-// decrypts their secrets.
+// BackupSecrets provides the secrets of backup targets. Its methods may call other nodes.
+type BackupSecrets interface {
+	agent.ClusterSecrets
+	// TargetPasswords returns a target's passwords, starting with the current one. On a non-voter it
+	// returns errVotersOnly.
+	TargetPasswords(ctx context.Context, t *desired.BackupTarget) ([]string, error)
+	// RepositoryPasswords returns the passwords of a deployment's repositories, starting with the
+	// current one. On a non-voter it returns errVotersOnly for other nodes' deployments, and uses
+	// its cache unless refresh is set and a voter responds.
+	RepositoryPasswords(ctx context.Context, t *desired.BackupTarget, deployment string, refresh bool) ([]string, error)
+}
+
+func (m *member) archiveConfig() ArchiveConfig {
+	return ArchiveConfig{
+		Cluster: m.info.Cluster, Directory: filepath.Join(m.config.DataDir, "backup"),
+		Secrets: m.secrets, Isolated: m.isolatesSecrets, AskVoters: m.askVotersForBackups,
+		Records: func() []cluster.Backup { return m.sound.read().Backups() },
+	}
+}
+
+// archiver adapts archive.Client to agent.Archive. It finds the repositories of a volume and gets
+// their secrets.
 type archiver struct {
 	ArchiveConfig
 	client *archive.Client
 	fstab  string
+
+	mu         sync.Mutex // guards the field below
+	maintained map[string]time.Time
 }
 
 var _ agent.Archive = (*archiver)(nil)
@@ -40,7 +70,12 @@ var _ agent.Archive = (*archiver)(nil)
 // newArchiver returns an archive that runs each operation in a child process of this program.
 func newArchiver(config ArchiveConfig) agent.Archive {
 	_ = os.RemoveAll(filepath.Join(config.Directory, "restore")) // left by an earlier process
-	return &archiver{ArchiveConfig: config, client: archive.New(thisProgram, config.Directory, archive.Config{}), fstab: "/etc/fstab"}
+	return buildArchiver(config)
+}
+
+func buildArchiver(config ArchiveConfig) *archiver {
+	client := archive.New(thisProgram, config.Directory, archive.Config{})
+	return &archiver{ArchiveConfig: config, client: client, fstab: "/etc/fstab", maintained: map[string]time.Time{}}
 }
 
 // thisProgram is the one that runs, also when its file has been replaced since.
@@ -48,9 +83,23 @@ const thisProgram = "/proc/self/exe"
 
 // Save implements agent.Archive.
 func (a *archiver) Save(ctx context.Context, to *desired.BackupTarget, of agent.DataName, from agent.Contents) (agent.SavedData, error) {
-	place, err := a.place(ctx, to)
+	// A save with a given time runs while containers are paused. It must not wait for a voter, and
+	// must use the repository that has its draft.
+	r, err := a.locate(ctx, to, of, from.At.IsZero())
+	if err == nil {
+		err = r.checkPasswords()
+	}
 	if err != nil {
 		return agent.SavedData{}, err
+	}
+	place := r.top
+	switch {
+	case len(r.own) > 0:
+		place = r.own[0]
+	case r.holds(sharedRepository):
+		place.Password = r.targetPasswords[0]
+	default:
+		return agent.SavedData{}, fmt.Errorf("target %s: this node does not hold the live copy of %s, so it has no password for its backups", to.Name, of)
 	}
 	source := archive.Source{Cluster: a.Cluster, Deployment: of.Deployment, Volume: of.Volume}
 	saved, err := a.client.Save(ctx, place, source, archive.Input{
@@ -60,33 +109,52 @@ func (a *archiver) Save(ctx context.Context, to *desired.BackupTarget, of agent.
 	if err != nil {
 		return agent.SavedData{}, targetError(to, err)
 	}
+	saved.ID = backupID{of, repositoryKey(place), saved.ID}.String()
 	data := savedData(&saved)
-	data.Repository, data.Place = saved.Repository, to.Fingerprint()
+	data.Repository, data.Place, data.Folder = saved.Repository, to.Fingerprint(), place.Folder
 	return data, nil
 }
 
 // List implements agent.Archive.
 func (a *archiver) List(ctx context.Context, at *desired.BackupTarget, of agent.DataName) ([]agent.SavedData, error) {
-	place, err := a.place(ctx, at)
+	r, err := a.locate(ctx, at, of, true)
 	if err != nil {
 		return nil, err
 	}
-	all, err := a.client.Snapshots(ctx, place, archive.Source{Deployment: of.Deployment, Volume: of.Volume})
-	if errors.Is(err, archive.ErrNoRepository) {
-		return nil, nil
+	all, err := r.list(ctx, a.client, r.keys())
+	if !r.holds(sharedRepository) {
+		remote, remoteErr := a.listRemote(ctx, r)
+		all, err = append(all, remote...), cmp.Or(err, remoteErr)
+		sortSnapshots(all)
 	}
 	var out []agent.SavedData
 	for i := range all {
 		out = append(out, savedData(&all[i]))
 	}
-	return out, targetError(at, err)
+	if err = cmp.Or(r.checkPasswords(), targetError(at, err)); err != nil && a.Isolated() {
+		err = markedError{err, agent.ErrListIncomplete}
+	}
+	return out, err
+}
+
+// find resolves the ID of a backup.
+func (a *archiver) find(ctx context.Context, at *desired.BackupTarget, text string) (*repositories, backupID, error) {
+	id, err := parseBackupID(text)
+	if err != nil {
+		return nil, id, err
+	}
+	r, err := a.locate(ctx, at, id.name, false)
+	return r, id, err
 }
 
 // Restore implements agent.Archive.
-func (a *archiver) Restore(ctx context.Context, at *desired.BackupTarget, id string, to agent.Destination) error {
-	place, err := a.place(ctx, at)
+func (a *archiver) Restore(ctx context.Context, at *desired.BackupTarget, text string, to agent.Destination) error {
+	r, id, err := a.find(ctx, at, text)
 	if err != nil {
 		return err
+	}
+	if !r.holds(id.repository) {
+		return targetError(at, a.restoreRemote(ctx, r, id, to))
 	}
 	// An empty cache makes the restore read everything from the target, as another node would.
 	fresh := filepath.Join(a.Directory, "restore")
@@ -98,37 +166,109 @@ func (a *archiver) Restore(ctx context.Context, at *desired.BackupTarget, id str
 	}
 	defer os.RemoveAll(fresh)
 	client := archive.New(thisProgram, fresh, archive.Config{})
-	if to.Stream != nil {
-		return targetError(at, client.RestoreStream(ctx, place, id, to.Stream))
-	}
-	return targetError(at, client.RestoreFiles(ctx, place, id, to.Directory))
+	return targetError(at, r.open(ctx, client, id.repository, func(place archive.Place) error {
+		if to.Stream != nil {
+			return client.RestoreStream(ctx, place, id.snapshot, to.Stream)
+		}
+		return client.RestoreFiles(ctx, place, id.snapshot, to.Directory)
+	}))
 }
 
-// Compare implements agent.Archive.
-func (a *archiver) Compare(ctx context.Context, at *desired.BackupTarget, id, directory string) error {
-	place, err := a.place(ctx, at)
+// Compare implements agent.Archive. It needs the repository's password, which a node has for the
+// backup that it has just made.
+func (a *archiver) Compare(ctx context.Context, at *desired.BackupTarget, text, directory string) error {
+	r, id, err := a.find(ctx, at, text)
 	if err != nil {
 		return err
 	}
-	return targetError(at, a.client.Compare(ctx, place, id, directory))
+	if !r.holds(id.repository) {
+		return fmt.Errorf("target %s: compare with backup %s: %w", at.Name, id, errVotersOnly)
+	}
+	return targetError(at, r.open(ctx, a.client, id.repository, func(place archive.Place) error {
+		return a.client.Compare(ctx, place, id.snapshot, directory)
+	}))
 }
 
 // SetVerification implements agent.Archive.
-func (a *archiver) SetVerification(ctx context.Context, at *desired.BackupTarget, id string, v cluster.Verification) error {
-	place, err := a.place(ctx, at)
+func (a *archiver) SetVerification(ctx context.Context, at *desired.BackupTarget, text string, v cluster.Verification) error {
+	r, id, err := a.find(ctx, at, text)
 	if err != nil {
 		return err
 	}
-	return targetError(at, a.client.SetVerification(ctx, place, id, string(v)))
+	if !r.holds(id.repository) {
+		return targetError(at, a.askVoter(ctx, r, rpc.BackupRequest{Action: rpc.BackupSetVerification, IDs: []string{text}, Verification: v}, io.Discard))
+	}
+	return targetError(at, r.open(ctx, a.client, id.repository, func(place archive.Place) error {
+		return a.client.SetVerification(ctx, place, id.snapshot, string(v))
+	}))
 }
 
 // Remove implements agent.Archive.
-func (a *archiver) Remove(ctx context.Context, at *desired.BackupTarget, ids []string) error {
-	place, err := a.place(ctx, at)
+func (a *archiver) Remove(ctx context.Context, at *desired.BackupTarget, of agent.DataName, ids []string) error {
+	r, err := a.locate(ctx, at, of, false)
 	if err != nil {
 		return err
 	}
-	return targetError(at, a.client.Remove(ctx, place, a.Cluster, ids))
+	var local []backupID
+	var remote []string
+	for _, text := range ids {
+		id, err := parseBackupID(text)
+		switch {
+		case err != nil || id.name != of:
+		case r.holds(id.repository):
+			local = append(local, id)
+		default:
+			remote = append(remote, text)
+		}
+	}
+	err = a.removeLocal(ctx, r, r.keys(), local)
+	if !r.holds(sharedRepository) && (len(remote) > 0 || a.maintenanceDue(at, of.Deployment)) {
+		remoteErr := a.askVoter(ctx, r, rpc.BackupRequest{Action: rpc.BackupRemove, IDs: remote}, io.Discard)
+		if len(remote) > 0 { // otherwise List has reported the problem
+			err = cmp.Or(err, remoteErr)
+		}
+	}
+	return targetError(at, err)
+}
+
+// removeLocal deletes backups from the given repositories and maintains those. An older repository
+// with nothing to delete is maintained only now and then, and its errors are left for List to report.
+func (a *archiver) removeLocal(ctx context.Context, r *repositories, keys []string, ids []backupID) error {
+	var failed error
+	for _, key := range keys {
+		var snapshots []string
+		for _, id := range ids {
+			if id.repository == key {
+				snapshots = append(snapshots, id.snapshot)
+			}
+		}
+		required := len(snapshots) > 0 || key == r.keys()[0]
+		if !required && !a.maintenanceDue(r.target, "/"+key) {
+			continue
+		}
+		err := r.open(ctx, a.client, key, func(place archive.Place) error { return a.client.Remove(ctx, place, a.Cluster, snapshots) })
+		if required && !errors.Is(err, archive.ErrNoRepository) {
+			failed = cmp.Or(failed, err)
+		}
+	}
+	return failed
+}
+
+// idleMaintenanceInterval is how often a repository that gets no new backups is maintained. kopia
+// frees the space of deleted backups only in later runs.
+const idleMaintenanceInterval = time.Hour
+
+// maintenanceDue returns true at most once per idleMaintenanceInterval for each target and key.
+func (a *archiver) maintenanceDue(t *desired.BackupTarget, key string) bool {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	maps.DeleteFunc(a.maintained, func(_ string, at time.Time) bool { return time.Since(at) >= idleMaintenanceInterval })
+	key = t.Fingerprint() + " " + key
+	_, recent := a.maintained[key]
+	if !recent {
+		a.maintained[key] = time.Now()
+	}
+	return !recent
 }
 
 func savedData(s *archive.Snapshot) agent.SavedData {
@@ -162,77 +302,9 @@ type markedError struct {
 
 func (e markedError) Unwrap() []error { return []error{e.error, e.sentinel} }
 
-// backupPassword is the purpose of the passwords that follow from the cluster's secret. Never
-// change it: nothing of what was saved could be read again.
-const backupPassword = "jaco backup password 1"
-
-// password is that of a target.
-func password(key *identity.UnitKey, t *desired.BackupTarget) (string, error) {
-	if t.Password == "" {
-		return key.Derive(backupPassword), nil
-	}
-	plain, err := key.Open(t.Password)
-	if err != nil {
-		return "", secretOf(key, t, "password", err)
-	}
-	return string(plain), nil
-}
-
-// BackupKeys implements rpc.Member.
-func (a *controlService) BackupKeys(ctx context.Context, operator string) ([]rpc.BackupKey, error) {
-	view := a.member.verifier.View()
-	if view == nil || view.Cluster.Backup == nil {
-		return nil, nil
-	}
-	before := a.member.state.Read()
-	key, err := a.member.units.key(ctx, identity.ClusterUnit)
-	if err != nil {
-		return nil, err
-	}
-	var keys []rpc.BackupKey
-	for i := range view.Cluster.Backup.Targets {
-		t := &view.Cluster.Backup.Targets[i]
-		text, err := password(key, t)
-		if err != nil {
-			return nil, err
-		}
-		keys = append(keys, rpc.BackupKey{Target: t.Name, Password: text})
-	}
-	a.member.reportBackupKeyRead(ctx, before)
-	a.member.logger.Info("the passwords of the backup targets were read", "operator", operator)
-	return keys, nil
-}
-
-func secretOf(key *identity.UnitKey, t *desired.BackupTarget, field string, err error) error {
-	return fmt.Errorf("%s: backup.targets.%s.%s: %w; encrypt it to %s", desired.ClusterFile, t.Name, field, err, key.Recipient())
-}
-
-// place returns the location of a target, with its secrets decrypted and the repository to expect.
-func (a *archiver) place(ctx context.Context, t *desired.BackupTarget) (archive.Place, error) {
-	key, err := a.Key(ctx)
-	if err != nil {
-		return archive.Place{}, fmt.Errorf("the key to the backup target %s: %w", t.Name, err)
-	}
-	text, err := password(key, t)
-	if err != nil {
-		return archive.Place{}, err
-	}
-	place, err := placeOf(t, text, func(field, secret string) (string, error) {
-		plain, err := key.Open(secret)
-		if err != nil {
-			return "", secretOf(key, t, field, err)
-		}
-		return string(plain), nil
-	})
-	if err == nil {
-		err = a.expect(ctx, t, &place)
-	}
-	return place, err
-}
-
-// placeOf converts a target to a place. open decrypts the secrets other than the password.
-func placeOf(t *desired.BackupTarget, password string, open func(field, secret string) (string, error)) (archive.Place, error) {
-	p := archive.Place{Path: t.Path, Password: password}
+// placeOf converts a target to a place without a password. open decrypts the target's credentials.
+func placeOf(t *desired.BackupTarget, open func(field, secret string) (string, error)) (archive.Place, error) {
+	p := archive.Place{Path: t.Path}
 	if s := t.S3; s != nil {
 		secret, err := open("s3.secret_key", s.SecretKey)
 		if err != nil {

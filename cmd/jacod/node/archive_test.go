@@ -1,8 +1,6 @@
 package node
 
 import (
-	"bytes"
-	"context"
 	"errors"
 	"io"
 	"os"
@@ -14,30 +12,29 @@ import (
 	"github.com/jaco-sh/jaco/agent"
 	"github.com/jaco-sh/jaco/agent/archive"
 	"github.com/jaco-sh/jaco/cluster"
-	"github.com/jaco-sh/jaco/cluster/identity"
 	"github.com/jaco-sh/jaco/desired"
 )
 
 // archiveFixture is an archiver with a path target below the mount point nas.
 type archiveFixture struct {
 	*archiver
-	t       *testing.T
-	nas     string
-	target  *desired.BackupTarget
-	records []cluster.Backup
+	t         *testing.T
+	nas       string
+	target    *desired.BackupTarget
+	records   []cluster.Backup
+	passwords []string // of the target, newest first
+	isolated  bool
 }
 
 var archivedVolume = agent.DataName{Deployment: "shop", Volume: "data"}
 
 func newArchiveFixture(t *testing.T) *archiveFixture {
 	t.Helper()
-	f := &archiveFixture{t: t, nas: t.TempDir()}
+	f := &archiveFixture{t: t, nas: t.TempDir(), passwords: []string{"first"}, isolated: true}
 	f.target = &desired.BackupTarget{Name: "nas", Path: filepath.Join(f.nas, "jaco")}
 	f.archiver = newArchiver(ArchiveConfig{
 		Cluster: "c1", Directory: t.TempDir(), Records: func() []cluster.Backup { return f.records },
-		Key: func(context.Context) (*identity.UnitKey, error) {
-			return identity.DeriveUnitKey(bytes.Repeat([]byte{1}, identity.UnitSecretBytes), identity.ClusterUnit)
-		},
+		Secrets: fixtureSecrets{f: f}, Isolated: func() bool { return f.isolated },
 	}).(*archiver)
 	f.fstab = filepath.Join(t.TempDir(), "fstab")
 	return f
@@ -54,9 +51,16 @@ func (f *archiveFixture) must(err error) {
 func (f *archiveFixture) save() (agent.SavedData, error) {
 	saved, err := f.Save(f.t.Context(), f.target, archivedVolume, agent.Contents{Stream: strings.NewReader("dump")})
 	if err == nil {
-		f.records = []cluster.Backup{{Target: f.target.Name, Saved: saved.At, Repository: saved.Repository, Place: saved.Place}}
+		f.record(saved)
 	}
 	return saved, err
+}
+
+func (f *archiveFixture) record(saved agent.SavedData) {
+	f.records = []cluster.Backup{{
+		Deployment: saved.Name.Deployment, Volume: saved.Name.Volume, Target: f.target.Name, Saved: saved.At,
+		Repository: saved.Repository, Place: saved.Place, Folder: saved.Folder,
+	}}
 }
 
 // unmount leaves an empty mount point, and returns a function that brings the old content back.
@@ -87,7 +91,14 @@ func (f *archiveFixture) wantEmpty(directory string) {
 }
 
 func TestTargetIsOneRepository(t *testing.T) {
+	t.Run("shared", func(t *testing.T) { testTargetIdentity(t, false) })
+	t.Run("isolated", func(t *testing.T) { testTargetIdentity(t, true) })
+}
+
+func testTargetIdentity(t *testing.T, isolated bool) {
+	t.Parallel()
 	f := newArchiveFixture(t)
+	f.isolated = isolated
 	first, err := f.save()
 	f.must(err)
 	remembered := f.records
@@ -119,7 +130,7 @@ func TestTargetIsOneRepository(t *testing.T) {
 func TestFirstBackupNeedsItsMount(t *testing.T) {
 	f := newArchiveFixture(t)
 	f.must(os.WriteFile(f.fstab, []byte("server:/export "+f.nas+" nfs nofail 0 0\n"), 0o600))
-	f.wantRefused("any", "run: mount "+f.nas)
+	f.wantRefused("shop/data/shared/any", "run: mount "+f.nas)
 	f.wantEmpty(f.nas)
 
 	f.must(os.WriteFile(f.fstab, []byte("/dev/root / ext4 defaults 0 0\nserver:/export "+f.nas+"-other nfs nofail 0 0\n"), 0o600))
@@ -170,7 +181,7 @@ func TestExpectedRepository(t *testing.T) {
 
 func TestPlaceOfIPv6Host(t *testing.T) {
 	target := &desired.BackupTarget{SFTP: &desired.SFTPTarget{Host: "[2001:db8::1]", Port: 22, HostKey: "ssh-ed25519 AAAA"}}
-	place, err := placeOf(target, "password", func(_, secret string) (string, error) { return secret, nil })
+	place, err := placeOf(target, func(_, secret string) (string, error) { return secret, nil })
 	if err != nil || place.SFTP.Host != "2001:db8::1" || place.SFTP.KnownHosts != "[2001:db8::1]:22 ssh-ed25519 AAAA\n" {
 		t.Errorf("got %+v, error %v", place.SFTP, err)
 	}

@@ -53,6 +53,7 @@ type member struct {
 	// certificates answers the edge for the certificate storage.
 	certificates *certificates
 	units        *unitKeys
+	secrets      *clusterSecrets
 	control      *rpc.Listener
 	peers        *rpc.Peers
 	operator     *rpc.Server // of the local socket; readers from afar reach half of it
@@ -107,6 +108,7 @@ func (d *Node) openMember(info datadir.Membership, port net.Listener) (*member, 
 	m.continuity.begin(time.Now())
 	m.contact = newContact(m)
 	m.units = &unitKeys{member: m, known: map[string]*identity.UnitKey{}}
+	m.secrets = newClusterSecrets(m)
 	m.saved.Store(&info)
 	m.peers = rpc.NewPeers(m.peerConfig, m.logger.With("component", "peers"))
 	m.peers.Dial = m.machine.Dial
@@ -187,11 +189,7 @@ func (m *member) openAgent() (err error) {
 		Engine: m.agentEngine(), State: agentState{m.sound}, Views: soundViews{m.sound}, Reporter: &reporter{member: m}, Requested: m.checkRequest, Gate: m.feed, Traffic: releaser{m},
 		Keys: m.units, SecretFiles: m.machine.Memory(m.secretsDirectory()), Files: checkout.New(filepath.Join(m.config.DataDir, "files")),
 		LastLines: m.machine.Memory(m.linesDirectory()), SavedLogs: m.savedLogs(),
-		Archive: m.machine.Archive(ArchiveConfig{
-			Cluster: m.info.Cluster, Directory: filepath.Join(m.config.DataDir, "backup"),
-			Key:     func(ctx context.Context) (*identity.UnitKey, error) { return m.units.key(ctx, identity.ClusterUnit) },
-			Records: func() []cluster.Backup { return m.sound.read().Backups() },
-		}), Data: m.engine, Cluster: stateKeeper{m}, Copies: copies{m.peers}, Contact: m.contact,
+		Archive: m.machine.Archive(m.archiveConfig()), Data: m.engine, Cluster: stateKeeper{m}, Copies: copies{m.peers}, Contact: m.contact,
 		Images: m.engine, Pulled: pulledImages{m.config.DataDir}, TurnedOff: m.turnedOff(), Ready: m.current, Log: m.logger.With("component", "agent"), Misbehaviour: m.noteAssignment,
 		Coming: func(beat *cluster.ImageBeat) {
 			m.coming.Store(beat)

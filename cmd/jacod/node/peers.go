@@ -37,7 +37,7 @@ func (m *member) serveMembers(ctx context.Context) error {
 	n, d := peerService{m}, admissionService{m}
 	return rpc.ServeNetwork(ctx, m.control, rpc.Network{
 		Identity: m.identity, Members: m.memberName,
-		Log: networkLog{m}, Liveness: n, Sync: n, Data: n, Secrets: n, Recovery: n, Join: d, Tokens: d, Control: m.operator, Dial: m.machine.Dial,
+		Log: networkLog{m}, Liveness: n, Sync: n, Data: n, Secrets: n, Grants: newGrantService(m), Recovery: n, Join: d, Tokens: d, Control: m.operator, Dial: m.machine.Dial,
 	})
 }
 

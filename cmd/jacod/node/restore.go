@@ -48,16 +48,16 @@ func (d *Node) Restore(ctx context.Context, operator string, request *rpc.Restor
 		if err != nil {
 			return err
 		}
-		place, err := placeOf(target, target.Password, func(_, secret string) (string, error) { return secret, nil })
+		found, err := stateRepositories(target)
 		if err != nil {
 			return err
 		}
-		chosen, lines, err := d.fetchState(ctx, place, request, directory)
+		chosen, lines, err := d.fetchState(ctx, found, request, directory)
 		if errors.Is(err, archive.ErrPassword) {
 			err = fmt.Errorf("%w (`jaco bootstrap backup key` printed it)", err)
 		}
 		if err != nil {
-			return fmt.Errorf("%s: %w", place, err)
+			return fmt.Errorf("%s: %w", found.top, err)
 		}
 		about, err := readState(directory, d.clock)
 		if errors.Is(err, errBadState) {
@@ -86,12 +86,32 @@ func (d *Node) Restore(ctx context.Context, operator string, request *rpc.Restor
 	return result, err
 }
 
-// fetchState gets the backup that is meant. The lines are what else the operator should know.
-func (d *Node) fetchState(ctx context.Context, place archive.Place, request *rpc.RestoreRequest, directory string) (archive.Snapshot, []string, error) {
-	client := archive.New(thisProgram, filepath.Join(d.config.DataDir, "backup"), archive.Config{})
-	all, err := client.Snapshots(ctx, place, archive.Source{Deployment: cluster.StateBackup})
+// stateRepositories returns the repositories that may hold backups of a cluster's state, for a
+// target whose secrets are in plaintext.
+func stateRepositories(t *desired.BackupTarget) (*repositories, error) {
+	top, err := placeOf(t, func(_, secret string) (string, error) { return secret, nil })
 	if err != nil {
+		return nil, err
+	}
+	r := &repositories{name: cluster.DataName{Deployment: cluster.StateBackup}, target: t, top: top}
+	r.targetPasswords = append([]string{t.Password}, t.PreviousPasswords...)
+	passwords, err := new(backupTargetKeys).repositoryPasswords(r.targetPasswords, cluster.StateBackup)
+	r.setPasswords(passwords)
+	return r, err
+}
+
+// fetchState restores the requested backup into a directory. It also returns notes for the operator.
+func (d *Node) fetchState(ctx context.Context, r *repositories, request *rpc.RestoreRequest, directory string) (archive.Snapshot, []string, error) {
+	client := archive.New(thisProgram, filepath.Join(d.config.DataDir, "backup"), archive.Config{})
+	var lines []string
+	all, err := r.list(ctx, client, r.keys())
+	switch {
+	case len(all) == 0 && err != nil:
 		return archive.Snapshot{}, nil, err
+	case len(all) == 0:
+		return archive.Snapshot{}, nil, errors.New("this password opens no backup of a cluster's state: give the target that backup.cluster of cluster.yaml names, and the password that `jaco bootstrap backup key` printed last")
+	case err != nil && !errors.Is(err, archive.ErrPassword): // the shared repository may have an earlier password
+		lines = append(lines, fmt.Sprintf("Some backups could not be listed, and may be newer: %s.", err))
 	}
 	chosen, err := chooseState(all, d.config.Name, request)
 	if err != nil {
@@ -103,11 +123,16 @@ func (d *Node) fetchState(ctx context.Context, place archive.Place, request *rpc
 			newer[s.Source.Volume] = s.At
 		}
 	}
-	var lines []string
 	for _, node := range slices.Sorted(maps.Keys(newer)) {
 		lines = append(lines, fmt.Sprintf("There is a newer backup, of node %s as of %s.", node, newer[node].UTC().Format(time.DateTime)))
 	}
-	return chosen, lines, client.RestoreFiles(ctx, place, chosen.ID, directory)
+	id, err := parseBackupID(chosen.ID)
+	if err != nil {
+		return chosen, nil, err
+	}
+	return chosen, lines, r.open(ctx, client, id.repository, func(place archive.Place) error {
+		return client.RestoreFiles(ctx, place, id.snapshot, directory)
+	})
 }
 
 // chooseState finds the backup that is meant among those of the state of clusters, which are in

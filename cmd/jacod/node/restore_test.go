@@ -16,6 +16,7 @@ import (
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/rpc"
 	"github.com/jaco-sh/jaco/cmd/jacod/datadir"
+	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/tests/rig"
 )
 
@@ -99,9 +100,9 @@ func TestRestoreRefuses(t *testing.T) {
 		want   string
 	}{
 		"another node":     {node: "n9", want: "there is no backup of node n9, but of n1: set name in jacod.yaml"},
-		"a wrong password": {change: func(r *rpc.RestoreRequest) { r.Target = []byte("path: " + folder + "\npassword: wrong") }, want: "`jaco bootstrap backup key` printed it"},
+		"a wrong password": {change: func(r *rpc.RestoreRequest) { r.Target = []byte("path: " + folder + "\npassword: wrong") }, want: "the password that `jaco bootstrap backup key` printed last"},
 		"no target":        {change: func(r *rpc.RestoreRequest) { r.Target = nil }, want: "must have one of path, s3 and sftp"},
-		"another place":    {change: func(r *rpc.RestoreRequest) { r.Target = []byte("path: " + t.TempDir() + "\npassword: x") }, want: "no repository"},
+		"another place":    {change: func(r *rpc.RestoreRequest) { r.Target = []byte("path: " + t.TempDir() + "\npassword: x") }, want: "give the target that backup.cluster of cluster.yaml names"},
 		"another cluster":  {change: func(r *rpc.RestoreRequest) { r.Cluster = "c0ffee" }, want: "there is no backup of a cluster's state"},
 		"too early":        {change: func(r *rpc.RestoreRequest) { r.Before = time.Unix(0, 0) }, want: "there is no backup of node n1 as of then"},
 		"damaged":          {spoil: func(d string) { flip(t, filepath.Join(d, "trust/trust.json")) }, want: "--before 20"},
@@ -116,7 +117,9 @@ func TestRestoreRefuses(t *testing.T) {
 				c.change(request)
 			}
 			if c.spoil != nil {
-				request.Target = spoilt(t, archive.Place{Path: folder, Password: password}, c.spoil)
+				found, err := stateRepositories(&desired.BackupTarget{Path: folder, Password: password})
+				check(t, err)
+				request.Target = spoilt(t, found.own[0], c.spoil)
 			}
 			fresh.start(t)
 			if _, err := fresh.client.Restore(t.Context(), request); err == nil || !strings.Contains(err.Error(), c.want) {

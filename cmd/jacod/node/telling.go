@@ -59,16 +59,12 @@ type noticeSecrets struct {
 
 var _ notify.Secrets = noticeSecrets{}
 
-// Secret implements notify.Secrets: what is encrypted is so to the cluster.
+// Secret implements notify.Secrets: the secret is a file name or an encrypted value.
 func (s noticeSecrets) Secret(ctx context.Context, secret string) ([]byte, error) {
 	if !desired.IsEncrypted(secret) {
 		return s.files.secret(secret)
 	}
-	key, err := s.units.Key(ctx, signing.ClusterUnit)
-	if err != nil {
-		return nil, err
-	}
-	return key.Open(secret)
+	return s.units.Decrypt(ctx, secret)
 }
 
 // secretFiles are secrets that lie on this node's disk, by name.

@@ -1861,6 +1861,349 @@ func (x *UnitKeyResponse) GetGeneration() uint32 {
 	return 0
 }
 
+type DecryptRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// An age file in armor, exactly as cluster.yaml has it.
+	Encrypted     string `protobuf:"bytes,1,opt,name=encrypted,proto3" json:"encrypted,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DecryptRequest) Reset() {
+	*x = DecryptRequest{}
+	mi := &file_jaco_v1_rpc_proto_msgTypes[31]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DecryptRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DecryptRequest) ProtoMessage() {}
+
+func (x *DecryptRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_jaco_v1_rpc_proto_msgTypes[31]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DecryptRequest.ProtoReflect.Descriptor instead.
+func (*DecryptRequest) Descriptor() ([]byte, []int) {
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{31}
+}
+
+func (x *DecryptRequest) GetEncrypted() string {
+	if x != nil {
+		return x.Encrypted
+	}
+	return ""
+}
+
+type DecryptResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Plaintext     []byte                 `protobuf:"bytes,1,opt,name=plaintext,proto3" json:"plaintext,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DecryptResponse) Reset() {
+	*x = DecryptResponse{}
+	mi := &file_jaco_v1_rpc_proto_msgTypes[32]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DecryptResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DecryptResponse) ProtoMessage() {}
+
+func (x *DecryptResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_jaco_v1_rpc_proto_msgTypes[32]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DecryptResponse.ProtoReflect.Descriptor instead.
+func (*DecryptResponse) Descriptor() ([]byte, []int) {
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{32}
+}
+
+func (x *DecryptResponse) GetPlaintext() []byte {
+	if x != nil {
+		return x.Plaintext
+	}
+	return nil
+}
+
+type RepositoryPasswordsRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Target        string                 `protobuf:"bytes,1,opt,name=target,proto3" json:"target,omitempty"`
+	Deployment    string                 `protobuf:"bytes,2,opt,name=deployment,proto3" json:"deployment,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RepositoryPasswordsRequest) Reset() {
+	*x = RepositoryPasswordsRequest{}
+	mi := &file_jaco_v1_rpc_proto_msgTypes[33]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RepositoryPasswordsRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RepositoryPasswordsRequest) ProtoMessage() {}
+
+func (x *RepositoryPasswordsRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_jaco_v1_rpc_proto_msgTypes[33]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RepositoryPasswordsRequest.ProtoReflect.Descriptor instead.
+func (*RepositoryPasswordsRequest) Descriptor() ([]byte, []int) {
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{33}
+}
+
+func (x *RepositoryPasswordsRequest) GetTarget() string {
+	if x != nil {
+		return x.Target
+	}
+	return ""
+}
+
+func (x *RepositoryPasswordsRequest) GetDeployment() string {
+	if x != nil {
+		return x.Deployment
+	}
+	return ""
+}
+
+type RepositoryPasswordsResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Newest first.
+	Passwords     []string `protobuf:"bytes,1,rep,name=passwords,proto3" json:"passwords,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RepositoryPasswordsResponse) Reset() {
+	*x = RepositoryPasswordsResponse{}
+	mi := &file_jaco_v1_rpc_proto_msgTypes[34]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RepositoryPasswordsResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RepositoryPasswordsResponse) ProtoMessage() {}
+
+func (x *RepositoryPasswordsResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_jaco_v1_rpc_proto_msgTypes[34]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RepositoryPasswordsResponse.ProtoReflect.Descriptor instead.
+func (*RepositoryPasswordsResponse) Descriptor() ([]byte, []int) {
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{34}
+}
+
+func (x *RepositoryPasswordsResponse) GetPasswords() []string {
+	if x != nil {
+		return x.Passwords
+	}
+	return nil
+}
+
+type AccessBackupsRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// "list", "read-files", "read-stream", "remove" or "set-verification".
+	Action     string `protobuf:"bytes,1,opt,name=action,proto3" json:"action,omitempty"`
+	Target     string `protobuf:"bytes,2,opt,name=target,proto3" json:"target,omitempty"`
+	Deployment string `protobuf:"bytes,3,opt,name=deployment,proto3" json:"deployment,omitempty"`
+	Volume     string `protobuf:"bytes,4,opt,name=volume,proto3" json:"volume,omitempty"`
+	// The identity that the caller found at the target.
+	Identity string `protobuf:"bytes,5,opt,name=identity,proto3" json:"identity,omitempty"`
+	// Limits the request to the repository at the top of the target.
+	SharedOnly    bool     `protobuf:"varint,6,opt,name=shared_only,json=sharedOnly,proto3" json:"shared_only,omitempty"`
+	Ids           []string `protobuf:"bytes,7,rep,name=ids,proto3" json:"ids,omitempty"`
+	Verification  string   `protobuf:"bytes,8,opt,name=verification,proto3" json:"verification,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *AccessBackupsRequest) Reset() {
+	*x = AccessBackupsRequest{}
+	mi := &file_jaco_v1_rpc_proto_msgTypes[35]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AccessBackupsRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AccessBackupsRequest) ProtoMessage() {}
+
+func (x *AccessBackupsRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_jaco_v1_rpc_proto_msgTypes[35]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AccessBackupsRequest.ProtoReflect.Descriptor instead.
+func (*AccessBackupsRequest) Descriptor() ([]byte, []int) {
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{35}
+}
+
+func (x *AccessBackupsRequest) GetAction() string {
+	if x != nil {
+		return x.Action
+	}
+	return ""
+}
+
+func (x *AccessBackupsRequest) GetTarget() string {
+	if x != nil {
+		return x.Target
+	}
+	return ""
+}
+
+func (x *AccessBackupsRequest) GetDeployment() string {
+	if x != nil {
+		return x.Deployment
+	}
+	return ""
+}
+
+func (x *AccessBackupsRequest) GetVolume() string {
+	if x != nil {
+		return x.Volume
+	}
+	return ""
+}
+
+func (x *AccessBackupsRequest) GetIdentity() string {
+	if x != nil {
+		return x.Identity
+	}
+	return ""
+}
+
+func (x *AccessBackupsRequest) GetSharedOnly() bool {
+	if x != nil {
+		return x.SharedOnly
+	}
+	return false
+}
+
+func (x *AccessBackupsRequest) GetIds() []string {
+	if x != nil {
+		return x.Ids
+	}
+	return nil
+}
+
+func (x *AccessBackupsRequest) GetVerification() string {
+	if x != nil {
+		return x.Verification
+	}
+	return ""
+}
+
+type AccessBackupsResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The next part of the result.
+	Chunk []byte `protobuf:"bytes,1,opt,name=chunk,proto3" json:"chunk,omitempty"`
+	// Set in the last message if stored data is missing or wrong.
+	Damage        string `protobuf:"bytes,2,opt,name=damage,proto3" json:"damage,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *AccessBackupsResponse) Reset() {
+	*x = AccessBackupsResponse{}
+	mi := &file_jaco_v1_rpc_proto_msgTypes[36]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AccessBackupsResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AccessBackupsResponse) ProtoMessage() {}
+
+func (x *AccessBackupsResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_jaco_v1_rpc_proto_msgTypes[36]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AccessBackupsResponse.ProtoReflect.Descriptor instead.
+func (*AccessBackupsResponse) Descriptor() ([]byte, []int) {
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{36}
+}
+
+func (x *AccessBackupsResponse) GetChunk() []byte {
+	if x != nil {
+		return x.Chunk
+	}
+	return nil
+}
+
+func (x *AccessBackupsResponse) GetDamage() string {
+	if x != nil {
+		return x.Damage
+	}
+	return ""
+}
+
 type ProposeRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// An Entry. Its time is the caller's and is replaced.
@@ -1871,7 +2214,7 @@ type ProposeRequest struct {
 
 func (x *ProposeRequest) Reset() {
 	*x = ProposeRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[31]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1883,7 +2226,7 @@ func (x *ProposeRequest) String() string {
 func (*ProposeRequest) ProtoMessage() {}
 
 func (x *ProposeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[31]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1896,7 +2239,7 @@ func (x *ProposeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProposeRequest.ProtoReflect.Descriptor instead.
 func (*ProposeRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{31}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *ProposeRequest) GetEntry() []byte {
@@ -1919,7 +2262,7 @@ type ProposeResponse struct {
 
 func (x *ProposeResponse) Reset() {
 	*x = ProposeResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[32]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1931,7 +2274,7 @@ func (x *ProposeResponse) String() string {
 func (*ProposeResponse) ProtoMessage() {}
 
 func (x *ProposeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[32]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1944,7 +2287,7 @@ func (x *ProposeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProposeResponse.ProtoReflect.Descriptor instead.
 func (*ProposeResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{32}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *ProposeResponse) GetIndex() uint64 {
@@ -1978,7 +2321,7 @@ type HeartbeatRequest struct {
 
 func (x *HeartbeatRequest) Reset() {
 	*x = HeartbeatRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[33]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1990,7 +2333,7 @@ func (x *HeartbeatRequest) String() string {
 func (*HeartbeatRequest) ProtoMessage() {}
 
 func (x *HeartbeatRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[33]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2003,7 +2346,7 @@ func (x *HeartbeatRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeartbeatRequest.ProtoReflect.Descriptor instead.
 func (*HeartbeatRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{33}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *HeartbeatRequest) GetHeartbeatJson() []byte {
@@ -2023,7 +2366,7 @@ type HeartbeatResponse struct {
 
 func (x *HeartbeatResponse) Reset() {
 	*x = HeartbeatResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[34]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2035,7 +2378,7 @@ func (x *HeartbeatResponse) String() string {
 func (*HeartbeatResponse) ProtoMessage() {}
 
 func (x *HeartbeatResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[34]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2048,7 +2391,7 @@ func (x *HeartbeatResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeartbeatResponse.ProtoReflect.Descriptor instead.
 func (*HeartbeatResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{34}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *HeartbeatResponse) GetTime() *timestamppb.Timestamp {
@@ -2066,7 +2409,7 @@ type SoftRequest struct {
 
 func (x *SoftRequest) Reset() {
 	*x = SoftRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[35]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2078,7 +2421,7 @@ func (x *SoftRequest) String() string {
 func (*SoftRequest) ProtoMessage() {}
 
 func (x *SoftRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[35]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2091,7 +2434,7 @@ func (x *SoftRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SoftRequest.ProtoReflect.Descriptor instead.
 func (*SoftRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{35}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{41}
 }
 
 type SoftResponse struct {
@@ -2104,7 +2447,7 @@ type SoftResponse struct {
 
 func (x *SoftResponse) Reset() {
 	*x = SoftResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[36]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2116,7 +2459,7 @@ func (x *SoftResponse) String() string {
 func (*SoftResponse) ProtoMessage() {}
 
 func (x *SoftResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[36]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2129,7 +2472,7 @@ func (x *SoftResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SoftResponse.ProtoReflect.Descriptor instead.
 func (*SoftResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{36}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *SoftResponse) GetSoftJson() []byte {
@@ -2152,7 +2495,7 @@ type ReleaseRequest struct {
 
 func (x *ReleaseRequest) Reset() {
 	*x = ReleaseRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[37]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2164,7 +2507,7 @@ func (x *ReleaseRequest) String() string {
 func (*ReleaseRequest) ProtoMessage() {}
 
 func (x *ReleaseRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[37]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2177,7 +2520,7 @@ func (x *ReleaseRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseRequest.ProtoReflect.Descriptor instead.
 func (*ReleaseRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{37}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *ReleaseRequest) GetIndex() uint64 {
@@ -2209,7 +2552,7 @@ type ReleaseResponse struct {
 
 func (x *ReleaseResponse) Reset() {
 	*x = ReleaseResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[38]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2221,7 +2564,7 @@ func (x *ReleaseResponse) String() string {
 func (*ReleaseResponse) ProtoMessage() {}
 
 func (x *ReleaseResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[38]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2234,7 +2577,7 @@ func (x *ReleaseResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseResponse.ProtoReflect.Descriptor instead.
 func (*ReleaseResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{38}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{44}
 }
 
 type PokeRequest struct {
@@ -2245,7 +2588,7 @@ type PokeRequest struct {
 
 func (x *PokeRequest) Reset() {
 	*x = PokeRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[39]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2257,7 +2600,7 @@ func (x *PokeRequest) String() string {
 func (*PokeRequest) ProtoMessage() {}
 
 func (x *PokeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[39]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2270,7 +2613,7 @@ func (x *PokeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PokeRequest.ProtoReflect.Descriptor instead.
 func (*PokeRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{39}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{45}
 }
 
 type PokeResponse struct {
@@ -2281,7 +2624,7 @@ type PokeResponse struct {
 
 func (x *PokeResponse) Reset() {
 	*x = PokeResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[40]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2293,7 +2636,7 @@ func (x *PokeResponse) String() string {
 func (*PokeResponse) ProtoMessage() {}
 
 func (x *PokeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[40]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2306,7 +2649,7 @@ func (x *PokeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PokeResponse.ProtoReflect.Descriptor instead.
 func (*PokeResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{40}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{46}
 }
 
 type ProbeRequest struct {
@@ -2318,7 +2661,7 @@ type ProbeRequest struct {
 
 func (x *ProbeRequest) Reset() {
 	*x = ProbeRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[41]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2330,7 +2673,7 @@ func (x *ProbeRequest) String() string {
 func (*ProbeRequest) ProtoMessage() {}
 
 func (x *ProbeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[41]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2343,7 +2686,7 @@ func (x *ProbeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProbeRequest.ProtoReflect.Descriptor instead.
 func (*ProbeRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{41}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *ProbeRequest) GetNode() string {
@@ -2362,7 +2705,7 @@ type ProbeResponse struct {
 
 func (x *ProbeResponse) Reset() {
 	*x = ProbeResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[42]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2374,7 +2717,7 @@ func (x *ProbeResponse) String() string {
 func (*ProbeResponse) ProtoMessage() {}
 
 func (x *ProbeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[42]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2387,7 +2730,7 @@ func (x *ProbeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProbeResponse.ProtoReflect.Descriptor instead.
 func (*ProbeResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{42}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *ProbeResponse) GetAnswers() bool {
@@ -2408,7 +2751,7 @@ type SegmentRequest struct {
 
 func (x *SegmentRequest) Reset() {
 	*x = SegmentRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[43]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2420,7 +2763,7 @@ func (x *SegmentRequest) String() string {
 func (*SegmentRequest) ProtoMessage() {}
 
 func (x *SegmentRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[43]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2433,7 +2776,7 @@ func (x *SegmentRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SegmentRequest.ProtoReflect.Descriptor instead.
 func (*SegmentRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{43}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *SegmentRequest) GetFirst() uint64 {
@@ -2459,7 +2802,7 @@ type SegmentResponse struct {
 
 func (x *SegmentResponse) Reset() {
 	*x = SegmentResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[44]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2471,7 +2814,7 @@ func (x *SegmentResponse) String() string {
 func (*SegmentResponse) ProtoMessage() {}
 
 func (x *SegmentResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[44]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2484,7 +2827,7 @@ func (x *SegmentResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SegmentResponse.ProtoReflect.Descriptor instead.
 func (*SegmentResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{44}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *SegmentResponse) GetChunk() []byte {
@@ -2504,7 +2847,7 @@ type HelloRequest struct {
 
 func (x *HelloRequest) Reset() {
 	*x = HelloRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[45]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2516,7 +2859,7 @@ func (x *HelloRequest) String() string {
 func (*HelloRequest) ProtoMessage() {}
 
 func (x *HelloRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[45]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2529,7 +2872,7 @@ func (x *HelloRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HelloRequest.ProtoReflect.Descriptor instead.
 func (*HelloRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{45}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *HelloRequest) GetTokenId() string {
@@ -2556,7 +2899,7 @@ type HelloResponse struct {
 
 func (x *HelloResponse) Reset() {
 	*x = HelloResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[46]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2568,7 +2911,7 @@ func (x *HelloResponse) String() string {
 func (*HelloResponse) ProtoMessage() {}
 
 func (x *HelloResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[46]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2581,7 +2924,7 @@ func (x *HelloResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HelloResponse.ProtoReflect.Descriptor instead.
 func (*HelloResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{46}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *HelloResponse) GetClusterId() string {
@@ -2647,7 +2990,7 @@ type JoinRequest struct {
 
 func (x *JoinRequest) Reset() {
 	*x = JoinRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[47]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2659,7 +3002,7 @@ func (x *JoinRequest) String() string {
 func (*JoinRequest) ProtoMessage() {}
 
 func (x *JoinRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[47]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2672,7 +3015,7 @@ func (x *JoinRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinRequest.ProtoReflect.Descriptor instead.
 func (*JoinRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{47}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *JoinRequest) GetTokenId() string {
@@ -2743,7 +3086,7 @@ type JoinResponse struct {
 
 func (x *JoinResponse) Reset() {
 	*x = JoinResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[48]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2755,7 +3098,7 @@ func (x *JoinResponse) String() string {
 func (*JoinResponse) ProtoMessage() {}
 
 func (x *JoinResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[48]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2768,7 +3111,7 @@ func (x *JoinResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinResponse.ProtoReflect.Descriptor instead.
 func (*JoinResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{48}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *JoinResponse) GetCertificate() []byte {
@@ -2798,7 +3141,7 @@ type MemberKey struct {
 
 func (x *MemberKey) Reset() {
 	*x = MemberKey{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[49]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2810,7 +3153,7 @@ func (x *MemberKey) String() string {
 func (*MemberKey) ProtoMessage() {}
 
 func (x *MemberKey) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[49]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2823,7 +3166,7 @@ func (x *MemberKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MemberKey.ProtoReflect.Descriptor instead.
 func (*MemberKey) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{49}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *MemberKey) GetName() string {
@@ -2857,7 +3200,7 @@ type RenewRequest struct {
 
 func (x *RenewRequest) Reset() {
 	*x = RenewRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[50]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2869,7 +3212,7 @@ func (x *RenewRequest) String() string {
 func (*RenewRequest) ProtoMessage() {}
 
 func (x *RenewRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[50]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2882,7 +3225,7 @@ func (x *RenewRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewRequest.ProtoReflect.Descriptor instead.
 func (*RenewRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{50}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *RenewRequest) GetNextPublicKey() []byte {
@@ -2901,7 +3244,7 @@ type RenewResponse struct {
 
 func (x *RenewResponse) Reset() {
 	*x = RenewResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[51]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2913,7 +3256,7 @@ func (x *RenewResponse) String() string {
 func (*RenewResponse) ProtoMessage() {}
 
 func (x *RenewResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[51]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2926,7 +3269,7 @@ func (x *RenewResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewResponse.ProtoReflect.Descriptor instead.
 func (*RenewResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{51}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *RenewResponse) GetCertificate() []byte {
@@ -2946,7 +3289,7 @@ type FeedRequest struct {
 
 func (x *FeedRequest) Reset() {
 	*x = FeedRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[52]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2958,7 +3301,7 @@ func (x *FeedRequest) String() string {
 func (*FeedRequest) ProtoMessage() {}
 
 func (x *FeedRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[52]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2971,7 +3314,7 @@ func (x *FeedRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FeedRequest.ProtoReflect.Descriptor instead.
 func (*FeedRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{52}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *FeedRequest) GetState() []byte {
@@ -2991,7 +3334,7 @@ type FeedResponse struct {
 
 func (x *FeedResponse) Reset() {
 	*x = FeedResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[53]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3003,7 +3346,7 @@ func (x *FeedResponse) String() string {
 func (*FeedResponse) ProtoMessage() {}
 
 func (x *FeedResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[53]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3016,7 +3359,7 @@ func (x *FeedResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FeedResponse.ProtoReflect.Descriptor instead.
 func (*FeedResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{53}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *FeedResponse) GetReport() []byte {
@@ -3047,7 +3390,7 @@ type StorageRequest struct {
 
 func (x *StorageRequest) Reset() {
 	*x = StorageRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[54]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3059,7 +3402,7 @@ func (x *StorageRequest) String() string {
 func (*StorageRequest) ProtoMessage() {}
 
 func (x *StorageRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[54]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3072,7 +3415,7 @@ func (x *StorageRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StorageRequest.ProtoReflect.Descriptor instead.
 func (*StorageRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{54}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *StorageRequest) GetNumber() uint64 {
@@ -3149,7 +3492,7 @@ type StorageResponse struct {
 
 func (x *StorageResponse) Reset() {
 	*x = StorageResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[55]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3161,7 +3504,7 @@ func (x *StorageResponse) String() string {
 func (*StorageResponse) ProtoMessage() {}
 
 func (x *StorageResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[55]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3174,7 +3517,7 @@ func (x *StorageResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StorageResponse.ProtoReflect.Descriptor instead.
 func (*StorageResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{55}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *StorageResponse) GetNumber() uint64 {
@@ -3260,7 +3603,7 @@ type StorageEntry struct {
 
 func (x *StorageEntry) Reset() {
 	*x = StorageEntry{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[56]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3272,7 +3615,7 @@ func (x *StorageEntry) String() string {
 func (*StorageEntry) ProtoMessage() {}
 
 func (x *StorageEntry) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[56]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3285,7 +3628,7 @@ func (x *StorageEntry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StorageEntry.ProtoReflect.Descriptor instead.
 func (*StorageEntry) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{56}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *StorageEntry) GetKey() string {
@@ -3326,7 +3669,7 @@ type StorageFence struct {
 
 func (x *StorageFence) Reset() {
 	*x = StorageFence{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[57]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3338,7 +3681,7 @@ func (x *StorageFence) String() string {
 func (*StorageFence) ProtoMessage() {}
 
 func (x *StorageFence) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[57]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3351,7 +3694,7 @@ func (x *StorageFence) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StorageFence.ProtoReflect.Descriptor instead.
 func (*StorageFence) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{57}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *StorageFence) GetLock() string {
@@ -3376,7 +3719,7 @@ type ReadIndexRequest struct {
 
 func (x *ReadIndexRequest) Reset() {
 	*x = ReadIndexRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[58]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3388,7 +3731,7 @@ func (x *ReadIndexRequest) String() string {
 func (*ReadIndexRequest) ProtoMessage() {}
 
 func (x *ReadIndexRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[58]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3401,7 +3744,7 @@ func (x *ReadIndexRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadIndexRequest.ProtoReflect.Descriptor instead.
 func (*ReadIndexRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{58}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{64}
 }
 
 type ReadIndexResponse struct {
@@ -3413,7 +3756,7 @@ type ReadIndexResponse struct {
 
 func (x *ReadIndexResponse) Reset() {
 	*x = ReadIndexResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[59]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3425,7 +3768,7 @@ func (x *ReadIndexResponse) String() string {
 func (*ReadIndexResponse) ProtoMessage() {}
 
 func (x *ReadIndexResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[59]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3438,7 +3781,7 @@ func (x *ReadIndexResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadIndexResponse.ProtoReflect.Descriptor instead.
 func (*ReadIndexResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{59}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *ReadIndexResponse) GetIndex() uint64 {
@@ -3461,7 +3804,7 @@ type MoveRepositoryRequest struct {
 
 func (x *MoveRepositoryRequest) Reset() {
 	*x = MoveRepositoryRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[60]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3473,7 +3816,7 @@ func (x *MoveRepositoryRequest) String() string {
 func (*MoveRepositoryRequest) ProtoMessage() {}
 
 func (x *MoveRepositoryRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[60]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3486,7 +3829,7 @@ func (x *MoveRepositoryRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveRepositoryRequest.ProtoReflect.Descriptor instead.
 func (*MoveRepositoryRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{60}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *MoveRepositoryRequest) GetUrl() string {
@@ -3527,7 +3870,7 @@ type MoveRepositoryResponse struct {
 
 func (x *MoveRepositoryResponse) Reset() {
 	*x = MoveRepositoryResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[61]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3539,7 +3882,7 @@ func (x *MoveRepositoryResponse) String() string {
 func (*MoveRepositoryResponse) ProtoMessage() {}
 
 func (x *MoveRepositoryResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[61]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3552,7 +3895,7 @@ func (x *MoveRepositoryResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveRepositoryResponse.ProtoReflect.Descriptor instead.
 func (*MoveRepositoryResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{61}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *MoveRepositoryResponse) GetLines() []string {
@@ -3571,7 +3914,7 @@ type ReanchorRequest struct {
 
 func (x *ReanchorRequest) Reset() {
 	*x = ReanchorRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[62]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3583,7 +3926,7 @@ func (x *ReanchorRequest) String() string {
 func (*ReanchorRequest) ProtoMessage() {}
 
 func (x *ReanchorRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[62]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3596,7 +3939,7 @@ func (x *ReanchorRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReanchorRequest.ProtoReflect.Descriptor instead.
 func (*ReanchorRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{62}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *ReanchorRequest) GetCommit() []byte {
@@ -3618,7 +3961,7 @@ type ReanchorResponse struct {
 
 func (x *ReanchorResponse) Reset() {
 	*x = ReanchorResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[63]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3630,7 +3973,7 @@ func (x *ReanchorResponse) String() string {
 func (*ReanchorResponse) ProtoMessage() {}
 
 func (x *ReanchorResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[63]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3643,7 +3986,7 @@ func (x *ReanchorResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReanchorResponse.ProtoReflect.Descriptor instead.
 func (*ReanchorResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{63}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *ReanchorResponse) GetTrustVersion() int64 {
@@ -3680,7 +4023,7 @@ type RecoverRequest struct {
 
 func (x *RecoverRequest) Reset() {
 	*x = RecoverRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[64]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3692,7 +4035,7 @@ func (x *RecoverRequest) String() string {
 func (*RecoverRequest) ProtoMessage() {}
 
 func (x *RecoverRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[64]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3705,7 +4048,7 @@ func (x *RecoverRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecoverRequest.ProtoReflect.Descriptor instead.
 func (*RecoverRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{64}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *RecoverRequest) GetConfirmed() bool {
@@ -3741,7 +4084,7 @@ type RecoverResponse struct {
 
 func (x *RecoverResponse) Reset() {
 	*x = RecoverResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[65]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3753,7 +4096,7 @@ func (x *RecoverResponse) String() string {
 func (*RecoverResponse) ProtoMessage() {}
 
 func (x *RecoverResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[65]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3766,7 +4109,7 @@ func (x *RecoverResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecoverResponse.ProtoReflect.Descriptor instead.
 func (*RecoverResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{65}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *RecoverResponse) GetLost() []string {
@@ -3800,7 +4143,7 @@ type RestoreRequest struct {
 
 func (x *RestoreRequest) Reset() {
 	*x = RestoreRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[66]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3812,7 +4155,7 @@ func (x *RestoreRequest) String() string {
 func (*RestoreRequest) ProtoMessage() {}
 
 func (x *RestoreRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[66]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3825,7 +4168,7 @@ func (x *RestoreRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreRequest.ProtoReflect.Descriptor instead.
 func (*RestoreRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{66}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *RestoreRequest) GetTarget() []byte {
@@ -3873,7 +4216,7 @@ type RestoreResponse struct {
 
 func (x *RestoreResponse) Reset() {
 	*x = RestoreResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[67]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3885,7 +4228,7 @@ func (x *RestoreResponse) String() string {
 func (*RestoreResponse) ProtoMessage() {}
 
 func (x *RestoreResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[67]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3898,7 +4241,7 @@ func (x *RestoreResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreResponse.ProtoReflect.Descriptor instead.
 func (*RestoreResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{67}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *RestoreResponse) GetBackup() string {
@@ -3923,7 +4266,7 @@ type BackupKeysRequest struct {
 
 func (x *BackupKeysRequest) Reset() {
 	*x = BackupKeysRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[68]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3935,7 +4278,7 @@ func (x *BackupKeysRequest) String() string {
 func (*BackupKeysRequest) ProtoMessage() {}
 
 func (x *BackupKeysRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[68]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3948,7 +4291,7 @@ func (x *BackupKeysRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupKeysRequest.ProtoReflect.Descriptor instead.
 func (*BackupKeysRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{68}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{74}
 }
 
 type BackupKeysResponse struct {
@@ -3960,7 +4303,7 @@ type BackupKeysResponse struct {
 
 func (x *BackupKeysResponse) Reset() {
 	*x = BackupKeysResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[69]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3972,7 +4315,7 @@ func (x *BackupKeysResponse) String() string {
 func (*BackupKeysResponse) ProtoMessage() {}
 
 func (x *BackupKeysResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[69]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3985,7 +4328,7 @@ func (x *BackupKeysResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupKeysResponse.ProtoReflect.Descriptor instead.
 func (*BackupKeysResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{69}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *BackupKeysResponse) GetKeys() []*BackupKey {
@@ -3996,16 +4339,18 @@ func (x *BackupKeysResponse) GetKeys() []*BackupKey {
 }
 
 type BackupKey struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Target        string                 `protobuf:"bytes,1,opt,name=target,proto3" json:"target,omitempty"`
-	Password      string                 `protobuf:"bytes,2,opt,name=password,proto3" json:"password,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	Target   string                 `protobuf:"bytes,1,opt,name=target,proto3" json:"target,omitempty"`
+	Password string                 `protobuf:"bytes,2,opt,name=password,proto3" json:"password,omitempty"`
+	// Passwords that may open older backups.
+	PreviousPasswords []string `protobuf:"bytes,3,rep,name=previous_passwords,json=previousPasswords,proto3" json:"previous_passwords,omitempty"`
+	unknownFields     protoimpl.UnknownFields
+	sizeCache         protoimpl.SizeCache
 }
 
 func (x *BackupKey) Reset() {
 	*x = BackupKey{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[70]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4017,7 +4362,7 @@ func (x *BackupKey) String() string {
 func (*BackupKey) ProtoMessage() {}
 
 func (x *BackupKey) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[70]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4030,7 +4375,7 @@ func (x *BackupKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupKey.ProtoReflect.Descriptor instead.
 func (*BackupKey) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{70}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *BackupKey) GetTarget() string {
@@ -4047,6 +4392,13 @@ func (x *BackupKey) GetPassword() string {
 	return ""
 }
 
+func (x *BackupKey) GetPreviousPasswords() []string {
+	if x != nil {
+		return x.PreviousPasswords
+	}
+	return nil
+}
+
 type LogEndRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -4055,7 +4407,7 @@ type LogEndRequest struct {
 
 func (x *LogEndRequest) Reset() {
 	*x = LogEndRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[71]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4067,7 +4419,7 @@ func (x *LogEndRequest) String() string {
 func (*LogEndRequest) ProtoMessage() {}
 
 func (x *LogEndRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[71]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4080,7 +4432,7 @@ func (x *LogEndRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogEndRequest.ProtoReflect.Descriptor instead.
 func (*LogEndRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{71}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{77}
 }
 
 type LogEndResponse struct {
@@ -4100,7 +4452,7 @@ type LogEndResponse struct {
 
 func (x *LogEndResponse) Reset() {
 	*x = LogEndResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[72]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4112,7 +4464,7 @@ func (x *LogEndResponse) String() string {
 func (*LogEndResponse) ProtoMessage() {}
 
 func (x *LogEndResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[72]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4125,7 +4477,7 @@ func (x *LogEndResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogEndResponse.ProtoReflect.Descriptor instead.
 func (*LogEndResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{72}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *LogEndResponse) GetIndex() uint64 {
@@ -4180,7 +4532,7 @@ type CutOffRequest struct {
 
 func (x *CutOffRequest) Reset() {
 	*x = CutOffRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[73]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4192,7 +4544,7 @@ func (x *CutOffRequest) String() string {
 func (*CutOffRequest) ProtoMessage() {}
 
 func (x *CutOffRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[73]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4205,7 +4557,7 @@ func (x *CutOffRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CutOffRequest.ProtoReflect.Descriptor instead.
 func (*CutOffRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{73}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *CutOffRequest) GetEpoch() uint64 {
@@ -4230,7 +4582,7 @@ type CutOffResponse struct {
 
 func (x *CutOffResponse) Reset() {
 	*x = CutOffResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[74]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4242,7 +4594,7 @@ func (x *CutOffResponse) String() string {
 func (*CutOffResponse) ProtoMessage() {}
 
 func (x *CutOffResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[74]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4255,7 +4607,7 @@ func (x *CutOffResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CutOffResponse.ProtoReflect.Descriptor instead.
 func (*CutOffResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{74}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{80}
 }
 
 var File_jaco_v1_rpc_proto protoreflect.FileDescriptor
@@ -4401,7 +4753,33 @@ const file_jaco_v1_rpc_proto_rawDesc = "" +
 	"\bidentity\x18\x01 \x01(\tR\bidentity\x12\x1e\n" +
 	"\n" +
 	"generation\x18\x02 \x01(\rR\n" +
-	"generation\"&\n" +
+	"generation\".\n" +
+	"\x0eDecryptRequest\x12\x1c\n" +
+	"\tencrypted\x18\x01 \x01(\tR\tencrypted\"/\n" +
+	"\x0fDecryptResponse\x12\x1c\n" +
+	"\tplaintext\x18\x01 \x01(\fR\tplaintext\"T\n" +
+	"\x1aRepositoryPasswordsRequest\x12\x16\n" +
+	"\x06target\x18\x01 \x01(\tR\x06target\x12\x1e\n" +
+	"\n" +
+	"deployment\x18\x02 \x01(\tR\n" +
+	"deployment\";\n" +
+	"\x1bRepositoryPasswordsResponse\x12\x1c\n" +
+	"\tpasswords\x18\x01 \x03(\tR\tpasswords\"\xf1\x01\n" +
+	"\x14AccessBackupsRequest\x12\x16\n" +
+	"\x06action\x18\x01 \x01(\tR\x06action\x12\x16\n" +
+	"\x06target\x18\x02 \x01(\tR\x06target\x12\x1e\n" +
+	"\n" +
+	"deployment\x18\x03 \x01(\tR\n" +
+	"deployment\x12\x16\n" +
+	"\x06volume\x18\x04 \x01(\tR\x06volume\x12\x1a\n" +
+	"\bidentity\x18\x05 \x01(\tR\bidentity\x12\x1f\n" +
+	"\vshared_only\x18\x06 \x01(\bR\n" +
+	"sharedOnly\x12\x10\n" +
+	"\x03ids\x18\a \x03(\tR\x03ids\x12\"\n" +
+	"\fverification\x18\b \x01(\tR\fverification\"E\n" +
+	"\x15AccessBackupsResponse\x12\x14\n" +
+	"\x05chunk\x18\x01 \x01(\fR\x05chunk\x12\x16\n" +
+	"\x06damage\x18\x02 \x01(\tR\x06damage\"&\n" +
 	"\x0eProposeRequest\x12\x14\n" +
 	"\x05entry\x18\x01 \x01(\fR\x05entry\"[\n" +
 	"\x0fProposeResponse\x12\x14\n" +
@@ -4531,10 +4909,11 @@ const file_jaco_v1_rpc_proto_rawDesc = "" +
 	"\x05lines\x18\x02 \x03(\tR\x05lines\"\x13\n" +
 	"\x11BackupKeysRequest\"<\n" +
 	"\x12BackupKeysResponse\x12&\n" +
-	"\x04keys\x18\x01 \x03(\v2\x12.jaco.v1.BackupKeyR\x04keys\"?\n" +
+	"\x04keys\x18\x01 \x03(\v2\x12.jaco.v1.BackupKeyR\x04keys\"n\n" +
 	"\tBackupKey\x12\x16\n" +
 	"\x06target\x18\x01 \x01(\tR\x06target\x12\x1a\n" +
-	"\bpassword\x18\x02 \x01(\tR\bpassword\"\x0f\n" +
+	"\bpassword\x18\x02 \x01(\tR\bpassword\x12-\n" +
+	"\x12previous_passwords\x18\x03 \x03(\tR\x11previousPasswords\"\x0f\n" +
 	"\rLogEndRequest\"\xae\x01\n" +
 	"\x0eLogEndResponse\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12\x12\n" +
@@ -4567,7 +4946,7 @@ const file_jaco_v1_rpc_proto_rawDesc = "" +
 	"\aRecover\x12\x17.jaco.v1.RecoverRequest\x1a\x18.jaco.v1.RecoverResponse\x12E\n" +
 	"\n" +
 	"BackupKeys\x12\x1a.jaco.v1.BackupKeysRequest\x1a\x1b.jaco.v1.BackupKeysResponse\x12<\n" +
-	"\aRestore\x12\x17.jaco.v1.RestoreRequest\x1a\x18.jaco.v1.RestoreResponse2\x90\t\n" +
+	"\aRestore\x12\x17.jaco.v1.RestoreRequest\x1a\x18.jaco.v1.RestoreResponse2\x82\v\n" +
 	"\x04Peer\x12<\n" +
 	"\aPropose\x12\x17.jaco.v1.ProposeRequest\x1a\x18.jaco.v1.ProposeResponse\x12B\n" +
 	"\tHeartbeat\x12\x19.jaco.v1.HeartbeatRequest\x1a\x1a.jaco.v1.HeartbeatResponse\x123\n" +
@@ -4583,7 +4962,10 @@ const file_jaco_v1_rpc_proto_rawDesc = "" +
 	"\vRevokeToken\x12\x1b.jaco.v1.RevokeTokenRequest\x1a\x1c.jaco.v1.RevokeTokenResponse\x123\n" +
 	"\x04Join\x12\x14.jaco.v1.JoinRequest\x1a\x15.jaco.v1.JoinResponse\x12B\n" +
 	"\tRecipient\x12\x19.jaco.v1.RecipientRequest\x1a\x1a.jaco.v1.RecipientResponse\x12<\n" +
-	"\aUnitKey\x12\x17.jaco.v1.UnitKeyRequest\x1a\x18.jaco.v1.UnitKeyResponse\x12B\n" +
+	"\aUnitKey\x12\x17.jaco.v1.UnitKeyRequest\x1a\x18.jaco.v1.UnitKeyResponse\x12<\n" +
+	"\aDecrypt\x12\x17.jaco.v1.DecryptRequest\x1a\x18.jaco.v1.DecryptResponse\x12`\n" +
+	"\x13RepositoryPasswords\x12#.jaco.v1.RepositoryPasswordsRequest\x1a$.jaco.v1.RepositoryPasswordsResponse\x12P\n" +
+	"\rAccessBackups\x12\x1d.jaco.v1.AccessBackupsRequest\x1a\x1e.jaco.v1.AccessBackupsResponse0\x01\x12B\n" +
 	"\tReadIndex\x12\x19.jaco.v1.ReadIndexRequest\x1a\x1a.jaco.v1.ReadIndexResponse\x12<\n" +
 	"\aRelease\x12\x17.jaco.v1.ReleaseRequest\x1a\x18.jaco.v1.ReleaseResponse\x129\n" +
 	"\x06LogEnd\x12\x16.jaco.v1.LogEndRequest\x1a\x17.jaco.v1.LogEndResponse\x129\n" +
@@ -4610,106 +4992,112 @@ func file_jaco_v1_rpc_proto_rawDescGZIP() []byte {
 	return file_jaco_v1_rpc_proto_rawDescData
 }
 
-var file_jaco_v1_rpc_proto_msgTypes = make([]protoimpl.MessageInfo, 76)
+var file_jaco_v1_rpc_proto_msgTypes = make([]protoimpl.MessageInfo, 82)
 var file_jaco_v1_rpc_proto_goTypes = []any{
-	(*MetricsRequest)(nil),         // 0: jaco.v1.MetricsRequest
-	(*MetricsResponse)(nil),        // 1: jaco.v1.MetricsResponse
-	(*InitRequest)(nil),            // 2: jaco.v1.InitRequest
-	(*Signer)(nil),                 // 3: jaco.v1.Signer
-	(*InitResponse)(nil),           // 4: jaco.v1.InitResponse
-	(*StatusRequest)(nil),          // 5: jaco.v1.StatusRequest
-	(*StatusResponse)(nil),         // 6: jaco.v1.StatusResponse
-	(*RefreshRequest)(nil),         // 7: jaco.v1.RefreshRequest
-	(*RefreshResponse)(nil),        // 8: jaco.v1.RefreshResponse
-	(*AuditRequest)(nil),           // 9: jaco.v1.AuditRequest
-	(*AuditResponse)(nil),          // 10: jaco.v1.AuditResponse
-	(*TraceRequest)(nil),           // 11: jaco.v1.TraceRequest
-	(*TraceResponse)(nil),          // 12: jaco.v1.TraceResponse
-	(*ExportRequest)(nil),          // 13: jaco.v1.ExportRequest
-	(*ExportResponse)(nil),         // 14: jaco.v1.ExportResponse
-	(*PlanRequest)(nil),            // 15: jaco.v1.PlanRequest
-	(*PlanResponse)(nil),           // 16: jaco.v1.PlanResponse
-	(*LogsRequest)(nil),            // 17: jaco.v1.LogsRequest
-	(*LogsResponse)(nil),           // 18: jaco.v1.LogsResponse
-	(*UsageRequest)(nil),           // 19: jaco.v1.UsageRequest
-	(*UsageResponse)(nil),          // 20: jaco.v1.UsageResponse
-	(*IssueTokenRequest)(nil),      // 21: jaco.v1.IssueTokenRequest
-	(*IssueTokenResponse)(nil),     // 22: jaco.v1.IssueTokenResponse
-	(*RevokeTokenRequest)(nil),     // 23: jaco.v1.RevokeTokenRequest
-	(*RevokeTokenResponse)(nil),    // 24: jaco.v1.RevokeTokenResponse
-	(*JoinClusterRequest)(nil),     // 25: jaco.v1.JoinClusterRequest
-	(*JoinClusterResponse)(nil),    // 26: jaco.v1.JoinClusterResponse
-	(*RecipientRequest)(nil),       // 27: jaco.v1.RecipientRequest
-	(*RecipientResponse)(nil),      // 28: jaco.v1.RecipientResponse
-	(*UnitKeyRequest)(nil),         // 29: jaco.v1.UnitKeyRequest
-	(*UnitKeyResponse)(nil),        // 30: jaco.v1.UnitKeyResponse
-	(*ProposeRequest)(nil),         // 31: jaco.v1.ProposeRequest
-	(*ProposeResponse)(nil),        // 32: jaco.v1.ProposeResponse
-	(*HeartbeatRequest)(nil),       // 33: jaco.v1.HeartbeatRequest
-	(*HeartbeatResponse)(nil),      // 34: jaco.v1.HeartbeatResponse
-	(*SoftRequest)(nil),            // 35: jaco.v1.SoftRequest
-	(*SoftResponse)(nil),           // 36: jaco.v1.SoftResponse
-	(*ReleaseRequest)(nil),         // 37: jaco.v1.ReleaseRequest
-	(*ReleaseResponse)(nil),        // 38: jaco.v1.ReleaseResponse
-	(*PokeRequest)(nil),            // 39: jaco.v1.PokeRequest
-	(*PokeResponse)(nil),           // 40: jaco.v1.PokeResponse
-	(*ProbeRequest)(nil),           // 41: jaco.v1.ProbeRequest
-	(*ProbeResponse)(nil),          // 42: jaco.v1.ProbeResponse
-	(*SegmentRequest)(nil),         // 43: jaco.v1.SegmentRequest
-	(*SegmentResponse)(nil),        // 44: jaco.v1.SegmentResponse
-	(*HelloRequest)(nil),           // 45: jaco.v1.HelloRequest
-	(*HelloResponse)(nil),          // 46: jaco.v1.HelloResponse
-	(*JoinRequest)(nil),            // 47: jaco.v1.JoinRequest
-	(*JoinResponse)(nil),           // 48: jaco.v1.JoinResponse
-	(*MemberKey)(nil),              // 49: jaco.v1.MemberKey
-	(*RenewRequest)(nil),           // 50: jaco.v1.RenewRequest
-	(*RenewResponse)(nil),          // 51: jaco.v1.RenewResponse
-	(*FeedRequest)(nil),            // 52: jaco.v1.FeedRequest
-	(*FeedResponse)(nil),           // 53: jaco.v1.FeedResponse
-	(*StorageRequest)(nil),         // 54: jaco.v1.StorageRequest
-	(*StorageResponse)(nil),        // 55: jaco.v1.StorageResponse
-	(*StorageEntry)(nil),           // 56: jaco.v1.StorageEntry
-	(*StorageFence)(nil),           // 57: jaco.v1.StorageFence
-	(*ReadIndexRequest)(nil),       // 58: jaco.v1.ReadIndexRequest
-	(*ReadIndexResponse)(nil),      // 59: jaco.v1.ReadIndexResponse
-	(*MoveRepositoryRequest)(nil),  // 60: jaco.v1.MoveRepositoryRequest
-	(*MoveRepositoryResponse)(nil), // 61: jaco.v1.MoveRepositoryResponse
-	(*ReanchorRequest)(nil),        // 62: jaco.v1.ReanchorRequest
-	(*ReanchorResponse)(nil),       // 63: jaco.v1.ReanchorResponse
-	(*RecoverRequest)(nil),         // 64: jaco.v1.RecoverRequest
-	(*RecoverResponse)(nil),        // 65: jaco.v1.RecoverResponse
-	(*RestoreRequest)(nil),         // 66: jaco.v1.RestoreRequest
-	(*RestoreResponse)(nil),        // 67: jaco.v1.RestoreResponse
-	(*BackupKeysRequest)(nil),      // 68: jaco.v1.BackupKeysRequest
-	(*BackupKeysResponse)(nil),     // 69: jaco.v1.BackupKeysResponse
-	(*BackupKey)(nil),              // 70: jaco.v1.BackupKey
-	(*LogEndRequest)(nil),          // 71: jaco.v1.LogEndRequest
-	(*LogEndResponse)(nil),         // 72: jaco.v1.LogEndResponse
-	(*CutOffRequest)(nil),          // 73: jaco.v1.CutOffRequest
-	(*CutOffResponse)(nil),         // 74: jaco.v1.CutOffResponse
-	nil,                            // 75: jaco.v1.LogsRequest.FromEntry
-	(*timestamppb.Timestamp)(nil),  // 76: google.protobuf.Timestamp
-	(*CopyRequest)(nil),            // 77: jaco.v1.CopyRequest
-	(*CopyResponse)(nil),           // 78: jaco.v1.CopyResponse
+	(*MetricsRequest)(nil),              // 0: jaco.v1.MetricsRequest
+	(*MetricsResponse)(nil),             // 1: jaco.v1.MetricsResponse
+	(*InitRequest)(nil),                 // 2: jaco.v1.InitRequest
+	(*Signer)(nil),                      // 3: jaco.v1.Signer
+	(*InitResponse)(nil),                // 4: jaco.v1.InitResponse
+	(*StatusRequest)(nil),               // 5: jaco.v1.StatusRequest
+	(*StatusResponse)(nil),              // 6: jaco.v1.StatusResponse
+	(*RefreshRequest)(nil),              // 7: jaco.v1.RefreshRequest
+	(*RefreshResponse)(nil),             // 8: jaco.v1.RefreshResponse
+	(*AuditRequest)(nil),                // 9: jaco.v1.AuditRequest
+	(*AuditResponse)(nil),               // 10: jaco.v1.AuditResponse
+	(*TraceRequest)(nil),                // 11: jaco.v1.TraceRequest
+	(*TraceResponse)(nil),               // 12: jaco.v1.TraceResponse
+	(*ExportRequest)(nil),               // 13: jaco.v1.ExportRequest
+	(*ExportResponse)(nil),              // 14: jaco.v1.ExportResponse
+	(*PlanRequest)(nil),                 // 15: jaco.v1.PlanRequest
+	(*PlanResponse)(nil),                // 16: jaco.v1.PlanResponse
+	(*LogsRequest)(nil),                 // 17: jaco.v1.LogsRequest
+	(*LogsResponse)(nil),                // 18: jaco.v1.LogsResponse
+	(*UsageRequest)(nil),                // 19: jaco.v1.UsageRequest
+	(*UsageResponse)(nil),               // 20: jaco.v1.UsageResponse
+	(*IssueTokenRequest)(nil),           // 21: jaco.v1.IssueTokenRequest
+	(*IssueTokenResponse)(nil),          // 22: jaco.v1.IssueTokenResponse
+	(*RevokeTokenRequest)(nil),          // 23: jaco.v1.RevokeTokenRequest
+	(*RevokeTokenResponse)(nil),         // 24: jaco.v1.RevokeTokenResponse
+	(*JoinClusterRequest)(nil),          // 25: jaco.v1.JoinClusterRequest
+	(*JoinClusterResponse)(nil),         // 26: jaco.v1.JoinClusterResponse
+	(*RecipientRequest)(nil),            // 27: jaco.v1.RecipientRequest
+	(*RecipientResponse)(nil),           // 28: jaco.v1.RecipientResponse
+	(*UnitKeyRequest)(nil),              // 29: jaco.v1.UnitKeyRequest
+	(*UnitKeyResponse)(nil),             // 30: jaco.v1.UnitKeyResponse
+	(*DecryptRequest)(nil),              // 31: jaco.v1.DecryptRequest
+	(*DecryptResponse)(nil),             // 32: jaco.v1.DecryptResponse
+	(*RepositoryPasswordsRequest)(nil),  // 33: jaco.v1.RepositoryPasswordsRequest
+	(*RepositoryPasswordsResponse)(nil), // 34: jaco.v1.RepositoryPasswordsResponse
+	(*AccessBackupsRequest)(nil),        // 35: jaco.v1.AccessBackupsRequest
+	(*AccessBackupsResponse)(nil),       // 36: jaco.v1.AccessBackupsResponse
+	(*ProposeRequest)(nil),              // 37: jaco.v1.ProposeRequest
+	(*ProposeResponse)(nil),             // 38: jaco.v1.ProposeResponse
+	(*HeartbeatRequest)(nil),            // 39: jaco.v1.HeartbeatRequest
+	(*HeartbeatResponse)(nil),           // 40: jaco.v1.HeartbeatResponse
+	(*SoftRequest)(nil),                 // 41: jaco.v1.SoftRequest
+	(*SoftResponse)(nil),                // 42: jaco.v1.SoftResponse
+	(*ReleaseRequest)(nil),              // 43: jaco.v1.ReleaseRequest
+	(*ReleaseResponse)(nil),             // 44: jaco.v1.ReleaseResponse
+	(*PokeRequest)(nil),                 // 45: jaco.v1.PokeRequest
+	(*PokeResponse)(nil),                // 46: jaco.v1.PokeResponse
+	(*ProbeRequest)(nil),                // 47: jaco.v1.ProbeRequest
+	(*ProbeResponse)(nil),               // 48: jaco.v1.ProbeResponse
+	(*SegmentRequest)(nil),              // 49: jaco.v1.SegmentRequest
+	(*SegmentResponse)(nil),             // 50: jaco.v1.SegmentResponse
+	(*HelloRequest)(nil),                // 51: jaco.v1.HelloRequest
+	(*HelloResponse)(nil),               // 52: jaco.v1.HelloResponse
+	(*JoinRequest)(nil),                 // 53: jaco.v1.JoinRequest
+	(*JoinResponse)(nil),                // 54: jaco.v1.JoinResponse
+	(*MemberKey)(nil),                   // 55: jaco.v1.MemberKey
+	(*RenewRequest)(nil),                // 56: jaco.v1.RenewRequest
+	(*RenewResponse)(nil),               // 57: jaco.v1.RenewResponse
+	(*FeedRequest)(nil),                 // 58: jaco.v1.FeedRequest
+	(*FeedResponse)(nil),                // 59: jaco.v1.FeedResponse
+	(*StorageRequest)(nil),              // 60: jaco.v1.StorageRequest
+	(*StorageResponse)(nil),             // 61: jaco.v1.StorageResponse
+	(*StorageEntry)(nil),                // 62: jaco.v1.StorageEntry
+	(*StorageFence)(nil),                // 63: jaco.v1.StorageFence
+	(*ReadIndexRequest)(nil),            // 64: jaco.v1.ReadIndexRequest
+	(*ReadIndexResponse)(nil),           // 65: jaco.v1.ReadIndexResponse
+	(*MoveRepositoryRequest)(nil),       // 66: jaco.v1.MoveRepositoryRequest
+	(*MoveRepositoryResponse)(nil),      // 67: jaco.v1.MoveRepositoryResponse
+	(*ReanchorRequest)(nil),             // 68: jaco.v1.ReanchorRequest
+	(*ReanchorResponse)(nil),            // 69: jaco.v1.ReanchorResponse
+	(*RecoverRequest)(nil),              // 70: jaco.v1.RecoverRequest
+	(*RecoverResponse)(nil),             // 71: jaco.v1.RecoverResponse
+	(*RestoreRequest)(nil),              // 72: jaco.v1.RestoreRequest
+	(*RestoreResponse)(nil),             // 73: jaco.v1.RestoreResponse
+	(*BackupKeysRequest)(nil),           // 74: jaco.v1.BackupKeysRequest
+	(*BackupKeysResponse)(nil),          // 75: jaco.v1.BackupKeysResponse
+	(*BackupKey)(nil),                   // 76: jaco.v1.BackupKey
+	(*LogEndRequest)(nil),               // 77: jaco.v1.LogEndRequest
+	(*LogEndResponse)(nil),              // 78: jaco.v1.LogEndResponse
+	(*CutOffRequest)(nil),               // 79: jaco.v1.CutOffRequest
+	(*CutOffResponse)(nil),              // 80: jaco.v1.CutOffResponse
+	nil,                                 // 81: jaco.v1.LogsRequest.FromEntry
+	(*timestamppb.Timestamp)(nil),       // 82: google.protobuf.Timestamp
+	(*CopyRequest)(nil),                 // 83: jaco.v1.CopyRequest
+	(*CopyResponse)(nil),                // 84: jaco.v1.CopyResponse
 }
 var file_jaco_v1_rpc_proto_depIdxs = []int32{
 	3,  // 0: jaco.v1.InitRequest.signers:type_name -> jaco.v1.Signer
-	76, // 1: jaco.v1.AuditRequest.since:type_name -> google.protobuf.Timestamp
-	76, // 2: jaco.v1.LogsRequest.since:type_name -> google.protobuf.Timestamp
-	75, // 3: jaco.v1.LogsRequest.from:type_name -> jaco.v1.LogsRequest.FromEntry
-	76, // 4: jaco.v1.LogsResponse.time:type_name -> google.protobuf.Timestamp
-	76, // 5: jaco.v1.IssueTokenResponse.expires_at:type_name -> google.protobuf.Timestamp
-	76, // 6: jaco.v1.HeartbeatResponse.time:type_name -> google.protobuf.Timestamp
-	49, // 7: jaco.v1.JoinResponse.members:type_name -> jaco.v1.MemberKey
-	56, // 8: jaco.v1.StorageRequest.entries:type_name -> jaco.v1.StorageEntry
-	57, // 9: jaco.v1.StorageRequest.held:type_name -> jaco.v1.StorageFence
-	57, // 10: jaco.v1.StorageResponse.fences:type_name -> jaco.v1.StorageFence
-	76, // 11: jaco.v1.StorageEntry.modified:type_name -> google.protobuf.Timestamp
-	76, // 12: jaco.v1.RestoreRequest.before:type_name -> google.protobuf.Timestamp
-	70, // 13: jaco.v1.BackupKeysResponse.keys:type_name -> jaco.v1.BackupKey
-	76, // 14: jaco.v1.LogEndResponse.time:type_name -> google.protobuf.Timestamp
-	76, // 15: jaco.v1.CutOffRequest.time:type_name -> google.protobuf.Timestamp
-	76, // 16: jaco.v1.LogsRequest.FromEntry.value:type_name -> google.protobuf.Timestamp
+	82, // 1: jaco.v1.AuditRequest.since:type_name -> google.protobuf.Timestamp
+	82, // 2: jaco.v1.LogsRequest.since:type_name -> google.protobuf.Timestamp
+	81, // 3: jaco.v1.LogsRequest.from:type_name -> jaco.v1.LogsRequest.FromEntry
+	82, // 4: jaco.v1.LogsResponse.time:type_name -> google.protobuf.Timestamp
+	82, // 5: jaco.v1.IssueTokenResponse.expires_at:type_name -> google.protobuf.Timestamp
+	82, // 6: jaco.v1.HeartbeatResponse.time:type_name -> google.protobuf.Timestamp
+	55, // 7: jaco.v1.JoinResponse.members:type_name -> jaco.v1.MemberKey
+	62, // 8: jaco.v1.StorageRequest.entries:type_name -> jaco.v1.StorageEntry
+	63, // 9: jaco.v1.StorageRequest.held:type_name -> jaco.v1.StorageFence
+	63, // 10: jaco.v1.StorageResponse.fences:type_name -> jaco.v1.StorageFence
+	82, // 11: jaco.v1.StorageEntry.modified:type_name -> google.protobuf.Timestamp
+	82, // 12: jaco.v1.RestoreRequest.before:type_name -> google.protobuf.Timestamp
+	76, // 13: jaco.v1.BackupKeysResponse.keys:type_name -> jaco.v1.BackupKey
+	82, // 14: jaco.v1.LogEndResponse.time:type_name -> google.protobuf.Timestamp
+	82, // 15: jaco.v1.CutOffRequest.time:type_name -> google.protobuf.Timestamp
+	82, // 16: jaco.v1.LogsRequest.FromEntry.value:type_name -> google.protobuf.Timestamp
 	2,  // 17: jaco.v1.Control.Init:input_type -> jaco.v1.InitRequest
 	5,  // 18: jaco.v1.Control.Status:input_type -> jaco.v1.StatusRequest
 	7,  // 19: jaco.v1.Control.Refresh:input_type -> jaco.v1.RefreshRequest
@@ -4723,81 +5111,87 @@ var file_jaco_v1_rpc_proto_depIdxs = []int32{
 	25, // 27: jaco.v1.Control.JoinCluster:input_type -> jaco.v1.JoinClusterRequest
 	27, // 28: jaco.v1.Control.Recipient:input_type -> jaco.v1.RecipientRequest
 	15, // 29: jaco.v1.Control.Plan:input_type -> jaco.v1.PlanRequest
-	62, // 30: jaco.v1.Control.Reanchor:input_type -> jaco.v1.ReanchorRequest
-	60, // 31: jaco.v1.Control.MoveRepository:input_type -> jaco.v1.MoveRepositoryRequest
-	64, // 32: jaco.v1.Control.Recover:input_type -> jaco.v1.RecoverRequest
-	68, // 33: jaco.v1.Control.BackupKeys:input_type -> jaco.v1.BackupKeysRequest
-	66, // 34: jaco.v1.Control.Restore:input_type -> jaco.v1.RestoreRequest
-	31, // 35: jaco.v1.Peer.Propose:input_type -> jaco.v1.ProposeRequest
-	33, // 36: jaco.v1.Peer.Heartbeat:input_type -> jaco.v1.HeartbeatRequest
-	35, // 37: jaco.v1.Peer.Soft:input_type -> jaco.v1.SoftRequest
-	39, // 38: jaco.v1.Peer.Poke:input_type -> jaco.v1.PokeRequest
+	68, // 30: jaco.v1.Control.Reanchor:input_type -> jaco.v1.ReanchorRequest
+	66, // 31: jaco.v1.Control.MoveRepository:input_type -> jaco.v1.MoveRepositoryRequest
+	70, // 32: jaco.v1.Control.Recover:input_type -> jaco.v1.RecoverRequest
+	74, // 33: jaco.v1.Control.BackupKeys:input_type -> jaco.v1.BackupKeysRequest
+	72, // 34: jaco.v1.Control.Restore:input_type -> jaco.v1.RestoreRequest
+	37, // 35: jaco.v1.Peer.Propose:input_type -> jaco.v1.ProposeRequest
+	39, // 36: jaco.v1.Peer.Heartbeat:input_type -> jaco.v1.HeartbeatRequest
+	41, // 37: jaco.v1.Peer.Soft:input_type -> jaco.v1.SoftRequest
+	45, // 38: jaco.v1.Peer.Poke:input_type -> jaco.v1.PokeRequest
 	7,  // 39: jaco.v1.Peer.Refresh:input_type -> jaco.v1.RefreshRequest
-	41, // 40: jaco.v1.Peer.Probe:input_type -> jaco.v1.ProbeRequest
+	47, // 40: jaco.v1.Peer.Probe:input_type -> jaco.v1.ProbeRequest
 	17, // 41: jaco.v1.Peer.Logs:input_type -> jaco.v1.LogsRequest
-	43, // 42: jaco.v1.Peer.Segment:input_type -> jaco.v1.SegmentRequest
-	77, // 43: jaco.v1.Peer.Copy:input_type -> jaco.v1.CopyRequest
+	49, // 42: jaco.v1.Peer.Segment:input_type -> jaco.v1.SegmentRequest
+	83, // 43: jaco.v1.Peer.Copy:input_type -> jaco.v1.CopyRequest
 	21, // 44: jaco.v1.Peer.IssueToken:input_type -> jaco.v1.IssueTokenRequest
 	23, // 45: jaco.v1.Peer.RevokeToken:input_type -> jaco.v1.RevokeTokenRequest
-	47, // 46: jaco.v1.Peer.Join:input_type -> jaco.v1.JoinRequest
+	53, // 46: jaco.v1.Peer.Join:input_type -> jaco.v1.JoinRequest
 	27, // 47: jaco.v1.Peer.Recipient:input_type -> jaco.v1.RecipientRequest
 	29, // 48: jaco.v1.Peer.UnitKey:input_type -> jaco.v1.UnitKeyRequest
-	58, // 49: jaco.v1.Peer.ReadIndex:input_type -> jaco.v1.ReadIndexRequest
-	37, // 50: jaco.v1.Peer.Release:input_type -> jaco.v1.ReleaseRequest
-	71, // 51: jaco.v1.Peer.LogEnd:input_type -> jaco.v1.LogEndRequest
-	73, // 52: jaco.v1.Peer.CutOff:input_type -> jaco.v1.CutOffRequest
-	19, // 53: jaco.v1.Peer.Usage:input_type -> jaco.v1.UsageRequest
-	45, // 54: jaco.v1.Join.Hello:input_type -> jaco.v1.HelloRequest
-	47, // 55: jaco.v1.Join.Join:input_type -> jaco.v1.JoinRequest
-	50, // 56: jaco.v1.Join.Renew:input_type -> jaco.v1.RenewRequest
-	52, // 57: jaco.v1.Edge.Feed:input_type -> jaco.v1.FeedRequest
-	54, // 58: jaco.v1.Edge.Storage:input_type -> jaco.v1.StorageRequest
-	0,  // 59: jaco.v1.Edge.Metrics:input_type -> jaco.v1.MetricsRequest
-	4,  // 60: jaco.v1.Control.Init:output_type -> jaco.v1.InitResponse
-	6,  // 61: jaco.v1.Control.Status:output_type -> jaco.v1.StatusResponse
-	8,  // 62: jaco.v1.Control.Refresh:output_type -> jaco.v1.RefreshResponse
-	10, // 63: jaco.v1.Control.Audit:output_type -> jaco.v1.AuditResponse
-	12, // 64: jaco.v1.Control.Trace:output_type -> jaco.v1.TraceResponse
-	14, // 65: jaco.v1.Control.Export:output_type -> jaco.v1.ExportResponse
-	18, // 66: jaco.v1.Control.Logs:output_type -> jaco.v1.LogsResponse
-	20, // 67: jaco.v1.Control.Usage:output_type -> jaco.v1.UsageResponse
-	22, // 68: jaco.v1.Control.IssueToken:output_type -> jaco.v1.IssueTokenResponse
-	24, // 69: jaco.v1.Control.RevokeToken:output_type -> jaco.v1.RevokeTokenResponse
-	26, // 70: jaco.v1.Control.JoinCluster:output_type -> jaco.v1.JoinClusterResponse
-	28, // 71: jaco.v1.Control.Recipient:output_type -> jaco.v1.RecipientResponse
-	16, // 72: jaco.v1.Control.Plan:output_type -> jaco.v1.PlanResponse
-	63, // 73: jaco.v1.Control.Reanchor:output_type -> jaco.v1.ReanchorResponse
-	61, // 74: jaco.v1.Control.MoveRepository:output_type -> jaco.v1.MoveRepositoryResponse
-	65, // 75: jaco.v1.Control.Recover:output_type -> jaco.v1.RecoverResponse
-	69, // 76: jaco.v1.Control.BackupKeys:output_type -> jaco.v1.BackupKeysResponse
-	67, // 77: jaco.v1.Control.Restore:output_type -> jaco.v1.RestoreResponse
-	32, // 78: jaco.v1.Peer.Propose:output_type -> jaco.v1.ProposeResponse
-	34, // 79: jaco.v1.Peer.Heartbeat:output_type -> jaco.v1.HeartbeatResponse
-	36, // 80: jaco.v1.Peer.Soft:output_type -> jaco.v1.SoftResponse
-	40, // 81: jaco.v1.Peer.Poke:output_type -> jaco.v1.PokeResponse
-	8,  // 82: jaco.v1.Peer.Refresh:output_type -> jaco.v1.RefreshResponse
-	42, // 83: jaco.v1.Peer.Probe:output_type -> jaco.v1.ProbeResponse
-	18, // 84: jaco.v1.Peer.Logs:output_type -> jaco.v1.LogsResponse
-	44, // 85: jaco.v1.Peer.Segment:output_type -> jaco.v1.SegmentResponse
-	78, // 86: jaco.v1.Peer.Copy:output_type -> jaco.v1.CopyResponse
-	22, // 87: jaco.v1.Peer.IssueToken:output_type -> jaco.v1.IssueTokenResponse
-	24, // 88: jaco.v1.Peer.RevokeToken:output_type -> jaco.v1.RevokeTokenResponse
-	48, // 89: jaco.v1.Peer.Join:output_type -> jaco.v1.JoinResponse
-	28, // 90: jaco.v1.Peer.Recipient:output_type -> jaco.v1.RecipientResponse
-	30, // 91: jaco.v1.Peer.UnitKey:output_type -> jaco.v1.UnitKeyResponse
-	59, // 92: jaco.v1.Peer.ReadIndex:output_type -> jaco.v1.ReadIndexResponse
-	38, // 93: jaco.v1.Peer.Release:output_type -> jaco.v1.ReleaseResponse
-	72, // 94: jaco.v1.Peer.LogEnd:output_type -> jaco.v1.LogEndResponse
-	74, // 95: jaco.v1.Peer.CutOff:output_type -> jaco.v1.CutOffResponse
-	20, // 96: jaco.v1.Peer.Usage:output_type -> jaco.v1.UsageResponse
-	46, // 97: jaco.v1.Join.Hello:output_type -> jaco.v1.HelloResponse
-	48, // 98: jaco.v1.Join.Join:output_type -> jaco.v1.JoinResponse
-	51, // 99: jaco.v1.Join.Renew:output_type -> jaco.v1.RenewResponse
-	53, // 100: jaco.v1.Edge.Feed:output_type -> jaco.v1.FeedResponse
-	55, // 101: jaco.v1.Edge.Storage:output_type -> jaco.v1.StorageResponse
-	1,  // 102: jaco.v1.Edge.Metrics:output_type -> jaco.v1.MetricsResponse
-	60, // [60:103] is the sub-list for method output_type
-	17, // [17:60] is the sub-list for method input_type
+	31, // 49: jaco.v1.Peer.Decrypt:input_type -> jaco.v1.DecryptRequest
+	33, // 50: jaco.v1.Peer.RepositoryPasswords:input_type -> jaco.v1.RepositoryPasswordsRequest
+	35, // 51: jaco.v1.Peer.AccessBackups:input_type -> jaco.v1.AccessBackupsRequest
+	64, // 52: jaco.v1.Peer.ReadIndex:input_type -> jaco.v1.ReadIndexRequest
+	43, // 53: jaco.v1.Peer.Release:input_type -> jaco.v1.ReleaseRequest
+	77, // 54: jaco.v1.Peer.LogEnd:input_type -> jaco.v1.LogEndRequest
+	79, // 55: jaco.v1.Peer.CutOff:input_type -> jaco.v1.CutOffRequest
+	19, // 56: jaco.v1.Peer.Usage:input_type -> jaco.v1.UsageRequest
+	51, // 57: jaco.v1.Join.Hello:input_type -> jaco.v1.HelloRequest
+	53, // 58: jaco.v1.Join.Join:input_type -> jaco.v1.JoinRequest
+	56, // 59: jaco.v1.Join.Renew:input_type -> jaco.v1.RenewRequest
+	58, // 60: jaco.v1.Edge.Feed:input_type -> jaco.v1.FeedRequest
+	60, // 61: jaco.v1.Edge.Storage:input_type -> jaco.v1.StorageRequest
+	0,  // 62: jaco.v1.Edge.Metrics:input_type -> jaco.v1.MetricsRequest
+	4,  // 63: jaco.v1.Control.Init:output_type -> jaco.v1.InitResponse
+	6,  // 64: jaco.v1.Control.Status:output_type -> jaco.v1.StatusResponse
+	8,  // 65: jaco.v1.Control.Refresh:output_type -> jaco.v1.RefreshResponse
+	10, // 66: jaco.v1.Control.Audit:output_type -> jaco.v1.AuditResponse
+	12, // 67: jaco.v1.Control.Trace:output_type -> jaco.v1.TraceResponse
+	14, // 68: jaco.v1.Control.Export:output_type -> jaco.v1.ExportResponse
+	18, // 69: jaco.v1.Control.Logs:output_type -> jaco.v1.LogsResponse
+	20, // 70: jaco.v1.Control.Usage:output_type -> jaco.v1.UsageResponse
+	22, // 71: jaco.v1.Control.IssueToken:output_type -> jaco.v1.IssueTokenResponse
+	24, // 72: jaco.v1.Control.RevokeToken:output_type -> jaco.v1.RevokeTokenResponse
+	26, // 73: jaco.v1.Control.JoinCluster:output_type -> jaco.v1.JoinClusterResponse
+	28, // 74: jaco.v1.Control.Recipient:output_type -> jaco.v1.RecipientResponse
+	16, // 75: jaco.v1.Control.Plan:output_type -> jaco.v1.PlanResponse
+	69, // 76: jaco.v1.Control.Reanchor:output_type -> jaco.v1.ReanchorResponse
+	67, // 77: jaco.v1.Control.MoveRepository:output_type -> jaco.v1.MoveRepositoryResponse
+	71, // 78: jaco.v1.Control.Recover:output_type -> jaco.v1.RecoverResponse
+	75, // 79: jaco.v1.Control.BackupKeys:output_type -> jaco.v1.BackupKeysResponse
+	73, // 80: jaco.v1.Control.Restore:output_type -> jaco.v1.RestoreResponse
+	38, // 81: jaco.v1.Peer.Propose:output_type -> jaco.v1.ProposeResponse
+	40, // 82: jaco.v1.Peer.Heartbeat:output_type -> jaco.v1.HeartbeatResponse
+	42, // 83: jaco.v1.Peer.Soft:output_type -> jaco.v1.SoftResponse
+	46, // 84: jaco.v1.Peer.Poke:output_type -> jaco.v1.PokeResponse
+	8,  // 85: jaco.v1.Peer.Refresh:output_type -> jaco.v1.RefreshResponse
+	48, // 86: jaco.v1.Peer.Probe:output_type -> jaco.v1.ProbeResponse
+	18, // 87: jaco.v1.Peer.Logs:output_type -> jaco.v1.LogsResponse
+	50, // 88: jaco.v1.Peer.Segment:output_type -> jaco.v1.SegmentResponse
+	84, // 89: jaco.v1.Peer.Copy:output_type -> jaco.v1.CopyResponse
+	22, // 90: jaco.v1.Peer.IssueToken:output_type -> jaco.v1.IssueTokenResponse
+	24, // 91: jaco.v1.Peer.RevokeToken:output_type -> jaco.v1.RevokeTokenResponse
+	54, // 92: jaco.v1.Peer.Join:output_type -> jaco.v1.JoinResponse
+	28, // 93: jaco.v1.Peer.Recipient:output_type -> jaco.v1.RecipientResponse
+	30, // 94: jaco.v1.Peer.UnitKey:output_type -> jaco.v1.UnitKeyResponse
+	32, // 95: jaco.v1.Peer.Decrypt:output_type -> jaco.v1.DecryptResponse
+	34, // 96: jaco.v1.Peer.RepositoryPasswords:output_type -> jaco.v1.RepositoryPasswordsResponse
+	36, // 97: jaco.v1.Peer.AccessBackups:output_type -> jaco.v1.AccessBackupsResponse
+	65, // 98: jaco.v1.Peer.ReadIndex:output_type -> jaco.v1.ReadIndexResponse
+	44, // 99: jaco.v1.Peer.Release:output_type -> jaco.v1.ReleaseResponse
+	78, // 100: jaco.v1.Peer.LogEnd:output_type -> jaco.v1.LogEndResponse
+	80, // 101: jaco.v1.Peer.CutOff:output_type -> jaco.v1.CutOffResponse
+	20, // 102: jaco.v1.Peer.Usage:output_type -> jaco.v1.UsageResponse
+	52, // 103: jaco.v1.Join.Hello:output_type -> jaco.v1.HelloResponse
+	54, // 104: jaco.v1.Join.Join:output_type -> jaco.v1.JoinResponse
+	57, // 105: jaco.v1.Join.Renew:output_type -> jaco.v1.RenewResponse
+	59, // 106: jaco.v1.Edge.Feed:output_type -> jaco.v1.FeedResponse
+	61, // 107: jaco.v1.Edge.Storage:output_type -> jaco.v1.StorageResponse
+	1,  // 108: jaco.v1.Edge.Metrics:output_type -> jaco.v1.MetricsResponse
+	63, // [63:109] is the sub-list for method output_type
+	17, // [17:63] is the sub-list for method input_type
 	17, // [17:17] is the sub-list for extension type_name
 	17, // [17:17] is the sub-list for extension extendee
 	0,  // [0:17] is the sub-list for field type_name
@@ -4815,7 +5209,7 @@ func file_jaco_v1_rpc_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_jaco_v1_rpc_proto_rawDesc), len(file_jaco_v1_rpc_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   76,
+			NumMessages:   82,
 			NumExtensions: 0,
 			NumServices:   4,
 		},

@@ -833,25 +833,28 @@ var Control_ServiceDesc = grpc.ServiceDesc{
 }
 
 const (
-	Peer_Propose_FullMethodName     = "/jaco.v1.Peer/Propose"
-	Peer_Heartbeat_FullMethodName   = "/jaco.v1.Peer/Heartbeat"
-	Peer_Soft_FullMethodName        = "/jaco.v1.Peer/Soft"
-	Peer_Poke_FullMethodName        = "/jaco.v1.Peer/Poke"
-	Peer_Refresh_FullMethodName     = "/jaco.v1.Peer/Refresh"
-	Peer_Probe_FullMethodName       = "/jaco.v1.Peer/Probe"
-	Peer_Logs_FullMethodName        = "/jaco.v1.Peer/Logs"
-	Peer_Segment_FullMethodName     = "/jaco.v1.Peer/Segment"
-	Peer_Copy_FullMethodName        = "/jaco.v1.Peer/Copy"
-	Peer_IssueToken_FullMethodName  = "/jaco.v1.Peer/IssueToken"
-	Peer_RevokeToken_FullMethodName = "/jaco.v1.Peer/RevokeToken"
-	Peer_Join_FullMethodName        = "/jaco.v1.Peer/Join"
-	Peer_Recipient_FullMethodName   = "/jaco.v1.Peer/Recipient"
-	Peer_UnitKey_FullMethodName     = "/jaco.v1.Peer/UnitKey"
-	Peer_ReadIndex_FullMethodName   = "/jaco.v1.Peer/ReadIndex"
-	Peer_Release_FullMethodName     = "/jaco.v1.Peer/Release"
-	Peer_LogEnd_FullMethodName      = "/jaco.v1.Peer/LogEnd"
-	Peer_CutOff_FullMethodName      = "/jaco.v1.Peer/CutOff"
-	Peer_Usage_FullMethodName       = "/jaco.v1.Peer/Usage"
+	Peer_Propose_FullMethodName             = "/jaco.v1.Peer/Propose"
+	Peer_Heartbeat_FullMethodName           = "/jaco.v1.Peer/Heartbeat"
+	Peer_Soft_FullMethodName                = "/jaco.v1.Peer/Soft"
+	Peer_Poke_FullMethodName                = "/jaco.v1.Peer/Poke"
+	Peer_Refresh_FullMethodName             = "/jaco.v1.Peer/Refresh"
+	Peer_Probe_FullMethodName               = "/jaco.v1.Peer/Probe"
+	Peer_Logs_FullMethodName                = "/jaco.v1.Peer/Logs"
+	Peer_Segment_FullMethodName             = "/jaco.v1.Peer/Segment"
+	Peer_Copy_FullMethodName                = "/jaco.v1.Peer/Copy"
+	Peer_IssueToken_FullMethodName          = "/jaco.v1.Peer/IssueToken"
+	Peer_RevokeToken_FullMethodName         = "/jaco.v1.Peer/RevokeToken"
+	Peer_Join_FullMethodName                = "/jaco.v1.Peer/Join"
+	Peer_Recipient_FullMethodName           = "/jaco.v1.Peer/Recipient"
+	Peer_UnitKey_FullMethodName             = "/jaco.v1.Peer/UnitKey"
+	Peer_Decrypt_FullMethodName             = "/jaco.v1.Peer/Decrypt"
+	Peer_RepositoryPasswords_FullMethodName = "/jaco.v1.Peer/RepositoryPasswords"
+	Peer_AccessBackups_FullMethodName       = "/jaco.v1.Peer/AccessBackups"
+	Peer_ReadIndex_FullMethodName           = "/jaco.v1.Peer/ReadIndex"
+	Peer_Release_FullMethodName             = "/jaco.v1.Peer/Release"
+	Peer_LogEnd_FullMethodName              = "/jaco.v1.Peer/LogEnd"
+	Peer_CutOff_FullMethodName              = "/jaco.v1.Peer/CutOff"
+	Peer_Usage_FullMethodName               = "/jaco.v1.Peer/Usage"
 )
 
 // PeerClient is the client API for Peer service.
@@ -890,8 +893,16 @@ type PeerClient interface {
 	// Recipient is Control's, for a voter.
 	Recipient(ctx context.Context, in *RecipientRequest, opts ...grpc.CallOption) (*RecipientResponse, error)
 	// UnitKey returns the identity that opens the secrets of a deployment that the
-	// caller runs, or of cluster.yaml. Only a voter answers it.
+	// caller runs or, before log format 10, of cluster.yaml. Only a voter answers it.
 	UnitKey(ctx context.Context, in *UnitKeyRequest, opts ...grpc.CallOption) (*UnitKeyResponse, error)
+	// Decrypt decrypts a value of cluster.yaml that the caller needs. Only a voter answers it.
+	Decrypt(ctx context.Context, in *DecryptRequest, opts ...grpc.CallOption) (*DecryptResponse, error)
+	// RepositoryPasswords returns the passwords of the backup repositories of a deployment whose
+	// volume the caller holds. Only a voter answers it.
+	RepositoryPasswords(ctx context.Context, in *RepositoryPasswordsRequest, opts ...grpc.CallOption) (*RepositoryPasswordsResponse, error)
+	// AccessBackups lists, reads or changes the backups of one volume in repositories whose
+	// passwords the caller does not get. Only a voter answers it.
+	AccessBackups(ctx context.Context, in *AccessBackupsRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[AccessBackupsResponse], error)
 	// ReadIndex returns an index that holds all that was acknowledged before the
 	// call. Only the leader answers it, once others have said that it still is.
 	ReadIndex(ctx context.Context, in *ReadIndexRequest, opts ...grpc.CallOption) (*ReadIndexResponse, error)
@@ -1075,6 +1086,45 @@ func (c *peerClient) UnitKey(ctx context.Context, in *UnitKeyRequest, opts ...gr
 	return out, nil
 }
 
+func (c *peerClient) Decrypt(ctx context.Context, in *DecryptRequest, opts ...grpc.CallOption) (*DecryptResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(DecryptResponse)
+	err := c.cc.Invoke(ctx, Peer_Decrypt_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *peerClient) RepositoryPasswords(ctx context.Context, in *RepositoryPasswordsRequest, opts ...grpc.CallOption) (*RepositoryPasswordsResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(RepositoryPasswordsResponse)
+	err := c.cc.Invoke(ctx, Peer_RepositoryPasswords_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *peerClient) AccessBackups(ctx context.Context, in *AccessBackupsRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[AccessBackupsResponse], error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	stream, err := c.cc.NewStream(ctx, &Peer_ServiceDesc.Streams[3], Peer_AccessBackups_FullMethodName, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	x := &grpc.GenericClientStream[AccessBackupsRequest, AccessBackupsResponse]{ClientStream: stream}
+	if err := x.ClientStream.SendMsg(in); err != nil {
+		return nil, err
+	}
+	if err := x.ClientStream.CloseSend(); err != nil {
+		return nil, err
+	}
+	return x, nil
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type Peer_AccessBackupsClient = grpc.ServerStreamingClient[AccessBackupsResponse]
+
 func (c *peerClient) ReadIndex(ctx context.Context, in *ReadIndexRequest, opts ...grpc.CallOption) (*ReadIndexResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(ReadIndexResponse)
@@ -1161,8 +1211,16 @@ type PeerServer interface {
 	// Recipient is Control's, for a voter.
 	Recipient(context.Context, *RecipientRequest) (*RecipientResponse, error)
 	// UnitKey returns the identity that opens the secrets of a deployment that the
-	// caller runs, or of cluster.yaml. Only a voter answers it.
+	// caller runs or, before log format 10, of cluster.yaml. Only a voter answers it.
 	UnitKey(context.Context, *UnitKeyRequest) (*UnitKeyResponse, error)
+	// Decrypt decrypts a value of cluster.yaml that the caller needs. Only a voter answers it.
+	Decrypt(context.Context, *DecryptRequest) (*DecryptResponse, error)
+	// RepositoryPasswords returns the passwords of the backup repositories of a deployment whose
+	// volume the caller holds. Only a voter answers it.
+	RepositoryPasswords(context.Context, *RepositoryPasswordsRequest) (*RepositoryPasswordsResponse, error)
+	// AccessBackups lists, reads or changes the backups of one volume in repositories whose
+	// passwords the caller does not get. Only a voter answers it.
+	AccessBackups(*AccessBackupsRequest, grpc.ServerStreamingServer[AccessBackupsResponse]) error
 	// ReadIndex returns an index that holds all that was acknowledged before the
 	// call. Only the leader answers it, once others have said that it still is.
 	ReadIndex(context.Context, *ReadIndexRequest) (*ReadIndexResponse, error)
@@ -1226,6 +1284,15 @@ func (UnimplementedPeerServer) Recipient(context.Context, *RecipientRequest) (*R
 }
 func (UnimplementedPeerServer) UnitKey(context.Context, *UnitKeyRequest) (*UnitKeyResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method UnitKey not implemented")
+}
+func (UnimplementedPeerServer) Decrypt(context.Context, *DecryptRequest) (*DecryptResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method Decrypt not implemented")
+}
+func (UnimplementedPeerServer) RepositoryPasswords(context.Context, *RepositoryPasswordsRequest) (*RepositoryPasswordsResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method RepositoryPasswords not implemented")
+}
+func (UnimplementedPeerServer) AccessBackups(*AccessBackupsRequest, grpc.ServerStreamingServer[AccessBackupsResponse]) error {
+	return status.Error(codes.Unimplemented, "method AccessBackups not implemented")
 }
 func (UnimplementedPeerServer) ReadIndex(context.Context, *ReadIndexRequest) (*ReadIndexResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ReadIndex not implemented")
@@ -1490,6 +1557,53 @@ func _Peer_UnitKey_Handler(srv interface{}, ctx context.Context, dec func(interf
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Peer_Decrypt_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(DecryptRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(PeerServer).Decrypt(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Peer_Decrypt_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(PeerServer).Decrypt(ctx, req.(*DecryptRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Peer_RepositoryPasswords_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(RepositoryPasswordsRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(PeerServer).RepositoryPasswords(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Peer_RepositoryPasswords_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(PeerServer).RepositoryPasswords(ctx, req.(*RepositoryPasswordsRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Peer_AccessBackups_Handler(srv interface{}, stream grpc.ServerStream) error {
+	m := new(AccessBackupsRequest)
+	if err := stream.RecvMsg(m); err != nil {
+		return err
+	}
+	return srv.(PeerServer).AccessBackups(m, &grpc.GenericServerStream[AccessBackupsRequest, AccessBackupsResponse]{ServerStream: stream})
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type Peer_AccessBackupsServer = grpc.ServerStreamingServer[AccessBackupsResponse]
+
 func _Peer_ReadIndex_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(ReadIndexRequest)
 	if err := dec(in); err != nil {
@@ -1632,6 +1746,14 @@ var Peer_ServiceDesc = grpc.ServiceDesc{
 			Handler:    _Peer_UnitKey_Handler,
 		},
 		{
+			MethodName: "Decrypt",
+			Handler:    _Peer_Decrypt_Handler,
+		},
+		{
+			MethodName: "RepositoryPasswords",
+			Handler:    _Peer_RepositoryPasswords_Handler,
+		},
+		{
 			MethodName: "ReadIndex",
 			Handler:    _Peer_ReadIndex_Handler,
 		},
@@ -1668,6 +1790,11 @@ var Peer_ServiceDesc = grpc.ServiceDesc{
 			Handler:       _Peer_Copy_Handler,
 			ServerStreams: true,
 			ClientStreams: true,
+		},
+		{
+			StreamName:    "AccessBackups",
+			Handler:       _Peer_AccessBackups_Handler,
+			ServerStreams: true,
 		},
 	},
 	Metadata: "jaco/v1/rpc.proto",

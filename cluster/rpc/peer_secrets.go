@@ -1,0 +1,169 @@
+package rpc
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+
+	"google.golang.org/grpc"
+
+	"github.com/jaco-sh/jaco/cluster"
+	jacov1 "github.com/jaco-sh/jaco/proto/jaco/v1"
+)
+
+// PeerGrants is how a voter serves the secrets and backups that cluster.SecretGrants lists for a
+// non-voter. node is the caller, according to its certificate. A request outside the node's grants
+// returns an error that wraps ErrForbidden.
+type PeerGrants interface {
+	// Decrypt decrypts one value of cluster.yaml.
+	Decrypt(ctx context.Context, node, encrypted string) ([]byte, error)
+	// RepositoryPasswords returns the passwords of a deployment's repositories, newest first.
+	RepositoryPasswords(ctx context.Context, node string, of cluster.BackupRepository) ([]string, error)
+	// AccessBackups runs a request against repositories whose passwords the node does not get, and
+	// writes the result to w.
+	AccessBackups(ctx context.Context, node string, request *BackupRequest, w io.Writer) error
+}
+
+// BackupAction is the operation of a BackupRequest.
+type BackupAction string
+
+// The actions of a BackupRequest. Nodes of different versions exchange these values.
+const (
+	BackupList            BackupAction = "list"
+	BackupReadFiles       BackupAction = "read-files"
+	BackupReadStream      BackupAction = "read-stream"
+	BackupRemove          BackupAction = "remove"
+	BackupSetVerification BackupAction = "set-verification"
+)
+
+// BackupRequest asks a voter to access the backups of one volume.
+type BackupRequest struct {
+	Action BackupAction
+	Series cluster.BackupSeries
+	// Identity is the identity that the caller found at the target. The voter must find the same.
+	Identity string
+	// SharedOnly limits the request to the repository at the top of the target.
+	SharedOnly bool
+	// IDs are the backups to remove, or the one backup to read or to store Verification for.
+	IDs          []string
+	Verification cluster.Verification
+}
+
+// DamagedBackupError is returned by AccessBackups if stored data is missing or wrong, so that
+// asking again would not help.
+type DamagedBackupError struct{ Message string }
+
+// Error implements error.
+func (e *DamagedBackupError) Error() string { return e.Message }
+
+// errNoGrants is returned by a server whose Network has no Grants.
+var errNoGrants = fmt.Errorf("%w: this node serves no secrets", ErrNotFound)
+
+// Decrypt implements the service.
+func (s *peerServer) Decrypt(ctx context.Context, in *jacov1.DecryptRequest) (*jacov1.DecryptResponse, error) {
+	if s.network.Grants == nil {
+		return nil, toStatus(errNoGrants)
+	}
+	plaintext, err := s.network.Grants.Decrypt(ctx, callerOf(ctx), in.GetEncrypted())
+	if err != nil {
+		return nil, toStatus(err)
+	}
+	return &jacov1.DecryptResponse{Plaintext: plaintext}, nil
+}
+
+// Decrypt asks a voter to decrypt a value of cluster.yaml that this node needs.
+func (p *Peers) Decrypt(ctx context.Context, node, encrypted string) ([]byte, error) {
+	var out *jacov1.DecryptResponse
+	err := p.call(ctx, node, "ask", softTimeout, func(ctx context.Context, api jacov1.PeerClient) (err error) {
+		out, err = api.Decrypt(ctx, &jacov1.DecryptRequest{Encrypted: encrypted})
+		return err
+	})
+	return out.GetPlaintext(), err
+}
+
+// RepositoryPasswords implements the service.
+func (s *peerServer) RepositoryPasswords(ctx context.Context, in *jacov1.RepositoryPasswordsRequest) (*jacov1.RepositoryPasswordsResponse, error) {
+	if s.network.Grants == nil {
+		return nil, toStatus(errNoGrants)
+	}
+	passwords, err := s.network.Grants.RepositoryPasswords(ctx, callerOf(ctx), cluster.BackupRepository{Target: in.GetTarget(), Deployment: in.GetDeployment()})
+	if err != nil {
+		return nil, toStatus(err)
+	}
+	return &jacov1.RepositoryPasswordsResponse{Passwords: passwords}, nil
+}
+
+// RepositoryPasswords asks a voter for the passwords of a deployment's repositories, newest first.
+// The first call may take seconds, because the voter stretches the target's passwords.
+func (p *Peers) RepositoryPasswords(ctx context.Context, node string, of cluster.BackupRepository) ([]string, error) {
+	var out *jacov1.RepositoryPasswordsResponse
+	err := p.call(ctx, node, "ask", proposeTimeout, func(ctx context.Context, api jacov1.PeerClient) (err error) {
+		out, err = api.RepositoryPasswords(ctx, &jacov1.RepositoryPasswordsRequest{Target: of.Target, Deployment: of.Deployment})
+		if err == nil && len(out.GetPasswords()) == 0 {
+			return errors.New("the response has no password")
+		}
+		return err
+	})
+	return out.GetPasswords(), err
+}
+
+// AccessBackups implements the service.
+func (s *peerServer) AccessBackups(in *jacov1.AccessBackupsRequest, stream grpc.ServerStreamingServer[jacov1.AccessBackupsResponse]) error {
+	if s.network.Grants == nil {
+		return toStatus(errNoGrants)
+	}
+	request := &BackupRequest{
+		Action:   BackupAction(in.GetAction()),
+		Series:   cluster.BackupSeries{Target: in.GetTarget(), Name: cluster.DataName{Deployment: in.GetDeployment(), Volume: in.GetVolume()}},
+		Identity: in.GetIdentity(), SharedOnly: in.GetSharedOnly(), IDs: in.GetIds(), Verification: cluster.Verification(in.GetVerification()),
+	}
+	err := s.network.Grants.AccessBackups(stream.Context(), callerOf(stream.Context()), request, backupSender{stream})
+	if damaged, ok := errors.AsType[*DamagedBackupError](err); ok {
+		return stream.Send(&jacov1.AccessBackupsResponse{Damage: damaged.Message})
+	}
+	return toStatus(err)
+}
+
+// backupSender sends everything that is written to it.
+type backupSender struct {
+	stream grpc.ServerStreamingServer[jacov1.AccessBackupsResponse]
+}
+
+func (s backupSender) Write(data []byte) (int, error) {
+	err := sendChunks(data, func(chunk []byte) error { return s.stream.Send(&jacov1.AccessBackupsResponse{Chunk: chunk}) })
+	if err != nil {
+		return 0, err
+	}
+	return len(data), nil
+}
+
+// AccessBackups asks a voter to run a request, and writes the result to w. The call has no timeout,
+// because a restore can take hours. After an error, w may have received a part of the result.
+func (p *Peers) AccessBackups(ctx context.Context, node string, request *BackupRequest, w io.Writer) error {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	return p.call(ctx, node, "access backups through", 0, func(ctx context.Context, api jacov1.PeerClient) error {
+		stream, err := api.AccessBackups(ctx, &jacov1.AccessBackupsRequest{
+			Action: string(request.Action), Target: request.Series.Target, Deployment: request.Series.Name.Deployment, Volume: request.Series.Name.Volume,
+			Identity: request.Identity, SharedOnly: request.SharedOnly, Ids: request.IDs, Verification: string(request.Verification),
+		})
+		if err != nil {
+			return err
+		}
+		for {
+			response, err := stream.Recv()
+			switch {
+			case errors.Is(err, io.EOF):
+				return nil
+			case err != nil:
+				return err
+			case response.GetDamage() != "":
+				return &DamagedBackupError{response.GetDamage()}
+			}
+			if _, err := w.Write(response.GetChunk()); err != nil {
+				return err
+			}
+		}
+	})
+}

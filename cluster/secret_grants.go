@@ -1,0 +1,179 @@
+package cluster
+
+import (
+	"maps"
+	"slices"
+
+	"github.com/jaco-sh/jaco/desired"
+)
+
+// BackupRight is what a node may do with the backups of one volume. Each right includes the lower ones.
+type BackupRight int
+
+// The rights to backups.
+const (
+	// BackupRead allows listing and restoring them through a voter.
+	BackupRead BackupRight = iota + 1
+	// BackupManage also allows deleting them and storing verification results through a voter.
+	BackupManage
+)
+
+// BackupGrant is a node's access to the backups of one volume.
+type BackupGrant struct {
+	Right BackupRight
+	// Engine is set for a former name that only a backup record gives. Records are not signed, so
+	// the grant then covers only backups that were taken from this engine volume.
+	Engine string
+}
+
+// Covers reports whether the grant includes a backup that was taken from an engine volume.
+func (g BackupGrant) Covers(engine string) bool {
+	return g.Engine == "" || desired.BaseVolume(engine) == g.Engine
+}
+
+// BackupRepository identifies the repositories of one deployment in one target.
+type BackupRepository struct{ Target, Deployment string }
+
+// BackupSeries identifies the backups of one volume in one target.
+type BackupSeries struct {
+	Target string
+	Name   DataName
+}
+
+// SecretGrants lists the secrets of cluster.yaml and the backups that a node needs. A voter gives a
+// non-voter nothing else.
+type SecretGrants struct {
+	// Values holds the encrypted values that a voter decrypts for the node. It never holds a
+	// target's password.
+	Values map[string]bool
+	// Repositories holds the repositories whose passwords the node gets.
+	Repositories map[BackupRepository]bool
+	// Backups holds the backups that a voter accesses on the node's behalf.
+	Backups map[BackupSeries]BackupGrant
+}
+
+// SecretGrants returns what a node needs according to this state and an accepted view, which may be nil.
+func (s *Snapshot) SecretGrants(view *View, node string) SecretGrants {
+	g := SecretGrants{Values: map[string]bool{}, Repositories: map[BackupRepository]bool{}, Backups: map[BackupSeries]BackupGrant{}}
+	if view == nil {
+		return g
+	}
+	if in := view.Cluster.Ingress; in != nil && in.ACME.EAB != nil && view.Cluster.IngressNode(node) {
+		g.Values[in.ACME.EAB.MACKey] = true
+	}
+	needs := s.needsOf(node)
+	names := backupNamer{records: s.Backups(), views: []*View{view, view.InForce(s.DeploymentStatuses())}}
+	for deployment, newest := range view.Deployments {
+		// Earlier revisions still run during a rollout, and again after a rollback.
+		for a := newest; a != nil; a = a.Previous {
+			if a.Desired != nil {
+				g.addRegistries(&view.Cluster, deployment, a.Desired, needs)
+				g.addBackups(&view.Cluster, deployment, a.Desired, needs, names)
+			}
+		}
+	}
+	return g
+}
+
+// nodeNeeds holds the services that a node runs or is about to run, and its volumes by engine name.
+type nodeNeeds struct {
+	services map[ServiceKey]bool
+	live     map[string]bool // the node has the live copy
+	planned  map[string]bool // the node is to create or restore the volume
+	incoming map[string]bool // the volume is being copied to the node
+}
+
+func (s *Snapshot) needsOf(node string) nodeNeeds {
+	n := nodeNeeds{services: map[ServiceKey]bool{}, live: map[string]bool{}, planned: map[string]bool{}, incoming: map[string]bool{}}
+	for _, r := range s.ReplicasOnNode(node) {
+		if !r.Phase.Final() {
+			n.services[ServiceKey{r.Deployment, r.Service}] = true
+		}
+	}
+	for _, service := range s.MovesTo(node) {
+		n.services[ServiceKey{service.Deployment, service.Name}] = true
+	}
+	all := s.Volumes()
+	for _, v := range s.VolumesOnNode(node) {
+		live := LiveCopy(all, v.Engine)
+		n.live[v.Engine], n.planned[v.Engine], n.incoming[v.Engine] = live != nil && live.Node == node, v.State == VolumePlanned, v.Follows()
+	}
+	return n
+}
+
+// addRegistries grants the registry passwords for one revision. A node also pulls the images of the
+// services that use its volumes: before a move, and to verify a backup.
+func (g SecretGrants) addRegistries(c *desired.Cluster, deployment string, d *desired.Deployment, needs nodeNeeds) {
+	if len(c.Registries) == 0 {
+		return
+	}
+	for i := range d.Services {
+		service := &d.Services[i]
+		usesVolume := slices.ContainsFunc(VolumesOf(d, service), func(u VolumeUse) bool { return needs.live[u.Engine] || needs.incoming[u.Engine] })
+		if !usesVolume && !needs.services[ServiceKey{deployment, service.Name}] {
+			continue
+		}
+		if registry := c.Registry(service.Container.Image); registry != nil {
+			g.Values[registry.Password] = true
+		}
+	}
+}
+
+// addBackups grants access to backups for one revision. The source of x-jaco-restore is readable
+// only until the restore is done, although the line stays in the file.
+func (g SecretGrants) addBackups(c *desired.Cluster, deployment string, d *desired.Deployment, needs nodeNeeds, names backupNamer) {
+	grant := func(targetName string, name DataName, right BackupRight) {
+		target, err := c.BackupTarget(targetName)
+		if err != nil {
+			return
+		}
+		switch {
+		case target.S3 != nil:
+			g.Values[target.S3.SecretKey] = true
+		case target.SFTP != nil:
+			g.Values[target.SFTP.Key] = true
+		}
+		if name.Deployment == deployment {
+			g.Repositories[BackupRepository{target.Name, deployment}] = true
+		}
+		for n, engine := range names.of(name) {
+			series := BackupSeries{target.Name, n}
+			if old, found := g.Backups[series]; !found || old.Engine != "" && engine == "" || old.Engine == engine && old.Right < right {
+				g.Backups[series] = BackupGrant{right, engine}
+			}
+		}
+	}
+	for i := range d.Volumes {
+		v := &d.Volumes[i]
+		engine := d.EngineVolume(v.Name)
+		if v.Backup != nil && (needs.live[engine] || needs.planned[engine]) {
+			grant(v.Backup.Target, DataName{deployment, v.Name}, BackupManage)
+		}
+		if v.Restores() && needs.planned[engine] {
+			grant(v.RestoreTarget(), RestoreSource(deployment, v), BackupRead)
+		}
+	}
+}
+
+// backupNamer finds the present and former names of a volume's backups.
+type backupNamer struct {
+	records []Backup
+	views   []*View
+}
+
+// of maps each name to its BackupGrant.Engine. It never includes the cluster's state.
+func (b backupNamer) of(name DataName) map[DataName]string {
+	names := map[DataName]string{}
+	for _, view := range b.views {
+		for _, n := range view.BackupNames(nil, name.Deployment, name.Volume) {
+			names[n] = ""
+		}
+		for _, n := range view.BackupNames(b.records, name.Deployment, name.Volume) {
+			if _, found := names[n]; !found {
+				names[n] = desired.BaseVolume(view.Deployments[name.Deployment].Desired.EngineVolume(name.Volume))
+			}
+		}
+	}
+	maps.DeleteFunc(names, func(n DataName, _ string) bool { return n.Deployment == StateBackup })
+	return names
+}

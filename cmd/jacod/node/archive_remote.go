@@ -1,0 +1,155 @@
+package node
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+
+	"github.com/jaco-sh/jaco/agent"
+	"github.com/jaco-sh/jaco/agent/archive"
+	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/rpc"
+	"github.com/jaco-sh/jaco/desired"
+)
+
+// A non-voter opens only the repositories of its own deployments. A voter accesses all others for it,
+// one volume at a time: the shared repository, and those of a former name or of a restore's source.
+
+// remoteListing is the result of rpc.BackupList. Nodes of different versions exchange its JSON form.
+type remoteListing struct {
+	Snapshots []archive.Snapshot
+	// Incomplete is why some repository could not be read, or "".
+	Incomplete string
+}
+
+// askVoter sends a request about the repositories that this node does not hold. It returns
+// archive.ErrNoRepository, without asking, if the target cannot have any.
+func (a *archiver) askVoter(ctx context.Context, r *repositories, request rpc.BackupRequest, w io.Writer) error {
+	info, err := a.client.Probe(ctx, r.top)
+	if err != nil {
+		return err
+	}
+	request.Series, request.Identity, request.SharedOnly = cluster.BackupSeries{Target: r.target.Name, Name: r.name}, info.Identity, len(r.own) > 0
+	if info.Identity == "" || request.SharedOnly && info.Shared == "" {
+		return archive.ErrNoRepository
+	}
+	out := &trackingWriter{Writer: w}
+	err = a.AskVoters(ctx, &request, out)
+	if _, damaged := errors.AsType[*rpc.DamagedBackupError](err); damaged {
+		return markedError{err, agent.ErrBackupDamaged}
+	}
+	switch {
+	case out.err != nil:
+		return out.err
+	case err != nil:
+		return markedError{fmt.Errorf("access the backups of %s through a voter: %w", r.name, err), agent.ErrTargetAway}
+	}
+	return nil
+}
+
+// listRemote is like repositories.list for the repositories that this node does not hold.
+func (a *archiver) listRemote(ctx context.Context, r *repositories) ([]archive.Snapshot, error) {
+	var data bytes.Buffer
+	if err := a.askVoter(ctx, r, rpc.BackupRequest{Action: rpc.BackupList}, &data); errors.Is(err, archive.ErrNoRepository) {
+		return nil, nil
+	} else if err != nil {
+		return nil, err
+	}
+	var listing remoteListing
+	if err := json.Unmarshal(data.Bytes(), &listing); err != nil {
+		return nil, fmt.Errorf("decode a voter's list of the backups of %s: %w", r.name, err)
+	}
+	if listing.Incomplete != "" {
+		return listing.Snapshots, markedError{errors.New(listing.Incomplete), agent.ErrTargetAway}
+	}
+	return listing.Snapshots, nil
+}
+
+// restoreRemote restores a backup that a voter reads.
+func (a *archiver) restoreRemote(ctx context.Context, r *repositories, id backupID, to agent.Destination) error {
+	request := rpc.BackupRequest{Action: rpc.BackupReadStream, IDs: []string{id.String()}}
+	if to.Stream != nil {
+		return a.askVoter(ctx, r, request, to.Stream)
+	}
+	request.Action = rpc.BackupReadFiles
+	ctx, cancel := context.WithCancel(ctx)
+	reader, writer := io.Pipe()
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		writer.CloseWithError(a.askVoter(ctx, r, request, writer))
+	}()
+	err := archive.ImportFiles(ctx, reader, to.Directory)
+	if err == nil {
+		_, err = io.Copy(io.Discard, reader) // the voter's final status
+	}
+	cancel()
+	_ = reader.Close() // never fails
+	<-done
+	return err
+}
+
+// serve runs another node's request on a voter. The caller has checked that the node may access the
+// volume; serve checks that each ID is a backup of that volume that the grant covers.
+func (a *archiver) serve(ctx context.Context, t *desired.BackupTarget, grant cluster.BackupGrant, request *rpc.BackupRequest, w io.Writer) error {
+	if !a.Isolated() {
+		return fmt.Errorf("%w: this voter has not applied log format %d yet", cluster.ErrConflict, cluster.FormatRevocation)
+	}
+	r, err := a.locate(ctx, t, request.Series.Name, true)
+	if err != nil {
+		return err
+	}
+	// Without this check, a voter that lacks the mount would report that there are no backups.
+	top := r.top
+	top.Repository, top.Used = request.Identity, true
+	if _, err := a.client.Probe(ctx, top); err != nil {
+		return fmt.Errorf("target %s: %w", t.Name, err)
+	}
+	keys := r.keys()
+	if request.SharedOnly {
+		keys = []string{sharedRepository}
+	}
+	if request.Action == rpc.BackupRemove && len(request.IDs) == 0 {
+		return targetError(t, a.removeLocal(ctx, r, keys, nil))
+	}
+	listed, listErr := r.list(ctx, a.client, keys)
+	listed = slices.DeleteFunc(listed, func(s archive.Snapshot) bool { return !grant.Covers(s.Labels.Engine) })
+	if request.Action == rpc.BackupList {
+		listing := remoteListing{Snapshots: listed}
+		if listErr == nil && !request.SharedOnly {
+			listErr = r.checkPasswords()
+		}
+		if listErr != nil {
+			listing.Incomplete = listErr.Error()
+		}
+		return json.NewEncoder(w).Encode(listing)
+	}
+	var ids []backupID
+	for _, s := range listed {
+		if id, err := parseBackupID(s.ID); err == nil && slices.Contains(request.IDs, s.ID) {
+			ids = append(ids, id)
+		}
+	}
+	switch {
+	case len(ids) < len(request.IDs) && listErr != nil:
+		return targetError(t, listErr)
+	case request.Action == rpc.BackupRemove:
+		return targetError(t, a.removeLocal(ctx, r, keys, ids))
+	case len(ids) != 1:
+		return fmt.Errorf("%w: target %s has no such backup of %s", rpc.ErrNotFound, t.Name, r.name)
+	}
+	return targetError(t, r.open(ctx, a.client, ids[0].repository, func(place archive.Place) error {
+		switch request.Action {
+		case rpc.BackupReadFiles:
+			return a.client.ExportFiles(ctx, place, ids[0].snapshot, w)
+		case rpc.BackupReadStream:
+			return a.client.RestoreStream(ctx, place, ids[0].snapshot, w)
+		default:
+			return a.client.SetVerification(ctx, place, ids[0].snapshot, string(request.Verification))
+		}
+	}))
+}

@@ -1,0 +1,210 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"path"
+	"slices"
+	"strings"
+
+	"github.com/jaco-sh/jaco/agent"
+	"github.com/jaco-sh/jaco/agent/archive"
+	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/desired"
+)
+
+// The backups of a volume are in a sequence of repositories: one for each password that the target
+// has had, and the shared repository at the top of the target. Before log format 10 all backups go to
+// the shared repository; from then on they go to the deployment's repository for the newest password.
+
+// sharedRepository is the key of the shared repository in a backupID.
+const sharedRepository = "shared"
+
+// backupID locates one backup. Its text form is agent.SavedData.ID, which nodes exchange.
+type backupID struct {
+	name       agent.DataName
+	repository string // the last element of the repository's folder, or sharedRepository
+	snapshot   string
+}
+
+func (id backupID) String() string {
+	return id.name.String() + "/" + id.repository + "/" + id.snapshot
+}
+
+func parseBackupID(text string) (backupID, error) {
+	parts := strings.Split(text, "/")
+	if len(parts) != 4 {
+		return backupID{}, fmt.Errorf("%w: %q is not the ID of a backup", cluster.ErrInvalid, text)
+	}
+	return backupID{agent.DataName{Deployment: parts[0], Volume: parts[1]}, parts[2], parts[3]}, nil
+}
+
+// repositoryKey returns the name of a place's repository in a backupID.
+func repositoryKey(place archive.Place) string {
+	if place.Folder == "" {
+		return sharedRepository
+	}
+	return path.Base(place.Folder)
+}
+
+// repositories holds what this node has to open the repositories of one volume.
+type repositories struct {
+	name   agent.DataName
+	target *desired.BackupTarget
+	top    archive.Place // the target, without a password
+	// own holds the deployment's repositories, newest first. It is empty before log format 10, and
+	// on a non-voter for a deployment that the node does not run.
+	own []archive.Place
+	// targetPasswords are the candidates for the shared repository. A non-voter has none.
+	targetPasswords []string
+	// unknownFolder is the folder of the volume's last backup if no known password leads to it.
+	unknownFolder string
+}
+
+// locate resolves the repositories of a volume. See BackupSecrets.RepositoryPasswords for refresh.
+func (a *archiver) locate(ctx context.Context, t *desired.BackupTarget, name agent.DataName, refresh bool) (*repositories, error) {
+	r := &repositories{name: name, target: t}
+	isolated := a.Isolated()
+	var passwords []string
+	var err error
+	r.top, err = placeOf(t, func(field, secret string) (string, error) {
+		plaintext, err := a.Secrets.Decrypt(ctx, secret)
+		if err != nil {
+			return "", targetFieldError(t, field, err)
+		}
+		return string(plaintext), nil
+	})
+	if err == nil {
+		r.targetPasswords, err = a.Secrets.TargetPasswords(ctx, t)
+	}
+	if errors.Is(err, errVotersOnly) || err == nil && isolated {
+		passwords, err = a.Secrets.RepositoryPasswords(ctx, t, name.Deployment, refresh)
+	}
+	switch {
+	case errors.Is(err, errNoVoter):
+		return nil, markedError{fmt.Errorf("get the secrets of target %s: %w", t.Name, err), agent.ErrTargetAway}
+	case err != nil && !errors.Is(err, errVotersOnly):
+		return nil, err
+	}
+	if err := a.expect(ctx, t, &r.top); err != nil {
+		return nil, err
+	}
+	r.setPasswords(passwords)
+	r.expectFolders(a.Records())
+	return r, nil
+}
+
+// setPasswords fills own from the passwords of the deployment's repositories.
+func (r *repositories) setPasswords(passwords []string) {
+	for _, password := range passwords {
+		place := r.top
+		place.Folder, place.Password = cluster.BackupFolder(r.name.Deployment, password), password
+		r.own = append(r.own, place)
+	}
+}
+
+// expectFolders marks the repositories that must exist according to the backup records: the one with
+// the volume's last backup, and the newest one if any volume of the deployment has used it.
+func (r *repositories) expectFolders(records []cluster.Backup) {
+	fingerprint := r.target.Fingerprint()
+	for i := range records {
+		b := &records[i]
+		if len(r.own) == 0 || b.Deployment != r.name.Deployment || b.Folder == "" || b.Place != fingerprint {
+			continue
+		}
+		at := slices.IndexFunc(r.own, func(p archive.Place) bool { return p.Folder == b.Folder })
+		switch sameVolume := b.Volume == r.name.Volume; {
+		case at == 0, at > 0 && sameVolume:
+			r.own[at].FolderUsed = true
+		case sameVolume:
+			r.unknownFolder = b.Folder
+		}
+	}
+}
+
+// checkPasswords returns an error if the target's password was replaced and the old one is not listed.
+func (r *repositories) checkPasswords() error {
+	if r.unknownFolder == "" {
+		return nil
+	}
+	return fmt.Errorf("target %s: no password in %s opens %s, which holds the last backup of %s; add the old password to backup.targets.%[1]s.previous_passwords, or, to give up those backups, set backup.targets.%[1]s.generation to %[5]d",
+		r.target.Name, desired.ClusterFile, r.unknownFolder, r.name, r.target.Generation+1)
+}
+
+// holds reports whether this node can open a repository itself.
+func (r *repositories) holds(key string) bool {
+	if key == sharedRepository {
+		return len(r.targetPasswords) > 0
+	}
+	return len(r.own) > 0
+}
+
+// open calls use with the place of a repository that this node holds.
+func (r *repositories) open(ctx context.Context, client *archive.Client, key string, use func(archive.Place) error) error {
+	if key != sharedRepository {
+		at := slices.IndexFunc(r.own, func(p archive.Place) bool { return repositoryKey(p) == key })
+		if at < 0 {
+			return fmt.Errorf("%w: no password leads to repository %q of %s", archive.ErrNoRepository, key, r.name.Deployment)
+		}
+		return use(r.own[at])
+	}
+	place := r.top
+	if len(r.own) > 0 { // the shared repository is optional
+		info, err := client.Probe(ctx, place)
+		if err != nil {
+			return err
+		}
+		if place.Repository = info.Shared; info.Shared == "" {
+			return archive.ErrNoRepository
+		}
+	}
+	var err error
+	for _, place.Password = range r.targetPasswords {
+		if err = use(place); !errors.Is(err, archive.ErrPassword) {
+			break
+		}
+	}
+	return err
+}
+
+// keys lists the repositories that this node holds, newest first.
+func (r *repositories) keys() []string {
+	var keys []string
+	for _, place := range r.own {
+		keys = append(keys, repositoryKey(place))
+	}
+	if r.holds(sharedRepository) {
+		keys = append(keys, sharedRepository)
+	}
+	return keys
+}
+
+// list returns the matching snapshots in the given repositories, oldest first and with IDs in the
+// form of backupID. If a repository cannot be read, it returns the others along with an error.
+func (r *repositories) list(ctx context.Context, client *archive.Client, keys []string) ([]archive.Snapshot, error) {
+	var all []archive.Snapshot
+	var failed error
+	for _, key := range keys {
+		err := r.open(ctx, client, key, func(place archive.Place) error {
+			found, err := client.Snapshots(ctx, place, archive.Source{Deployment: r.name.Deployment, Volume: r.name.Volume})
+			for _, s := range found {
+				s.ID = backupID{agent.DataName{Deployment: s.Source.Deployment, Volume: s.Source.Volume}, key, s.ID}.String()
+				all = append(all, s)
+			}
+			return err
+		})
+		if err != nil && !errors.Is(err, archive.ErrNoRepository) && failed == nil {
+			failed = err
+		}
+		if errors.Is(err, archive.ErrUnreachable) {
+			break
+		}
+	}
+	sortSnapshots(all)
+	return all, failed
+}
+
+func sortSnapshots(all []archive.Snapshot) {
+	slices.SortStableFunc(all, func(a, b archive.Snapshot) int { return a.At.Compare(b.At) })
+}

@@ -1,0 +1,219 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"io"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/jaco-sh/jaco/agent"
+	"github.com/jaco-sh/jaco/agent/archive"
+	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/rpc"
+	"github.com/jaco-sh/jaco/desired"
+)
+
+// testTargetKeys is shared by all tests, because stretching a password is slow.
+var testTargetKeys backupTargetKeys
+
+// fixtureSecrets are the secrets of a voter or, if runs is set, of a non-voter that runs that deployment.
+type fixtureSecrets struct {
+	f    *archiveFixture
+	runs string
+}
+
+func (fixtureSecrets) Decrypt(_ context.Context, encrypted string) ([]byte, error) {
+	return []byte(encrypted), nil
+}
+
+func (s fixtureSecrets) TargetPasswords(context.Context, *desired.BackupTarget) ([]string, error) {
+	if s.runs != "" {
+		return nil, errVotersOnly
+	}
+	return s.f.passwords, nil
+}
+
+func (s fixtureSecrets) RepositoryPasswords(_ context.Context, _ *desired.BackupTarget, deployment string, _ bool) ([]string, error) {
+	if s.runs != "" && s.runs != deployment {
+		return nil, errVotersOnly
+	}
+	return testTargetKeys.repositoryPasswords(s.f.passwords, deployment)
+}
+
+// worker returns the archiver of a non-voter, for which the fixture's own archiver is the voter.
+func (f *archiveFixture) worker(runs string) *archiver {
+	config := f.ArchiveConfig
+	config.Directory, config.Secrets = f.t.TempDir(), fixtureSecrets{f, runs}
+	config.AskVoters = func(ctx context.Context, request *rpc.BackupRequest, w io.Writer) error {
+		return f.serve(ctx, f.target, cluster.BackupGrant{}, request, w)
+	}
+	return buildArchiver(config)
+}
+
+// saveFile backs up a directory with one file, and records the backup as the agent does.
+func (f *archiveFixture) saveFile(a *archiver, name agent.DataName, content string) agent.SavedData {
+	f.t.Helper()
+	directory := f.t.TempDir()
+	f.must(os.WriteFile(filepath.Join(directory, "file"), []byte(content), 0o600))
+	saved, err := a.Save(f.t.Context(), f.target, name, agent.Contents{Directory: directory})
+	f.must(err)
+	f.record(saved)
+	return saved
+}
+
+func (f *archiveFixture) wantFile(a *archiver, saved agent.SavedData, want string) {
+	f.t.Helper()
+	directory := f.t.TempDir()
+	f.must(a.Restore(f.t.Context(), f.target, saved.ID, agent.Destination{Directory: directory}))
+	if got, err := os.ReadFile(filepath.Join(directory, "file")); string(got) != want {
+		f.t.Errorf("backup %s holds %q (error %v), want %q", saved.ID, got, err, want)
+	}
+}
+
+func (f *archiveFixture) wantListed(a *archiver, name agent.DataName, want ...agent.SavedData) []agent.SavedData {
+	f.t.Helper()
+	listed, err := a.List(f.t.Context(), f.target, name)
+	if f.must(err); !slices.EqualFunc(listed, want, func(a, b agent.SavedData) bool { return a.ID == b.ID }) {
+		f.t.Fatalf("listed %+v, want %+v", listed, want)
+	}
+	return listed
+}
+
+// TestRepositorySequence makes a backup before log format 10, after it, and after a change of the
+// target's password. A non-voter lists, restores, marks and deletes all three.
+func TestRepositorySequence(t *testing.T) {
+	t.Parallel()
+	f := newArchiveFixture(t)
+	f.isolated = false
+	shared := f.saveFile(f.archiver, archivedVolume, "shared")
+	f.isolated = true
+	worker := f.worker("shop")
+	first := f.saveFile(worker, archivedVolume, "first password")
+	f.passwords = []string{"second", "first"}
+	second := f.saveFile(worker, archivedVolume, "second password")
+
+	if shared.Folder != "" || first.Folder == "" || first.Folder == second.Folder || second.Repository != shared.Repository {
+		t.Errorf("saved %+v, %+v and %+v; want three repositories in one target", shared, first, second)
+	}
+	stolen, err := testTargetKeys.repositoryPasswords([]string{"first"}, "shop")
+	f.must(err)
+	for _, folder := range []string{"", second.Folder} {
+		place := archive.Place{Path: f.target.Path, Folder: folder, Password: stolen[0]}
+		if _, err := f.client.Snapshots(t.Context(), place, archive.Source{}); !errors.Is(err, archive.ErrPassword) {
+			t.Errorf("open folder %q with the deployment's first password: error %v, want ErrPassword", folder, err)
+		}
+	}
+	f.must(worker.SetVerification(t.Context(), f.target, shared.ID, cluster.VerifiedChecked))
+	if listed := f.wantListed(worker, archivedVolume, shared, first, second); listed[0].Verification != cluster.VerifiedChecked {
+		t.Errorf("the shared backup has verification %q", listed[0].Verification)
+	}
+	f.wantFile(worker, shared, "shared")
+	f.wantFile(f.archiver, shared, "shared")
+	f.wantFile(worker, first, "first password")
+	f.must(worker.Remove(t.Context(), f.target, archivedVolume, []string{shared.ID, first.ID}))
+	f.wantListed(f.archiver, archivedVolume, second)
+}
+
+// TestVoterServesOneVolume checks that a request for one volume reaches no other backup in the
+// same repository, even with that backup's snapshot ID.
+func TestVoterServesOneVolume(t *testing.T) {
+	t.Parallel()
+	f := newArchiveFixture(t)
+	f.isolated = false
+	state := agent.DataName{Deployment: cluster.StateBackup, Volume: "n1"}
+	secret := f.saveFile(f.archiver, state, "the CA's key")
+	f.isolated = true
+	worker := f.worker("shop")
+	id, err := parseBackupID(secret.ID)
+	f.must(err)
+	id.name = archivedVolume
+
+	if err := worker.Restore(t.Context(), f.target, id.String(), agent.Destination{Directory: t.TempDir()}); !errors.Is(err, rpc.ErrNotFound) {
+		t.Errorf("restore the state as a backup of shop: error %v, want ErrNotFound", err)
+	}
+	request := &rpc.BackupRequest{Action: rpc.BackupReadFiles, Series: cluster.BackupSeries{Target: "nas", Name: archivedVolume}, IDs: []string{secret.ID}}
+	if err := f.serve(t.Context(), f.target, cluster.BackupGrant{}, request, io.Discard); !errors.Is(err, rpc.ErrNotFound) {
+		t.Errorf("read the state in a request for shop: error %v, want ErrNotFound", err)
+	}
+	request.Series.Name = state
+	if err := f.serve(t.Context(), f.target, cluster.BackupGrant{Engine: "jaco_shop_data"}, request, io.Discard); !errors.Is(err, rpc.ErrNotFound) {
+		t.Errorf("read a backup of another engine volume: error %v, want ErrNotFound", err)
+	}
+	f.must(worker.Remove(t.Context(), f.target, archivedVolume, []string{id.String()}))
+	f.wantListed(f.archiver, state, secret)
+}
+
+// TestOtherDeploymentThroughVoter restores a dump of a deployment that the node does not run.
+func TestOtherDeploymentThroughVoter(t *testing.T) {
+	t.Parallel()
+	f := newArchiveFixture(t)
+	saved, err := f.save()
+	f.must(err)
+	staging := f.worker("staging")
+	f.wantListed(staging, archivedVolume, saved)
+	var dump strings.Builder
+	if f.must(staging.Restore(t.Context(), f.target, saved.ID, agent.Destination{Stream: &dump})); dump.String() != "dump" {
+		t.Errorf("restored %q", dump.String())
+	}
+	if _, err := staging.Save(t.Context(), f.target, archivedVolume, agent.Contents{Stream: strings.NewReader("x")}); err == nil {
+		t.Error("a node saved a backup of a deployment that it does not run")
+	}
+}
+
+// TestListWithoutOlderRepository lists the new backups when the voter does not see the same target.
+func TestListWithoutOlderRepository(t *testing.T) {
+	t.Parallel()
+	f := newArchiveFixture(t)
+	f.isolated = false
+	f.saveFile(f.archiver, archivedVolume, "shared")
+	f.isolated = true
+	worker := f.worker("shop")
+	saved := f.saveFile(worker, archivedVolume, "new")
+	worker.AskVoters = func(ctx context.Context, request *rpc.BackupRequest, w io.Writer) error {
+		return f.serve(ctx, &desired.BackupTarget{Name: "nas", Path: t.TempDir()}, cluster.BackupGrant{}, request, w)
+	}
+	listed, err := worker.List(t.Context(), f.target, archivedVolume)
+	if len(listed) != 1 || listed[0].ID != saved.ID || !errors.Is(err, agent.ErrListIncomplete) || !errors.Is(err, agent.ErrTargetAway) {
+		t.Errorf("listed %+v, error %v; want the new backup, ErrListIncomplete and ErrTargetAway", listed, err)
+	}
+	f.must(worker.Remove(t.Context(), f.target, archivedVolume, nil))
+}
+
+// TestLostRepositoryIsNoticed checks that neither a replaced password nor a deleted folder silently
+// starts a new repository.
+func TestLostRepositoryIsNoticed(t *testing.T) {
+	t.Parallel()
+	f := newArchiveFixture(t)
+	saved, err := f.save()
+	f.must(err)
+	f.passwords = []string{"second"}
+	if _, err := f.save(); err == nil || !strings.Contains(err.Error(), "backup.targets.nas.previous_passwords") {
+		t.Errorf("save after the password was replaced: error %v", err)
+	}
+	f.passwords = []string{"first"}
+	f.must(os.RemoveAll(filepath.Join(f.target.Path, saved.Folder)))
+	f.wantRefused(saved.ID, "backup.targets.nas.generation to 1")
+	f.target.Generation = 1
+	_, err = f.save()
+	f.must(err)
+}
+
+// TestStateRepositories finds backups of the cluster's state, old and new, with the target's password only.
+func TestStateRepositories(t *testing.T) {
+	t.Parallel()
+	f := newArchiveFixture(t)
+	state := agent.DataName{Deployment: cluster.StateBackup, Volume: "n1"}
+	f.isolated = false
+	f.saveFile(f.archiver, state, "shared")
+	f.isolated = true
+	f.saveFile(f.archiver, state, "isolated")
+	r, err := stateRepositories(&desired.BackupTarget{Path: f.target.Path, Password: "first"})
+	f.must(err)
+	if all, err := r.list(t.Context(), f.client, r.keys()); len(all) != 2 || err != nil {
+		t.Errorf("listed %+v, error %v; want two backups", all, err)
+	}
+}

@@ -1,0 +1,253 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+
+	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/consensus"
+	"github.com/jaco-sh/jaco/cluster/identity"
+	"github.com/jaco-sh/jaco/cluster/rpc"
+	"github.com/jaco-sh/jaco/desired"
+)
+
+// errVotersOnly is returned on a non-voter for a secret that it does not get.
+var errVotersOnly = errors.New("only voters have this secret")
+
+// clusterSecrets gives this node the secrets of cluster.yaml. A voter decrypts them itself. A
+// non-voter asks the voters for each value and keeps it in memory while it needs it, so that its
+// pulls and backups continue when no voter is reachable.
+type clusterSecrets struct {
+	member *member
+
+	mu           sync.Mutex        // guards the fields below
+	values       map[string][]byte // plaintext by ciphertext
+	repositories map[cluster.BackupRepository][]string
+	targetKeys   backupTargetKeys // on voters only
+}
+
+func newClusterSecrets(m *member) *clusterSecrets {
+	return &clusterSecrets{member: m, values: map[string][]byte{}, repositories: map[cluster.BackupRepository][]string{}}
+}
+
+// grantsOf returns what a node needs according to this node's own view and state.
+func (m *member) grantsOf(node string) cluster.SecretGrants {
+	return m.state.Read().SecretGrants(m.verifier.View(), node)
+}
+
+// isolatesSecrets reports whether non-voters get only their own secrets. Before that, older members
+// still expect the identity of cluster.yaml and one repository per target.
+func (m *member) isolatesSecrets() bool { return m.state.Read().Format() >= cluster.FormatRevocation }
+
+// key returns the identity of cluster.yaml, or errVotersOnly.
+func (s *clusterSecrets) key(ctx context.Context) (*identity.UnitKey, error) {
+	m := s.member
+	if !m.isolatesSecrets() {
+		return m.units.key(ctx, identity.ClusterUnit)
+	}
+	key, err := m.derive(identity.ClusterUnit)
+	if noVoter(err) {
+		return nil, errVotersOnly
+	}
+	return key, err
+}
+
+// prune drops the secrets that this non-voter no longer needs, and returns its grants.
+func (s *clusterSecrets) prune() cluster.SecretGrants {
+	s.member.units.forget()
+	s.targetKeys.clear()
+	grants := s.member.grantsOf(s.member.info.Node)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	maps.DeleteFunc(s.values, func(encrypted string, _ []byte) bool { return !grants.Values[encrypted] })
+	maps.DeleteFunc(s.repositories, func(r cluster.BackupRepository, _ []string) bool { return !grants.Repositories[r] })
+	return grants
+}
+
+// Decrypt implements agent.ClusterSecrets.
+func (s *clusterSecrets) Decrypt(ctx context.Context, encrypted string) ([]byte, error) {
+	key, err := s.key(ctx)
+	if err == nil {
+		return decryptWith(key, encrypted)
+	}
+	if !errors.Is(err, errVotersOnly) {
+		return nil, err
+	}
+	s.prune()
+	s.mu.Lock()
+	plaintext, cached := s.values[encrypted]
+	s.mu.Unlock()
+	if cached {
+		return slices.Clone(plaintext), nil
+	}
+	err = s.member.askVoters(ctx, func(ctx context.Context, voter string) (err error) {
+		plaintext, err = s.member.peers.Decrypt(ctx, voter, encrypted)
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.values[encrypted] = slices.Clone(plaintext)
+	return plaintext, nil
+}
+
+// Decrypt implements agent.Keys.
+func (u *unitKeys) Decrypt(ctx context.Context, encrypted string) ([]byte, error) {
+	return u.member.secrets.Decrypt(ctx, encrypted)
+}
+
+// decryptWith decrypts a value of cluster.yaml, and adds the remedy to an error.
+func decryptWith(key *identity.UnitKey, encrypted string) ([]byte, error) {
+	plaintext, err := key.Open(encrypted)
+	if err != nil {
+		return nil, fmt.Errorf("%w; encrypt it to %s", err, key.Recipient())
+	}
+	return plaintext, nil
+}
+
+// TargetPasswords implements BackupSecrets. The default passwords are always included, so that
+// setting a password does not hide the backups made without one.
+func (s *clusterSecrets) TargetPasswords(ctx context.Context, t *desired.BackupTarget) ([]string, error) {
+	key, err := s.key(ctx)
+	if err != nil {
+		return nil, err
+	}
+	defaults := []string{key.BackupPassword()}
+	if s.member.isolatesSecrets() {
+		if defaults, err = s.member.backupPasswords(); err != nil {
+			return nil, err
+		}
+	}
+	passwords := defaults[:1:1]
+	if t.Password != "" {
+		plaintext, err := decryptWith(key, t.Password)
+		if err != nil {
+			return nil, targetFieldError(t, "password", err)
+		}
+		passwords = []string{string(plaintext)}
+	}
+	var previous []string
+	for _, encrypted := range t.PreviousPasswords {
+		plaintext, err := decryptWith(key, encrypted)
+		if err != nil {
+			return nil, targetFieldError(t, "previous_passwords", err)
+		}
+		previous = append(previous, string(plaintext))
+	}
+	for _, password := range slices.Concat(previous, defaults) {
+		if !slices.Contains(passwords, password) {
+			passwords = append(passwords, password)
+		}
+	}
+	return passwords, nil
+}
+
+func targetFieldError(t *desired.BackupTarget, field string, err error) error {
+	return fmt.Errorf("%s: backup.targets.%s.%s: %w", desired.ClusterFile, t.Name, field, err)
+}
+
+// RepositoryPasswords implements BackupSecrets.
+func (s *clusterSecrets) RepositoryPasswords(ctx context.Context, t *desired.BackupTarget, deployment string, refresh bool) ([]string, error) {
+	targetPasswords, err := s.TargetPasswords(ctx, t)
+	if err == nil {
+		return s.targetKeys.repositoryPasswords(targetPasswords, deployment)
+	}
+	if !errors.Is(err, errVotersOnly) {
+		return nil, err
+	}
+	repository := cluster.BackupRepository{Target: t.Name, Deployment: deployment}
+	if !s.prune().Repositories[repository] {
+		return nil, errVotersOnly
+	}
+	s.mu.Lock()
+	cached := s.repositories[repository]
+	s.mu.Unlock()
+	if cached != nil && !refresh {
+		return cached, nil
+	}
+	var passwords []string
+	err = s.member.askVoters(ctx, func(ctx context.Context, voter string) (err error) {
+		passwords, err = s.member.peers.RepositoryPasswords(ctx, voter, repository)
+		return err
+	})
+	switch {
+	case err != nil && cached != nil:
+		return cached, nil
+	case err != nil:
+		return nil, err
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.repositories[repository] = passwords
+	return passwords, nil
+}
+
+// backupTargetKeys caches the slow stretching of target passwords. The zero value is ready to use.
+type backupTargetKeys struct {
+	mu   sync.Mutex // guards the field below, and is held while a password is stretched
+	keys map[string]*cluster.BackupTargetKey
+}
+
+// repositoryPasswords returns a deployment's repository password for each target password.
+func (k *backupTargetKeys) repositoryPasswords(targetPasswords []string, deployment string) ([]string, error) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if k.keys == nil {
+		k.keys = map[string]*cluster.BackupTargetKey{}
+	}
+	var passwords []string
+	for _, targetPassword := range targetPasswords {
+		if k.keys[targetPassword] == nil {
+			key, err := cluster.NewBackupTargetKey(targetPassword)
+			if err != nil {
+				return nil, err
+			}
+			k.keys[targetPassword] = key
+		}
+		password, err := k.keys[targetPassword].Password(deployment)
+		if err != nil {
+			return nil, err
+		}
+		passwords = append(passwords, password)
+	}
+	return passwords, nil
+}
+
+func (k *backupTargetKeys) clear() {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.keys = nil
+}
+
+// BackupKeys implements rpc.Member.
+func (a *controlService) BackupKeys(ctx context.Context, operator string) ([]rpc.BackupKey, error) {
+	m := a.member
+	view := m.verifier.View()
+	if view == nil || view.Cluster.Backup == nil {
+		return nil, nil
+	}
+	before := m.state.Read()
+	var keys []rpc.BackupKey
+	for i := range view.Cluster.Backup.Targets {
+		t := &view.Cluster.Backup.Targets[i]
+		passwords, err := m.secrets.TargetPasswords(ctx, t)
+		if errors.Is(err, errVotersOnly) {
+			return nil, fmt.Errorf("node %s is not a voter and does not have the backup passwords; run this command on one of: %s",
+				m.info.Node, strings.Join(consensus.Voters(m.consensus.Servers()), ", "))
+		}
+		if err != nil {
+			return nil, err
+		}
+		keys = append(keys, rpc.BackupKey{Target: t.Name, Password: passwords[0], Previous: passwords[1:]})
+	}
+	m.reportBackupKeyRead(ctx, before)
+	m.logger.Info("the passwords of the backup targets were read", "operator", operator)
+	return keys, nil
+}
