@@ -71,6 +71,7 @@ need_test() {
   need dig bind9-dnsutils
   need shellcheck shellcheck
   need nginx nginx-light
+  need rclone rclone
   # Of PostgreSQL only the server's files are used, and those are not on the path.
   compgen -G '/usr/lib/postgresql/*/bin/postgres' >/dev/null || missing+=(postgresql)
 }
