@@ -54,6 +54,8 @@ type SyncStatus struct {
 	// Invalid is set when the newest approved cluster.yaml cannot be read; the
 	// last one that can is in force.
 	Invalid *InvalidStatus `json:"invalid"`
+	// Outdated lists the units in force that are PolicyOutdated or Suspect, with their remedy.
+	Outdated []OutdatedStatus `json:"outdated,omitempty"`
 }
 
 // InvalidStatus is approved content that cannot be read.

@@ -145,6 +145,7 @@ func syncStatus(in StatusInput) SyncStatus {
 		if v.ClusterInvalid != nil {
 			s.Invalid = &InvalidStatus{Revision: hashText(v.ClusterInvalid.Revision), Reason: v.ClusterInvalid.Reason}
 		}
+		s.Outdated = outdatedStatuses(v)
 		for _, p := range v.Pending {
 			s.Pending = append(s.Pending, pendingStatus(p))
 		}

@@ -28,6 +28,7 @@ func warnings(in StatusInput, nodes []NodeStatus) []string {
 	if text := staleText(in); text != "" {
 		out = append(out, text)
 	}
+	out = append(out, clusterFileWarnings(in.View)...)
 	out = append(out, giveUpTexts(in)...)
 	out = append(out, refusedRunTexts(in)...)
 	out = append(out, backupTagWarnings(in)...)

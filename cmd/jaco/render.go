@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/signing"
 )
 
 // splitTarget reads DEPLOYMENT or DEPLOYMENT/SERVICE.
@@ -35,6 +36,10 @@ func renderStatus(out io.Writer, status *cluster.Status, wide bool) error {
 			fmt.Fprintf(out, "Refused  %s  %s\n         see `jaco status sync`\n", short(r.Revision), r.Reason)
 		}
 	}
+	if p := waitingClusterFile(&status.Sync); p != nil {
+		fmt.Fprintf(out, "Waiting  %s  %s\n", short(p.Revision), p.Reason)
+		renderCommand(out, p.Command)
+	}
 	fmt.Fprintln(out)
 	if len(status.Deployments) == 0 {
 		_, err := fmt.Fprintln(out, "No deployment yet: push a signed commit that adds deployments/NAME/compose.yaml.")
@@ -48,6 +53,11 @@ func renderStatus(out io.Writer, status *cluster.Status, wide bool) error {
 	}
 	if err := t.flush(); err != nil {
 		return err
+	}
+	for _, o := range status.Sync.Outdated {
+		if o.Deployment != signing.ClusterUnit { // cluster.yaml is among the warnings
+			renderOutdated(out, o)
+		}
 	}
 	renderSchedules(out, status.Jobs)
 	renderNotes(out, status.Deployments, "")
@@ -89,9 +99,10 @@ func renderSync(out io.Writer, status *cluster.Status, _ bool) error {
 	for _, p := range s.Pending {
 		fmt.Fprintf(out, "\nWaiting  %s at %s: %s\n", p.Deployment, short(p.Revision), p.Reason)
 		fmt.Fprintf(out, "  signed by %s; needs %d of %s\n", orDash(strings.Join(p.Have, ", ")), p.Need, orDash(strings.Join(p.Eligible, ", ")))
-		if p.Command != "" {
-			fmt.Fprintf(out, "  %s\n", p.Command)
-		}
+		renderCommand(out, p.Command)
+	}
+	for _, o := range s.Outdated {
+		renderOutdated(out, o)
 	}
 	for _, r := range s.Refused {
 		fmt.Fprintf(out, "\nRefused  %s  at %s (%s)\n", short(r.Revision), r.At.Local().Format("2006-01-02 15:04:05"), r.Code)
@@ -101,6 +112,29 @@ func renderSync(out io.Writer, status *cluster.Status, _ bool) error {
 		}
 	}
 	return nil
+}
+
+// waitingClusterFile returns the change of cluster.yaml that waits for approval, or nil.
+func waitingClusterFile(s *cluster.SyncStatus) *cluster.PendingStatus {
+	for i := range s.Pending {
+		if s.Pending[i].Deployment == signing.ClusterUnit {
+			return &s.Pending[i]
+		}
+	}
+	return nil
+}
+
+// renderOutdated prints why a unit is PolicyOutdated or Suspect, and how to clear that.
+func renderOutdated(out io.Writer, o cluster.OutdatedStatus) {
+	fmt.Fprintf(out, "\n%s  %s\n%s\n", o.Sync, o.Deployment, indent(o.Reason))
+	renderCommand(out, o.Command)
+}
+
+// renderCommand prints a command, if there is one, on a line of its own.
+func renderCommand(out io.Writer, command string) {
+	if command != "" {
+		fmt.Fprintf(out, "  %s\n", command)
+	}
 }
 
 // renderDeployment prints one deployment with its replicas.

@@ -144,6 +144,9 @@ func judgeWait(status *cluster.Status, head string, t target) waitOutcome {
 		return waitOutcome{done: true, message: status.Sync.Invalid.Reason}
 	}
 	var behind []string
+	if p := waitingClusterFile(&status.Sync); p != nil && t.deployment == "" {
+		behind = append(behind, fmt.Sprintf("change %s waits: %s", short(p.Revision), p.Reason))
+	}
 	for i := range status.Deployments {
 		d := &status.Deployments[i]
 		if t.deployment != "" && d.Name != t.deployment {
