@@ -54,6 +54,7 @@ volumes:
 
 // TestBackups loses the node with the data for good, and brings the data up on another one.
 func TestBackups(t *testing.T) {
+	stage.Full(t)
 	c := stage.NewCluster(t, stage.ClusterConfig{Transport: stage.HTTP, Images: []rig.Image{rig.Must[rig.Image](t)(stage.Postgres(t.Context(), "postgres:1"))}})
 	s3 := rig.Must[*rig.S3](t)(rig.ServeS3(t.Context(), &c.Rig.LAN.Space))
 	nas := filepath.Join(t.TempDir(), "nas")

@@ -30,6 +30,7 @@ volumes:
 
 // TestBackupsOnDemand backs up by tag, and holds an update until its backup has succeeded.
 func TestBackupsOnDemand(t *testing.T) {
+	stage.Full(t)
 	c := stage.NewCluster(t, stage.ClusterConfig{Nodes: 2, Transport: stage.HTTP})
 	dir := t.TempDir()
 	c.Check(os.WriteFile(filepath.Join(dir, "file"), nil, 0o600))

@@ -33,6 +33,7 @@ volumes:
 // TestFailover cuts the node of a database off. Its own jacod stops the database before the newest
 // backup comes up on another node, and what it has is kept.
 func TestFailover(t *testing.T) {
+	stage.Full(t)
 	t.Parallel()
 	c := stage.NewCluster(t, stage.ClusterConfig{Transport: stage.HTTP, Images: []rig.Image{rig.Must[rig.Image](t)(stage.Postgres(t.Context(), "postgres:1"))}})
 	c.Deploy(map[string]string{

@@ -107,6 +107,7 @@ func (s *story) wantNoRemovalAdvice() {
 
 // TestRestoreAndRename restores a database, renames its folder, and repeats the restore line.
 func TestRestoreAndRename(t *testing.T) {
+	stage.Full(t)
 	t.Parallel()
 	const restore, from = "x-jaco-restore: latest", "x-jaco-from: shop/data"
 	s := newStory(t, pausedDatabase())
@@ -163,6 +164,7 @@ func TestRestoreAndRename(t *testing.T) {
 // TestFailedFailover loses the database's node while the target's file server is not mounted. The
 // failover cannot restore, and the database continues with all its rows when the node returns.
 func TestFailedFailover(t *testing.T) {
+	stage.Full(t)
 	t.Parallel()
 	s := newStory(t, pausedDatabase("x-jaco-failover: restore"))
 	lost := s.Named(s.awaitBackup().Node)

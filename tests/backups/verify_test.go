@@ -90,6 +90,7 @@ volumes:
 
 // TestVerification backs up and restores a PostgreSQL database whose first start is slow.
 func TestVerification(t *testing.T) {
+	stage.Full(t)
 	c := stage.NewCluster(t, stage.ClusterConfig{Nodes: 1, Transport: stage.HTTP, Images: []rig.Image{postgresWithInit(t)}})
 	c.Deploy(map[string]string{
 		"cluster.yaml":     fmt.Sprintf("backup:\n  targets:\n    nas: {path: %s}\n", filepath.Join(t.TempDir(), "nas")),
