@@ -5,6 +5,7 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -68,13 +69,26 @@ var attacks = []attack{
 	{"another spelling of a signature", nil, armor, signing.ReasonBadSignature},
 }
 
-// TestAttacks leaves the cluster as it was ten times.
+// shortAttacks are the attacks that run with -short: one each on history, approvals, keys and trust.
+// Unit tests play the attack corpus without engines.
+var shortAttacks = []string{
+	"unsigned behind an octopus merge", "approval by the author's second key", "back-dated commit by a revoked key", "rotation without the threshold",
+}
+
+// TestAttacks pushes each attack, and checks that every node reports it and that no container changes.
 func TestAttacks(t *testing.T) {
-	c := stage.NewCluster(t, stage.ClusterConfig{Transport: stage.HTTP})
+	nodes := 3
+	if testing.Short() {
+		nodes = 2
+	}
+	c := stage.NewCluster(t, stage.ClusterConfig{Nodes: nodes, Transport: stage.HTTP})
 	p := &play{Cluster: c, alice2: c.NewKey("alice2"), bob: c.NewKey("bob"), lost: c.NewKey("lost"), hub: c.NewKey("hub")}
 	p.begin()
 	for _, test := range attacks {
 		t.Run(test.name, func(t *testing.T) {
+			if !slices.Contains(shortAttacks, test.name) {
+				stage.Full(t)
+			}
 			c.In(t)
 			if test.prepare != nil {
 				test.prepare(p)

@@ -41,7 +41,7 @@ func shopWithData(dbImage string, version int, hangs bool, web string) map[strin
 }
 
 // TestRollbackRespectsData upgrades the database in a revision whose web fails, and then pushes a
-// commit while a migration hangs.
+// commit while a migration hangs. It is the suite's short form.
 func TestRollbackRespectsData(t *testing.T) {
 	next := stage.NewPeerImage(t)
 	next.Ref, next.Env = nextPeerImage, map[string]string{"RELEASE": "next"}

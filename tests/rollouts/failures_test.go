@@ -27,6 +27,7 @@ const (
 // TestFailures pushes revisions that fail, each in its own way, to services that are asked for
 // all the time. What ran before runs on, and the next good revision is deployed.
 func TestFailures(t *testing.T) {
+	stage.Full(t)
 	c := stage.NewCluster(t, stage.ClusterConfig{Images: []rig.Image{stage.NewPeerImage(t)}, Registry: true})
 	f := &failures{Cluster: c}
 	f.Deploy(f.revision(stage.Peers{}))

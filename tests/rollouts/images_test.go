@@ -21,6 +21,7 @@ const jacoImage = "tools/jaco:1"
 // TestNewerImages has a job of the cluster find a newer image and commit it with a key of its
 // own, and the cluster run it.
 func TestNewerImages(t *testing.T) {
+	stage.Full(t)
 	c := stage.NewCluster(t, stage.ClusterConfig{Nodes: 1, Transport: stage.HTTP, Registry: true, Images: []rig.Image{{
 		Ref: jacoImage, Binary: rig.Must[string](t)(rig.Bin("jaco")), Files: map[string]string{"/tmp/.keep": ""},
 	}}})

@@ -27,6 +27,7 @@ const (
 
 // TestJobs has one cluster for jobs of each kind.
 func TestJobs(t *testing.T) {
+	stage.Full(t)
 	c := stage.NewCluster(t, stage.ClusterConfig{Images: []rig.Image{stage.NewPeerImage(t)}})
 	t.Run("migration", func(t *testing.T) { migration(t, c) })
 	t.Run("on demand", func(t *testing.T) { onDemand(t, c) })
