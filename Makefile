@@ -2,9 +2,10 @@
 
 VERSION  ?= $(shell git describe --tags --always --dirty 2>/dev/null || echo devel)
 LDFLAGS  := -s -w -X main.version=$(VERSION)
-# The suites of "make test", what takes longest first, and those that "make test-all" adds.
-SUITES   := data mesh isolation updates push cluster faults ingress secrets dns refusals folders approvals
-MORE     := dashboard upgrade backups recover everyday rig engine stage rotation crash idle badinput forged-leader idle-cluster plan attacks drift certificates host rollouts
+# "make test" runs SUITES with -short, the longest first. "make test-all" runs them in full, and MORE.
+# A test that -short leaves out begins with stage.Full.
+SUITES   := data mesh isolation updates push cluster faults ingress forged-leader secrets dns rollouts attacks backups refusals folders approvals
+MORE     := dashboard upgrade recover everyday rig engine stage rotation crash idle badinput idle-cluster plan drift certificates host
 # The suites that an engine matters to run once more in a release with a newer one, which has
 # docker compose 2 too.
 ENGINE   := engine push mesh isolation dns drift reference
@@ -29,7 +30,7 @@ release: packages ## The same with signed checksums: KEY=file, an SSH key that b
 	build/sign.sh $(KEY)
 
 .PHONY: test
-test: ## Unit tests with the race detector, and the main suites on real engines: 15 minutes
+test: ## Unit tests with the race detector, and short forms of the main suites on real engines: under 25 minutes
 	build/deps.sh test
 	$(MAKE) unit e2e SHORT=-short AT_ONCE=3
 
@@ -48,7 +49,7 @@ LONG  := ./ingress ./cluster/consensus ./mesh/firewall ./cmd/jacod/node ./mesh/w
 # at the same time, the tests of ./cluster/verifier do too, and what ./scheduler and ./cluster
 # do, those of ./cmd/jacod/node. What ./agent/archive does is mostly a library's work in another
 # process, which takes ten times as long under the detector. "make test-all" has it everywhere.
-PLAIN := ./agent/archive ./tests/sim ./signing/... ./cmd/jaco ./cluster ./desired/... ./scheduler/... ./tests ./tests/histories ./tests/rig/gotest ./tests/rig/load ./tests/rig/packet ./tests/rig/stopwatch ./tests/rig/cmd/...
+PLAIN := ./agent/archive ./tests/sim ./signing/... ./cmd/jaco ./cluster ./desired/... ./scheduler/... ./tests ./tests/histories ./tests/rig/gotest ./tests/rig/load ./tests/rig/packet ./tests/rig/sandbox ./tests/rig/stopwatch ./tests/rig/cmd/...
 
 .PHONY: unit
 unit: ## Unit tests alone (SHORT=-short for fewer random cases)

@@ -224,3 +224,28 @@ func TestRecordCannotRepeatBackups(t *testing.T) {
 		w.expectStored("3 orders:read-back")
 	})
 }
+
+// TestRecordCannotRequestRestore plans a restore of a volume for which no file has x-jaco-restore,
+// x-jaco-failover or even x-jaco-backup.
+func TestRecordCannotRequestRestore(t *testing.T) {
+	withRestore(t, func(v *desired.Volume) { v.Backup = nil }, func(w *world) {
+		at := w.store("planted", time.Hour, SavedData{})
+		w.record(cluster.Volume{Node: "node-1", State: cluster.VolumePlanned, VolumeCopy: cluster.VolumeCopy{Generation: 1, Restored: at}})
+		w.state.assign(assigned("a")...)
+		w.pass(time.Minute)
+		w.expect("a=Failed")
+		w.wantNoVolume(movedVolume)
+	})
+}
+
+// TestRestorePrefersOwnCluster shares a target with a cluster whose backup of the same name is newer.
+func TestRestorePrefersOwnCluster(t *testing.T) {
+	withRestore(t, restoresLatest, func(w *world) {
+		w.store("production", 2*time.Hour, SavedData{})
+		w.store("staging", time.Hour, SavedData{Cluster: "staging"})
+		w.plan(latestVolume)
+		w.state.assign(assigned("a")...)
+		w.pass(time.Minute)
+		w.wantContent(latestVolume, "production")
+	})
+}

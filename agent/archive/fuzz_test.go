@@ -126,6 +126,40 @@ func FuzzRestoreTree(f *testing.F) {
 	})
 }
 
+// FuzzImportFiles imports an arbitrary export, which comes from another node. The same rules apply as
+// in FuzzRestoreTree.
+func FuzzImportFiles(f *testing.F) {
+	directory := func(name string, entries ...string) string {
+		return entryJSON(name, "d", 0, 0) + "\n" + strings.Join(entries, "") + "null\n"
+	}
+	leaf := func(name string, kind snapshot.EntryType, content string) string {
+		return entryJSON(name, kind, 0, len(content)) + "\n" + content
+	}
+	secret := leaf("secret", "f", "data")
+	for _, entries := range [][]string{
+		{secret, directory("b", secret), leaf("c", "s", "../outside")},
+		{leaf("../secret", "f", "data")},
+		{directory("..", secret)},
+		{leaf("a", "s", "../outside"), directory("a", secret)},
+		{leaf("a", "s", "../secret"), leaf("a", "f", "data")},
+		{entryJSON("a", "f", 0, 1<<40) + "\n"},
+	} {
+		f.Add([]byte(directory("root", entries...)))
+	}
+	box := sandbox.New(f)
+	f.Fuzz(func(t *testing.T, data []byte) {
+		// A name or a link's target can begin anywhere, and JSON can escape its characters.
+		text := string(data)
+		if !sandbox.Contains(text) || strings.Count(text, "/") != strings.Count(text, "../") || strings.Contains(text, `\`) || strings.ContainsFunc(text, stray) {
+			t.Skip("the input could leave the sandbox")
+		}
+		box.Reset(t)
+		box.Run(t, 4<<20+1000*len(data), func() {
+			_ = ImportFiles(t.Context(), strings.NewReader(text), box.Volume) // most inputs are refused
+		})
+	})
+}
+
 // TestRestoreLimits restores snapshots that are tiny in a repository, but unbounded in memory.
 func TestRestoreLimits(t *testing.T) {
 	for name, tt := range map[string]struct {

@@ -62,6 +62,9 @@ func TestRepair(t *testing.T) {
 		"manifests and file data": {false, flip("", "m")},
 	} {
 		t.Run(name, func(t *testing.T) {
+			if testing.Short() && name != "listings and data" && name != "pack of a stream gone" {
+				t.Skip("on purpose: -short repairs one backup of files and one of a stream")
+			}
 			t.Parallel()
 			client, place, data := newClient(t), newPlace(t), newSample(t)
 			// The second backup cannot heal this file, so the first backup stays damaged.

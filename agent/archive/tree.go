@@ -86,9 +86,6 @@ func (t *tree) walk(ctx context.Context, at string, entry *snapshot.DirEntry) er
 			return err
 		}
 		below := path.Join(at, name)
-		if t.checkNames && len(below) > maxPathLength {
-			return fmt.Errorf("%w: %w: %.100q", ErrDamaged, errPathTooLong, below)
-		}
 		select {
 		case t.workers <- struct{}{}:
 			group.Go(func() error {
@@ -106,10 +103,13 @@ func (t *tree) walk(ctx context.Context, at string, entry *snapshot.DirEntry) er
 	return t.visitor.leave(ctx, at, entry, count)
 }
 
-// checkEntryName rejects a name that could lead outside its directory.
+// checkEntryName rejects a name that could lead outside its directory, or that makes a path too long.
 func checkEntryName(directory, name string) error {
 	if name == "" || name == "." || name == ".." || strings.ContainsAny(name, "/\x00") {
 		return fmt.Errorf("%w: invalid entry name %q in directory %q", ErrDamaged, name, directory)
+	}
+	if len(directory)+len(name) >= maxPathLength {
+		return fmt.Errorf("%w: %w: %.100q", ErrDamaged, errPathTooLong, path.Join(directory, name))
 	}
 	return nil
 }

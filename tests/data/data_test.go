@@ -36,7 +36,7 @@ func TestDatabases(t *testing.T) {
 	f := newFleet(t, standard())
 	for _, s := range []situation{
 		{name: "a second writer is seen", run: secondWriter},
-		{name: "another environment", run: func(_ *testing.T, f *fleet) {
+		{name: "another environment", long: true, run: func(_ *testing.T, f *fleet) {
 			f.change("Greet", func(d *database) { d.env = "hello" })
 			f.settle()
 		}},
@@ -48,7 +48,7 @@ func TestDatabases(t *testing.T) {
 			f.each(func(_ context.Context, s server) error { return syscall.Kill(s.pid, syscall.SIGKILL) })
 			f.settle()
 		}},
-		{name: "docker restart", run: func(_ *testing.T, f *fleet) {
+		{name: "docker restart", long: true, run: func(_ *testing.T, f *fleet) {
 			f.each(func(ctx context.Context, s server) error {
 				return s.node.Engine.Do(ctx, http.MethodPost, "/containers/"+s.id+"/restart", nil, nil)
 			})
@@ -61,7 +61,7 @@ func TestDatabases(t *testing.T) {
 			f.settle()
 		}},
 		{name: "engines are restarted", run: enginesRestart},
-		{name: "the service is renamed", run: func(_ *testing.T, f *fleet) {
+		{name: "the service is renamed", long: true, run: func(_ *testing.T, f *fleet) {
 			f.change("Rename the service", func(d *database) { d.service = "postgres" }, "shop")
 			f.settle()
 		}},

@@ -71,7 +71,7 @@ func TestFaults(t *testing.T) {
 		{"quorum lost", full(quorumLost)},
 		{"engine killed", engineKilled},
 		{"minority cut off", full(minorityCutOff)},
-		{"node powered off", poweredOff},
+		{"node powered off", full(poweredOff)},
 		{"data directory wiped", wiped},
 		{"disk of the leader full", diskFull},
 		{"clock of a follower ahead", full(followerAhead)},

@@ -14,7 +14,7 @@ const (
 	// leaderKills is how often the leader dies, fewKills with -short, each time at
 	// a random moment of a rollout, which takes about rolloutTime.
 	leaderKills = 20
-	fewKills    = 3
+	fewKills    = 2
 	rolloutTime = 2 * time.Second
 )
 

@@ -18,6 +18,9 @@ import (
 // TestHistories runs random histories and looks at every container that starts.
 func TestHistories(t *testing.T) {
 	first, count := 1, 300
+	if testing.Short() {
+		count = 100
+	}
 	if text := os.Getenv("JACO_HISTORIES"); text != "" {
 		count = number(t, text)
 	}

@@ -16,6 +16,7 @@ import (
 // in that is tried has to work there, or the test of the matrix proves nothing
 // by it.
 func TestOpenNode(t *testing.T) {
+	stage.Full(t)
 	ctx := t.Context()
 	r := rig.Start(t, rig.Config{Nodes: 2})
 	var endpoints []*stage.Endpoint

@@ -39,6 +39,9 @@ func services(tag string, env map[string]string) []stage.Service {
 func TestTransports(t *testing.T) {
 	for _, transport := range []stage.Transport{stage.Embedded, stage.HTTP, stage.SSH} {
 		t.Run(string(transport), func(t *testing.T) {
+			if transport == stage.HTTP {
+				stage.Full(t) // suite cluster deploys by HTTP and webhook too
+			}
 			settings := map[string]any{}
 			s := stage.New(t, stage.Config{Transport: transport, Settings: settings})
 			if transport == stage.SSH { // a poll that a test can wait for

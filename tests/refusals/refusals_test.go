@@ -96,6 +96,9 @@ func TestRefusals(t *testing.T) {
 	parent := t
 	for _, test := range refusals {
 		t.Run(test.name, func(t *testing.T) {
+			if test.name == "unknown signer" || test.name == "unsigned ancestor" {
+				stage.Full(t) // variants of the unsigned commit
+			}
 			p.T = t
 			defer func() { p.T = parent }()
 			p.round++

@@ -35,11 +35,14 @@ func TestSimulation(t *testing.T) {
 	playSeeds(t, f, 0, 20, machines, func(p *player) { p.play(10) })
 }
 
-// playSeeds plays one history a seed: JACO_SIM_SEEDS=n plays n, from JACO_SIM_SEED on. stream keeps
-// tests from drawing the same.
+// playSeeds plays one history per seed, and a third of them with -short. JACO_SIM_SEEDS sets their
+// number, and JACO_SIM_SEED the first seed. stream gives each test its own random numbers.
 func playSeeds(t *testing.T, f *fleet, stream uint64, seeds int, size func(*rand.Rand) int, play func(*player)) {
 	t.Helper()
 	debug.SetGCPercent(400) // a world is small, and short-lived
+	if testing.Short() {
+		seeds = max(2, seeds/3)
+	}
 	first, seeds := number(t, "JACO_SIM_SEED", 1), number(t, "JACO_SIM_SEEDS", seeds)
 	for seed := first; seed < first+seeds; seed++ {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
