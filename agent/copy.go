@@ -262,14 +262,28 @@ func (k *copyKeeper) newVolume(v *cluster.Volume) (Volume, error) {
 	return Volume{}, fmt.Errorf("no accepted file of deployment %s has the volume %s", v.Deployment, v.Engine)
 }
 
-// pass makes one pass, with a mark that says what the files are meanwhile.
-func (f *following) pass(ctx context.Context, v *cluster.Volume) (int64, error) {
-	if err := f.open(ctx, v); err != nil {
-		return 0, err
+// prepareTarget creates or checks the target volume and marks it as incomplete. It holds the volume's
+// lock, so that no replica starts between the check and the mark.
+func (f *following) prepareTarget(ctx context.Context, v *cluster.Volume, mark CopyMark) error {
+	unlock, err := f.volumes.lock(ctx, []string{v.Engine})
+	if err != nil {
+		return err
 	}
-	mark := CopyMark{Generation: v.Generation, Partial: true}
+	defer unlock()
+	if err := f.open(ctx, v); err != nil {
+		return err
+	}
 	if err := f.Data.MarkVolume(ctx, v.Engine, mark); err != nil {
-		return 0, fmt.Errorf("mark volume %s as a copy: %w", v.Engine, err)
+		return fmt.Errorf("mark volume %s as a copy: %w", v.Engine, err)
+	}
+	return nil
+}
+
+// pass copies the volume once. The volume is marked as incomplete until the last pass has succeeded.
+func (f *following) pass(ctx context.Context, v *cluster.Volume) (int64, error) {
+	mark := CopyMark{Generation: v.Generation, Partial: true}
+	if err := f.prepareTarget(ctx, v, mark); err != nil {
+		return 0, err
 	}
 	var done, all atomic.Int64
 	telling, stop := context.WithCancel(ctx)
