@@ -50,8 +50,9 @@ func (t *tx) isVolumeOf(v *Volume, name DataName) bool {
 // HoldsVolume reports whether engine is the volume that the accepted files call name, and the node
 // has its live copy. The leader requires this of every backup report.
 //
-// A backup can finish after a commit has replaced its volume, so earlier revisions count too, but
-// only for a copy that this cluster has used: any node can report a volume with an old name.
+// A backup can finish after a commit has replaced its volume or renamed its deployment, so former
+// names count too, but only for a copy that this cluster has used: any node can report a volume
+// with any name.
 func (s *Snapshot) HoldsVolume(view *View, node, engine string, name DataName) bool {
 	live := LiveCopy(volumes().list(s.tx, "engine", engine), engine)
 	if view == nil || live == nil || live.Node != node {
@@ -63,5 +64,6 @@ func (s *Snapshot) HoldsVolume(view *View, node, engine string, name DataName) b
 	if a := view.InForce(s.DeploymentStatuses()).Deployments[name.Deployment]; a != nil && declares(a.Desired) {
 		return true
 	}
-	return !live.Found() && slices.ContainsFunc(slices.Collect(view.Deployments[name.Deployment].revisions()), declares)
+	removed := view.declaredVolume(name) == nil && (DataName{live.Deployment, live.Name}) == name
+	return !live.Found() && (removed || slices.ContainsFunc(slices.Collect(view.Deployments[name.Deployment].revisions()), declares))
 }

@@ -54,4 +54,8 @@ func TestHoldsVolume(t *testing.T) {
 	if !holds("node-1", "jaco_shop_old", old) {
 		t.Error("a backup that ends after a commit has removed its volume is refused")
 	}
+	delete(view.Deployments, "shop")
+	if !holds("node-1", "jaco_shop_data", data) || holds("node-1", "jaco_shop_data", old) {
+		t.Error("after its deployment is removed, a volume must keep exactly its last name")
+	}
 }
