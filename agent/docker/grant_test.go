@@ -86,9 +86,13 @@ func TestLiveImageLabels(t *testing.T) {
 	if _, err := io.Copy(io.Discard, progress); err != nil {
 		t.Fatal(err)
 	}
+	// Mounted lists only containers that have a mount.
+	if err := e.EnsureVolume(ctx, agent.Volume{Name: e.name("data"), Labels: map[string]string{agent.LabelCluster: e.cluster}}); err != nil {
+		t.Fatal(err)
+	}
 	run := func(spec agent.ContainerSpec) agent.Container {
-		spec.Container.Image = image
-		spec.Container.Mounts = []desired.Mount{{Kind: desired.VolumeMount, Target: "/data"}}
+		spec.Container.Image, spec.Volumes = image, map[string]string{"data": e.name("data")}
+		spec.Container.Mounts = []desired.Mount{{Kind: desired.VolumeMount, Volume: "data", Target: "/data"}}
 		return e.run(t, spec)
 	}
 
