@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -72,6 +73,7 @@ func RestoreSource(deployment string, v *desired.Volume) DataName {
 // Only this cluster's backups count, unless the file names another cluster, or this cluster has
 // no backup of the volume at all and exactly one other cluster has: the case of a cluster that
 // was rebuilt. A backup that failed verification counts only if the file names its very minute.
+// A time with seconds selects the backup that started then, if there is one.
 func ChooseRestore(entries []BackupEntry, r *desired.VolumeRestore, self string, now time.Time) (int, error) {
 	var clusters []string
 	for _, e := range entries {
@@ -85,6 +87,9 @@ func ChooseRestore(entries []BackupEntry, r *desired.VolumeRestore, self string,
 	case from == "" && len(clusters) == 1:
 		from = clusters[0]
 	}
+	if i := startedAt(entries, from, r.Started); i >= 0 {
+		return i, nil
+	}
 	chosen, count, failed := -1, 0, 0
 	for i, e := range entries {
 		if e.Cluster != from {
@@ -92,7 +97,7 @@ func ChooseRestore(entries []BackupEntry, r *desired.VolumeRestore, self string,
 		}
 		count++
 		switch {
-		case !r.At.IsZero() && !e.At.Before(r.At.Add(time.Minute)):
+		case r.Exact, !r.At.IsZero() && !e.At.Before(r.At.Add(time.Minute)):
 		case e.Verification == VerificationFailed && (r.At.IsZero() || e.At.Before(r.At)):
 			failed++
 		case r.At.IsZero() && e.At.After(now.Add(futureSlack)):
@@ -114,6 +119,30 @@ func ChooseRestore(entries []BackupEntry, r *desired.VolumeRestore, self string,
 		text += "; to restore a backup of another cluster, add `cluster: ID` to x-jaco-restore, where ID is one of " + some(others)
 	}
 	return -1, fmt.Errorf("%s", text)
+}
+
+// startedAt returns the index of a cluster's backup that started at the given time or, failing that,
+// of the newest that started in that second. It returns -1 if there is none.
+func startedAt(entries []BackupEntry, cluster string, at time.Time) int {
+	if at.IsZero() {
+		return -1
+	}
+	if i := slices.IndexFunc(entries, func(e BackupEntry) bool { return e.Cluster == cluster && e.At.Equal(at) }); i >= 0 {
+		return i
+	}
+	return slices.IndexFunc(entries, func(e BackupEntry) bool { return e.Cluster == cluster && e.At.Truncate(time.Second).Equal(at) })
+}
+
+// MissingBackup returns the error with which a restore from a target is certain to fail, or nil if
+// only the target can tell. It is certain if the record lists all of this cluster's backups there,
+// and the requested time precedes the newest of them, so that no later backup can match.
+func (b *Backup) MissingBackup(r *desired.VolumeRestore, target, self string, now time.Time) error {
+	complete := b.Target == target && len(b.Entries) > 0 && len(b.Kept) > 0 && len(b.Kept) < maxKeptBackups
+	if !complete || r.Cluster != "" && r.Cluster != self || r.At.IsZero() || !cmp.Or(r.Started, r.At).Before(b.Saved) {
+		return nil
+	}
+	_, err := ChooseRestore(b.Entries, r, self, now)
+	return err
 }
 
 // ChooseFailover returns the index of the backup that replaces a lost copy, or -1. Entries are

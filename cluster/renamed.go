@@ -33,14 +33,15 @@ func (r Renaming) Left(known []LeftVolume) []LeftVolume {
 	return all[max(0, len(all)-maxLeftVolumes):]
 }
 
-// Keeps reports whether a volume that a deployment declares no more is most likely
-// still wanted, so that it must not be removed whatever its flag says: its folder was
-// renamed, or the file goes on with the data of another volume under that name.
+// Keeps reports whether a volume that a deployment no longer declares must survive x-jaco-prune:
+// its folder was renamed, or the file switches that name to or from other data.
 func (r Renaming) Keeps(known []LeftVolume, deployment, volume string) bool {
-	if d := r.New(deployment); d != nil {
-		if v := volumeOf(d, volume); v != nil && (v.From != "" || v.Restore != nil) {
-			return true
-		}
+	switches := func(d *desired.Deployment) bool {
+		v := volumeOf(d, volume)
+		return v != nil && (v.From != "" || v.Restore != nil)
+	}
+	if d, old := r.New(deployment), r.Old(deployment); d != nil && volumeOf(d, volume) != nil && (switches(d) || old != nil && switches(old)) {
+		return true
 	}
 	mayDeclare := func(name, volume string) bool { return r.New(name) == nil || volumeOf(r.New(name), volume) != nil }
 	if went := missingFolders(r.Before, r.After); slices.Contains(went, deployment) {
@@ -142,7 +143,7 @@ func missingFolders(there, here map[string]signing.Unit) []string {
 
 // Advice returns the lines that resolve the wait, for the deployment's compose file.
 func (l LeftVolume) Advice() string {
-	return fmt.Sprintf("volume %s would begin empty, and deployment %s, which went with the commit that brought this one, left one of that name; "+
+	return fmt.Sprintf("volume %s would begin empty, but the same commit removed deployment %s, which had a volume of that name; "+
 		"below volumes.%s in deployments/%s/compose.yaml, write `%s` to go on with its data, or `x-jaco-from: %s` to begin empty",
 		l.Volume, l.From, l.Volume, l.Deployment, TakeOverLine(l.Engine), desired.FromNothing)
 }

@@ -247,8 +247,8 @@ func (c *contest) misnamed(active, next map[string]*Deployment) {
 				write = "x-jaco-from: " + from
 			}
 			at := d.placeOfVolume(v)
-			rep.in(at.file).addf(at.line, at.field, "refused: what deployment %s has as %s is another volume by its own name; write `%s`",
-				deployment, quoted(volume), write)
+			rep.in(at.file).addf(at.line, at.field, "refused: deployment %s keeps the data of its volume %s in %s; write `%s`",
+				deployment, quoted(volume), had.EngineVolume(volume), write)
 		}
 		var problems Problems
 		if errors.As(rep.err(), &problems) {

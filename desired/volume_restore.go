@@ -3,7 +3,6 @@ package desired
 import (
 	"crypto/sha256"
 	"encoding/hex"
-	"fmt"
 	"regexp"
 	"slices"
 	"strings"
@@ -14,8 +13,14 @@ import (
 
 // VolumeRestore selects the backup that a volume is restored from (x-jaco-restore).
 type VolumeRestore struct {
-	// At is the time as of which the data is restored; zero selects the newest backup.
-	At     time.Time
+	// At is the minute as of which the data is restored; zero selects the newest backup.
+	At time.Time
+	// Started is the time as it was written, if it has seconds. A backup that started then is
+	// preferred to the others of that minute.
+	Started time.Time `json:",omitzero"`
+	// Exact permits no other backup than the one of Started, and makes that time part of the
+	// volume's name. Without it, all times of one minute share a volume.
+	Exact  bool   `json:",omitempty"`
 	Target string `json:",omitempty"` // as VolumeBackup.Target
 	// Abandoned is set by "none": the volume returns to the data from before any restore.
 	Abandoned bool `json:",omitempty"`
@@ -51,21 +56,27 @@ func (r *VolumeRestore) String() string {
 		return restoreNone
 	case r.At.IsZero():
 		return restoreLatest
+	case r.Exact:
+		return r.Started.Format(time.RFC3339Nano)
 	}
 	return r.At.UTC().Format("2006-01-02T15:04Z")
 }
 
 // suffix returns the end of the engine's name of the restored volume. Restores from different
-// sources get different volumes.
+// sources, and of different exact times, get different volumes.
 func (r *VolumeRestore) suffix() string {
 	suffix := "." + restoreLatest
 	if !r.At.IsZero() {
 		suffix = "." + r.At.UTC().Format(restoredFormat)
 	}
-	if r.Volume == "" && r.Cluster == "" {
+	source := r.Cluster + "/" + r.Volume
+	switch {
+	case r.Exact:
+		source += "@" + r.String()
+	case r.Volume == "" && r.Cluster == "":
 		return suffix
 	}
-	sum := sha256.Sum256([]byte(r.Cluster + "/" + r.Volume))
+	sum := sha256.Sum256([]byte(source))
 	return suffix + "-" + hex.EncodeToString(sum[:4])
 }
 
@@ -89,6 +100,7 @@ func restoreFields() []field {
 	return []field{
 		{path: restore, verdict: honoured, note: "restores a backup into a new volume: `latest`, a time, `none`, or a mapping; see [restore.md](restore.md)"},
 		{path: restore + ".backup", verdict: honoured, note: "`latest`, or a time in UTC such as `\"2026-12-19T03:15\"`"},
+		{path: restore + ".exact", verdict: honoured, note: "`true`: restores only the backup that started at the given second"},
 		{path: restore + ".from", verdict: honoured, note: "a target of `cluster.yaml`; default: the target of `x-jaco-backup`, or the only one"},
 		{path: restore + ".volume", verdict: honoured, note: "`DEPLOYMENT/VOLUME`: restores a backup of another volume"},
 		{path: restore + ".cluster", verdict: honoured, note: "the id of another cluster that made the backup"},
@@ -123,10 +135,14 @@ func (b *builder) volumeRestore(v *Volume, config types.VolumeConfig) {
 		return
 	case written != restoreLatest:
 		var err error
-		if r.At, err = parseMinute(written); err != nil {
+		if r.At, r.Started, err = parseRestoreTime(written); err != nil {
 			rep.addf(text.line, at, "%s is neither %s nor a time such as 2026-12-19T03:15, which is in UTC without a zone", quoted(written), restoreLatest)
 			return
 		}
+	}
+	if r.Exact && r.Started.IsZero() {
+		rep.addf(text.line, join(at, "exact"), `needs a time with seconds in backup, such as "2026-12-19T03:15:02"; copy the line from jaco status backups`)
+		return
 	}
 	base := ownVolume(b.name, v.Name)
 	if v.takesOver() {
@@ -145,6 +161,11 @@ func (r *VolumeRestore) fields(rep *report) map[string]func(entry, string) {
 	return map[string]func(entry, string){
 		"backup": func(entry, string) {},
 		"from":   func(e entry, name string) { r.Target, _ = rep.text(e.value, name) },
+		"exact": func(e entry, name string) {
+			if r.Exact = e.value.text == "true"; e.value.shape != scalar || !r.Exact && e.value.text != "false" {
+				rep.addf(e.line, name, "must be true or false")
+			}
+		},
 		"volume": func(e entry, name string) {
 			if text, ok := rep.text(e.value, name); ok && isVolumeReference(text) {
 				r.Volume = text
@@ -163,44 +184,44 @@ func (r *VolumeRestore) fields(rep *report) map[string]func(entry, string) {
 	}
 }
 
-// parseMinute parses a time, which is in UTC unless it has a zone, and truncates it to the minute.
-func parseMinute(text string) (time.Time, error) {
-	var at time.Time
-	var err error
+// parseRestoreTime parses a time, which is in UTC unless it has a zone. It returns its minute, and
+// the time itself if it has seconds.
+func parseRestoreTime(text string) (minute, started time.Time, err error) {
 	for _, layout := range []string{"2006-01-02T15:04", "2006-01-02T15:04Z07:00", "2006-01-02T15:04:05", time.RFC3339, "2006-01-02 15:04", "2006-01-02 15:04:05"} {
-		if at, err = time.Parse(layout, text); err == nil {
-			return at.UTC().Truncate(time.Minute), nil
+		var at time.Time
+		if at, err = time.Parse(layout, text); err != nil {
+			continue
 		}
+		if strings.Contains(layout, ":05") {
+			started = at.UTC()
+		}
+		return at.UTC().Truncate(time.Minute), started, nil
 	}
-	return at, err
+	return minute, started, err
 }
 
-// unsafeRestores returns the problems of a revision that drops x-jaco-restore from a restored
-// volume, or that adds a restore which would write into the existing data. These are not compile
-// errors, because revisions that were accepted earlier must keep compiling.
+// unsafeRestores returns the problems of a revision that adds a restore which would write into the
+// existing data. These are not compile errors, because revisions that were accepted earlier must
+// keep compiling.
+//
+// A revision may drop x-jaco-restore: only the scheduler knows whether that restore succeeded, and
+// it holds the revision if so.
 func unsafeRestores(was, is *Deployment) Problems {
 	if is == nil {
 		return nil
 	}
 	var problems Problems
 	for i := range is.Volumes {
-		v, old := &is.Volumes[i], &Volume{}
-		if was != nil {
-			if at := slices.IndexFunc(was.Volumes, func(o Volume) bool { return o.Name == v.Name }); at >= 0 {
-				old = &was.Volumes[at]
-			}
-		}
-		var message string
-		switch {
-		case old.Restores() && v.Restore == nil && (v.Engine == "" && v.From == "" || v.Engine == BaseVolume(old.Engine)):
-			message = fmt.Sprintf("refused: without x-jaco-restore the service would return to the data from before the restore; keep the x-jaco-restore line (%s), or write x-jaco-restore: %s to return on purpose",
-				old.Restore, restoreNone)
-		case v.Restores() && v.Engine != old.Engine && v.Driver == "" && len(v.Options) > 0:
-			message = "refused: x-jaco-restore creates a new volume, and these driver_opts would point it at the existing data; remove driver_opts to restore into a volume on the node"
-		default:
+		v := &is.Volumes[i]
+		if !v.Restores() || v.Driver != "" || len(v.Options) == 0 {
 			continue
 		}
-		problems = append(problems, Problem{File: "deployments/" + is.Name, Field: clean("volumes." + v.Name), Message: clean(message)})
+		if was == nil || !slices.ContainsFunc(was.Volumes, func(o Volume) bool { return o.Name == v.Name && o.Engine == v.Engine }) {
+			problems = append(problems, Problem{
+				File: "deployments/" + is.Name, Field: clean("volumes." + v.Name),
+				Message: "refused: x-jaco-restore creates a new volume, and these driver_opts would point it at the existing data; remove driver_opts to restore into a volume on the node",
+			})
+		}
 	}
 	return problems
 }

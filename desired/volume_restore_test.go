@@ -26,6 +26,9 @@ func TestRestoredName(t *testing.T) {
 	for fields, want := range map[string]string{
 		"x-jaco-restore: latest":                                          "jaco_store_data.latest",
 		"x-jaco-restore: 2026-12-19T03:15":                                "jaco_store_data.20261219T0315",
+		"x-jaco-restore: 2026-12-19T03:15:09Z":                            "jaco_store_data.20261219T0315",
+		"x-jaco-restore: {backup: 2026-12-19T03:15:09Z, exact: false}":    "jaco_store_data.20261219T0315",
+		"x-jaco-restore: {backup: 2026-12-19T03:15:09Z, exact: true}":     "jaco_store_data.20261219T0315-0803b3e5",
 		"x-jaco-restore: none":                                            "jaco_store_data",
 		"x-jaco-from: none, x-jaco-restore: latest":                       "jaco_store_data.latest",
 		"x-jaco-from: shop/data, x-jaco-restore: latest":                  "jaco_shop_data.latest",
@@ -50,6 +53,8 @@ func TestRestoreSourceIsChecked(t *testing.T) {
 		"x-jaco-restore: {backup: latest, volume: data}":           "is not of the form DEPLOYMENT/VOLUME",
 		"x-jaco-restore: {backup: latest, volume: cluster/node-1}": "is not of the form DEPLOYMENT/VOLUME",
 		"x-jaco-restore: {backup: latest, cluster: staging}":       "must be a cluster id",
+		"x-jaco-restore: {backup: 2026-12-19T03:15, exact: true}":  "needs a time with seconds",
+		"x-jaco-restore: {backup: latest, exact: 1}":               "must be true or false",
 		"x-jaco-restore: latest, name: other":                      "cannot be combined with name",
 	} {
 		if _, err := compileVolume("shop", fields); err == nil || !strings.Contains(err.Error(), want) {
@@ -67,7 +72,9 @@ func TestUnsafeRestores(t *testing.T) {
 	if before.Services[0].SpecHash != abandoned.Services[0].SpecHash || before.Services[0].SpecHash != file("x-jaco-backup: {schedule: '1 2 * * *'}").Services[0].SpecHash {
 		t.Error("a line that changes nothing for the container changes the spec hash")
 	}
-	const dropped = "keep the x-jaco-restore line (latest), or write x-jaco-restore: none"
+	if file("x-jaco-restore: 2026-12-19T03:15").Services[0].SpecHash != file("x-jaco-restore: 2026-12-19T03:15:09Z").Services[0].SpecHash {
+		t.Error("seconds change the spec hash, so an upgrade would replace the replica")
+	}
 	const device = "driver_opts: {type: none, o: bind, device: /srv/db}"
 	for _, test := range []struct {
 		name    string
@@ -75,14 +82,14 @@ func TestUnsafeRestores(t *testing.T) {
 		want    string
 	}{
 		{"restored", before, restored, ""},
-		{"the line is removed", restored, before, dropped},
+		{"the line is removed", restored, before, ""},
 		{"the line stays", restored, restored, ""},
 		{"another backup", restored, file("x-jaco-restore: 2026-12-19T03:15"), ""},
 		{"back to the previous data", restored, abandoned, ""},
 		{"none is removed", abandoned, before, ""},
 		{"the restored volume by name", restored, file("x-jaco-from: shop/data.latest"), ""},
 		{"a new deployment", nil, before, ""},
-		{"the line is removed after a rename", file("x-jaco-from: old/data, x-jaco-restore: latest"), file("x-jaco-from: old/data"), dropped},
+		{"the line is removed after a rename", file("x-jaco-from: old/data, x-jaco-restore: latest"), file("x-jaco-from: old/data"), ""},
 		{"onto a device", file(device), file(device + ", x-jaco-restore: latest"), "would point it at the existing data"},
 		{"onto a device, accepted earlier", file(device + ", x-jaco-restore: latest"), file(device + ", x-jaco-restore: latest"), ""},
 	} {

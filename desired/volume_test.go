@@ -62,7 +62,7 @@ func TestVolumeConflicts(t *testing.T) {
 		{"renamed twice, by the first name", nil, setOf(holding("c", "data<a/data")), setOf(holding("b", "data<a/data")), nil},
 		{
 			"renamed twice, by the second name", nil, setOf(holding("c", "data<b/data")), setOf(holding("b", "data<a/data")),
-			map[string]string{"c": "deployments/c/compose.yaml:5: volumes.data.x-jaco-from: refused: what deployment b has as \"data\" is another volume by its own name; write `x-jaco-from: a/data`"},
+			map[string]string{"c": "deployments/c/compose.yaml:5: volumes.data.x-jaco-from: refused: deployment b keeps the data of its volume \"data\" in jaco_a_data; write `x-jaco-from: a/data`"},
 		},
 		{
 			"of a volume with a name", nil, setOf(holding("c", "data<b/data")), setOf(named),

@@ -186,7 +186,7 @@ func describe(spec *desired.Service, r refusal, nodes int) string {
 	case refusedData:
 		return "with another data set of its volume (x-jaco-shared lets several replicas write to one)"
 	case refusedLeftover:
-		return "where a commit gave its data up, and they are still there (docker volume rm removes them)"
+		return "with a copy that was given up but not removed (remove it with docker volume rm)"
 	case refusedCopy:
 		return "with another copy of its volume (see jaco status volumes)"
 	case refusedConstraint:

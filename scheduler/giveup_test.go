@@ -28,7 +28,7 @@ func TestGivenUpAndStillThere(t *testing.T) {
 				}
 			}))
 			m.settled(t)
-			if got := m.reasonOf("shop/db"); len(m.places()) > 0 || !strings.HasPrefix(got, "no node: 1 where a commit gave its data up, and they are still there") {
+			if got := m.reasonOf("shop/db"); len(m.places()) > 0 || !strings.HasPrefix(got, "no node: 1 with a copy that was given up but not removed") {
 				t.Errorf("runs as %v, reason %q", m.places(), got)
 			}
 			m.index++

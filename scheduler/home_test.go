@@ -127,7 +127,7 @@ func waits() map[string]wait {
 				m.found("n2", "jaco_store_data", "db", 1)
 				m.view.LeftVolumes = []cluster.LeftVolume{{Deployment: "shop", Volume: "data", From: "store", Engine: "jaco_store_data", Commit: signing.Hash{1}}}
 			},
-			"its volume jaco_shop_data waits: volume data would begin empty, and deployment store",
+			"its volume jaco_shop_data waits: volume data would begin empty, but the same commit removed deployment store",
 			func(m *sim) {
 				m.view.LeftVolumes = nil
 				m.options("shop", desired.Volume{Name: "data", From: "store/data", Engine: "jaco_store_data"})
@@ -363,7 +363,7 @@ func TestWordIsHeardOnce(t *testing.T) {
 	}
 	m.accept("shop", svc("db", "v1", 4, volume("data")))
 	m.settled(t)
-	if got := m.perNode(""); got != "n1:1 n3:1 n4:1" || !strings.Contains(m.reasonOf("shop/db"), "where a commit gave its data up") {
+	if got := m.perNode(""); got != "n1:1 n3:1 n4:1" || !strings.Contains(m.reasonOf("shop/db"), "with a copy that was given up but not removed") {
 		t.Errorf("a new replica goes to the data that was given up: %s, %q", got, m.reasonOf("shop/db"))
 	}
 }

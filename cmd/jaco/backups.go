@@ -51,18 +51,39 @@ func withRestoreLines(volumes []cluster.BackupStatus) []cluster.BackupStatus {
 	return volumes
 }
 
-// restoreLine returns the compose line, or for the cluster's state the command, that restores a backup.
+// restoreLine returns the compose line, or for the cluster's state the command, that restores exactly
+// one backup. It names the second, because another backup may yet appear in the same minute.
 func restoreLine(b *cluster.BackupStatus, at time.Time, clusterID string) string {
-	minute := at.UTC().Format(rpc.MinuteFormat)
+	layout := secondFormat
+	if slices.ContainsFunc(b.Entries, func(e cluster.BackupEntryStatus) bool { return e.At.Unix() == at.Unix() && !e.At.Equal(at) }) {
+		layout += ".999999999"
+	}
+	started := at.UTC().Format(layout)
 	switch {
 	case b.Deployment == cluster.StateBackup && clusterID != "":
-		return "jaco bootstrap restore --before " + minute + " --cluster " + clusterID + " --target FILE"
+		return "jaco bootstrap restore --before " + started + " --cluster " + clusterID + " --target FILE"
 	case b.Deployment == cluster.StateBackup:
-		return "jaco bootstrap restore --before " + minute + " --target FILE"
+		return "jaco bootstrap restore --before " + started + " --target FILE"
 	case clusterID != "":
-		return fmt.Sprintf("x-jaco-restore: {backup: %q, from: %s, cluster: %q}", minute, b.Target, clusterID)
+		return fmt.Sprintf("x-jaco-restore: {backup: %q, exact: true, from: %s, cluster: %q}", started, b.Target, clusterID)
 	}
-	return fmt.Sprintf("x-jaco-restore: {backup: %q, from: %s}", minute, b.Target)
+	return fmt.Sprintf("x-jaco-restore: {backup: %q, exact: true, from: %s}", started, b.Target)
+}
+
+// secondFormat is rpc.MinuteFormat with seconds.
+const secondFormat = rpc.MinuteFormat + ":05"
+
+// parseBefore converts the value of --before to RestoreRequest.Before, which is the start of the
+// last 60 seconds in which the backup may have started.
+func parseBefore(text string) (time.Time, error) {
+	at, err := time.Parse(secondFormat, text)
+	switch {
+	case err != nil:
+		return time.Parse(rpc.MinuteFormat, text)
+	case at.Nanosecond() != 0:
+		return at.Add(time.Nanosecond - time.Minute), nil
+	}
+	return at.Add(time.Second - time.Minute), nil
 }
 
 // listBackups prints every backup of one deployment.

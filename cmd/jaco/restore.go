@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"time"
 
 	"github.com/spf13/cobra"
 
@@ -37,7 +36,7 @@ func newRestore(global *globals) *cobra.Command {
 				return err
 			}
 			if before != "" {
-				if request.Before, err = time.Parse(rpc.MinuteFormat, before); err != nil {
+				if request.Before, err = parseBefore(before); err != nil {
 					return usagef("--before %s: want a time in UTC, such as 2026-12-19T03:15", before)
 				}
 			}
@@ -63,7 +62,7 @@ func newRestore(global *globals) *cobra.Command {
 		},
 	}
 	cmd.Flags().StringVar(&target, "target", "", "the file that says where the backup is; - reads it from standard input")
-	cmd.Flags().StringVar(&before, "before", "", "take the newest backup of this minute or before, in UTC, such as 2026-12-19T03:15; the default is the newest")
+	cmd.Flags().StringVar(&before, "before", "", "take the newest backup of this minute or second, or before, in UTC, such as 2026-12-19T03:15; the default is the newest")
 	cmd.Flags().StringVar(&request.Cluster, "cluster", "", "the id of the cluster, where several have backups there")
 	cmd.Flags().BoolVar(&yes, "yes", false, "do not ask")
 	return cmd
