@@ -2,6 +2,13 @@ package cluster
 
 import "fmt"
 
+// CheckPlan returns the error with which this state would refuse a plan, or nil. It changes nothing.
+func (s *Snapshot) CheckPlan(p *ApplyPlan) error {
+	t := &tx{Txn: s.db.Txn(true), objects: s.objects, index: s.Index() + 1, proposed: s.Time(), now: s.Time()}
+	defer t.Abort()
+	return t.applyPlan(p)
+}
+
 func (t *tx) applyPlan(p *ApplyPlan) error {
 	if err := t.initialized(); err != nil {
 		return err

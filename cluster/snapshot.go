@@ -14,7 +14,8 @@ import (
 // shared and must not be changed. Lists are sorted by key unless said
 // otherwise.
 type Snapshot struct {
-	tx      *memdb.Txn // read-only
+	db      *memdb.MemDB // a private fork, for CheckPlan
+	tx      *memdb.Txn   // read-only
 	objects ObjectStore
 	audit   AuditStore
 }

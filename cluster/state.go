@@ -110,7 +110,8 @@ func (s *State) Apply(index uint64, data []byte) Result {
 
 // Read returns the state as it is now.
 func (s *State) Read() *Snapshot {
-	return &Snapshot{tx: s.tables().Txn(false), objects: s.objects, audit: s.audit}
+	db := s.tables().Snapshot()
+	return &Snapshot{db: db, tx: db.Txn(false), objects: s.objects, audit: s.audit}
 }
 
 // Changed returns a channel that is closed when the next entry is applied or

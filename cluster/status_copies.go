@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"fmt"
+	"slices"
 	"time"
 )
 
@@ -9,12 +10,17 @@ import (
 type volumeCopies struct {
 	byEngine map[string][]Volume
 	nodes    map[string]NodeState
-	view     *View           // in force; nil if not known yet
+	accepted *View // with held revisions; nil if not known yet
+	view     *View // in force
+	statuses []DeploymentStatus
 	declared map[string]bool // the engine's names that the revisions in force declare
+	// families maps desired.BaseVolume to the volume that declares it. It is built on first use.
+	families map[string]DataName
 }
 
 func newVolumeCopies(u *volumeUses) *volumeCopies {
-	c := &volumeCopies{byEngine: map[string][]Volume{}, nodes: map[string]NodeState{}, view: u.View.InForce(u.Deployments), declared: map[string]bool{}}
+	c := &volumeCopies{byEngine: map[string][]Volume{}, nodes: map[string]NodeState{}, declared: map[string]bool{}}
+	c.accepted, c.view, c.statuses = u.View, u.View.InForce(u.Deployments), u.Deployments
 	for _, v := range u.all {
 		c.byEngine[v.Engine] = append(c.byEngine[v.Engine], v)
 	}
@@ -93,24 +99,52 @@ func (c *volumeCopies) reason(v *Volume, s *VolumeStatus) string {
 	case s.Removable:
 		what = "its data was moved, and all its writes exist on another node: " + remove
 	case !s.Live && v.State != VolumePlanned && c.view != nil:
-		what = c.unusedReason(v, s.Orphan) + ". To discard its data, " + v.GiveUpAdvice()
+		if what = c.rollbackReason(v); what == "" {
+			what = c.unusedReason(v, s.Orphan) + ". To discard its data, " + v.GiveUpAdvice()
+		}
 	}
 	return joinReasons(where, what)
+}
+
+// rollbackReason describes a copy that a rollback would return to, or returns "".
+func (c *volumeCopies) rollbackReason(v *Volume) string {
+	a := c.accepted.RollbackNeeding(v, c.nodes[v.Node], c.statuses)
+	if a == nil {
+		return ""
+	}
+	text := fmt.Sprintf("a rollback returns to this copy if revision %s of %s fails, so it cannot be discarded yet", a.Revision.Short(), a.Name)
+	for _, g := range slices.Backward(c.accepted.GiveUps) {
+		if g.Node == v.Node && g.Volume == v.Engine && g.ClaimIndex >= a.ClaimIndex {
+			return text + fmt.Sprintf("; the Give-Up in commit %s was ignored: repeat it once the revision has succeeded", g.Commit.Short())
+		}
+	}
+	return text
 }
 
 // unusedReason describes a copy that no service uses and that may hold writes of its own.
 func (c *volumeCopies) unusedReason(v *Volume, orphan bool) string {
 	const unique = "may hold writes that exist nowhere else"
-	home := ". To use it, write `x-jaco-home: " + v.Node + "` in place of any x-jaco-node or x-jaco-failover"
+	var what string
 	switch {
 	case v.leftBehind():
-		return fmt.Sprintf("its node was lost and the backup of %s was restored; later writes exist only in this copy%s", v.Restored.UTC().Format(time.DateTime), home)
+		what = fmt.Sprintf("its node was lost and the backup of %s was restored; later writes exist only in this copy", v.Restored.UTC().Format(time.DateTime))
 	case v.State == VolumeCopying:
 		return "an unfinished copy whose source is not available; it " + unique
 	case v.State == VolumeSuperseded || c.declared[v.Engine]:
-		return "not the live copy, and it " + unique + home
+		what = "not the live copy, and it " + unique
 	case orphan:
-		return fmt.Sprintf("no accepted revision declares it, and it %s. To use it, write `%s`", unique, TakeOverLine(v.Engine))
+		what = "no accepted revision declares it, and it " + unique
+	default:
+		what = "the revision in force does not use it, and it " + unique
 	}
-	return fmt.Sprintf("the revision in force does not use it, and it %s. To use it, write `%s`", unique, TakeOverLine(v.Engine))
+	return what + ". To use it, " + c.useAdvice(v)
+}
+
+// abandoned reports whether a record was planned for a volume that no revision will create any more.
+func (c *volumeCopies) abandoned(v *Volume) bool {
+	if v.State != VolumePlanned || v.Origin != OriginBackup || c.view == nil || c.declared[v.Engine] {
+		return false
+	}
+	a := c.accepted.Deployments[v.Deployment]
+	return a == nil || !v.declaredBy(a.Desired)
 }

@@ -203,6 +203,9 @@ func (u *volumeUses) statuses() []VolumeStatus {
 	out := []VolumeStatus{}
 	for _, v := range u.all {
 		key := VolumeKey(v.Node, v.Engine)
+		if copies.abandoned(&v) && len(u.users[key]) == 0 {
+			continue
+		}
 		s := VolumeStatus{
 			Node: v.Node, Engine: v.Engine, Deployment: v.Deployment, Name: v.Name, Service: v.Service, Slot: v.Slot, Path: v.Target,
 			State: v.State, GivenUp: hashText(v.GivenUp), Since: v.Since, UsedBy: emptyNotNil(u.users[key]),

@@ -53,9 +53,9 @@ func TestStatusVolumes(t *testing.T) {
 		}
 		got = append(got, line+": "+v.Reason)
 	}
-	unused := func(line, trailer string) string {
-		return ", and it may hold writes that exist nowhere else. To use it, write `" + line +
-			"`. To discard its data, give it up by a commit of a root signer with the trailer \"Give-Up: " + trailer + `"`
+	unused := func(advice, trailer string) string {
+		return ", and it may hold writes that exist nowhere else. To use it, " + advice +
+			". To discard its data, give it up by a commit of a root signer with the trailer \"Give-Up: " + trailer + `"`
 	}
 	want := []string{
 		"node-1 jaco_shop_api.1_x held shop/api.1: ",
@@ -63,10 +63,10 @@ func TestStatusVolumes(t *testing.T) {
 		"node-1 jaco_shop_data held shop/api.1: ",
 		"node-2 jaco_shop_data planned : ",
 		`node-1 jaco_shop_gone missing : it is gone from its node: restore it there, or give it up by a commit of a root signer with the trailer "Give-Up: node-1/jaco_shop_gone"`,
-		"node-1 jaco_shop_old.1_x held  orphan: no accepted revision declares it" + unused("x-jaco-from: shop/old.1_x", "node-1/jaco_shop_old.1_x"),
+		"node-1 jaco_shop_old.1_x held  orphan: no accepted revision declares it" + unused("write `x-jaco-from: shop/old.1_x`", "node-1/jaco_shop_old.1_x"),
 		"node-1 jaco_shop_spare held  orphan: commit 020000000000 gave it up: remove it on its node (docker volume rm jaco_shop_spare)",
-		"node-2 jaco_shop_wal held : the revision in force does not use it" + unused("x-jaco-from: shop/wal", "node-2/jaco_shop_wal"),
-		"node-2 shop_data held  orphan: no accepted revision declares it" + unused("name: shop_data", "node-2/volume:shop_data"),
+		"node-2 jaco_shop_wal held : the revision in force does not use it" + unused("declare volume wal in deployment shop again, or write `x-jaco-from: shop/wal` under another volume", "node-2/jaco_shop_wal"),
+		"node-2 shop_data held  orphan: no accepted revision declares it" + unused("write `name: shop_data`", "node-2/volume:shop_data"),
 	}
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Errorf("(-want +got):\n%s", diff)

@@ -69,6 +69,11 @@ type Input struct {
 	// Limit bounds the replicas that one plan creates, so that a log entry
 	// stays small; 0 means no bound. What is left over sets Result.More.
 	Limit int
+
+	// snapshot is the state that the loop read this input from; nil for other callers.
+	snapshot *cluster.Snapshot
+	// frozen names the deployments that the plan must leave alone (see quarantine).
+	frozen map[string]bool
 }
 
 // serialsPerEntry is how many replicas a log entry creates at most. A service that
@@ -134,6 +139,7 @@ func Compute(in Input) Result {
 	p.recordVolumes()
 	p.converge()
 	p.rebalance()
+	p.out.omit(in.frozen)
 	return p.out.result()
 }
 

@@ -113,11 +113,8 @@ func (p *pass) eachSet() []*dataSet {
 	for _, sets := range p.volumes.sets {
 		all = append(all, sets...)
 	}
-	for _, sets := range p.volumes.unnamed {
-		all = append(all, sets...)
-	}
 	slices.SortFunc(all, compareSets)
-	return slices.Compact(all)
+	return all
 }
 
 // hasSource reports whether there is still something to copy.

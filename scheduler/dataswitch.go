@@ -1,6 +1,7 @@
 package scheduler
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -26,7 +27,7 @@ func (p *pass) unintendedSwitch(s *service, spec *desired.Service, uses []volume
 		if d := newest(p.volumes.sets[u.Engine], (*dataSet).binds); d != nil {
 			why = p.staleCopy(s, u, d)
 		} else if p.lostData(u.Engine) == nil {
-			why = p.replacedMount(s, u)
+			why = cmp.Or(p.replacedMount(s, u), p.missingBackup(s, u))
 		}
 		if why != "" {
 			return itsVolume + u.Name + " " + why
@@ -93,6 +94,24 @@ func (p *pass) replacedMount(s *service, u volumeUse) string {
 	}
 	return fmt.Sprintf("would start empty, but the service has kept its data at %s in %s on node %s: below volumes.%s write `%s` to continue with that data, or `x-jaco-from: %s` to start empty",
 		u.Path, old.Engine, old.Node, u.Name, cluster.TakeOverLine(old.Engine), desired.FromNothing)
+}
+
+// missingBackup detects a restore that is certain to find no backup, before the service is stopped for it.
+func (p *pass) missingBackup(s *service, u volumeUse) string {
+	v := p.declaration(u.Engine)
+	if v == nil || !v.Restores() {
+		return ""
+	}
+	target, err := p.in.View.Cluster.BackupTarget(v.RestoreTarget())
+	if err != nil {
+		return ""
+	}
+	source := cluster.RestoreSource(s.key.Deployment, v)
+	record := p.in.View.BackupsOf(p.in.Backups, source)
+	if err := record.MissingBackup(v.Restore, target.Name, p.in.ClusterID, p.now); err != nil {
+		return fmt.Sprintf("cannot be restored from %s at target %s: %v; list the backups with jaco status backups %s", source, target.Name, err, source.Deployment)
+	}
+	return ""
 }
 
 // setsOf returns the copies that a service used last, in a fixed order.

@@ -122,10 +122,10 @@ func blamedServices(in Input) map[cluster.ServiceKey]string {
 	return blamed
 }
 
-// failure tells why the slot counts as failed in this rollout, or "". A health
-// verdict decides at once, as the engine retried before it gave one; a replica
-// that ended gets maxStarts chances. Where a rollout goes on after failures, a
-// slot that used them up counts while it is started yet again, too.
+// failure returns why a slot counts as failed in this rollout, or "". An unhealthy replica and a
+// failed restore count at once, because the node has already retried; a replica that exits gets
+// maxStarts attempts. If the rollout continues after failures, a slot that has used its attempts
+// also counts while it is being started again.
 func (p *pass) failure(s *service, sl *slot) string {
 	if sl.waits {
 		return ""
@@ -143,7 +143,7 @@ func (p *pass) failure(s *service, sl *slot) string {
 	if !p.triedInRollout(s, r) || r.RejectedForTime() || s.completed(sl) {
 		return ""
 	}
-	if !p.restart(s, s.spec, r).never && (lasted(r, s.spec) || r.Attempt+1 < maxStarts) {
+	if !p.restart(s, s.spec, r).never && !p.restoreFailed(s, r) && (lasted(r, s.spec) || r.Attempt+1 < maxStarts) {
 		return ""
 	}
 	starts := "1 start"
@@ -157,6 +157,15 @@ func (p *pass) failure(s *service, sl *slot) string {
 		never = fmt.Sprintf("never up for %s", monitor)
 	}
 	return fmt.Sprintf("slot %d on %s: %s, %s%s", sl.number, r.Node, starts, never, because(r))
+}
+
+// restoreFailed reports whether a replica failed before its x-jaco-restore completed, while the
+// service has a previous spec to return to. Each further attempt would prolong the outage.
+func (p *pass) restoreFailed(s *service, r *cluster.Replica) bool {
+	return s.previous != nil && r.Phase == cluster.Failed && r.StartedAt.IsZero() && slices.ContainsFunc(s.usesOf(s.spec), func(u volumeUse) bool {
+		d := p.setOn(u.Engine, r.Node)
+		return u.Restores() && d != nil && d.State == cluster.VolumePlanned && d.Restored.IsZero()
+	})
 }
 
 // progressDeadline is how long a new replica may take to start while something keeps it from

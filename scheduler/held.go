@@ -13,8 +13,9 @@ func (p *pass) heldReasons() map[string]string {
 	reasons := map[string]string{}
 	for _, d := range p.in.Deployments {
 		if a := p.accepted.Deployments[d.Name]; a.TakenBack(d) {
-			reasons[d.Name] = fmt.Sprintf("revision %s was taken back, and %s runs: %s; push a commit that mends it",
-				a.Revision.Short(), a.Good(d).Revision.Short(), p.describeRollback(a, d))
+			reasons[d.Name] = fmt.Sprintf("revision %s was taken back, and %s runs: %s; "+
+				"to fix or retry it, push a commit that changes a file in deployments/%s (an empty commit has no effect)",
+				a.Revision.Short(), a.Good(d).Revision.Short(), p.describeRollback(a, d), d.Name)
 		}
 	}
 	return reasons

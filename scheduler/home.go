@@ -357,7 +357,7 @@ func (p *pass) misfit(s *service) {
 // othersData is data of a volume on a node that the replica is not to go on with: another
 // slot's, or data that were given up. Nil when there are none.
 func (p *pass) othersData(q *request, n *node) *dataSet {
-	if q.slot == nil || len(p.volumes.sets)+len(p.volumes.unnamed) == 0 {
+	if q.slot == nil || len(p.volumes.sets) == 0 {
 		return nil
 	}
 	for _, d := range p.volumes.unnamed[q.service.key] {

@@ -101,7 +101,8 @@ type Scheduler struct {
 	proposer Proposer
 	log      *slog.Logger
 	config   Config
-	dates    dates // Run's alone, like gaps and planned
+	dates    dates // only Run uses this field and those below
+	refusals quarantine
 	gaps     gaps
 	planned  time.Time            // when the last plan was done with
 	read     func() (Input, bool) // false: nothing may be planned yet
@@ -134,8 +135,7 @@ func (s *Scheduler) Run(ctx context.Context) error {
 	}
 }
 
-// plan makes one plan, proposes it and returns for how long the answer holds
-// when nothing changes; 0 means for ever.
+// plan computes and proposes one plan. It returns when to plan again if nothing changes; 0 means never.
 func (s *Scheduler) plan(ctx context.Context) (time.Duration, error) {
 	in, ok := s.read()
 	if !ok {
@@ -145,12 +145,15 @@ func (s *Scheduler) plan(ctx context.Context) (time.Duration, error) {
 		return s.config.Retry, ctx.Err()
 	}
 	defer func() { s.planned = time.Now() }()
-	result := Compute(in)
+	result := s.refusals.compute(in, s.log)
 	for _, d := range result.Explain {
 		s.log.Debug("decision", "line", d.String())
 	}
 	if result.Plan != nil {
 		if err := s.proposer.Propose(ctx, result.Plan); err != nil {
+			if s.refusals.activate(in, result.Plan) {
+				return time.Nanosecond, ctx.Err()
+			}
 			return s.refused(ctx, err)
 		}
 		s.log.Info("plan applied", "create", len(result.Plan.Create), "stop", len(result.Plan.Stop), "lose", len(result.Plan.Lose),
@@ -262,6 +265,7 @@ func (s *Scheduler) input() (Input, bool) {
 		pause = s.config.MassLossUntil()
 	}
 	in := inputOf(snap, view, now, &s.dates)
+	in.snapshot = snap
 	in.MassLossUntil, in.Limit, in.Gap = pause, s.config.Limit, s.gaps.note(now)
 	if s.config.Images != nil {
 		in.Images = s.config.Images()

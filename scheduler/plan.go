@@ -257,7 +257,7 @@ func degradation(was, is cluster.Service) string {
 
 // lasting reports whether a reason means trouble and not merely patience.
 func lasting(reason string) bool {
-	return strings.HasPrefix(reason, noNode) || strings.HasPrefix(reason, gaveUp) ||
+	return strings.HasPrefix(reason, noNode) || strings.HasPrefix(reason, gaveUp) || strings.HasPrefix(reason, planRefused) ||
 		strings.HasPrefix(reason, noAddress) || strings.HasPrefix(reason, stuckVolume) || awaitsNode(reason)
 }
 

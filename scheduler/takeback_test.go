@@ -45,7 +45,7 @@ func TestTakeBack(t *testing.T) {
 				t.Errorf("recorded: %+v", st)
 			}
 			h := Health(m.input())[0]
-			if h.State != cluster.HealthDegraded || !strings.Contains(h.Reason, "revision "+bad.Short()+" was taken back, and "+good.Short()+" runs: web: slot") || !strings.HasSuffix(h.Reason, "; push a commit that mends it") {
+			if h.State != cluster.HealthDegraded || !strings.Contains(h.Reason, "revision "+bad.Short()+" was taken back, and "+good.Short()+" runs: web: slot") || !strings.HasSuffix(h.Reason, "push a commit that changes a file in deployments/shop (an empty commit has no effect)") {
 				t.Errorf("health %+v", h)
 			}
 			if !slices.ContainsFunc(byValue(m.replicas), func(r *cluster.Replica) bool { return r.SpecHash == "v2-web" }) {

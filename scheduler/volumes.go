@@ -62,8 +62,8 @@ type volumeUse struct {
 
 // volumePass is what a pass knows of volumes.
 type volumePass struct {
-	sets map[string][]*dataSet // by the engine's name, sorted by node
-	// unnamed are those that belong to one slot.
+	sets map[string][]*dataSet // every copy, by the engine's name, sorted by node
+	// unnamed indexes the copies that were created for one slot, by service.
 	unnamed map[cluster.ServiceKey][]*dataSet
 	told    map[string]bool // the nodes that have told of all their volumes
 	silent  string          // a member that has not, "" when all have
@@ -120,14 +120,14 @@ func compareSets(a, b *dataSet) int {
 	return cmp.Or(cmp.Compare(a.Node, b.Node), cmp.Compare(a.Engine, b.Engine))
 }
 
+// addSet indexes a copy. An unnamed copy is also indexed by the engine's name, because a replica of
+// an earlier revision may still mount it through x-jaco-from.
 func (p *pass) addSet(v cluster.Volume) *dataSet {
 	d := &dataSet{Volume: v, node: p.node(v.Node), guessed: !p.volumes.records}
 	if v.Unnamed() {
 		key := cluster.ServiceKey{Deployment: v.Deployment, Service: v.Service}
 		p.volumes.unnamed[key] = append(p.volumes.unnamed[key], d)
-		if d.named = p.declared(v.Engine); !d.named {
-			return d
-		}
+		d.named = p.declared(v.Engine)
 	}
 	p.volumes.sets[v.Engine] = append(p.volumes.sets[v.Engine], d)
 	return d
@@ -246,27 +246,31 @@ func neverRan(r *cluster.Replica) bool {
 	return r.Phase.Final() && r.Phase != cluster.Lost && r.StartedAt.IsZero()
 }
 
-// hear takes the word of root on data, once for each volume: what is in use on a node
-// that is not down is not given up by it, also not when that node dies later. Nor is
-// what was in use all the time on a node that is back.
+// hear applies each Give-Up once. It is ignored for a copy that is in use on a node that is up, or
+// that a rollback needs, even if that changes later. A copy that turns out to have stayed in use on
+// a node that is back is no longer given up.
 func (p *pass) hear() {
 	for _, sets := range p.volumes.sets {
 		keepServing(sets)
 	}
-	for _, sets := range p.volumes.unnamed {
-		keepServing(sets)
-	}
 	for _, g := range p.in.View.GiveUps {
 		for _, d := range p.all(g.Volume) {
-			served := d.isServed()
-			if d.Node != g.Node || g.ClaimIndex <= d.Heard || !served && !d.meant(g, p.all(g.Volume)) {
+			if d.Node != g.Node || g.ClaimIndex <= d.Heard {
 				continue
 			}
-			if d.Heard, d.changed = g.ClaimIndex, true; !served {
-				d.GivenUp = g.Commit
+			switch {
+			case d.isServed() || p.rollbackNeeds(d):
+				d.Heard, d.changed = g.ClaimIndex, true
+			case d.meant(g, p.all(g.Volume)):
+				d.Heard, d.changed, d.GivenUp = g.ClaimIndex, true, g.Commit
 			}
 		}
 	}
+}
+
+// rollbackNeeds reports whether a rollback would return to a copy.
+func (p *pass) rollbackNeeds(d *dataSet) bool {
+	return d.node != nil && !d.node.removed && p.accepted.RollbackNeeding(&d.Volume, d.node.state, p.in.Deployments) != nil
 }
 
 // meant reports whether a word is about these data. It may be older than all that is known
@@ -290,21 +294,8 @@ func keepServing(sets []*dataSet) {
 	}
 }
 
-// all lists the data sets of an engine's name, unnamed volumes included.
-func (p *pass) all(engine string) []*dataSet {
-	if sets := p.volumes.sets[engine]; sets != nil {
-		return sets
-	}
-	var found []*dataSet
-	for _, sets := range p.volumes.unnamed {
-		for _, d := range sets {
-			if d.Engine == engine {
-				found = append(found, d)
-			}
-		}
-	}
-	return found
-}
+// all lists the copies of a volume, by the engine's name.
+func (p *pass) all(engine string) []*dataSet { return p.volumes.sets[engine] }
 
 // occupyVolumes notes that a replica of spec is placed on a node: what it mounts is
 // there from now on.
@@ -416,11 +407,8 @@ func (p *pass) recordVolumes() {
 		p.confirmLive(sets)
 		changed = appendChanged(changed, sets)
 	}
-	for _, sets := range p.volumes.unnamed {
-		changed = appendChanged(changed, sets)
-	}
+	changed = slices.DeleteFunc(changed, func(d *dataSet) bool { return p.in.frozen[d.Deployment] })
 	slices.SortFunc(changed, compareSets)
-	changed = slices.Compact(changed) // a volume that a file has named is in both indexes
 	for i, d := range changed {
 		if i == maxVolumeWrites {
 			p.out.more = true

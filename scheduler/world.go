@@ -94,8 +94,8 @@ type service struct {
 	accepted *cluster.Accepted // nil when the deployment is retired
 	spec     *desired.Service  // nil when the service is retired
 	previous *desired.Service  // of the accepted revision before, when it differs from spec
-	// untouchable services are left as they are: their deployment never compiled, or their
-	// change waits for a backup (freezeHeld).
+	// untouchable services are left as they are: their deployment never compiled or is
+	// quarantined, or their change waits for a backup (freezeHeld).
 	untouchable bool
 
 	old       *cluster.Service   // nil when nothing is recorded
@@ -140,6 +140,7 @@ func newPass(in Input) *pass {
 	p.indexNodes()
 	p.indexServices()
 	p.freezeHeld()
+	p.freezeQuarantined()
 	p.indexJoined()
 	p.indexVolumes()
 	p.indexMesh()

@@ -1,6 +1,7 @@
 package preview
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -57,6 +58,7 @@ func (p *planner) data(next *cluster.View) {
 		v := &p.plan.Volumes[i]
 		v.Data = dataSets(now, func(s *cluster.VolumeStatus) bool { return s.Engine == v.Engine })
 	}
+	declared := len(p.plan.Volumes)
 	before, after := p.unwanted(p.State.View), p.unwanted(next)
 	for i := range now {
 		v := &now[i]
@@ -64,6 +66,9 @@ func (p *planner) data(next *cluster.View) {
 		var action VolumeAction
 		switch {
 		case v.Path != "" && after[key] && !before[key]:
+			if slices.ContainsFunc(p.plan.Volumes[:declared], func(o Volume) bool { return o.Engine == v.Engine }) {
+				continue // a file has named it
+			}
 			action = VolumeKeep
 		case !after[key] && goes(next, v.Node) && !goes(p.State.View, v.Node):
 			action = VolumeLeave
@@ -120,19 +125,54 @@ func (p *planner) emptyVolumes(next *cluster.View, before, after map[string]clus
 		if saidEmpty(next, &v) {
 			continue
 		}
-		for i := range now {
-			s := &now[i]
-			sets := dataSets(now[i:i+1], func(*cluster.VolumeStatus) bool {
-				return s.Name == v.Name && unwanted[cluster.VolumeKey(s.Node, s.Engine)] && (s.Deployment == v.Deployment || next.Deployments[s.Deployment] == nil)
-			})
-			if len(sets) > 0 {
-				p.plan.Warnings = append(p.plan.Warnings, fmt.Sprintf("%s, while %s on %s has data that no deployment declares: "+
-					"to go on with that, write `%s` below volumes.%s in deployments/%s/compose.yaml",
-					place, s.Engine, join(sets), cluster.TakeOverLine(s.Engine), v.Name, v.Deployment))
-			}
+		for _, old := range p.likelySources(next, &v, unwanted) {
+			sets := dataSets(now, func(s *cluster.VolumeStatus) bool { return s.Engine == old.Engine })
+			p.plan.Warnings = append(p.plan.Warnings, fmt.Sprintf("%s, while %s on %s has data that no deployment declares: "+
+				"to go on with that, write `%s` below volumes.%s in deployments/%s/compose.yaml",
+				place, old.Engine, join(sets), cluster.TakeOverLine(old.Engine), v.Name, v.Deployment))
 		}
 	}
 }
+
+// likelySources returns the undeclared volumes that a new volume may be meant to continue: at most
+// one per deployment that had a volume of that name, namely the copy that was used last. If neither
+// the volume's own deployment nor a deployment that this change removes had one, it returns the
+// volume that the same service used last at the same path in a deployment that was removed earlier.
+func (p *planner) likelySources(next *cluster.View, v *cluster.Volume, unwanted map[string]bool) []cluster.Volume {
+	continued := map[string]bool{} // by desired.BaseVolume: another deployment has taken the data over
+	for name, a := range next.Deployments {
+		if a.Desired == nil || name == v.Deployment {
+			continue
+		}
+		for _, o := range a.Desired.Volumes {
+			continued[desired.BaseVolume(a.Desired.EngineVolume(o.Name))] = true
+		}
+	}
+	candidates := slices.DeleteFunc(slices.Clone(p.State.Volumes), func(o cluster.Volume) bool {
+		return o.Name != v.Name || o.State != cluster.VolumeHeld || !o.GivenUp.IsZero() ||
+			!unwanted[cluster.VolumeKey(o.Node, o.Engine)] || continued[desired.BaseVolume(o.Engine)]
+	})
+	slices.SortFunc(candidates, func(a, b cluster.Volume) int {
+		return cmp.Or(b.UsedAt.Compare(a.UsedAt), cmp.Compare(a.Engine, b.Engine))
+	})
+	var related, earlier []cluster.Volume
+	for _, o := range candidates {
+		switch {
+		case slices.ContainsFunc(related, func(r cluster.Volume) bool { return r.Deployment == o.Deployment }):
+		case o.Deployment == v.Deployment || p.removed(o.Deployment):
+			related = append(related, o)
+		case earlier == nil && next.Deployments[o.Deployment] == nil && matches(o.Service, v.Service) && matches(o.Path, v.Path):
+			earlier = []cluster.Volume{o}
+		}
+	}
+	if related != nil {
+		return related
+	}
+	return earlier
+}
+
+// matches reports whether two values are equal or one of them is unknown.
+func matches(a, b string) bool { return a == b || a == "" || b == "" }
 
 // saidEmpty reports whether the file says that a volume begins empty, or from a backup.
 func saidEmpty(view *cluster.View, v *cluster.Volume) bool {

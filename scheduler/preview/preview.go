@@ -365,7 +365,7 @@ func (p *planner) deployments() {
 		case after == nil:
 			d.Change = Removed
 		}
-		for _, c := range desired.Diff(before, after) {
+		for _, c := range desired.Diff(p.inForce(name), after) {
 			d.Services = append(d.Services, ServiceChange{Service: c.Service, Kind: c.Kind, Fields: list(c.Fields)})
 		}
 		if after != nil {
@@ -377,6 +377,18 @@ func (p *planner) deployments() {
 		p.volumes(name, before, after)
 		p.separateData(name, before, after)
 	}
+}
+
+// inForce returns what runs of a deployment. That is the rollback target if its newest revision is held.
+func (p *planner) inForce(name string) *desired.Deployment {
+	if p.State != nil && p.State.View != nil {
+		for _, s := range p.State.Deployments {
+			if a := p.State.View.Deployments[name]; s.Name == name && a.TakenBack(s) {
+				return a.RollbackTarget(s).Desired
+			}
+		}
+	}
+	return p.old[name]
 }
 
 // effects lets the scheduler work on the state as it is, and then on the new

@@ -11,12 +11,13 @@ import (
 type records struct {
 	format  uint32
 	told    []cluster.Inventory
+	backups []cluster.Backup
 	volumes map[string]cluster.Volume // by VolumeKey
 	moved   map[string]bool           // the copies that a move has read completely, by VolumeKey
 }
 
 func newRecords(in scheduler.Input) records {
-	v := records{format: in.Format, told: in.Inventories, volumes: map[string]cluster.Volume{}, moved: map[string]bool{}}
+	v := records{format: in.Format, told: in.Inventories, backups: in.Backups, volumes: map[string]cluster.Volume{}, moved: map[string]bool{}}
 	for _, r := range in.Volumes {
 		v.volumes[cluster.VolumeKey(r.Node, r.Engine)] = r
 	}
@@ -25,7 +26,7 @@ func newRecords(in scheduler.Input) records {
 
 // into puts the records into what a plan is made from.
 func (v *records) into(in *scheduler.Input) {
-	in.Format, in.Inventories = v.format, v.told
+	in.Format, in.Inventories, in.Backups = v.format, v.told, v.backups
 	for _, r := range v.volumes {
 		in.Volumes = append(in.Volumes, r)
 	}

@@ -146,6 +146,11 @@ func (p *planner) volumes(name string, before, after *desired.Deployment) {
 		}
 	}
 	for _, engine := range slices.Sorted(maps.Keys(had)) {
+		if v := had[engine]; p.State == nil && v.Restores() && slices.ContainsFunc(after.Volumes, func(o desired.Volume) bool {
+			return o.Name == v.Name && o.Restore == nil && after.EngineVolume(o.Name) == desired.BaseVolume(engine)
+		}) {
+			p.plan.Warnings = append(p.plan.Warnings, fmt.Sprintf("%s/%s drops x-jaco-restore; if that restore has succeeded, the revision is held: run the plan against the cluster", name, v.Name))
+		}
 		switch v := had[engine]; {
 		case p.takenOver(name, engine):
 		case v.Prune && !v.External && !p.renaming.Keeps(p.knownLeft(), name, v.Name):

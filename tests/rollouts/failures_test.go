@@ -101,7 +101,7 @@ func (f *failures) fails(t *testing.T, web stage.Peers, says string) {
 	}
 	text := f.Any().Jaco("status", "shop")
 	t.Log("\n" + text)
-	for _, want := range []string{"Held", "Degraded", "revision " + bad[:12] + " was taken back", says, "push a commit that mends it"} {
+	for _, want := range []string{"Held", "Degraded", "revision " + bad[:12] + " was taken back", says, "push a commit that changes a file in deployments/"} {
 		if !slices.ContainsFunc(strings.Split(want, "|"), func(one string) bool { return strings.Contains(text, one) }) {
 			t.Errorf("status does not say %q:\n%s", want, text)
 		}

@@ -1,0 +1,56 @@
+package cluster
+
+import (
+	"slices"
+
+	"github.com/jaco-sh/jaco/desired"
+)
+
+// RollbackNeeding returns the newest revision of a deployment that has left a copy, for example by
+// a restore, and whose rollback would return to that copy. It returns nil if there is none. Such a
+// copy must not be given up.
+//
+// v is the accepted view, not the view in force. node is the state of the copy's node, or "" if it
+// is not a member. A copy that a rollback is waiting for on a node that is down may be given up,
+// because that is how its service is released.
+func (v *View) RollbackNeeding(c *Volume, node NodeState, statuses []DeploymentStatus) *Accepted {
+	if v == nil || node == "" || c.State != VolumeHeld || !c.Binds() {
+		return nil
+	}
+	for _, s := range statuses {
+		a := v.Deployments[s.Name]
+		if a == nil || a.Desired == nil || a.Revision == s.Converged || c.declaredBy(a.Desired) || node == NodeDown && a.TakenBack(s) {
+			continue
+		}
+		if slices.ContainsFunc(a.fallbacks(s), func(target *Accepted) bool { return target != nil && c.declaredBy(target.Desired) }) {
+			return a
+		}
+	}
+	return nil
+}
+
+// fallbacks returns the revisions that may run if the rollout of a fails. Entries may be nil.
+func (a *Accepted) fallbacks(s DeploymentStatus) []*Accepted {
+	target := a.RollbackTarget(s)
+	if target == nil {
+		return []*Accepted{a.Previous} // a paused rollout restarts the previous specs
+	}
+	// A service that is still starting rolls back if it fails.
+	failed := s
+	for _, k := range s.Kept {
+		failed = failed.withoutStarting(k.Starting)
+	}
+	return []*Accepted{target, a.RollbackTarget(failed)}
+}
+
+// declaredBy reports whether a revision has the volume: by name, or as the unnamed volume of one of
+// its services.
+func (v *Volume) declaredBy(d *desired.Deployment) bool {
+	if d == nil {
+		return false
+	}
+	if s := d.Service(v.Service); v.Unnamed() && v.Deployment == d.Name && s != nil && !v.CoveredBy(s) {
+		return true
+	}
+	return slices.ContainsFunc(d.Volumes, func(o desired.Volume) bool { return d.EngineVolume(o.Name) == v.Engine })
+}

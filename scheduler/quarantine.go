@@ -1,0 +1,172 @@
+package scheduler
+
+import (
+	"fmt"
+	"log/slog"
+	"slices"
+	"time"
+
+	"github.com/jaco-sh/jaco/cluster"
+)
+
+// planRefused starts the reason of a service whose deployment is quarantined.
+const planRefused = "the cluster state refuses the scheduler's plan"
+
+// quarantine contains the effect of a scheduler bug. A plan that is refused by the very state that
+// it was computed from is not stale: proposing it again cannot succeed, and since a plan covers all
+// deployments, none would progress. The quarantine finds the deployments that cause the refusal,
+// leaves them out of plans, and reports that in their status. While it is active, every plan is
+// checked locally first, so that no refusal reaches the audit log.
+type quarantine struct {
+	active   bool
+	errors   map[string]error // by deployment; "" stands for volumes without one
+	view     *cluster.View    // at the last search
+	searches int              // since activation
+	retryAt  time.Time        // of the next search, unless the view changes first
+}
+
+// activate is called after a failed proposal. It reports whether the plan itself is at fault.
+func (q *quarantine) activate(in Input, plan *cluster.ApplyPlan) bool {
+	if checkPlan(in, plan) == nil {
+		return false
+	}
+	q.active = true
+	return true
+}
+
+// checkPlan returns the error with which the state of in would refuse a plan.
+func checkPlan(in Input, plan *cluster.ApplyPlan) error {
+	if plan == nil || in.snapshot == nil {
+		return nil
+	}
+	return in.snapshot.CheckPlan(plan)
+}
+
+// compute is Compute without the quarantined deployments.
+func (q *quarantine) compute(in Input, log *slog.Logger) Result {
+	if q.active && (in.View != q.view || !in.Now.Before(q.retryAt)) {
+		q.search(in, log)
+	}
+	if !q.active {
+		return Compute(in)
+	}
+	result := q.report(in)
+	if result.Plan == nil {
+		result = computeWithout(in, q.errors)
+	}
+	if checkPlan(in, result.Plan) != nil {
+		result = Result{} // the next search finds the cause
+	}
+	if result.Wake.IsZero() || q.retryAt.Before(result.Wake) {
+		result.Wake = q.retryAt
+	}
+	return result
+}
+
+// search finds the deployments whose part of the plan is refused, and ends the quarantine if the
+// plan is accepted. It leaves out every deployment that the plan touches, and then admits them one
+// at a time. If the fault lies in no deployment, all of them stay quarantined.
+func (q *quarantine) search(in Input, log *slog.Logger) {
+	refused := map[string]error{}
+	for {
+		plan := computeWithout(in, refused).Plan
+		err := checkPlan(in, plan)
+		if err == nil && len(refused) == 0 {
+			*q = quarantine{}
+			return
+		}
+		if err == nil {
+			break
+		}
+		before := len(refused)
+		for _, name := range touchedDeployments(in, plan) {
+			refused[name] = err
+		}
+		if len(refused) == before {
+			log.Error("the cluster state refuses every plan", "error", err)
+			break
+		}
+	}
+	for _, name := range sortedKeys(refused) {
+		delete(refused, name)
+		if err := checkPlan(in, computeWithout(in, refused).Plan); err != nil {
+			refused[name] = err
+			log.Error("the cluster state refuses the plan for a deployment", "deployment", name, "error", err)
+		}
+	}
+	q.errors, q.view, q.retryAt = refused, in.View, in.Now.Add(backOff(q.searches))
+	q.searches++
+}
+
+func computeWithout(in Input, deployments map[string]error) Result {
+	in.frozen = map[string]bool{}
+	for name := range deployments {
+		in.frozen[name] = true
+	}
+	return Compute(in)
+}
+
+// touchedDeployments lists the deployments whose records a plan changes.
+func touchedDeployments(in Input, plan *cluster.ApplyPlan) []string {
+	names := slices.Clone(plan.DropDeployments)
+	for _, s := range plan.Services {
+		names = append(names, s.Deployment)
+	}
+	for _, s := range plan.DropService {
+		names = append(names, s.Deployment)
+	}
+	for _, r := range plan.Create {
+		names = append(names, r.Deployment)
+	}
+	for _, v := range plan.Volumes {
+		names = append(names, v.Deployment)
+	}
+	for _, d := range plan.Deployments {
+		names = append(names, d.Name)
+	}
+	for _, id := range slices.Concat(plan.Stop, plan.Lose, plan.Remove) {
+		if r, found := in.snapshot.Replica(id); found {
+			names = append(names, r.Deployment)
+		}
+	}
+	return names
+}
+
+// report returns a plan that writes the refusal into the reasons of one deployment's services. It
+// has no plan if all reasons are current.
+func (q *quarantine) report(in Input) Result {
+	p := newPass(in)
+	for _, name := range sortedKeys(q.errors) {
+		out := newBuilder(0)
+		for _, s := range p.services {
+			if s.key.Deployment == name && s.spec != nil {
+				s.rec.Reason = fmt.Sprintf("%s for this deployment (%v), so its replicas are not changed or restarted; "+
+					"this is a bug in JACO: revert the last change to the deployment, and report it", planRefused, q.errors[name])
+				out.record(s)
+			}
+		}
+		if result := out.result(); result.Plan != nil && checkPlan(in, result.Plan) == nil {
+			return result
+		}
+	}
+	return Result{}
+}
+
+// freezeQuarantined makes the services of quarantined deployments untouchable.
+func (p *pass) freezeQuarantined() {
+	for _, s := range p.services {
+		if p.in.frozen[s.key.Deployment] {
+			s.spec, s.previous, s.untouchable = nil, nil, true
+		}
+	}
+}
+
+// omit removes the statuses and events of the given deployments from the plan.
+func (b *builder) omit(deployments map[string]bool) {
+	for name := range deployments {
+		delete(b.expect, expectKey{cluster.ExpectDeployment, name})
+		b.plan.Deployments = slices.DeleteFunc(b.plan.Deployments, func(d cluster.DeploymentStatus) bool { return d.Name == name })
+		b.plan.DropDeployments = slices.DeleteFunc(b.plan.DropDeployments, func(d string) bool { return d == name })
+		b.events = slices.DeleteFunc(b.events, func(e cluster.Event) bool { return e.Deployment == name })
+	}
+}
