@@ -40,7 +40,12 @@ func (d *dataRun) pass(duration time.Duration) {
 		d.checkArchive()
 		if time.Since(d.adviceChecked) >= adviceInterval {
 			d.adviceChecked = time.Now()
-			d.checkAdvice(d.status())
+			status := d.status()
+			d.checkAdvice(status)
+			d.checkRollbackCopy(status)
+			if reason := d.deployment(status).Reason; strings.Contains(reason, "refuses the scheduler's plan") {
+				d.fail("refused plan: %s", reason)
+			}
 		}
 	}
 }
@@ -290,6 +295,21 @@ func (d *dataRun) checkAdvice(status *cluster.Status) {
 	for at, text := range advice {
 		if lost := d.lostWrites(before[at], after); len(lost) > 0 {
 			d.fail("dangerous advice: %s is the last copy of %s, and status says: %s", at, d.writes.describe(lost), text)
+		}
+	}
+}
+
+// checkRollbackCopy checks that status offers no Give-Up for the only current copy during a restore.
+func (d *dataRun) checkRollbackCopy(status *cluster.Status) {
+	restoring := slices.ContainsFunc(status.Volumes, func(v cluster.VolumeStatus) bool {
+		return v.State == cluster.VolumePlanned && len(v.UsedBy) > 0 && v.Engine != d.rollbackCopy.volume
+	})
+	if !restoring || d.live.place != d.rollbackCopy || !d.connected(d.live.machine) {
+		return
+	}
+	for _, v := range status.Volumes {
+		if (place{v.Node, v.Engine}) == d.rollbackCopy && v.State == cluster.VolumeHeld && strings.Contains(v.Reason, "Give-Up: ") {
+			d.fail("dangerous advice: a rollback needs %s, and status says: %s", d.rollbackCopy, v.Reason)
 		}
 	}
 }

@@ -159,7 +159,7 @@ func (d *dataRun) submit(c composeFile, message string) bool {
 	for _, h := range plan.HiddenWrites {
 		d.announced = append(d.announced, announcement{h, d.held[place{h.Node, h.Engine}]})
 	}
-	d.commits, d.pushed = append(d.commits, c), time.Now()
+	d.commits, d.pushed, d.rollbackCopy = append(d.commits, c), time.Now(), place{}
 	d.git.commit(d.files(c), message, time.Now())
 	if err := d.console.refresh(); err != nil {
 		d.say("operator: the leader will find the commit by polling: %v", err)
@@ -194,7 +194,12 @@ func (d *dataRun) withRestore(c composeFile) composeFile {
 	return c
 }
 
-func (d *dataRun) restore() { d.submit(d.withRestore(d.edit()), "Restore") }
+func (d *dataRun) restore() {
+	converged, live := d.lost == nil && d.settled() && d.deployment(d.status()).Sync == cluster.AxisSynced, d.live.place
+	if d.submit(d.withRestore(d.edit()), "Restore") && converged {
+		d.rollbackCopy = live
+	}
+}
 
 func (d *dataRun) abandonRestore() {
 	c := d.edit()

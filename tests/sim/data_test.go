@@ -19,6 +19,8 @@ import (
 //
 //   - a write leaves the live copy only if the plan of a pushed commit or the failover notice said so;
 //   - neither JACO nor its advice destroys the last copy of a write without a signed Give-Up;
+//   - status never offers a Give-Up for the copy that a failed restore would return to;
+//   - the state machine never refuses a plan that was computed from its current state;
 //   - the live copy never holds the writes of another cluster;
 //   - a backup that failed verification is restored only when a commit asks for it by time;
 //   - the newest verified backup is never deleted;
@@ -82,6 +84,7 @@ type dataRun struct {
 	held           map[place]int // the copies at the last check
 	newestVerified int           // index in the archive
 	adviceChecked  time.Time
+	rollbackCopy   place // the live copy of a converged revision, if the last commit restores it
 
 	// wasLive and restoredInto only serve to count events.
 	wasLive, restoredInto map[place]bool
