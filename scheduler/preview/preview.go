@@ -89,7 +89,7 @@ func (p *planner) review() error {
 		p.refuseAll("", problems)
 		p.plan.Whole = true
 	}
-	review, err := p.Trust.Review(p.source, p.Base, p.Tree.Root, p.Units, p.Now)
+	review, err := p.Trust.ReviewWith(p.source, p.Base, p.Tree.Root, p.Units, p.verifyOptions())
 	if err != nil {
 		return fmt.Errorf("compare the tree with what was accepted: %w", err)
 	}
@@ -101,6 +101,7 @@ func (p *planner) review() error {
 	for _, u := range review.Units {
 		p.changed[u.Unit] = u
 		p.plan.Units = append(p.plan.Units, unitOf(u))
+		p.guardedSections(u)
 	}
 	if err := p.massDeletion(); err != nil {
 		return err

@@ -1,0 +1,48 @@
+package preview
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/signing"
+)
+
+// verifyOptions returns the approval rules of the cluster. An offline plan uses the newest rules.
+func (p *planner) verifyOptions() signing.Options {
+	rules := cluster.RulesOf(cluster.FormatNewest)
+	if p.State != nil && p.State.View != nil {
+		rules = p.State.View.Rules
+	}
+	return cluster.VerifyOptions(rules, p.Now, "", nil)
+}
+
+// guardedSections warns about changed sections of cluster.yaml that the file's rule does not cover.
+func (p *planner) guardedSections(u signing.UnitReview) {
+	if u.Unit != signing.ClusterUnit {
+		return
+	}
+	// The tag's name contains the time, so that several signers can run the same command.
+	command := `tag=approve/cluster/$(date +%s) && git tag -s -m "Approve cluster" $tag HEAD && git push origin refs/tags/$tag`
+	waiting := false
+	if p.State != nil && p.State.View != nil && p.Units[u.Unit].Waits == u.Tree {
+		for _, pending := range p.State.View.Pending {
+			if pending.Unit == u.Unit && pending.Command != "" {
+				command, waiting = pending.Command, true
+			}
+		}
+	}
+	if !waiting && !p.Trust.RuleExceedsRoot() && len(u.Needs) == 1 && u.Needs[0].Need == 1 && p.Units[u.Unit].Waits.IsZero() {
+		return // whoever may change the file approves the section by signing the commit
+	}
+	for _, need := range u.Needs {
+		for _, section := range signing.GuardedSections() {
+			if !need.Met() && slices.Contains(need.Paths, signing.SectionPath(section)) {
+				p.plan.Warnings = append(p.plan.Warnings, fmt.Sprintf(
+					"the section %s of cluster.yaml needs %d of %s; a signer who did not write the change approves the pushed commit with: %s",
+					section, need.Need, strings.Join(need.Eligible, ", "), command))
+			}
+		}
+	}
+}

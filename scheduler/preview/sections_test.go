@@ -1,0 +1,32 @@
+package preview_test
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/jaco-sh/jaco/tests/rig"
+)
+
+// TestGuardedSectionInPlan checks that a plan names who approves a guarded section, and how.
+func TestGuardedSectionInPlan(t *testing.T) {
+	f := newFleet(t)
+	f.write("keys/bob.pub", rig.Must[*rig.Key](t)(rig.StartGit(t).NewSSHKey(t.Context(), "bob", "ed25519")).Public)
+	f.write("trust.yaml", fmt.Sprintf(fleetFile, 2))
+	f.edit("trust.yaml", "\nsigners:\n", "\ncluster_sections: {backup: {signers: [bob]}}\nsigners:\n  bob: {keys: [keys/bob.pub]}\n")
+	if refused := f.push(); refused != "" {
+		t.Fatal(refused)
+	}
+	f.write("cluster.yaml", "backup: {targets: {main: {path: /backup}}}\n")
+	for _, command := range []string{"$tag HEAD", "refs/tags/approve/cluster/"} {
+		plan := f.plan()
+		if got := fmt.Sprint(plan.Units[0].Needs); got != "[{1 [bob] [] [cluster.yaml#backup]}]" {
+			t.Errorf("needs: %s", got)
+		}
+		if w := strings.Join(plan.Warnings, "\n"); !strings.Contains(w, "section backup of cluster.yaml needs 1 of bob") || !strings.Contains(w, command) {
+			t.Errorf("warnings: %s", w)
+		}
+		f.write("README", command)
+		f.push() // now the change waits, and the plan has the command for its commit
+	}
+}
