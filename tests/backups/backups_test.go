@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -185,13 +186,19 @@ func (b *backups) losesNode(t *testing.T, before []cluster.BackupStatus) {
 	t.Logf("%d rows were written before the backup of %s, and are all there; the database took rows again after %s", of, saved.Format(time.TimeOnly), time.Since(began).Round(time.Second))
 }
 
+// dataPack matches the path of a pack of file contents, relative to its target.
+var dataPack = regexp.MustCompile(`^/deployments/[^/]+/[^/]+/p`)
+
 // damage changes some bytes of all data that a repository holds.
 func damage(t *testing.T, repository string) {
 	t.Helper()
 	changed := 0
 	err := filepath.WalkDir(repository, func(path string, entry fs.DirEntry, err error) error {
-		if err != nil || entry.IsDir() || !strings.HasPrefix(path, filepath.Join(repository, "p")) { // packs of data
+		if err != nil || entry.IsDir() {
 			return err
+		}
+		if !dataPack.MatchString(strings.TrimPrefix(path, repository)) {
+			return nil
 		}
 		data, err := os.ReadFile(path)
 		if err != nil || len(data) == 0 {
