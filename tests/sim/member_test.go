@@ -131,6 +131,14 @@ func TestWorkerCannotActAsLeader(t *testing.T) {
 		if err := c.sendRaftHeartbeat(c.machines[0], c.machines[1], term); err != nil {
 			c.t.Errorf("the same heartbeat from a voter: %v", err)
 		}
+
+		alone := c.machines[0]
+		c.machines[1].crash()
+		c.machines[2].crash()
+		<-time.After(10 * time.Second)
+		if err := c.sendRaftHeartbeat(c.worker, alone, term+100); err == nil || !warns(alone, "node n4 acts as the leader") {
+			c.t.Errorf("a voter without a leader answers with %v, and warns %q", err, alone.node.Load().Status().Cluster.Warnings)
+		}
 	})
 }
 

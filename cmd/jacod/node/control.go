@@ -60,6 +60,7 @@ func (a *controlService) addProblems(soft *cluster.SoftStatus) {
 		soft.Problem = m.haltedText(halted, soft.FromLeader)
 		return
 	}
+	soft.Problem = m.refusedRaftText()
 	if fault := m.consensus.Fault(); fault != nil {
 		soft.Fault = fault.Error()
 	}

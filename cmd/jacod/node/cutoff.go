@@ -122,7 +122,7 @@ func (n peerService) CutOff(ctx context.Context, node string, epoch uint64, at t
 	}
 	// The sender must not be able to shorten the question to the other voters with its deadline.
 	if slices.Contains(saved.IgnoreCutOff, node) || m.continuity.steady(time.Now()) || m.hasSteadyVoter(context.WithoutCancel(ctx), node) {
-		m.refusedCutOff.Store(&refusedCutOff{by: node, at: m.clock()})
+		m.refusedCutOff.Store(&refusedPeer{by: node, at: m.clock()})
 		return fmt.Errorf("%w: node %s refuses the cut-off: its cluster is running", cluster.ErrConflict, m.info.Node)
 	}
 	cut := &datadir.CutOff{By: node, Epoch: epoch, Time: at}
@@ -133,8 +133,8 @@ func (n peerService) CutOff(ctx context.Context, node string, epoch uint64, at t
 	return nil
 }
 
-// refusedCutOff is the last cut-off that this node refused from a voter.
-type refusedCutOff struct {
+// refusedPeer records the last node whose request this node refused, for status.
+type refusedPeer struct {
 	by string
 	at time.Time
 }

@@ -93,7 +93,8 @@ type member struct {
 
 	continuity    continuity
 	leaderBack    chan struct{} // this node has a leader again after an outage
-	refusedCutOff atomic.Pointer[refusedCutOff]
+	refusedCutOff atomic.Pointer[refusedPeer]
+	refusedRaft   atomic.Pointer[refusedPeer]
 }
 
 // openMember opens every store of a member and wires its parts; nothing runs
@@ -105,7 +106,7 @@ func (d *Node) openMember(info datadir.Membership, port net.Listener) (*member, 
 		pokes: make(chan struct{}, 1), planning: make(chan struct{}, 1), reopen: make(chan struct{}, 1), present: d.member.Load, returned: make(chan struct{}, 1),
 	}
 	m.leaderBack = make(chan struct{}, 1)
-	m.continuity.begin(time.Now())
+	m.continuity.begin(time.Now()) // for init and join; runMember resets it after a restart
 	m.contact = newContact(m)
 	m.units = &unitKeys{member: m, known: map[string]*identity.UnitKey{}}
 	m.secrets = newClusterSecrets(m)

@@ -23,8 +23,10 @@ import (
 const (
 	// witnessTimeout bounds the question to other members whom they follow.
 	witnessTimeout = time.Second
-	// maxWorkerWitnesses is how many workers are asked when no voter answers.
+	// maxWorkerWitnesses is how many workers are asked when no voter knows a leader.
 	maxWorkerWitnesses = 8
+	// refusedRaftWarningDuration is how long status shows a refused raft connection. A leader retries sooner.
+	refusedRaftWarningDuration = time.Minute
 )
 
 // authorizeRaft implements consensus.Stream.Authorize.
@@ -42,12 +44,24 @@ func (m *member) authorizeRaft(ctx context.Context, conn net.Conn) (final bool, 
 	case m.isConfirmedLeader(ctx, sender, voters):
 		return true, nil
 	}
+	m.refusedRaft.Store(&refusedPeer{by: sender, at: m.clock()})
 	return false, fmt.Errorf("%w: node %s sends raft requests, but is not a voter", rpc.ErrForbidden, sender)
+}
+
+// refusedRaftText explains why this node has no leader if it keeps refusing one, or returns "".
+func (m *member) refusedRaftText() string {
+	refused := m.refusedRaft.Load()
+	if refused == nil || m.clock().Sub(refused.at) > refusedRaftWarningDuration || m.consensus.Quorum() {
+		return ""
+	}
+	return fmt.Sprintf("node %[1]s acts as the leader, but is not a voter in this node's log and no other member confirms it. "+
+		"If %[1]s became a voter while this node was offline, stop jacod here, move %[2]s away and join again. If not, %[1]s is compromised: remove it",
+		refused.by, m.config.DataDir)
 }
 
 // isConfirmedLeader reports whether other members follow the sender, which may have been promoted
 // while this node was offline. One known voter is enough, because it could lead by itself. Workers
-// count only if this node has no leader and no known voter answers: all may have been replaced.
+// count only if this node has no leader and no known voter has one: all may have been replaced.
 func (m *member) isConfirmedLeader(ctx context.Context, sender string, voters []string) bool {
 	var knownVoters, workers []string
 	for _, peer := range m.known() {
@@ -66,13 +80,14 @@ func (m *member) isConfirmedLeader(ctx context.Context, sender string, voters []
 	return confirmed
 }
 
-// askWhoLeads reports whether any of the witnesses follows the leader, and whether any answered.
+// askWhoLeads reports whether any of the witnesses follows the leader, and whether any
+// knows a leader at all. A removed voter that still runs knows none.
 func (m *member) askWhoLeads(ctx context.Context, witnesses []string, leader string) (confirmed, answered bool) {
 	var anyAnswer atomic.Bool
 	confirmed = anyNode(ctx, witnesses, witnessTimeout, func(ctx context.Context, node string) bool {
 		_, err := m.peers.Soft(ctx, node)
 		follower, follows := errors.AsType[*rpc.NotLeaderError](err)
-		if follows || err == nil {
+		if follows && follower.Leader != "" || err == nil {
 			anyAnswer.Store(true)
 		}
 		return follows && follower.Leader == leader
