@@ -8,24 +8,24 @@ func (w *encoder) keyring(k Keyring) *jacov1.Keyring {
 		return nil
 	}
 	return &jacov1.Keyring{
-		Cas: each(k.CAs, w.ca), NextCa: w.ca(k.NextCA), SecretGeneration: k.Secret.Generation,
+		Cas: each(k.CAs, w.ca), NextCa: w.ca(k.NextCA), SecretGeneration: k.Secret.Generation, SecretIndex: k.Secret.Index,
 		OldSecretsValid: k.Secret.OldValid, Stale: w.staleSecrets(k.Secret.Stale), BackupKeyUnread: k.Secret.BackupKeyUnread,
 	}
 }
 
 func (r *decoder) keyring(m *jacov1.Keyring) Keyring {
 	return Keyring{CAs: each(m.GetCas(), r.ca), NextCA: r.ca(m.GetNextCa()), Secret: SecretState{
-		Generation: m.GetSecretGeneration(), OldValid: m.GetOldSecretsValid(),
+		Generation: m.GetSecretGeneration(), Index: m.GetSecretIndex(), OldValid: m.GetOldSecretsValid(),
 		Stale: r.staleSecrets(m.GetStale()), BackupKeyUnread: m.GetBackupKeyUnread(),
 	}}
 }
 
 func (w *encoder) ca(c CA) *jacov1.CA {
-	return &jacov1.CA{Generation: c.Generation, Certificate: c.Certificate, Endorsement: c.Endorsement}
+	return &jacov1.CA{Generation: c.Generation, Certificate: c.Certificate, Endorsement: c.Endorsement, Index: c.Index}
 }
 
 func (r *decoder) ca(m *jacov1.CA) CA {
-	return CA{Generation: m.GetGeneration(), Certificate: r.bytes(m.GetCertificate()), Endorsement: r.bytes(m.GetEndorsement())}
+	return CA{Generation: m.GetGeneration(), Certificate: r.bytes(m.GetCertificate()), Endorsement: r.bytes(m.GetEndorsement()), Index: m.GetIndex()}
 }
 
 func (w *encoder) staleSecrets(s StaleSecrets) *jacov1.StaleSecrets {

@@ -34,6 +34,28 @@ type CA struct {
 	// Endorsement is a certificate for the same key that the previous CA signed, PEM. It lets a
 	// client that pinned the previous CA verify this one.
 	Endorsement []byte
+	// Index is the raft index at which the rotation to this CA began. Apply sets it.
+	Index uint64
+}
+
+// KeyRequests holds, for each of the cluster's own keys, the raft index of the claim that last
+// raised its number in trust.yaml; 0 if none did. A key is rotated if it is older than that claim.
+// Comparing generations instead would let a compromised leader pre-empt a request with a rotation
+// of its own.
+type KeyRequests struct {
+	CA     uint64 `json:"ca,omitempty"`
+	Secret uint64 `json:"secret,omitempty"`
+}
+
+// After returns the requests after the claim at index has changed cluster_keys from old to now.
+func (r KeyRequests) After(old, now signing.KeyGenerations, index uint64) KeyRequests {
+	if now.CA > max(old.CA, 1) {
+		r.CA = index
+	}
+	if now.Secret > max(old.Secret, 1) {
+		r.Secret = index
+	}
+	return r
 }
 
 // KeyStage is a node's progress in a CA rotation.
@@ -122,7 +144,7 @@ func (p KeyPlan) Ready() bool {
 	return p.Action != KeyActionNone && !p.NeedsUpgrade && len(p.Leaving) == 0 && len(p.Waiting) == 0
 }
 
-// PlanKeys returns the next step towards the key generations that trust.yaml requests. The CA
+// PlanKeys returns the next step of the rotations that trust.yaml requests. The CA
 // goes first, because its rotation also replaces the node keys to which a new secret is encrypted.
 func PlanKeys(s *Snapshot, v *View) KeyPlan {
 	meta := s.Meta()
@@ -130,7 +152,7 @@ func PlanKeys(s *Snapshot, v *View) KeyPlan {
 		return KeyPlan{}
 	}
 	var plan KeyPlan
-	have, next := meta.keyGenerations(v), meta.Keys.NextCA
+	current, next := meta.currentCA(), meta.Keys.NextCA
 	switch {
 	case next.Certificate != nil:
 		waiting := s.NodesBefore(KeysTrusted)
@@ -140,10 +162,10 @@ func PlanKeys(s *Snapshot, v *View) KeyPlan {
 		return KeyPlan{Action: KeyActionFinishCA, Generation: next.Generation, Waiting: waiting}
 	case next.Generation != 0:
 		plan = KeyPlan{Action: KeyActionAddCA, Generation: next.Generation, Waiting: s.NodesBefore(KeysAnnounced)}
-	case v.ClusterKeys.CA > have.CA:
-		plan = KeyPlan{Action: KeyActionBeginCA, Generation: v.ClusterKeys.CA}
-	case v.ClusterKeys.Secret > have.Secret:
-		plan = KeyPlan{Action: KeyActionNewSecret, Generation: v.ClusterKeys.Secret}
+	case v.KeyRequests.CA > current.Index:
+		plan = KeyPlan{Action: KeyActionBeginCA, Generation: current.Generation + 1}
+	case s.SecretRotationDue(v):
+		plan = KeyPlan{Action: KeyActionNewSecret, Generation: meta.Keys.Secret.generation() + 1}
 	default:
 		return KeyPlan{}
 	}
@@ -159,17 +181,7 @@ func PlanKeys(s *Snapshot, v *View) KeyPlan {
 // SecretRotationDue reports whether trust.yaml requests a cluster secret that does not exist yet.
 func (s *Snapshot) SecretRotationDue(v *View) bool {
 	meta := s.Meta()
-	return meta != nil && v != nil && v.ClusterKeys.Secret > meta.keyGenerations(v).Secret
-}
-
-// keyGenerations returns the current generations. The keys that a cluster was created with count as
-// the generations in its first trust.yaml, so that a new cluster does not begin with a rotation.
-func (m *Meta) keyGenerations(v *View) signing.KeyGenerations {
-	have := signing.KeyGenerations{CA: m.currentCA().Generation, Secret: max(m.Keys.Secret.Generation, 1)}
-	if v != nil {
-		have.CA, have.Secret = max(have.CA, v.InitialKeys.CA), max(have.Secret, v.InitialKeys.Secret)
-	}
-	return have
+	return meta != nil && v != nil && v.KeyRequests.Secret > meta.Keys.Secret.Index
 }
 
 // putKeyring stores the keyring.

@@ -69,11 +69,11 @@ func (t *tx) rotateCA(c *RotateCA) error {
 	keys := meta.Keys
 	switch c.Step {
 	case RotationBegin:
-		if keys.NextCA.Generation != 0 || c.CA.Generation <= meta.currentCA().Generation {
+		if keys.NextCA.Generation != 0 || c.CA.Generation != meta.currentCA().Generation+1 {
 			return fmt.Errorf("%w: CA generation %d cannot begin now", ErrConflict, c.CA.Generation)
 		}
-		keys.NextCA = CA{Generation: c.CA.Generation}
-		return errors.Join(t.dropJoinTokens(), t.putKeyring(keys))
+		keys.NextCA = CA{Generation: c.CA.Generation, Index: t.index}
+		return errors.Join(t.resetNodeRotations(), t.dropJoinTokens(), t.putKeyring(keys))
 	case RotationProgress:
 		if err := t.checkCAStep(c, keys.NextCA.Certificate == nil, KeysAnnounced, SealedNextCAKey); err != nil {
 			return err
@@ -81,7 +81,7 @@ func (t *tx) rotateCA(c *RotateCA) error {
 		if len(c.CA.Certificate) == 0 || len(c.CA.Endorsement) == 0 {
 			return fmt.Errorf("%w: CA generation %d has no certificate or no endorsement", ErrInvalid, c.CA.Generation)
 		}
-		keys.NextCA = c.CA
+		keys.NextCA.Certificate, keys.NextCA.Endorsement = c.CA.Certificate, c.CA.Endorsement
 		return errors.Join(t.putSealed(&PutSealed{Items: []SealedItem{c.Key}}), t.putKeyring(keys))
 	case RotationFinish:
 		if err := t.checkCAStep(c, keys.NextCA.Certificate != nil, KeysSwitched, SealedCAKey); err != nil {
@@ -105,6 +105,18 @@ func (t *tx) checkCAStep(c *RotateCA, inOrder bool, stage KeyStage, item string)
 	}
 	if c.Key.Name != item {
 		return fmt.Errorf("%w: step %s needs the sealed item %s", ErrInvalid, c.Step, item)
+	}
+	return nil
+}
+
+// resetNodeRotations clears any progress that a compromised leader recorded in advance, so that every
+// node has to announce new keys.
+func (t *tx) resetNodeRotations() error {
+	for _, node := range nodes().list(t.Txn, keyIndex) {
+		node.Rotation = NodeRotation{}
+		if err := t.putNode(node); err != nil {
+			return err
+		}
 	}
 	return nil
 }
@@ -178,9 +190,10 @@ func (t *tx) announceKeys(node Node, c *ReportKeys) error {
 	return t.putNode(node)
 }
 
-// checkNoCASwitch refuses a new member while the nodes switch to a new CA, which it would not trust.
-func (t *tx) checkNoCASwitch() error {
-	if metas().get(t.Txn, single).Keys.NextCA.Certificate == nil {
+// checkNoCARotation refuses a new member during a CA rotation. A stolen node key is valid until the
+// rotation finishes, and could otherwise bring in a machine that receives the new keys.
+func (t *tx) checkNoCARotation() error {
+	if metas().get(t.Txn, single).Keys.NextCA.Generation == 0 {
 		return nil
 	}
 	return fmt.Errorf("%w: the cluster CA is being rotated; wait until jaco status keys shows that it has finished, then join with a new token", ErrInvalid)

@@ -18,12 +18,15 @@ const MaxStaleFiles = 100
 // SecretState describes the cluster secret, from which the key of each unit is derived.
 type SecretState struct {
 	Generation uint32 // 0 before the first rotation
+	Index      uint64 // the raft index at which the secret was created; 0 for the first one
 	// OldValid is set while earlier secrets still decrypt.
 	OldValid bool
 	Stale    StaleSecrets
 	// BackupKeyUnread is set from a rotation until an operator has read the new backup passwords.
 	BackupKeyUnread bool
 }
+
+func (s *SecretState) generation() uint32 { return max(s.Generation, 1) }
 
 // StaleSecrets lists what still depends on an earlier cluster secret.
 type StaleSecrets struct {
@@ -83,8 +86,8 @@ func (t *tx) rotateSecret(c *RotateSecret) error {
 	var items []string
 	switch c.Step {
 	case RotationBegin:
-		inOrder, items = c.Generation > max(secret.Generation, 1), []string{SealedUnitSecret}
-		*secret = SecretState{Generation: c.Generation, OldValid: true, Stale: c.Stale, BackupKeyUnread: true}
+		inOrder, items = c.Generation == secret.generation()+1, []string{SealedUnitSecret}
+		*secret = SecretState{Generation: c.Generation, Index: t.index, OldValid: true, Stale: c.Stale, BackupKeyUnread: true}
 	case RotationProgress:
 		secret.Stale = c.Stale
 	case RotationFinish:

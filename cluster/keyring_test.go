@@ -31,6 +31,7 @@ func TestCARotationOrder(t *testing.T) {
 		&RotateCA{Step: RotationFinish, CA: CA{Generation: 2}, Key: sealedAs(SealedCAKey)},
 	}
 	r := initialized(t)
+	r.must(&RemoveNode{Name: "node-2"})
 	if err := r.apply(steps[0]).Err; !errors.Is(err, ErrConflict) || FormatOf(steps[0]) != FormatRevocation {
 		t.Errorf("a rotation before its format is in force: %v", err)
 	}
@@ -56,6 +57,7 @@ func TestCARotationOrder(t *testing.T) {
 
 func TestJoinDuringCARotation(t *testing.T) {
 	r := initialized(t)
+	r.must(&RemoveNode{Name: "node-2"})
 	r.must(&SetFormat{Format: FormatRevocation})
 	token := func(id string, kind TokenKind) {
 		k := Token{ID: id, Kind: kind, Hash: [32]byte{1}, ExpiresAt: start.Add(time.Hour)}
@@ -69,7 +71,7 @@ func TestJoinDuringCARotation(t *testing.T) {
 		node.CertificateKey = [32]byte{key}
 		return r.apply(&AdmitNode{Token: token, Node: node}).Err
 	}
-	const before, reader, early, late = "00000000000000a1", "00000000000000a2", "00000000000000a3", "00000000000000a4"
+	const before, reader, during = "00000000000000a1", "00000000000000a2", "00000000000000a3"
 	token(before, TokenJoin)
 	token(reader, TokenRead)
 	r.must(&RotateCA{Step: RotationBegin, CA: CA{Generation: 2}})
@@ -79,23 +81,34 @@ func TestJoinDuringCARotation(t *testing.T) {
 	if _, found := r.state.Read().Token(reader); !found {
 		t.Error("the rotation deleted a read token")
 	}
-	token(early, TokenJoin)
-	token(late, TokenJoin)
-	if err := join(early, "node-2", 2); err != nil {
-		t.Fatalf("a join while the nodes announce keys: %v", err)
+	token(during, TokenJoin)
+	if err := join(during, "node-2", 2); err == nil || !strings.Contains(err.Error(), "jaco status keys") {
+		t.Errorf("a join during the rotation: %v", err)
 	}
-	for i, name := range []string{"node-1", "node-2"} {
-		r.must(&ReportKeys{Node: name, Generation: 2, Stage: KeysAnnounced, CertificateKey: [32]byte{byte(10 + i)}, SealKey: "next of " + name})
-	}
-	r.must(&RotateCA{Step: RotationProgress, CA: CA{Generation: 2, Certificate: []byte("c"), Endorsement: []byte("e")}, Key: sealedAs(SealedNextCAKey)})
-	if err := join(late, "node-3", 3); err == nil || !strings.Contains(err.Error(), "jaco status keys") {
-		t.Errorf("a join while the nodes switch: %v", err)
+}
+
+func TestKeyRequests(t *testing.T) {
+	type numbers = signing.KeyGenerations
+	before := KeyRequests{CA: 5, Secret: 5}
+	for _, test := range []struct {
+		old, now numbers
+		want     KeyRequests
+	}{
+		{numbers{}, numbers{CA: 1, Secret: 1}, before},
+		{numbers{CA: 3}, numbers{CA: 3, Secret: 2}, KeyRequests{CA: 5, Secret: 9}},
+		{numbers{CA: 3, Secret: 2}, numbers{CA: 40}, KeyRequests{CA: 9, Secret: 5}},
+		{numbers{CA: 3, Secret: 3}, numbers{CA: 2, Secret: 2}, before},
+	} {
+		if got := before.After(test.old, test.now, 9); got != test.want {
+			t.Errorf("from %+v to %+v: got %+v, want %+v", test.old, test.now, got, test.want)
+		}
 	}
 }
 
 func TestKeysStatus(t *testing.T) {
 	r := initialized(t)
-	view := &View{ClusterKeys: signing.KeyGenerations{CA: 3, Secret: 3}, InitialKeys: signing.KeyGenerations{CA: 3, Secret: 3}}
+	r.must(&RemoveNode{Name: "node-2"})
+	view := &View{}
 	view.Cluster.Backup = &desired.Backup{Targets: []desired.BackupTarget{{Name: "nas", Path: "/mnt"}}}
 	input := func() StatusInput { return StatusInput{Snapshot: r.state.Read(), View: view} }
 	wantWarnings := func(parts ...string) {
@@ -104,13 +117,13 @@ func TestKeysStatus(t *testing.T) {
 			t.Errorf("warnings %q, want %q", got, parts)
 		}
 	}
-	wantWarnings() // a cluster does not begin with a rotation
-	view.ClusterKeys.Secret = 4
+	wantWarnings()
+	view.KeyRequests.Secret = 1
 	wantWarnings("upgrade the nodes")
 
 	r.must(&SetFormat{Format: FormatRevocation})
-	r.must(&RotateSecret{Step: RotationBegin, Generation: 4, Items: []SealedItem{sealedAs(SealedUnitSecret)}})
-	r.must(&RotateSecret{Step: RotationProgress, Generation: 4, Stale: StaleSecrets{Count: 2, Files: []StaleFile{
+	r.must(&RotateSecret{Step: RotationBegin, Generation: 2, Items: []SealedItem{sealedAs(SealedUnitSecret)}})
+	r.must(&RotateSecret{Step: RotationProgress, Generation: 2, Stale: StaleSecrets{Count: 2, Files: []StaleFile{
 		{Path: "cluster.yaml", Field: "registries.example.password", Recipient: "age1new", OldRecipients: []string{"age1old"}},
 		{Path: "deployments/shop/it's $(here).sops.env", Recipient: "age1new", OldRecipients: []string{"age1old", "age1older"}},
 	}}})
@@ -123,11 +136,9 @@ func TestKeysStatus(t *testing.T) {
 		t.Errorf("commands %q, want %q", got, want)
 	}
 
-	r.must(&ReportBackupKeyRead{Generation: 3})
-	r.must(&RotateSecret{Step: RotationFinish, Generation: 4, Items: []SealedItem{sealedAs(SealedUnitSecret), sealedAs(SealedBackupPasswords)}})
+	r.must(&ReportBackupKeyRead{Generation: 1})
+	r.must(&RotateSecret{Step: RotationFinish, Generation: 2, Items: []SealedItem{sealedAs(SealedUnitSecret), sealedAs(SealedBackupPasswords)}})
 	wantWarnings("jaco bootstrap backup key")
-	r.must(&ReportBackupKeyRead{Generation: 4})
+	r.must(&ReportBackupKeyRead{Generation: 2})
 	wantWarnings()
-	view.ClusterKeys.Secret = 2
-	wantWarnings("cannot go back; set it to 4")
 }

@@ -46,7 +46,7 @@ func (t *tx) admitNode(c *AdmitNode) error {
 	if old != nil && old.State != NodeDown {
 		return fmt.Errorf("%w: node %s is a member and %s; choose another name, or stop that one first", ErrExists, old.Name, old.State)
 	}
-	if err := t.checkNoCASwitch(); err != nil {
+	if err := t.checkNoCARotation(); err != nil {
 		return err
 	}
 	if err := t.checkNewcomer(&c.Node); err != nil {

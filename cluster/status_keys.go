@@ -17,7 +17,7 @@ type KeysStatus struct {
 
 // KeyStatus holds what the CA and the cluster secret have in common.
 type KeyStatus struct {
-	Generation uint32 `json:"generation"`
+	Generation uint32 `json:"generation"` // 1 plus the number of rotations
 	// Rotating is set from the commit that requests a rotation until the old key is retired.
 	Rotating bool   `json:"rotating"`
 	Reason   string `json:"reason"` // what the rotation waits for
@@ -51,8 +51,8 @@ func keysStatus(in StatusInput) KeysStatus {
 	if meta == nil {
 		return status
 	}
-	ca, secret, have := &status.CA, &status.Secret, meta.keyGenerations(in.View)
-	ca.Generation, ca.Hash, secret.Generation = have.CA, caHashText(meta.CurrentCA()), have.Secret
+	ca, secret := &status.CA, &status.Secret
+	ca.Generation, ca.Hash, secret.Generation = meta.currentCA().Generation, caHashText(meta.CurrentCA()), meta.Keys.Secret.generation()
 
 	stale := meta.Keys.Secret.Stale
 	secret.Rotating, secret.StaleCount = meta.Keys.Secret.OldValid, stale.Count
@@ -136,18 +136,11 @@ func keyWarnings(in StatusInput) []string {
 	}
 	var out []string
 	status := keysStatus(in)
-	for _, key := range []struct {
-		name, field string
-		requested   uint32
-		KeyStatus
-	}{{"CA", "ca", in.View.ClusterKeys.CA, status.CA.KeyStatus}, {"secret", "secret", in.View.ClusterKeys.Secret, status.Secret.KeyStatus}} {
-		if key.Reason != "" {
-			out = append(out, fmt.Sprintf("rotation of the cluster %s: %s", key.name, key.Reason))
-		}
-		if key.requested != 0 && key.requested < key.Generation {
-			out = append(out, fmt.Sprintf("cluster_keys.%s in trust.yaml is %d, but the cluster %s is at generation %d and cannot go back; set it to %[4]d, or higher to rotate",
-				key.field, key.requested, key.name, key.Generation))
-		}
+	if status.CA.Reason != "" {
+		out = append(out, "rotation of the cluster CA: "+status.CA.Reason)
+	}
+	if status.Secret.Reason != "" {
+		out = append(out, "rotation of the cluster secret: "+status.Secret.Reason)
 	}
 	backup := in.View.Cluster.Backup
 	if meta.Keys.Secret.BackupKeyUnread && backup != nil && slices.ContainsFunc(backup.Targets, func(t desired.BackupTarget) bool { return t.Password == "" }) {

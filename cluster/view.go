@@ -22,9 +22,8 @@ type View struct {
 	Signers      []string     // of Commit; empty right after the anchor was pinned
 	Anchor       signing.Hash // pinned in this node's own trust store
 	TrustVersion int
-	// ClusterKeys holds the generations that trust.yaml requests for the cluster's own keys.
-	// InitialKeys holds those that it named when the cluster was created.
-	ClusterKeys, InitialKeys signing.KeyGenerations
+	// KeyRequests holds the newest requests in trust.yaml to rotate the cluster's own keys.
+	KeyRequests KeyRequests
 	// TokenOwners holds the current and former signers by name. It is nil while the node has
 	// not loaded its accepted trust.yaml.
 	TokenOwners map[string]TokenOwner

@@ -58,7 +58,7 @@ type Revocation struct {
 }
 
 // KeyGenerations is the cluster_keys section of trust.yaml. Raising a number rotates that key.
-// The keys that a cluster starts with are generation 1; zero means that the field is not set.
+// Zero means that the field is not set, which counts as 1.
 type KeyGenerations struct {
 	CA     uint32 `json:"ca,omitempty"`     // the cluster CA and the keys of all nodes
 	Secret uint32 `json:"secret,omitempty"` // the secret from which deployment keys are derived
@@ -95,7 +95,7 @@ type Trust struct {
 	// MaxAge is how long no new commit may come before there is an alert; 0:
 	// for ever.
 	MaxAge time.Duration
-	// ClusterKeys holds the generations that the cluster's own keys should have.
+	// ClusterKeys holds the counters that request a rotation of the cluster's own keys.
 	ClusterKeys KeyGenerations
 
 	rules      []rule

@@ -53,7 +53,7 @@ func (s *Store) Rotate(id *Identity, state *cluster.Snapshot, deps RotationDeps)
 	}
 	own := node.Rotation
 	if own.Stage == "" && node.CertificateKey == id.KeyHash() {
-		if err := s.dropOldKeys(id); err != nil {
+		if err := s.dropUnusedKeys(id, meta.Keys.NextCA.Generation != 0); err != nil {
 			return nil, err
 		}
 	}
@@ -125,12 +125,17 @@ func (s *Store) prepareKeys(id *Identity) (nextKey, error) {
 	return nextKey{public: public, hash: hash}, err
 }
 
-// dropOldKeys deletes the TLS keys that are older than the key of the node's certificate. Old seal
-// keys are kept, because stored items may still be encrypted to them.
-func (s *Store) dropOldKeys(id *Identity) error {
+// dropUnusedKeys deletes the TLS keys other than the key of the node's certificate. During a rotation
+// it keeps a newer key, which the node may have announced already. Old seal keys are never deleted,
+// because stored items may still be encrypted to them.
+func (s *Store) dropUnusedKeys(id *Identity, rotating bool) error {
 	c := id.current.Load()
-	inUse := slices.IndexFunc(c.keys, func(key ed25519.PrivateKey) bool { return key.Equal(c.key) })
-	return s.update(id, keyFile, func(f *files) []byte { return bytes.Join(splitPEM(f.key)[inUse:], nil) })
+	first := slices.IndexFunc(c.keys, func(key ed25519.PrivateKey) bool { return key.Equal(c.key) })
+	end := first + 1
+	if rotating {
+		end = len(c.keys)
+	}
+	return s.update(id, keyFile, func(f *files) []byte { return bytes.Join(splitPEM(f.key)[first:end], nil) })
 }
 
 // trustCAs makes the node trust the cluster's current CA, and the next one if a rotation has added

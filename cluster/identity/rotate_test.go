@@ -77,6 +77,12 @@ func (c *rotationCluster) voters() map[string]string {
 	return SealKeys(c.state.Read(), []string{"node-1"})
 }
 
+// claim reserves the raft index of a claim that requests a rotation.
+func (c *rotationCluster) claim() uint64 {
+	c.index++
+	return c.index
+}
+
 // lead takes the leader's next step, if one is ready.
 func (c *rotationCluster) lead() {
 	if plan := cluster.PlanKeys(c.state.Read(), &c.view); plan.Ready() {
@@ -162,8 +168,8 @@ func TestRotationKeepsNodesConnected(t *testing.T) {
 	for seed := range uint64(4) {
 		c, random := newRotationCluster(t), rand.New(rand.NewPCG(seed, 0))
 		first := c.voter().AuthorityHash()
-		for _, generation := range []uint32{2, 5} {
-			c.view.ClusterKeys.CA = generation
+		for range 2 {
+			c.view.KeyRequests.CA = c.claim()
 			for cluster.PlanKeys(c.state.Read(), &c.view).Action != cluster.KeyActionNone {
 				n := c.nodes[random.IntN(len(c.nodes))]
 				report := c.step(n)
@@ -203,7 +209,7 @@ func TestStolenKeysAfterRotation(t *testing.T) {
 	must(t, err)
 	must(t, thief.dial(t, c.nodes[1]))
 
-	c.view.ClusterKeys = signing.KeyGenerations{CA: 2, Secret: 2}
+	c.view.KeyRequests = cluster.KeyRequests{CA: c.claim(), Secret: c.claim()}
 	c.settle(c.nodes...)
 	state, member := c.state.Read(), c.nodes[1]
 	thief.seen = state
@@ -246,6 +252,30 @@ func TestStolenKeysAfterRotation(t *testing.T) {
 	}
 }
 
+// TestLeaderCannotPreemptRotation has a compromised leader rotate both keys without a commit, and
+// mark a node as already switched. The operator's request must still replace every key.
+func TestLeaderCannotPreemptRotation(t *testing.T) {
+	c := newRotationCluster(t)
+	c.view.KeyRequests = cluster.KeyRequests{CA: c.claim(), Secret: c.claim()}
+	c.settle(c.nodes...)
+	c.view.KeyRequests = cluster.KeyRequests{}
+	thief := c.nodes[0].steal(t)
+	node, _ := c.state.Read().Node("node-1")
+	node.Rotation = cluster.NodeRotation{Stage: cluster.KeysSwitched, NextKey: node.CertificateKey}
+	c.apply(&cluster.UpdateNode{Node: node})
+
+	c.view.KeyRequests = c.view.KeyRequests.After(signing.KeyGenerations{}, signing.KeyGenerations{CA: 2, Secret: 2}, c.claim())
+	c.settle(c.nodes...)
+	if keys := c.state.Read().Meta().Keys; len(keys.CAs) != 2 || keys.Secret.Generation != 3 {
+		t.Errorf("the request rotated nothing: %d CAs, secret generation %d", len(keys.CAs), keys.Secret.Generation)
+	}
+	for _, item := range c.state.Read().SealedItems() {
+		if _, err := thief.id.Open(item); !errors.Is(err, ErrNotRecipient) {
+			t.Errorf("the stolen seal key opens %s: %v", item.Name, err)
+		}
+	}
+}
+
 // TestNodeCertificateIsNoEndorsement has a member present a CA of its own, with its node certificate
 // as the endorsement.
 func TestNodeCertificateIsNoEndorsement(t *testing.T) {
@@ -262,7 +292,7 @@ func TestNodeCertificateIsNoEndorsement(t *testing.T) {
 // TestRotationWaits checks the cases in which no new key may be created yet.
 func TestRotationWaits(t *testing.T) {
 	c := newRotationCluster(t)
-	c.view.ClusterKeys = signing.KeyGenerations{CA: 2, Secret: 2}
+	c.view.KeyRequests = cluster.KeyRequests{CA: c.claim(), Secret: c.claim()}
 	wantNoNewKey := func(when string) {
 		t.Helper()
 		if keys := c.state.Read().Meta().Keys; keys.NextCA.Certificate != nil || len(keys.CAs) > 0 || keys.Secret.Generation != 0 {
@@ -303,7 +333,9 @@ func TestSecretRotation(t *testing.T) {
 	}
 	var files, passwords []string
 	for generation := range uint32(3) {
-		c.view.ClusterKeys.Secret = generation + 1
+		if generation > 0 {
+			c.view.KeyRequests.Secret = c.claim()
+		}
 		c.lead()
 		files = append(files, encryptTo(t, shop().Recipient(), []byte("value")))
 		for i, file := range files {
@@ -348,7 +380,7 @@ func TestBundleAcrossRotation(t *testing.T) {
 	warnsOfRetiredCA := func(report *cluster.BundleReport) bool {
 		return slices.ContainsFunc(report.Warnings, func(w string) bool { return strings.Contains(w, "was retired") })
 	}
-	c.view.ClusterKeys.CA = 2
+	c.view.KeyRequests.CA = c.claim()
 	c.settle(c.nodes...)
 	second := c.voter().AuthorityHash()
 	for pinned, retired := range map[[32]byte]bool{first: true, second: false} {
@@ -363,7 +395,7 @@ func TestBundleAcrossRotation(t *testing.T) {
 
 	// The thief can write a log in which the rotation never finished.
 	forged := newRotationCluster(t)
-	forged.view.ClusterKeys.CA = 2
+	forged.view.KeyRequests.CA = forged.claim()
 	forged.lead()
 	for _, n := range forged.nodes {
 		forged.apply(forged.step(n))

@@ -24,6 +24,11 @@ type MemberKey struct {
 	NextKey [32]byte `json:"next_key,omitzero"`
 }
 
+// HasKey reports whether hash is that of the member's key, or of its next key.
+func (m MemberKey) HasKey(hash [32]byte) bool {
+	return hash == m.Key || hash == m.NextKey && hash != [32]byte{}
+}
+
 func (a *Admission) message() *jacov1.JoinResponse {
 	out := &jacov1.JoinResponse{Certificate: a.Certificate}
 	for _, m := range a.Members {

@@ -127,6 +127,7 @@ func (v *Verifier) accept(record Record, claim cluster.Claim, e *Evaluation, at 
 	record.Position, record.Digest, record.Time, record.MaxAge = e.Verdict.Position, e.Digest, at, e.Trust.MaxAge
 	newTrust := e.Trust.Version != record.TrustVersion || e.Verdict.Reanchored != nil
 	record.TrustVersion, record.Pending, record.Refusal = e.Trust.Version, e.Verdict.Pending, nil
+	record.KeyRequests = record.KeyRequests.After(record.ClusterKeys, e.Trust.ClusterKeys, claim.Index)
 	record.ClusterKeys = e.Trust.ClusterKeys
 	for _, commit := range e.Verdict.Commits {
 		if commit.RollbackFloor {

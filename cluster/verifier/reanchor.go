@@ -95,7 +95,6 @@ func (v *Verifier) moveAnchor(order reanchorOrder) (*signing.Trust, error) {
 		"from", moved.From.String(), "commit", moved.Commit.String(), "trust_version", trust.Version)
 	record.Owners = nextOwners(v.owners(&record), trust, v.config.State.Read().Index())
 	record.Position, record.Digest, record.TrustVersion, record.MaxAge = position, digest, trust.Version, trust.MaxAge
-	record.ClusterKeys = trust.ClusterKeys
 	record.Signers, record.Pending = nil, nil
 	record.Units = judgeAgain(record.Units, trust, v.compiledOf(nil))
 	record.Reanchors = append(record.Reanchors[:len(record.Reanchors):len(record.Reanchors)], moved)

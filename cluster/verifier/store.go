@@ -55,8 +55,8 @@ type Record struct {
 	TrustVersion int      `json:"trust_version"`
 	// ClusterKeys is the cluster_keys section of the trust.yaml in force.
 	ClusterKeys signing.KeyGenerations `json:"cluster_keys,omitzero"`
-	// InitialKeys is that section at the anchor with which the cluster was created.
-	InitialKeys signing.KeyGenerations `json:"initial_keys,omitzero"`
+	// KeyRequests holds the claims that last raised a number in that section.
+	KeyRequests cluster.KeyRequests `json:"key_requests,omitzero"`
 	// Rules is the oldest version of the approval rules that this node still applies. It never
 	// decreases, so a leader cannot present a new claim as an old one.
 	Rules signing.Rules `json:"rules,omitempty"`

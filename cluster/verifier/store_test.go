@@ -43,7 +43,7 @@ func sampleRecord() *Record {
 		TrustVersion: 2,
 		Rules:        signing.RulesSections,
 		ClusterKeys:  signing.KeyGenerations{CA: 2, Secret: 3},
-		InitialKeys:  signing.KeyGenerations{CA: 1, Secret: 2},
+		KeyRequests:  cluster.KeyRequests{CA: 1, Secret: 2},
 		Time:         noon,
 		Advanced:     noon,
 		MaxAge:       72 * time.Hour,

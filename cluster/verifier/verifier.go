@@ -98,7 +98,7 @@ func PinAnchor(directory, clusterID string, src signing.Source, anchor signing.H
 	if err != nil {
 		return nil, fmt.Errorf("pin anchor %s: %w", anchor.Short(), err)
 	}
-	record := &Record{ClusterID: clusterID, Anchor: anchor, Position: position, Digest: digest, TrustVersion: trust.Version, InitialKeys: trust.ClusterKeys}
+	record := &Record{ClusterID: clusterID, Anchor: anchor, Position: position, Digest: digest, TrustVersion: trust.Version, ClusterKeys: trust.ClusterKeys}
 	record.Rules = cluster.RulesOf(cluster.FormatNewest) // a new cluster has no old claims
 	record.Owners = nextOwners(nil, trust, 0)
 	if err := create(directory, record); err != nil {

@@ -17,7 +17,7 @@ func (v *Verifier) publish(record Record, fresh map[contentKey]*compiled) error 
 		Claim: record.Claim, ClaimIndex: record.Accepted.Index, Commit: record.Position.Commit, Signers: record.Signers, Anchor: record.Anchor,
 		TrustVersion: record.TrustVersion, Advanced: record.Advanced, MaxAge: record.MaxAge, Deployments: map[string]*cluster.Accepted{},
 		Pending: record.Pending, Refusal: record.Refusal, Prune: record.Prune,
-		GiveUps: record.GiveUps, GiveUpProblems: record.GiveUpProblems, ClusterKeys: record.ClusterKeys, InitialKeys: record.InitialKeys,
+		GiveUps: record.GiveUps, GiveUpProblems: record.GiveUpProblems, KeyRequests: record.KeyRequests,
 	}
 	view.TokenOwners = v.viewOwners(&record)
 	for name, unit := range record.Units {

@@ -140,7 +140,7 @@ func TestCompromisedVoter(t *testing.T) {
 		operator.Jaco("--server", m.Server(), "--token-file", tokenFile, "status")
 	}
 	for _, hash := range []string{oldCA, operator.Status().Keys.CA.Hash} {
-		operator.Jaco("audit", "verify", bundle, "--anchor", c.Anchor, "--ca-hash", hash)
+		operator.Jaco("audit", "verify", "--bundle", bundle, "--anchor", c.Anchor, "--ca-hash", hash)
 	}
 
 	// The nodes find each other again after a restart with their new keys.

@@ -39,8 +39,8 @@ type step struct {
 	home     string // the node that the database's data is to be on; "" for any
 	// availability is what the commit says of spareNode.
 	availability desired.NodeAvailability
-	// keys is the generation of the cluster's keys; 0 if they are never rotated.
-	keys uint32
+	// rotated is set if an earlier commit has requested a rotation of the cluster's keys.
+	rotated bool
 	// wants are the replicas of each service, "shop/web", behind it.
 	wants map[string]want
 }
@@ -108,14 +108,14 @@ func newFleet(t *testing.T, more extras) *fleet {
 	}
 	repo := rig.Must[*rig.Repo](t)(git.Clone(ctx, f.bare, ""))
 	wants, availability := map[string]want{}, desired.NodeActive
-	home, keys := "", uint32(0)
+	home, rotated := "", false
 	commit := func(what string, files map[string]string) {
 		id := rig.Must[string](t)(repo.CommitFiles(ctx, files, rig.CommitOptions{Message: what, Key: alice}))
 		now := map[string]want{}
 		for name, w := range wants {
 			now[name] = w
 		}
-		f.steps = append(f.steps, step{commit: id, what: what, home: home, availability: availability, keys: keys, wants: now})
+		f.steps = append(f.steps, step{commit: id, what: what, home: home, availability: availability, rotated: rotated, wants: now})
 	}
 	commit("the anchor", map[string]string{"trust.yaml": trust, "keys/alice.pub": alice.Public, "cluster.yaml": "sync: {interval: 5s}\n"})
 	for i := range 12 {
@@ -123,8 +123,8 @@ func newFleet(t *testing.T, more extras) *fleet {
 			home = homes[i%len(homes)]
 		}
 		if more.rotates {
-			keys = uint32(i) + 2
-			policy := strings.Replace(trust, "version: 1", fmt.Sprintf("version: %d\ncluster_keys: {ca: %[1]d, secret: %[1]d}", keys), 1)
+			rotated = true
+			policy := strings.Replace(trust, "version: 1", fmt.Sprintf("version: %d\ncluster_keys: {ca: %[1]d, secret: %[1]d}", i+2), 1)
 			rig.Must[string](t)(repo.CommitFiles(ctx, map[string]string{"trust.yaml": policy}, rig.CommitOptions{Message: "Rotate the keys", Key: alice}))
 		}
 		image, replicas := fmt.Sprintf("web:%d", i+1), 1+i%4

@@ -18,11 +18,11 @@ func TestKeyRotation(t *testing.T) {
 	playSeeds(t, f, 7, seeds, machines, func(p *player) { p.play(10) })
 }
 
-// unrotated describes how a node's keys differ from the generation that the last commit requests.
+// unrotated reports a node whose keys are still rotating, or were never rotated.
 func (p *player) unrotated(m *machine, status *cluster.Status) string {
-	want, keys := p.fleet.steps[p.at].keys, status.Keys
-	if want != 0 && (keys.CA.Generation != want || keys.Secret.Generation != want || keys.CA.Rotating || keys.Secret.Rotating) {
-		return fmt.Sprintf("%s has the keys %+v, want generation %d", m.name, keys, want)
+	keys := status.Keys
+	if p.fleet.steps[p.at].rotated && (keys.CA.Generation < 2 || keys.Secret.Generation < 2 || keys.CA.Rotating || keys.Secret.Rotating) {
+		return fmt.Sprintf("%s has the keys %+v", m.name, keys)
 	}
 	return ""
 }

@@ -31,7 +31,7 @@ const (
 // noteKey has a node be told that this one has left behind, when it tries to connect.
 func (m *member) noteKey(key [32]byte) {
 	order := m.saved.Load().Recovery
-	if order != nil && slices.ContainsFunc(order.Lost, func(lost rpc.MemberKey) bool { return lost.Key == key }) {
+	if order != nil && slices.ContainsFunc(order.Lost, func(lost rpc.MemberKey) bool { return lost.HasKey(key) }) {
 		poke(m.returned)
 	}
 }
@@ -90,7 +90,7 @@ func (m *member) joinedAnew(lost rpc.MemberKey) bool {
 func (m *member) lostConfig(node string) (address string, config *tls.Config, err error) {
 	for _, lost := range m.saved.Load().Recovery.Lost {
 		if lost.Name == node {
-			only := func(key [32]byte) (string, bool) { return lost.Name, key == lost.Key }
+			only := func(key [32]byte) (string, bool) { return lost.Name, lost.HasKey(key) }
 			return lost.Address, m.identity.ClientConfig(node, identity.ProtocolGRPC, only), nil
 		}
 	}

@@ -164,7 +164,7 @@ func (m *member) recoveryOrder(plan consensus.Recovery, operator string) *datadi
 		keys[member.Name] = member
 	}
 	for _, server := range plan.Servers {
-		order.Servers = append(order.Servers, rpc.MemberKey{Name: server.Name, Address: server.Address, Key: keys[server.Name].Key})
+		order.Servers = append(order.Servers, rpc.MemberKey{Name: server.Name, Address: server.Address, Key: keys[server.Name].Key, NextKey: keys[server.Name].NextKey})
 	}
 	for _, name := range plan.Lost {
 		if lost, found := keys[name]; found {

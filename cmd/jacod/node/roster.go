@@ -21,7 +21,7 @@ func (m *member) memberName(keyHash [32]byte) (string, bool) {
 		return m.info.Node, true
 	}
 	for _, peer := range m.known() {
-		if peer.Key == keyHash || peer.NextKey == keyHash {
+		if peer.HasKey(keyHash) {
 			return peer.Name, true
 		}
 	}

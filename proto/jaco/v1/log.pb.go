@@ -3055,8 +3055,10 @@ type Keyring struct {
 	OldSecretsValid  bool          `protobuf:"varint,4,opt,name=old_secrets_valid,json=oldSecretsValid,proto3" json:"old_secrets_valid,omitempty"`
 	Stale            *StaleSecrets `protobuf:"bytes,5,opt,name=stale,proto3" json:"stale,omitempty"`
 	BackupKeyUnread  bool          `protobuf:"varint,6,opt,name=backup_key_unread,json=backupKeyUnread,proto3" json:"backup_key_unread,omitempty"`
-	unknownFields    protoimpl.UnknownFields
-	sizeCache        protoimpl.SizeCache
+	// The raft index at which the secret was created.
+	SecretIndex   uint64 `protobuf:"varint,7,opt,name=secret_index,json=secretIndex,proto3" json:"secret_index,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Keyring) Reset() {
@@ -3131,13 +3133,22 @@ func (x *Keyring) GetBackupKeyUnread() bool {
 	return false
 }
 
+func (x *Keyring) GetSecretIndex() uint64 {
+	if x != nil {
+		return x.SecretIndex
+	}
+	return 0
+}
+
 // CA is one generation of the cluster CA.
 type CA struct {
 	state       protoimpl.MessageState `protogen:"open.v1"`
 	Generation  uint32                 `protobuf:"varint,1,opt,name=generation,proto3" json:"generation,omitempty"`
 	Certificate []byte                 `protobuf:"bytes,2,opt,name=certificate,proto3" json:"certificate,omitempty"`
 	// A certificate for the same key, signed by the previous CA.
-	Endorsement   []byte `protobuf:"bytes,3,opt,name=endorsement,proto3" json:"endorsement,omitempty"`
+	Endorsement []byte `protobuf:"bytes,3,opt,name=endorsement,proto3" json:"endorsement,omitempty"`
+	// The raft index at which its rotation began.
+	Index         uint64 `protobuf:"varint,4,opt,name=index,proto3" json:"index,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3191,6 +3202,13 @@ func (x *CA) GetEndorsement() []byte {
 		return x.Endorsement
 	}
 	return nil
+}
+
+func (x *CA) GetIndex() uint64 {
+	if x != nil {
+		return x.Index
+	}
+	return 0
 }
 
 // StaleSecrets lists what still depends on an earlier cluster secret.
@@ -7509,20 +7527,22 @@ const file_jaco_v1_log_proto_rawDesc = "" +
 	"\x04pool\x18\t \x01(\tR\x04pool\x12\x16\n" +
 	"\x06format\x18\n" +
 	" \x01(\rR\x06format\x12$\n" +
-	"\x04keys\x18\v \x01(\v2\x10.jaco.v1.KeyringR\x04keys\"\x80\x02\n" +
+	"\x04keys\x18\v \x01(\v2\x10.jaco.v1.KeyringR\x04keys\"\xa3\x02\n" +
 	"\aKeyring\x12\x1d\n" +
 	"\x03cas\x18\x01 \x03(\v2\v.jaco.v1.CAR\x03cas\x12$\n" +
 	"\anext_ca\x18\x02 \x01(\v2\v.jaco.v1.CAR\x06nextCa\x12+\n" +
 	"\x11secret_generation\x18\x03 \x01(\rR\x10secretGeneration\x12*\n" +
 	"\x11old_secrets_valid\x18\x04 \x01(\bR\x0foldSecretsValid\x12+\n" +
 	"\x05stale\x18\x05 \x01(\v2\x15.jaco.v1.StaleSecretsR\x05stale\x12*\n" +
-	"\x11backup_key_unread\x18\x06 \x01(\bR\x0fbackupKeyUnread\"h\n" +
+	"\x11backup_key_unread\x18\x06 \x01(\bR\x0fbackupKeyUnread\x12!\n" +
+	"\fsecret_index\x18\a \x01(\x04R\vsecretIndex\"~\n" +
 	"\x02CA\x12\x1e\n" +
 	"\n" +
 	"generation\x18\x01 \x01(\rR\n" +
 	"generation\x12 \n" +
 	"\vcertificate\x18\x02 \x01(\fR\vcertificate\x12 \n" +
-	"\vendorsement\x18\x03 \x01(\fR\vendorsement\"p\n" +
+	"\vendorsement\x18\x03 \x01(\fR\vendorsement\x12\x14\n" +
+	"\x05index\x18\x04 \x01(\x04R\x05index\"p\n" +
 	"\fStaleSecrets\x12(\n" +
 	"\x05files\x18\x01 \x03(\v2\x12.jaco.v1.StaleFileR\x05files\x12\x14\n" +
 	"\x05count\x18\x02 \x01(\x03R\x05count\x12 \n" +
