@@ -145,13 +145,14 @@ func (s *Scheduler) plan(ctx context.Context) (time.Duration, error) {
 		return s.config.Retry, ctx.Err()
 	}
 	defer func() { s.planned = time.Now() }()
-	result := s.refusals.compute(in, s.log)
+	result := s.refusals.compute(in)
 	for _, d := range result.Explain {
 		s.log.Debug("decision", "line", d.String())
 	}
 	if result.Plan != nil {
 		if err := s.proposer.Propose(ctx, result.Plan); err != nil {
 			if s.refusals.activate(in, result.Plan) {
+				s.log.Error("plan is refused by the state that it was computed from", "error", err)
 				return time.Nanosecond, ctx.Err()
 			}
 			return s.refused(ctx, err)

@@ -2,7 +2,6 @@ package scheduler
 
 import (
 	"fmt"
-	"log/slog"
 	"slices"
 	"time"
 
@@ -43,9 +42,9 @@ func checkPlan(in Input, plan *cluster.ApplyPlan) error {
 }
 
 // compute is Compute without the quarantined deployments.
-func (q *quarantine) compute(in Input, log *slog.Logger) Result {
+func (q *quarantine) compute(in Input) Result {
 	if q.active && (in.View != q.view || !in.Now.Before(q.retryAt)) {
-		q.search(in, log)
+		q.search(in)
 	}
 	if !q.active {
 		return Compute(in)
@@ -66,7 +65,7 @@ func (q *quarantine) compute(in Input, log *slog.Logger) Result {
 // search finds the deployments whose part of the plan is refused, and ends the quarantine if the
 // plan is accepted. It leaves out every deployment that the plan touches, and then admits them one
 // at a time. If the fault lies in no deployment, all of them stay quarantined.
-func (q *quarantine) search(in Input, log *slog.Logger) {
+func (q *quarantine) search(in Input) {
 	refused := map[string]error{}
 	for {
 		plan := computeWithout(in, refused).Plan
@@ -83,7 +82,6 @@ func (q *quarantine) search(in Input, log *slog.Logger) {
 			refused[name] = err
 		}
 		if len(refused) == before {
-			log.Error("the cluster state refuses every plan", "error", err)
 			break
 		}
 	}
@@ -91,7 +89,6 @@ func (q *quarantine) search(in Input, log *slog.Logger) {
 		delete(refused, name)
 		if err := checkPlan(in, computeWithout(in, refused).Plan); err != nil {
 			refused[name] = err
-			log.Error("the cluster state refuses the plan for a deployment", "deployment", name, "error", err)
 		}
 	}
 	q.errors, q.view, q.retryAt = refused, in.View, in.Now.Add(backOff(q.searches))
