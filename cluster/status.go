@@ -16,7 +16,9 @@ type Status struct {
 	Backups      []BackupStatus      `json:"backups"`
 	// BackupRequests lists the backups that tags and before_update requested.
 	BackupRequests []BackupRequestStatus `json:"backup_requests"`
-	Keys           KeysStatus            `json:"keys"`
+	// Tokens lists the read and join tokens that have not expired.
+	Tokens []TokenStatus `json:"tokens"`
+	Keys   KeysStatus    `json:"keys"`
 }
 
 // ClusterStatus is the cluster as a whole, as the answering node sees it.

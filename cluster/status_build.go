@@ -86,6 +86,7 @@ func BuildStatus(in StatusInput) *Status {
 		Backups:      backupStatuses(in),
 
 		BackupRequests: backupRequestStatuses(in),
+		Tokens:         tokenStatuses(in),
 		Keys:           keysStatus(in),
 	}
 	noteFailovers(in, status.Deployments)

@@ -89,15 +89,6 @@ func (c *Client) MoveRepository(ctx context.Context, request *MoveRequest) ([]st
 	return out.GetLines(), nil
 }
 
-// IssueToken makes a token that is good for so long.
-func (c *Client) IssueToken(ctx context.Context, kind cluster.TokenKind, ttl time.Duration) (*IssuedToken, error) {
-	out, err := c.api.IssueToken(ctx, &jacov1.IssueTokenRequest{Kind: string(kind), TtlSeconds: int64(ttl / time.Second)})
-	if err != nil {
-		return nil, c.explain(err)
-	}
-	return issuedToken(out)
-}
-
 // Recipient returns the age recipient of a deployment, which need not exist yet,
 // or of identity.ClusterUnit.
 func (c *Client) Recipient(ctx context.Context, unit string) (string, error) {

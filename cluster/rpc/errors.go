@@ -82,6 +82,9 @@ const (
 	reasonQuota     = "quota"
 
 	leaderKey = "leader" // in the metadata of reasonNotLeader
+	// revokedKey is in the metadata of reasonToken for a revoked token. It is not a reason of its
+	// own, because older clients would not recognize one.
+	revokedKey = "revoked"
 )
 
 // refusal is the reason and code of the first kind of error that err is.
@@ -161,6 +164,9 @@ func toStatus(err error) error {
 	if notLeader, ok := errors.AsType[*NotLeaderError](err); ok && notLeader.Leader != "" {
 		info.Metadata = map[string]string{leaderKey: notLeader.Leader}
 	}
+	if errors.Is(err, cluster.ErrTokenRevoked) {
+		info.Metadata = map[string]string{revokedKey: "true"}
+	}
 	detailed, detailErr := status.New(code, err.Error()).WithDetails(info)
 	if detailErr != nil {
 		return status.Error(code, err.Error())
@@ -178,6 +184,9 @@ func fromReason(s *status.Status) error {
 		}
 		if info.GetReason() == reasonNotLeader {
 			return &NotLeaderError{Leader: info.GetMetadata()[leaderKey]}
+		}
+		if info.GetMetadata()[revokedKey] != "" {
+			return &remoteError{s.Message(), cluster.ErrTokenRevoked}
 		}
 		return &remoteError{s.Message(), meaning(info.GetReason())}
 	}

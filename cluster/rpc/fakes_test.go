@@ -39,6 +39,7 @@ type fakeNode struct {
 	join      func(request *JoinRequest) (*Admission, error)
 	renew     func(node string, public ed25519.PublicKey) ([]byte, error)
 	check     func(id string, secret Secret) (time.Time, error)
+	revoked   chan struct{} // closed to revoke every token
 	recipient func(unit string) (string, error)
 	unitKey   func(node, unit string) (*identity.UnitKey, error)
 	logEnd    func() (LogState, error)

@@ -2,9 +2,7 @@ package rpc
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"time"
 
 	"golang.org/x/sync/errgroup"
 	"google.golang.org/grpc"
@@ -216,36 +214,3 @@ type contextStream struct {
 
 // Context implements grpc.ServerStream.
 func (s contextStream) Context() context.Context { return s.ctx }
-
-// tokenGuard checks with each call that the caller has a read token, and ends
-// the call when the token expires.
-type tokenGuard struct {
-	tokens ReadTokens
-}
-
-func (g tokenGuard) unary(ctx context.Context, request any, _ *grpc.UnaryServerInfo, handle grpc.UnaryHandler) (any, error) {
-	expires, err := g.check(ctx)
-	if err != nil {
-		return nil, toStatus(err)
-	}
-	ctx, cancel := context.WithDeadline(ctx, expires)
-	defer cancel()
-	return handle(ctx, request)
-}
-
-func (g tokenGuard) stream(server any, stream grpc.ServerStream, _ *grpc.StreamServerInfo, handle grpc.StreamHandler) error {
-	expires, err := g.check(stream.Context())
-	if err != nil {
-		return toStatus(err)
-	}
-	ctx, cancel := context.WithDeadlineCause(stream.Context(), expires, errTokenEnded)
-	defer cancel()
-	err = handle(server, contextStream{stream, ctx})
-	if errors.Is(context.Cause(ctx), errTokenEnded) {
-		return toStatus(fmt.Errorf("%w at %s: %s", errTokenEnded, expires.UTC().Format(time.RFC3339), another(cluster.TokenRead)))
-	}
-	return err
-}
-
-// errTokenEnded ends what is followed with a token.
-var errTokenEnded = fmt.Errorf("%w: it expired", cluster.ErrToken)

@@ -327,6 +327,11 @@ func TestReadFromAfar(t *testing.T) {
 func TestReadTokenIsJudgedWithEveryCall(t *testing.T) {
 	c, s := oneNode(t)
 	client, token := readerOf(t, c, s, noon.Add(time.Hour))
+	check := s.node.check
+	s.node.check = func(id string, secret Secret) (time.Time, error) {
+		_, err := check(id, secret)
+		return noon.AddDate(100, 0, 0), err // a call's deadline follows the real clock
+	}
 	if _, err := client.Status(t.Context()); err != nil {
 		t.Fatal(err)
 	}

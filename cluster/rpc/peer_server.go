@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"strings"
 	"time"
 
 	"google.golang.org/grpc"
@@ -26,6 +25,8 @@ type PeerLog interface {
 	Propose(ctx context.Context, node string, entry cluster.Entry) (cluster.Result, error)
 	// IssueToken makes a token for node, which has been checked.
 	IssueToken(ctx context.Context, node string, request IssueTokenRequest) (*IssuedToken, error)
+	// RevokeToken revokes a token for an operator of node.
+	RevokeToken(ctx context.Context, node, operator, nameOrID string) (*RevokedToken, error)
 	// ReadIndex returns an index at which everything is applied that anybody was
 	// told of before the call, once others have said that this node leads.
 	ReadIndex(ctx context.Context) (uint64, error)
@@ -84,19 +85,21 @@ type PeerSecrets interface {
 type IssueTokenRequest struct {
 	Kind cluster.TokenKind
 	TTL  time.Duration
+	// Name and Owner are optional, and need cluster.FormatRevocation.
+	Name, Owner string
 	// Checkpoint is the asking node's own; for join tokens alone.
 	Checkpoint []byte
 	// Operator is who asks, as audit shows it: "uid:1000@node-1".
 	Operator string
 }
 
-// check looks at what node asks for.
+// check validates a request from node.
 func (r *IssueTokenRequest) check(node string) error {
-	if err := CheckTTL(r.Kind, r.TTL); err != nil {
+	if err := checkTokenRequest(r.Kind, r.TTL, r.Name); err != nil {
 		return err
 	}
-	if !strings.HasSuffix(r.Operator, "@"+node) {
-		return forbidden("node %s asks for a token in the name of operator %q", node, r.Operator)
+	if err := checkOperator(node, r.Operator); err != nil {
+		return err
 	}
 	if r.Kind == cluster.TokenJoin && (len(r.Checkpoint) == 0 || len(r.Checkpoint) > cluster.MaxCheckpointBytes) {
 		return fmt.Errorf("%w: a checkpoint of %d bytes", cluster.ErrInvalid, len(r.Checkpoint))
@@ -297,6 +300,7 @@ func (s *peerServer) IssueToken(ctx context.Context, in *jacov1.IssueTokenReques
 	node := callerOf(ctx)
 	request := IssueTokenRequest{
 		Kind: cluster.TokenKind(in.GetKind()), TTL: seconds(in.GetTtlSeconds()), Checkpoint: in.GetCheckpoint(), Operator: in.GetOperator(),
+		Name: in.GetName(), Owner: in.GetOwner(),
 	}
 	if err := request.check(node); err != nil {
 		return nil, toStatus(err)

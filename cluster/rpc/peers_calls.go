@@ -170,6 +170,7 @@ func (p *Peers) IssueToken(ctx context.Context, node string, authority [32]byte,
 	err := p.call(ctx, node, "have a token made by", proposeTimeout, func(ctx context.Context, api jacov1.PeerClient) error {
 		out, err := api.IssueToken(ctx, &jacov1.IssueTokenRequest{
 			Kind: string(request.Kind), TtlSeconds: int64(request.TTL / time.Second), Checkpoint: request.Checkpoint, Operator: request.Operator,
+			Name: request.Name, Owner: request.Owner,
 		})
 		if err != nil {
 			return err

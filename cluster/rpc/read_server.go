@@ -5,30 +5,9 @@ import (
 	"time"
 
 	"google.golang.org/grpc"
-	"google.golang.org/grpc/metadata"
 
 	jacov1 "github.com/jaco-sh/jaco/proto/jaco/v1"
 )
-
-// ReadTokens judges read tokens.
-type ReadTokens interface {
-	// Check returns when the token expires, or an error that wraps
-	// cluster.ErrToken; CheckToken does the judging.
-	Check(ctx context.Context, id string, secret Secret) (expires time.Time, err error)
-}
-
-// check judges the token of one call.
-func (g tokenGuard) check(ctx context.Context) (time.Time, error) {
-	var header string
-	if values := metadata.ValueFromIncomingContext(ctx, bearerHeader); len(values) == 1 {
-		header = values[0]
-	}
-	shown, err := parseBearer(header)
-	if err != nil {
-		return time.Time{}, err
-	}
-	return g.tokens.Check(ctx, shown.id, shown.secret)
-}
 
 // readControl is the reading half of the control service. What is not
 // forwarded here, the network never reaches.

@@ -5,11 +5,9 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
-	"math"
 	"net"
 	"net/netip"
 	"sync/atomic"
-	"time"
 
 	"google.golang.org/grpc"
 
@@ -28,13 +26,6 @@ type Initializer interface {
 // Joiner makes this node a member of another node's cluster.
 type Joiner interface {
 	JoinCluster(ctx context.Context, request *JoinClusterRequest) (*JoinClusterResult, error)
-}
-
-// TokenIssuer makes tokens.
-type TokenIssuer interface {
-	// IssueToken makes a token for the operator ("uid:1000") who asks for it.
-	// Kind and time to live have been checked.
-	IssueToken(ctx context.Context, operator string, kind cluster.TokenKind, ttl time.Duration) (*IssuedToken, error)
 }
 
 // Recipients says what secrets are encrypted to.
@@ -214,23 +205,6 @@ func (s *Server) JoinCluster(ctx context.Context, in *jacov1.JoinClusterRequest)
 	}, nil
 }
 
-// IssueToken implements the service.
-func (s *Server) IssueToken(ctx context.Context, in *jacov1.IssueTokenRequest) (*jacov1.IssueTokenResponse, error) {
-	member, err := s.attached()
-	if err != nil {
-		return nil, err
-	}
-	kind, ttl := cluster.TokenKind(in.GetKind()), seconds(in.GetTtlSeconds())
-	if err := CheckTTL(kind, ttl); err != nil {
-		return nil, toStatus(err)
-	}
-	issued, err := member.IssueToken(ctx, operatorOf(ctx), kind, ttl)
-	if err != nil {
-		return nil, toStatus(err)
-	}
-	return issued.message(), nil
-}
-
 // Recipient implements the service.
 func (s *Server) Recipient(ctx context.Context, in *jacov1.RecipientRequest) (*jacov1.RecipientResponse, error) {
 	member, err := s.attached()
@@ -396,29 +370,4 @@ type JoinClusterResult struct {
 	ClusterName string
 	Node        string   // the name that it joined under
 	Lines       []string // for the operator
-}
-
-// IssuedToken is a token as it was made.
-type IssuedToken struct {
-	Token     Token
-	ExpiresAt time.Time
-}
-
-func (i *IssuedToken) message() *jacov1.IssueTokenResponse {
-	return &jacov1.IssueTokenResponse{Token: i.Token.Text(), Id: i.Token.ID, ExpiresAt: toTimestamp(i.ExpiresAt)}
-}
-
-// issuedToken reads what message wrote.
-func issuedToken(m *jacov1.IssueTokenResponse) (*IssuedToken, error) {
-	token, err := ParseToken(m.GetToken())
-	if err != nil {
-		return nil, fmt.Errorf("the answer's token: %w", err)
-	}
-	return &IssuedToken{Token: token, ExpiresAt: fromTimestamp(m.GetExpiresAt())}, nil
-}
-
-// seconds is a duration of n seconds: 0 for less, the longest one for more.
-func seconds(n int64) time.Duration {
-	const most = int64(math.MaxInt64 / time.Second)
-	return time.Duration(min(max(n, 0), most)) * time.Second
 }

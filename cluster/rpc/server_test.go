@@ -166,8 +166,8 @@ func (m *fakeMember) follow(ctx context.Context, follow bool, failure error) err
 }
 
 // IssueToken implements TokenIssuer.
-func (m *fakeMember) IssueToken(_ context.Context, operator string, kind cluster.TokenKind, ttl time.Duration) (*IssuedToken, error) {
-	return m.issue(operator, kind, ttl)
+func (m *fakeMember) IssueToken(_ context.Context, operator string, request TokenRequest) (*IssuedToken, error) {
+	return m.issue(operator, request.Kind, request.TTL)
 }
 
 // Recipient implements Recipients.

@@ -209,10 +209,9 @@ func CheckTTL(kind cluster.TokenKind, ttl time.Duration) error {
 	return nil
 }
 
-// CheckToken judges a token that somebody shows: stored is what state holds
-// under its id, nil for nothing. Whether a join token was used is not looked at
-// here, because the node that used it may ask again: AdmitNode decides that.
-// Errors wrap cluster.ErrToken and say what to do.
+// CheckToken verifies the token that a client presents. stored is the token with that ID
+// (cluster.EffectiveToken), or nil. A used join token passes, because the node that used it may
+// retry; AdmitNode decides that. Errors wrap cluster.ErrToken and say what to do.
 func CheckToken(stored *cluster.Token, id string, secret Secret, kind cluster.TokenKind, now time.Time) error {
 	var want [32]byte
 	if stored != nil {
@@ -226,13 +225,21 @@ func CheckToken(stored *cluster.Token, id string, secret Secret, kind cluster.To
 	if stored.Kind != kind {
 		return fmt.Errorf("%w: token %s is to %s with: %s", cluster.ErrToken, id, stored.Kind, another(kind))
 	}
+	if stored.RevokeReason != "" {
+		return RevokedError(stored)
+	}
 	if stored.UsedBy == "" && !now.Before(stored.ExpiresAt) {
 		return fmt.Errorf("%w: token %s expired at %s: %s", cluster.ErrToken, id, stored.ExpiresAt.UTC().Format(time.RFC3339), another(kind))
 	}
 	return nil
 }
 
-// CheckOffer judges a token by which a node asks to join before it shows the secret.
+// RevokedError returns the error for a client that presents a revoked token.
+func RevokedError(stored *cluster.Token) error {
+	return fmt.Errorf("%w: %s token %s (%s): %s; %s", cluster.ErrTokenRevoked, stored.Kind, stored.DisplayName(), stored.ID, stored.RevokeReason, another(stored.Kind))
+}
+
+// CheckOffer verifies a join token by its ID, before the joining node sends the secret.
 // Errors wrap cluster.ErrToken and say what to do.
 func CheckOffer(stored *cluster.Token, id string, now time.Time) error {
 	switch {
@@ -242,6 +249,8 @@ func CheckOffer(stored *cluster.Token, id string, now time.Time) error {
 		return fmt.Errorf("%w: token %s is to %s with", cluster.ErrToken, id, stored.Kind)
 	case stored.UsedBy != "":
 		return fmt.Errorf("%w: token %s was used by node %s: %s", cluster.ErrToken, id, stored.UsedBy, another(cluster.TokenJoin))
+	case stored.RevokeReason != "": // the client has not proved that it holds the token, so it gets no details
+		return fmt.Errorf("%w: join token %s; %s", cluster.ErrTokenRevoked, id, another(cluster.TokenJoin))
 	case !now.Before(stored.ExpiresAt):
 		return fmt.Errorf("%w: token %s expired at %s: %s", cluster.ErrToken, id, stored.ExpiresAt.UTC().Format(time.RFC3339), another(cluster.TokenJoin))
 	}

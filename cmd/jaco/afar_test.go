@@ -46,6 +46,12 @@ func (t readTokens) Check(_ context.Context, id string, secret rpc.Secret) (time
 	return t[id].ExpiresAt, nil
 }
 
+// WaitRevoked implements rpc.ReadTokens.
+func (readTokens) WaitRevoked(ctx context.Context, _ string) error {
+	<-ctx.Done()
+	return nil
+}
+
 // cmdListen opens a control port over real TLS. Its certificates are of the
 // present, because jaco judges them by this machine's clock.
 func cmdListen(ts *testscript.TestScript, _ bool, _ []string) {
@@ -69,12 +75,16 @@ func cmdListen(ts *testscript.TestScript, _ bool, _ []string) {
 	}{
 		"read":    {cluster.TokenRead, id.AuthorityHash(), time.Hour},
 		"expired": {cluster.TokenRead, id.AuthorityHash(), -time.Hour},
+		"revoked": {cluster.TokenRead, id.AuthorityHash(), time.Hour},
 		"foreign": {cluster.TokenRead, [32]byte{1}, time.Hour},
 		"join":    {cluster.TokenJoin, id.AuthorityHash(), time.Hour},
 	} {
 		made, err := rpc.NewToken(rand.Reader, token.kind, token.authority, [32]byte{})
 		ts.Check(err)
 		tokens[made.ID] = &cluster.Token{ID: made.ID, Kind: made.Kind, Hash: made.Hash(), ExpiresAt: time.Now().Add(token.expires)}
+		if name == "revoked" {
+			tokens[made.ID].Name, tokens[made.ID].RevokeReason = "ci", "requested by uid:0@node-1"
+		}
 		ts.Check(os.WriteFile(ts.MkAbs(name+".token"), []byte(made.Text()+"\n"), 0o600))
 	}
 	ts.Setenv("SERVER", listener.Addr().String())

@@ -15,6 +15,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/jaco-sh/jaco/cluster"
 	buildversion "github.com/jaco-sh/jaco/cmd/version"
 )
 
@@ -27,6 +28,7 @@ const (
 	exitUsage        = 2
 	exitNotConverged = 3
 	exitVerification = 4
+	exitRevoked      = 5
 )
 
 // statusError is an error with an exit code of its own.
@@ -70,6 +72,9 @@ func run(ctx context.Context, args []string) int {
 	}
 	if !errors.Is(err, errSaid) {
 		fmt.Fprintf(root.ErrOrStderr(), "jaco: %v\n", err)
+	}
+	if errors.Is(err, cluster.ErrTokenRevoked) {
+		return exitRevoked
 	}
 	if status, ok := errors.AsType[*statusError](err); ok {
 		return status.code

@@ -107,12 +107,25 @@ func newFakeToken(kind cluster.TokenKind, authority [32]byte) (rpc.Token, error)
 }
 
 // IssueToken implements rpc.TokenIssuer.
-func (m *fakeMember) IssueToken(_ context.Context, _ string, kind cluster.TokenKind, ttl time.Duration) (*rpc.IssuedToken, error) {
+func (m *fakeMember) IssueToken(_ context.Context, _ string, r rpc.TokenRequest) (*rpc.IssuedToken, error) {
 	if m.present() == "leaderless" {
 		return nil, &rpc.NotLeaderError{}
 	}
-	token, err := newFakeToken(kind, [32]byte{0xca})
-	return &rpc.IssuedToken{Token: token, ExpiresAt: noon.Add(ttl)}, err
+	token, err := newFakeToken(r.Kind, [32]byte{0xca})
+	stored := cluster.Token{ID: token.ID, Kind: r.Kind, Name: r.Name}
+	issued := &rpc.IssuedToken{Token: token, ExpiresAt: noon.Add(r.TTL), Name: stored.DisplayName(), Owner: r.Owner}
+	if r.Owner == "" && r.Login == "bob" {
+		issued.Owner = r.Login
+	}
+	return issued, err
+}
+
+// RevokeToken implements rpc.TokenIssuer.
+func (m *fakeMember) RevokeToken(_ context.Context, _, nameOrID string) (*rpc.RevokedToken, error) {
+	if nameOrID != "ci" {
+		return nil, fmt.Errorf("token %q %w", nameOrID, cluster.ErrNotFound)
+	}
+	return &rpc.RevokedToken{ID: "00000000000000aa", Name: nameOrID, Kind: cluster.TokenRead}, nil
 }
 
 // Recipient implements rpc.Recipients.

@@ -53,6 +53,13 @@ func fullStatus() *cluster.Status {
 		Backups:      []cluster.BackupStatus{},
 
 		BackupRequests: []cluster.BackupRequestStatus{},
+		Tokens: []cluster.TokenStatus{
+			{ID: "1f2e3d4c5b6a7988", Name: "read-1f2e3d4c", Kind: cluster.TokenRead, State: cluster.TokenActive, ExpiresAt: at.Add(time.Hour)},
+			{
+				ID: "6ae6783f4fbde91b", Name: "ci", Kind: cluster.TokenRead, Owner: "bob", State: cluster.TokenRevoked, Node: "node-1",
+				IssuedAt: &at, ExpiresAt: at.Add(time.Hour), RevokedAt: &at, RevokeReason: "requested by uid:0@node-1",
+			},
+		},
 	}
 }
 

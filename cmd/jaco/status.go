@@ -50,6 +50,7 @@ func newStatus(global *globals) *cobra.Command {
 		newBackups(global, &flags),
 		newBackupRequests(global, &flags),
 		newJobs(global, &flags),
+		newTokens(global, &flags),
 		newEvents(global, &flags),
 		newLogs(global, &flags),
 		newUsage(global, &flags),

@@ -1,9 +1,11 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
+	"os"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -13,42 +15,91 @@ import (
 )
 
 func newToken(global *globals) *cobra.Command {
-	var ttl time.Duration
+	var request rpc.TokenRequest
 	var read bool
+	var revoke string
 	cmd := &cobra.Command{
 		Use:   "token",
-		Short: "Make a token for one node to join with, or with --read to read from afar",
-		Long: "Token prints a token alone on standard output, and what to do with it on standard error. A token to join with\n" +
-			"admits one node, which then is a member: hand it over like a password. It carries the cluster authority's hash and\n" +
-			"what this node has verified, so that the new node trusts no one on its way in.",
-		Example: "  jaco bootstrap token\n  jaco bootstrap token --read --ttl 720h > reader.token",
+		Short: "Issue a join token or a read token, or revoke a token",
+		Long: "Token prints a new token on standard output, and instructions on standard error. A join token admits one node to\n" +
+			"the cluster, so treat it like a password. A read token gives remote access to status, audit and logs.\n\n" +
+			"Removing the token's owner from trust.yaml revokes the token. Without --owner, the owner is the signer with your\n" +
+			"login name, or else the only person in trust.yaml. If there is neither, the token has no owner.\n" +
+			"`jaco status tokens` lists the tokens.",
+		Example: "  jaco bootstrap token\n  jaco bootstrap token --read --name ci --owner alice --ttl 720h > ci.token\n  jaco bootstrap token --revoke ci",
 		Args:    usageArgs(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			kind := cluster.TokenJoin
+			if cmd.Flags().Changed("revoke") {
+				return revokeToken(cmd, global, revoke)
+			}
+			request.Kind, request.Login = cluster.TokenJoin, cmp.Or(os.Getenv("SUDO_USER"), os.Getenv("USER"))
 			if read {
-				kind = cluster.TokenRead
+				request.Kind = cluster.TokenRead
 			}
-			if err := rpc.CheckTTL(kind, ttl); err != nil {
-				return usagef("--ttl: %v", err)
-			}
-			return withLocal(global, func(client *rpc.Client) error {
-				issued, err := client.IssueToken(cmd.Context(), kind, ttl)
-				if err != nil {
-					return err
-				}
-				explainToken(cmd.ErrOrStderr(), issued, serverOf(cmd.Context(), client))
-				_, err = fmt.Fprintln(cmd.OutOrStdout(), issued.Token.Text())
-				return err
-			})
+			return issueToken(cmd, global, request)
 		},
 	}
-	cmd.Flags().DurationVar(&ttl, "ttl", time.Hour, "how long the token is good for; at most 168h to join, 8784h to read")
-	cmd.Flags().BoolVar(&read, "read", false, "a token to read status, audit and logs with, as often as wanted")
+	cmd.Flags().DurationVar(&request.TTL, "ttl", time.Hour, "how long the token is valid; at most 168h for a join token, 8784h for a read token")
+	cmd.Flags().BoolVar(&read, "read", false, "issue a read token instead of a join token")
+	cmd.Flags().StringVar(&request.Name, "name", "", "a name for the token (default: its kind and the start of its ID)")
+	cmd.Flags().StringVar(&request.Owner, "owner", "", "the `SIGNER` in trust.yaml who owns the token")
+	cmd.Flags().StringVar(&revoke, "revoke", "", "revoke the token with this `NAME_OR_ID` instead of issuing one")
 	return cmd
 }
 
-// explainToken says what the token is and the command that takes it. The token
-// itself is not in that command: others on the machine see command lines.
+func issueToken(cmd *cobra.Command, global *globals, request rpc.TokenRequest) error {
+	if err := rpc.CheckTTL(request.Kind, request.TTL); err != nil {
+		return usagef("--ttl: %v", err)
+	}
+	if err := cluster.CheckTokenName(request.Name); err != nil && cmd.Flags().Changed("name") {
+		return usagef("--name: %v", err)
+	}
+	if request.Owner == "" && cmd.Flags().Changed("owner") {
+		return usagef("--owner is empty: name a signer in trust.yaml")
+	}
+	return withLocal(global, func(client *rpc.Client) error {
+		issued, err := client.IssueNamedToken(cmd.Context(), request)
+		if err != nil {
+			return err
+		}
+		explainToken(cmd.ErrOrStderr(), issued, serverOf(cmd.Context(), client))
+		explainOwner(cmd.ErrOrStderr(), issued)
+		_, err = fmt.Fprintln(cmd.OutOrStdout(), issued.Token.Text())
+		return err
+	})
+}
+
+func revokeToken(cmd *cobra.Command, global *globals, nameOrID string) error {
+	if nameOrID == "" {
+		return usagef("--revoke is empty: give a name or an ID from `jaco status tokens`")
+	}
+	for _, flag := range []string{"ttl", "read", "name", "owner"} {
+		if cmd.Flags().Changed(flag) {
+			return usagef("--revoke cannot be combined with --%s", flag)
+		}
+	}
+	return withLocal(global, func(client *rpc.Client) error {
+		revoked, err := client.RevokeToken(cmd.Context(), nameOrID)
+		if err != nil {
+			return err
+		}
+		_, err = fmt.Fprintf(cmd.OutOrStdout(), "Revoked %s token %s (%s)\n", revoked.Kind, revoked.Name, revoked.ID)
+		return err
+	})
+}
+
+// explainOwner prints who owns a new token, and how to revoke it.
+func explainOwner(out io.Writer, issued *rpc.IssuedToken) {
+	if issued.Owner == "" {
+		fmt.Fprintln(out, "Warning: this token has no owner, so it stays valid when a signer is removed. Use --owner SIGNER to set one.")
+	} else {
+		fmt.Fprintf(out, "Owner: %s. Removing this signer from trust.yaml revokes the token.\n", issued.Owner)
+	}
+	fmt.Fprintf(out, "To revoke it: jaco bootstrap token --revoke %s\n", cmp.Or(issued.Name, issued.Token.ID))
+}
+
+// explainToken prints how to use a new token. The commands do not contain the token, because
+// other users of a machine can see command lines.
 func explainToken(out io.Writer, issued *rpc.IssuedToken, server string) {
 	until := issued.ExpiresAt.UTC().Format("2006-01-02 15:04:05 UTC")
 	if issued.Token.Kind == cluster.TokenJoin {

@@ -121,7 +121,7 @@ func TestVerification(t *testing.T) {
 
 	await("data", "a backup that was checked after initialization", func(b *cluster.BackupStatus) bool { return b.Verification == cluster.VerifiedChecked })
 	await("broken", "the failure in the pipe", func(b *cluster.BackupStatus) bool {
-		return b.State == cluster.BackupFailed && b.SavedAt == nil && strings.Contains(b.Reason, `database "missing" does not exist`)
+		return b.State == cluster.BackupFailed && b.SavedAt == nil && strings.Contains(b.Reason, "exit status") && !strings.Contains(b.Reason, "does not exist")
 	})
 	await("files", "warnings about the database files and the layer", func(b *cluster.BackupStatus) bool {
 		return b.Verification == cluster.VerifiedReadBack && len(b.Warnings) == 2 && b.Warnings[0].Kind == cluster.BackupLiveDatabase && b.Warnings[1].Path == "/orders"

@@ -84,11 +84,13 @@ func TestDashboard(t *testing.T) {
 	s.page = browser.Start(t, &s.Member(0).Node.Space, browser.Config{})
 
 	t.Run("changes are seen", s.changes)
+	t.Run("logs need a login", s.logsNeedLogin)
 	t.Run("views", s.views)
 	t.Run("keyboard", s.keyboard)
 	t.Run("nothing changes", s.nothingChanges)
 	t.Run("from outside", s.outside)
 	t.Run("every view follows", s.follows)
+	t.Run("revocation", s.revocation)
 }
 
 func (s *suite) commit(message string, files map[string]string) string {
@@ -322,6 +324,11 @@ func (s *suite) outside(t *testing.T) {
 	}
 	must(t, page.Click(ctx, "footer button"))
 	s.shows(t, "h1", "Log in")
+
+	s.logIn(t, s.Member(0).Token("--read", "--name", "routed"))
+	s.shows(t, "#live", "live")
+	s.Member(0).Jaco("bootstrap", "token", "--revoke", "routed")
+	s.shows(t, "#problem", "revoked")
 }
 
 func must(t *testing.T, err error) {

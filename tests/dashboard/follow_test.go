@@ -57,7 +57,7 @@ func (s *suite) follows(t *testing.T) {
 		{"/nodes", push("cluster.yaml", settings+"nodes: {"+spare+": {availability: pause}}\n"), func(status *cluster.Status) bool {
 			return slices.ContainsFunc(status.Nodes, func(n cluster.NodeStatus) bool { return n.Availability == "pause" })
 		}, "pause"},
-		{"/audit", func() { s.Member(0).Token("--read") }, func(*cluster.Status) bool { return true }, "read token"},
+		{"/audit", func() { s.Member(0).Token("--read", "--name", "followed") }, func(*cluster.Status) bool { return true }, "followed"},
 	} {
 		must(t, s.page.Open(ctx, local+view.path))
 		s.shows(t, "#live", "live")

@@ -33,6 +33,7 @@ type Source interface {
 	// Audit calls each for every record that passes the filter.
 	Audit(ctx context.Context, filter cluster.AuditFilter, each func(cluster.AuditRecord) error) error
 	History
+	Tokens
 }
 
 // History is how things came to be as they are. Errors wrap cluster.ErrNotFound for what is
@@ -98,9 +99,6 @@ func New(source Source, clock func() time.Time) (*Dashboard, error) {
 // Close ends the streams; the pages are still served.
 func (d *Dashboard) Close() { d.close.Do(func() { close(d.closed) }) }
 
-// Register adds the pages to the server of this machine's own port.
-func (d *Dashboard) Register(mux *http.ServeMux) { d.register(mux, onlyLocal, onlyLocal) }
-
 // register adds the pages behind one guard, and what is the same in every cluster behind another.
 func (d *Dashboard) register(mux *http.ServeMux, guard, open func(http.HandlerFunc) http.Handler) {
 	for pattern, serve := range map[string]http.HandlerFunc{
@@ -165,11 +163,11 @@ func isClosed(c <-chan struct{}) bool {
 
 // page is what every template gets.
 type page struct {
-	Title  string
-	Here   string // path of the entry of the menu
-	Remote bool   // it is seen by a login
-	Status *cluster.Status
-	At     time.Time
+	Title    string
+	Here     string // path of the entry of the menu
+	LoggedIn bool
+	Status   *cluster.Status
+	At       time.Time
 	// Soft is after how many seconds the page asks again, for figures that change without an
 	// entry of the log; 0: never.
 	Soft int
@@ -198,7 +196,7 @@ func (d *Dashboard) failed(w http.ResponseWriter, r *http.Request, p page, err e
 }
 
 func (d *Dashboard) render(w http.ResponseWriter, r *http.Request, code int, name string, p page) {
-	p.At, p.Remote = d.clock(), r.Context().Value(remote{}) != nil
+	p.At, p.LoggedIn = d.clock(), viewerOf(r).loggedIn()
 	var out bytes.Buffer
 	if err := d.pages[name].ExecuteTemplate(&out, "layout.html", p); err != nil {
 		http.Error(w, "the page cannot be made: "+err.Error(), http.StatusInternalServerError)

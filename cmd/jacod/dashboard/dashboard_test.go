@@ -4,12 +4,14 @@ import (
 	"bufio"
 	"context"
 	"encoding/json"
+	"errors"
 	"math"
 	"net/http"
 	"net/http/httptest"
 	"os"
 	"reflect"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -32,6 +34,24 @@ type source struct {
 	proof     cluster.EntryProof
 	usage     cluster.Usage
 	lines     []LogLine
+
+	checks  atomic.Int32 // calls of CheckToken
+	revoked atomic.Bool  // the token "right" is revoked
+}
+
+func (s *source) CheckToken(_ context.Context, text string) (string, time.Time, error) {
+	s.checks.Add(1)
+	if text != "right" {
+		return "", time.Time{}, errors.New("this cluster knows no such token")
+	}
+	return "id", noon.Add(time.Hour), s.RecheckToken("id")
+}
+
+func (s *source) RecheckToken(id string) error {
+	if id != "id" || s.revoked.Load() {
+		return errors.New("the token was revoked")
+	}
+	return nil
 }
 
 func (s *source) Usage(context.Context, string) (*cluster.Usage, error) { return &s.usage, nil }
@@ -165,6 +185,7 @@ func TestPages(t *testing.T) {
 // address.
 func TestNothingChanges(t *testing.T) {
 	handler := serve(t, example(t))
+	key := logInLocally(t, handler)
 	for _, path := range append([]string{"/events", "/assets/live.js"}, paths...) {
 		for _, method := range []string{"POST", "PUT", "PATCH", "DELETE", "OPTIONS"} {
 			if w := get(handler, method, path); w.Code != http.StatusMethodNotAllowed {
@@ -177,6 +198,7 @@ func TestNothingChanges(t *testing.T) {
 			}
 			w, r := httptest.NewRecorder(), httptest.NewRequest(http.MethodGet, path, nil)
 			r.Host = host
+			r.Header.Set(sessionHeader, key)
 			handler.ServeHTTP(w, r)
 			if want == 0 {
 				want = http.StatusOK
@@ -201,8 +223,9 @@ func TestTextStaysText(t *testing.T) {
 		s.status.Volumes[i].Deployment = "shop"
 	}
 	handler := serve(t, s)
+	key := logInLocally(t, handler)
 	for _, path := range append(paths, "/audit?type="+"%22%3E%3Cscript%3Ealert(1)%3C/script%3E") {
-		w := get(handler, http.MethodGet, path)
+		w := sendWithSession(handler, http.MethodGet, path, key)
 		body := w.Body.String()
 		if w.Code != http.StatusOK || !strings.Contains(body, "&lt;script&gt;") {
 			t.Errorf("%s answers %d without the text", path, w.Code)

@@ -12,9 +12,12 @@ const (
 	settle = 200 * time.Millisecond
 	// keepAlive is how often a quiet stream says something, so that one whose reader is gone ends.
 	keepAlive = 30 * time.Second
+
+	changedEvent = "data: changed\n\n"
 )
 
-// events tells a page each time that it may look otherwise now.
+// events sends an event whenever a page may have changed. The stream ends with the request's
+// session, after a last event that makes the page show the login form.
 func (d *Dashboard) events(w http.ResponseWriter, r *http.Request) {
 	select {
 	case d.streams <- struct{}{}:
@@ -30,10 +33,14 @@ func (d *Dashboard) events(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("Content-Type", "text/event-stream")
 	for said := ": hello\n\n"; ; {
 		state, view := d.source.Changed()
-		if _, err := fmt.Fprint(w, said); err != nil || control.Flush() != nil {
+		ended := viewerOf(r).sessionEnded()
+		if ended {
+			said = changedEvent
+		}
+		if _, err := fmt.Fprint(w, said); err != nil || control.Flush() != nil || ended {
 			return
 		}
-		said = "data: changed\n\n"
+		said = changedEvent
 		select {
 		case <-state:
 		case <-view:

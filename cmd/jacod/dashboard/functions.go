@@ -175,7 +175,7 @@ func offset(seconds *float64) string {
 // auditTypes are the types of records that people look for.
 var auditTypes = []string{
 	string(cluster.KindAdvanceRevision), string(cluster.KindRecordRefusal), string(cluster.KindApplyPlan), string(cluster.KindAdmitNode), string(cluster.KindRemoveNode),
-	string(cluster.KindPutToken), string(cluster.EventConverged), string(cluster.EventDegraded), string(cluster.EventTakenBack), string(cluster.EventAwaitingApproval),
+	string(cluster.KindPutToken), string(cluster.KindRevokeToken), string(cluster.EventConverged), string(cluster.EventDegraded), string(cluster.EventTakenBack), string(cluster.EventAwaitingApproval),
 	string(cluster.EventInvalid), string(cluster.EventLeaderMisbehaviour), string(cluster.EventDriftCorrected), string(cluster.EventJobFailed), string(cluster.EventDrained),
 }
 

@@ -1,13 +1,12 @@
 package dashboard
 
 import (
-	"context"
-	"errors"
 	"net/http"
 	"net/http/httptest"
 	"net/url"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 )
 
@@ -39,12 +38,7 @@ func TestLogin(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	handler := d.Remote(func(_ context.Context, text string) (time.Time, error) {
-		if text != "right" {
-			return time.Time{}, errors.New("this cluster knows no such token")
-		}
-		return noon.Add(time.Hour), nil
-	})
+	handler := d.Remote()
 	v := &visitor{handler: handler, address: "192.0.2.1"}
 	for _, path := range append([]string{"/events", "/metrics", "/none", "/login"}, paths...) {
 		for _, method := range []string{"GET", "HEAD"} {
@@ -84,23 +78,19 @@ func TestLogin(t *testing.T) {
 
 // TestLoginIsLimited: many wrong tokens of one client keep out that client alone, for a minute.
 func TestLoginIsLimited(t *testing.T) {
-	now := noon
-	d, err := New(example(t), func() time.Time { return now })
+	now, s := noon, example(t)
+	d, err := New(s, func() time.Time { return now })
 	if err != nil {
 		t.Fatal(err)
 	}
-	asked := 0
-	handler := d.Remote(func(context.Context, string) (time.Time, error) {
-		asked++
-		return time.Time{}, errors.New("no")
-	})
+	handler := d.Remote()
 	v := &visitor{handler: handler, address: "2001:db8::1"}
 	for range 2 * maxTries {
 		v.ask("POST", "/login", "wrong")
 	}
 	v.address = "2001:db8::2" // the same network
-	if w := v.ask("POST", "/login", "wrong"); w.Code != http.StatusTooManyRequests || w.Header().Get("Retry-After") == "" || asked != maxTries {
-		t.Errorf("after %d tries, %d of which were judged: %d", 2*maxTries, asked, w.Code)
+	if w := v.ask("POST", "/login", "wrong"); w.Code != http.StatusTooManyRequests || w.Header().Get("Retry-After") == "" || s.checks.Load() != maxTries {
+		t.Errorf("after %d tries, %d of which were judged: %d", 2*maxTries, s.checks.Load(), w.Code)
 	}
 	if w := (&visitor{handler: handler, address: "192.0.2.9"}).ask("POST", "/login", "wrong"); w.Code != http.StatusUnauthorized {
 		t.Errorf("another client: %d", w.Code)
@@ -120,8 +110,35 @@ func TestForeignForms(t *testing.T) {
 	r := httptest.NewRequest(http.MethodPost, "https://status.example.com/login", strings.NewReader("token=right"))
 	r.Header.Set("Sec-Fetch-Site", "cross-site")
 	w := httptest.NewRecorder()
-	d.Remote(func(context.Context, string) (time.Time, error) { return noon, nil }).ServeHTTP(w, r)
+	d.Remote().ServeHTTP(w, r)
 	if w.Code != http.StatusForbidden {
 		t.Errorf("it answers %d", w.Code)
 	}
+}
+
+func TestRevocationEndsSessionAndEventStream(t *testing.T) {
+	s := example(t)
+	synctest.Test(t, func(t *testing.T) {
+		s.changed = make(chan struct{})
+		d, err := New(s, func() time.Time { return noon })
+		if err != nil {
+			t.Fatal(err)
+		}
+		v := &visitor{handler: d.Remote(), address: "192.0.2.1"}
+		v.ask("POST", "/login", "right")
+		ended := make(chan *httptest.ResponseRecorder)
+		go func() { ended <- v.ask("GET", "/events", "") }()
+		synctest.Wait()
+
+		s.revoked.Store(true)
+		close(s.changed)
+		began := time.Now()
+		if body := (<-ended).Body.String(); body != ": hello\n\n"+changedEvent || time.Since(began) > settle {
+			t.Errorf("the stream ended %s after the revocation, with %.100q", time.Since(began), body)
+		}
+		w := v.ask("GET", "/deployments/shop", "")
+		if body := w.Body.String(); w.Code != http.StatusUnauthorized || !strings.Contains(body, "was revoked") || strings.Contains(body, "shop") {
+			t.Errorf("after the revocation: %d %s", w.Code, body)
+		}
+	})
 }

@@ -74,11 +74,13 @@ func (d *Dashboard) deployment(w http.ResponseWriter, r *http.Request) {
 	one.Jobs = only(status.Jobs, func(v *cluster.JobStatus) bool { return v.Deployment == name })
 	one.Backups = only(status.Backups, func(v *cluster.BackupStatus) bool { return v.Deployment == name })
 	one.Pending = only(status.Sync.Pending, func(v *cluster.PendingStatus) bool { return v.Deployment == name })
-	ctx, cancel := context.WithTimeout(r.Context(), patience)
-	defer cancel()
 	var err error
-	if one.Lines, err = d.lines(ctx, name, "", "", maxLines); err != nil && ctx.Err() != nil {
-		one.LinesOf = "Not all nodes have answered yet."
+	if viewerOf(r).loggedIn() {
+		ctx, cancel := context.WithTimeout(r.Context(), patience)
+		defer cancel()
+		if one.Lines, err = d.lines(ctx, name, "", "", maxLines); err != nil && ctx.Err() != nil {
+			one.LinesOf = "Not all nodes have answered yet."
+		}
 	}
 	if one.Records, err = d.records(r, cluster.AuditFilter{Deployment: name, NewestFirst: true, Limit: maxRecords}); err != nil {
 		d.failed(w, r, p, err)
@@ -100,6 +102,11 @@ type logPage struct {
 func (d *Dashboard) logs(w http.ResponseWriter, r *http.Request) {
 	name, status, query := r.PathValue("name"), d.current(), r.URL.Query()
 	p := page{Title: "Log of " + name, Here: "/", Status: status, Soft: 2}
+	if v := viewerOf(r); !v.loggedIn() {
+		p.Soft, p.Data = 0, loginForm{Deployment: name, Problem: v.problem}
+		d.render(w, r, http.StatusUnauthorized, "login.html", p)
+		return
+	}
 	if status != nil {
 		i := slices.IndexFunc(status.Deployments, func(s cluster.DeploymentState) bool { return s.Name == name })
 		if i < 0 {

@@ -67,10 +67,7 @@ func (d admissionService) Renew(_ context.Context, node string, public ed25519.P
 func (t *term) admit(ctx context.Context, request *rpc.JoinRequest) (*rpc.Admission, error) {
 	m := t.member
 	snapshot := m.state.Read()
-	var stored *cluster.Token
-	if token, found := snapshot.Token(request.TokenID); found {
-		stored = &token
-	}
+	stored := admissionService{m}.token(ctx, request.TokenID)
 	if err := rpc.CheckToken(stored, request.TokenID, request.Secret, cluster.TokenJoin, m.clock()); err != nil {
 		return nil, err
 	}

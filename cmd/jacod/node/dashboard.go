@@ -64,20 +64,30 @@ func (r reader) LastLines(ctx context.Context, deployment, service string, tail 
 	})
 }
 
-// checkToken is dashboard.CheckToken.
-func (r reader) checkToken(ctx context.Context, text string) (expires time.Time, err error) {
+// CheckToken implements dashboard.Tokens.
+func (r reader) CheckToken(ctx context.Context, text string) (id string, expires time.Time, err error) {
 	token, err := rpc.ParseToken(text)
 	if err == nil {
 		err = token.WantKind(cluster.TokenRead)
 	}
 	if err != nil {
-		return time.Time{}, err
+		return "", time.Time{}, err
 	}
 	m := r.member.Load()
 	if m == nil {
-		return time.Time{}, rpc.ErrNotInitialized
+		return "", time.Time{}, rpc.ErrNotInitialized
 	}
-	return admissionService{m}.Check(ctx, token.ID, token.Secret)
+	expires, err = admissionService{m}.Check(ctx, token.ID, token.Secret)
+	return token.ID, expires, err
+}
+
+// RecheckToken implements dashboard.Tokens.
+func (r reader) RecheckToken(id string) error {
+	m := r.member.Load()
+	if m == nil {
+		return rpc.ErrNotInitialized
+	}
+	return m.recheckToken(id)
 }
 
 // serveDashboard serves the pages to the edge, which hands on what comes by the route of
@@ -88,5 +98,5 @@ func (d *Node) serveDashboard(ctx context.Context, pages *dashboard.Dashboard) e
 		d.logger.Warn("the dashboard is not reached by its route", "error", err)
 		return nil
 	}
-	return serveHTTP(ctx, listener, pages.Remote(reader{d}.checkToken), d.logger)
+	return serveHTTP(ctx, listener, pages.Remote(), d.logger)
 }

@@ -68,6 +68,7 @@ func ask(handler http.Handler, method, path string) (int, string) {
 // statusSource is a cluster that stays as it is.
 type statusSource struct {
 	dashboard.History
+	dashboard.Tokens
 	status *cluster.Status
 }
 

@@ -272,7 +272,7 @@ func (d *Node) IssueToken(ctx context.Context, operator string, kind cluster.Tok
 	if m == nil {
 		return nil, rpc.ErrNotInitialized
 	}
-	return admissionService{m}.IssueToken(ctx, operator, kind, ttl)
+	return admissionService{m}.IssueToken(ctx, operator, rpc.TokenRequest{Kind: kind, TTL: ttl})
 }
 
 // Recover has this node go on alone, as an operator asks for on the socket.

@@ -73,7 +73,7 @@ func (n networkLog) IssueToken(ctx context.Context, node string, request rpc.Iss
 	if err := n.member.permitToken(node, &request); err != nil {
 		return nil, err
 	}
-	issued, err := n.member.issue(ctx, request)
+	issued, err := n.member.issue(ctx, node, request)
 	return issued, n.member.toPeer(err)
 }
 

@@ -82,7 +82,7 @@ func (m *member) lead(ctx context.Context) error {
 		m.term.Store(t)
 		defer m.term.CompareAndSwap(t, nil)
 		group, ctx := errgroup.WithContext(ctx)
-		for _, part := range []func(context.Context) error{t.watch, t.schedule, t.reconcile, t.tell, t.raiseFormat, t.noteDrained, t.lookForMachines, m.syncRemote} {
+		for _, part := range []func(context.Context) error{t.watch, t.schedule, t.reconcile, t.tell, t.raiseFormat, t.noteDrained, t.recordRevocations, t.lookForMachines, m.syncRemote} {
 			group.Go(func() error { return part(ctx) })
 		}
 		return group.Wait()

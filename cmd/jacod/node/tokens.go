@@ -4,6 +4,10 @@ import (
 	"context"
 	"crypto/rand"
 	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
@@ -11,78 +15,92 @@ import (
 	"github.com/jaco-sh/jaco/cluster/verifier"
 )
 
-// tokenWait is how long a node that lags is given to learn of a fresh token.
-const tokenWait = 3 * time.Second
+// tokenRequestTimeout is how long issuing or revoking a token waits for a leader. It is longer
+// than an election.
+const tokenRequestTimeout = 10 * time.Second
 
-// token returns a token that state knows, now or in a moment.
-func (d admissionService) token(ctx context.Context, id string) *cluster.Token {
-	ctx, cancel := context.WithTimeout(ctx, tokenWait)
-	defer cancel()
-	state := d.member.state
+// errTokenFormat is returned while a cluster is being upgraded from a version without named tokens.
+var errTokenFormat = fmt.Errorf("token names, owners and revocation need log format %d, and %w: "+
+	"upgrade all nodes first (`jaco status nodes` shows their versions)", cluster.FormatRevocation, cluster.ErrFormat)
+
+// askLeader calls request with the leader's name, and retries while the leadership changes.
+func (m *member) askLeader(ctx context.Context, action string, request func(leader string) error) error {
 	for {
-		changed := state.Changed()
-		if token, found := state.Read().Token(id); found {
-			return &token
+		leader, _, err := m.consensus.WaitLeader(ctx)
+		if err != nil {
+			return fmt.Errorf("cannot %s: the cluster has no leader; see `jaco status`", action)
 		}
-		if leader, _ := d.member.consensus.Leader(); leader == d.member.info.Node {
-			return nil // nobody knows more
-		}
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-changed:
+		if err := request(leader); !passing(err) || !pause(ctx, askAgain) {
+			return err
 		}
 	}
 }
 
-// Check implements rpc.ReadTokens.
-func (d admissionService) Check(ctx context.Context, id string, secret rpc.Secret) (time.Time, error) {
-	stored := d.token(ctx, id)
-	if err := rpc.CheckToken(stored, id, secret, cluster.TokenRead, d.member.clock()); err != nil {
-		return time.Time{}, err
-	}
-	return stored.ExpiresAt, nil
-}
-
-// errNoIssuer is returned when no token can be made for want of a leader.
-var errNoIssuer = errors.New("no leader can make a token now: `jaco status` says what is missing")
-
-// issueTimeout is how long an operator waits for a leader that makes a token:
-// longer than an election takes.
-const issueTimeout = 10 * time.Second
-
-// IssueToken implements rpc.TokenIssuer: what a joining node pins is what this
-// node, whose operator asks, has accepted itself.
-func (d admissionService) IssueToken(ctx context.Context, operator string, kind cluster.TokenKind, ttl time.Duration) (*rpc.IssuedToken, error) {
+// IssueToken implements rpc.TokenIssuer. A join token pins what this node has accepted itself,
+// and not what the leader has.
+func (d admissionService) IssueToken(ctx context.Context, operator string, wanted rpc.TokenRequest) (*rpc.IssuedToken, error) {
 	m := d.member
-	ctx, cancel := context.WithTimeout(ctx, issueTimeout)
+	ctx, cancel := context.WithTimeout(ctx, tokenRequestTimeout)
 	defer cancel()
-	request := rpc.IssueTokenRequest{Kind: kind, TTL: ttl, Operator: operator + "@" + m.info.Node}
-	if kind == cluster.TokenJoin {
+	request := rpc.IssueTokenRequest{Kind: wanted.Kind, TTL: wanted.TTL, Name: wanted.Name, Owner: wanted.Owner, Operator: operator + "@" + m.info.Node}
+	if wanted.Kind == cluster.TokenJoin {
 		checkpoint, err := m.checkpoint(ctx)
 		if err != nil {
 			return nil, err
 		}
 		request.Checkpoint = checkpoint
 	}
-	for {
-		leader, _, err := m.consensus.WaitLeader(ctx)
-		if err != nil {
-			return nil, errNoIssuer
+	var issued *rpc.IssuedToken
+	err := m.askLeader(ctx, "issue a token", func(leader string) (err error) {
+		// An older leader would silently ignore the name and the owner.
+		switch named := m.state.Read().Format() >= cluster.FormatRevocation; {
+		case !named && wanted.Name+wanted.Owner != "":
+			return errTokenFormat
+		case m.verifier.View() == nil:
+			return fmt.Errorf("node %s is still starting and %w", m.info.Node, rpc.ErrUnreachable)
+		case named && wanted.Owner == "":
+			request.Owner = defaultOwner(m.signers(), wanted.Login)
 		}
-		var issued *rpc.IssuedToken
 		if leader == m.info.Node {
-			issued, err = m.issue(ctx, request)
+			issued, err = m.issue(ctx, leader, request)
 		} else {
 			issued, err = m.peers.IssueToken(ctx, leader, m.identity.AuthorityHash(), request)
 		}
-		if !passing(err) || !pause(ctx, askAgain) {
-			return issued, err
-		}
-	}
+		return err
+	})
+	return issued, err
 }
 
-// checkpoint is this node's own, once it follows the log.
+// signers returns the signers in this node's accepted trust.yaml.
+func (m *member) signers() map[string]cluster.TokenOwner {
+	view := m.verifier.View()
+	if view == nil {
+		return nil
+	}
+	signers := maps.Clone(view.TokenOwners)
+	maps.DeleteFunc(signers, func(_ string, owner cluster.TokenOwner) bool { return owner.Removed })
+	return signers
+}
+
+// defaultOwner returns the signer with the operator's login name, or else the only person among
+// the signers. Otherwise it returns "": a guess would tie the token to the wrong person.
+func defaultOwner(signers map[string]cluster.TokenOwner, login string) string {
+	if _, listed := signers[login]; listed {
+		return login
+	}
+	var people []string
+	for name, signer := range signers {
+		if signer.Person {
+			people = append(people, name)
+		}
+	}
+	if len(people) == 1 {
+		return people[0]
+	}
+	return ""
+}
+
+// checkpoint returns this node's checkpoint, and waits until the node follows the log.
 func (m *member) checkpoint(ctx context.Context) ([]byte, error) {
 	for {
 		data, err := m.verifier.Checkpoint(m.state.Read())
@@ -92,10 +110,16 @@ func (m *member) checkpoint(ctx context.Context) ([]byte, error) {
 	}
 }
 
-// issue makes a token on the leader.
-func (m *member) issue(ctx context.Context, request rpc.IssueTokenRequest) (*rpc.IssuedToken, error) {
-	if m.term.Load() == nil {
+// issue issues a token on the leader. node is the issuing node: the leader itself, or the name in
+// the certificate of the peer that sent the request.
+func (m *member) issue(ctx context.Context, node string, request rpc.IssueTokenRequest) (*rpc.IssuedToken, error) {
+	if m.term.Load() == nil || m.verifier.View() == nil {
 		return nil, m.notLeader()
+	}
+	signers := m.signers()
+	if _, listed := signers[request.Owner]; !listed && request.Owner != "" {
+		return nil, fmt.Errorf("%w: owner %.140q is not a signer in trust.yaml: choose one of %s",
+			cluster.ErrInvalid, request.Owner, strings.Join(slices.Sorted(maps.Keys(signers)), ", "))
 	}
 	var checkpoint [32]byte
 	if request.Kind == cluster.TokenJoin {
@@ -105,13 +129,16 @@ func (m *member) issue(ctx context.Context, request rpc.IssueTokenRequest) (*rpc
 	if err != nil {
 		return nil, err
 	}
-	expires := m.clock().Add(request.TTL).UTC().Truncate(time.Second)
+	stored := cluster.Token{
+		ID: token.ID, Kind: request.Kind, Hash: token.Hash(), Checkpoint: request.Checkpoint, Name: request.Name, Owner: request.Owner,
+		ExpiresAt: m.clock().Add(request.TTL).UTC().Truncate(time.Second),
+	}
+	if m.state.Read().Format() >= cluster.FormatRevocation {
+		stored.Node = node
+	}
 	actor := cluster.Actor{Kind: cluster.ActorOperator, Name: request.Operator}
-	_, err = m.consensus.Propose(ctx, actor, &cluster.PutToken{Token: cluster.Token{
-		ID: token.ID, Kind: request.Kind, Hash: token.Hash(), ExpiresAt: expires, Checkpoint: request.Checkpoint,
-	}})
-	if err != nil {
+	if _, err := m.consensus.Propose(ctx, actor, &cluster.PutToken{Token: stored}); err != nil {
 		return nil, err
 	}
-	return &rpc.IssuedToken{Token: token, ExpiresAt: expires}, nil
+	return &rpc.IssuedToken{Token: token, ExpiresAt: stored.ExpiresAt, Name: stored.DisplayName(), Owner: stored.Owner}, nil
 }

@@ -1,5 +1,5 @@
 // Keeps the page as the cluster is: the server says that something changed, and the content is
-// asked for anew. Nothing is ever sent but the address of the page, with what is searched for.
+// fetched again. The script also holds the session of the loopback dashboard.
 "use strict";
 
 const live = document.getElementById("live");
@@ -54,15 +54,77 @@ function point(element) {
   element.animate([{ backgroundColor: "color-mix(in srgb, currentColor 25%, transparent)" }, { backgroundColor: "transparent" }], 1500);
 }
 
+// The loopback dashboard has no session cookie, because browsers send the cookies of localhost to
+// every port. sessionStorage is private to one port. On the routed dashboard it stays empty.
+const sessionKey = "jaco-session";
+
+function storedSession() {
+  try {
+    return sessionStorage.getItem(sessionKey);
+  } catch {
+    return null; // the browser blocks storage for this site
+  }
+}
+
+function sessionHeaders() {
+  const key = storedSession();
+  return key ? { "Jaco-Session": key } : {};
+}
+
+// loginProblem is why the last login failed. It is shown again after each refresh.
+let loginProblem = "";
+
+function showLoginProblem() {
+  const problem = document.getElementById("problem");
+  if (problem && loginProblem) problem.textContent = loginProblem;
+}
+
+async function logIn(form) {
+  const body = new URLSearchParams(new FormData(form));
+  form.reset();
+  try {
+    const answer = await fetch("/login", { method: "POST", headers: { Accept: "text/plain" }, body });
+    const text = await answer.text();
+    if (!answer.ok) throw new Error(text);
+    sessionStorage.setItem(sessionKey, text);
+    loginProblem = "";
+  } catch (error) {
+    loginProblem = error.message;
+  }
+  refresh();
+}
+
+async function logOut() {
+  const headers = sessionHeaders();
+  sessionStorage.removeItem(sessionKey);
+  await fetch("/logout", { method: "POST", headers, redirect: "manual" }).catch(() => {});
+  location.reload();
+}
+
+document.addEventListener("submit", (event) => {
+  const action = event.target.getAttribute("action");
+  if (action === "/login") {
+    event.preventDefault();
+    logIn(event.target);
+  } else if (action === "/logout" && storedSession()) {
+    event.preventDefault();
+    logOut();
+  }
+});
+
 let busy = false, again = false;
 
 async function refresh() {
   if (busy) { again = true; return; }
   busy = true;
   try {
-    const answer = await fetch(location.href, { credentials: "same-origin" });
+    const answer = await fetch(location.href, { credentials: "same-origin", headers: sessionHeaders() });
     const page = new DOMParser().parseFromString(await answer.text(), "text/html");
     if (!page.querySelector("main")) throw new Error("no page");
+    if (!page.querySelector("header nav")) { // the session of the routed dashboard has ended
+      location.reload();
+      return;
+    }
     const focus = document.activeElement;
     for (const part of ["header nav", "main", "footer"]) {
       const was = document.querySelector(part), is = page.querySelector(part);
@@ -70,6 +132,7 @@ async function refresh() {
     }
     if (focus !== document.activeElement && focus.isConnected) focus.focus({ preventScroll: true });
     document.title = page.title;
+    showLoginProblem();
     say("live", true);
   } catch {
     say("the node does not answer", false);

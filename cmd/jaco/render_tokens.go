@@ -1,0 +1,57 @@
+package main
+
+import (
+	"fmt"
+	"io"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/jaco-sh/jaco/cluster"
+)
+
+func newTokens(global *globals, flags *statusFlags) *cobra.Command {
+	return newLaterPart(global, flags, "tokens", "The read and join tokens, with their owners",
+		renderTokens, func(s *cluster.Status) any { return s.Tokens })
+}
+
+// renderTokens prints the tokens, and a warning if an active token has no owner.
+func renderTokens(out io.Writer, status *cluster.Status, _ bool) error {
+	if len(status.Tokens) == 0 {
+		_, err := fmt.Fprintln(out, "No tokens. `jaco bootstrap token` issues one.")
+		return err
+	}
+	t := newTable(out, "NAME", "ID", "KIND", "OWNER", "ISSUED VIA", "ISSUED", "EXPIRES", "STATE")
+	ownerless := false
+	for i := range status.Tokens {
+		k := &status.Tokens[i]
+		owner, issued := text(k.Owner), ""
+		if k.Owner == "" {
+			owner = cell{"(no owner)", yellow}
+			ownerless = ownerless || k.State == cluster.TokenActive
+		}
+		if k.IssuedAt != nil {
+			issued = k.IssuedAt.UTC().Format(time.DateTime)
+		}
+		t.add(text(k.Name), text(k.ID), text(string(k.Kind)), owner, text(k.Node), text(issued), text(k.ExpiresAt.UTC().Format(time.DateTime)), tokenStateCell(k))
+	}
+	if err := t.flush(); err != nil || !ownerless {
+		return err
+	}
+	_, err := fmt.Fprint(out, "\nA token without an owner stays valid when a signer is removed. To replace it, issue a new token\n"+
+		"with --owner SIGNER and run `jaco bootstrap token --revoke ID`.\n")
+	return err
+}
+
+func tokenStateCell(k *cluster.TokenStatus) cell {
+	switch k.State {
+	case cluster.TokenActive:
+		return cell{string(k.State), green}
+	case cluster.TokenUsed:
+		return text("used by " + k.UsedBy)
+	case cluster.TokenRevoked:
+		return cell{text("revoked: " + k.RevokeReason).text, red}
+	default:
+		return text(string(k.State))
+	}
+}

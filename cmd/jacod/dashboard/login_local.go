@@ -1,0 +1,65 @@
+package dashboard
+
+import (
+	"fmt"
+	"net/http"
+)
+
+// sessionHeader carries the session key on the loopback listener.
+//
+// A cookie is not safe there. Browsers send the cookies of localhost to every port, so any local
+// user could collect the session with a server of their own, and without TLS no cookie attribute
+// prevents that. live.js keeps the key in sessionStorage instead, which is private to the port.
+const sessionHeader = "Jaco-Session"
+
+// localLogin is the login of the loopback listener, where only log lines require a session.
+//
+// Failed logins are not rate limited. All clients have the same address, so a limit would let one
+// local user lock out the others, and a token is too long to guess.
+type localLogin struct {
+	dashboard *Dashboard
+	sessions  *sessionStore
+}
+
+// Register adds the pages to the server of the loopback listener.
+func (d *Dashboard) Register(mux *http.ServeMux) {
+	l := localLogin{d, d.newSessionStore()}
+	d.register(mux, l.identify, onlyLocal)
+	sameOrigin := http.NewCrossOriginProtection()
+	mux.Handle("POST /login", sameOrigin.Handler(onlyLocal(l.login)))
+	mux.Handle("POST /logout", sameOrigin.Handler(onlyLocal(l.logout)))
+}
+
+// identify serves a page with or without a session.
+func (l localLogin) identify(next http.HandlerFunc) http.Handler {
+	return onlyLocal(func(w http.ResponseWriter, r *http.Request) {
+		l.sessions.serve(w, r, r.Header.Get(sessionHeader), next)
+	})
+}
+
+// login answers live.js with a session key, or with the reason for the refusal, as plain text.
+// A browser without JavaScript cannot keep a session, so it gets the log page once.
+func (l localLogin) login(w http.ResponseWriter, r *http.Request) {
+	key, _, err := l.sessions.create(w, r)
+	if r.Header.Get("Accept") == "text/plain" {
+		if err != nil {
+			http.Error(w, err.Error(), http.StatusUnauthorized)
+			return
+		}
+		w.Header().Set("Content-Type", "text/plain; charset=utf-8")
+		fmt.Fprint(w, key)
+		return
+	}
+	r.SetPathValue("name", r.PostFormValue("deployment"))
+	if err != nil {
+		l.dashboard.logs(w, withViewer(r, viewer{problem: err.Error()}))
+		return
+	}
+	defer l.sessions.remove(key)
+	l.sessions.serve(w, r, key, l.dashboard.logs)
+}
+
+func (l localLogin) logout(w http.ResponseWriter, r *http.Request) {
+	l.sessions.remove(r.Header.Get(sessionHeader))
+	http.Redirect(w, r, "/", http.StatusSeeOther)
+}

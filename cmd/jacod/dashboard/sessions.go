@@ -1,0 +1,143 @@
+package dashboard
+
+import (
+	"context"
+	"crypto/rand"
+	"crypto/sha256"
+	"errors"
+	"net/http"
+	"sync"
+	"time"
+)
+
+// Tokens verifies read tokens. Its errors are shown to the user.
+type Tokens interface {
+	// CheckToken verifies a read token in constant time, and returns its ID and expiry.
+	CheckToken(ctx context.Context, text string) (id string, expires time.Time, err error)
+	// RecheckToken returns an error if a token that passed CheckToken has since been revoked.
+	// The result can change only when a channel returned by Source.Changed is closed.
+	RecheckToken(id string) error
+}
+
+const (
+	// sessionLife is how long a login lasts, unless the token expires earlier.
+	sessionLife = 12 * time.Hour
+	// maxSessions limits the sessions of one listener. The session that expires first is evicted.
+	maxSessions = 10_000
+	// maxForm limits the size of the login form, in bytes.
+	maxForm = 4 << 10
+)
+
+// errNoSession means that a request has no session, or that the session has expired.
+var errNoSession = errors.New("not logged in")
+
+// session is one login.
+type session struct {
+	tokenID string
+	expires time.Time
+}
+
+// sessionStore holds the sessions of one listener.
+type sessionStore struct {
+	tokens Tokens
+	clock  func() time.Time
+
+	mu       sync.Mutex           // guards sessions
+	sessions map[[32]byte]session // by the hash of the session key
+}
+
+func (d *Dashboard) newSessionStore() *sessionStore {
+	return &sessionStore{tokens: d.source, clock: d.clock, sessions: map[[32]byte]session{}}
+}
+
+// create verifies the token in a login form and starts a session. It returns the session's secret key.
+func (s *sessionStore) create(w http.ResponseWriter, r *http.Request) (key string, expires time.Time, err error) {
+	r.Body = http.MaxBytesReader(w, r.Body, maxForm)
+	id, expires, err := s.tokens.CheckToken(r.Context(), r.PostFormValue("token"))
+	if err != nil {
+		return "", time.Time{}, err
+	}
+	if limit := s.clock().Add(sessionLife); limit.Before(expires) {
+		expires = limit
+	}
+	key = rand.Text()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if len(s.sessions) >= maxSessions {
+		s.evict()
+	}
+	s.sessions[sha256.Sum256([]byte(key))] = session{id, expires}
+	return key, expires, nil
+}
+
+// evict removes the session that expires first. The caller holds mu.
+func (s *sessionStore) evict() {
+	var first [32]byte
+	var earliest time.Time
+	for hash, candidate := range s.sessions {
+		if earliest.IsZero() || candidate.expires.Before(earliest) {
+			first, earliest = hash, candidate.expires
+		}
+	}
+	delete(s.sessions, first)
+}
+
+// lookup returns the session with the given key. It returns errNoSession if there is none,
+// and the error of Tokens.RecheckToken if the session's token was revoked.
+func (s *sessionStore) lookup(key string) (session, error) {
+	s.mu.Lock()
+	found, ok := s.sessions[sha256.Sum256([]byte(key))]
+	s.mu.Unlock()
+	if !ok || !s.clock().Before(found.expires) {
+		return session{}, errNoSession
+	}
+	return found, s.tokens.RecheckToken(found.tokenID)
+}
+
+func (s *sessionStore) remove(key string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	delete(s.sessions, sha256.Sum256([]byte(key)))
+}
+
+// viewer describes the login of a request. Its zero value is a request without a login.
+type viewer struct {
+	// recheck returns an error once the session has ended. It is nil without a login.
+	recheck func() error
+	// problem explains why a login was refused or has ended.
+	problem string
+}
+
+type viewerKey struct{}
+
+func viewerOf(r *http.Request) viewer {
+	v, _ := r.Context().Value(viewerKey{}).(viewer)
+	return v
+}
+
+func (v viewer) loggedIn() bool { return v.recheck != nil }
+
+// sessionEnded reports whether the request had a session that is no longer valid.
+func (v viewer) sessionEnded() bool { return v.loggedIn() && v.recheck() != nil }
+
+func withViewer(r *http.Request, v viewer) *http.Request {
+	return r.WithContext(context.WithValue(r.Context(), viewerKey{}, v))
+}
+
+// serve calls next with the viewer for a session key. The request's context ends when the session expires.
+func (s *sessionStore) serve(w http.ResponseWriter, r *http.Request, key string, next http.HandlerFunc) {
+	found, err := s.lookup(key)
+	switch {
+	case errors.Is(err, errNoSession):
+		next(w, r)
+	case err != nil:
+		next(w, withViewer(r, viewer{problem: err.Error()}))
+	default:
+		ctx, cancel := context.WithTimeout(r.Context(), found.expires.Sub(s.clock()))
+		defer cancel()
+		next(w, withViewer(r.WithContext(ctx), viewer{recheck: func() error {
+			_, err := s.lookup(key)
+			return err
+		}}))
+	}
+}

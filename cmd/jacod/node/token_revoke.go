@@ -1,0 +1,93 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/consensus"
+	"github.com/jaco-sh/jaco/cluster/rpc"
+)
+
+// RevokeToken implements rpc.TokenIssuer.
+func (d admissionService) RevokeToken(ctx context.Context, operator, nameOrID string) (*rpc.RevokedToken, error) {
+	m := d.member
+	ctx, cancel := context.WithTimeout(ctx, tokenRequestTimeout)
+	defer cancel()
+	operator += "@" + m.info.Node
+	var revoked *rpc.RevokedToken
+	err := m.askLeader(ctx, "revoke a token", func(leader string) (err error) {
+		switch {
+		case m.state.Read().Format() < cluster.FormatRevocation:
+			return errTokenFormat
+		case leader == m.info.Node:
+			revoked, err = m.revoke(ctx, leader, operator, nameOrID)
+		default:
+			revoked, err = m.peers.RevokeToken(ctx, leader, operator, nameOrID)
+		}
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
+	return revoked, m.waitApplied(ctx, revoked.Index)
+}
+
+// RevokeToken implements rpc.PeerLog.
+func (n networkLog) RevokeToken(ctx context.Context, node, operator, nameOrID string) (*rpc.RevokedToken, error) {
+	revoked, err := n.member.revoke(ctx, node, operator, nameOrID)
+	return revoked, n.member.toPeer(err)
+}
+
+// revoke revokes a token on the leader, for an operator of the given node. A voter may revoke any
+// token, and a worker only the tokens issued through it. Each token causes at most one log entry.
+func (m *member) revoke(ctx context.Context, node, operator, nameOrID string) (*rpc.RevokedToken, error) {
+	if m.term.Load() == nil {
+		return nil, m.notLeader()
+	}
+	token := m.state.Read().FindToken(nameOrID)
+	if token == nil {
+		return nil, fmt.Errorf("token %.140q %w: `jaco status tokens` lists the names and IDs", nameOrID, cluster.ErrNotFound)
+	}
+	revoked := &rpc.RevokedToken{ID: token.ID, Name: token.DisplayName(), Kind: token.Kind, Index: token.ModifyIndex}
+	switch voters := consensus.Voters(m.consensus.Servers()); {
+	case token.Node != node && !slices.Contains(voters, node):
+		return nil, fmt.Errorf("%w: node %s is not a voter, so it can revoke only the tokens issued through it: run the command on %s",
+			rpc.ErrForbidden, node, strings.Join(voters, " or "))
+	case token.UsedBy != "":
+		return nil, fmt.Errorf("%w: node %s has already joined with token %s: remove that node in cluster.yaml instead",
+			cluster.ErrInvalid, token.UsedBy, revoked.Name)
+	case token.RevokeReason != "":
+		return revoked, nil
+	}
+	result, err := m.consensus.Propose(ctx, cluster.Actor{Kind: cluster.ActorOperator, Name: operator},
+		&cluster.RevokeToken{ID: token.ID, Name: revoked.Name, Reason: "requested by " + operator})
+	if err != nil {
+		return nil, err
+	}
+	revoked.Index = result.Index
+	return revoked, nil
+}
+
+// recordRevocations writes a log entry for each token that is revoked through its owner or its
+// issuing node. Nodes refuse these tokens without the entry, which is for the audit log.
+func (t *term) recordRevocations(ctx context.Context) error {
+	m := t.member
+	for {
+		state, view := m.state.Changed(), m.verifier.Changed()
+		for _, command := range cluster.UnrecordedRevocations(m.state.Read(), m.verifier.View(), m.clock()) {
+			if err := m.proposeHere(ctx, command); err != nil && !errors.Is(err, cluster.ErrConflict) {
+				return fmt.Errorf("record the revocation of token %s: %w", command.ID, err)
+			}
+		}
+		select {
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-state:
+		case <-view:
+		}
+	}
+}
