@@ -119,7 +119,7 @@ func TestKeysStatus(t *testing.T) {
 	}
 	wantWarnings()
 	view.KeyRequests.Secret = 1
-	wantWarnings("upgrade the nodes")
+	wantWarnings("upgrade the remaining nodes")
 
 	r.must(&SetFormat{Format: FormatRevocation})
 	r.must(&RotateSecret{Step: RotationBegin, Generation: 2, Items: []SealedItem{sealedAs(SealedUnitSecret)}})

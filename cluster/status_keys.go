@@ -88,7 +88,7 @@ func (p KeyPlan) reason(s *Snapshot) string {
 	})
 	switch {
 	case p.NeedsUpgrade:
-		return "waiting until every node runs a version of jacod that can rotate keys; upgrade the nodes"
+		return "waiting until every node runs a version of jacod that can rotate keys; upgrade the remaining nodes with their package manager"
 	case len(p.Leaving) > 0:
 		return "waiting until the removal of " + shortList(p.Leaving) + " has finished"
 	case len(contested) > 0:

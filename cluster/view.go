@@ -56,6 +56,9 @@ type View struct {
 	// SectionsUnguarded is set while the old approval rules let the rule for cluster.yaml change
 	// sections that would otherwise need root.
 	SectionsUnguarded bool
+	// GuardBackupSecrets is set if cluster.yaml may have been changed by signers who may not change
+	// its backup section.
+	GuardBackupSecrets bool
 	// Refusal is why this node did not follow the newest claim; nil when it did.
 	Refusal *signing.Refusal
 }

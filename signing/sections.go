@@ -58,8 +58,12 @@ func (o Options) Guards(t *Trust) bool {
 // RuleExceedsRoot reports whether the rule for cluster.yaml accepts approvals that would not be
 // enough for a guarded section.
 func (t *Trust) RuleExceedsRoot() bool {
-	return slices.ContainsFunc(GuardedSections(), func(name string) bool { return t.ruleExceeds(SectionPath(name)) })
+	return slices.ContainsFunc(GuardedSections(), t.RuleExceedsSection)
 }
+
+// RuleExceedsSection reports whether the rule for cluster.yaml accepts approvals that would not be
+// enough for the guarded section of that name.
+func (t *Trust) RuleExceedsSection(name string) bool { return t.ruleExceeds(SectionPath(name)) }
 
 // ruleExceeds reports whether approvals can be enough for cluster.yaml but not for the section.
 func (t *Trust) ruleExceeds(section string) bool {

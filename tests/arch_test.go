@@ -65,7 +65,7 @@ var allowed = map[string][]string{
 	"cmd/jacod/node": {
 		"cmd/jacod/dashboard",
 		"agent+", "cluster+", "cmd/jacod/config", "cmd/jacod/datadir", "cmd/jacod/host", "cmd/jacod/upgrade", "cmd/preflight",
-		"desired", "gitsync", "ingress", "scheduler+", "signing",
+		"desired+", "gitsync", "ingress", "scheduler+", "signing",
 	},
 }
 

@@ -82,7 +82,7 @@ func sectionDigests(src signing.Source, blob signing.Hash) (map[string][32]byte,
 // viewOutdated adds the approval rules, and the remedy for each outdated or suspect unit, to a view.
 // This is only advice, so a failure is logged and does not hold up the view.
 func (v *Verifier) viewOutdated(view *cluster.View, record *Record) {
-	view.Rules = record.Rules
+	view.Rules, view.GuardBackupSecrets = record.Rules, true
 	options := v.options(record.Rules, v.config.Now(), nil)
 	trust, err := signing.LoadTrust(v.config.Objects, record.Position.Commit)
 	var list []signing.Reapproval
@@ -99,6 +99,8 @@ func (v *Verifier) viewOutdated(view *cluster.View, record *Record) {
 	for _, r := range list {
 		reapprovals[r.Unit] = r
 	}
+	_, outdated := reapprovals[signing.ClusterUnit] // for example, by a signer who was removed since
+	view.GuardBackupSecrets = outdated || trust.RuleExceedsSection("backup")
 	for _, name := range slices.Sorted(maps.Keys(record.Units)) {
 		r, found := reapprovals[name]
 		if name == signing.ClusterUnit {

@@ -66,30 +66,7 @@ func TestCompromisedVoter(t *testing.T) {
 	}
 	steady()
 
-	// Stop the node and remove it.
-	c.Kill(victim)
-	c.Commit(map[string]string{"cluster.yaml": clusterFile(t, c, victim.Name())})
-	c.Push()
-	c.Eventually(3*patience, "the node to be removed", func(s *cluster.Status) (bool, string) {
-		_, _ = operator.Run(t.Context(), "status", "--wait", "--timeout", "1s") // makes the leader fetch
-		return stage.Node(s, victim.Name()) == nil, stage.Summary(s)
-	}, operator)
-
-	// Rotate both keys. A node that is down delays the rotation, and catches up when it returns.
-	late := others[slices.IndexFunc(others[1:], func(m stage.Member) bool { return m.Name() != c.Leader().Name() })+1]
-	c.Check(late.Stop(t.Context()))
-	c.Commit(map[string]string{"trust.yaml": strings.Replace(stage.TrustFile, "version: 1", "version: 2\ncluster_keys: {ca: 2, secret: 2}", 1)})
-	c.Push()
-	waitKeys(operator, "the rotation to wait for "+late.Name(), func(k cluster.KeysStatus) bool {
-		_, _ = operator.Run(t.Context(), "status", "--wait", "--timeout", "1s")
-		return strings.HasPrefix(k.CA.Reason, "waiting for "+late.Name()+";")
-	})
-	c.Start(late)
-	for _, m := range others {
-		waitKeys(m, "the new CA and the list of stale files", func(k cluster.KeysStatus) bool {
-			return k.CA.Generation == 2 && !k.CA.Rotating && k.Secret.Generation == 2 && k.Secret.StaleCount == 2
-		})
-	}
+	removeAndRotate(t, c, victim, others)
 	newRecipient := operator.Jaco("status", "recipient", "shop")
 	listed := operator.Jaco("status", "keys")
 	for _, want := range []string{
@@ -119,29 +96,11 @@ func TestCompromisedVoter(t *testing.T) {
 		t.Log(report)
 	}
 
-	// The stolen keys open no new secret and admit no node.
-	bundle := exportBundle(t, operator)
-	if stolen := loot.recipients(t, bundle, "shop"); !slices.Equal(stolen, []string{oldRecipient}) {
-		t.Errorf("the stolen keys give the recipients %q; the old one is %s", stolen, oldRecipient)
-	}
-	for _, m := range others {
-		if loot.connect(t, c, m) == nil {
-			t.Errorf("%s accepts a stolen key", m.Name())
-		}
-	}
+	loot.wantUseless(t, c, others, oldRecipient)
 	newcomer := c.AddDaemon()
 	newcomer.JacoFails(1, stage.JoinArgs(operator.Server(), joinToken)...)
 	c.Join(newcomer)
-
-	// The old read token works, and the bundle verifies with either CA.
-	tokenFile := filepath.Join(t.TempDir(), "token")
-	c.Check(os.WriteFile(tokenFile, []byte(readToken), 0o600))
-	for _, m := range []stage.Member{others[1], newcomer} {
-		operator.Jaco("--server", m.Server(), "--token-file", tokenFile, "status")
-	}
-	for _, hash := range []string{oldCA, operator.Status().Keys.CA.Hash} {
-		operator.Jaco("audit", "verify", "--bundle", bundle, "--anchor", c.Anchor, "--ca-hash", hash)
-	}
+	wantOldPinsValid(t, c, readToken, oldCA)
 
 	// The nodes find each other again after a restart with their new keys.
 	running := c.Running()
@@ -150,6 +109,51 @@ func TestCompromisedVoter(t *testing.T) {
 	c.Eventually(2*patience, "all nodes to be ready", func(s *cluster.Status) (bool, string) {
 		return s.Cluster.Quorum && s.Cluster.Ready == len(running), stage.Summary(s)
 	})
+}
+
+// removeAndRotate removes the victim and rotates both keys. It returns when every other node lists
+// the stale files.
+func removeAndRotate(t *testing.T, c *stage.Cluster, victim stage.Member, others []stage.Member) {
+	t.Helper()
+	operator := others[0]
+	c.Kill(victim)
+	c.Commit(map[string]string{"cluster.yaml": clusterFile(t, c, victim.Name())})
+	c.Push()
+	c.Eventually(3*patience, "the node to be removed", func(s *cluster.Status) (bool, string) {
+		_, _ = operator.Run(t.Context(), "status", "--wait", "--timeout", "1s") // makes the leader fetch
+		return stage.Node(s, victim.Name()) == nil, stage.Summary(s)
+	}, operator)
+
+	// Rotate both keys. A node that is down delays the rotation, and catches up when it returns.
+	late := others[slices.IndexFunc(others[1:], func(m stage.Member) bool { return m.Name() != c.Leader().Name() })+1]
+	c.Check(late.Stop(t.Context()))
+	c.Commit(map[string]string{"trust.yaml": strings.Replace(stage.TrustFile, "version: 1", "version: 2\ncluster_keys: {ca: 2, secret: 2}", 1)})
+	c.Push()
+	waitKeys(operator, "the rotation to wait for "+late.Name(), func(k cluster.KeysStatus) bool {
+		_, _ = operator.Run(t.Context(), "status", "--wait", "--timeout", "1s")
+		return strings.HasPrefix(k.CA.Reason, "waiting for "+late.Name()+";")
+	})
+	c.Start(late)
+	for _, m := range others {
+		waitKeys(m, "the new CA and the list of stale files", func(k cluster.KeysStatus) bool {
+			return k.CA.Generation == 2 && !k.CA.Rotating && k.Secret.Generation == 2 && k.Secret.StaleCount == 2
+		})
+	}
+}
+
+// wantOldPinsValid checks that a read token from before the rotation works on every node, and that
+// a bundle verifies with the old and the new CA hash.
+func wantOldPinsValid(t *testing.T, c *stage.Cluster, readToken, oldCA string) {
+	t.Helper()
+	operator, tokenFile := c.Any(), filepath.Join(t.TempDir(), "token")
+	c.Check(os.WriteFile(tokenFile, []byte(readToken), 0o600))
+	for _, m := range c.Running() {
+		operator.Jaco("--server", m.Server(), "--token-file", tokenFile, "status")
+	}
+	bundle := exportBundle(t, operator)
+	for _, hash := range []string{oldCA, operator.Status().Keys.CA.Hash} {
+		operator.Jaco("audit", "verify", "--bundle", bundle, "--anchor", c.Anchor, "--ca-hash", hash)
+	}
 }
 
 // clusterFile returns a cluster.yaml with a registry password that is encrypted to the current

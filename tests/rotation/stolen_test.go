@@ -35,6 +35,19 @@ func steal(t *testing.T, members ...stage.Member) stolenKeys {
 	return loot
 }
 
+// wantUseless checks that the stolen keys decrypt only the old secret, and that no member accepts them.
+func (loot stolenKeys) wantUseless(t *testing.T, c *stage.Cluster, members []stage.Member, oldRecipient string) {
+	t.Helper()
+	if stolen := loot.recipients(t, exportBundle(t, members[0]), "shop"); !slices.Equal(stolen, []string{oldRecipient}) {
+		t.Errorf("the stolen keys give the recipients %q; the old one is %s", stolen, oldRecipient)
+	}
+	for _, m := range members {
+		if loot.connect(t, c, m) == nil {
+			t.Errorf("%s accepts a stolen key", m.Name())
+		}
+	}
+}
+
 // recipients returns a unit's recipients under every cluster secret that the stolen keys decrypt.
 // An audit bundle holds each sealed item that the cluster ever stored.
 func (loot stolenKeys) recipients(t *testing.T, bundleFile, unit string) []string {

@@ -73,7 +73,7 @@ func (s *clusterSecrets) prune() cluster.SecretGrants {
 func (s *clusterSecrets) Decrypt(ctx context.Context, encrypted string) ([]byte, error) {
 	key, err := s.key(ctx)
 	if err == nil {
-		return decryptWith(key, encrypted)
+		return decryptGuarded(key, s.member.verifier.View(), encrypted)
 	}
 	if !errors.Is(err, errVotersOnly) {
 		return nil, err
@@ -98,8 +98,11 @@ func (s *clusterSecrets) Decrypt(ctx context.Context, encrypted string) ([]byte,
 	return plaintext, nil
 }
 
-// Decrypt implements agent.Keys.
+// Decrypt implements agent.Keys. It serves every section of cluster.yaml except backup.
 func (u *unitKeys) Decrypt(ctx context.Context, encrypted string) ([]byte, error) {
+	if err := checkNotBackupCredential(u.member.verifier.View(), encrypted); err != nil {
+		return nil, err
+	}
 	return u.member.secrets.Decrypt(ctx, encrypted)
 }
 
