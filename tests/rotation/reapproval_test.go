@@ -68,9 +68,8 @@ func (p *play) printsCommand(prefix string, commands ...[]string) {
 	p.T.Helper()
 	for _, args := range commands {
 		out := p.Any().Jaco(args...)
-		p.T.Logf("jaco %s:\n%s", strings.Join(args, " "), out)
 		if !strings.Contains(out, "git push origin refs/tags/"+prefix) {
-			p.T.Fatal("no command for a tag " + prefix)
+			p.T.Fatal("jaco " + strings.Join(args, " ") + " prints no command for a tag " + prefix + ":\n" + out)
 		}
 	}
 }
