@@ -62,6 +62,9 @@ func (c *candidates) isExact(i int, v *desired.Volume, record *cluster.Volume, s
 	from, at := self, record.Restored
 	if at.IsZero() {
 		from, at = cmp.Or(v.Restore.Cluster, self), v.Restore.At
+		if started := v.Restore.Started; !started.IsZero() {
+			return c.saved[i].Cluster == from && c.saved[i].At.Truncate(time.Second).Equal(started.Truncate(time.Second))
+		}
 	}
 	if at.IsZero() && from == self {
 		at = c.newest

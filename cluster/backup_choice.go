@@ -137,7 +137,7 @@ func startedAt(entries []BackupEntry, cluster string, at time.Time) int {
 // only the target can tell. It is certain if the record lists all of this cluster's backups there,
 // and the requested time precedes the newest of them, so that no later backup can match.
 func (b *Backup) MissingBackup(r *desired.VolumeRestore, target, self string, now time.Time) error {
-	complete := b.Target == target && len(b.Entries) > 0 && len(b.Kept) > 0 && len(b.Kept) < maxKeptBackups
+	complete := b.Target == target && len(b.Entries) > 0 && len(b.Kept) > 0 && len(b.Kept) < maxKeptBackups && b.Warning(BackupOlderUnlisted) == nil
 	if !complete || r.Cluster != "" && r.Cluster != self || r.At.IsZero() || !cmp.Or(r.Started, r.At).Before(b.Saved) {
 		return nil
 	}

@@ -2,7 +2,6 @@ package archive
 
 import (
 	"bufio"
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -44,9 +43,6 @@ func (w *worker) exportFiles(ctx context.Context, repository repo.Repository) er
 }
 
 func exportEntry(ctx context.Context, repository repo.Repository, at string, entry *snapshot.DirEntry, out io.Writer) error {
-	if err := checkPathLength(at); err != nil {
-		return err
-	}
 	header := *entry
 	header.DirSummary = nil
 	encoder := json.NewEncoder(out)
@@ -57,7 +53,11 @@ func exportEntry(ctx context.Context, repository repo.Repository, at string, ent
 		return copyEntry(ctx, repository, entry, out)
 	}
 	err := readDirectory(ctx, repository, entry.ObjectID, func(child *snapshot.DirEntry) error {
-		return exportEntry(ctx, repository, at+"/"+child.Name, child, out)
+		name := decodeName(child.Name)
+		if err := checkEntryName(at, name); err != nil {
+			return err
+		}
+		return exportEntry(ctx, repository, path.Join(at, name), child, out)
 	})
 	if err != nil {
 		return err
@@ -111,7 +111,7 @@ func (i *importer) next() (*snapshot.DirEntry, error) {
 }
 
 func (i *importer) restore(ctx context.Context, at string, entry *snapshot.DirEntry) error {
-	if err := cmp.Or(context.Cause(ctx), checkPathLength(at)); err != nil {
+	if err := context.Cause(ctx); err != nil {
 		return err
 	}
 	if entry.Type != snapshot.EntryTypeDirectory {
@@ -157,11 +157,4 @@ func unexpectedEnd(err error) error {
 		return io.ErrUnexpectedEOF
 	}
 	return err
-}
-
-func checkPathLength(at string) error {
-	if len(at) > maxPathLength {
-		return fmt.Errorf("%w: %w: %.100q", ErrDamaged, errPathTooLong, at)
-	}
-	return nil
 }
