@@ -5,6 +5,7 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
+	"slices"
 	"testing"
 	"time"
 
@@ -17,19 +18,20 @@ import (
 const backupTime = 4 * time.Minute
 
 // TestBackupsSurviveUpgrade backs up a volume with the release that has log format 8, in a mixed
-// cluster, and after the upgrade. It then restores the first of those backups.
+// cluster, and after the upgrade. It then restores the first of those backups. The volume is on a
+// non-voter, which does not get the password of the old backups.
 func TestBackupsSurviveUpgrade(t *testing.T) {
 	bin := rig.Must[string](t)(rig.BuildRelease(t.Context(), rig.SecondRelease, t.TempDir()))
 	old := release{rig.SecondRelease, filepath.Join(bin, "jacod"), filepath.Join(bin, "jaco")}
 	present := release{"v1.1.0", rig.Must[string](t)(rig.Bin("jacod-new")), rig.Must[string](t)(rig.Bin("jaco"))}
 	compose := func(restore string) string {
 		return fmt.Sprintf(`services:
-  web: {image: "%s:1", pull_policy: never, volumes: ["data:/data"], deploy: {update_config: {monitor: 1s}}}
+  web: {image: "%s:1", pull_policy: never, volumes: ["data:/data"], deploy: {placement: {constraints: ["node.hostname == n2"]}, update_config: {monitor: 1s}}}
 volumes:
   data: {%sx-jaco-backup: {schedule: "* * * * *", keep: {last: 20}}}
 `, stage.Image, restore)
 	}
-	f := newRolling(t, old, 3)
+	f := newRolling(t, old, 2)
 	f.Deploy(map[string]string{
 		"cluster.yaml":     fmt.Sprintf("backup: {targets: {nas: {path: %s}}}\n", filepath.Join(t.TempDir(), "nas")),
 		stage.Path("shop"): compose(""),
@@ -54,7 +56,10 @@ volumes:
 	f.Eventually(settleTime, "the volume to get a lineage", func(status *cluster.Status) (bool, string) {
 		return len(status.Volumes) == 1 && status.Volumes[0].Live && status.Volumes[0].Written, fmt.Sprintf("%+v", status.Volumes)
 	})
-	f.backUp("written after the upgrade")
+	if last := f.backUp("written after the upgrade"); len(last.Warnings) > 0 || !slices.ContainsFunc(last.Kept, first.ProvedAt.Equal) {
+		t.Errorf("after the upgrade the first backup is not listed, or there are warnings: %+v", last)
+	}
+	f.Named(first.Node).JacoFails(1, "bootstrap", "backup", "key")
 	if now := f.Started("shop"); !maps.Equal(now, running) {
 		t.Errorf("the upgrade replaced containers: %q became %q", running, now)
 	}
