@@ -76,14 +76,8 @@ func (t *tx) apply(e Entry) error {
 		return t.reportBackup(c)
 	case *ReportBackupResult:
 		return t.reportBackupResult(c)
-	case *RotateCA:
-		return t.rotateCA(c)
-	case *ReportKeys:
-		return t.reportKeys(c)
-	case *RotateSecret:
-		return t.rotateSecret(c)
-	case *ReportBackupKeyRead:
-		return t.reportBackupKeyRead(c)
+	case keyringCommand:
+		return c.apply(t)
 	}
 	return fmt.Errorf("%w: %T", ErrUnknownCommand, e.Command)
 }

@@ -110,24 +110,14 @@ func (r *AuditRecord) describe(c Command) {
 		}
 	case *SetFormat:
 		r.Message = fmt.Sprintf("entries of the log may have format %d", c.Format)
-	case *ReportVolumes, *ReportCopy, *ReportFencing:
+	case *ReportVolumes, *ReportCopy, *ReportFencing, *ReportBackup, *ReportBackupResult:
 		r.describeVolumes(c)
 	case *MoveRepo:
 		r.Message = c.describe()
-	case *RotateCA:
-		r.Message = c.describe()
-	case *ReportKeys:
-		r.Node, r.Message = c.Node, c.describe()
-	case *RotateSecret:
-		r.Message = c.describe()
-	case *ReportBackupKeyRead:
-		r.Message = fmt.Sprintf("an operator read the backup passwords of secret generation %d", c.Generation)
+	case keyringCommand:
+		r.Node, r.Message = c.describe()
 	case *RequestRun:
 		r.describeRequest(&c.Request)
-	case *ReportBackupResult:
-		r.describeBackupResult(&c.Result)
-	case *ReportBackup:
-		r.Deployment, r.Node, r.Message = c.Backup.Deployment, c.Node, c.describe()
 	case *certificateDigests:
 		r.describeCertificates(c)
 	case *LockCertificates:
@@ -135,9 +125,13 @@ func (r *AuditRecord) describe(c Command) {
 	}
 }
 
-// describeVolumes says what a node tells of its volumes.
+// describeVolumes describes a node's report on its volumes or their backups.
 func (r *AuditRecord) describeVolumes(c Command) {
 	switch c := c.(type) {
+	case *ReportBackupResult:
+		r.describeBackupResult(&c.Result)
+	case *ReportBackup:
+		r.Deployment, r.Node, r.Message = c.Backup.Deployment, c.Node, c.describe()
 	case *ReportVolumes:
 		r.Node, r.Message = c.Node, c.describe()
 	case *ReportCopy:

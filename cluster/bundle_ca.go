@@ -88,7 +88,7 @@ func (v *bundleVerifier) checkIssuer(certificate *x509.Certificate) error {
 	}
 	pinned := slices.IndexFunc(chain[:issuer+1], func(ca *x509.Certificate) bool { return sha256.Sum256(ca.Raw) == *want })
 	if pinned < 0 {
-		return fmt.Errorf("the cluster's authority: its hash is %x, not %x", hash, *want)
+		return fmt.Errorf("the cluster's authority: its hash is %x, not %x; a bundle from before a rotation of the CA needs the hash of its time", hash, *want)
 	}
 	if pinned < len(v.cas.retired) {
 		v.warn("the CA of --ca-hash was retired at %s; if its key may have been stolen, verify again with the hash that jaco status keys shows",

@@ -74,14 +74,8 @@ func (w *encoder) command(m *jacov1.Entry, c Command) {
 		m.Command = &jacov1.Entry_ReportCopy{ReportCopy: w.reportCopy(c)}
 	case *ReportBackup:
 		m.Command = &jacov1.Entry_ReportBackup{ReportBackup: &jacov1.ReportBackup{Node: c.Node, Engine: w.text(c.Engine), Backup: w.backup(c.Backup)}}
-	case *RotateCA:
-		m.Command = &jacov1.Entry_RotateCa{RotateCa: w.rotateCA(c)}
-	case *ReportKeys:
-		m.Command = &jacov1.Entry_ReportKeys{ReportKeys: w.reportKeys(c)}
-	case *RotateSecret:
-		m.Command = &jacov1.Entry_RotateSecret{RotateSecret: w.rotateSecret(c)}
-	case *ReportBackupKeyRead:
-		m.Command = &jacov1.Entry_ReportBackupKeyRead{ReportBackupKeyRead: &jacov1.ReportBackupKeyRead{Generation: c.Generation}}
+	case keyringCommand:
+		c.encode(w, m)
 	case *certificateDigests:
 		m.Command = &jacov1.Entry_CertificateDigests{CertificateDigests: w.certificateDigests(c)}
 	case *objectDigests:
@@ -134,14 +128,8 @@ func (r *decoder) command(m *jacov1.Entry) Command {
 		return &SetFormat{Format: r.format(c.SetFormat.GetFormat())}
 	case *jacov1.Entry_ReportVolumes:
 		return r.reportVolumes(c.ReportVolumes)
-	case *jacov1.Entry_RotateCa:
-		return r.rotateCA(c.RotateCa)
-	case *jacov1.Entry_ReportKeys:
-		return r.reportKeys(c.ReportKeys)
-	case *jacov1.Entry_RotateSecret:
-		return r.rotateSecret(c.RotateSecret)
-	case *jacov1.Entry_ReportBackupKeyRead:
-		return &ReportBackupKeyRead{Generation: c.ReportBackupKeyRead.GetGeneration()}
+	case *jacov1.Entry_RotateCa, *jacov1.Entry_ReportKeys, *jacov1.Entry_RotateSecret, *jacov1.Entry_ReportBackupKeyRead:
+		return r.keyringCommand(m)
 	case *jacov1.Entry_MoveRepo:
 		return r.moveRepo(c.MoveRepo)
 	case *jacov1.Entry_RequestRun:

@@ -40,29 +40,39 @@ func (r *decoder) staleSecrets(m *jacov1.StaleSecrets) StaleSecrets {
 	})}
 }
 
-func (w *encoder) rotateCA(c *RotateCA) *jacov1.RotateCA {
-	return &jacov1.RotateCA{Step: string(c.Step), Ca: w.ca(c.CA), Key: w.sealed(c.Key)}
+func (c *RotateCA) encode(w *encoder, entry *jacov1.Entry) {
+	entry.Command = &jacov1.Entry_RotateCa{RotateCa: &jacov1.RotateCA{Step: string(c.Step), Ca: w.ca(c.CA), Key: w.sealed(c.Key)}}
 }
 
-func (r *decoder) rotateCA(m *jacov1.RotateCA) *RotateCA {
-	return &RotateCA{Step: RotationStep(m.GetStep()), CA: r.ca(m.GetCa()), Key: r.sealed(m.GetKey())}
+func (c *ReportKeys) encode(w *encoder, entry *jacov1.Entry) {
+	entry.Command = &jacov1.Entry_ReportKeys{ReportKeys: &jacov1.ReportKeys{
+		Node: c.Node, Generation: c.Generation, Stage: string(c.Stage), CertificateKey: w.digest(c.CertificateKey), SealKey: c.SealKey,
+	}}
 }
 
-func (w *encoder) reportKeys(c *ReportKeys) *jacov1.ReportKeys {
-	return &jacov1.ReportKeys{Node: c.Node, Generation: c.Generation, Stage: string(c.Stage), CertificateKey: w.digest(c.CertificateKey), SealKey: c.SealKey}
+func (c *RotateSecret) encode(w *encoder, entry *jacov1.Entry) {
+	entry.Command = &jacov1.Entry_RotateSecret{RotateSecret: &jacov1.RotateSecret{
+		Step: string(c.Step), Generation: c.Generation, Stale: w.staleSecrets(c.Stale), Items: each(c.Items, w.sealed),
+	}}
 }
 
-func (r *decoder) reportKeys(m *jacov1.ReportKeys) *ReportKeys {
-	return &ReportKeys{
-		Node: m.GetNode(), Generation: m.GetGeneration(), Stage: KeyStage(m.GetStage()),
-		CertificateKey: r.digest(m.GetCertificateKey()), SealKey: m.GetSealKey(),
+func (c *ReportBackupKeyRead) encode(_ *encoder, entry *jacov1.Entry) {
+	entry.Command = &jacov1.Entry_ReportBackupKeyRead{ReportBackupKeyRead: &jacov1.ReportBackupKeyRead{Generation: c.Generation}}
+}
+
+// keyringCommand decodes an entry that holds a command of a key rotation.
+func (r *decoder) keyringCommand(entry *jacov1.Entry) keyringCommand {
+	if m := entry.GetRotateCa(); m != nil {
+		return &RotateCA{Step: RotationStep(m.GetStep()), CA: r.ca(m.GetCa()), Key: r.sealed(m.GetKey())}
 	}
-}
-
-func (w *encoder) rotateSecret(c *RotateSecret) *jacov1.RotateSecret {
-	return &jacov1.RotateSecret{Step: string(c.Step), Generation: c.Generation, Stale: w.staleSecrets(c.Stale), Items: each(c.Items, w.sealed)}
-}
-
-func (r *decoder) rotateSecret(m *jacov1.RotateSecret) *RotateSecret {
-	return &RotateSecret{Step: RotationStep(m.GetStep()), Generation: m.GetGeneration(), Stale: r.staleSecrets(m.GetStale()), Items: each(m.GetItems(), r.sealed)}
+	if m := entry.GetReportKeys(); m != nil {
+		return &ReportKeys{
+			Node: m.GetNode(), Generation: m.GetGeneration(), Stage: KeyStage(m.GetStage()),
+			CertificateKey: r.digest(m.GetCertificateKey()), SealKey: m.GetSealKey(),
+		}
+	}
+	if m := entry.GetRotateSecret(); m != nil {
+		return &RotateSecret{Step: RotationStep(m.GetStep()), Generation: m.GetGeneration(), Stale: r.staleSecrets(m.GetStale()), Items: each(m.GetItems(), r.sealed)}
+	}
+	return &ReportBackupKeyRead{Generation: entry.GetReportBackupKeyRead().GetGeneration()}
 }

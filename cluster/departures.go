@@ -17,9 +17,9 @@ type Departures struct {
 	since map[string]time.Time
 }
 
-// Due names the nodes that the accepted cluster.yaml removes and that go now: those that
-// run nothing any more, do not answer, or had their MoveTime. Without a view, nil, nobody
-// leaves.
+// Due returns the nodes that the accepted cluster.yaml removes and that can go now: those that run
+// nothing, are NotReady or Down, or have had their MoveTime. A Suspect node is waited for, because
+// it has only just left the routes and may still be answering requests. Without a view it returns nil.
 func (d *Departures) Due(s *Snapshot, v *View, now time.Time) map[string]bool {
 	if v == nil {
 		return nil
@@ -36,7 +36,7 @@ func (d *Departures) Due(s *Snapshot, v *View, now time.Time) map[string]bool {
 			known = now
 		}
 		since[n.Name] = known
-		if n.State != NodeReady || now.Sub(known) >= MoveTime || len(s.DeploymentsOn(n.Name)) == 0 {
+		if n.State == NodeNotReady || n.State == NodeDown || now.Sub(known) >= MoveTime || len(s.DeploymentsOn(n.Name)) == 0 {
 			due[n.Name] = true
 		}
 	}

@@ -24,6 +24,7 @@ func TestDepartures(t *testing.T) {
 		{"had its time", NodeReady, Running, MoveTime, true},
 		{"is down", NodeDown, Running, 0, true},
 		{"cannot run anything", NodeNotReady, Running, 0, true},
+		{"may still answer requests", NodeSuspect, Running, 0, false},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			r := initialized(t)

@@ -89,7 +89,7 @@ func (s *Snapshot) Format() uint32 {
 // FormatOf is the format of a command: the lowest in which it can be read.
 func FormatOf(c Command) uint32 {
 	switch c := c.(type) {
-	case *RotateCA, *ReportKeys, *RotateSecret, *ReportBackupKeyRead:
+	case keyringCommand:
 		return FormatRevocation
 	case *UpdateNode:
 		if c.Node.Rotation != (NodeRotation{}) {

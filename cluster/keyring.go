@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/jaco-sh/jaco/desired"
+	jacov1 "github.com/jaco-sh/jaco/proto/jaco/v1"
 	"github.com/jaco-sh/jaco/signing"
 )
 
@@ -182,6 +183,15 @@ func PlanKeys(s *Snapshot, v *View) KeyPlan {
 func (s *Snapshot) SecretRotationDue(v *View) bool {
 	meta := s.Meta()
 	return meta != nil && v != nil && v.KeyRequests.Secret > meta.Keys.Secret.Index
+}
+
+// keyringCommand is a command of a key rotation.
+type keyringCommand interface {
+	Command
+	apply(t *tx) error
+	encode(w *encoder, entry *jacov1.Entry)
+	// describe returns the node that the command is about, if any, and its text for the audit log.
+	describe() (node, message string)
 }
 
 // putKeyring stores the keyring.

@@ -61,7 +61,7 @@ type ReportKeys struct {
 // Kind implements Command.
 func (*ReportKeys) Kind() CommandKind { return KindReportKeys }
 
-func (t *tx) rotateCA(c *RotateCA) error {
+func (c *RotateCA) apply(t *tx) error {
 	if err := t.needFormat(FormatRevocation); err != nil {
 		return err
 	}
@@ -146,7 +146,7 @@ func (t *tx) dropJoinTokens() error {
 	return nil
 }
 
-func (t *tx) reportKeys(c *ReportKeys) error {
+func (c *ReportKeys) apply(t *tx) error {
 	if err := t.needFormat(FormatRevocation); err != nil {
 		return err
 	}
@@ -214,20 +214,20 @@ func CheckEndorsement(previous, endorsement, next *x509.Certificate) error {
 	return nil
 }
 
-func (c *RotateCA) describe() string {
+func (c *RotateCA) describe() (node, message string) {
 	switch c.Step {
 	case RotationBegin:
-		return fmt.Sprintf("rotation to CA generation %d started; unused join tokens are deleted", c.CA.Generation)
+		return "", fmt.Sprintf("rotation to CA generation %d started; unused join tokens are deleted", c.CA.Generation)
 	case RotationProgress:
-		return fmt.Sprintf("CA generation %d created: %s", c.CA.Generation, caHashText(c.CA.Certificate))
+		return "", fmt.Sprintf("CA generation %d created: %s", c.CA.Generation, caHashText(c.CA.Certificate))
 	default:
-		return fmt.Sprintf("rotation to CA generation %d finished; the old CA and the old node keys are retired", c.CA.Generation)
+		return "", fmt.Sprintf("rotation to CA generation %d finished; the old CA and the old node keys are retired", c.CA.Generation)
 	}
 }
 
-func (c *ReportKeys) describe() string {
+func (c *ReportKeys) describe() (node, message string) {
 	what := map[KeyStage]string{KeysAnnounced: "announced new keys for", KeysTrusted: "trusts", KeysSwitched: "switched to"}[c.Stage]
-	return fmt.Sprintf("node %s %s CA generation %d", c.Node, cmp.Or(what, string(c.Stage)), c.Generation)
+	return c.Node, fmt.Sprintf("node %s %s CA generation %d", c.Node, cmp.Or(what, string(c.Stage)), c.Generation)
 }
 
 // caHashText returns the value of --ca-hash for a PEM certificate, or "" if it does not parse.

@@ -76,7 +76,7 @@ type ReportBackupKeyRead struct {
 // Kind implements Command.
 func (*ReportBackupKeyRead) Kind() CommandKind { return KindReportBackupKeyRead }
 
-func (t *tx) rotateSecret(c *RotateSecret) error {
+func (c *RotateSecret) apply(t *tx) error {
 	if err := t.needFormat(FormatRevocation); err != nil {
 		return err
 	}
@@ -109,7 +109,7 @@ func (t *tx) rotateSecret(c *RotateSecret) error {
 	return errors.Join(t.putSealed(&PutSealed{Items: c.Items}), t.putKeyring(keys))
 }
 
-func (t *tx) reportBackupKeyRead(c *ReportBackupKeyRead) error {
+func (c *ReportBackupKeyRead) apply(t *tx) error {
 	if err := t.needFormat(FormatRevocation); err != nil {
 		return err
 	}
@@ -121,13 +121,17 @@ func (t *tx) reportBackupKeyRead(c *ReportBackupKeyRead) error {
 	return t.putKeyring(keys)
 }
 
-func (c *RotateSecret) describe() string {
+func (c *RotateSecret) describe() (node, message string) {
 	switch c.Step {
 	case RotationBegin:
-		return fmt.Sprintf("secret generation %d created; files to re-encrypt: %d", c.Generation, c.Stale.Count)
+		return "", fmt.Sprintf("secret generation %d created; files to re-encrypt: %d", c.Generation, c.Stale.Count)
 	case RotationProgress:
-		return fmt.Sprintf("files to re-encrypt for secret generation %d: %d", c.Generation, c.Stale.Count)
+		return "", fmt.Sprintf("files to re-encrypt for secret generation %d: %d", c.Generation, c.Stale.Count)
 	default:
-		return fmt.Sprintf("rotation to secret generation %d finished; earlier secrets are discarded", c.Generation)
+		return "", fmt.Sprintf("rotation to secret generation %d finished; earlier secrets are discarded", c.Generation)
 	}
+}
+
+func (c *ReportBackupKeyRead) describe() (node, message string) {
+	return "", fmt.Sprintf("an operator read the backup passwords of secret generation %d", c.Generation)
 }

@@ -127,10 +127,10 @@ func TestKeysStatus(t *testing.T) {
 		{Path: "cluster.yaml", Field: "registries.example.password", Recipient: "age1new", OldRecipients: []string{"age1old"}},
 		{Path: "deployments/shop/it's $(here).sops.env", Recipient: "age1new", OldRecipients: []string{"age1old", "age1older"}},
 	}}})
-	wantWarnings("2 files are still encrypted to an old key", "jaco bootstrap backup key")
+	wantWarnings("2 files or values are still encrypted to an old key", "jaco bootstrap backup key")
 	files := keysStatus(input()).Secret.StaleFiles
 	if got, want := []string{files[0].Command, files[1].Command}, []string{
-		`printf %s "$SECRET" | age -a -r age1new`,
+		`: "${SECRET:?}" && printf %s "$SECRET" | age -a -r age1new`,
 		`sops rotate --in-place --add-age age1new --rm-age age1old,age1older 'deployments/shop/it'\''s $(here).sops.env'`,
 	}; !slices.Equal(got, want) {
 		t.Errorf("commands %q, want %q", got, want)

@@ -58,6 +58,8 @@ type SoftStatus struct {
 	// CutOff is said by a node that a recovery of the cluster has left behind: what has
 	// become of it, and what to do. "" on all others.
 	CutOff string
+	// Undecryptable lists the fields of cluster.yaml that the cluster cannot decrypt. Only voters know them.
+	Undecryptable []string
 	// RefusedCutOff is the warning about a cut-off that this node recently refused, or "".
 	RefusedCutOff string
 	// Mesh is what the answering node's own edge says; nil where there is none.

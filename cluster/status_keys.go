@@ -62,7 +62,7 @@ func keysStatus(in StatusInput) KeysStatus {
 	switch {
 	case stale.Count > 0:
 		secret.Reason = fmt.Sprintf("%d %s still encrypted to an old key; re-encrypt with the commands that jaco status keys lists",
-			stale.Count, oneOrMany(stale.Count, "file is", "files are"))
+			stale.Count, oneOrMany(stale.Count, "file or value is", "files or values are"))
 	case len(stale.Deployments) > 0:
 		secret.Reason = "the old key is kept until the re-encrypted files are rolled out in " + shortList(stale.Deployments)
 	}
@@ -112,7 +112,7 @@ func shortList(names []string) string {
 // command returns the shell command that re-encrypts the file, or encrypts the value again.
 func (f *StaleFile) command() string {
 	if f.Field != "" {
-		return `printf %s "$SECRET" | age -a -r ` + shellWord(f.Recipient)
+		return `: "${SECRET:?}" && printf %s "$SECRET" | age -a -r ` + shellWord(f.Recipient)
 	}
 	return fmt.Sprintf("sops rotate --in-place --add-age %s --rm-age %s %s",
 		shellWord(f.Recipient), shellWord(strings.Join(f.OldRecipients, ",")), shellWord(f.Path))
@@ -141,6 +141,9 @@ func keyWarnings(in StatusInput) []string {
 	}
 	if status.Secret.Reason != "" {
 		out = append(out, "rotation of the cluster secret: "+status.Secret.Reason)
+	}
+	if fields := in.Soft.Undecryptable; len(fields) > 0 {
+		out = append(out, "the cluster cannot decrypt "+shortList(fields)+" in cluster.yaml; encrypt each value to the recipient that jaco status recipient cluster prints")
 	}
 	backup := in.View.Cluster.Backup
 	if meta.Keys.Secret.BackupKeyUnread && backup != nil && slices.ContainsFunc(backup.Targets, func(t desired.BackupTarget) bool { return t.Password == "" }) {

@@ -103,6 +103,11 @@ func (k *UnitKey) Earlier() []*UnitKey {
 	return keys
 }
 
+// WithoutEarlier returns the key with its newest identity only.
+func (k *UnitKey) WithoutEarlier() *UnitKey {
+	return &UnitKey{identities: k.identities[:1], Generation: k.Generation}
+}
+
 // Accepts reports whether the key decrypts what is encrypted to a recipient.
 func (k *UnitKey) Accepts(recipient string) bool {
 	return slices.ContainsFunc(k.identities, func(id *age.X25519Identity) bool { return id.Recipient().String() == recipient })

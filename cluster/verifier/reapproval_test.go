@@ -77,6 +77,9 @@ func TestDelegatedClusterFile(t *testing.T) {
 	change := b.commit(bob, clusterFile("b", "v9"))
 	b.evidence(change)
 	b.wantCluster("a", "")
+	if !b.View().GuardBackupSecrets {
+		t.Error("the secrets of backup are not guarded against the delegate")
+	}
 	if p := b.status().Sync.Pending; len(p) != 1 || !strings.Contains(p[0].Reason, "waits for the signature of alice") || p[0].Command == "" {
 		t.Errorf("pending: %+v", p)
 	}

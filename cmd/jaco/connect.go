@@ -55,7 +55,7 @@ func (g *globals) dial() (*rpc.Client, error) {
 		return nil, err
 	}
 	if want != nil && *want != token.Authority {
-		return nil, fmt.Errorf("--ca-hash: the token is of a cluster whose authority is sha256:%x: take a token of the cluster that you mean", token.Authority)
+		return nil, fmt.Errorf("--ca-hash: the token is of a cluster whose authority is sha256:%x: take a token of the cluster that you mean, or after a rotation of the CA, issue a new token or leave out --ca-hash", token.Authority)
 	}
 	return rpc.DialServer(g.server, token, time.Now)
 }

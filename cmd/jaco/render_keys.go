@@ -36,7 +36,8 @@ func renderKeys(out io.Writer, status *cluster.Status, _ bool) error {
 	fmt.Fprint(out, "\nRun these commands in the repository, replace the old recipients in .sops.yaml, and commit:\n")
 	for _, file := range keys.Secret.StaleFiles {
 		if file.Field != "" {
-			fmt.Fprintf(out, "  %s  # the new value of %s in %s\n", text(file.Command).text, text(file.Field).text, text(file.Path).text)
+			fmt.Fprintf(out, "  # Set SECRET to the plaintext of %s in %s, and paste the output there:\n  %s\n",
+				text(file.Field).text, text(file.Path).text, text(file.Command).text)
 		} else {
 			fmt.Fprintf(out, "  %s\n", text(file.Command).text)
 		}

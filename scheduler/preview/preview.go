@@ -284,10 +284,17 @@ func (p *planner) refuseAll(unit string, problems desired.Problems) {
 	}
 }
 
-// outdated warns of what a new policy would not take any more. It runs on.
+// outdated warns of the effects of a new policy: rotated keys, and deployments that it would not accept.
 func (p *planner) outdated() {
 	if p.gate == p.Trust {
 		return
+	}
+	rotates := cluster.KeyRequests{}.After(p.Trust.ClusterKeys, p.gate.ClusterKeys, 1)
+	if rotates.CA != 0 {
+		p.plan.Warnings = append(p.plan.Warnings, "this rotates the cluster CA and the keys of all nodes; unused join tokens are deleted (docs/rotation.md)")
+	}
+	if rotates.Secret != 0 {
+		p.plan.Warnings = append(p.plan.Warnings, "this rotates the cluster secret; every encrypted file must then be re-encrypted (docs/rotation.md)")
 	}
 	for _, name := range slices.Sorted(maps.Keys(p.old)) {
 		now, then := p.standing(p.Trust, name), p.standing(p.gate, name)

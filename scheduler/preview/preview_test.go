@@ -273,6 +273,14 @@ func TestPolicyOutdates(t *testing.T) {
 	}
 }
 
+func TestPlanAnnouncesRotation(t *testing.T) {
+	rotated := strings.Replace(trust1, "version: 1", "version: 2", 1) + "cluster_keys: {ca: 1, secret: 2}\n"
+	p := offline(t, fileTree(t, "trust.yaml", trust1), fileTree(t, "trust.yaml", rotated), nil)
+	if len(p.Warnings) != 1 || !strings.Contains(p.Warnings[0], "rotates the cluster secret") {
+		t.Errorf("warnings %q", p.Warnings)
+	}
+}
+
 // TestWhoHandsDataOver says who has to sign a file that goes on with another
 // deployment's volume, and refuses it where nobody can.
 func TestWhoHandsDataOver(t *testing.T) {

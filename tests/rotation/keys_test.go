@@ -31,9 +31,9 @@ const (
 // send requests through every other node.
 func TestCompromisedVoter(t *testing.T) {
 	c := stage.NewCluster(t, stage.ClusterConfig{Nodes: survivors + 1, Transport: stage.HTTP, Images: []rig.Image{stage.NewPeerImage(t)}})
-	oldRecipient := c.Any().Jaco("status", "recipient", "shop")
+	oldRecipient, oldClusterFile := c.Any().Jaco("status", "recipient", "shop"), clusterFile(t, c, "")
 	c.Deploy(map[string]string{
-		"cluster.yaml":                clusterFile(t, c, ""),
+		"cluster.yaml":                oldClusterFile,
 		stage.Path("front"):           stage.PeerCompose(stage.Peers{Name: "web", Replicas: 3, Networks: []string{"front"}}),
 		"deployments/front/jaco.yaml": "routes:\n  - {domain: " + domain + ", tls: off, service: web, port: 8080}\n",
 		stage.Path("shop"):            shopFile("1"),
@@ -95,6 +95,13 @@ func TestCompromisedVoter(t *testing.T) {
 	} else {
 		t.Log(report)
 	}
+
+	// A value that returns to the retired recipient is reported.
+	c.Deploy(map[string]string{"cluster.yaml": oldClusterFile + "nodes:\n  " + victim.Name() + ": {availability: removed}\n"})
+	c.Leader().Eventually(patience, "a warning about the registry password", func(s *cluster.Status) (bool, string) {
+		warnings := strings.Join(s.Cluster.Warnings, "\n")
+		return strings.Contains(warnings, "cannot decrypt registries.registry.example.com.password"), warnings
+	})
 
 	loot.wantUseless(t, c, others, oldRecipient)
 	newcomer := c.AddDaemon()

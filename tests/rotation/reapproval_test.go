@@ -38,6 +38,8 @@ func TestDelegationAndReapproval(t *testing.T) {
 	p.Eventually(patience, "root's tag to count", func(status *cluster.Status) (bool, string) {
 		return len(status.Sync.Pending) == 0, stage.Summary(status)
 	})
+	p.CommitAs(p.bob, map[string]string{"cluster.yaml": "rebalance: true\nbackup: {targets: {mine: {path: /tmp/elsewhere}}}\n"})
+	p.tell()
 	c.Settle(patience)
 	before := p.containers("")
 

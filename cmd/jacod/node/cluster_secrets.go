@@ -19,6 +19,9 @@ import (
 // errVotersOnly is returned on a non-voter for a secret that it does not get.
 var errVotersOnly = errors.New("only voters have this secret")
 
+// errEmptyPassword is returned for a target whose password decrypts to nothing.
+var errEmptyPassword = errors.New("it is empty, so anyone could read the backups; encrypt a real password, and move this value to previous_passwords if backups were made with it")
+
 // clusterSecrets gives this node the secrets of cluster.yaml. A voter decrypts them itself. A
 // non-voter asks the voters for each value and keeps it in memory while it needs it, so that its
 // pulls and backups continue when no voter is reachable.
@@ -109,6 +112,9 @@ func (u *unitKeys) Decrypt(ctx context.Context, encrypted string) ([]byte, error
 // decryptWith decrypts a value of cluster.yaml, and adds the remedy to an error.
 func decryptWith(key *identity.UnitKey, encrypted string) ([]byte, error) {
 	plaintext, err := key.Open(encrypted)
+	if errors.Is(err, identity.ErrWrongRecipient) {
+		err = identity.ErrWrongRecipient // without the recipient, which the remedy names
+	}
 	if err != nil {
 		return nil, fmt.Errorf("%w; encrypt it to %s", err, key.Recipient())
 	}
@@ -131,6 +137,9 @@ func (s *clusterSecrets) TargetPasswords(ctx context.Context, t *desired.BackupT
 	passwords := defaults[:1:1]
 	if t.Password != "" {
 		plaintext, err := decryptWith(key, t.Password)
+		if err == nil && len(plaintext) == 0 {
+			err = errEmptyPassword
+		}
 		if err != nil {
 			return nil, targetFieldError(t, "password", err)
 		}

@@ -36,6 +36,9 @@ func TestClusterSecretsStayOnVoters(t *testing.T) {
 	if got, err := voter.TargetPasswords(t.Context(), target); !slices.Equal(got, []string{"new", "old", before[0]}) {
 		t.Errorf("the voter has the passwords %q (error %v), want new, old and the default from before the upgrade", got, err)
 	}
+	if _, err := voter.TargetPasswords(t.Context(), &desired.BackupTarget{Password: encrypt("")}); !errors.Is(err, errEmptyPassword) {
+		t.Errorf("an empty password: error %v, want errEmptyPassword", err)
+	}
 	if _, err := (peerService{s.one}).UnitKey(t.Context(), "n2", identity.ClusterUnit); !errors.Is(err, rpc.ErrForbidden) {
 		t.Errorf("ask for the identity of cluster.yaml: error %v, want ErrForbidden", err)
 	}

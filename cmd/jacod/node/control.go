@@ -37,6 +37,7 @@ func (a *controlService) Status() *cluster.Status {
 	}
 	input.Soft.FromLeader = a.member.fromLeader(leader)
 	a.addProblems(&input.Soft)
+	input.Soft.Undecryptable = m.undecryptable.fields(m, snapshot, view)
 	if syncer := m.syncer.Load(); syncer != nil {
 		soft := syncer.Status()
 		input.Soft.Head, input.Soft.FetchedAt, input.Soft.Fetching = soft.Head, soft.FetchedAt, soft.Fetching

@@ -51,14 +51,15 @@ type member struct {
 	usage     *usageRecord      // of this node's replicas and routes
 	upgrader  *upgrade.Upgrader // nil where the machine names no process
 	// certificates answers the edge for the certificate storage.
-	certificates *certificates
-	units        *unitKeys
-	secrets      *clusterSecrets
-	control      *rpc.Listener
-	peers        *rpc.Peers
-	operator     *rpc.Server // of the local socket; readers from afar reach half of it
-	machine      Machine
-	findings     *atomic.Pointer[string] // the Node's: what is to be mended on its machine
+	certificates  *certificates
+	units         *unitKeys
+	undecryptable undecryptableValues
+	secrets       *clusterSecrets
+	control       *rpc.Listener
+	peers         *rpc.Peers
+	operator      *rpc.Server // of the local socket; readers from afar reach half of it
+	machine       Machine
+	findings      *atomic.Pointer[string] // the Node's: what is to be mended on its machine
 
 	// yielded is when this node last handed the leadership over (makeWay); the
 	// leader's alone.

@@ -106,9 +106,15 @@ func (u *unitKeys) Key(ctx context.Context, unit string) (agent.Key, error) {
 func (u *unitKeys) key(ctx context.Context, unit string) (*identity.UnitKey, error) {
 	u.forget()
 	m := u.member
-	generation := secretGeneration(m.state.Read())
+	snapshot := m.state.Read()
+	generation := secretGeneration(snapshot)
 	u.mu.Lock()
 	cached := u.known[unit]
+	if cached != nil && generation > 0 && cached.Generation == generation && !snapshot.Meta().Keys.Secret.OldValid {
+		// A file that only a retired secret decrypts must fail its rollout, not a later restart.
+		cached = cached.WithoutEarlier()
+		u.known[unit] = cached
+	}
 	u.mu.Unlock()
 	if cached != nil && cached.Generation >= generation {
 		return cached, nil

@@ -160,3 +160,26 @@ func TestRecipientsAreForever(t *testing.T) {
 		t.Error("the log holds an identity")
 	}
 }
+
+// TestRetiredSecretLeavesTheCache rotates the cluster secret while a node has a key in its cache.
+func TestRetiredSecretLeavesTheCache(t *testing.T) {
+	s := newSealedState(t)
+	m, voters := s.two, map[string]string{"n2": s.two.identity.Recipient()}
+	item, err := identity.SealUnitSecret(rand.Reader, voters)
+	check(t, err)
+	s.apply(&cluster.PutSealed{Items: []cluster.SealedItem{item}})
+	s.apply(&cluster.SetFormat{Format: cluster.FormatRevocation})
+	key := func() *identity.UnitKey { return rig.Must[*identity.UnitKey](t)(m.units.key(t.Context(), "shop")) }
+	old := key().Recipient()
+
+	plan := cluster.KeyPlan{Action: cluster.KeyActionNewSecret, Generation: 2}
+	s.apply(rig.Must[cluster.Command](t)(m.identity.KeyCommand(s.state.Read(), plan, voters, time.Now(), rand.Reader)))
+	current := key().Recipient()
+	if current == old || !key().Accepts(old) {
+		t.Errorf("during the rotation: recipient %s, accepts the old one: %v", current, key().Accepts(old))
+	}
+	s.apply(rig.Must[*cluster.RotateSecret](t)(m.identity.RetireSecrets(s.state.Read(), voters)))
+	if key().Recipient() != current || key().Accepts(old) {
+		t.Errorf("after the rotation: recipient %s, accepts the old one: %v", key().Recipient(), key().Accepts(old))
+	}
+}

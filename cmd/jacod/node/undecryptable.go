@@ -1,0 +1,43 @@
+package node
+
+import (
+	"sync"
+
+	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/identity"
+)
+
+// undecryptableValues finds the values in cluster.yaml that the cluster cannot decrypt, for example
+// after a revert to a retired recipient. It caches the answer, because every status request needs
+// it. The zero value is ready to use.
+type undecryptableValues struct {
+	mu     sync.Mutex // guards the fields below
+	view   *cluster.View
+	secret uint64 // the ModifyIndex of the sealed cluster secret
+	found  []string
+}
+
+// fields returns the names of those values. It returns nil on a node that is not a voter.
+func (u *undecryptableValues) fields(m *member, s *cluster.Snapshot, view *cluster.View) []string {
+	item, _ := s.Sealed(cluster.SealedUnitSecret)
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	if view == nil || view == u.view && item.ModifyIndex == u.secret {
+		return u.found
+	}
+	u.view, u.secret, u.found = view, item.ModifyIndex, nil
+	values, err := m.encryptedValues()
+	if err != nil || len(values) == 0 {
+		return nil
+	}
+	key, err := m.identity.UnitKey(s, identity.ClusterUnit)
+	if err != nil {
+		return nil
+	}
+	for _, value := range values {
+		if _, err := key.Open(value.Armored); err != nil {
+			u.found = append(u.found, value.Field)
+		}
+	}
+	return u.found
+}
