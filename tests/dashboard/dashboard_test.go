@@ -309,11 +309,9 @@ func (s *suite) outside(t *testing.T) {
 		}
 	}
 	pictures(t, page, "login")
-	must(t, page.Type(ctx, "jaco-read-1.wrong"))
-	must(t, page.Press(ctx, "Enter"))
+	s.logIn(t, "jaco-read-1.wrong")
 	s.shows(t, "#problem", "cut or altered")
-	must(t, page.Type(ctx, token))
-	must(t, page.Press(ctx, "Enter"))
+	s.logIn(t, token)
 	s.shows(t, "#deployment-shop", "Healthy")
 	s.shows(t, "#live", "live")
 	s.harmless(t, page)
