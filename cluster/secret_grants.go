@@ -78,13 +78,18 @@ func (s *Snapshot) SecretGrants(view *View, node string) SecretGrants {
 // nodeNeeds holds the services that a node runs or is about to run, and its volumes by engine name.
 type nodeNeeds struct {
 	services map[ServiceKey]bool
+	runs     map[string]bool // by deployment: the node has one of its replicas
 	live     map[string]bool // the node has the live copy
+	used     map[string]bool // this cluster has used the node's copy
 	planned  map[string]bool // the node is to create or restore the volume
 	incoming map[string]bool // the volume is being copied to the node
 }
 
 func (s *Snapshot) needsOf(node string) nodeNeeds {
-	n := nodeNeeds{services: map[ServiceKey]bool{}, live: map[string]bool{}, planned: map[string]bool{}, incoming: map[string]bool{}}
+	n := nodeNeeds{
+		services: map[ServiceKey]bool{}, runs: s.DeploymentsOn(node),
+		live: map[string]bool{}, used: map[string]bool{}, planned: map[string]bool{}, incoming: map[string]bool{},
+	}
 	for _, r := range s.ReplicasOnNode(node) {
 		if !r.Phase.Final() {
 			n.services[ServiceKey{r.Deployment, r.Service}] = true
@@ -97,8 +102,15 @@ func (s *Snapshot) needsOf(node string) nodeNeeds {
 	for _, v := range s.VolumesOnNode(node) {
 		live := LiveCopy(all, v.Engine)
 		n.live[v.Engine], n.planned[v.Engine], n.incoming[v.Engine] = live != nil && live.Node == node, v.State == VolumePlanned, v.Follows()
+		n.used[v.Engine] = v.Begun && !v.Found()
 	}
 	return n
+}
+
+// holds reports whether the node has the live copy of a deployment's volume. The node's own report
+// is not enough, because it could name any volume that has no copy elsewhere.
+func (n nodeNeeds) holds(deployment, engine string) bool {
+	return n.live[engine] && (n.used[engine] || n.runs[deployment])
 }
 
 // addRegistries grants the registry passwords for one revision. A node also pulls the images of the
@@ -109,7 +121,7 @@ func (g SecretGrants) addRegistries(c *desired.Cluster, deployment string, d *de
 	}
 	for i := range d.Services {
 		service := &d.Services[i]
-		usesVolume := slices.ContainsFunc(VolumesOf(d, service), func(u VolumeUse) bool { return needs.live[u.Engine] || needs.incoming[u.Engine] })
+		usesVolume := slices.ContainsFunc(VolumesOf(d, service), func(u VolumeUse) bool { return needs.holds(deployment, u.Engine) || needs.incoming[u.Engine] })
 		if !usesVolume && !needs.services[ServiceKey{deployment, service.Name}] {
 			continue
 		}
@@ -146,7 +158,7 @@ func (g SecretGrants) addBackups(c *desired.Cluster, deployment string, d *desir
 	for i := range d.Volumes {
 		v := &d.Volumes[i]
 		engine := d.EngineVolume(v.Name)
-		if v.Backup != nil && (needs.live[engine] || needs.planned[engine]) {
+		if v.Backup != nil && (needs.holds(deployment, engine) || needs.planned[engine]) {
 			grant(v.Backup.Target, DataName{deployment, v.Name}, BackupManage)
 		}
 		if v.Restores() && needs.planned[engine] {

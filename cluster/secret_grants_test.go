@@ -37,7 +37,10 @@ func grantsView() *View {
 
 func TestSecretGrants(t *testing.T) {
 	volume := func(engine string, state VolumeState) *ApplyPlan {
-		return &ApplyPlan{Volumes: []Volume{{Node: "node-1", Engine: engine, State: state, Lineage: Lineage{Origin: OriginEmpty, Branch: 1}}}}
+		return &ApplyPlan{Volumes: []Volume{{Node: "node-1", Engine: engine, State: state, Begun: state != VolumePlanned, UsedAt: start, Lineage: Lineage{Origin: OriginEmpty, Branch: 1}}}}
+	}
+	invent := func(complete bool, target string) *ReportVolumes {
+		return &ReportVolumes{Node: "node-1", Complete: complete, Volumes: []VolumeReport{{Engine: "jaco_shop_data", Deployment: "shop", Name: "data", Target: target}}}
 	}
 	values := func(all ...string) map[string]bool {
 		set := map[string]bool{}
@@ -56,7 +59,10 @@ func TestSecretGrants(t *testing.T) {
 		commands []Command
 		want     SecretGrants
 	}{
-		"an idle node": {},
+		"an idle node":                        {},
+		"an invented volume":                  {[]Command{invent(false, "")}, SecretGrants{}},
+		"an invented new volume":              {[]Command{invent(false, "/data")}, SecretGrants{}},
+		"an invented volume that was missing": {[]Command{invent(true, ""), &ReportVolumes{Node: "node-1", Complete: true}, invent(true, "")}, SecretGrants{}},
 		"a replica without the volume": {[]Command{&ApplyPlan{Create: []Replica{{
 			ID: ReplicaID("0123456789abcdef", "blog", "web", 1, 1), Deployment: "blog", Service: "web", Slot: 1, Serial: 1, Node: "node-1",
 			Revision: signing.Hash{1}, SpecHash: strings.Repeat("a", 64), Phase: Assigned,

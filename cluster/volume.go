@@ -282,8 +282,9 @@ func (t *tx) reported(c *ReportVolumes, r *VolumeReport) Volume {
 		v = *old
 	}
 	if lineage && v.State == VolumeMissing {
-		// The volume was put back manually, and may hold anything. It gets a new branch.
-		v.Lineage = Lineage{Origin: OriginFound, Written: true, Path: v.Path}
+		// The volume was put back manually, and may hold anything. It gets a new branch. A copy that
+		// was only ever reported does not become a used one this way.
+		v.Lineage = Lineage{Origin: OriginFound, Written: !v.Found(), Path: v.Path}
 	}
 	planned := v.State == VolumePlanned
 	switch {
