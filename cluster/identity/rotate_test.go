@@ -165,7 +165,11 @@ func readerError(t *testing.T, server *tls.Config, pinned [32]byte) error {
 // restart and lose their reports. After every step, any node can still reach any other, and a token
 // that pins the first CA still works.
 func TestRotationKeepsNodesConnected(t *testing.T) {
-	for seed := range uint64(4) {
+	seeds := uint64(4)
+	if testing.Short() {
+		seeds = 1
+	}
+	for seed := range seeds {
 		c, random := newRotationCluster(t), rand.New(rand.NewPCG(seed, 0))
 		first := c.voter().AuthorityHash()
 		for range 2 {

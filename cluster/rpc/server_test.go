@@ -286,7 +286,7 @@ func TestRecover(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	want := &RecoverResult{Lost: []string{"node-2"}, Lines: []string{fmt.Sprintf("uid:%d {Confirmed:true Lost:[node-2]}", os.Getuid())}}
+	want := &RecoverResult{Lost: []string{"node-2"}, Lines: []string{fmt.Sprintf("uid:%d {Confirmed:true Lost:[node-2] Resume:false}", os.Getuid())}}
 	if diff := cmp.Diff(want, result); diff != "" {
 		t.Errorf("result (-want +got):\n%s", diff)
 	}

@@ -44,6 +44,7 @@ func sampleRecord() *Record {
 		Rules:        signing.RulesSections,
 		ClusterKeys:  signing.KeyGenerations{CA: 2, Secret: 3},
 		KeyRequests:  cluster.KeyRequests{CA: 1, Secret: 2},
+		Owners:       map[string]OwnerRecord{"bob": {TokenOwner: cluster.TokenOwner{Removed: true}, Keys: []string{"SHA256:bob"}}},
 		Time:         noon,
 		Advanced:     noon,
 		MaxAge:       72 * time.Hour,
