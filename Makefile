@@ -55,7 +55,7 @@ PLAIN := ./agent/archive ./tests/sim ./signing/... ./cmd/jaco ./cluster ./desire
 unit: ## Unit tests alone (SHORT=-short for fewer random cases)
 	$(GO) run ./tests/rig/cmd/unit $(SHORT) -race $(LONG) $$($(GO) list ./... | grep -v -e /tests -e /signing -e /desired -e /scheduler -e /agent/archive -e '/cluster$$' -e '/cmd/jaco$$')
 	$(GO) run ./tests/rig/cmd/unit $(SHORT) $(PLAIN)
-	$(GO) run ./tests/rig/cmd/unit $(SHORT) -run '^TestRestore' ./cmd/jacod/node
+	$(GO) run ./tests/rig/cmd/unit $(SHORT) -run '^Test(Restore|Archive)' ./cmd/jacod/node
 
 # Without -count=1 go reads a log of every file that was opened, for its cache of results:
 # after 10,000 seeds that took more than 24 GB.

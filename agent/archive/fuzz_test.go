@@ -117,7 +117,7 @@ func FuzzRestoreTree(f *testing.F) {
 	f.Fuzz(func(t *testing.T, data []byte) {
 		r := &fakeRepository{objects: strings.Split(string(data), "\n")}
 		if !sandbox.Contains(r.objects...) { // any object can be a link's target
-			t.Skip("the input could leave the sandbox")
+			t.Skip("on purpose: the input could leave the sandbox")
 		}
 		box.Reset(t)
 		box.Run(t, 4<<20+maxOpens*(64<<10+100*len(data)), func() {
@@ -151,7 +151,7 @@ func FuzzImportFiles(f *testing.F) {
 		// A name or a link's target can begin anywhere, and JSON can escape its characters.
 		text := string(data)
 		if !sandbox.Contains(text) || strings.Count(text, "/") != strings.Count(text, "../") || strings.Contains(text, `\`) || strings.ContainsFunc(text, stray) {
-			t.Skip("the input could leave the sandbox")
+			t.Skip("on purpose: the input could leave the sandbox")
 		}
 		box.Reset(t)
 		box.Run(t, 4<<20+1000*len(data), func() {

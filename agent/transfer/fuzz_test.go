@@ -146,7 +146,7 @@ func FuzzPull(f *testing.F) {
 			}
 		}
 		if !sandbox.Contains(paths...) {
-			t.Skip("the input could leave the sandbox")
+			t.Skip("on purpose: the input could leave the sandbox")
 		}
 		box.Reset(t)
 		box.Run(t, memoryLimit(messages+entries), func() {
@@ -222,7 +222,7 @@ func FuzzServe(f *testing.F) {
 		requests := decode(data, func() *jacov1.CopyRequest { return &jacov1.CopyRequest{} })
 		for _, r := range requests {
 			if !sandbox.Contains(string(r.GetWant().GetPath())) {
-				t.Skip("the input could leave the sandbox")
+				t.Skip("on purpose: the input could leave the sandbox")
 			}
 		}
 		before := describe(t, box.Volume)

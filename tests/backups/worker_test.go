@@ -64,6 +64,11 @@ func peersOf(t *testing.T, m stage.Member) *rpc.Peers {
 	return peers
 }
 
+// everyMinuteTo returns the field of a volume that is backed up to a target every minute.
+func everyMinuteTo(target string) string {
+	return `x-jaco-backup: {to: ` + target + `, schedule: "* * * * *"}`
+}
+
 // TestWorkerHoldsOnlyItsOwnSecrets runs shop on a non-voter and bank on the voter. The non-voter
 // backs up shop, also without the voter, and can open neither bank's backups nor the cluster's state.
 func TestWorkerHoldsOnlyItsOwnSecrets(t *testing.T) {
@@ -75,7 +80,6 @@ func TestWorkerHoldsOnlyItsOwnSecrets(t *testing.T) {
 	recipient := strings.TrimSpace(voter.Jaco("status", "recipient", "cluster"))
 	encrypt := func(secret string) string { return rig.Must[string](t)(stage.Encrypt(recipient, []byte(secret))) }
 	password, secretKey, registry := encrypt("the target's password"), encrypt(s3.SecretKey), encrypt("an unused registry's password")
-	const backup = `x-jaco-backup: {to: %s, schedule: "* * * * *"}`
 	clusterFile := func(password, previous string) string {
 		return fmt.Sprintf(`registries: {registry.example.com: {username: deploy, password: %q}}
 backup:
@@ -87,9 +91,9 @@ backup:
 	}
 	c.Deploy(map[string]string{
 		"cluster.yaml":     clusterFile(password, ""),
-		stage.Path("shop"): pinned(worker.Name(), fmt.Sprintf(backup, "nas")),
-		stage.Path("blog"): pinned(worker.Name(), fmt.Sprintf(backup, "main")),
-		stage.Path("bank"): pinned(voter.Name(), fmt.Sprintf(backup, "nas")),
+		stage.Path("shop"): pinned(worker.Name(), everyMinuteTo("nas")),
+		stage.Path("blog"): pinned(worker.Name(), everyMinuteTo("main")),
+		stage.Path("bank"): pinned(voter.Name(), everyMinuteTo("nas")),
 	})
 	c.Settle(settleTime)
 	c.Check(os.WriteFile(dataFile(t, c, "bank"), []byte("accounts"), 0o600))

@@ -1,3 +1,8 @@
+//go:build !race
+
+// These tests run kopia, which takes ten times as long under the race detector. "make unit" runs
+// them without it, and selects them by the prefix TestArchive.
+
 package node
 
 import (
@@ -83,9 +88,9 @@ func (f *archiveFixture) wantListed(a *archiver, name agent.DataName, want ...ag
 	return listed
 }
 
-// TestRepositorySequence makes a backup before log format 10, after it, and after a change of the
+// TestArchiveRepositorySequence makes a backup before log format 10, after it, and after a change of the
 // target's password. A non-voter lists, restores, marks and deletes all three.
-func TestRepositorySequence(t *testing.T) {
+func TestArchiveRepositorySequence(t *testing.T) {
 	t.Parallel()
 	f := newArchiveFixture(t)
 	f.isolated = false
@@ -118,9 +123,9 @@ func TestRepositorySequence(t *testing.T) {
 	f.wantListed(f.archiver, archivedVolume, second)
 }
 
-// TestVoterServesOneVolume checks that a request for one volume reaches no other backup in the
+// TestArchiveVoterServesOneVolume checks that a request for one volume reaches no other backup in the
 // same repository, even with that backup's snapshot ID.
-func TestVoterServesOneVolume(t *testing.T) {
+func TestArchiveVoterServesOneVolume(t *testing.T) {
 	t.Parallel()
 	f := newArchiveFixture(t)
 	f.isolated = false
@@ -147,8 +152,8 @@ func TestVoterServesOneVolume(t *testing.T) {
 	f.wantListed(f.archiver, state, secret)
 }
 
-// TestOtherDeploymentThroughVoter restores a dump of a deployment that the node does not run.
-func TestOtherDeploymentThroughVoter(t *testing.T) {
+// TestArchiveOtherDeploymentThroughVoter restores a dump of a deployment that the node does not run.
+func TestArchiveOtherDeploymentThroughVoter(t *testing.T) {
 	t.Parallel()
 	f := newArchiveFixture(t)
 	saved, err := f.save()
@@ -164,8 +169,8 @@ func TestOtherDeploymentThroughVoter(t *testing.T) {
 	}
 }
 
-// TestListWithoutOlderRepository lists the new backups when the voter does not see the same target.
-func TestListWithoutOlderRepository(t *testing.T) {
+// TestArchiveListWithoutOlderRepository lists the new backups when the voter does not see the same target.
+func TestArchiveListWithoutOlderRepository(t *testing.T) {
 	t.Parallel()
 	f := newArchiveFixture(t)
 	f.isolated = false
@@ -183,9 +188,9 @@ func TestListWithoutOlderRepository(t *testing.T) {
 	f.must(worker.Remove(t.Context(), f.target, archivedVolume, nil))
 }
 
-// TestLostRepositoryIsNoticed checks that neither a replaced password nor a deleted folder silently
+// TestArchiveLostRepositoryIsNoticed checks that neither a replaced password nor a deleted folder silently
 // starts a new repository.
-func TestLostRepositoryIsNoticed(t *testing.T) {
+func TestArchiveLostRepositoryIsNoticed(t *testing.T) {
 	t.Parallel()
 	f := newArchiveFixture(t)
 	saved, err := f.save()
@@ -202,8 +207,8 @@ func TestLostRepositoryIsNoticed(t *testing.T) {
 	f.must(err)
 }
 
-// TestStateRepositories finds backups of the cluster's state, old and new, with the target's password only.
-func TestStateRepositories(t *testing.T) {
+// TestArchiveStateRepositories finds backups of the cluster's state, old and new, with the target's password only.
+func TestArchiveStateRepositories(t *testing.T) {
 	t.Parallel()
 	f := newArchiveFixture(t)
 	state := agent.DataName{Deployment: cluster.StateBackup, Volume: "n1"}

@@ -1,3 +1,8 @@
+//go:build !race
+
+// These tests run kopia, which takes ten times as long under the race detector. "make unit" runs
+// them without it, and selects them by the prefix TestArchive.
+
 package node
 
 import (
@@ -90,7 +95,7 @@ func (f *archiveFixture) wantEmpty(directory string) {
 	}
 }
 
-func TestTargetIsOneRepository(t *testing.T) {
+func TestArchiveTargetIsOneRepository(t *testing.T) {
 	t.Run("shared", func(t *testing.T) { testTargetIdentity(t, false) })
 	t.Run("isolated", func(t *testing.T) { testTargetIdentity(t, true) })
 }
@@ -127,7 +132,7 @@ func testTargetIdentity(t *testing.T, isolated bool) {
 	f.must(f.Restore(t.Context(), f.target, first.ID, agent.Destination{Stream: io.Discard}))
 }
 
-func TestFirstBackupNeedsItsMount(t *testing.T) {
+func TestArchiveFirstBackupNeedsItsMount(t *testing.T) {
 	f := newArchiveFixture(t)
 	f.must(os.WriteFile(f.fstab, []byte("server:/export "+f.nas+" nfs nofail 0 0\n"), 0o600))
 	f.wantRefused("shop/data/shared/any", "run: mount "+f.nas)
@@ -138,7 +143,7 @@ func TestFirstBackupNeedsItsMount(t *testing.T) {
 	f.must(err)
 }
 
-func TestTargetError(t *testing.T) {
+func TestArchiveTargetError(t *testing.T) {
 	for cause, want := range map[error]error{
 		archive.ErrUnreachable: agent.ErrTargetAway, archive.ErrWrongRepository: agent.ErrTargetAway,
 		archive.ErrDamaged: agent.ErrBackupDamaged, archive.ErrDiffers: agent.ErrBackupDamaged, archive.ErrPassword: nil,
@@ -152,7 +157,7 @@ func TestTargetError(t *testing.T) {
 	}
 }
 
-func TestExpectedRepository(t *testing.T) {
+func TestArchiveExpectedRepository(t *testing.T) {
 	target := &desired.BackupTarget{Name: "nas", Path: "/mnt/nas/jaco"}
 	at := func(repository string, index uint64) cluster.Backup {
 		return cluster.Backup{Target: "nas", Repository: repository, Place: target.Fingerprint(), CreateIndex: index}
@@ -179,7 +184,7 @@ func TestExpectedRepository(t *testing.T) {
 	}
 }
 
-func TestPlaceOfIPv6Host(t *testing.T) {
+func TestArchivePlaceOfIPv6Host(t *testing.T) {
 	target := &desired.BackupTarget{SFTP: &desired.SFTPTarget{Host: "[2001:db8::1]", Port: 22, HostKey: "ssh-ed25519 AAAA"}}
 	place, err := placeOf(target, func(_, secret string) (string, error) { return secret, nil })
 	if err != nil || place.SFTP.Host != "2001:db8::1" || place.SFTP.KnownHosts != "[2001:db8::1]:22 ssh-ed25519 AAAA\n" {
