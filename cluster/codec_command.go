@@ -99,8 +99,7 @@ func (r *decoder) command(m *jacov1.Entry) Command {
 	case *jacov1.Entry_RecordRefusal:
 		return &RecordRefusal{Refusal: r.refusal(c.RecordRefusal.GetRefusal())}
 	case *jacov1.Entry_SetSync:
-		s := c.SetSync
-		return &SetSync{State: SyncState(s.GetState()), Reason: s.GetReason(), Head: r.hash(s.GetHead()), WaitsFor: r.pending(s.GetAwaits())}
+		return r.setSync(c.SetSync)
 	case *jacov1.Entry_ApplyPlan:
 		return r.plan(c.ApplyPlan)
 	case *jacov1.Entry_ReportReplicas:
@@ -149,6 +148,10 @@ func (r *decoder) command(m *jacov1.Entry) Command {
 	}
 	r.fail(fmt.Errorf("%w: no command", ErrInvalid))
 	return nil
+}
+
+func (r *decoder) setSync(m *jacov1.SetSync) *SetSync {
+	return &SetSync{State: SyncState(m.GetState()), Reason: m.GetReason(), Head: r.hash(m.GetHead()), WaitsFor: r.pending(m.GetAwaits())}
 }
 
 func (w *encoder) plan(p *ApplyPlan) *jacov1.ApplyPlan {
