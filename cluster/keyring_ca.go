@@ -29,7 +29,7 @@ const (
 //
 // RotationBegin asks every node to announce new keys. RotationProgress adds the new CA, once all
 // nodes have. RotationFinish retires the old CA and the old node keys, once all nodes have switched.
-// The first and the last step delete the unused join tokens.
+// The first and the last step revoke the unused join tokens.
 //
 // ErrConflict: the step is out of order, or a node has not reached the stage that it needs.
 // ErrInvalid: an unknown step, or a missing certificate or key.
@@ -73,7 +73,7 @@ func (c *RotateCA) apply(t *tx) error {
 			return fmt.Errorf("%w: CA generation %d cannot begin now", ErrConflict, c.CA.Generation)
 		}
 		keys.NextCA = CA{Generation: c.CA.Generation, Index: t.index}
-		return errors.Join(t.resetNodeRotations(), t.dropJoinTokens(), t.putKeyring(keys))
+		return errors.Join(t.resetNodeRotations(), t.revokeJoinTokens(), t.putKeyring(keys))
 	case RotationProgress:
 		if err := t.checkCAStep(c, keys.NextCA.Certificate == nil, KeysAnnounced, SealedNextCAKey); err != nil {
 			return err
@@ -89,7 +89,7 @@ func (c *RotateCA) apply(t *tx) error {
 		}
 		keys.CAs, keys.NextCA = append(slices.Clone(keys.CAs), keys.NextCA), CA{}
 		return errors.Join(t.putSealed(&PutSealed{Items: []SealedItem{c.Key}}), sealedItems().drop(t.Txn, SealedNextCAKey),
-			t.retireNodeKeys(), t.dropJoinTokens(), t.putKeyring(keys))
+			t.retireNodeKeys(), t.revokeJoinTokens(), t.putKeyring(keys))
 	}
 	return fmt.Errorf("%w: rotation step %q", ErrInvalid, c.Step)
 }
@@ -132,14 +132,14 @@ func (t *tx) retireNodeKeys() error {
 	return nil
 }
 
-// dropJoinTokens deletes the unused join tokens. They pin the old CA, and an intruder may have
+// revokeJoinTokens revokes the unused join tokens. They pin the old CA, and an intruder may have
 // issued them.
-func (t *tx) dropJoinTokens() error {
+func (t *tx) revokeJoinTokens() error {
 	for _, token := range tokens().list(t.Txn, keyIndex) {
-		if token.Kind != TokenJoin || token.UsedBy != "" {
+		if token.Kind != TokenJoin || token.State(t.now) != TokenActive {
 			continue
 		}
-		if err := tokens().drop(t.Txn, token.ID); err != nil {
+		if err := t.revokeToken(&RevokeToken{ID: token.ID, Reason: "the cluster CA was rotated"}); err != nil {
 			return err
 		}
 	}
@@ -217,7 +217,7 @@ func CheckEndorsement(previous, endorsement, next *x509.Certificate) error {
 func (c *RotateCA) describe() (node, message string) {
 	switch c.Step {
 	case RotationBegin:
-		return "", fmt.Sprintf("rotation to CA generation %d started; unused join tokens are deleted", c.CA.Generation)
+		return "", fmt.Sprintf("rotation to CA generation %d started; unused join tokens are revoked", c.CA.Generation)
 	case RotationProgress:
 		return "", fmt.Sprintf("CA generation %d created: %s", c.CA.Generation, caHashText(c.CA.Certificate))
 	default:

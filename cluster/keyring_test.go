@@ -78,8 +78,10 @@ func TestJoinDuringCARotation(t *testing.T) {
 	if err := join(before, "node-2", 2); !errors.Is(err, ErrToken) {
 		t.Errorf("a join token from before the rotation: %v", err)
 	}
-	if _, found := r.state.Read().Token(reader); !found {
-		t.Error("the rotation deleted a read token")
+	for id, want := range map[string]TokenState{before: TokenRevoked, reader: TokenActive} {
+		if k, _ := r.state.Read().Token(id); k.State(start) != want {
+			t.Errorf("token %s is %s, want %s", id, k.State(start), want)
+		}
 	}
 	token(during, TokenJoin)
 	if err := join(during, "node-2", 2); err == nil || !strings.Contains(err.Error(), "jaco status keys") {

@@ -64,7 +64,7 @@ func keysStatus(in StatusInput) KeysStatus {
 		secret.Reason = fmt.Sprintf("%d %s still encrypted to an old key; re-encrypt with the commands that jaco status keys lists",
 			stale.Count, oneOrMany(stale.Count, "file or value is", "files or values are"))
 	case len(stale.Deployments) > 0:
-		secret.Reason = "the old key is kept until the re-encrypted files are rolled out in " + shortList(stale.Deployments)
+		secret.Reason = "the old key is kept until the re-encrypted files are rolled out in " + some(stale.Deployments)
 	}
 
 	switch plan := PlanKeys(in.Snapshot, in.View); plan.Action {
@@ -90,23 +90,14 @@ func (p KeyPlan) reason(s *Snapshot) string {
 	case p.NeedsUpgrade:
 		return "waiting until every node runs a version of jacod that can rotate keys; upgrade the remaining nodes with their package manager"
 	case len(p.Leaving) > 0:
-		return "waiting until the removal of " + shortList(p.Leaving) + " has finished"
+		return "waiting until the removal of " + some(p.Leaving) + " has finished"
 	case len(contested) > 0:
-		return "two machines announced new keys as " + shortList(contested) +
+		return "two machines announced new keys as " + some(contested) +
 			", so the old key was stolen; set availability: removed for that node in cluster.yaml, then rotate both keys again"
 	case len(p.Waiting) > 0:
-		return "waiting for " + shortList(p.Waiting) + "; if a node is down, start it, or set availability: removed for it in cluster.yaml"
+		return "waiting for " + some(p.Waiting) + "; if a node is down, start it, or set availability: removed for it in cluster.yaml"
 	}
 	return ""
-}
-
-// shortList joins the first few names, and counts the others.
-func shortList(names []string) string {
-	const shown = 5
-	if len(names) <= shown {
-		return strings.Join(names, ", ")
-	}
-	return fmt.Sprintf("%s and %d more", strings.Join(names[:shown], ", "), len(names)-shown)
 }
 
 // command returns the shell command that re-encrypts the file, or encrypts the value again.
@@ -143,7 +134,7 @@ func keyWarnings(in StatusInput) []string {
 		out = append(out, "rotation of the cluster secret: "+status.Secret.Reason)
 	}
 	if fields := in.Soft.Undecryptable; len(fields) > 0 {
-		out = append(out, "the cluster cannot decrypt "+shortList(fields)+" in cluster.yaml; encrypt each value to the recipient that jaco status recipient cluster prints")
+		out = append(out, "the cluster cannot decrypt "+some(fields)+" in cluster.yaml; encrypt each value to the recipient that jaco status recipient cluster prints")
 	}
 	backup := in.View.Cluster.Backup
 	if meta.Keys.Secret.BackupKeyUnread && backup != nil && slices.ContainsFunc(backup.Targets, func(t desired.BackupTarget) bool { return t.Password == "" }) {

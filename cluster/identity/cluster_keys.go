@@ -154,9 +154,9 @@ func (i *Identity) BackupPasswords(s *cluster.Snapshot) ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
-	passwords := []string{key.Derive(backupPasswordPurpose)}
+	passwords := []string{key.BackupPassword()}
 	for _, earlier := range key.Earlier() {
-		passwords = append(passwords, earlier.Derive(backupPasswordPurpose))
+		passwords = append(passwords, earlier.BackupPassword())
 	}
 	item, found := s.Sealed(cluster.SealedBackupPasswords)
 	if !found {

@@ -55,3 +55,12 @@ func members(nodes ...*Identity) MemberCheck {
 		return name, ok
 	}
 }
+
+// renew issues and stores a new certificate for the node's current key.
+func renew(s *Store, id *Identity, ca *Authority) error {
+	certificate, err := ca.Issue(id.Node(), id.PublicKey(), s.clock(), s.rand)
+	if err != nil {
+		return err
+	}
+	return s.Replace(id, certificate)
+}

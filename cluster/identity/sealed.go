@@ -8,13 +8,6 @@ import (
 	"github.com/jaco-sh/jaco/cluster"
 )
 
-// What the cluster seals to its voters, by the items' names, beside
-// cluster.SealedRepoCredential. They reach disk: never change them.
-const (
-	AuthorityItem  = "ca-key"
-	UnitSecretItem = "unit-secret" // what units' identities are derived from
-)
-
 // ErrNoUnitSecret is returned by a cluster whose leader has not made the secret of units yet.
 var ErrNoUnitSecret = errors.New("this cluster has no secret for its deployments yet; its leader makes it")
 
@@ -73,25 +66,21 @@ func SealUnitSecret(random io.Reader, recipients map[string]string) (cluster.Sea
 	if _, err := io.ReadFull(random, secret); err != nil {
 		return cluster.SealedItem{}, fmt.Errorf("draw the secret of units: %w", err)
 	}
-	return Seal(UnitSecretItem, secret, recipients)
+	return Seal(cluster.SealedUnitSecret, secret, recipients)
 }
 
 // LacksUnitSecret reports whether the leader is to make that secret, for a cluster that is
 // older than it. Init makes it with the authority's key.
 func LacksUnitSecret(s *cluster.Snapshot) bool {
-	_, made := s.Sealed(UnitSecretItem)
-	_, begun := s.Sealed(AuthorityItem)
+	_, made := s.Sealed(cluster.SealedUnitSecret)
+	_, begun := s.Sealed(cluster.SealedCAKey)
 	return begun && !made
 }
 
 // UnitKey returns the identity of a unit on a node that can open their secret: others get
 // ErrNotRecipient.
 func (i *Identity) UnitKey(s *cluster.Snapshot, unit string) (*UnitKey, error) {
-	item, found := s.Sealed(UnitSecretItem)
-	if !found {
-		return nil, ErrNoUnitSecret
-	}
-	secret, err := i.Open(item)
+	secret, err := i.unitSecrets(s)
 	if err != nil {
 		return nil, err
 	}

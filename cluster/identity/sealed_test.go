@@ -98,7 +98,7 @@ func TestUnitSecretOfAnOlderCluster(t *testing.T) {
 	if LacksUnitSecret(s.state.Read()) {
 		t.Error("it is made in the middle of init")
 	}
-	s.seal(Seal(AuthorityItem, []byte("key"), voter))
+	s.seal(Seal(cluster.SealedCAKey, []byte("key"), voter))
 	if _, err := s.one.UnitKey(s.state.Read(), "shop"); !errors.Is(err, ErrNoUnitSecret) {
 		t.Errorf("before it is made: %v", err)
 	}

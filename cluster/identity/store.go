@@ -105,19 +105,6 @@ func (s *Store) Load() (*Identity, error) {
 	return id, nil
 }
 
-// Renew issues a new certificate for the node's present key, writes it and
-// puts it to use. The key stays, so the member table does too.
-func (s *Store) Renew(id *Identity, authority *Authority) error {
-	cert, err := authority.Issue(id.node, id.PublicKey(), s.clock(), s.rand)
-	if err != nil {
-		return fmt.Errorf("renew certificate of node %s: %w", id.node, err)
-	}
-	if err := s.Replace(id, cert); err != nil {
-		return fmt.Errorf("renew certificate of node %s: %w", id.node, err)
-	}
-	return nil
-}
-
 // Replace stores a certificate for the node's current or next key, and uses it for new connections.
 // It returns an error that wraps ErrBadCertificate, and keeps the old certificate, if the new one is
 // for another node, comes from an untrusted CA, or renews the current key but expires earlier.

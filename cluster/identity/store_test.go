@@ -169,7 +169,7 @@ func TestStoreFullDisk(t *testing.T) {
 	if err := fill(filepath.Join(dir, "ballast")); !errors.Is(err, syscall.ENOSPC) {
 		t.Fatalf("the disk did not fill up: %v", err)
 	}
-	err = s.Renew(id, a)
+	err = renew(s, id, a)
 	if !errors.Is(err, ErrUnreadable) || !errors.Is(err, syscall.ENOSPC) || !strings.Contains(err.Error(), "free space on the file system of "+s.dir) {
 		t.Fatalf("renew on a full disk: %v", err)
 	}
@@ -214,7 +214,7 @@ func TestRenew(t *testing.T) {
 	if id, err = s.Load(); err != nil {
 		t.Fatalf("load with an expired certificate: %v", err)
 	}
-	if err := s.Renew(id, a); err != nil {
+	if err := renew(s, id, a); err != nil {
 		t.Fatal(err)
 	}
 	if id.NeedsRenewal(now) || !id.NotAfter().Equal(now.Add(90*day)) {

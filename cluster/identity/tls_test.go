@@ -175,7 +175,7 @@ func TestRenewedCertificateServesNextConnection(t *testing.T) {
 		t.Fatal(err)
 	}
 	now = now.Add(time.Minute)
-	if err := s.Renew(one, a); err != nil {
+	if err := renew(s, one, a); err != nil {
 		t.Fatal(err)
 	}
 	_, after, _, err := connect(t, server, client)

@@ -291,7 +291,7 @@ func (p *planner) outdated() {
 	}
 	rotates := cluster.KeyRequests{}.After(p.Trust.ClusterKeys, p.gate.ClusterKeys, 1)
 	if rotates.CA != 0 {
-		p.plan.Warnings = append(p.plan.Warnings, "this rotates the cluster CA and the keys of all nodes; unused join tokens are deleted (docs/rotation.md)")
+		p.plan.Warnings = append(p.plan.Warnings, "this rotates the cluster CA and the keys of all nodes; unused join tokens are revoked (docs/rotation.md)")
 	}
 	if rotates.Secret != 0 {
 		p.plan.Warnings = append(p.plan.Warnings, "this rotates the cluster secret; every encrypted file must then be re-encrypted (docs/rotation.md)")

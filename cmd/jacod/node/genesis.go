@@ -290,7 +290,7 @@ func (g *genesis) seal() ([]cluster.SealedItem, error) {
 	if err != nil {
 		return nil, err
 	}
-	item, err := identity.Seal(identity.AuthorityItem, key, recipients)
+	item, err := identity.Seal(cluster.SealedCAKey, key, recipients)
 	if err != nil {
 		return nil, err
 	}

@@ -225,7 +225,7 @@ func (m *member) Run(ctx context.Context) error {
 	group, partsContext := errgroup.WithContext(partsContext)
 	for _, part := range []func(context.Context) error{
 		m.control.Run, m.peers.Run, m.consensus.Run, m.verifier.Run, m.agent.Run, m.serveMembers, m.lead,
-		(&heartbeats{member: m}).run, m.awaitCurrent, m.watchMembers, m.syncOwn, m.passPokes, m.fetchSegments, m.renew, m.reportMisbehaviour, m.feed.run,
+		(&heartbeats{member: m}).run, m.awaitCurrent, m.watchMembers, m.syncOwn, m.passPokes, m.fetchSegments, m.maintainKeys, m.reportMisbehaviour, m.feed.run,
 		m.certificates.serve, m.certificates.keepSealed, m.awaitReopen, m.tellLost, m.confirmContinuity, m.upgrade, m.recordUsage, m.adoptHostMounts,
 	} {
 		group.Go(func() error { return part(partsContext) })

@@ -33,9 +33,9 @@ type ownKeys struct {
 	store  *identity.Store
 }
 
-// renew renews this node's certificate before it expires, and takes the node through CA rotations.
-// It runs until ctx ends.
-func (m *member) renew(ctx context.Context) error {
+// maintainKeys renews this node's certificate before it expires, and takes the node through CA
+// rotations. It runs until ctx ends.
+func (m *member) maintainKeys(ctx context.Context) error {
 	k := ownKeys{member: m, store: datadir.Identity(m.config.DataDir, m.clock)}
 	renewal := time.NewTimer(0)
 	defer renewal.Stop()

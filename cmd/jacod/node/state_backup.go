@@ -14,7 +14,6 @@ import (
 	"github.com/jaco-sh/jaco/agent"
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/consensus"
-	"github.com/jaco-sh/jaco/cluster/identity"
 	"github.com/jaco-sh/jaco/cluster/verifier"
 	"github.com/jaco-sh/jaco/cmd/jacod/datadir"
 	"github.com/jaco-sh/jaco/signing"
@@ -51,11 +50,11 @@ type stateKeeper struct{ member *member }
 
 var _ agent.ClusterState = stateKeeper{}
 
-// Whole implements agent.ClusterState. A voter that cannot open the authority's key yet could not
-// take anybody in.
+// Whole implements agent.ClusterState. A backup is useful only from a voter that can decrypt the CA
+// key, and safe only when no rotation of the cluster secret is due.
 func (k stateKeeper) Whole() bool {
 	m := k.member
-	key, found := m.state.Read().Sealed(identity.AuthorityItem)
+	key, found := m.state.Read().Sealed(cluster.SealedCAKey)
 	return found && m.checkNoSecretRotationDue(m.state.Read()) == nil && slices.Contains(key.Recipients, m.info.Node) && slices.Contains(consensus.Voters(m.consensus.Servers()), m.info.Node)
 }
 

@@ -12,7 +12,6 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/jaco-sh/jaco/cluster"
-	"github.com/jaco-sh/jaco/cluster/identity"
 	"github.com/jaco-sh/jaco/cmd/jacod/datadir"
 	"github.com/jaco-sh/jaco/gitsync"
 	"github.com/jaco-sh/jaco/signing"
@@ -183,7 +182,7 @@ func (m *member) waitMeta(ctx context.Context) error {
 	for {
 		changed := m.state.Changed()
 		snapshot := m.state.Read()
-		if _, sealed := snapshot.Sealed(identity.AuthorityItem); sealed && snapshot.Meta() != nil {
+		if _, sealed := snapshot.Sealed(cluster.SealedCAKey); sealed && snapshot.Meta() != nil {
 			return nil
 		}
 		select {
