@@ -37,6 +37,7 @@ type testNode struct {
 	config config.Config
 	clock  func() time.Time
 	log    *safeBuffer
+	daemon *Node
 	client *rpc.Client
 	cancel context.CancelFunc
 	ended  chan error
@@ -85,6 +86,7 @@ func (n *testNode) start(t *testing.T) {
 		machine.Addresses = func() ([]host.Address, error) { return nil, nil }
 	}
 	d := New(n.config, logger, n.clock, machine)
+	n.daemon = d
 	go func() { n.ended <- d.Run(ctx) }()
 	t.Cleanup(cancel)
 	// Each port is opened by a goroutine of its own, in any order.
