@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/tests/rig/bubble"
 )
 
 // reportCounter takes every report, and writes none.
@@ -28,7 +29,7 @@ func (c *reportCounter) Report(context.Context, *cluster.ReportReplicas) error {
 func TestReportThatTheStateLacksIsSentAgain(t *testing.T) {
 	for _, phase := range []cluster.Phase{cluster.Rejected, cluster.Healthy} {
 		t.Run(string(phase), func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
 				leader := &reportCounter{}
 				r := newReporter(leader, Config{}, slog.New(slog.DiscardHandler))
 				go func() { _ = r.run(t.Context()) }()

@@ -13,6 +13,7 @@ import (
 
 	"github.com/jaco-sh/jaco/agent/checkout"
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/tests/rig/bubble"
 )
 
 // world is a cluster of one node in virtual time.
@@ -49,7 +50,7 @@ type world struct {
 // printed with a golden file unless its name is empty.
 func inWorld(t *testing.T, name string, scenario func(w *world)) {
 	t.Helper()
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		log := &journal{began: time.Now()}
 		ready := make(chan struct{})
 		close(ready)

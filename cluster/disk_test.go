@@ -6,8 +6,9 @@ import (
 	"path/filepath"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
+
+	"github.com/jaco-sh/jaco/tests/rig/bubble"
 )
 
 // TestCheckBoltWhileProcessesStart opens a store again and again beside processes that are
@@ -23,7 +24,7 @@ func TestCheckBoltWhileProcessesStart(t *testing.T) {
 			_ = exec.CommandContext(ctx, "true").Run()
 		}
 	})
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		for range 300 {
 			store, err := OpenObjects(path)
 			if err != nil {

@@ -12,6 +12,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/jaco-sh/jaco/signing"
+	"github.com/jaco-sh/jaco/tests/rig/bubble"
 )
 
 // failing is an ObjectStore and AuditStore whose disk is full.
@@ -203,7 +204,7 @@ func TestSnapshotNeverChanges(t *testing.T) {
 }
 
 func TestChangedAndWaitIndex(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		r := initialized(t)
 		changed := r.state.Changed()
 		waited := make(chan error)

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/jaco-sh/jaco/signing"
+	"github.com/jaco-sh/jaco/tests/rig/bubble"
 )
 
 // fakeRepository is a repository without git, for the timing of the loop.
@@ -80,7 +81,7 @@ func (j *yesJudge) Evaluate(_ context.Context, _ signing.Source, tip signing.Has
 
 // timed runs a Syncer on a fake repository in a bubble of its own time.
 func timed(t *testing.T, test func(t *testing.T, s *Syncer, r *fakeRepository, j *yesJudge, l *fakeLog)) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		r, j := &fakeRepository{head: signing.Hash{1}}, &yesJudge{}
 		_, l := newFakes()
 		l.judge = &j.fakeJudge

@@ -7,6 +7,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/jaco-sh/jaco/tests/rig/bubble"
 )
 
 // masked is what a client sends: a frame of no bytes with a mask.
@@ -25,7 +27,7 @@ func TestFarewell(t *testing.T) {
 		"nothing":        {nil, farewellTime},
 	} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
 				front, replica := net.Pipe()
 				defer replica.Close()
 				tunnel := newTunnel(&backend{}, front, true, func() {})
@@ -51,7 +53,7 @@ func TestFarewell(t *testing.T) {
 // TestFarewellDuringWrite ends a tunnel while the replica does not take what the client
 // says.
 func TestFarewellDuringWrite(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		front, replica := net.Pipe()
 		defer replica.Close()
 		tunnel := newTunnel(&backend{}, front, true, func() {})

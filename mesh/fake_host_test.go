@@ -19,6 +19,7 @@ import (
 	"github.com/jaco-sh/jaco/mesh/dns"
 	"github.com/jaco-sh/jaco/mesh/firewall"
 	"github.com/jaco-sh/jaco/mesh/wireguard"
+	"github.com/jaco-sh/jaco/tests/rig/bubble"
 )
 
 // fakeHost is a kernel and an engine that write down what is asked of them.
@@ -277,7 +278,7 @@ type trial struct {
 // inBubble runs one trial, and wants its transcript to be the golden file's.
 func inBubble(t *testing.T, name string, memory Memory, script func(*trial)) {
 	t.Helper()
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		host := newFakeHost()
 		tr := &trial{fakeHost: host, t: t}
 		tr.mesh = New(Deps{

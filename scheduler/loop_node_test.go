@@ -5,10 +5,10 @@ import (
 	"errors"
 	"log/slog"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/tests/rig/bubble"
 )
 
 // node records a node's state, as the leader does.
@@ -41,7 +41,7 @@ func (l *fakeLog) where() string {
 // TestNodeGoesDown loses and replaces at once what a node ran when it is
 // recorded as Down, and leaves it there when the node returns.
 func TestNodeGoesDown(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		l, v := newFakeLog(t), &fakeViews{changed: make(chan struct{}), view: webView(t)}
 		l.node(t, "n2", cluster.NodeReady)
 		start(t, l, v)
@@ -76,7 +76,7 @@ func TestNodeGoesDown(t *testing.T) {
 // TestLoopWaitsOutMassLoss asks for the pause with each plan and is back when it
 // is over, though nothing has changed.
 func TestLoopWaitsOutMassLoss(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		l, v := newFakeLog(t), &fakeViews{changed: make(chan struct{}), view: webView(t)}
 		l.node(t, "n2", cluster.NodeReady)
 		until := time.Now().Add(time.Minute)
@@ -123,7 +123,7 @@ func (l *nodeFalls) Propose(ctx context.Context, c cluster.Command) error {
 // TestPlanForFallenNode refuses a plan that was made while its node was Ready,
 // and makes another.
 func TestPlanForFallenNode(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		l, v := newFakeLog(t), &fakeViews{changed: make(chan struct{}), view: webView(t)}
 		l.node(t, "n2", cluster.NodeReady)
 		falls := &nodeFalls{fakeLog: l, t: t}

@@ -16,6 +16,7 @@ import (
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/signing"
+	"github.com/jaco-sh/jaco/tests/rig/bubble"
 )
 
 // fakeLog is a real state with a log of one voter: what is proposed is applied at
@@ -194,7 +195,7 @@ func webView(t *testing.T) *cluster.View {
 // TestRun takes a deployment from nothing to converged through the real state,
 // restarts what fails, and then keeps still.
 func TestRun(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		l, v := newFakeLog(t), &fakeViews{changed: make(chan struct{})}
 		start(t, l, v)
 		synctest.Wait()
@@ -262,7 +263,7 @@ func TestProposalFails(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.err.Error(), func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
 				l, v := newFakeLog(t), &fakeViews{changed: make(chan struct{}), view: webView(t)}
 				l.fail = []error{tt.err}
 				at := time.Now()
@@ -279,7 +280,7 @@ func TestProposalFails(t *testing.T) {
 // TestBurst answers the first change after a calm at once, those that follow it with
 // one plan, and a burst without end before it ends.
 func TestBurst(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		l, v := newFakeLog(t), &fakeViews{changed: make(chan struct{})}
 		start(t, l, v)
 		<-time.After(time.Second) // the bubble's clock
@@ -310,7 +311,7 @@ func TestBurst(t *testing.T) {
 
 // TestStaleView plans nothing from a view that has not judged the newest claim.
 func TestStaleView(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		l, v := newFakeLog(t), &fakeViews{changed: make(chan struct{}), view: webView(t)}
 		s, err := New(l.state, v, l, slog.New(slog.DiscardHandler), DefaultConfig())
 		if err != nil {
@@ -329,7 +330,7 @@ func TestStaleView(t *testing.T) {
 
 // TestViewThatRefused plans from a view that refused the newest claim once the other nodes agree.
 func TestViewThatRefused(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		l, v := newFakeLog(t), &fakeViews{changed: make(chan struct{}), view: webView(t)}
 		v.view.Refusal = &signing.Refusal{Reason: cluster.ReasonWrongTime}
 		config, agreed := DefaultConfig(), false

@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/jaco-sh/jaco/tests/rig/bubble"
 )
 
 // guarded returns a guard over a moody disk in memory, as of a running raft.
@@ -108,7 +110,7 @@ func watched(t *testing.T, g *guard) (end func()) {
 // The fault lasts until the disk has taken as much as it has refused, and
 // watch finds that out by itself.
 func TestFaultLastsUntilThereIsRoom(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		g, below := guarded(t)
 		end := watched(t, g)
 		entry := entries(1, 1)
@@ -145,7 +147,7 @@ func TestFaultLastsUntilThereIsRoom(t *testing.T) {
 
 // A disk that hangs is not waited for.
 func TestDiskThatHangsIsNotReady(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		g, below := guarded(t)
 		end := watched(t, g)
 		hold := make(chan struct{})
@@ -213,7 +215,7 @@ func TestHalfReplacedEndIsFatal(t *testing.T) {
 
 // Raft that stands still does not collect one connection after the other.
 func TestGateRefusesWhatRaftDoesNotTake(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		g := &gate{rpcs: make(chan raft.RPC), closed: make(chan struct{})}
 		if err := g.deliver(raft.RPC{}); !errors.Is(err, errStuck) {
 			t.Errorf("deliver: %v, want %v", err, errStuck)

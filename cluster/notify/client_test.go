@@ -11,18 +11,18 @@ import (
 	"net/http/httptest"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/gitsync"
+	"github.com/jaco-sh/jaco/tests/rig/bubble"
 )
 
 // TestWebhookChannel: what is posted verifies as Standard Webhooks says, by the
 // receiver of this project.
 func TestWebhookChannel(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		r := newRig(t, channels(desired.Channel{Name: "pager", Type: desired.WebhookChannel, URLSecret: "ops-url", Secret: "signing", Events: desired.NoticeKinds()}))
 		stop := r.lead()
 		defer stop()
@@ -64,7 +64,7 @@ func TestNoSecretIsSaid(t *testing.T) {
 			return respond(http.StatusForbidden, "you said "+c.url+" "+c.header.Get("Authorization")+" "+c.body)
 		},
 	} {
-		synctest.Test(t, func(t *testing.T) {
+		bubble.Test(t, func(t *testing.T) {
 			settings := forge(desired.GitHub, "https://api.github.com")
 			settings.Channels = []desired.Channel{
 				{Name: "ops", Type: desired.SlackChannel, URLSecret: "ops-url", Events: desired.NoticeKinds()},
@@ -169,7 +169,7 @@ func TestClient(t *testing.T) {
 
 // TestClientGivesUp: a receiver that says nothing is left after the timeout.
 func TestClientGivesUp(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		silent := roundTripper(func(r *http.Request) (*http.Response, error) {
 			<-r.Context().Done()
 			return nil, r.Context().Err()

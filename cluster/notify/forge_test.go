@@ -4,13 +4,13 @@ import (
 	"net/http"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"unicode/utf8"
 
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/desired"
+	"github.com/jaco-sh/jaco/tests/rig/bubble"
 )
 
 func forge(kind desired.Forge, api string) *desired.Notifications {
@@ -34,7 +34,7 @@ func (r *rig) wantStatuses(when string, want ...string) {
 
 // TestCommitStatuses follows a deployment through the statuses of its commits.
 func TestCommitStatuses(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		r := newRig(t, forge(desired.GitHub, "https://api.github.com"))
 		r.deployment(cluster.DeploymentState{Name: "blog", Revision: revisionA, Target: revisionA, Health: cluster.HealthHealthy})
 		stop := r.lead()
@@ -79,7 +79,7 @@ func TestCommitStatuses(t *testing.T) {
 // TestWaitingThroughOtherPushes: the commit of what waits moves on with every
 // push. It is told once for each content, also across leaders.
 func TestWaitingThroughOtherPushes(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		settings := forge(desired.GitHub, "https://api.github.com")
 		r := newRig(t, settings)
 		r.content = strings.Repeat("1", 40)
@@ -116,7 +116,7 @@ func TestWaitingThroughOtherPushes(t *testing.T) {
 // TestApprovedAfterOtherPushes: the status of a change belongs to the commit that brought it,
 // also when somebody pushed something else before it was approved, and across leaders.
 func TestApprovedAfterOtherPushes(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		r := newRig(t, forge(desired.GitHub, "https://api.github.com"))
 		r.content = strings.Repeat("1", 40)
 		stop := r.lead()
@@ -163,7 +163,7 @@ func TestForges(t *testing.T) {
 		{desired.Forgejo, "https://codeberg.org/api/v1", "https://codeberg.org/api/v1/repos/acme/fleet/statuses/" + revisionA,
 			map[string]string{"Authorization": "token S3CRET-token"}, "failure"},
 	} {
-		synctest.Test(t, func(t *testing.T) {
+		bubble.Test(t, func(t *testing.T) {
 			r := newRig(t, forge(test.kind, test.api))
 			r.deployment(shop(revisionA, revisionA, cluster.HealthDegraded, strings.Repeat("ä", 200)))
 			stop := r.lead()
@@ -198,7 +198,7 @@ func TestForges(t *testing.T) {
 // answer of another forge is not.
 func TestGitLabHasItAlready(t *testing.T) {
 	for kind, failures := range map[desired.Forge]int{desired.GitLab: 0, desired.Gitea: 1} {
-		synctest.Test(t, func(t *testing.T) {
+		bubble.Test(t, func(t *testing.T) {
 			r := newRig(t, forge(kind, "https://git.example.com/api"))
 			r.answer = func(recorded) *http.Response {
 				return respond(http.StatusBadRequest, `{"message":"Cannot transition status via :enqueue from :pending (Reason(s): Status cannot transition via \"enqueue\")"}`)
@@ -216,7 +216,7 @@ func TestGitLabHasItAlready(t *testing.T) {
 
 // TestMissingSecret is told in the log, and mended without a restart.
 func TestMissingSecret(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		r := newRig(t, forge(desired.GitHub, "https://api.github.com"))
 		delete(r.secrets, "token")
 		r.deployment(shop("", revisionA, cluster.HealthProgressing, ""))
@@ -252,7 +252,7 @@ func TestRefusedToken(t *testing.T) {
 		"any, expired":        {desired.GitLab, http.StatusUnauthorized, `{"message":"401 Unauthorized"}`, "is wrong, revoked or expired"},
 		"any, the host fails": {desired.GitLab, http.StatusBadGateway, "", ""},
 	} {
-		synctest.Test(t, func(t *testing.T) {
+		bubble.Test(t, func(t *testing.T) {
 			r := newRig(t, forge(test.kind, "https://git.example.com/api"))
 			r.answer = func(recorded) *http.Response { return respond(test.code, test.body) }
 			r.deployment(shop("", revisionA, cluster.HealthProgressing, ""))

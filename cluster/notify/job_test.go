@@ -2,15 +2,15 @@ package notify
 
 import (
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/tests/rig/bubble"
 )
 
 // TestJobFailed tells of each run that fails, and of the first that succeeds after it.
 func TestJobFailed(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		r := newRig(t, channels(slack("ops")))
 		stop := r.lead()
 		defer stop()

@@ -6,18 +6,18 @@ import (
 	"net/http"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/desired"
+	"github.com/jaco-sh/jaco/tests/rig/bubble"
 )
 
 // TestLifeOfADeployment follows one through what people are told of it.
 func TestLifeOfADeployment(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		r := newRig(t, channels(slack("ops")))
 		r.deployment(shop("", revisionA, cluster.HealthMissing, "nothing of it runs yet"))
 		stop := r.lead()
@@ -51,7 +51,7 @@ func TestLifeOfADeployment(t *testing.T) {
 // TestCertificates: one that is had and renewed is no news, unless something was
 // wrong before.
 func TestCertificates(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		r := newRig(t, channels(slack("ops")))
 		stop := r.lead()
 		defer stop()
@@ -86,7 +86,7 @@ func TestCertificates(t *testing.T) {
 
 // TestDrained: when a node may be stopped, and when it is back.
 func TestDrained(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		r := newRig(t, channels(slack("ops")))
 		stop := r.lead()
 		defer func() { stop() }()
@@ -114,7 +114,7 @@ func TestDrained(t *testing.T) {
 
 // TestWhatIsTold: each kind, once, with what to do about it.
 func TestWhatIsTold(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		r := newRig(t, channels(slack("ops")))
 		stop := r.lead()
 		defer stop()
@@ -166,7 +166,7 @@ func TestWhatIsTold(t *testing.T) {
 // TestNewLeaderDoesNotRepeat: what one leader told, the next does not, nor what
 // was fine before anybody was to be told.
 func TestNewLeaderDoesNotRepeat(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		r := newRig(t, channels(slack("ops")))
 		r.deployment(shop(revisionA, revisionA, cluster.HealthHealthy, ""))
 		r.deployment(cluster.DeploymentState{Name: "blog", Revision: revisionA, Target: revisionA, Health: cluster.HealthDegraded, Reason: "db: no node"})
@@ -200,7 +200,7 @@ func TestNewLeaderDoesNotRepeat(t *testing.T) {
 // is followed by one that tells it again, with the same id; what happens twice has
 // two.
 func TestSameIDFromTwoLeaders(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		r := newRig(t, channels(desired.Channel{Name: "pager", Type: desired.WebhookChannel, URL: "https://pager.example.com", Secret: "signing", Events: desired.NoticeKinds()}))
 		id := func(when string) string {
 			t.Helper()
@@ -248,7 +248,7 @@ func TestSameIDFromTwoLeaders(t *testing.T) {
 
 // TestChannelHearsWhatItWants: the others count as told.
 func TestChannelHearsWhatItWants(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		r := newRig(t, channels(slack("ops", desired.NoticeDegraded)))
 		stop := r.lead()
 		defer stop()
@@ -264,7 +264,7 @@ func TestChannelHearsWhatItWants(t *testing.T) {
 // TestReceiversFollowClusterYAML: a channel that is added learns what is wrong,
 // one that is gone hears nothing, and one that changes hears nothing twice.
 func TestReceiversFollowClusterYAML(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		r := newRig(t, nil)
 		r.deployment(shop(revisionA, revisionA, cluster.HealthDegraded, "x"))
 		stop := r.lead()
@@ -292,7 +292,7 @@ func TestReceiversFollowClusterYAML(t *testing.T) {
 // TestFailureIsRetried: with longer and longer waits, the newest of a subject
 // alone, and one audit entry for a receiver that stays away.
 func TestFailureIsRetried(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		r := newRig(t, channels(slack("ops"), slack("other")))
 		r.answer = func(c recorded) *http.Response {
 			if strings.HasSuffix(c.url, "/ops") {
@@ -330,7 +330,7 @@ func TestFailureIsRetried(t *testing.T) {
 
 // TestDriftIsNotReplaced: what drifted stays true when something else does.
 func TestDriftIsNotReplaced(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		r := newRig(t, channels(slack("ops")))
 		r.answer = func(recorded) *http.Response { return nil }
 		stop := r.lead()
@@ -362,7 +362,7 @@ func (r *rig) events(kind cluster.EventType) (messages []string) {
 }
 
 func TestFinalFailureIsNotRetried(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		r := newRig(t, channels(slack("ops")))
 		r.answer = func(recorded) *http.Response { return respond(http.StatusBadRequest, "invalid_payload") }
 		stop := r.lead()
@@ -383,7 +383,7 @@ func TestFinalFailureIsNotRetried(t *testing.T) {
 
 // TestRetryAfter: a receiver that says when is not asked before.
 func TestRetryAfter(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		r := newRig(t, channels(slack("ops")))
 		r.answer = func(recorded) *http.Response {
 			response := respond(http.StatusTooManyRequests, "")
@@ -409,7 +409,7 @@ func TestRetryAfter(t *testing.T) {
 
 // TestQueueIsBounded: the oldest is dropped, and nothing waits.
 func TestQueueIsBounded(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		r := newRig(t, channels(slack("ops")))
 		gate := make(chan struct{})
 		r.answer = func(recorded) *http.Response { <-gate; return respond(http.StatusOK, "") }

@@ -2,15 +2,15 @@ package notify
 
 import (
 	"testing"
-	"testing/synctest"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/tests/rig/bubble"
 )
 
 // TestUpgradeFailed tells of a version that does not come to run on a node, and of the one that
 // does after it.
 func TestUpgradeFailed(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		r := newRig(t, channels(slack("ops")))
 		stop := r.lead()
 		defer stop()

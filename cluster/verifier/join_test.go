@@ -13,6 +13,7 @@ import (
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/signing"
+	"github.com/jaco-sh/jaco/tests/rig/bubble"
 )
 
 // join returns a node that pinned a checkpoint and has no state yet.
@@ -209,7 +210,7 @@ func TestJoinWaitsForSegments(t *testing.T) {
 	}
 	all := leader.state.Read().Segments()
 	snapshot := leader.saved()
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		node := leader.node(t)
 		if _, err := PinCheckpoint(node.dir, data, CheckpointHash(data)); err != nil {
 			t.Fatal(err)

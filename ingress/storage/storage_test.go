@@ -18,6 +18,8 @@ import (
 	"time"
 
 	"github.com/caddyserver/certmagic"
+
+	"github.com/jaco-sh/jaco/tests/rig/bubble"
 )
 
 // plain is a Sealer that only turns bytes over.
@@ -225,7 +227,7 @@ func TestLockHonoursItsContext(t *testing.T) {
 // TestOrderOfAnother: who has waited for it may read what came of it, and orders
 // nothing.
 func TestOrderOfAnother(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		backend := newMemory()
 		one, two := newStorage(t, backend), newStorage(t, backend)
 		ctx := t.Context()
@@ -258,7 +260,7 @@ func TestOrderOfAnother(t *testing.T) {
 // TestChangeHappensOnce: an answer that was lost is asked for again under the
 // same request; one that does not come is an error after a while.
 func TestChangeHappensOnce(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		backend := newMemory()
 		s := newStorage(t, backend)
 		backend.drop = 2
@@ -349,7 +351,7 @@ func TestReadsWhileAway(t *testing.T) {
 }
 
 func TestPrune(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		backend := newMemory()
 		one, two := newStorage(t, backend), newStorage(t, backend)
 		for _, key := range []string{"a/b", "a/c"} {

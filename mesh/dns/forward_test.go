@@ -13,6 +13,8 @@ import (
 
 	"github.com/miekg/dns"
 	"golang.org/x/sys/unix"
+
+	"github.com/jaco-sh/jaco/tests/rig/bubble"
 )
 
 // resolver is an upstream that a test plays. It is asked under a lock.
@@ -113,7 +115,7 @@ type world struct {
 // inBubble runs a test with a server whose upstreams are 192.0.2.1 and, with
 // two, 192.0.2.2.
 func inBubble(t *testing.T, upstreams int, test func(w *world)) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		r := &resolver{}
 		c := Config{Listeners: []Listener{{address("10.64.0.17"), "front"}}}
 		for i := range upstreams {

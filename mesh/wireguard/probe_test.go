@@ -12,6 +12,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/jaco-sh/jaco/tests/rig/bubble"
 )
 
 // TestProbe has a path that loses large packets and tells nobody, a peer that
@@ -133,7 +135,7 @@ func TestLadder(t *testing.T) {
 }
 
 func TestRounds(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		start := time.Now()
 		var mu sync.Mutex // guards what follows

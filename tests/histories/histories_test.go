@@ -11,8 +11,9 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
+
+	"github.com/jaco-sh/jaco/tests/rig/bubble"
 )
 
 // TestHistories runs random histories and looks at every container that starts.
@@ -92,7 +93,7 @@ func report(t *testing.T, seed string, steps []step, problem string) {
 
 // run runs a history and returns what went wrong, and its log.
 func run(t *testing.T, seed string, steps []step) (problem, log string) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		w := newWorld(ctx, seed)
 		w.play(steps)

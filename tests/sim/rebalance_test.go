@@ -3,8 +3,9 @@ package sim
 import (
 	"fmt"
 	"testing"
-	"testing/synctest"
 	"time"
+
+	"github.com/jaco-sh/jaco/tests/rig/bubble"
 )
 
 const rebalanceMachines = 3
@@ -28,7 +29,7 @@ func (w *world) spread() string {
 // it gets its share again, and web always has all its replicas.
 func TestRebalance(t *testing.T) {
 	f := newFleet(t, extras{})
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		w := newWorld(t, f, rebalanceMachines)
 		defer w.end()
 		if err := w.form(); err != nil {

@@ -10,11 +10,11 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/rpc"
+	"github.com/jaco-sh/jaco/tests/rig/bubble"
 )
 
 // TestRecover loses two of three voters for good, and has the third go on with a node that
@@ -40,7 +40,7 @@ func TestRecoverInterrupted(t *testing.T) {
 }
 
 func playRecovery(t *testing.T, f *fleet, play func(*recovery)) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		w := newWorld(t, f, 4)
 		defer w.end()
 		if err := w.form(); err != nil {

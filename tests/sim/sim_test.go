@@ -8,7 +8,8 @@ import (
 	"strconv"
 	"strings"
 	"testing"
-	"testing/synctest"
+
+	"github.com/jaco-sh/jaco/tests/rig/bubble"
 )
 
 // number reads a setting.
@@ -47,7 +48,7 @@ func playSeeds(t *testing.T, f *fleet, stream uint64, seeds int, size func(*rand
 	for seed := first; seed < first+seeds; seed++ {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			t.Parallel()
-			synctest.Test(t, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
 				dice := rand.New(rand.NewPCG(uint64(seed), stream))
 				count, f := size(dice), f
 				if count < fewMachines && f.small != nil {

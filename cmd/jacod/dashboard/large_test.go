@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/tests/rig/bubble"
 )
 
 // large is a cluster of 1,000 deployments with 10 replicas each.
@@ -73,7 +74,7 @@ func (c *counted) Status() *cluster.Status {
 // TestIdle has 50 people look at a large cluster while nothing happens for an hour.
 func TestIdle(t *testing.T) {
 	status := large(t).status
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		s := &counted{source: &source{status: status, changed: make(chan struct{})}}
 		d, err := New(s, time.Now)
 		if err != nil {

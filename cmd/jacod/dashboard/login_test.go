@@ -8,6 +8,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/jaco-sh/jaco/tests/rig/bubble"
 )
 
 // visitor comes by the route, with what its browser keeps.
@@ -118,7 +120,7 @@ func TestForeignForms(t *testing.T) {
 
 func TestRevocationEndsSessionAndEventStream(t *testing.T) {
 	s := example(t)
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		s.changed = make(chan struct{})
 		d, err := New(s, func() time.Time { return noon })
 		if err != nil {

@@ -13,6 +13,7 @@ import (
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/rpc"
+	"github.com/jaco-sh/jaco/tests/rig/bubble"
 )
 
 // fakeNodes are nodes with a replica each, which is called like the node.
@@ -108,7 +109,7 @@ func (f *fakeNodes) read(ctx context.Context, node string, request rpc.LogsReque
 // meanwhile when it is back, and nothing twice. So it is with nodes of an older version.
 func TestFollowLosesANode(t *testing.T) {
 	for _, old := range []bool{false, true} {
-		synctest.Test(t, func(t *testing.T) {
+		bubble.Test(t, func(t *testing.T) {
 			nodes := newFakeNodes("n1", "n2")
 			nodes.old = old
 			nodes.write(" long ago", "n1", "n2")
@@ -150,7 +151,7 @@ func TestFollowLosesANode(t *testing.T) {
 // TestNodeIsAway: what is there comes without it, and it is named; when it comes back, a reader
 // who follows gets all of it.
 func TestNodeIsAway(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		nodes := newFakeNodes("n1", "n2", "n3")
 		nodes.write(" 1", "n1", "n2", "n3")
 		pause(t.Context(), time.Hour)
@@ -176,7 +177,7 @@ func TestNodeIsAway(t *testing.T) {
 
 // TestOnlyNewLines: with a tail of 0 the past is left out, also of a node that was away.
 func TestOnlyNewLines(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		nodes := newFakeNodes("n1")
 		nodes.write(" old", "n1")
 		pause(t.Context(), time.Hour)
@@ -211,7 +212,7 @@ func TestNoLines(t *testing.T) {
 
 // TestFollowNewReplicas: a replica that takes the place of another one is followed too.
 func TestFollowNewReplicas(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		logs := &fakeLogs{lines: map[string][]int{"a": {1}, "b": {2}}}
 		var mu sync.Mutex
 		all, changed, ended := nodeOf(logs, "a").replicas(), make(chan struct{}), false

@@ -8,7 +8,6 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"pgregory.net/rapid"
@@ -16,6 +15,7 @@ import (
 	"github.com/jaco-sh/jaco/agent"
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/rpc"
+	"github.com/jaco-sh/jaco/tests/rig/bubble"
 )
 
 // fakeLogs has the lines of each container, by its id, as seconds.
@@ -180,7 +180,7 @@ func TestMergeKeepsAll(t *testing.T) {
 func TestLogsEnd(t *testing.T) {
 	enough := errors.New("enough")
 	for _, follow := range []bool{false, true} {
-		synctest.Test(t, func(t *testing.T) { // fails when a goroutine is left
+		bubble.Test(t, func(t *testing.T) { // fails when a goroutine is left
 			logs := &fakeLogs{lines: map[string][]int{"a": {1, 2, 3}, "b": {1, 2, 3}, "c": {1, 2}}}
 			logs.gone("c")
 			seen := 0

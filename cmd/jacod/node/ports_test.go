@@ -12,11 +12,11 @@ import (
 	"strings"
 	"syscall"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/jaco-sh/jaco/cluster/rpc"
 	"github.com/jaco-sh/jaco/tests/rig"
+	"github.com/jaco-sh/jaco/tests/rig/bubble"
 )
 
 // fakePort is a listener that was opened.
@@ -24,7 +24,7 @@ type fakePort struct{ net.Listener }
 
 // TestOpenPort has a port that somebody else holds for ten seconds.
 func TestOpenPort(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		log := &safeBuffer{}
 		w := newWaits(slog.New(slog.NewTextHandler(log, nil)))
 		var told []string

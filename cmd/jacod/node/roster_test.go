@@ -13,6 +13,7 @@ import (
 	"github.com/jaco-sh/jaco/cmd/jacod/config"
 	"github.com/jaco-sh/jaco/cmd/jacod/datadir"
 	"github.com/jaco-sh/jaco/signing"
+	"github.com/jaco-sh/jaco/tests/rig/bubble"
 )
 
 // TestKnown: a node that has started knows those that it knew before, or nobody
@@ -64,7 +65,7 @@ func TestKnown(t *testing.T) {
 // TestALiarKeepsNobodyWaiting: a node that was told by a lying leader how far the
 // log is, is current as soon as it is as far as the next one says.
 func TestALiarKeepsNobodyWaiting(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		state, err := cluster.NewState(cluster.NewMemoryObjects(), cluster.NewMemoryAudit())
 		check(t, err)
 		m := &member{state: state, catchUp: newCatchUp(), current: make(chan struct{})}

@@ -7,12 +7,12 @@ import (
 	"log/slog"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/jaco-sh/jaco/agent"
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/signing"
+	"github.com/jaco-sh/jaco/tests/rig/bubble"
 )
 
 // oneContainer is an engine that runs one container and counts who wants its end.
@@ -242,7 +242,7 @@ func TestNotKnowingIsNoWish(t *testing.T) {
 		}, func(r *soundRig) { r.replace(soundGenesis(), event(), event(), event()) }, true},
 	} {
 		t.Run(test.name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
 				r := newSoundRig(t)
 				test.begin(r)
 				stop := r.run()
@@ -280,7 +280,7 @@ func TestEdgeKeepsWhatItHas(t *testing.T) {
 // TestEdgeFollowsRestoredCluster: once a state that went back counts, the edge is told
 // of it, though nothing more comes into the log.
 func TestEdgeFollowsRestoredCluster(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		r := newSoundRig(t)
 		m := r.member
 		m.clock, m.logger, m.info.Node = time.Now, slog.New(slog.DiscardHandler), "n1"

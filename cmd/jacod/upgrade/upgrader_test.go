@@ -8,12 +8,12 @@ import (
 	"os"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/atomicfile"
 	"github.com/jaco-sh/jaco/desired"
+	"github.com/jaco-sh/jaco/tests/rig/bubble"
 )
 
 // transport answers every request by itself.
@@ -75,7 +75,7 @@ func (n *node) run(t *testing.T, most time.Duration) time.Duration {
 }
 
 func TestUpgrader(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		store := NewStore(t.TempDir(), atomicfile.Disk{})
 		want := release("v2.0.0", "https://example.com", answering)
 		old := newNode(t, store, "v1.0.0", want)
@@ -111,7 +111,7 @@ func TestUpgrader(t *testing.T) {
 
 // TestEdgeIsOnTrialToo has an edge that does not start in the new version: all of it goes back.
 func TestEdgeIsOnTrialToo(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		store := NewStore(t.TempDir(), atomicfile.Disk{})
 		newNode(t, store, "v1.0.0", release("v2.0.0", "https://example.com", answering)).run(t, time.Hour)
 		next := newNode(t, store, "v2.0.0", nil)
@@ -129,7 +129,7 @@ func TestEdgeIsOnTrialToo(t *testing.T) {
 }
 
 func TestUpgraderGivesUp(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		store := NewStore(t.TempDir(), atomicfile.Disk{})
 		want := release("v2.0.0", "https://example.com", answering)
 		newNode(t, store, "v1.0.0", want).run(t, time.Hour)
@@ -164,7 +164,7 @@ func TestUpgraderGivesUp(t *testing.T) {
 // TestUpgraderPrunesRejectedPrograms downloads programs that report another version than the
 // commit names. Only the last download is kept.
 func TestUpgraderPrunesRejectedPrograms(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		store := NewStore(t.TempDir(), atomicfile.Disk{})
 		for _, version := range []string{"v3.0.0", "v3.0.1"} {
 			newNode(t, store, "v1.0.0", release(version, "https://example.com", answering)).run(t, time.Minute)
