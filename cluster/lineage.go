@@ -76,6 +76,18 @@ func LiveCopy(all []Volume, engine string) *Volume {
 	return live
 }
 
+// Survivor returns the superseded copy of a volume that was live most recently, or nil. It has the
+// newest data that remains when the live copy is missing.
+func Survivor(all []Volume, engine string) *Volume {
+	var last *Volume
+	for i := range all {
+		if v := &all[i]; v.Engine == engine && v.State == VolumeSuperseded && v.GivenUp.IsZero() && (last == nil || v.Generation > last.Generation) {
+			last = v
+		}
+	}
+	return last
+}
+
 // Redundant reports whether every write of a copy is known to exist elsewhere. Only such a copy
 // may be overwritten, or recommended for removal, without a signed request. all includes the
 // other copies of the volume; available reports whether a node is a member that is not down.

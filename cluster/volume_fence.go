@@ -3,6 +3,7 @@ package cluster
 import (
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/jaco-sh/jaco/desired"
 )
@@ -70,4 +71,14 @@ func (v *View) FailsOver() map[string]bool {
 		}
 	}
 	return found
+}
+
+// FencedAfter returns how long an unreachable node may need to stop the writers of a deployment's
+// volume, under any revision that may be running there.
+func (v *View) FencedAfter(deployment, volume string) time.Duration {
+	after := new(desired.Deployment).FencedAfter(volume) // the least, for a deployment that was removed
+	for d := range v.Deployments[deployment].revisions() {
+		after = max(after, d.FencedAfter(volume))
+	}
+	return after
 }

@@ -170,6 +170,7 @@ func (p *pass) reconcile(s *service) bool {
 		p.runJob(s)
 		return true
 	}
+	p.noteFenceWait(s)
 	p.noteWaits(s)
 	p.leaveBehind(s)
 	p.followMove(s)

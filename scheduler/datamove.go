@@ -151,11 +151,11 @@ func (p *pass) moveData(services []*service) {
 	}
 }
 
-// dataMoves lists what is not where its file names a node for it.
+// dataMoves lists the volumes that are not on the node that x-jaco-node names.
 func (p *pass) dataMoves(services []*service) []*dataMove {
 	var moves []*dataMove
 	for _, s := range services {
-		if s.spec == nil || s.spec.Mode == desired.Global || !slices.ContainsFunc(s.accepted.Desired.Volumes, func(v desired.Volume) bool { return v.Node != "" }) {
+		if s.spec == nil || s.refused || s.spec.Mode == desired.Global || !slices.ContainsFunc(s.accepted.Desired.Volumes, func(v desired.Volume) bool { return v.Node != "" }) {
 			continue
 		}
 		m := p.dataMoveOf(s)

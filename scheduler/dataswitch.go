@@ -3,7 +3,6 @@ package scheduler
 import (
 	"cmp"
 	"fmt"
-	"slices"
 	"strings"
 	"time"
 
@@ -45,9 +44,9 @@ func (p *pass) staleCopy(s *service, u volumeUse, d *dataSet) string {
 		return ""
 	}
 	var live *dataSet
-	for _, o := range p.siblings(u.Engine) {
+	for _, o := range p.family(u.Engine) {
 		same := o.Deployment == d.Deployment && o.Name == d.Name || o.Deployment == s.key.Deployment && o.Name == u.Name
-		if same && o.Begun && o.GivenUp.IsZero() && !o.IsCopy() && o.UsedAt.After(d.UsedAt) && (live == nil || o.UsedAt.After(live.UsedAt)) {
+		if same && o.Engine != u.Engine && o.Begun && o.GivenUp.IsZero() && !o.IsCopy() && o.UsedAt.After(d.UsedAt) && (live == nil || o.UsedAt.After(live.UsedAt)) {
 			live = o
 		}
 	}
@@ -63,9 +62,9 @@ func (p *pass) staleCopy(s *service, u volumeUse, d *dataSet) string {
 		stale, desired.VolumeFrom(live.Engine))
 }
 
-// siblings returns the copies of the other volumes that restores of the same volume created or
+// family returns the copies of a volume and of the other volumes that its restores created or
 // replaced, in a fixed order.
-func (p *pass) siblings(engine string) []*dataSet {
+func (p *pass) family(engine string) []*dataSet {
 	if p.volumes.families == nil {
 		p.volumes.families = map[string][]*dataSet{}
 		for _, d := range p.eachSet() {
@@ -73,7 +72,22 @@ func (p *pass) siblings(engine string) []*dataSet {
 			p.volumes.families[base] = append(p.volumes.families[base], d)
 		}
 	}
-	return slices.DeleteFunc(slices.Clone(p.volumes.families[desired.BaseVolume(engine)]), func(d *dataSet) bool { return d.Engine == engine })
+	return p.volumes.families[desired.BaseVolume(engine)]
+}
+
+// lastUsed returns the copy in a volume's family that a service used last, or nil. It is not a copy of
+// engine itself if the revision that declared engine was held, or its restore did not finish.
+func (p *pass) lastUsed(engine string) *dataSet {
+	last := newest(p.all(engine), (*dataSet).binds)
+	for _, d := range p.family(engine) {
+		if d.Engine == engine || !d.Begun || !d.Binds() && !d.FailingOver() || p.declared(d.Engine) {
+			continue
+		}
+		if last == nil || !last.Begun || d.UsedAt.After(last.UsedAt) {
+			last = d
+		}
+	}
+	return last
 }
 
 // replacedMount detects a new, empty volume at a path where the service has kept data in another
@@ -151,6 +165,7 @@ func (p *pass) declaration(engine string) *desired.Volume {
 // refuseSwitch holds a revision that would switch the data of a service unintentionally. If no
 // earlier revision can stay in force, the slots wait instead.
 func (p *pass) refuseSwitch(s *service, why string) {
+	s.refused = true
 	p.takeBack(s, strings.TrimPrefix(why, "its "))
 	for i := range s.slots {
 		s.slots[i].waits, s.slots[i].why = true, why

@@ -274,7 +274,8 @@ func (p *pass) mayBegin(s *service, u volumeUse) string {
 		if l.Deployment != s.key.Deployment || l.Volume != u.Name {
 			continue
 		}
-		if d := newest(p.volumes.sets[l.Engine], (*dataSet).binds); d != nil {
+		if d := p.lastUsed(l.Engine); d != nil {
+			l.Engine = d.Engine
 			return fmt.Sprintf("%s%s waits: %s (it is on node %s)", itsVolume, u.Engine, l.Advice(), d.Node)
 		}
 	}
@@ -295,7 +296,11 @@ func (p *pass) awayReason(d *dataSet) string {
 	case n.down():
 		return where + ", which is down" + sinceText(n.since)
 	case d.State == cluster.VolumeMissing:
-		return fmt.Sprintf("%s%s is gone from node %s%s: restore it there, or %s", itsVolume, d.Engine, d.Node, sinceText(d.Since), d.GiveUpAdvice())
+		remedies := "restore it there"
+		if other := cluster.Survivor(p.copiesOf(d.Engine), d.Engine); other != nil {
+			remedies = fmt.Sprintf("return to the superseded copy with `x-jaco-home: %s`, restore a backup", other.Node)
+		}
+		return fmt.Sprintf("%s%s is gone from node %s%s: %s, or %s", itsVolume, d.Engine, d.Node, sinceText(d.Since), remedies, d.GiveUpAdvice())
 	}
 	return ""
 }

@@ -225,3 +225,23 @@ func TestBadRestoreRollsBack(t *testing.T) {
 		}
 	}
 }
+
+// TestRenameNamesDataInUse renames a deployment whose newest revision declares a volume that was never
+// filled, or is stale. The service must wait, and the advice must name the volume that was used last.
+func TestRenameNamesDataInUse(t *testing.T) {
+	for _, declared := range []string{"jaco_shop_data", "jaco_shop_data.20261220T1200"} {
+		m, _ := newLossSim(t)
+		m.accept("shop", svc("db", "v2", 1, volume("data")))
+		m.options("shop", desired.Volume{Name: "data", Engine: "jaco_shop_data.latest", Restore: &desired.VolumeRestore{}})
+		m.settled(t)
+
+		delete(m.view.Deployments, "shop")
+		m.accept("store", svc("db", "v2", 1, volume("data")))
+		m.options("store", desired.Volume{Name: "data", Engine: "jaco_store_data.latest", Restore: &desired.VolumeRestore{}})
+		m.view.LeftVolumes = []cluster.LeftVolume{{Deployment: "store", Volume: "data", From: "shop", Engine: declared}}
+		m.settle(100)
+		if reason := m.reasonOf("store/db"); len(m.places()) > 0 || !strings.Contains(reason, "`x-jaco-from: shop/data.latest`") {
+			t.Errorf("after %s: replicas at %v, reason %q", declared, m.places(), reason)
+		}
+	}
+}

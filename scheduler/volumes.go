@@ -76,10 +76,11 @@ type volumePass struct {
 	// branch is the newest branch id, likewise.
 	branch uint64
 	// These indexes are built on first use: declarations by the engine's name, and copies by
-	// desired.BaseVolume and by the service that used them last.
+	// desired.BaseVolume, by the service that used them last, and by the node that fences them.
 	declared map[string]*desired.Volume
 	families map[string][]*dataSet
 	owned    map[cluster.ServiceKey][]*dataSet
+	fenced   map[string][]*cluster.Volume
 }
 
 // indexVolumes takes in the records, and what replicas say that the records do not.

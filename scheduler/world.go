@@ -113,9 +113,11 @@ type service struct {
 	proved    bool               // the accepted revision ran whole once
 	// noFallback is set when starting previous again would endanger data.
 	noFallback bool
-	gate       gateState         // of a migration gate
-	move       *cluster.SlotMove // of one of its replicas, in progress; nil when none is
-	booked     []int             // the nodes of all that this plan creates of it
+	// refused is set when spec would switch its data unintentionally. Nothing may use or move that data.
+	refused bool
+	gate    gateState         // of a migration gate
+	move    *cluster.SlotMove // of one of its replicas, in progress; nil when none is
+	booked  []int             // the nodes of all that this plan creates of it
 
 	quota    quota      // of a service that is wanted
 	requests []*request // at most one for each of spec and previous
@@ -293,6 +295,9 @@ func (p *pass) settleOn(s *service, i int) {
 	}
 	if n == nil {
 		return
+	}
+	if p.endsWithNode(s, r, n) {
+		p.out.wakeAt(p.fenceDeadline(s, r, n))
 	}
 	if n.down() || n.standing == nodeLeaves || n.standing == nodeDrains {
 		s.uprooted = true

@@ -51,6 +51,7 @@ func (p *planner) hiddenWrites(view *cluster.View, settled map[string]cluster.Vo
 	// The change may overtake a restore or failover that is in progress.
 	current := liveCopies(*p.State)
 	maps.Copy(current, p.copiesBeingReplaced())
+	maps.Copy(current, p.survivors(after))
 	for key, v := range current {
 		if _, changed := p.changed[v.Deployment]; changed {
 			before[key] = v
@@ -92,6 +93,23 @@ func (p *planner) copiesBeingReplaced() map[string]cluster.Volume {
 		}
 		if last != nil {
 			copies[cluster.VolumeKey(last.Node, last.Engine)] = *last
+		}
+	}
+	return copies
+}
+
+// survivors returns, by cluster.VolumeKey, the newest remaining copy of each volume whose live copy is
+// missing and is replaced by the change. after holds the live copies after the change.
+func (p *planner) survivors(after map[string]cluster.Volume) map[string]cluster.Volume {
+	copies := map[string]cluster.Volume{}
+	for i := range p.State.Volumes {
+		missing := &p.State.Volumes[i]
+		if missing.State != cluster.VolumeMissing || !missing.Binds() {
+			continue
+		}
+		next, v := successor(missing, after), cluster.Survivor(p.State.Volumes, missing.Engine)
+		if v != nil && next != nil && next.State != cluster.VolumeMissing {
+			copies[cluster.VolumeKey(v.Node, v.Engine)] = *v
 		}
 	}
 	return copies

@@ -235,3 +235,41 @@ func TestVolumeAtSamePathWaits(t *testing.T) {
 		h.want(h.push(database(1, "x-jaco-from: none")), "node-1/jaco_shop_data", "node-1/jaco_shop_db.1_x any")
 	})
 }
+
+// TestRefusedVolumeIsNotMoved asks for a move of a stale volume after the running revision has left
+// the view. A completed move would make that volume look recently used.
+func TestRefusedVolumeIsNotMoved(t *testing.T) {
+	h := newHistory(t, database(1, ""))
+	h.backUp(cluster.VerifiedChecked)
+	h.apply(database(1, "x-jaco-restore: latest"))
+	h.apply(database(1, "x-jaco-restore: none"))
+	h.apply(database(1, "x-jaco-restore: latest"))
+	h.view.Deployments["shop"].Previous = nil
+	h.apply(database(1, "x-jaco-restore: latest, x-jaco-node: node-2"))
+	for _, v := range volumeStatuses(h.world.input(h.view)) {
+		if used := len(v.UsedBy) > 0; used != (v.Engine == "jaco_shop_data") || v.Node != "node-1" {
+			t.Errorf("%s on %s is used by %v", v.Engine, v.Node, v.UsedBy)
+		}
+	}
+}
+
+// TestPlanNamesSurvivorOfMissingCopy selects a copy that turns out to have been removed. Status and
+// the plan of a restore must both name the copy that still has the data.
+func TestPlanNamesSurvivorOfMissingCopy(t *testing.T) {
+	h := newHistory(t, database(1, ""))
+	h.backUp(cluster.VerifiedChecked)
+	h.apply(database(1, "x-jaco-node: node-2"))
+	h.apply(database(1, "x-jaco-home: node-1"))
+	v := h.live()
+	v.State = cluster.VolumeMissing
+	h.world.records.volumes[cluster.VolumeKey(v.Node, v.Engine)] = v
+	h.apply(database(1, ""))
+	reason := h.world.services[cluster.ServiceKey{Deployment: "shop", Service: "db"}].Reason
+	if !strings.Contains(reason, "`x-jaco-home: node-2`") {
+		t.Errorf("status does not offer the other copy: %s", reason)
+	}
+	p := h.push(database(1, "x-jaco-restore: latest"))
+	if !slices.ContainsFunc(p.HiddenWrites, func(w HiddenWrites) bool { return w.Node == "node-2" }) {
+		t.Errorf("the copy on node-2 is not among the hidden writes: %+v", p.HiddenWrites)
+	}
+}

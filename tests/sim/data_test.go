@@ -138,7 +138,7 @@ func (d *dataRun) pause() {
 }
 
 // waitsForData matches a reason that names the data that a service waits for.
-var waitsForData = regexp.MustCompile(`volume (jaco_)?(shop|store|market)[_/]data`)
+var waitsForData = regexp.MustCompile(`volume ((jaco_)?(shop|store|market)[_/])?data\b`)
 
 // finish ends all faults, and checks that the service runs or that status explains why it cannot.
 func (d *dataRun) finish() {

@@ -136,16 +136,7 @@ func (c *client) Events(context.Context) (<-chan agent.Event, <-chan error) {
 }
 
 func (e *engine) emitLocked(c *container, action agent.EventAction) {
-	event := agent.Event{Action: action, Container: c.ID, Replica: c.Labels[agent.LabelReplica], ExitCode: c.ExitCode, Time: time.Now()}
-	e.streams = slices.DeleteFunc(e.streams, func(s *events) bool {
-		select {
-		case s.come <- event:
-			return false
-		default: // whoever does not listen lists anew
-			s.failed <- agent.ErrUnavailable
-			return true
-		}
-	})
+	e.sendLocked(agent.Event{Action: action, Container: c.ID, Replica: c.Labels[agent.LabelReplica], ExitCode: c.ExitCode, Time: time.Now()})
 	if action == agent.ActionStart || action == agent.ActionDie {
 		if !strings.HasSuffix(c.spec.Container.Image, "-job") {
 			e.changes++
@@ -272,6 +263,7 @@ func (c *client) RemoveVolume(ctx context.Context, name string) error {
 }
 
 func (e *engine) removeVolumeLocked(name string) error {
+	e.sendLocked(agent.Event{Action: agent.ActionDestroy, Volume: name, Time: time.Now()})
 	delete(e.volumes, name)
 	delete(e.written, name)
 	delete(e.marks, name)
@@ -451,4 +443,17 @@ func (e *engine) registry(on bool) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.offline = !on
+}
+
+// sendLocked sends an event to all streams. It ends the streams whose reader has fallen behind.
+func (e *engine) sendLocked(event agent.Event) {
+	e.streams = slices.DeleteFunc(e.streams, func(s *events) bool {
+		select {
+		case s.come <- event:
+			return false
+		default:
+			s.failed <- agent.ErrUnavailable
+			return true
+		}
+	})
 }
