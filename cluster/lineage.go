@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"slices"
 	"time"
+
+	"github.com/jaco-sh/jaco/desired"
 )
 
 // Origin is how a copy of a volume was created.
@@ -76,6 +78,20 @@ func LiveCopy(all []Volume, engine string) *Volume {
 	return live
 }
 
+// LastUsed returns the most recently used copy among a volume and its restores, or nil. It is not a
+// copy of engine itself if the revision that declared engine was held, or its restore did not finish.
+func LastUsed(all []Volume, engine string) *Volume {
+	var last *Volume
+	for i := range all {
+		v := &all[i]
+		if desired.BaseVolume(v.Engine) == desired.BaseVolume(engine) && v.Begun && (v.Binds() || v.FailingOver()) &&
+			(last == nil || v.UsedAt.After(last.UsedAt) || v.UsedAt.Equal(last.UsedAt) && v.Engine == engine) {
+			last = v
+		}
+	}
+	return last
+}
+
 // Survivor returns the superseded copy of a volume that was live most recently, or nil. It has the
 // newest data that remains when the live copy is missing.
 func Survivor(all []Volume, engine string) *Volume {
@@ -86,6 +102,15 @@ func Survivor(all []Volume, engine string) *Volume {
 		}
 	}
 	return last
+}
+
+// MissingAdvice returns the remedies for a copy that is gone from its node. all includes the other
+// copies of the volume.
+func (v *Volume) MissingAdvice(all []Volume) string {
+	if other := Survivor(all, v.Engine); other != nil {
+		return "return to the superseded copy with `x-jaco-home: " + other.Node + "` in place of any x-jaco-node or x-jaco-failover, restore a backup, or " + v.GiveUpAdvice()
+	}
+	return "restore it there, or " + v.GiveUpAdvice()
 }
 
 // Redundant reports whether every write of a copy is known to exist elsewhere. Only such a copy

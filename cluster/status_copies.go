@@ -93,7 +93,7 @@ func (c *volumeCopies) reason(v *Volume, s *VolumeStatus) string {
 	case v.FailingOver():
 		what = "a failover is restoring a backup on another node; the service returns to this copy if its node is back first"
 	case v.State == VolumeMissing:
-		what = "it is gone from its node: restore it there, or " + v.GiveUpAdvice()
+		what = "it is gone from its node: " + v.MissingAdvice(c.byEngine[v.Engine])
 	case s.Removable && v.State == VolumeCopying:
 		what = "an unfinished copy of data that exists elsewhere: " + remove
 	case s.Removable:

@@ -170,7 +170,6 @@ func (p *pass) reconcile(s *service) bool {
 		p.runJob(s)
 		return true
 	}
-	p.noteFenceWait(s)
 	p.noteWaits(s)
 	p.leaveBehind(s)
 	p.followMove(s)

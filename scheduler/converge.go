@@ -87,7 +87,7 @@ func (p *pass) expectStatus(name string, was *cluster.DeploymentStatus) {
 // one current, healthy replica and nothing else, or did its work; a retired
 // service is whole when nothing of it is left.
 func (p *pass) whole(s *service) bool {
-	if s.untouchable {
+	if s.untouchable || s.refused {
 		return false
 	}
 	if s.spec == nil {

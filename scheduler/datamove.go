@@ -88,6 +88,9 @@ func (p *pass) settleCopies() {
 		switch {
 		case !unfinished[d.Generation]:
 			d.State, d.Begun, d.UsedAt, d.changed = cluster.VolumeHeld, true, p.now, true
+			if source := p.onNode(d.Engine, d.Source); source != nil && !source.UsedAt.IsZero() {
+				d.UsedAt = source.UsedAt // a move must not make stale data look recently used
+			}
 			p.inherit(d, p.now)
 			d.VolumeCopy = cluster.VolumeCopy{Generation: d.Generation}
 		case !p.wantsCopy(d) || !p.hasSource(d):

@@ -75,19 +75,21 @@ func (p *pass) family(engine string) []*dataSet {
 	return p.volumes.families[desired.BaseVolume(engine)]
 }
 
-// lastUsed returns the copy in a volume's family that a service used last, or nil. It is not a copy of
-// engine itself if the revision that declared engine was held, or its restore did not finish.
-func (p *pass) lastUsed(engine string) *dataSet {
-	last := newest(p.all(engine), (*dataSet).binds)
+// lastUsed returns the copy that a renamed deployment most likely means to continue with, or nil.
+func (p *pass) lastUsed(engine string) *cluster.Volume {
+	var copies []cluster.Volume
 	for _, d := range p.family(engine) {
-		if d.Engine == engine || !d.Begun || !d.Binds() && !d.FailingOver() || p.declared(d.Engine) {
-			continue
-		}
-		if last == nil || !last.Begun || d.UsedAt.After(last.UsedAt) {
-			last = d
+		if d.Engine == engine || !p.declared(d.Engine) {
+			copies = append(copies, d.Volume)
 		}
 	}
-	return last
+	if last := cluster.LastUsed(copies, engine); last != nil {
+		return last
+	}
+	if d := newest(p.all(engine), (*dataSet).binds); d != nil {
+		return &d.Volume
+	}
+	return nil
 }
 
 // replacedMount detects a new, empty volume at a path where the service has kept data in another
@@ -166,6 +168,7 @@ func (p *pass) declaration(engine string) *desired.Volume {
 // earlier revision can stay in force, the slots wait instead.
 func (p *pass) refuseSwitch(s *service, why string) {
 	s.refused = true
+	s.say(reasonVolume, why) // also for a service that is scaled to zero
 	p.takeBack(s, strings.TrimPrefix(why, "its "))
 	for i := range s.slots {
 		s.slots[i].waits, s.slots[i].why = true, why

@@ -6,19 +6,30 @@ import (
 	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/desired"
 )
 
-// fenceDeadline returns when a replica on a node that is down has certainly been stopped by that
-// node. It returns zero if there is nothing to wait for: the node does not fence the replica's
-// volumes, or a failover has already waited for it.
-//
-// A commit can switch a service to other data while its node is unreachable. Until the deadline
-// the old replica is not considered lost, which keeps its replacement from starting beside it.
-func (p *pass) fenceDeadline(s *service, r *cluster.Replica, n *node) time.Time {
+// A commit can switch a service to other data while its node is unreachable. If that node fences
+// the volume, it stops the container by a known deadline. Until then the replica is not considered
+// lost, and nothing starts on any copy or restore of the volume.
+
+// pendingFence is a replica on a node that is down and may not have stopped it yet.
+type pendingFence struct {
+	replica  *cluster.Replica
+	volumes  []*cluster.Volume
+	deadline time.Time
+	// stuck is set if the machine answers but its jacod does not, so nothing stops the container.
+	stuck bool
+}
+
+// pendingFenceOf returns the fence that must take effect before a replica on node n can be
+// replaced. It returns nil if the node does not fence the replica's volumes, if the deadline has
+// passed, or if a failover has already waited for the fence. Removing the node also ends the wait.
+func (p *pass) pendingFenceOf(s *service, r *cluster.Replica, n *node) *pendingFence {
 	if !n.down() || n.removed {
-		return time.Time{}
+		return nil
 	}
-	uses := p.usesOfReplica(s, r)
+	f, uses := &pendingFence{replica: r}, p.usesOfReplica(s, r)
 	var wait time.Duration
 	for _, v := range p.fencedOn(n.name) {
 		owned := v.Deployment == r.Deployment && v.Service == r.Service && v.Slot == r.Slot
@@ -26,14 +37,17 @@ func (p *pass) fenceDeadline(s *service, r *cluster.Replica, n *node) time.Time 
 			continue
 		}
 		if v.FailingOver() {
-			return time.Time{}
+			return nil
 		}
-		wait = max(wait, p.accepted.FencedAfter(r.Deployment, v.Name))
+		f.volumes, wait = append(f.volumes, v), max(wait, p.accepted.FencedAfter(r.Deployment, v.Name))
 	}
-	if wait == 0 {
-		return time.Time{}
+	silence, probed := p.in.Silences[n.name]
+	f.deadline, f.stuck = n.since.Add(wait), silence.Answers
+	unknown := p.in.Silences != nil && !probed // a new leader has not probed the machine yet
+	if len(f.volumes) == 0 || !p.now.Before(f.deadline) && !f.stuck && !unknown {
+		return nil
 	}
-	return n.since.Add(wait)
+	return f
 }
 
 // fencedOn returns the records of the existing volumes that a node fences.
@@ -49,17 +63,38 @@ func (p *pass) fencedOn(node string) []*cluster.Volume {
 	return p.volumes.fenced[node]
 }
 
-// noteFenceWait reports a replica that is being replaced but may still be running.
-func (p *pass) noteFenceWait(s *service) {
-	for _, r := range s.replicas {
-		n := p.node(r.Node)
-		if !active(r) || n == nil || !p.endsWithNode(s, r, n) {
+// indexFence records the pending fence of a replica, if it has one.
+func (p *pass) indexFence(s *service, r *cluster.Replica, n *node) {
+	f := p.pendingFenceOf(s, r, n)
+	if f == nil {
+		return
+	}
+	if p.now.Before(f.deadline) {
+		p.out.wakeAt(f.deadline)
+	}
+	if p.volumes.pending == nil {
+		p.volumes.pending = map[string]*pendingFence{}
+	}
+	for _, v := range f.volumes {
+		p.volumes.pending[desired.BaseVolume(v.Engine)] = f
+	}
+}
+
+// awaitFence returns why a slot must wait for a fence, or "" if it need not.
+func (p *pass) awaitFence(sl *slot, uses []volumeUse) string {
+	if slices.ContainsFunc(sl.replicas, func(r *cluster.Replica) bool { return active(r) && !p.isDown(r.Node) }) {
+		return ""
+	}
+	for _, u := range uses {
+		f := p.volumes.pending[desired.BaseVolume(u.Engine)]
+		if f == nil {
 			continue
 		}
-		if deadline := p.fenceDeadline(s, r, n); p.now.Before(deadline) {
-			s.say(reasonVolume, fmt.Sprintf("replica %s may still be running on node %s, which is unreachable; that node stops it by %s, and the replacement starts then",
-				r.ID, r.Node, deadline.UTC().Format(time.TimeOnly)))
-			return
+		remedy := "the service starts once that node has had time to stop it, at about " + f.deadline.UTC().Format(time.TimeOnly)
+		if f.stuck {
+			remedy = "its machine answers but its jacod does not: start jacod there, or turn the machine off"
 		}
+		return fmt.Sprintf("%s%s waits, because replica %s may still be running on node %s; %s", itsVolume, u.Engine, f.replica.ID, f.replica.Node, remedy)
 	}
+	return ""
 }

@@ -1,7 +1,6 @@
 package scheduler
 
 import (
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -10,10 +9,61 @@ import (
 	"github.com/jaco-sh/jaco/desired"
 )
 
-// TestSwitchWaitsForFence selects other data while the node with the live copy is unreachable. The
-// new replica must not start while the old one may still be running.
+// restoredData is the volume data of deployment shop with `x-jaco-restore: latest`.
+func restoredData() desired.Volume {
+	return desired.Volume{Name: "data", Engine: shopData + ".latest", Restore: &desired.VolumeRestore{}}
+}
+
+// startsElsewhere runs the scheduler until a container runs on a node other than holder, and reports
+// whether that happened.
+func (m *sim) startsElsewhere(holder string) bool {
+	for range 200 {
+		m.round()
+		for _, node := range m.containers {
+			if node != holder {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// TestSwitchWaitsForFence selects other data while the node with the live copy is unreachable. No
+// container may start while the old one may still be running.
 func TestSwitchWaitsForFence(t *testing.T) {
-	for _, name := range []string{"x-jaco-home", "x-jaco-restore"} {
+	db := svc("db", "v1", 1, volume("data"))
+	for name, commit := range map[string]func(m *sim, home desired.Volume){
+		"x-jaco-home": func(m *sim, home desired.Volume) { m.options("shop", home) },
+		"restore": func(m *sim, _ desired.Volume) {
+			m.accept("shop", svc("db", "v2", 1, volume("data")))
+			m.options("shop", restoredData())
+		},
+		"renamed service": func(m *sim, home desired.Volume) {
+			m.accept("shop", svc("pg", "v1", 1, volume("data")))
+			m.options("shop", home)
+		},
+		"renamed service and restore": func(m *sim, _ desired.Volume) {
+			m.accept("shop", svc("pg", "v2", 1, volume("data")))
+			m.options("shop", restoredData())
+		},
+		"renamed folder": func(m *sim, home desired.Volume) {
+			delete(m.view.Deployments, "shop")
+			m.accept("store", db)
+			home.Engine, home.From = shopData, "shop/data"
+			m.options("store", home)
+		},
+		"scaled to zero first": func(m *sim, home desired.Volume) {
+			m.accept("shop", svc("db", "v1", 0, volume("data")))
+			m.plan()
+			m.plan()
+			m.accept("shop", db)
+			m.options("shop", home)
+		},
+		"second service": func(m *sim, home desired.Volume) {
+			m.accept("shop", db, svc("worker", "v1", 1, volume("data")))
+			m.options("shop", home)
+		},
+	} {
 		t.Run(name, func(t *testing.T) {
 			m, first := newLossSim(t)
 			m.lose(first, 2*time.Minute)
@@ -26,24 +76,30 @@ func TestSwitchWaitsForFence(t *testing.T) {
 
 			m.node(holder, cluster.NodeDown)
 			down := m.now
-			if name == "x-jaco-home" {
-				m.options("shop", desired.Volume{Name: "data", Home: first})
-			} else {
-				m.accept("shop", svc("db", "v2", 1, volume("data")))
-				m.options("shop", desired.Volume{Name: "data", Engine: "jaco_shop_data.latest", Restore: &desired.VolumeRestore{}})
+			commit(m, desired.Volume{Name: "data", Home: first})
+			if started := m.startsElsewhere(holder); !started || m.now.Sub(down) < desired.FenceAfter {
+				t.Errorf("started: %t, after %s; want a start after at least %s", started, m.now.Sub(down), desired.FenceAfter)
 			}
-			waited := false
-			for range 100 {
-				m.round()
-				waited = waited || strings.Contains(m.reasonOf("shop/db"), "may still be running on node "+holder)
-				if places := m.places(); slices.ContainsFunc(places, func(at string) bool { return at != "shop/db.1@"+holder }) {
-					if m.now.Before(down.Add(desired.FenceAfter)) || !waited {
-						t.Errorf("replicas at %v after %s; status reported the wait: %t", places, m.now.Sub(down), waited)
-					}
-					return
-				}
-			}
-			t.Errorf("no replacement started: %s", m.reasonOf("shop/db"))
 		})
+	}
+}
+
+// TestSwitchWaitsForMachine restores a backup while the machine with the live copy runs without jacod.
+func TestSwitchWaitsForMachine(t *testing.T) {
+	m, holder := newLossSim(t)
+	m.node(holder, cluster.NodeDown)
+	m.silences = map[string]cluster.Silence{holder: {Since: m.now, Answers: true}}
+	m.accept("shop", svc("db", "v2", 1, volume("data")))
+	m.options("shop", restoredData())
+	if m.startsElsewhere(holder) || !strings.Contains(m.reasonOf("shop/db"), "start jacod there, or turn the machine off") {
+		t.Fatalf("replicas at %v, reason %q", m.places(), m.reasonOf("shop/db"))
+	}
+	m.silences = map[string]cluster.Silence{}
+	if m.startsElsewhere(holder) {
+		t.Fatal("a new leader started the service before it had probed the machine")
+	}
+	m.lose(holder, time.Second)
+	if !m.startsElsewhere(holder) {
+		t.Errorf("the machine is off, but the service waits: %s", m.reasonOf("shop/db"))
 	}
 }

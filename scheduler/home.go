@@ -61,7 +61,7 @@ func (p *pass) house(s *service) {
 			sl.pin = p.namedNode(uses)
 		}
 		if sl.why == "" {
-			sl.why = missing
+			sl.why = cmp.Or(missing, p.awaitFence(sl, uses))
 		}
 		sl.waits = sl.why != ""
 	}
@@ -276,7 +276,11 @@ func (p *pass) mayBegin(s *service, u volumeUse) string {
 		}
 		if d := p.lastUsed(l.Engine); d != nil {
 			l.Engine = d.Engine
-			return fmt.Sprintf("%s%s waits: %s (it is on node %s)", itsVolume, u.Engine, l.Advice(), d.Node)
+			where := "it is on node " + d.Node
+			if !d.UsedAt.IsZero() {
+				where += ", last used " + d.UsedAt.UTC().Format(time.DateTime)
+			}
+			return fmt.Sprintf("%s%s waits: %s (%s)", itsVolume, u.Engine, l.Advice(), where)
 		}
 	}
 	return ""
@@ -296,11 +300,7 @@ func (p *pass) awayReason(d *dataSet) string {
 	case n.down():
 		return where + ", which is down" + sinceText(n.since)
 	case d.State == cluster.VolumeMissing:
-		remedies := "restore it there"
-		if other := cluster.Survivor(p.copiesOf(d.Engine), d.Engine); other != nil {
-			remedies = fmt.Sprintf("return to the superseded copy with `x-jaco-home: %s`, restore a backup", other.Node)
-		}
-		return fmt.Sprintf("%s%s is gone from node %s%s: %s, or %s", itsVolume, d.Engine, d.Node, sinceText(d.Since), remedies, d.GiveUpAdvice())
+		return fmt.Sprintf("%s%s is gone from node %s%s: %s", itsVolume, d.Engine, d.Node, sinceText(d.Since), d.MissingAdvice(p.copiesOf(d.Engine)))
 	}
 	return ""
 }

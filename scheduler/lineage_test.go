@@ -232,7 +232,7 @@ func TestRenameNamesDataInUse(t *testing.T) {
 	for _, declared := range []string{"jaco_shop_data", "jaco_shop_data.20261220T1200"} {
 		m, _ := newLossSim(t)
 		m.accept("shop", svc("db", "v2", 1, volume("data")))
-		m.options("shop", desired.Volume{Name: "data", Engine: "jaco_shop_data.latest", Restore: &desired.VolumeRestore{}})
+		m.options("shop", restoredData())
 		m.settled(t)
 
 		delete(m.view.Deployments, "shop")

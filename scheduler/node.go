@@ -190,15 +190,10 @@ func (p *pass) keeperOf(s *service, sl *slot) *cluster.Replica {
 }
 
 // isLost reports whether a replica that is not final must be marked as lost now. n is its node, or
-// nil if that node is not a member.
+// nil if that node is not a member. A replica that was told to stop is not waited for, because the
+// volume's record outlives it.
 func (p *pass) isLost(s *service, r *cluster.Replica, n *node) bool {
-	return n == nil || p.endsWithNode(s, r, n) && !p.now.Before(p.fenceDeadline(s, r, n))
-}
-
-// endsWithNode reports whether the node of a replica is gone and its slot need not wait for it. A
-// replica that was told to stop is not waited for, because the volume's record outlives it.
-func (p *pass) endsWithNode(s *service, r *cluster.Replica, n *node) bool {
-	return n.standing == nodeGone && (n.removed || r.Stop || !p.pinned(s, r))
+	return n == nil || n.standing == nodeGone && (n.removed || r.Stop || !p.pinned(s, r)) && p.pendingFenceOf(s, r, n) == nil
 }
 
 // markLost returns r as it is once the plan has ended it.

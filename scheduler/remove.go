@@ -45,7 +45,7 @@ func (p *pass) end(s *service, replicas []*cluster.Replica, why string) int {
 		case r.Phase.Final():
 			p.out.remove(s, r, why)
 			continue
-		case n != nil && n.standing == nodeGone: // a volume is waited for no more
+		case n != nil && n.standing == nodeGone && p.pendingFenceOf(s, r, n) == nil: // a volume is waited for no more
 			p.release(s, r)
 			p.out.lose(s, r, n)
 		case !r.Stop:

@@ -81,6 +81,8 @@ type volumePass struct {
 	families map[string][]*dataSet
 	owned    map[cluster.ServiceKey][]*dataSet
 	fenced   map[string][]*cluster.Volume
+	// pending holds the fences that have not taken effect yet, by desired.BaseVolume.
+	pending map[string]*pendingFence
 }
 
 // indexVolumes takes in the records, and what replicas say that the records do not.

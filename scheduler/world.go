@@ -296,9 +296,7 @@ func (p *pass) settleOn(s *service, i int) {
 	if n == nil {
 		return
 	}
-	if p.endsWithNode(s, r, n) {
-		p.out.wakeAt(p.fenceDeadline(s, r, n))
-	}
+	p.indexFence(s, r, n)
 	if n.down() || n.standing == nodeLeaves || n.standing == nodeDrains {
 		s.uprooted = true
 	}

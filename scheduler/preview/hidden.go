@@ -101,10 +101,10 @@ func (p *planner) copiesBeingReplaced() map[string]cluster.Volume {
 // survivors returns, by cluster.VolumeKey, the newest remaining copy of each volume whose live copy is
 // missing and is replaced by the change. after holds the live copies after the change.
 func (p *planner) survivors(after map[string]cluster.Volume) map[string]cluster.Volume {
-	copies := map[string]cluster.Volume{}
+	copies, inForce := map[string]cluster.Volume{}, p.State.View.InForce(p.State.Deployments)
 	for i := range p.State.Volumes {
 		missing := &p.State.Volumes[i]
-		if missing.State != cluster.VolumeMissing || !missing.Binds() {
+		if missing.State != cluster.VolumeMissing || !missing.Binds() || inForce == nil || !declaresEngine(inForce, missing.Engine) {
 			continue
 		}
 		next, v := successor(missing, after), cluster.Survivor(p.State.Volumes, missing.Engine)

@@ -272,4 +272,40 @@ func TestPlanNamesSurvivorOfMissingCopy(t *testing.T) {
 	if !slices.ContainsFunc(p.HiddenWrites, func(w HiddenWrites) bool { return w.Node == "node-2" }) {
 		t.Errorf("the copy on node-2 is not among the hidden writes: %+v", p.HiddenWrites)
 	}
+	if p := h.push(database(1, "x-jaco-restore: latest") + "# a comment\n"); len(p.HiddenWrites) > 0 {
+		t.Errorf("a later commit hides %+v", p.HiddenWrites)
+	}
+}
+
+// TestStaleVolumeStaysRefusedAtZeroReplicas adds a restored deployment again without its restore line,
+// scaled to zero and with a move, and then scales it up.
+func TestStaleVolumeStaysRefusedAtZeroReplicas(t *testing.T) {
+	h := newHistory(t, database(1, ""))
+	h.backUp(cluster.VerifiedChecked)
+	h.apply(database(1, "x-jaco-restore: latest"))
+	delete(h.view.Deployments, "shop")
+	h.world.settle(t.Context(), h.view)
+	h.world.now = h.world.now.Add(time.Hour)
+	h.apply(database(0, "x-jaco-node: node-2"))
+	h.apply(database(1, "x-jaco-node: node-2"))
+	for _, v := range volumeStatuses(h.world.input(h.view)) {
+		if len(v.UsedBy) > 0 || v.Node != "node-1" {
+			t.Errorf("%s on %s is used by %v", v.Engine, v.Node, v.UsedBy)
+		}
+	}
+}
+
+// TestPlanOfRenameWhileHeld renames a deployment whose newest revision names a stale volume.
+func TestPlanOfRenameWhileHeld(t *testing.T) {
+	h := newHistory(t, database(1, ""))
+	h.backUp(cluster.VerifiedChecked)
+	h.apply(database(1, "x-jaco-restore: latest"))
+	h.apply(database(1, ""))
+	p := offline(t, h.tree, fileTree(t, "trust.yaml", trust1, "deployments/store/compose.yaml", database(1, "")), func(in *Input) {
+		state := h.world.input(h.view)
+		in.State, in.Now = &state, state.Now
+	})
+	if all := strings.Join(p.Warnings, "\n"); strings.Contains(all, "`x-jaco-from: shop/data`") || !strings.Contains(all, "`x-jaco-from: shop/data.latest`") {
+		t.Errorf("want advice for shop/data.latest only:\n%s", all)
+	}
 }

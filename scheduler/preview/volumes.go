@@ -76,6 +76,11 @@ func (p *planner) leftVolumes() {
 	p.left = p.renaming.Left(p.knownLeft())
 	for _, l := range p.left {
 		if !slices.Contains(p.knownLeft(), l) && p.next[l.Deployment] != nil {
+			if p.State != nil {
+				if last := cluster.LastUsed(p.State.Volumes, l.Engine); last != nil {
+					l.Engine = last.Engine
+				}
+			}
 			p.plan.Warnings = append(p.plan.Warnings, l.Deployment+": "+l.Advice())
 		}
 	}

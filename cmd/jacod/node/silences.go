@@ -24,14 +24,15 @@ func (t *term) silences() map[string]cluster.Silence {
 	return t.quiet.All()
 }
 
-// lostWithData lists the nodes that are Down and had promised to stop what writes to their data.
+// lostWithData lists the nodes that are Down and fence a volume that is live or may still be in use.
 func (t *term) lostWithData() []string {
 	snapshot, lost := t.member.state.Read(), map[string]bool{}
 	for _, n := range snapshot.Nodes() {
 		if n.State != cluster.NodeDown {
 			continue
 		}
-		if slices.ContainsFunc(snapshot.VolumesOnNode(n.Name), func(v cluster.Volume) bool { return v.Fenced && v.Binds() }) {
+		active := slices.ContainsFunc(snapshot.ReplicasOnNode(n.Name), func(r cluster.Replica) bool { return !r.Phase.Final() })
+		if slices.ContainsFunc(snapshot.VolumesOnNode(n.Name), func(v cluster.Volume) bool { return v.Fenced && (v.Binds() || active) }) {
 			lost[n.Name] = true
 		}
 	}
