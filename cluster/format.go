@@ -34,8 +34,11 @@ const (
 	FormatLineage uint32 = 9
 	// FormatRevocation adds named and revocable tokens, and the rotation of the cluster's keys.
 	FormatRevocation uint32 = 10
+	// FormatTypedReasons adds typed fields for the facts that earlier formats store only in
+	// sentences. legacy_text.go has those sentences.
+	FormatTypedReasons uint32 = 11
 	// FormatNewest is the newest that this build reads.
-	FormatNewest = FormatRevocation
+	FormatNewest = FormatTypedReasons
 )
 
 // KindSetFormat is the kind of SetFormat.

@@ -11,11 +11,8 @@ import (
 // about, because each new text is a log entry; status adds what changes by the
 // second.
 const (
-	reasonStopping = "jacod is stopping"
-	reasonEngine   = "the engine does not answer"
-	reasonSilent   = "no heartbeat since "
-	reasonRefuses  = "does not follow the leader"
-	reasonDown     = "does not answer since "
+	reasonEngine  = "the engine does not answer"
+	reasonRefuses = "does not follow the leader"
 )
 
 // Assessment is what follows from what was heard.

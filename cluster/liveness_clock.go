@@ -7,11 +7,7 @@ import (
 	"time"
 )
 
-// clockReason begins the part of a node's reason that is about its clock. It is
-// the last part, so that a new leader finds it.
-const clockReason = "its clock is "
-
-// clockPart returns that part of a recorded reason, "" where there is none.
+// clockPart returns the clock warning of a recorded reason, "" where there is none.
 func clockPart(reason string) string {
 	if i := strings.Index(reason, clockReason); i >= 0 {
 		return reason[i:]
