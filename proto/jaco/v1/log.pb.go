@@ -4860,7 +4860,9 @@ type Replica struct {
 	// The id of the RunRequest that a job's run stands for; from format 5 of the log on.
 	Request []byte `protobuf:"bytes,27,opt,name=request,proto3" json:"request,omitempty"`
 	// From format 5 of the log on.
-	Restarts      *Restarts `protobuf:"bytes,28,opt,name=restarts,proto3" json:"restarts,omitempty"`
+	Restarts *Restarts `protobuf:"bytes,28,opt,name=restarts,proto3" json:"restarts,omitempty"`
+	// The kind of reason; from format 11 of the log on.
+	ReasonCode    string `protobuf:"bytes,29,opt,name=reason_code,json=reasonCode,proto3" json:"reason_code,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5089,6 +5091,13 @@ func (x *Replica) GetRestarts() *Restarts {
 		return x.Restarts
 	}
 	return nil
+}
+
+func (x *Replica) GetReasonCode() string {
+	if x != nil {
+		return x.ReasonCode
+	}
+	return ""
 }
 
 // Restarts tells of the replicas before one in its slot that ran the same and ended.
@@ -5946,8 +5955,10 @@ type Service struct {
 	Schedule string                 `protobuf:"bytes,9,opt,name=schedule,proto3" json:"schedule,omitempty"`
 	// Of a migration gate: the data on which it last ran, and the serial of its first run on that
 	// data while no such run has succeeded; from format 9 of the log on.
-	GateData      []*DataBranch `protobuf:"bytes,10,rep,name=gate_data,json=gateData,proto3" json:"gate_data,omitempty"`
-	RerunFrom     uint64        `protobuf:"varint,11,opt,name=rerun_from,json=rerunFrom,proto3" json:"rerun_from,omitempty"`
+	GateData  []*DataBranch `protobuf:"bytes,10,rep,name=gate_data,json=gateData,proto3" json:"gate_data,omitempty"`
+	RerunFrom uint64        `protobuf:"varint,11,opt,name=rerun_from,json=rerunFrom,proto3" json:"rerun_from,omitempty"`
+	// The kind of reason; from format 11 of the log on.
+	ReasonCode    string `protobuf:"bytes,12,opt,name=reason_code,json=reasonCode,proto3" json:"reason_code,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -6059,6 +6070,13 @@ func (x *Service) GetRerunFrom() uint64 {
 	return 0
 }
 
+func (x *Service) GetReasonCode() string {
+	if x != nil {
+		return x.ReasonCode
+	}
+	return ""
+}
+
 type DataBranch struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Engine        string                 `protobuf:"bytes,1,opt,name=engine,proto3" json:"engine,omitempty"`
@@ -6112,14 +6130,16 @@ func (x *DataBranch) GetBranch() uint64 {
 }
 
 type Rollout struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	State         string                 `protobuf:"bytes,1,opt,name=state,proto3" json:"state,omitempty"`
-	Revision      []byte                 `protobuf:"bytes,2,opt,name=revision,proto3" json:"revision,omitempty"`
-	SpecHash      string                 `protobuf:"bytes,3,opt,name=spec_hash,json=specHash,proto3" json:"spec_hash,omitempty"`
-	Reason        string                 `protobuf:"bytes,4,opt,name=reason,proto3" json:"reason,omitempty"`
-	Failures      int64                  `protobuf:"varint,5,opt,name=failures,proto3" json:"failures,omitempty"`
-	StartedAt     *timestamppb.Timestamp `protobuf:"bytes,6,opt,name=started_at,json=startedAt,proto3" json:"started_at,omitempty"`
-	StepAt        *timestamppb.Timestamp `protobuf:"bytes,7,opt,name=step_at,json=stepAt,proto3" json:"step_at,omitempty"`
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	State     string                 `protobuf:"bytes,1,opt,name=state,proto3" json:"state,omitempty"`
+	Revision  []byte                 `protobuf:"bytes,2,opt,name=revision,proto3" json:"revision,omitempty"`
+	SpecHash  string                 `protobuf:"bytes,3,opt,name=spec_hash,json=specHash,proto3" json:"spec_hash,omitempty"`
+	Reason    string                 `protobuf:"bytes,4,opt,name=reason,proto3" json:"reason,omitempty"`
+	Failures  int64                  `protobuf:"varint,5,opt,name=failures,proto3" json:"failures,omitempty"`
+	StartedAt *timestamppb.Timestamp `protobuf:"bytes,6,opt,name=started_at,json=startedAt,proto3" json:"started_at,omitempty"`
+	StepAt    *timestamppb.Timestamp `protobuf:"bytes,7,opt,name=step_at,json=stepAt,proto3" json:"step_at,omitempty"`
+	// The move that reason describes; from format 11 of the log on.
+	Move          *SlotMove `protobuf:"bytes,8,opt,name=move,proto3" json:"move,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -6203,6 +6223,97 @@ func (x *Rollout) GetStepAt() *timestamppb.Timestamp {
 	return nil
 }
 
+func (x *Rollout) GetMove() *SlotMove {
+	if x != nil {
+		return x.Move
+	}
+	return nil
+}
+
+type SlotMove struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	State         string                 `protobuf:"bytes,1,opt,name=state,proto3" json:"state,omitempty"`
+	Slot          int64                  `protobuf:"varint,2,opt,name=slot,proto3" json:"slot,omitempty"`
+	From          string                 `protobuf:"bytes,3,opt,name=from,proto3" json:"from,omitempty"`
+	To            string                 `protobuf:"bytes,4,opt,name=to,proto3" json:"to,omitempty"`
+	Why           string                 `protobuf:"bytes,5,opt,name=why,proto3" json:"why,omitempty"`
+	ForPressure   bool                   `protobuf:"varint,6,opt,name=for_pressure,json=forPressure,proto3" json:"for_pressure,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SlotMove) Reset() {
+	*x = SlotMove{}
+	mi := &file_jaco_v1_log_proto_msgTypes[65]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SlotMove) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SlotMove) ProtoMessage() {}
+
+func (x *SlotMove) ProtoReflect() protoreflect.Message {
+	mi := &file_jaco_v1_log_proto_msgTypes[65]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SlotMove.ProtoReflect.Descriptor instead.
+func (*SlotMove) Descriptor() ([]byte, []int) {
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{65}
+}
+
+func (x *SlotMove) GetState() string {
+	if x != nil {
+		return x.State
+	}
+	return ""
+}
+
+func (x *SlotMove) GetSlot() int64 {
+	if x != nil {
+		return x.Slot
+	}
+	return 0
+}
+
+func (x *SlotMove) GetFrom() string {
+	if x != nil {
+		return x.From
+	}
+	return ""
+}
+
+func (x *SlotMove) GetTo() string {
+	if x != nil {
+		return x.To
+	}
+	return ""
+}
+
+func (x *SlotMove) GetWhy() string {
+	if x != nil {
+		return x.Why
+	}
+	return ""
+}
+
+func (x *SlotMove) GetForPressure() bool {
+	if x != nil {
+		return x.ForPressure
+	}
+	return false
+}
+
 type ServiceKey struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Deployment    string                 `protobuf:"bytes,1,opt,name=deployment,proto3" json:"deployment,omitempty"`
@@ -6213,7 +6324,7 @@ type ServiceKey struct {
 
 func (x *ServiceKey) Reset() {
 	*x = ServiceKey{}
-	mi := &file_jaco_v1_log_proto_msgTypes[65]
+	mi := &file_jaco_v1_log_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6225,7 +6336,7 @@ func (x *ServiceKey) String() string {
 func (*ServiceKey) ProtoMessage() {}
 
 func (x *ServiceKey) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[65]
+	mi := &file_jaco_v1_log_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6238,7 +6349,7 @@ func (x *ServiceKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ServiceKey.ProtoReflect.Descriptor instead.
 func (*ServiceKey) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{65}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *ServiceKey) GetDeployment() string {
@@ -6266,14 +6377,16 @@ type DeploymentStatus struct {
 	TakenBack []byte `protobuf:"bytes,6,opt,name=taken_back,json=takenBack,proto3" json:"taken_back,omitempty"`
 	Failure   string `protobuf:"bytes,7,opt,name=failure,proto3" json:"failure,omitempty"`
 	// The services that a rollback leaves alone; from format 9 of the log on.
-	Kept          []*KeptService `protobuf:"bytes,8,rep,name=kept,proto3" json:"kept,omitempty"`
+	Kept []*KeptService `protobuf:"bytes,8,rep,name=kept,proto3" json:"kept,omitempty"`
+	// The service that failure is about; from format 11 of the log on.
+	FailedService string `protobuf:"bytes,9,opt,name=failed_service,json=failedService,proto3" json:"failed_service,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *DeploymentStatus) Reset() {
 	*x = DeploymentStatus{}
-	mi := &file_jaco_v1_log_proto_msgTypes[66]
+	mi := &file_jaco_v1_log_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6285,7 +6398,7 @@ func (x *DeploymentStatus) String() string {
 func (*DeploymentStatus) ProtoMessage() {}
 
 func (x *DeploymentStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[66]
+	mi := &file_jaco_v1_log_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6298,7 +6411,7 @@ func (x *DeploymentStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeploymentStatus.ProtoReflect.Descriptor instead.
 func (*DeploymentStatus) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{66}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *DeploymentStatus) GetName() string {
@@ -6357,6 +6470,13 @@ func (x *DeploymentStatus) GetKept() []*KeptService {
 	return nil
 }
 
+func (x *DeploymentStatus) GetFailedService() string {
+	if x != nil {
+		return x.FailedService
+	}
+	return ""
+}
+
 type KeptService struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Service       string                 `protobuf:"bytes,1,opt,name=service,proto3" json:"service,omitempty"`
@@ -6368,7 +6488,7 @@ type KeptService struct {
 
 func (x *KeptService) Reset() {
 	*x = KeptService{}
-	mi := &file_jaco_v1_log_proto_msgTypes[67]
+	mi := &file_jaco_v1_log_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6380,7 +6500,7 @@ func (x *KeptService) String() string {
 func (*KeptService) ProtoMessage() {}
 
 func (x *KeptService) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[67]
+	mi := &file_jaco_v1_log_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6393,7 +6513,7 @@ func (x *KeptService) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KeptService.ProtoReflect.Descriptor instead.
 func (*KeptService) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{67}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *KeptService) GetService() string {
@@ -6428,7 +6548,7 @@ type Expectation struct {
 
 func (x *Expectation) Reset() {
 	*x = Expectation{}
-	mi := &file_jaco_v1_log_proto_msgTypes[68]
+	mi := &file_jaco_v1_log_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6440,7 +6560,7 @@ func (x *Expectation) String() string {
 func (*Expectation) ProtoMessage() {}
 
 func (x *Expectation) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[68]
+	mi := &file_jaco_v1_log_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6453,7 +6573,7 @@ func (x *Expectation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Expectation.ProtoReflect.Descriptor instead.
 func (*Expectation) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{68}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *Expectation) GetKind() ExpectKind {
@@ -6491,13 +6611,15 @@ type ReplicaReport struct {
 	NoHealthcheck bool                   `protobuf:"varint,9,opt,name=no_healthcheck,json=noHealthcheck,proto3" json:"no_healthcheck,omitempty"`
 	Drift         bool                   `protobuf:"varint,10,opt,name=drift,proto3" json:"drift,omitempty"`
 	Addresses     string                 `protobuf:"bytes,11,opt,name=addresses,proto3" json:"addresses,omitempty"`
+	// The kind of reason; from format 11 of the log on.
+	ReasonCode    string `protobuf:"bytes,12,opt,name=reason_code,json=reasonCode,proto3" json:"reason_code,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ReplicaReport) Reset() {
 	*x = ReplicaReport{}
-	mi := &file_jaco_v1_log_proto_msgTypes[69]
+	mi := &file_jaco_v1_log_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6509,7 +6631,7 @@ func (x *ReplicaReport) String() string {
 func (*ReplicaReport) ProtoMessage() {}
 
 func (x *ReplicaReport) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[69]
+	mi := &file_jaco_v1_log_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6522,7 +6644,7 @@ func (x *ReplicaReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplicaReport.ProtoReflect.Descriptor instead.
 func (*ReplicaReport) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{69}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *ReplicaReport) GetId() string {
@@ -6602,6 +6724,13 @@ func (x *ReplicaReport) GetAddresses() string {
 	return ""
 }
 
+func (x *ReplicaReport) GetReasonCode() string {
+	if x != nil {
+		return x.ReasonCode
+	}
+	return ""
+}
+
 type Event struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Type          string                 `protobuf:"bytes,1,opt,name=type,proto3" json:"type,omitempty"`
@@ -6617,7 +6746,7 @@ type Event struct {
 
 func (x *Event) Reset() {
 	*x = Event{}
-	mi := &file_jaco_v1_log_proto_msgTypes[70]
+	mi := &file_jaco_v1_log_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6629,7 +6758,7 @@ func (x *Event) String() string {
 func (*Event) ProtoMessage() {}
 
 func (x *Event) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[70]
+	mi := &file_jaco_v1_log_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6642,7 +6771,7 @@ func (x *Event) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Event.ProtoReflect.Descriptor instead.
 func (*Event) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{70}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *Event) GetType() string {
@@ -6706,7 +6835,7 @@ type SealedItem struct {
 
 func (x *SealedItem) Reset() {
 	*x = SealedItem{}
-	mi := &file_jaco_v1_log_proto_msgTypes[71]
+	mi := &file_jaco_v1_log_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6718,7 +6847,7 @@ func (x *SealedItem) String() string {
 func (*SealedItem) ProtoMessage() {}
 
 func (x *SealedItem) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[71]
+	mi := &file_jaco_v1_log_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6731,7 +6860,7 @@ func (x *SealedItem) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SealedItem.ProtoReflect.Descriptor instead.
 func (*SealedItem) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{71}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *SealedItem) GetName() string {
@@ -6781,7 +6910,7 @@ type CertificateValue struct {
 
 func (x *CertificateValue) Reset() {
 	*x = CertificateValue{}
-	mi := &file_jaco_v1_log_proto_msgTypes[72]
+	mi := &file_jaco_v1_log_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6793,7 +6922,7 @@ func (x *CertificateValue) String() string {
 func (*CertificateValue) ProtoMessage() {}
 
 func (x *CertificateValue) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[72]
+	mi := &file_jaco_v1_log_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6806,7 +6935,7 @@ func (x *CertificateValue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CertificateValue.ProtoReflect.Descriptor instead.
 func (*CertificateValue) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{72}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *CertificateValue) GetKey() string {
@@ -6889,7 +7018,7 @@ type CertificateNote struct {
 
 func (x *CertificateNote) Reset() {
 	*x = CertificateNote{}
-	mi := &file_jaco_v1_log_proto_msgTypes[73]
+	mi := &file_jaco_v1_log_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6901,7 +7030,7 @@ func (x *CertificateNote) String() string {
 func (*CertificateNote) ProtoMessage() {}
 
 func (x *CertificateNote) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[73]
+	mi := &file_jaco_v1_log_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6914,7 +7043,7 @@ func (x *CertificateNote) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CertificateNote.ProtoReflect.Descriptor instead.
 func (*CertificateNote) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{73}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *CertificateNote) GetIssuer() string {
@@ -6973,7 +7102,7 @@ type CertificateLock struct {
 
 func (x *CertificateLock) Reset() {
 	*x = CertificateLock{}
-	mi := &file_jaco_v1_log_proto_msgTypes[74]
+	mi := &file_jaco_v1_log_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6985,7 +7114,7 @@ func (x *CertificateLock) String() string {
 func (*CertificateLock) ProtoMessage() {}
 
 func (x *CertificateLock) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[74]
+	mi := &file_jaco_v1_log_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6998,7 +7127,7 @@ func (x *CertificateLock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CertificateLock.ProtoReflect.Descriptor instead.
 func (*CertificateLock) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{74}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *CertificateLock) GetName() string {
@@ -7055,7 +7184,7 @@ type CertificateWriter struct {
 
 func (x *CertificateWriter) Reset() {
 	*x = CertificateWriter{}
-	mi := &file_jaco_v1_log_proto_msgTypes[75]
+	mi := &file_jaco_v1_log_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7067,7 +7196,7 @@ func (x *CertificateWriter) String() string {
 func (*CertificateWriter) ProtoMessage() {}
 
 func (x *CertificateWriter) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[75]
+	mi := &file_jaco_v1_log_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7080,7 +7209,7 @@ func (x *CertificateWriter) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CertificateWriter.ProtoReflect.Descriptor instead.
 func (*CertificateWriter) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{75}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *CertificateWriter) GetNode() string {
@@ -7109,7 +7238,7 @@ type Inventory struct {
 
 func (x *Inventory) Reset() {
 	*x = Inventory{}
-	mi := &file_jaco_v1_log_proto_msgTypes[76]
+	mi := &file_jaco_v1_log_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7121,7 +7250,7 @@ func (x *Inventory) String() string {
 func (*Inventory) ProtoMessage() {}
 
 func (x *Inventory) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[76]
+	mi := &file_jaco_v1_log_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7134,7 +7263,7 @@ func (x *Inventory) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Inventory.ProtoReflect.Descriptor instead.
 func (*Inventory) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{76}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *Inventory) GetNode() string {
@@ -7171,7 +7300,7 @@ type SnapshotHead struct {
 
 func (x *SnapshotHead) Reset() {
 	*x = SnapshotHead{}
-	mi := &file_jaco_v1_log_proto_msgTypes[77]
+	mi := &file_jaco_v1_log_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7183,7 +7312,7 @@ func (x *SnapshotHead) String() string {
 func (*SnapshotHead) ProtoMessage() {}
 
 func (x *SnapshotHead) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[77]
+	mi := &file_jaco_v1_log_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7196,7 +7325,7 @@ func (x *SnapshotHead) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotHead.ProtoReflect.Descriptor instead.
 func (*SnapshotHead) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{77}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *SnapshotHead) GetIndex() uint64 {
@@ -7240,7 +7369,7 @@ type AuditSegment struct {
 
 func (x *AuditSegment) Reset() {
 	*x = AuditSegment{}
-	mi := &file_jaco_v1_log_proto_msgTypes[78]
+	mi := &file_jaco_v1_log_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7252,7 +7381,7 @@ func (x *AuditSegment) String() string {
 func (*AuditSegment) ProtoMessage() {}
 
 func (x *AuditSegment) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[78]
+	mi := &file_jaco_v1_log_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7265,7 +7394,7 @@ func (x *AuditSegment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuditSegment.ProtoReflect.Descriptor instead.
 func (*AuditSegment) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{78}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *AuditSegment) GetFirst() uint64 {
@@ -7707,7 +7836,7 @@ const file_jaco_v1_log_proto_rawDesc = "" +
 	"\x04head\x18\x03 \x01(\fR\x04head\x120\n" +
 	"\x05since\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\x05since\x12!\n" +
 	"\fmodify_index\x18\x05 \x01(\x04R\vmodifyIndex\x12(\n" +
-	"\x06awaits\x18\x06 \x01(\v2\x10.jaco.v1.PendingR\x06awaits\"\xb3\a\n" +
+	"\x06awaits\x18\x06 \x01(\v2\x10.jaco.v1.PendingR\x06awaits\"\xd4\a\n" +
 	"\aReplica\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1e\n" +
 	"\n" +
@@ -7744,7 +7873,9 @@ const file_jaco_v1_log_proto_rawDesc = "" +
 	"stop_index\x18\x19 \x01(\x04R\tstopIndex\x12,\n" +
 	"\x03due\x18\x1a \x01(\v2\x1a.google.protobuf.TimestampR\x03due\x12\x18\n" +
 	"\arequest\x18\x1b \x01(\fR\arequest\x12-\n" +
-	"\brestarts\x18\x1c \x01(\v2\x11.jaco.v1.RestartsR\brestarts\"\x87\x01\n" +
+	"\brestarts\x18\x1c \x01(\v2\x11.jaco.v1.RestartsR\brestarts\x12\x1f\n" +
+	"\vreason_code\x18\x1d \x01(\tR\n" +
+	"reasonCode\"\x87\x01\n" +
 	"\bRestarts\x12\x14\n" +
 	"\x05count\x18\x01 \x01(\x03R\x05count\x120\n" +
 	"\x05since\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x05since\x12\x16\n" +
@@ -7832,7 +7963,7 @@ const file_jaco_v1_log_proto_rawDesc = "" +
 	"keep_until\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\tkeepUntil\x12\x16\n" +
 	"\x06reason\x18\a \x01(\tR\x06reason\x12\x1f\n" +
 	"\vformer_name\x18\b \x01(\tR\n" +
-	"formerName\"\x8b\x03\n" +
+	"formerName\"\xac\x03\n" +
 	"\aService\x12\x1e\n" +
 	"\n" +
 	"deployment\x18\x01 \x01(\tR\n" +
@@ -7849,11 +7980,13 @@ const file_jaco_v1_log_proto_rawDesc = "" +
 	"\tgate_data\x18\n" +
 	" \x03(\v2\x13.jaco.v1.DataBranchR\bgateData\x12\x1d\n" +
 	"\n" +
-	"rerun_from\x18\v \x01(\x04R\trerunFrom\"<\n" +
+	"rerun_from\x18\v \x01(\x04R\trerunFrom\x12\x1f\n" +
+	"\vreason_code\x18\f \x01(\tR\n" +
+	"reasonCode\"<\n" +
 	"\n" +
 	"DataBranch\x12\x16\n" +
 	"\x06engine\x18\x01 \x01(\tR\x06engine\x12\x16\n" +
-	"\x06branch\x18\x02 \x01(\x04R\x06branch\"\xfc\x01\n" +
+	"\x06branch\x18\x02 \x01(\x04R\x06branch\"\xa3\x02\n" +
 	"\aRollout\x12\x14\n" +
 	"\x05state\x18\x01 \x01(\tR\x05state\x12\x1a\n" +
 	"\brevision\x18\x02 \x01(\fR\brevision\x12\x1b\n" +
@@ -7862,13 +7995,21 @@ const file_jaco_v1_log_proto_rawDesc = "" +
 	"\bfailures\x18\x05 \x01(\x03R\bfailures\x129\n" +
 	"\n" +
 	"started_at\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\tstartedAt\x123\n" +
-	"\astep_at\x18\a \x01(\v2\x1a.google.protobuf.TimestampR\x06stepAt\"F\n" +
+	"\astep_at\x18\a \x01(\v2\x1a.google.protobuf.TimestampR\x06stepAt\x12%\n" +
+	"\x04move\x18\b \x01(\v2\x11.jaco.v1.SlotMoveR\x04move\"\x8d\x01\n" +
+	"\bSlotMove\x12\x14\n" +
+	"\x05state\x18\x01 \x01(\tR\x05state\x12\x12\n" +
+	"\x04slot\x18\x02 \x01(\x03R\x04slot\x12\x12\n" +
+	"\x04from\x18\x03 \x01(\tR\x04from\x12\x0e\n" +
+	"\x02to\x18\x04 \x01(\tR\x02to\x12\x10\n" +
+	"\x03why\x18\x05 \x01(\tR\x03why\x12!\n" +
+	"\ffor_pressure\x18\x06 \x01(\bR\vforPressure\"F\n" +
 	"\n" +
 	"ServiceKey\x12\x1e\n" +
 	"\n" +
 	"deployment\x18\x01 \x01(\tR\n" +
 	"deployment\x12\x18\n" +
-	"\aservice\x18\x02 \x01(\tR\aservice\"\xac\x02\n" +
+	"\aservice\x18\x02 \x01(\tR\aservice\"\xd3\x02\n" +
 	"\x10DeploymentStatus\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1c\n" +
 	"\tconverged\x18\x02 \x01(\fR\tconverged\x12=\n" +
@@ -7878,7 +8019,8 @@ const file_jaco_v1_log_proto_rawDesc = "" +
 	"\n" +
 	"taken_back\x18\x06 \x01(\fR\ttakenBack\x12\x18\n" +
 	"\afailure\x18\a \x01(\tR\afailure\x12(\n" +
-	"\x04kept\x18\b \x03(\v2\x14.jaco.v1.KeptServiceR\x04kept\"]\n" +
+	"\x04kept\x18\b \x03(\v2\x14.jaco.v1.KeptServiceR\x04kept\x12%\n" +
+	"\x0efailed_service\x18\t \x01(\tR\rfailedService\"]\n" +
 	"\vKeptService\x12\x18\n" +
 	"\aservice\x18\x01 \x01(\tR\aservice\x12\x18\n" +
 	"\ahealthy\x18\x02 \x01(\fR\ahealthy\x12\x1a\n" +
@@ -7886,7 +8028,7 @@ const file_jaco_v1_log_proto_rawDesc = "" +
 	"\vExpectation\x12'\n" +
 	"\x04kind\x18\x01 \x01(\x0e2\x13.jaco.v1.ExpectKindR\x04kind\x12\x10\n" +
 	"\x03key\x18\x02 \x01(\tR\x03key\x12!\n" +
-	"\fmodify_index\x18\x03 \x01(\x04R\vmodifyIndex\"\xf0\x02\n" +
+	"\fmodify_index\x18\x03 \x01(\x04R\vmodifyIndex\"\x91\x03\n" +
 	"\rReplicaReport\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12$\n" +
 	"\x05phase\x18\x02 \x01(\x0e2\x0e.jaco.v1.PhaseR\x05phase\x12\x16\n" +
@@ -7900,7 +8042,9 @@ const file_jaco_v1_log_proto_rawDesc = "" +
 	"\x0eno_healthcheck\x18\t \x01(\bR\rnoHealthcheck\x12\x14\n" +
 	"\x05drift\x18\n" +
 	" \x01(\bR\x05drift\x12\x1c\n" +
-	"\taddresses\x18\v \x01(\tR\taddresses\"\xb9\x01\n" +
+	"\taddresses\x18\v \x01(\tR\taddresses\x12\x1f\n" +
+	"\vreason_code\x18\f \x01(\tR\n" +
+	"reasonCode\"\xb9\x01\n" +
 	"\x05Event\x12\x12\n" +
 	"\x04type\x18\x01 \x01(\tR\x04type\x12\x12\n" +
 	"\x04node\x18\x02 \x01(\tR\x04node\x12\x1e\n" +
@@ -8014,7 +8158,7 @@ func file_jaco_v1_log_proto_rawDescGZIP() []byte {
 }
 
 var file_jaco_v1_log_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_jaco_v1_log_proto_msgTypes = make([]protoimpl.MessageInfo, 79)
+var file_jaco_v1_log_proto_msgTypes = make([]protoimpl.MessageInfo, 80)
 var file_jaco_v1_log_proto_goTypes = []any{
 	(ObjectType)(0),               // 0: jaco.v1.ObjectType
 	(Phase)(0),                    // 1: jaco.v1.Phase
@@ -8084,24 +8228,25 @@ var file_jaco_v1_log_proto_goTypes = []any{
 	(*Service)(nil),               // 65: jaco.v1.Service
 	(*DataBranch)(nil),            // 66: jaco.v1.DataBranch
 	(*Rollout)(nil),               // 67: jaco.v1.Rollout
-	(*ServiceKey)(nil),            // 68: jaco.v1.ServiceKey
-	(*DeploymentStatus)(nil),      // 69: jaco.v1.DeploymentStatus
-	(*KeptService)(nil),           // 70: jaco.v1.KeptService
-	(*Expectation)(nil),           // 71: jaco.v1.Expectation
-	(*ReplicaReport)(nil),         // 72: jaco.v1.ReplicaReport
-	(*Event)(nil),                 // 73: jaco.v1.Event
-	(*SealedItem)(nil),            // 74: jaco.v1.SealedItem
-	(*CertificateValue)(nil),      // 75: jaco.v1.CertificateValue
-	(*CertificateNote)(nil),       // 76: jaco.v1.CertificateNote
-	(*CertificateLock)(nil),       // 77: jaco.v1.CertificateLock
-	(*CertificateWriter)(nil),     // 78: jaco.v1.CertificateWriter
-	(*Inventory)(nil),             // 79: jaco.v1.Inventory
-	(*SnapshotHead)(nil),          // 80: jaco.v1.SnapshotHead
-	(*AuditSegment)(nil),          // 81: jaco.v1.AuditSegment
-	(*timestamppb.Timestamp)(nil), // 82: google.protobuf.Timestamp
+	(*SlotMove)(nil),              // 68: jaco.v1.SlotMove
+	(*ServiceKey)(nil),            // 69: jaco.v1.ServiceKey
+	(*DeploymentStatus)(nil),      // 70: jaco.v1.DeploymentStatus
+	(*KeptService)(nil),           // 71: jaco.v1.KeptService
+	(*Expectation)(nil),           // 72: jaco.v1.Expectation
+	(*ReplicaReport)(nil),         // 73: jaco.v1.ReplicaReport
+	(*Event)(nil),                 // 74: jaco.v1.Event
+	(*SealedItem)(nil),            // 75: jaco.v1.SealedItem
+	(*CertificateValue)(nil),      // 76: jaco.v1.CertificateValue
+	(*CertificateNote)(nil),       // 77: jaco.v1.CertificateNote
+	(*CertificateLock)(nil),       // 78: jaco.v1.CertificateLock
+	(*CertificateWriter)(nil),     // 79: jaco.v1.CertificateWriter
+	(*Inventory)(nil),             // 80: jaco.v1.Inventory
+	(*SnapshotHead)(nil),          // 81: jaco.v1.SnapshotHead
+	(*AuditSegment)(nil),          // 82: jaco.v1.AuditSegment
+	(*timestamppb.Timestamp)(nil), // 83: google.protobuf.Timestamp
 }
 var file_jaco_v1_log_proto_depIdxs = []int32{
-	82,  // 0: jaco.v1.Entry.time:type_name -> google.protobuf.Timestamp
+	83,  // 0: jaco.v1.Entry.time:type_name -> google.protobuf.Timestamp
 	4,   // 1: jaco.v1.Entry.actor:type_name -> jaco.v1.Actor
 	5,   // 2: jaco.v1.Entry.init_cluster:type_name -> jaco.v1.InitCluster
 	6,   // 3: jaco.v1.Entry.update_node:type_name -> jaco.v1.UpdateNode
@@ -8139,109 +8284,110 @@ var file_jaco_v1_log_proto_depIdxs = []int32{
 	47,  // 35: jaco.v1.UpdateNode.node:type_name -> jaco.v1.Node
 	51,  // 36: jaco.v1.PutToken.token:type_name -> jaco.v1.Token
 	47,  // 37: jaco.v1.AdmitNode.node:type_name -> jaco.v1.Node
-	74,  // 38: jaco.v1.MoveRepo.credential:type_name -> jaco.v1.SealedItem
+	75,  // 38: jaco.v1.MoveRepo.credential:type_name -> jaco.v1.SealedItem
 	58,  // 39: jaco.v1.RequestRun.request:type_name -> jaco.v1.RunRequest
 	15,  // 40: jaco.v1.ReportVolumes.volumes:type_name -> jaco.v1.VolumeReport
-	82,  // 41: jaco.v1.VolumeReport.restored:type_name -> google.protobuf.Timestamp
-	82,  // 42: jaco.v1.VolumeReport.as_of:type_name -> google.protobuf.Timestamp
+	83,  // 41: jaco.v1.VolumeReport.restored:type_name -> google.protobuf.Timestamp
+	83,  // 42: jaco.v1.VolumeReport.as_of:type_name -> google.protobuf.Timestamp
 	21,  // 43: jaco.v1.WriteCertificates.fences:type_name -> jaco.v1.CertificateFence
-	75,  // 44: jaco.v1.WriteCertificates.put:type_name -> jaco.v1.CertificateValue
+	76,  // 44: jaco.v1.WriteCertificates.put:type_name -> jaco.v1.CertificateValue
 	21,  // 45: jaco.v1.LockCertificates.renew:type_name -> jaco.v1.CertificateFence
 	21,  // 46: jaco.v1.LockCertificates.release:type_name -> jaco.v1.CertificateFence
 	21,  // 47: jaco.v1.CertificateDigests.fences:type_name -> jaco.v1.CertificateFence
 	23,  // 48: jaco.v1.CertificateDigests.put:type_name -> jaco.v1.CertificateDigest
-	76,  // 49: jaco.v1.CertificateDigest.note:type_name -> jaco.v1.CertificateNote
+	77,  // 49: jaco.v1.CertificateDigest.note:type_name -> jaco.v1.CertificateNote
 	36,  // 50: jaco.v1.PutObjects.objects:type_name -> jaco.v1.StoredObject
 	52,  // 51: jaco.v1.AdvanceRevision.claim:type_name -> jaco.v1.Claim
 	54,  // 52: jaco.v1.RecordRefusal.refusal:type_name -> jaco.v1.Refusal
 	53,  // 53: jaco.v1.SetSync.awaits:type_name -> jaco.v1.Pending
-	71,  // 54: jaco.v1.ApplyPlan.expect:type_name -> jaco.v1.Expectation
+	72,  // 54: jaco.v1.ApplyPlan.expect:type_name -> jaco.v1.Expectation
 	56,  // 55: jaco.v1.ApplyPlan.create:type_name -> jaco.v1.Replica
 	65,  // 56: jaco.v1.ApplyPlan.services:type_name -> jaco.v1.Service
-	68,  // 57: jaco.v1.ApplyPlan.drop_service:type_name -> jaco.v1.ServiceKey
-	69,  // 58: jaco.v1.ApplyPlan.deployments:type_name -> jaco.v1.DeploymentStatus
+	69,  // 57: jaco.v1.ApplyPlan.drop_service:type_name -> jaco.v1.ServiceKey
+	70,  // 58: jaco.v1.ApplyPlan.deployments:type_name -> jaco.v1.DeploymentStatus
 	29,  // 59: jaco.v1.ApplyPlan.blocks:type_name -> jaco.v1.NodeBlock
 	49,  // 60: jaco.v1.ApplyPlan.slices:type_name -> jaco.v1.Slice
 	30,  // 61: jaco.v1.ApplyPlan.drop_slices:type_name -> jaco.v1.SliceKey
 	50,  // 62: jaco.v1.ApplyPlan.volumes:type_name -> jaco.v1.Volume
-	72,  // 63: jaco.v1.ReportReplicas.reports:type_name -> jaco.v1.ReplicaReport
-	73,  // 64: jaco.v1.RecordEvents.events:type_name -> jaco.v1.Event
-	74,  // 65: jaco.v1.PutSealed.items:type_name -> jaco.v1.SealedItem
+	73,  // 63: jaco.v1.ReportReplicas.reports:type_name -> jaco.v1.ReplicaReport
+	74,  // 64: jaco.v1.RecordEvents.events:type_name -> jaco.v1.Event
+	75,  // 65: jaco.v1.PutSealed.items:type_name -> jaco.v1.SealedItem
 	35,  // 66: jaco.v1.ObjectDigests.objects:type_name -> jaco.v1.ObjectDigest
 	0,   // 67: jaco.v1.ObjectDigest.type:type_name -> jaco.v1.ObjectType
 	0,   // 68: jaco.v1.StoredObject.type:type_name -> jaco.v1.ObjectType
 	46,  // 69: jaco.v1.Meta.repo:type_name -> jaco.v1.Repo
-	82,  // 70: jaco.v1.Meta.initialized_at:type_name -> google.protobuf.Timestamp
+	83,  // 70: jaco.v1.Meta.initialized_at:type_name -> google.protobuf.Timestamp
 	38,  // 71: jaco.v1.Meta.keys:type_name -> jaco.v1.Keyring
 	39,  // 72: jaco.v1.Keyring.cas:type_name -> jaco.v1.CA
 	39,  // 73: jaco.v1.Keyring.next_ca:type_name -> jaco.v1.CA
 	40,  // 74: jaco.v1.Keyring.stale:type_name -> jaco.v1.StaleSecrets
 	41,  // 75: jaco.v1.StaleSecrets.files:type_name -> jaco.v1.StaleFile
 	39,  // 76: jaco.v1.RotateCA.ca:type_name -> jaco.v1.CA
-	74,  // 77: jaco.v1.RotateCA.key:type_name -> jaco.v1.SealedItem
+	75,  // 77: jaco.v1.RotateCA.key:type_name -> jaco.v1.SealedItem
 	40,  // 78: jaco.v1.RotateSecret.stale:type_name -> jaco.v1.StaleSecrets
-	74,  // 79: jaco.v1.RotateSecret.items:type_name -> jaco.v1.SealedItem
-	82,  // 80: jaco.v1.Node.since:type_name -> google.protobuf.Timestamp
-	82,  // 81: jaco.v1.Volume.since:type_name -> google.protobuf.Timestamp
-	82,  // 82: jaco.v1.Volume.used_at:type_name -> google.protobuf.Timestamp
-	82,  // 83: jaco.v1.Volume.created_at:type_name -> google.protobuf.Timestamp
-	82,  // 84: jaco.v1.Volume.stepped_at:type_name -> google.protobuf.Timestamp
-	82,  // 85: jaco.v1.Volume.restored:type_name -> google.protobuf.Timestamp
-	82,  // 86: jaco.v1.Volume.as_of:type_name -> google.protobuf.Timestamp
-	82,  // 87: jaco.v1.Token.expires_at:type_name -> google.protobuf.Timestamp
-	82,  // 88: jaco.v1.Token.issued_at:type_name -> google.protobuf.Timestamp
-	82,  // 89: jaco.v1.Token.revoked_at:type_name -> google.protobuf.Timestamp
-	82,  // 90: jaco.v1.Claim.time:type_name -> google.protobuf.Timestamp
-	82,  // 91: jaco.v1.Refusal.time:type_name -> google.protobuf.Timestamp
-	82,  // 92: jaco.v1.Sync.since:type_name -> google.protobuf.Timestamp
+	75,  // 79: jaco.v1.RotateSecret.items:type_name -> jaco.v1.SealedItem
+	83,  // 80: jaco.v1.Node.since:type_name -> google.protobuf.Timestamp
+	83,  // 81: jaco.v1.Volume.since:type_name -> google.protobuf.Timestamp
+	83,  // 82: jaco.v1.Volume.used_at:type_name -> google.protobuf.Timestamp
+	83,  // 83: jaco.v1.Volume.created_at:type_name -> google.protobuf.Timestamp
+	83,  // 84: jaco.v1.Volume.stepped_at:type_name -> google.protobuf.Timestamp
+	83,  // 85: jaco.v1.Volume.restored:type_name -> google.protobuf.Timestamp
+	83,  // 86: jaco.v1.Volume.as_of:type_name -> google.protobuf.Timestamp
+	83,  // 87: jaco.v1.Token.expires_at:type_name -> google.protobuf.Timestamp
+	83,  // 88: jaco.v1.Token.issued_at:type_name -> google.protobuf.Timestamp
+	83,  // 89: jaco.v1.Token.revoked_at:type_name -> google.protobuf.Timestamp
+	83,  // 90: jaco.v1.Claim.time:type_name -> google.protobuf.Timestamp
+	83,  // 91: jaco.v1.Refusal.time:type_name -> google.protobuf.Timestamp
+	83,  // 92: jaco.v1.Sync.since:type_name -> google.protobuf.Timestamp
 	53,  // 93: jaco.v1.Sync.awaits:type_name -> jaco.v1.Pending
-	82,  // 94: jaco.v1.Replica.created_at:type_name -> google.protobuf.Timestamp
+	83,  // 94: jaco.v1.Replica.created_at:type_name -> google.protobuf.Timestamp
 	1,   // 95: jaco.v1.Replica.phase:type_name -> jaco.v1.Phase
-	82,  // 96: jaco.v1.Replica.started_at:type_name -> google.protobuf.Timestamp
-	82,  // 97: jaco.v1.Replica.healthy_at:type_name -> google.protobuf.Timestamp
-	82,  // 98: jaco.v1.Replica.finished_at:type_name -> google.protobuf.Timestamp
-	82,  // 99: jaco.v1.Replica.due:type_name -> google.protobuf.Timestamp
+	83,  // 96: jaco.v1.Replica.started_at:type_name -> google.protobuf.Timestamp
+	83,  // 97: jaco.v1.Replica.healthy_at:type_name -> google.protobuf.Timestamp
+	83,  // 98: jaco.v1.Replica.finished_at:type_name -> google.protobuf.Timestamp
+	83,  // 99: jaco.v1.Replica.due:type_name -> google.protobuf.Timestamp
 	57,  // 100: jaco.v1.Replica.restarts:type_name -> jaco.v1.Restarts
-	82,  // 101: jaco.v1.Restarts.since:type_name -> google.protobuf.Timestamp
-	82,  // 102: jaco.v1.RunRequest.signed_at:type_name -> google.protobuf.Timestamp
-	82,  // 103: jaco.v1.RunRequest.created_at:type_name -> google.protobuf.Timestamp
+	83,  // 101: jaco.v1.Restarts.since:type_name -> google.protobuf.Timestamp
+	83,  // 102: jaco.v1.RunRequest.signed_at:type_name -> google.protobuf.Timestamp
+	83,  // 103: jaco.v1.RunRequest.created_at:type_name -> google.protobuf.Timestamp
 	60,  // 104: jaco.v1.ReportBackupResult.result:type_name -> jaco.v1.BackupResult
-	82,  // 105: jaco.v1.BackupResult.saved:type_name -> google.protobuf.Timestamp
-	82,  // 106: jaco.v1.BackupResult.keep_until:type_name -> google.protobuf.Timestamp
+	83,  // 105: jaco.v1.BackupResult.saved:type_name -> google.protobuf.Timestamp
+	83,  // 106: jaco.v1.BackupResult.keep_until:type_name -> google.protobuf.Timestamp
 	62,  // 107: jaco.v1.ReportBackup.backup:type_name -> jaco.v1.Backup
-	82,  // 108: jaco.v1.Backup.began:type_name -> google.protobuf.Timestamp
-	82,  // 109: jaco.v1.Backup.ended:type_name -> google.protobuf.Timestamp
-	82,  // 110: jaco.v1.Backup.saved:type_name -> google.protobuf.Timestamp
-	82,  // 111: jaco.v1.Backup.proved:type_name -> google.protobuf.Timestamp
-	82,  // 112: jaco.v1.Backup.kept:type_name -> google.protobuf.Timestamp
+	83,  // 108: jaco.v1.Backup.began:type_name -> google.protobuf.Timestamp
+	83,  // 109: jaco.v1.Backup.ended:type_name -> google.protobuf.Timestamp
+	83,  // 110: jaco.v1.Backup.saved:type_name -> google.protobuf.Timestamp
+	83,  // 111: jaco.v1.Backup.proved:type_name -> google.protobuf.Timestamp
+	83,  // 112: jaco.v1.Backup.kept:type_name -> google.protobuf.Timestamp
 	64,  // 113: jaco.v1.Backup.entries:type_name -> jaco.v1.BackupEntry
 	63,  // 114: jaco.v1.Backup.warnings:type_name -> jaco.v1.BackupWarning
-	82,  // 115: jaco.v1.BackupWarning.baseline:type_name -> google.protobuf.Timestamp
-	82,  // 116: jaco.v1.BackupEntry.at:type_name -> google.protobuf.Timestamp
-	82,  // 117: jaco.v1.BackupEntry.keep_until:type_name -> google.protobuf.Timestamp
+	83,  // 115: jaco.v1.BackupWarning.baseline:type_name -> google.protobuf.Timestamp
+	83,  // 116: jaco.v1.BackupEntry.at:type_name -> google.protobuf.Timestamp
+	83,  // 117: jaco.v1.BackupEntry.keep_until:type_name -> google.protobuf.Timestamp
 	67,  // 118: jaco.v1.Service.rollout:type_name -> jaco.v1.Rollout
-	82,  // 119: jaco.v1.Service.decided:type_name -> google.protobuf.Timestamp
+	83,  // 119: jaco.v1.Service.decided:type_name -> google.protobuf.Timestamp
 	66,  // 120: jaco.v1.Service.gate_data:type_name -> jaco.v1.DataBranch
-	82,  // 121: jaco.v1.Rollout.started_at:type_name -> google.protobuf.Timestamp
-	82,  // 122: jaco.v1.Rollout.step_at:type_name -> google.protobuf.Timestamp
-	82,  // 123: jaco.v1.DeploymentStatus.converged_at:type_name -> google.protobuf.Timestamp
-	70,  // 124: jaco.v1.DeploymentStatus.kept:type_name -> jaco.v1.KeptService
-	2,   // 125: jaco.v1.Expectation.kind:type_name -> jaco.v1.ExpectKind
-	1,   // 126: jaco.v1.ReplicaReport.phase:type_name -> jaco.v1.Phase
-	82,  // 127: jaco.v1.ReplicaReport.started_at:type_name -> google.protobuf.Timestamp
-	82,  // 128: jaco.v1.CertificateValue.modified:type_name -> google.protobuf.Timestamp
-	76,  // 129: jaco.v1.CertificateValue.note:type_name -> jaco.v1.CertificateNote
-	82,  // 130: jaco.v1.CertificateNote.not_before:type_name -> google.protobuf.Timestamp
-	82,  // 131: jaco.v1.CertificateNote.not_after:type_name -> google.protobuf.Timestamp
-	82,  // 132: jaco.v1.CertificateNote.next:type_name -> google.protobuf.Timestamp
-	82,  // 133: jaco.v1.CertificateLock.expires_at:type_name -> google.protobuf.Timestamp
-	82,  // 134: jaco.v1.Inventory.at:type_name -> google.protobuf.Timestamp
-	82,  // 135: jaco.v1.SnapshotHead.time:type_name -> google.protobuf.Timestamp
-	136, // [136:136] is the sub-list for method output_type
-	136, // [136:136] is the sub-list for method input_type
-	136, // [136:136] is the sub-list for extension type_name
-	136, // [136:136] is the sub-list for extension extendee
-	0,   // [0:136] is the sub-list for field type_name
+	83,  // 121: jaco.v1.Rollout.started_at:type_name -> google.protobuf.Timestamp
+	83,  // 122: jaco.v1.Rollout.step_at:type_name -> google.protobuf.Timestamp
+	68,  // 123: jaco.v1.Rollout.move:type_name -> jaco.v1.SlotMove
+	83,  // 124: jaco.v1.DeploymentStatus.converged_at:type_name -> google.protobuf.Timestamp
+	71,  // 125: jaco.v1.DeploymentStatus.kept:type_name -> jaco.v1.KeptService
+	2,   // 126: jaco.v1.Expectation.kind:type_name -> jaco.v1.ExpectKind
+	1,   // 127: jaco.v1.ReplicaReport.phase:type_name -> jaco.v1.Phase
+	83,  // 128: jaco.v1.ReplicaReport.started_at:type_name -> google.protobuf.Timestamp
+	83,  // 129: jaco.v1.CertificateValue.modified:type_name -> google.protobuf.Timestamp
+	77,  // 130: jaco.v1.CertificateValue.note:type_name -> jaco.v1.CertificateNote
+	83,  // 131: jaco.v1.CertificateNote.not_before:type_name -> google.protobuf.Timestamp
+	83,  // 132: jaco.v1.CertificateNote.not_after:type_name -> google.protobuf.Timestamp
+	83,  // 133: jaco.v1.CertificateNote.next:type_name -> google.protobuf.Timestamp
+	83,  // 134: jaco.v1.CertificateLock.expires_at:type_name -> google.protobuf.Timestamp
+	83,  // 135: jaco.v1.Inventory.at:type_name -> google.protobuf.Timestamp
+	83,  // 136: jaco.v1.SnapshotHead.time:type_name -> google.protobuf.Timestamp
+	137, // [137:137] is the sub-list for method output_type
+	137, // [137:137] is the sub-list for method input_type
+	137, // [137:137] is the sub-list for extension type_name
+	137, // [137:137] is the sub-list for extension extendee
+	0,   // [0:137] is the sub-list for field type_name
 }
 
 func init() { file_jaco_v1_log_proto_init() }
@@ -8288,7 +8434,7 @@ func file_jaco_v1_log_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_jaco_v1_log_proto_rawDesc), len(file_jaco_v1_log_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   79,
+			NumMessages:   80,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
