@@ -3675,8 +3675,12 @@ type Node struct {
 	ModifyIndex    uint64                 `protobuf:"varint,12,opt,name=modify_index,json=modifyIndex,proto3" json:"modify_index,omitempty"`
 	Since          *timestamppb.Timestamp `protobuf:"bytes,13,opt,name=since,proto3" json:"since,omitempty"`
 	// From format 10 on, during a CA rotation.
-	KeyStage      string `protobuf:"bytes,14,opt,name=key_stage,json=keyStage,proto3" json:"key_stage,omitempty"`
-	NextKey       []byte `protobuf:"bytes,15,opt,name=next_key,json=nextKey,proto3" json:"next_key,omitempty"`
+	KeyStage string `protobuf:"bytes,14,opt,name=key_stage,json=keyStage,proto3" json:"key_stage,omitempty"`
+	NextKey  []byte `protobuf:"bytes,15,opt,name=next_key,json=nextKey,proto3" json:"next_key,omitempty"`
+	// From format 11 on: why the node is in its state, and the warning about its clock. Earlier
+	// formats have both only in the text of reason.
+	Cause         string `protobuf:"bytes,16,opt,name=cause,proto3" json:"cause,omitempty"`
+	ClockWarning  string `protobuf:"bytes,17,opt,name=clock_warning,json=clockWarning,proto3" json:"clock_warning,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3807,6 +3811,20 @@ func (x *Node) GetNextKey() []byte {
 		return x.NextKey
 	}
 	return nil
+}
+
+func (x *Node) GetCause() string {
+	if x != nil {
+		return x.Cause
+	}
+	return ""
+}
+
+func (x *Node) GetClockWarning() string {
+	if x != nil {
+		return x.ClockWarning
+	}
+	return ""
 }
 
 type MeshNode struct {
@@ -6732,14 +6750,19 @@ func (x *ReplicaReport) GetReasonCode() string {
 }
 
 type Event struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Type          string                 `protobuf:"bytes,1,opt,name=type,proto3" json:"type,omitempty"`
-	Node          string                 `protobuf:"bytes,2,opt,name=node,proto3" json:"node,omitempty"`
-	Deployment    string                 `protobuf:"bytes,3,opt,name=deployment,proto3" json:"deployment,omitempty"`
-	Service       string                 `protobuf:"bytes,4,opt,name=service,proto3" json:"service,omitempty"`
-	Replica       string                 `protobuf:"bytes,5,opt,name=replica,proto3" json:"replica,omitempty"`
-	Revision      []byte                 `protobuf:"bytes,6,opt,name=revision,proto3" json:"revision,omitempty"`
-	Message       string                 `protobuf:"bytes,7,opt,name=message,proto3" json:"message,omitempty"`
+	state      protoimpl.MessageState `protogen:"open.v1"`
+	Type       string                 `protobuf:"bytes,1,opt,name=type,proto3" json:"type,omitempty"`
+	Node       string                 `protobuf:"bytes,2,opt,name=node,proto3" json:"node,omitempty"`
+	Deployment string                 `protobuf:"bytes,3,opt,name=deployment,proto3" json:"deployment,omitempty"`
+	Service    string                 `protobuf:"bytes,4,opt,name=service,proto3" json:"service,omitempty"`
+	Replica    string                 `protobuf:"bytes,5,opt,name=replica,proto3" json:"replica,omitempty"`
+	Revision   []byte                 `protobuf:"bytes,6,opt,name=revision,proto3" json:"revision,omitempty"`
+	Message    string                 `protobuf:"bytes,7,opt,name=message,proto3" json:"message,omitempty"`
+	// From format 11 on. Earlier formats have these facts only in the text of message.
+	Timing       *ClaimTiming  `protobuf:"bytes,8,opt,name=timing,proto3" json:"timing,omitempty"`
+	Notification *Notification `protobuf:"bytes,9,opt,name=notification,proto3" json:"notification,omitempty"`
+	// The epoch that a recovery began.
+	Epoch         uint64 `protobuf:"varint,10,opt,name=epoch,proto3" json:"epoch,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -6823,6 +6846,150 @@ func (x *Event) GetMessage() string {
 	return ""
 }
 
+func (x *Event) GetTiming() *ClaimTiming {
+	if x != nil {
+		return x.Timing
+	}
+	return nil
+}
+
+func (x *Event) GetNotification() *Notification {
+	if x != nil {
+		return x.Notification
+	}
+	return nil
+}
+
+func (x *Event) GetEpoch() uint64 {
+	if x != nil {
+		return x.Epoch
+	}
+	return 0
+}
+
+// ClaimTiming is a node's verdict on the timestamp of a claim.
+type ClaimTiming struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Claim uint64                 `protobuf:"varint,1,opt,name=claim,proto3" json:"claim,omitempty"`
+	// Set if the node withdraws its refusal, because its own clock was wrong.
+	Timely        bool   `protobuf:"varint,2,opt,name=timely,proto3" json:"timely,omitempty"`
+	Detail        string `protobuf:"bytes,3,opt,name=detail,proto3" json:"detail,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ClaimTiming) Reset() {
+	*x = ClaimTiming{}
+	mi := &file_jaco_v1_log_proto_msgTypes[72]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ClaimTiming) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ClaimTiming) ProtoMessage() {}
+
+func (x *ClaimTiming) ProtoReflect() protoreflect.Message {
+	mi := &file_jaco_v1_log_proto_msgTypes[72]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ClaimTiming.ProtoReflect.Descriptor instead.
+func (*ClaimTiming) Descriptor() ([]byte, []int) {
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{72}
+}
+
+func (x *ClaimTiming) GetClaim() uint64 {
+	if x != nil {
+		return x.Claim
+	}
+	return 0
+}
+
+func (x *ClaimTiming) GetTimely() bool {
+	if x != nil {
+		return x.Timely
+	}
+	return false
+}
+
+func (x *ClaimTiming) GetDetail() string {
+	if x != nil {
+		return x.Detail
+	}
+	return ""
+}
+
+// Notification identifies a message that was delivered to a receiver.
+type Notification struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Receiver      string                 `protobuf:"bytes,1,opt,name=receiver,proto3" json:"receiver,omitempty"`
+	Subject       string                 `protobuf:"bytes,2,opt,name=subject,proto3" json:"subject,omitempty"`
+	Value         string                 `protobuf:"bytes,3,opt,name=value,proto3" json:"value,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Notification) Reset() {
+	*x = Notification{}
+	mi := &file_jaco_v1_log_proto_msgTypes[73]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Notification) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Notification) ProtoMessage() {}
+
+func (x *Notification) ProtoReflect() protoreflect.Message {
+	mi := &file_jaco_v1_log_proto_msgTypes[73]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Notification.ProtoReflect.Descriptor instead.
+func (*Notification) Descriptor() ([]byte, []int) {
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{73}
+}
+
+func (x *Notification) GetReceiver() string {
+	if x != nil {
+		return x.Receiver
+	}
+	return ""
+}
+
+func (x *Notification) GetSubject() string {
+	if x != nil {
+		return x.Subject
+	}
+	return ""
+}
+
+func (x *Notification) GetValue() string {
+	if x != nil {
+		return x.Value
+	}
+	return ""
+}
+
 type SealedItem struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
@@ -6835,7 +7002,7 @@ type SealedItem struct {
 
 func (x *SealedItem) Reset() {
 	*x = SealedItem{}
-	mi := &file_jaco_v1_log_proto_msgTypes[72]
+	mi := &file_jaco_v1_log_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6847,7 +7014,7 @@ func (x *SealedItem) String() string {
 func (*SealedItem) ProtoMessage() {}
 
 func (x *SealedItem) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[72]
+	mi := &file_jaco_v1_log_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6860,7 +7027,7 @@ func (x *SealedItem) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SealedItem.ProtoReflect.Descriptor instead.
 func (*SealedItem) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{72}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *SealedItem) GetName() string {
@@ -6910,7 +7077,7 @@ type CertificateValue struct {
 
 func (x *CertificateValue) Reset() {
 	*x = CertificateValue{}
-	mi := &file_jaco_v1_log_proto_msgTypes[73]
+	mi := &file_jaco_v1_log_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6922,7 +7089,7 @@ func (x *CertificateValue) String() string {
 func (*CertificateValue) ProtoMessage() {}
 
 func (x *CertificateValue) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[73]
+	mi := &file_jaco_v1_log_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6935,7 +7102,7 @@ func (x *CertificateValue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CertificateValue.ProtoReflect.Descriptor instead.
 func (*CertificateValue) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{73}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *CertificateValue) GetKey() string {
@@ -7018,7 +7185,7 @@ type CertificateNote struct {
 
 func (x *CertificateNote) Reset() {
 	*x = CertificateNote{}
-	mi := &file_jaco_v1_log_proto_msgTypes[74]
+	mi := &file_jaco_v1_log_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7030,7 +7197,7 @@ func (x *CertificateNote) String() string {
 func (*CertificateNote) ProtoMessage() {}
 
 func (x *CertificateNote) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[74]
+	mi := &file_jaco_v1_log_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7043,7 +7210,7 @@ func (x *CertificateNote) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CertificateNote.ProtoReflect.Descriptor instead.
 func (*CertificateNote) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{74}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *CertificateNote) GetIssuer() string {
@@ -7102,7 +7269,7 @@ type CertificateLock struct {
 
 func (x *CertificateLock) Reset() {
 	*x = CertificateLock{}
-	mi := &file_jaco_v1_log_proto_msgTypes[75]
+	mi := &file_jaco_v1_log_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7114,7 +7281,7 @@ func (x *CertificateLock) String() string {
 func (*CertificateLock) ProtoMessage() {}
 
 func (x *CertificateLock) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[75]
+	mi := &file_jaco_v1_log_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7127,7 +7294,7 @@ func (x *CertificateLock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CertificateLock.ProtoReflect.Descriptor instead.
 func (*CertificateLock) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{75}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *CertificateLock) GetName() string {
@@ -7184,7 +7351,7 @@ type CertificateWriter struct {
 
 func (x *CertificateWriter) Reset() {
 	*x = CertificateWriter{}
-	mi := &file_jaco_v1_log_proto_msgTypes[76]
+	mi := &file_jaco_v1_log_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7196,7 +7363,7 @@ func (x *CertificateWriter) String() string {
 func (*CertificateWriter) ProtoMessage() {}
 
 func (x *CertificateWriter) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[76]
+	mi := &file_jaco_v1_log_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7209,7 +7376,7 @@ func (x *CertificateWriter) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CertificateWriter.ProtoReflect.Descriptor instead.
 func (*CertificateWriter) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{76}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *CertificateWriter) GetNode() string {
@@ -7238,7 +7405,7 @@ type Inventory struct {
 
 func (x *Inventory) Reset() {
 	*x = Inventory{}
-	mi := &file_jaco_v1_log_proto_msgTypes[77]
+	mi := &file_jaco_v1_log_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7250,7 +7417,7 @@ func (x *Inventory) String() string {
 func (*Inventory) ProtoMessage() {}
 
 func (x *Inventory) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[77]
+	mi := &file_jaco_v1_log_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7263,7 +7430,7 @@ func (x *Inventory) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Inventory.ProtoReflect.Descriptor instead.
 func (*Inventory) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{77}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *Inventory) GetNode() string {
@@ -7300,7 +7467,7 @@ type SnapshotHead struct {
 
 func (x *SnapshotHead) Reset() {
 	*x = SnapshotHead{}
-	mi := &file_jaco_v1_log_proto_msgTypes[78]
+	mi := &file_jaco_v1_log_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7312,7 +7479,7 @@ func (x *SnapshotHead) String() string {
 func (*SnapshotHead) ProtoMessage() {}
 
 func (x *SnapshotHead) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[78]
+	mi := &file_jaco_v1_log_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7325,7 +7492,7 @@ func (x *SnapshotHead) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotHead.ProtoReflect.Descriptor instead.
 func (*SnapshotHead) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{78}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *SnapshotHead) GetIndex() uint64 {
@@ -7369,7 +7536,7 @@ type AuditSegment struct {
 
 func (x *AuditSegment) Reset() {
 	*x = AuditSegment{}
-	mi := &file_jaco_v1_log_proto_msgTypes[79]
+	mi := &file_jaco_v1_log_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7381,7 +7548,7 @@ func (x *AuditSegment) String() string {
 func (*AuditSegment) ProtoMessage() {}
 
 func (x *AuditSegment) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[79]
+	mi := &file_jaco_v1_log_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7394,7 +7561,7 @@ func (x *AuditSegment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuditSegment.ProtoReflect.Descriptor instead.
 func (*AuditSegment) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{79}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *AuditSegment) GetFirst() uint64 {
@@ -7710,7 +7877,7 @@ const file_jaco_v1_log_proto_rawDesc = "" +
 	"\x06branch\x18\x02 \x01(\tR\x06branch\x12\x14\n" +
 	"\x05owner\x18\x03 \x01(\tR\x05owner\x12\x1f\n" +
 	"\vknown_hosts\x18\x04 \x01(\fR\n" +
-	"knownHosts\"\xa0\x03\n" +
+	"knownHosts\"\xdb\x03\n" +
 	"\x04Node\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
 	"\aaddress\x18\x02 \x01(\tR\aaddress\x12'\n" +
@@ -7726,7 +7893,9 @@ const file_jaco_v1_log_proto_rawDesc = "" +
 	"\fmodify_index\x18\f \x01(\x04R\vmodifyIndex\x120\n" +
 	"\x05since\x18\r \x01(\v2\x1a.google.protobuf.TimestampR\x05since\x12\x1b\n" +
 	"\tkey_stage\x18\x0e \x01(\tR\bkeyStage\x12\x19\n" +
-	"\bnext_key\x18\x0f \x01(\fR\anextKeyJ\x04\b\x05\x10\x06\"\xeb\x01\n" +
+	"\bnext_key\x18\x0f \x01(\fR\anextKey\x12\x14\n" +
+	"\x05cause\x18\x10 \x01(\tR\x05cause\x12#\n" +
+	"\rclock_warning\x18\x11 \x01(\tR\fclockWarningJ\x04\b\x05\x10\x06\"\xeb\x01\n" +
 	"\bMeshNode\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x1d\n" +
 	"\n" +
@@ -8044,7 +8213,7 @@ const file_jaco_v1_log_proto_rawDesc = "" +
 	" \x01(\bR\x05drift\x12\x1c\n" +
 	"\taddresses\x18\v \x01(\tR\taddresses\x12\x1f\n" +
 	"\vreason_code\x18\f \x01(\tR\n" +
-	"reasonCode\"\xb9\x01\n" +
+	"reasonCode\"\xb8\x02\n" +
 	"\x05Event\x12\x12\n" +
 	"\x04type\x18\x01 \x01(\tR\x04type\x12\x12\n" +
 	"\x04node\x18\x02 \x01(\tR\x04node\x12\x1e\n" +
@@ -8054,7 +8223,19 @@ const file_jaco_v1_log_proto_rawDesc = "" +
 	"\aservice\x18\x04 \x01(\tR\aservice\x12\x18\n" +
 	"\areplica\x18\x05 \x01(\tR\areplica\x12\x1a\n" +
 	"\brevision\x18\x06 \x01(\fR\brevision\x12\x18\n" +
-	"\amessage\x18\a \x01(\tR\amessage\"\x83\x01\n" +
+	"\amessage\x18\a \x01(\tR\amessage\x12,\n" +
+	"\x06timing\x18\b \x01(\v2\x14.jaco.v1.ClaimTimingR\x06timing\x129\n" +
+	"\fnotification\x18\t \x01(\v2\x15.jaco.v1.NotificationR\fnotification\x12\x14\n" +
+	"\x05epoch\x18\n" +
+	" \x01(\x04R\x05epoch\"S\n" +
+	"\vClaimTiming\x12\x14\n" +
+	"\x05claim\x18\x01 \x01(\x04R\x05claim\x12\x16\n" +
+	"\x06timely\x18\x02 \x01(\bR\x06timely\x12\x16\n" +
+	"\x06detail\x18\x03 \x01(\tR\x06detail\"Z\n" +
+	"\fNotification\x12\x1a\n" +
+	"\breceiver\x18\x01 \x01(\tR\breceiver\x12\x18\n" +
+	"\asubject\x18\x02 \x01(\tR\asubject\x12\x14\n" +
+	"\x05value\x18\x03 \x01(\tR\x05value\"\x83\x01\n" +
 	"\n" +
 	"SealedItem\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1e\n" +
@@ -8158,7 +8339,7 @@ func file_jaco_v1_log_proto_rawDescGZIP() []byte {
 }
 
 var file_jaco_v1_log_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_jaco_v1_log_proto_msgTypes = make([]protoimpl.MessageInfo, 80)
+var file_jaco_v1_log_proto_msgTypes = make([]protoimpl.MessageInfo, 82)
 var file_jaco_v1_log_proto_goTypes = []any{
 	(ObjectType)(0),               // 0: jaco.v1.ObjectType
 	(Phase)(0),                    // 1: jaco.v1.Phase
@@ -8235,18 +8416,20 @@ var file_jaco_v1_log_proto_goTypes = []any{
 	(*Expectation)(nil),           // 72: jaco.v1.Expectation
 	(*ReplicaReport)(nil),         // 73: jaco.v1.ReplicaReport
 	(*Event)(nil),                 // 74: jaco.v1.Event
-	(*SealedItem)(nil),            // 75: jaco.v1.SealedItem
-	(*CertificateValue)(nil),      // 76: jaco.v1.CertificateValue
-	(*CertificateNote)(nil),       // 77: jaco.v1.CertificateNote
-	(*CertificateLock)(nil),       // 78: jaco.v1.CertificateLock
-	(*CertificateWriter)(nil),     // 79: jaco.v1.CertificateWriter
-	(*Inventory)(nil),             // 80: jaco.v1.Inventory
-	(*SnapshotHead)(nil),          // 81: jaco.v1.SnapshotHead
-	(*AuditSegment)(nil),          // 82: jaco.v1.AuditSegment
-	(*timestamppb.Timestamp)(nil), // 83: google.protobuf.Timestamp
+	(*ClaimTiming)(nil),           // 75: jaco.v1.ClaimTiming
+	(*Notification)(nil),          // 76: jaco.v1.Notification
+	(*SealedItem)(nil),            // 77: jaco.v1.SealedItem
+	(*CertificateValue)(nil),      // 78: jaco.v1.CertificateValue
+	(*CertificateNote)(nil),       // 79: jaco.v1.CertificateNote
+	(*CertificateLock)(nil),       // 80: jaco.v1.CertificateLock
+	(*CertificateWriter)(nil),     // 81: jaco.v1.CertificateWriter
+	(*Inventory)(nil),             // 82: jaco.v1.Inventory
+	(*SnapshotHead)(nil),          // 83: jaco.v1.SnapshotHead
+	(*AuditSegment)(nil),          // 84: jaco.v1.AuditSegment
+	(*timestamppb.Timestamp)(nil), // 85: google.protobuf.Timestamp
 }
 var file_jaco_v1_log_proto_depIdxs = []int32{
-	83,  // 0: jaco.v1.Entry.time:type_name -> google.protobuf.Timestamp
+	85,  // 0: jaco.v1.Entry.time:type_name -> google.protobuf.Timestamp
 	4,   // 1: jaco.v1.Entry.actor:type_name -> jaco.v1.Actor
 	5,   // 2: jaco.v1.Entry.init_cluster:type_name -> jaco.v1.InitCluster
 	6,   // 3: jaco.v1.Entry.update_node:type_name -> jaco.v1.UpdateNode
@@ -8284,18 +8467,18 @@ var file_jaco_v1_log_proto_depIdxs = []int32{
 	47,  // 35: jaco.v1.UpdateNode.node:type_name -> jaco.v1.Node
 	51,  // 36: jaco.v1.PutToken.token:type_name -> jaco.v1.Token
 	47,  // 37: jaco.v1.AdmitNode.node:type_name -> jaco.v1.Node
-	75,  // 38: jaco.v1.MoveRepo.credential:type_name -> jaco.v1.SealedItem
+	77,  // 38: jaco.v1.MoveRepo.credential:type_name -> jaco.v1.SealedItem
 	58,  // 39: jaco.v1.RequestRun.request:type_name -> jaco.v1.RunRequest
 	15,  // 40: jaco.v1.ReportVolumes.volumes:type_name -> jaco.v1.VolumeReport
-	83,  // 41: jaco.v1.VolumeReport.restored:type_name -> google.protobuf.Timestamp
-	83,  // 42: jaco.v1.VolumeReport.as_of:type_name -> google.protobuf.Timestamp
+	85,  // 41: jaco.v1.VolumeReport.restored:type_name -> google.protobuf.Timestamp
+	85,  // 42: jaco.v1.VolumeReport.as_of:type_name -> google.protobuf.Timestamp
 	21,  // 43: jaco.v1.WriteCertificates.fences:type_name -> jaco.v1.CertificateFence
-	76,  // 44: jaco.v1.WriteCertificates.put:type_name -> jaco.v1.CertificateValue
+	78,  // 44: jaco.v1.WriteCertificates.put:type_name -> jaco.v1.CertificateValue
 	21,  // 45: jaco.v1.LockCertificates.renew:type_name -> jaco.v1.CertificateFence
 	21,  // 46: jaco.v1.LockCertificates.release:type_name -> jaco.v1.CertificateFence
 	21,  // 47: jaco.v1.CertificateDigests.fences:type_name -> jaco.v1.CertificateFence
 	23,  // 48: jaco.v1.CertificateDigests.put:type_name -> jaco.v1.CertificateDigest
-	77,  // 49: jaco.v1.CertificateDigest.note:type_name -> jaco.v1.CertificateNote
+	79,  // 49: jaco.v1.CertificateDigest.note:type_name -> jaco.v1.CertificateNote
 	36,  // 50: jaco.v1.PutObjects.objects:type_name -> jaco.v1.StoredObject
 	52,  // 51: jaco.v1.AdvanceRevision.claim:type_name -> jaco.v1.Claim
 	54,  // 52: jaco.v1.RecordRefusal.refusal:type_name -> jaco.v1.Refusal
@@ -8311,83 +8494,85 @@ var file_jaco_v1_log_proto_depIdxs = []int32{
 	50,  // 62: jaco.v1.ApplyPlan.volumes:type_name -> jaco.v1.Volume
 	73,  // 63: jaco.v1.ReportReplicas.reports:type_name -> jaco.v1.ReplicaReport
 	74,  // 64: jaco.v1.RecordEvents.events:type_name -> jaco.v1.Event
-	75,  // 65: jaco.v1.PutSealed.items:type_name -> jaco.v1.SealedItem
+	77,  // 65: jaco.v1.PutSealed.items:type_name -> jaco.v1.SealedItem
 	35,  // 66: jaco.v1.ObjectDigests.objects:type_name -> jaco.v1.ObjectDigest
 	0,   // 67: jaco.v1.ObjectDigest.type:type_name -> jaco.v1.ObjectType
 	0,   // 68: jaco.v1.StoredObject.type:type_name -> jaco.v1.ObjectType
 	46,  // 69: jaco.v1.Meta.repo:type_name -> jaco.v1.Repo
-	83,  // 70: jaco.v1.Meta.initialized_at:type_name -> google.protobuf.Timestamp
+	85,  // 70: jaco.v1.Meta.initialized_at:type_name -> google.protobuf.Timestamp
 	38,  // 71: jaco.v1.Meta.keys:type_name -> jaco.v1.Keyring
 	39,  // 72: jaco.v1.Keyring.cas:type_name -> jaco.v1.CA
 	39,  // 73: jaco.v1.Keyring.next_ca:type_name -> jaco.v1.CA
 	40,  // 74: jaco.v1.Keyring.stale:type_name -> jaco.v1.StaleSecrets
 	41,  // 75: jaco.v1.StaleSecrets.files:type_name -> jaco.v1.StaleFile
 	39,  // 76: jaco.v1.RotateCA.ca:type_name -> jaco.v1.CA
-	75,  // 77: jaco.v1.RotateCA.key:type_name -> jaco.v1.SealedItem
+	77,  // 77: jaco.v1.RotateCA.key:type_name -> jaco.v1.SealedItem
 	40,  // 78: jaco.v1.RotateSecret.stale:type_name -> jaco.v1.StaleSecrets
-	75,  // 79: jaco.v1.RotateSecret.items:type_name -> jaco.v1.SealedItem
-	83,  // 80: jaco.v1.Node.since:type_name -> google.protobuf.Timestamp
-	83,  // 81: jaco.v1.Volume.since:type_name -> google.protobuf.Timestamp
-	83,  // 82: jaco.v1.Volume.used_at:type_name -> google.protobuf.Timestamp
-	83,  // 83: jaco.v1.Volume.created_at:type_name -> google.protobuf.Timestamp
-	83,  // 84: jaco.v1.Volume.stepped_at:type_name -> google.protobuf.Timestamp
-	83,  // 85: jaco.v1.Volume.restored:type_name -> google.protobuf.Timestamp
-	83,  // 86: jaco.v1.Volume.as_of:type_name -> google.protobuf.Timestamp
-	83,  // 87: jaco.v1.Token.expires_at:type_name -> google.protobuf.Timestamp
-	83,  // 88: jaco.v1.Token.issued_at:type_name -> google.protobuf.Timestamp
-	83,  // 89: jaco.v1.Token.revoked_at:type_name -> google.protobuf.Timestamp
-	83,  // 90: jaco.v1.Claim.time:type_name -> google.protobuf.Timestamp
-	83,  // 91: jaco.v1.Refusal.time:type_name -> google.protobuf.Timestamp
-	83,  // 92: jaco.v1.Sync.since:type_name -> google.protobuf.Timestamp
+	77,  // 79: jaco.v1.RotateSecret.items:type_name -> jaco.v1.SealedItem
+	85,  // 80: jaco.v1.Node.since:type_name -> google.protobuf.Timestamp
+	85,  // 81: jaco.v1.Volume.since:type_name -> google.protobuf.Timestamp
+	85,  // 82: jaco.v1.Volume.used_at:type_name -> google.protobuf.Timestamp
+	85,  // 83: jaco.v1.Volume.created_at:type_name -> google.protobuf.Timestamp
+	85,  // 84: jaco.v1.Volume.stepped_at:type_name -> google.protobuf.Timestamp
+	85,  // 85: jaco.v1.Volume.restored:type_name -> google.protobuf.Timestamp
+	85,  // 86: jaco.v1.Volume.as_of:type_name -> google.protobuf.Timestamp
+	85,  // 87: jaco.v1.Token.expires_at:type_name -> google.protobuf.Timestamp
+	85,  // 88: jaco.v1.Token.issued_at:type_name -> google.protobuf.Timestamp
+	85,  // 89: jaco.v1.Token.revoked_at:type_name -> google.protobuf.Timestamp
+	85,  // 90: jaco.v1.Claim.time:type_name -> google.protobuf.Timestamp
+	85,  // 91: jaco.v1.Refusal.time:type_name -> google.protobuf.Timestamp
+	85,  // 92: jaco.v1.Sync.since:type_name -> google.protobuf.Timestamp
 	53,  // 93: jaco.v1.Sync.awaits:type_name -> jaco.v1.Pending
-	83,  // 94: jaco.v1.Replica.created_at:type_name -> google.protobuf.Timestamp
+	85,  // 94: jaco.v1.Replica.created_at:type_name -> google.protobuf.Timestamp
 	1,   // 95: jaco.v1.Replica.phase:type_name -> jaco.v1.Phase
-	83,  // 96: jaco.v1.Replica.started_at:type_name -> google.protobuf.Timestamp
-	83,  // 97: jaco.v1.Replica.healthy_at:type_name -> google.protobuf.Timestamp
-	83,  // 98: jaco.v1.Replica.finished_at:type_name -> google.protobuf.Timestamp
-	83,  // 99: jaco.v1.Replica.due:type_name -> google.protobuf.Timestamp
+	85,  // 96: jaco.v1.Replica.started_at:type_name -> google.protobuf.Timestamp
+	85,  // 97: jaco.v1.Replica.healthy_at:type_name -> google.protobuf.Timestamp
+	85,  // 98: jaco.v1.Replica.finished_at:type_name -> google.protobuf.Timestamp
+	85,  // 99: jaco.v1.Replica.due:type_name -> google.protobuf.Timestamp
 	57,  // 100: jaco.v1.Replica.restarts:type_name -> jaco.v1.Restarts
-	83,  // 101: jaco.v1.Restarts.since:type_name -> google.protobuf.Timestamp
-	83,  // 102: jaco.v1.RunRequest.signed_at:type_name -> google.protobuf.Timestamp
-	83,  // 103: jaco.v1.RunRequest.created_at:type_name -> google.protobuf.Timestamp
+	85,  // 101: jaco.v1.Restarts.since:type_name -> google.protobuf.Timestamp
+	85,  // 102: jaco.v1.RunRequest.signed_at:type_name -> google.protobuf.Timestamp
+	85,  // 103: jaco.v1.RunRequest.created_at:type_name -> google.protobuf.Timestamp
 	60,  // 104: jaco.v1.ReportBackupResult.result:type_name -> jaco.v1.BackupResult
-	83,  // 105: jaco.v1.BackupResult.saved:type_name -> google.protobuf.Timestamp
-	83,  // 106: jaco.v1.BackupResult.keep_until:type_name -> google.protobuf.Timestamp
+	85,  // 105: jaco.v1.BackupResult.saved:type_name -> google.protobuf.Timestamp
+	85,  // 106: jaco.v1.BackupResult.keep_until:type_name -> google.protobuf.Timestamp
 	62,  // 107: jaco.v1.ReportBackup.backup:type_name -> jaco.v1.Backup
-	83,  // 108: jaco.v1.Backup.began:type_name -> google.protobuf.Timestamp
-	83,  // 109: jaco.v1.Backup.ended:type_name -> google.protobuf.Timestamp
-	83,  // 110: jaco.v1.Backup.saved:type_name -> google.protobuf.Timestamp
-	83,  // 111: jaco.v1.Backup.proved:type_name -> google.protobuf.Timestamp
-	83,  // 112: jaco.v1.Backup.kept:type_name -> google.protobuf.Timestamp
+	85,  // 108: jaco.v1.Backup.began:type_name -> google.protobuf.Timestamp
+	85,  // 109: jaco.v1.Backup.ended:type_name -> google.protobuf.Timestamp
+	85,  // 110: jaco.v1.Backup.saved:type_name -> google.protobuf.Timestamp
+	85,  // 111: jaco.v1.Backup.proved:type_name -> google.protobuf.Timestamp
+	85,  // 112: jaco.v1.Backup.kept:type_name -> google.protobuf.Timestamp
 	64,  // 113: jaco.v1.Backup.entries:type_name -> jaco.v1.BackupEntry
 	63,  // 114: jaco.v1.Backup.warnings:type_name -> jaco.v1.BackupWarning
-	83,  // 115: jaco.v1.BackupWarning.baseline:type_name -> google.protobuf.Timestamp
-	83,  // 116: jaco.v1.BackupEntry.at:type_name -> google.protobuf.Timestamp
-	83,  // 117: jaco.v1.BackupEntry.keep_until:type_name -> google.protobuf.Timestamp
+	85,  // 115: jaco.v1.BackupWarning.baseline:type_name -> google.protobuf.Timestamp
+	85,  // 116: jaco.v1.BackupEntry.at:type_name -> google.protobuf.Timestamp
+	85,  // 117: jaco.v1.BackupEntry.keep_until:type_name -> google.protobuf.Timestamp
 	67,  // 118: jaco.v1.Service.rollout:type_name -> jaco.v1.Rollout
-	83,  // 119: jaco.v1.Service.decided:type_name -> google.protobuf.Timestamp
+	85,  // 119: jaco.v1.Service.decided:type_name -> google.protobuf.Timestamp
 	66,  // 120: jaco.v1.Service.gate_data:type_name -> jaco.v1.DataBranch
-	83,  // 121: jaco.v1.Rollout.started_at:type_name -> google.protobuf.Timestamp
-	83,  // 122: jaco.v1.Rollout.step_at:type_name -> google.protobuf.Timestamp
+	85,  // 121: jaco.v1.Rollout.started_at:type_name -> google.protobuf.Timestamp
+	85,  // 122: jaco.v1.Rollout.step_at:type_name -> google.protobuf.Timestamp
 	68,  // 123: jaco.v1.Rollout.move:type_name -> jaco.v1.SlotMove
-	83,  // 124: jaco.v1.DeploymentStatus.converged_at:type_name -> google.protobuf.Timestamp
+	85,  // 124: jaco.v1.DeploymentStatus.converged_at:type_name -> google.protobuf.Timestamp
 	71,  // 125: jaco.v1.DeploymentStatus.kept:type_name -> jaco.v1.KeptService
 	2,   // 126: jaco.v1.Expectation.kind:type_name -> jaco.v1.ExpectKind
 	1,   // 127: jaco.v1.ReplicaReport.phase:type_name -> jaco.v1.Phase
-	83,  // 128: jaco.v1.ReplicaReport.started_at:type_name -> google.protobuf.Timestamp
-	83,  // 129: jaco.v1.CertificateValue.modified:type_name -> google.protobuf.Timestamp
-	77,  // 130: jaco.v1.CertificateValue.note:type_name -> jaco.v1.CertificateNote
-	83,  // 131: jaco.v1.CertificateNote.not_before:type_name -> google.protobuf.Timestamp
-	83,  // 132: jaco.v1.CertificateNote.not_after:type_name -> google.protobuf.Timestamp
-	83,  // 133: jaco.v1.CertificateNote.next:type_name -> google.protobuf.Timestamp
-	83,  // 134: jaco.v1.CertificateLock.expires_at:type_name -> google.protobuf.Timestamp
-	83,  // 135: jaco.v1.Inventory.at:type_name -> google.protobuf.Timestamp
-	83,  // 136: jaco.v1.SnapshotHead.time:type_name -> google.protobuf.Timestamp
-	137, // [137:137] is the sub-list for method output_type
-	137, // [137:137] is the sub-list for method input_type
-	137, // [137:137] is the sub-list for extension type_name
-	137, // [137:137] is the sub-list for extension extendee
-	0,   // [0:137] is the sub-list for field type_name
+	85,  // 128: jaco.v1.ReplicaReport.started_at:type_name -> google.protobuf.Timestamp
+	75,  // 129: jaco.v1.Event.timing:type_name -> jaco.v1.ClaimTiming
+	76,  // 130: jaco.v1.Event.notification:type_name -> jaco.v1.Notification
+	85,  // 131: jaco.v1.CertificateValue.modified:type_name -> google.protobuf.Timestamp
+	79,  // 132: jaco.v1.CertificateValue.note:type_name -> jaco.v1.CertificateNote
+	85,  // 133: jaco.v1.CertificateNote.not_before:type_name -> google.protobuf.Timestamp
+	85,  // 134: jaco.v1.CertificateNote.not_after:type_name -> google.protobuf.Timestamp
+	85,  // 135: jaco.v1.CertificateNote.next:type_name -> google.protobuf.Timestamp
+	85,  // 136: jaco.v1.CertificateLock.expires_at:type_name -> google.protobuf.Timestamp
+	85,  // 137: jaco.v1.Inventory.at:type_name -> google.protobuf.Timestamp
+	85,  // 138: jaco.v1.SnapshotHead.time:type_name -> google.protobuf.Timestamp
+	139, // [139:139] is the sub-list for method output_type
+	139, // [139:139] is the sub-list for method input_type
+	139, // [139:139] is the sub-list for extension type_name
+	139, // [139:139] is the sub-list for extension extendee
+	0,   // [0:139] is the sub-list for field type_name
 }
 
 func init() { file_jaco_v1_log_proto_init() }
@@ -8434,7 +8619,7 @@ func file_jaco_v1_log_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_jaco_v1_log_proto_rawDesc), len(file_jaco_v1_log_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   80,
+			NumMessages:   82,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
