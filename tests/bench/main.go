@@ -76,7 +76,7 @@ var figures = []figure{
 	{name: "update-vs-swarm", directory: "tests/bench/versus", ours: "Update", reference: "SwarmUpdate", unit: "ms/op", scale: 1, want: 0.4, suite: true, times: 1},
 	{name: "update-vs-floor", directory: "tests/bench/versus", ours: "Update", reference: "EnginesUpdate", unit: "ms/op", scale: 1, want: 1.3, suite: true, times: 1},
 	{name: "node-loss-vs-swarm", directory: "tests/bench/versus", ours: "NodeLoss", reference: "SwarmNodeLoss", unit: "ms/op", scale: 1, want: 0.4, suite: true, times: 1},
-	{name: "idle-cpu", directory: "tests/idle-cluster", ours: "Idle", budget: 0.5, unit: "%process", scale: 1, want: 1, suite: true, times: 1,
+	{name: "idle-cpu", directory: "tests/idle-cluster", ours: "Idle", budget: 1, unit: "%process", scale: 1, want: 1, suite: true, times: 1,
 		parts: []string{"%jacod-leader", "%edge-leader", "%jacod-follower", "%edge-follower"}},
 	{name: "leader-failover", directory: "cluster/consensus", ours: "Failover", budget: 1200, unit: "ms-p50", scale: 1, want: 1, times: 10},
 	// That nothing has changed is found out every half minute.

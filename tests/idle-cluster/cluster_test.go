@@ -17,9 +17,8 @@ func TestMain(m *testing.M) { rig.Main(m, "idle-cluster") }
 // idleTime is how long nothing may happen.
 const idleTime = 60 * time.Second
 
-// What an idle node of three with nine replicas may take. The figure idle-cpu of
-// make bench holds each process against 0.5 % of a core; here, where other work may
-// be going on, the bound is what a loop that spins would pass.
+// Limits for an idle node in a cluster of three nodes and nine replicas. The benchmark idle-cpu
+// allows each process 1 % of a core. This test may share the machine, so it only catches busy loops.
 const (
 	maxCPU    = 5        // percent of a core
 	maxMemory = 80 << 20 // of jacod and the edge together, 25 MiB of it for packets where WireGuard is a part of the edge

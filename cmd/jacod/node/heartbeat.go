@@ -54,7 +54,6 @@ func (p *heartbeats) run(ctx context.Context) error {
 		views := p.member.verifier.Changed()
 		now := time.Now()
 		p.member.beatAt.Store(&now)
-		p.member.awake() // raft has no heartbeats while nobody leads
 		latest.Reset(beatLatest)
 		p.beat(ctx)
 		p.member.contact.overdue()
@@ -221,15 +220,8 @@ func diskUsed(directory string) *float64 {
 
 // pulse comes with each heartbeat of raft's, and has one of this node's sent when it is due.
 func (m *member) pulse() {
-	m.awake()
 	if last := m.beatAt.Load(); last != nil && time.Since(*last) >= beatEvery-beatSlack {
 		m.pokeBeat()
-	}
-}
-
-func (m *member) awake() {
-	if m.machine.Awake != nil {
-		m.machine.Awake()
 	}
 }
 

@@ -60,9 +60,6 @@ type Machine struct {
 	Proc fs.FS
 	// Check looks for what keeps a node from working.
 	Check func(context.Context, preflight.Node) []preflight.Finding
-	// Awake is called when the node is awake anyway: several times a second, and about once where
-	// it is alone; nil: nothing is done.
-	Awake func()
 	// Disk is what the data directory is on, as far as this node's trust is kept there.
 	Disk atomicfile.Disk
 	// Process is this process among the versions of jacod, and Replace ends it for another
@@ -86,7 +83,6 @@ func ThisMachine() Machine {
 		Archive:      newArchiver,
 		Memory:       func(path string) agent.LineFiles { return tmpfs.New(path) },
 		Routes:       host.RouteConflicts, Addresses: host.Addresses, Proc: os.DirFS("/proc"),
-		Awake: host.NewProcessors().Look,
 		Check: func(ctx context.Context, node preflight.Node) []preflight.Finding {
 			return preflight.Run(ctx, preflight.ThisHost(host.RouteConflicts), node)
 		},
