@@ -7,15 +7,15 @@ import (
 	jacov1 "github.com/jaco-sh/jaco/proto/jaco/v1"
 )
 
-// Admission is what a node is given that becomes a member.
+// Admission is the response to a successful join request.
 type Admission struct {
 	Certificate []byte // PEM
-	// Members are the others: until the log has come, the new node knows by
-	// this who may bring it.
+	// Members lists the other members. The new node uses it to authenticate its peers until it has
+	// received the raft log.
 	Members []MemberKey
 }
 
-// MemberKey is a member as a node that has no member table yet knows it.
+// MemberKey identifies a member to a node that has no member table yet.
 type MemberKey struct {
 	Name    string   `json:"name"`
 	Address string   `json:"address"` // host:port of its control port
@@ -24,7 +24,7 @@ type MemberKey struct {
 	NextKey [32]byte `json:"next_key,omitzero"`
 }
 
-// HasKey reports whether hash is that of the member's key, or of its next key.
+// HasKey reports whether hash matches the member's current or next key.
 func (m MemberKey) HasKey(hash [32]byte) bool {
 	return hash == m.Key || hash == m.NextKey && hash != [32]byte{}
 }

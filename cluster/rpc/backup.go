@@ -19,7 +19,7 @@ func (k BackupKey) String() string { return k.Target }
 // GoString implements fmt.GoStringer.
 func (k BackupKey) GoString() string { return k.Target }
 
-// BackupKeys implements the service.
+// BackupKeys implements the Control service.
 func (s *Server) BackupKeys(ctx context.Context, _ *jacov1.BackupKeysRequest) (*jacov1.BackupKeysResponse, error) {
 	if err := fromRoot(ctx); err != nil {
 		return nil, toStatus(err)

@@ -19,16 +19,14 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// Client speaks to the control service of a daemon. It is safe for concurrent
-// use.
+// Client calls the Control service of a daemon. It is safe for concurrent use.
 type Client struct {
 	closer  io.Closer
 	api     jacov1.ControlClient
-	explain func(error) error // makes a gRPC status an error that a person can read
+	explain func(error) error // converts a gRPC status to a readable error
 }
 
-// DialSocket prepares a client of the local daemon; the connection is made by
-// the first call.
+// DialSocket returns a client for the local daemon. It connects on the first call.
 func DialSocket(path string) (*Client, error) {
 	connection, err := grpc.NewClient("unix:"+path,
 		grpc.WithTransportCredentials(insecure.NewCredentials()), // the socket's permissions are the credential
@@ -39,10 +37,10 @@ func DialSocket(path string) (*Client, error) {
 	return &Client{connection, jacov1.NewControlClient(connection), func(err error) error { return explainSocket(path, err) }}, nil
 }
 
-// Close ends the connection.
+// Close closes the connection.
 func (c *Client) Close() error { return c.closer.Close() }
 
-// Init makes a cluster of the local node.
+// Init creates a new cluster with the local node as its first member.
 func (c *Client) Init(ctx context.Context, request *InitRequest) (*InitResult, error) {
 	in := &jacov1.InitRequest{
 		ClusterName: request.ClusterName, Repo: request.Repo, Branch: request.Branch, Anchor: request.Anchor,
@@ -59,7 +57,7 @@ func (c *Client) Init(ctx context.Context, request *InitRequest) (*InitResult, e
 	return &InitResult{out.GetClusterId(), out.GetRepo(), out.GetBranch(), out.GetAnchor(), out.GetLines()}, nil
 }
 
-// JoinCluster makes the local node a member of another node's cluster.
+// JoinCluster joins the local node to an existing cluster.
 func (c *Client) JoinCluster(ctx context.Context, request *JoinClusterRequest) (*JoinClusterResult, error) {
 	out, err := c.api.JoinCluster(ctx, &jacov1.JoinClusterRequest{Server: request.Server, Token: request.Token.Text()})
 	if err != nil {
@@ -68,7 +66,7 @@ func (c *Client) JoinCluster(ctx context.Context, request *JoinClusterRequest) (
 	return &JoinClusterResult{out.GetClusterId(), out.GetClusterName(), out.GetNode(), out.GetLines()}, nil
 }
 
-// Reanchor moves the pin of the local node to a commit of a rewritten history.
+// Reanchor pins the local node to a commit of a rewritten history.
 func (c *Client) Reanchor(ctx context.Context, commit signing.Hash) (*ReanchorResult, error) {
 	out, err := c.api.Reanchor(ctx, &jacov1.ReanchorRequest{Commit: commit[:]})
 	if err != nil {
@@ -77,8 +75,8 @@ func (c *Client) Reanchor(ctx context.Context, commit signing.Hash) (*ReanchorRe
 	return &ReanchorResult{int(out.GetTrustVersion()), out.GetRoot(), out.GetLines()}, nil
 }
 
-// MoveRepository has the cluster fetch its repository from another place, or with another
-// credential.
+// MoveRepository changes the URL or the credentials of the cluster's repository. It returns output
+// lines for the operator.
 func (c *Client) MoveRepository(ctx context.Context, request *MoveRequest) ([]string, error) {
 	out, err := c.api.MoveRepository(ctx, &jacov1.MoveRepositoryRequest{
 		Url: request.URL, SshKey: request.SSHKey, Token: request.Token, KnownHosts: request.KnownHosts,
@@ -102,7 +100,7 @@ func (c *Client) Recipient(ctx context.Context, unit string) (string, error) {
 // errStop ends a stream after its first message.
 var errStop = errors.New("stop")
 
-// Status asks for the status once.
+// Status returns the current status.
 func (c *Client) Status(ctx context.Context) (*cluster.Status, error) {
 	var first *cluster.Status
 	err := c.status(ctx, false, func(s *cluster.Status) error {
@@ -115,8 +113,8 @@ func (c *Client) Status(ctx context.Context) (*cluster.Status, error) {
 	return first, nil
 }
 
-// WatchStatus calls each with the status now and after every change, until ctx
-// ends or each returns an error, which is returned.
+// WatchStatus calls each with the current status and again after every change. It runs until ctx
+// ends or each returns an error, and never returns nil.
 func (c *Client) WatchStatus(ctx context.Context, each func(*cluster.Status) error) error {
 	if err := c.status(ctx, true, each); err != nil {
 		return err
@@ -128,11 +126,11 @@ func (c *Client) status(ctx context.Context, watch bool, each func(*cluster.Stat
 	return receive(ctx, c.explain, func(ctx context.Context) (grpc.ServerStreamingClient[jacov1.StatusResponse], error) {
 		return c.api.Status(ctx, &jacov1.StatusRequest{Watch: watch})
 	}, func(message *jacov1.StatusResponse) error {
-		s := &cluster.Status{Volumes: []cluster.VolumeStatus{}} // an older daemon has none to tell of
+		s := &cluster.Status{Volumes: []cluster.VolumeStatus{}} // an older daemon omits volumes
 		if err := json.Unmarshal(message.GetStatusJson(), s); err != nil {
 			return fmt.Errorf("decode status: %w", err)
 		}
-		for i := range s.Deployments { // nor of ignored fields
+		for i := range s.Deployments { // an older daemon also omits ignored fields
 			if d := &s.Deployments[i]; d.Ignored == nil {
 				d.Ignored = []cluster.IgnoredField{}
 			}
@@ -141,8 +139,8 @@ func (c *Client) status(ctx context.Context, watch bool, each func(*cluster.Stat
 	})
 }
 
-// Refresh makes the leader ask the remote once and returns the head; contains
-// says whether it is or descends from the revision (a prefix, may be empty).
+// Refresh makes the leader poll the git remote now, and returns the branch's head. contains reports
+// whether the head is revision or a descendant of it. revision is a hash prefix and may be empty.
 func (c *Client) Refresh(ctx context.Context, revision string) (head string, contains bool, err error) {
 	out, err := c.api.Refresh(ctx, &jacov1.RefreshRequest{Revision: revision})
 	if err != nil {
@@ -159,7 +157,7 @@ type AuditRequest struct {
 	Revision   string
 	Actor      string
 	Follow     bool
-	Number     uint64 // one record; 0: all
+	Number     uint64 // selects a single record; 0 selects all
 }
 
 // Audit calls each for every record, oldest first.
@@ -179,7 +177,7 @@ func (c *Client) Audit(ctx context.Context, request AuditRequest, each func(clus
 	})
 }
 
-// Trace proves a container or replica back to its signatures.
+// Trace links a container or replica to the signatures that approved it.
 func (c *Client) Trace(ctx context.Context, id string) (*cluster.TraceReport, error) {
 	out, err := c.api.Trace(ctx, &jacov1.TraceRequest{Id: id})
 	if err != nil {
@@ -202,8 +200,8 @@ func (c *Client) Export(ctx context.Context, w io.Writer) error {
 	})
 }
 
-// receive reads a stream to its end. It cancels the call when each returns an
-// error, which it returns as it is.
+// receive opens a stream and calls each for every message. If each fails, receive cancels the call
+// and returns that error unchanged.
 func receive[M any](ctx context.Context, explain func(error) error,
 	open func(context.Context) (grpc.ServerStreamingClient[M], error), each func(*M) error,
 ) error {
@@ -227,8 +225,7 @@ func receive[M any](ctx context.Context, explain func(error) error,
 	}
 }
 
-// explainSocket turns a gRPC status of the local daemon back into an error that
-// a person can read.
+// explainSocket converts a gRPC status from the local daemon to a readable error.
 func explainSocket(socket string, err error) error {
 	s, ok := status.FromError(err)
 	if !ok {

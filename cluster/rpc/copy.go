@@ -12,28 +12,28 @@ import (
 	jacov1 "github.com/jaco-sh/jaco/proto/jaco/v1"
 )
 
-// CopyAnswers is the stream on which a node gives the files of a volume.
+// CopyAnswers is the server's end of a Copy stream, which sends the files of a volume.
 type CopyAnswers interface {
 	Send(*jacov1.CopyResponse) error
 	Recv() (*jacov1.CopyRequest, error)
 }
 
-// CopyRequests is the stream on which a node asks for them. One goroutine may send while another
-// one receives.
+// CopyRequests is the client's end of a Copy stream, which requests the files. One goroutine may
+// send while another receives.
 type CopyRequests interface {
 	Send(*jacov1.CopyRequest) error
 	Recv() (*jacov1.CopyResponse, error)
 	CloseSend() error
 }
 
-// CopyOf says what is copied.
+// CopyOf identifies the volume to copy.
 type CopyOf struct {
-	Volume     string // the engine's name
-	Generation uint64 // as its record has it
-	Last       bool   // nobody may write to it any more
+	Volume     string // the volume's name in the engine
+	Generation uint64 // the generation in the volume's record
+	Last       bool   // final pass: the volume must have no more writers
 }
 
-// Copy opens a stream to the node that has a volume. It lasts as long as ctx.
+// Copy opens a stream to the node that holds a volume. The stream ends with ctx.
 func (p *Peers) Copy(ctx context.Context, node string) (CopyRequests, error) {
 	l, err := p.link(node)
 	if err == nil {
@@ -46,7 +46,7 @@ func (p *Peers) Copy(ctx context.Context, node string) (CopyRequests, error) {
 	return nil, fmt.Errorf("copy from node %s: %w", node, err)
 }
 
-// copyStream says in plain words why the other node sends no more.
+// copyStream converts the stream's receive errors to readable errors.
 type copyStream struct {
 	grpc.BidiStreamingClient[jacov1.CopyRequest, jacov1.CopyResponse]
 	ctx  context.Context //nolint:containedctx // the stream's own
@@ -54,7 +54,7 @@ type copyStream struct {
 	node string
 }
 
-// Recv returns what comes next; io.EOF at the end.
+// Recv returns the next message, or io.EOF at the end of the stream.
 func (s *copyStream) Recv() (*jacov1.CopyResponse, error) {
 	m, err := s.BidiStreamingClient.Recv()
 	if err == nil || errors.Is(err, io.EOF) {
@@ -63,7 +63,7 @@ func (s *copyStream) Recv() (*jacov1.CopyResponse, error) {
 	return nil, fmt.Errorf("copy from node %s: %w", s.node, explainPeer(s.ctx, s.link, err))
 }
 
-// Copy implements the service.
+// Copy implements the Peer service.
 func (s *peerServer) Copy(stream grpc.BidiStreamingServer[jacov1.CopyRequest, jacov1.CopyResponse]) error {
 	first, err := stream.Recv()
 	if err != nil {

@@ -15,16 +15,15 @@ import (
 	"github.com/jaco-sh/jaco/cluster/identity"
 )
 
-// HandshakenCredentials returns server credentials for the connections of
-// Listener.GRPC, whose handshake is done: gRPC learns who is at the other end
-// (credentials.TLSInfo) and does nothing more. They refuse other connections,
-// and being used by a client.
+// HandshakenCredentials returns server credentials for connections from Listener.GRPC, which have
+// already completed their TLS handshake. The credentials only pass the peer's identity to gRPC, as
+// a credentials.TLSInfo. They reject any other connection, and cannot be used by a client.
 func HandshakenCredentials() credentials.TransportCredentials {
 	return handshaken{protocol: identity.ProtocolGRPC}
 }
 
-// handshaken is for the connections of one protocol; of strangers where the
-// protocol is theirs.
+// handshaken accepts established TLS connections for one ALPN protocol. Only identity.ProtocolGRPC
+// requires a node certificate.
 type handshaken struct {
 	protocol string
 }
@@ -70,7 +69,7 @@ func (h handshaken) Clone() credentials.TransportCredentials { return h }
 // OverrideServerName implements credentials.TransportCredentials.
 func (handshaken) OverrideServerName(string) error { return nil }
 
-// stateOf returns the TLS state of a call that came over the control port.
+// stateOf returns the TLS state of a call that arrived on the control port.
 func stateOf(ctx context.Context) (tls.ConnectionState, bool) {
 	from, ok := peer.FromContext(ctx)
 	if !ok {
@@ -80,13 +79,13 @@ func stateOf(ctx context.Context) (tls.ConnectionState, bool) {
 	return info.State, ok
 }
 
-// socketCredentials are those of the local socket: its permissions admit, and
-// the kernel says whom.
+// socketCredentials are the server credentials of the local socket. The socket's file permissions
+// control access, and the kernel identifies the caller.
 type socketCredentials struct{}
 
 var _ credentials.TransportCredentials = socketCredentials{}
 
-// socketInfo says who opened the socket.
+// socketInfo identifies the user that opened the socket.
 type socketInfo struct {
 	credentials.CommonAuthInfo
 	operator string // "uid:1000"
@@ -120,7 +119,8 @@ func (s socketCredentials) Clone() credentials.TransportCredentials { return s }
 // OverrideServerName implements credentials.TransportCredentials.
 func (socketCredentials) OverrideServerName(string) error { return nil }
 
-// operatorOf returns who opened the socket that a call came over.
+// operatorOf returns the user that made a call on the local socket, such as "uid:1000", or
+// "unknown".
 func operatorOf(ctx context.Context) string {
 	if from, ok := peer.FromContext(ctx); ok {
 		if info, ok := from.AuthInfo.(socketInfo); ok {
@@ -130,8 +130,9 @@ func operatorOf(ctx context.Context) string {
 	return "unknown"
 }
 
-// fromRoot refuses who may open the socket and is neither root nor the daemon's own user:
-// whom a node trusts decides what runs on it as root.
+// fromRoot returns an error unless the caller is root or the daemon's own user. Access to the
+// socket is not enough for calls that change what the node trusts, because that decides what runs
+// on the node as root.
 func fromRoot(ctx context.Context) error {
 	operator := operatorOf(ctx)
 	if operator == "uid:0" || operator == "uid:"+strconv.Itoa(os.Geteuid()) {

@@ -1,17 +1,17 @@
-// Package rpc is the cluster's wire: one TLS port split by ALPN for raft,
-// members, joining nodes and readers, and the control service that the CLI
-// speaks over the local socket.
+// Package rpc implements the cluster's network protocols and the Control service that the CLI calls
+// over the local socket. All network traffic uses one TLS port, the control port. ALPN splits it
+// into raft, calls between members, join requests and remote reads.
 //
-// Rules of the package:
-//   - It translates and forwards, and decides nothing: what a method does is
-//     behind a small interface declared here and wired in cmd/jacod/node.
-//   - Whoever may open the socket is the operator; there is no other
-//     credential on it. Of the control service the network reaches the reading
-//     half alone, with a read token.
-//   - A member is known by its certificate, with every call anew, and speaks
-//     for itself alone: what names another node is refused here.
-//   - Strangers have servers, bounds and places of their own, and use up none of
-//     the members'.
-//   - A token's secret is in no error, no String and no log attribute: Text
-//     alone reveals it.
+// The package follows these rules:
+//   - It converts and forwards calls. The logic of each method is behind a small interface that is
+//     declared here and wired up in cmd/jacod/node.
+//   - Any user that can open the local socket is an operator; the socket has no other credential.
+//     Over the network, only the read-only methods of the Control service are available, and they
+//     require a read token.
+//   - A member is authenticated by its certificate on every call, and may act only in its own name.
+//     Requests on behalf of another node are rejected here.
+//   - Clients that are not members have separate servers, limits and connection slots, so they
+//     cannot exhaust the members' resources.
+//   - A token's secret never appears in an error, a String result or a log attribute. Only
+//     Token.Text reveals it.
 package rpc

@@ -24,29 +24,29 @@ import (
 	jacov1 "github.com/jaco-sh/jaco/proto/jaco/v1"
 )
 
-// edgeDeadAfter is how long the other process may leave a ping unanswered: both
-// share one machine, so that silence means that it is stopped or very busy.
+// edgeDeadAfter is the keepalive timeout between jacod and the edge. Both run on one machine, so a
+// missed ping means that the other process is stopped or very busy.
 const edgeDeadAfter = 10 * time.Second
 
-// EdgeHandler is the edge, as its socket serves it.
+// EdgeHandler implements the calls on the edge's socket.
 type EdgeHandler interface {
-	// Feed serves one feeder until ctx ends, which it does when the feeder goes
-	// away or another one takes its place. Calls never overlap. It calls reports
-	// at once, and again at every change; from one goroutine at a time. Of states
-	// that arrive faster than they are taken the newest is kept; the channel is
-	// never closed. A report that cannot be sent is an error, and ends the feed.
+	// Feed serves one feeder (a jacod that sends states) until ctx ends, which happens when the
+	// feeder disconnects or is replaced. Calls never overlap.
+	//
+	// Feed must call reports immediately and after every change, from one goroutine at a time. If
+	// reports returns an error, the feed ends. If states arrive faster than Feed reads them, only
+	// the newest is kept. The channel is never closed.
 	Feed(ctx context.Context, states <-chan *cluster.EdgeState, reports func(*cluster.EdgeReport) error) error
-	// Metrics returns the figures of what the edge serves, in the text format of
-	// Prometheus. It may be called concurrently.
+	// Metrics returns the edge's metrics in the Prometheus text format. It may be called
+	// concurrently.
 	Metrics() ([]byte, error)
 }
 
-// ServeEdge answers the feed on a unix socket until ctx ends; then it returns
-// nil. It closes the listener. Only root and the user of this process are
-// served, whatever the socket's permissions are.
+// ServeEdge serves the Edge service on a unix socket until ctx ends, and then returns nil. It
+// closes the listener. It accepts only root and the user of this process, regardless of the
+// socket's permissions.
 //
-// Storage is where the edge asks for what is in the certificate storage; nil: it
-// does not.
+// storage carries the edge's requests to the certificate storage. It is nil if the edge makes none.
 func ServeEdge(ctx context.Context, listener net.Listener, handler EdgeHandler, storage *StorageLink, logger *slog.Logger) error {
 	server := grpc.NewServer(
 		grpc.Creds(edgeCredentials{}),
@@ -59,7 +59,7 @@ func ServeEdge(ctx context.Context, listener net.Listener, handler EdgeHandler, 
 	return serve(ctx, server, listener, "edge's socket")
 }
 
-// edgeServer lets one feeder at a time through to the handler.
+// edgeServer implements the Edge service. It passes one feeder at a time to the handler.
 type edgeServer struct {
 	jacov1.UnimplementedEdgeServer
 	handler EdgeHandler
@@ -68,14 +68,14 @@ type edgeServer struct {
 
 	mu      sync.Mutex // guards the fields below
 	end     context.CancelCauseFunc
-	serving sync.Mutex // held while the handler serves
+	serving sync.Mutex // held while handler.Feed runs
 }
 
-// errReplaced ends a feed for the one that came after it: jacod was started
-// again, and its old connection may linger.
+// errReplaced ends a stream when a newer stream replaces it. This happens when jacod restarts and
+// its old connection lingers.
 var errReplaced = errors.New("another feeder took the place of this one")
 
-// Feed implements the service.
+// Feed implements the Edge service.
 func (s *edgeServer) Feed(stream grpc.BidiStreamingServer[jacov1.FeedRequest, jacov1.FeedResponse]) error {
 	ctx, end := context.WithCancelCause(stream.Context())
 	defer end(nil)
@@ -92,7 +92,7 @@ func (s *edgeServer) Feed(stream grpc.BidiStreamingServer[jacov1.FeedRequest, ja
 	}
 
 	states := make(chan *cluster.EdgeState, 1)
-	// The reader ends with the stream, which ends when this returns.
+	// The goroutine exits when the stream ends, at the latest when Feed returns.
 	go func() { end(receiveStates(stream, states)) }()
 	s.logger.Debug("a feeder came")
 	err := s.handler.Feed(ctx, states, func(report *cluster.EdgeReport) error {
@@ -102,14 +102,14 @@ func (s *edgeServer) Feed(stream grpc.BidiStreamingServer[jacov1.FeedRequest, ja
 		}
 		return stream.Send(&jacov1.FeedResponse{Report: data})
 	})
-	if ctx.Err() != nil { // the reason is the first, not what came of it
+	if ctx.Err() != nil { // report the original cause, not the error that followed from it
 		err = context.Cause(ctx)
 	}
 	s.logger.Debug("the feeder is gone", "error", err)
 	return edgeStatus(err)
 }
 
-// Metrics implements the service.
+// Metrics implements the Edge service.
 func (s *edgeServer) Metrics(context.Context, *jacov1.MetricsRequest) (*jacov1.MetricsResponse, error) {
 	text, err := s.handler.Metrics()
 	if err != nil {
@@ -118,14 +118,14 @@ func (s *edgeServer) Metrics(context.Context, *jacov1.MetricsRequest) (*jacov1.M
 	return &jacov1.MetricsResponse{Text: text}, nil
 }
 
-// EdgeMetrics asks the edge at a socket for its figures, in the text format of
-// Prometheus. It fails with ErrUnreachable when nobody answers there.
+// EdgeMetrics returns the metrics of the edge at socket, in the Prometheus text format. It returns
+// ErrUnreachable if the edge does not respond.
 func EdgeMetrics(ctx context.Context, socket string) ([]byte, error) {
 	connection, _, err := edgeConnection(socket)
 	if err != nil {
 		return nil, err
 	}
-	defer func() { _ = connection.Close() }() // one answer was all it was for
+	defer func() { _ = connection.Close() }() // the connection serves only this call
 	answer, err := jacov1.NewEdgeClient(connection).Metrics(ctx, &jacov1.MetricsRequest{})
 	if err != nil {
 		return nil, explainEdge(socket, err)
@@ -133,7 +133,7 @@ func EdgeMetrics(ctx context.Context, socket string) ([]byte, error) {
 	return answer.GetText(), nil
 }
 
-// edgeStatus is what the feeder is told; nothing when it hung up itself.
+// edgeStatus converts err to a gRPC status for jacod. It returns nil if jacod closed the stream.
 func edgeStatus(err error) error {
 	if err == nil || errors.Is(err, io.EOF) {
 		return nil
@@ -144,8 +144,8 @@ func edgeStatus(err error) error {
 	return status.Error(codes.Aborted, err.Error())
 }
 
-// receiveStates takes states from the stream until it ends, and returns why. It
-// is the only one that puts into the channel.
+// receiveStates decodes states from the stream until it ends, and returns the error that ended it.
+// It must be the only sender on states.
 func receiveStates(stream grpc.BidiStreamingServer[jacov1.FeedRequest, jacov1.FeedResponse], states chan *cluster.EdgeState) error {
 	var decoder cluster.EdgeDecoder
 	for {
@@ -158,27 +158,25 @@ func receiveStates(stream grpc.BidiStreamingServer[jacov1.FeedRequest, jacov1.Fe
 			return status.Error(codes.InvalidArgument, err.Error())
 		}
 		select {
-		case <-states: // was not taken yet, and says less than this one
+		case <-states: // drop the unread older state
 		default:
 		}
 		states <- state
 	}
 }
 
-// EdgeStream is jacod's end of the feed. One goroutine may send while another
-// one receives.
+// EdgeStream is jacod's end of the feed. One goroutine may send while another receives.
 type EdgeStream struct {
 	socket     string
 	connection *grpc.ClientConn
 	stream     grpc.BidiStreamingClient[jacov1.FeedRequest, jacov1.FeedResponse]
 	cancel     context.CancelFunc
-	encoder    cluster.EdgeEncoder // of Send
+	encoder    cluster.EdgeEncoder // used by Send
 }
 
-// DialEdge opens the feed of the edge that listens at the socket. The feed ends
-// with ctx or by Close. It fails with ErrUnreachable when nobody answers there
-// who is root or this process's own user. An edge that turns the caller away is
-// known by Recv.
+// DialEdge opens a feed to the edge at socket. The feed lasts until ctx ends or Close is called.
+// DialEdge returns ErrUnreachable unless a process of root or of this process's user listens on the
+// socket. If the edge rejects the caller, Recv returns that error.
 func DialEdge(ctx context.Context, socket string) (*EdgeStream, error) {
 	connection, failure, err := edgeConnection(socket)
 	if err != nil {
@@ -197,8 +195,8 @@ func DialEdge(ctx context.Context, socket string) (*EdgeStream, error) {
 	return &EdgeStream{socket: socket, connection: connection, stream: stream, cancel: cancel}, nil
 }
 
-// edgeConnection is a connection that is made by its first call. The pointer
-// holds why the last attempt to make it failed, if it did.
+// edgeConnection returns a connection that is established on its first call. The pointer holds the
+// most recent dial error, if any.
 func edgeConnection(socket string) (*grpc.ClientConn, *atomic.Pointer[error], error) {
 	failure := new(atomic.Pointer[error])
 	dial := func(ctx context.Context, _ string) (net.Conn, error) {
@@ -220,14 +218,14 @@ func edgeConnection(socket string) (*grpc.ClientConn, *atomic.Pointer[error], er
 	return connection, failure, nil
 }
 
-// Send tells the edge what it must know. The state must not be changed any more.
+// Send sends a state to the edge. The caller must not modify the state afterwards.
 func (e *EdgeStream) Send(state *cluster.EdgeState) error {
 	data, err := e.encoder.Encode(state)
 	if err != nil {
 		return err
 	}
 	if err := e.stream.Send(&jacov1.FeedRequest{State: data}); err != nil {
-		// The reason is what Recv gets.
+		// Recv returns the actual cause.
 		return unreachable("the feed at %s has ended", e.socket)
 	}
 	return nil
@@ -246,13 +244,13 @@ func (e *EdgeStream) Recv() (*cluster.EdgeReport, error) {
 	return report, nil
 }
 
-// Close ends the feed. A running Recv returns.
+// Close ends the feed and unblocks Recv.
 func (e *EdgeStream) Close() error {
 	e.cancel()
 	return e.connection.Close()
 }
 
-// explainEdge makes the error of a feed one that a person can read.
+// explainEdge converts an error from a call to the edge to a readable error.
 func explainEdge(socket string, err error) error {
 	if errors.Is(err, io.EOF) {
 		return unreachable("it ended the feed at %s", socket)
@@ -275,14 +273,14 @@ func explainEdge(socket string, err error) error {
 	}
 }
 
-// unreachable is an ErrUnreachable whose text leaves it to the caller to say so.
+// unreachable returns an error that matches ErrUnreachable but contains only the given text.
 func unreachable(format string, args ...any) error {
 	return &remoteError{message: fmt.Sprintf(format, args...), reason: ErrUnreachable}
 }
 
-// edgeCredentials are those of the edge's socket, for both of its ends: the
-// kernel says who is at the other one, and only root and this process's own user
-// are trusted with a node's network.
+// edgeCredentials are the credentials for both ends of the edge's socket. The kernel identifies the
+// peer. Only root and this process's user are accepted, because the feed controls the node's
+// network.
 type edgeCredentials struct{}
 
 var _ credentials.TransportCredentials = edgeCredentials{}
@@ -303,7 +301,7 @@ func (edgeCredentials) ClientHandshake(ctx context.Context, authority string, co
 	return insecure.NewCredentials().ClientHandshake(ctx, authority, conn)
 }
 
-// trustPeer refuses everybody but root and the user of this process.
+// trustPeer returns an error unless uid is known and is root or the user of this process.
 func trustPeer(uid uint32, known bool) error {
 	switch {
 	case !known:

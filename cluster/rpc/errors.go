@@ -14,32 +14,32 @@ import (
 )
 
 var (
-	// ErrNotInitialized is returned by every method of a node that belongs to
-	// no cluster, but those that change that.
+	// ErrNotInitialized is returned by a node that belongs to no cluster, for every method except
+	// those that create, join or restore a cluster.
 	ErrNotInitialized = errors.New("this node belongs to no cluster yet: run `jaco bootstrap init` or `jaco bootstrap join`")
 	// ErrNotFound is returned for a container, deployment or commit that the
 	// cluster does not know.
 	ErrNotFound = errors.New("not found")
-	// ErrNotLeader is what a NotLeaderError is, for errors.Is.
+	// ErrNotLeader matches any NotLeaderError in errors.Is.
 	ErrNotLeader = errors.New("not the leader")
-	// ErrUnreachable is returned when the other node did not answer: it is not
-	// known whether it did what it was asked.
+	// ErrUnreachable is returned when the other node did not respond. The request may or may not
+	// have taken effect.
 	ErrUnreachable = errors.New("does not answer")
-	// ErrNotJaco is returned when what answers is not a control port.
+	// ErrNotJaco is returned when the server is not a jacod control port.
 	ErrNotJaco = errors.New("not the control port of a jacod")
-	// ErrForbidden is returned when a node speaks for another, or asks for what
-	// a member may not do.
+	// ErrForbidden is returned when a node acts in another node's name, or when the caller lacks
+	// permission for a request.
 	ErrForbidden = errors.New("not allowed")
 	// ErrQuota is returned when a node has exceeded its quota at the leader. The same request
 	// may succeed later.
 	ErrQuota = errors.New("quota exceeded")
-	// ErrClosed is returned by Peers after its Run ended.
+	// ErrClosed is returned by the methods of Peers after Run has returned.
 	ErrClosed = errors.New("the connections to other nodes are closed")
 )
 
-// NotLeaderError is returned when only the leader can do what was asked.
+// NotLeaderError is returned when a request that needs the leader reaches another node.
 type NotLeaderError struct {
-	// Leader is who leads as far as the answering node knows; "" when none does.
+	// Leader is the current leader as far as the responding node knows, or "" if there is none.
 	Leader string
 }
 
@@ -54,21 +54,20 @@ func (e *NotLeaderError) Error() string {
 // Is makes errors.Is(err, ErrNotLeader) true.
 func (e *NotLeaderError) Is(target error) bool { return target == ErrNotLeader }
 
-// remoteError keeps the sentence that another process said, and matches the
-// reason that it gave.
+// remoteError is an error received from another process. It keeps the original message, and unwraps
+// to the sentinel error for the reason that was sent with it.
 type remoteError struct {
 	message string
-	reason  error // nil when it gave none that is known here
+	reason  error // nil if the reason is missing or unknown
 }
 
 func (e *remoteError) Error() string { return e.message }
 func (e *remoteError) Unwrap() error { return e.reason }
 
-// domain is whose reasons an errdetails.ErrorInfo holds.
+// domain is the Domain of the errdetails.ErrorInfo values that JACO sends.
 const domain = "jaco.sh"
 
-// The reasons that travel with a refusal. They are on the wire: never rename
-// one.
+// The reasons that are sent with an error. They are part of the wire protocol and must not change.
 const (
 	reasonInvalid   = "invalid"
 	reasonConflict  = "conflict"
@@ -81,13 +80,14 @@ const (
 	reasonFormat    = "format"
 	reasonQuota     = "quota"
 
-	leaderKey = "leader" // in the metadata of reasonNotLeader
+	leaderKey = "leader" // metadata key of reasonNotLeader
 	// revokedKey is in the metadata of reasonToken for a revoked token. It is not a reason of its
 	// own, because older clients would not recognize one.
 	revokedKey = "revoked"
 )
 
-// refusal is the reason and code of the first kind of error that err is.
+// refusal returns the wire reason and gRPC code for the first sentinel error that err matches. The
+// reason is "" if err matches none.
 func refusal(err error) (string, codes.Code) {
 	switch {
 	case errors.Is(err, ErrNotLeader):
@@ -114,8 +114,7 @@ func refusal(err error) (string, codes.Code) {
 	return "", codes.Unknown
 }
 
-// meaning is the error that stands behind a reason; nil for one that is not
-// known.
+// meaning returns the sentinel error for a wire reason, or nil if the reason is unknown.
 func meaning(reason string) error {
 	switch reason {
 	case reasonInvalid:
@@ -140,8 +139,8 @@ func meaning(reason string) error {
 	return nil
 }
 
-// toStatus gives an error the gRPC code that the client turns back, and its
-// reason.
+// toStatus converts err to a gRPC status with the code and reason from which the client
+// reconstructs the error.
 func toStatus(err error) error {
 	switch {
 	case err == nil:
@@ -174,8 +173,7 @@ func toStatus(err error) error {
 	return detailed.Err()
 }
 
-// fromReason turns a status with a reason back into an error; it returns nil
-// for one that has none.
+// fromReason converts a status back to an error. It returns nil if the status carries no reason.
 func fromReason(s *status.Status) error {
 	for _, detail := range s.Details() {
 		info, found := detail.(*errdetails.ErrorInfo)
@@ -193,7 +191,7 @@ func fromReason(s *status.Status) error {
 	return nil
 }
 
-// forbidden is an error that wraps ErrForbidden.
+// forbidden returns an error that wraps ErrForbidden.
 func forbidden(format string, args ...any) error {
 	return fmt.Errorf("%w: %s", ErrForbidden, fmt.Sprintf(format, args...))
 }

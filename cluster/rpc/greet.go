@@ -12,33 +12,35 @@ import (
 	"google.golang.org/grpc/peer"
 )
 
-// What a Hello says of the way between the two machines travels beside the messages, so
-// that members which know nothing of it answer as ever. The names are on the wire: never
-// rename one.
+// Hello also checks the clocks and the connectivity between the two machines. The check uses gRPC
+// metadata instead of message fields, so older members ignore it. These keys are part of the wire
+// protocol and must not change.
 const (
-	portHeader      = "jaco-port"      // of the caller's control port
-	timeHeader      = "jaco-time"      // the member's, RFC 3339
-	seenHeader      = "jaco-seen"      // the address that the caller comes from
-	unreachedHeader = "jaco-unreached" // why the member gets no connection there
+	portHeader      = "jaco-port"      // the caller's control port
+	timeHeader      = "jaco-time"      // the member's time, in RFC 3339 format
+	seenHeader      = "jaco-seen"      // the caller's source address
+	unreachedHeader = "jaco-unreached" // why the member cannot connect back to the caller
 )
 
-// backTimeout bounds the member's connection to a caller.
+// backTimeout limits the member's attempt to connect back to the caller.
 const backTimeout = 3 * time.Second
 
-// Way is what a member found of the way between it and a node that wants to join. Its
-// fields are zero where the member is older than the question.
+// Way is the result of the clock and connectivity check between a member and a joining node. Its
+// fields are zero if the member is too old to support the check.
 type Way struct {
-	// Behind is how far this machine's clock is behind the member's.
+	// Behind is how far this machine's clock is behind the member's. It is negative if this clock
+	// is ahead.
 	Behind time.Duration
-	// Seen is the address that this node comes from.
+	// Seen is this node's source address, as the member sees it.
 	Seen string
-	// Unreached is why the member gets no connection to Port at that address; "" when
-	// it does.
+	// Unreached is the error from the member's attempt to connect to JoinClient.Port at that
+	// address, or "" if it succeeded.
 	Unreached string
 }
 
-// answerWay tells a caller with a good token of the way. Only the address that the
-// caller comes from is connected to, so that nobody has a member knock elsewhere.
+// answerWay runs the connectivity check for a caller with a valid token ID, and sets the results as
+// response headers. It connects only to the caller's source address, so a caller cannot make the
+// member probe other hosts.
 func answerWay(ctx context.Context, now time.Time, dial Dial) {
 	header := metadata.MD{}
 	if !now.IsZero() {
@@ -54,7 +56,7 @@ func answerWay(ctx context.Context, now time.Time, dial Dial) {
 			}
 		}
 	}
-	_ = grpc.SetHeader(ctx, header) // the answer counts without it
+	_ = grpc.SetHeader(ctx, header) // the response is valid without the headers
 }
 
 func connect(ctx context.Context, address netip.Addr, port string, dial Dial) error {
@@ -71,7 +73,8 @@ func connect(ctx context.Context, address netip.Addr, port string, dial Dial) er
 	return connection.Close()
 }
 
-// wayOf reads what answerWay wrote. asked and answered are this machine's times.
+// wayOf parses the headers that answerWay set. asked and answered are the local times before and
+// after the call.
 func wayOf(header metadata.MD, asked, answered time.Time) Way {
 	one := func(name string) string {
 		if values := header.Get(name); len(values) == 1 {
@@ -81,7 +84,7 @@ func wayOf(header metadata.MD, asked, answered time.Time) Way {
 	}
 	var way Way
 	if now, err := time.Parse(time.RFC3339Nano, one(timeHeader)); err == nil {
-		// It was taken between the two.
+		// The member read its clock between asked and answered.
 		switch {
 		case now.After(answered):
 			way.Behind = now.Sub(answered)

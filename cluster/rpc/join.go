@@ -17,19 +17,19 @@ import (
 	jacov1 "github.com/jaco-sh/jaco/proto/jaco/v1"
 )
 
-// HelloResult is what a node needs to judge whom it is about to join. Its
-// authority and its checkpoint are those that the token names.
+// HelloResult describes the cluster to a node that is about to join. Authority (the CA certificate)
+// and Checkpoint match the hashes in the join token.
 type HelloResult struct {
 	ClusterID   string
 	ClusterName string
 	Authority   []byte // PEM
-	Checkpoint  []byte // what the node pins
+	Checkpoint  []byte // the verified state that the node pins
 	Branch      string
-	// Pool is where the addresses of containers come from; zero where the member
-	// is older than pools, and then the default.
+	// Pool is the address range for containers. It is zero if the member predates configurable
+	// pools, which means the default pool.
 	Pool netip.Prefix
-	// Now is the member's time; Way is what the caller makes of it and of the
-	// member's look back.
+	// Now is the member's time, set on the server. Way is the result of the clock and connectivity
+	// check, set on the client.
 	Now time.Time
 	Way Way
 }
@@ -39,24 +39,24 @@ type JoinRequest struct {
 	TokenID string
 	Secret  Secret
 	Name    string
-	// Address is host:port of its control port, as other nodes reach it.
+	// Address is the host:port at which other nodes reach the node's control port.
 	Address   string
 	PublicKey ed25519.PublicKey
-	SealKey   string // its age recipient
-	Version   string // of its jacod
-	// Format is the newest format of the log that its jacod reads. It travels beside
-	// the message, and not from builds that read the first alone.
+	SealKey   string // the node's age recipient
+	Version   string // the node's jacod version
+	// Format is the newest log format that the node can read. It is sent as gRPC metadata. Versions
+	// that read only the first format do not send it.
 	Format uint32
-	// Proof says that the node holds the private half of PublicKey, and wants
-	// all of this.
+	// Proof is a signature over the request. It proves that the node holds the private key for
+	// PublicKey.
 	Proof []byte
 }
 
-// maxVersionLength bounds what a node calls its build.
+// maxVersionLength limits the length of JoinRequest.Version.
 const maxVersionLength = 128
 
-// NewJoinRequest makes the request of a candidate with a token, proof
-// included. Errors wrap ErrTokenKind or cluster.ErrInvalid.
+// NewJoinRequest returns a signed join request for a candidate. Errors wrap ErrTokenKind or
+// cluster.ErrInvalid.
 func NewJoinRequest(token Token, candidate *identity.Candidate, name, address, version string) (*JoinRequest, error) {
 	if err := token.WantKind(cluster.TokenJoin); err != nil {
 		return nil, err
@@ -73,9 +73,9 @@ func NewJoinRequest(token Token, candidate *identity.Candidate, name, address, v
 	return r, nil
 }
 
-// proved is what the proof is over: every field but the secret, which is for
-// one reader alone, and the cluster by its authority, each behind its length.
-// It is on the wire (docs/architecture.md): never change it.
+// proved returns the bytes that Proof signs: the request's fields and the hash of the cluster's CA,
+// each prefixed with its length. Secret, which only the verifier of the token needs, and Format are
+// not included. The encoding is part of the wire protocol and must not change.
 func (r *JoinRequest) proved(authority [32]byte) []byte {
 	var message []byte
 	for _, field := range [][]byte{
@@ -87,8 +87,8 @@ func (r *JoinRequest) proved(authority [32]byte) []byte {
 	return message
 }
 
-// VerifyProof returns an error that wraps cluster.ErrInvalid unless the node
-// itself asks to join, with these fields, the cluster of that authority.
+// VerifyProof checks that the holder of PublicKey signed these fields for the cluster with the
+// given CA hash. Errors wrap cluster.ErrInvalid.
 func (r *JoinRequest) VerifyProof(authority [32]byte) error {
 	if !identity.VerifyProof(r.PublicKey, r.proved(authority), r.Proof) {
 		return fmt.Errorf("%w: the request of node %q was not made by the holder of its key, or for another cluster", cluster.ErrInvalid, r.Name)
@@ -96,8 +96,8 @@ func (r *JoinRequest) VerifyProof(authority [32]byte) error {
 	return nil
 }
 
-// Check looks at everything about the request that needs no state. Errors wrap
-// cluster.ErrInvalid and say what to do.
+// Check validates the parts of the request that do not depend on the cluster state. Errors wrap
+// cluster.ErrInvalid and include advice.
 func (r *JoinRequest) Check(authority [32]byte) error {
 	if err := identity.CheckNodeName(r.Name); err != nil {
 		return fmt.Errorf("%w: %w: set name in jacod.yaml", cluster.ErrInvalid, err)
@@ -114,7 +114,7 @@ func (r *JoinRequest) Check(authority [32]byte) error {
 	return r.VerifyProof(authority)
 }
 
-// checkAddress wants an address under which other machines find a control port.
+// checkAddress returns an error unless address is a host:port that other machines could connect to.
 func checkAddress(address string) error {
 	host, err := splitServer(address)
 	if err != nil {
@@ -126,7 +126,7 @@ func checkAddress(address string) error {
 	return nil
 }
 
-// splitServer takes host:port apart and returns the host.
+// splitServer validates a host:port address and returns the host.
 func splitServer(address string) (string, error) {
 	host, port, err := net.SplitHostPort(address)
 	if err != nil {
@@ -141,8 +141,8 @@ func splitServer(address string) (string, error) {
 	return host, nil
 }
 
-// CheckServer returns an error that wraps cluster.ErrInvalid unless server can
-// be that of a control port.
+// CheckServer returns an error that wraps cluster.ErrInvalid unless server is a valid host:port
+// address.
 func CheckServer(server string) error {
 	if _, err := splitServer(server); err != nil {
 		return fmt.Errorf("%w: server %q: %w", cluster.ErrInvalid, server, err)
@@ -160,12 +160,12 @@ func (r *JoinRequest) message() *jacov1.JoinRequest {
 // formatHeader carries JoinRequest.Format.
 const formatHeader = "jaco-format"
 
-// withFormat is the context of a call that carries the request.
+// withFormat adds r.Format to the outgoing metadata of ctx.
 func (r *JoinRequest) withFormat(ctx context.Context) context.Context {
 	return metadata.AppendToOutgoingContext(ctx, formatHeader, strconv.FormatUint(uint64(r.Format), 10))
 }
 
-// formatOf is the format that came with a call.
+// formatOf returns the log format in a call's metadata. The default is cluster.FormatFirst.
 func formatOf(ctx context.Context) uint32 {
 	if values := metadata.ValueFromIncomingContext(ctx, formatHeader); len(values) == 1 {
 		if format, err := strconv.ParseUint(values[0], 10, 32); err == nil {
@@ -175,7 +175,7 @@ func formatOf(ctx context.Context) uint32 {
 	return cluster.FormatFirst
 }
 
-// joinRequest reads what message wrote, and checks it.
+// joinRequest decodes and validates the result of JoinRequest.message.
 func joinRequest(ctx context.Context, m *jacov1.JoinRequest, authority [32]byte) (*JoinRequest, error) {
 	r := &JoinRequest{
 		TokenID: m.GetTokenId(), Name: m.GetName(), Address: m.GetAddress(), PublicKey: m.GetPublicKey(),

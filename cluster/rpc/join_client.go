@@ -25,41 +25,41 @@ import (
 )
 
 const (
-	// greetTimeout bounds Hello and Renew, joinTimeout an admission, which
-	// waits for the leader and the log.
+	// greetTimeout limits Hello and Renew. joinTimeout limits Join, which waits for the leader and
+	// the raft log.
 	greetTimeout = 20 * time.Second
 	joinTimeout  = 60 * time.Second
-	// maxHello is a checkpoint with what goes with it.
+	// maxHello limits a Hello response, which holds a checkpoint and a few small fields.
 	maxHello = cluster.MaxCheckpointBytes + 64<<10
 )
 
-// ErrCheckpoint is returned when the server shows another checkpoint, or
-// another authority, than the token names.
+// ErrCheckpoint is returned when the server's checkpoint or CA does not match the token.
 var ErrCheckpoint = errors.New("the server does not show what the token names")
 
-// JoinClient speaks to a member as a node that has no certificate, or none
-// that is still valid. It keeps no connection. Its errors are for people; what
-// a caller may branch on is ErrUnreachable, ErrNotJaco, ErrCheckpoint,
-// ErrTokenKind, ErrNotLeader, identity.ErrForeignCluster, identity.ErrClock,
-// identity.ErrNotMember, cluster.ErrToken, cluster.ErrExists and
-// cluster.ErrInvalid.
+// JoinClient calls a member on behalf of a node that has no valid certificate. It opens a new
+// connection for each call.
+//
+// Its errors are written for operators. Callers may test for ErrUnreachable, ErrNotJaco,
+// ErrCheckpoint, ErrTokenKind, ErrNotLeader, identity.ErrForeignCluster, identity.ErrClock,
+// identity.ErrNotMember, cluster.ErrToken, cluster.ErrExists and cluster.ErrInvalid.
 type JoinClient struct {
-	// Port is this node's control port, which Hello has the member connect to; 0 for
-	// none.
+	// Port is this node's control port. During Hello the member tries to connect to it. Zero skips
+	// that check.
 	Port uint16
-	// Dial makes the connection.
+	// Dial opens connections. It may be nil.
 	Dial   Dial
 	server string
 	clock  func() time.Time
 }
 
-// NewJoinClient makes a client of the member with that control port
-// (host:port). Certificates are judged by clock.
+// NewJoinClient returns a client for the member whose control port is at server (host:port). It
+// uses clock to verify certificates.
 func NewJoinClient(server string, clock func() time.Time) *JoinClient {
 	return &JoinClient{server: server, clock: clock}
 }
 
-// Hello asks what the token stands for. Nothing secret is sent.
+// Hello fetches the description of the cluster and verifies it against the token. It does not send
+// the token's secret.
 func (c *JoinClient) Hello(ctx context.Context, token Token) (*HelloResult, error) {
 	if err := token.WantKind(cluster.TokenJoin); err != nil {
 		return nil, err
@@ -99,8 +99,7 @@ func (c *JoinClient) Hello(ctx context.Context, token Token) (*HelloResult, erro
 	}, nil
 }
 
-// Join asks to be admitted. The same request may be made again when its answer
-// was lost.
+// Join requests admission to the cluster. The same request may be retried if the response was lost.
 func (c *JoinClient) Join(ctx context.Context, token Token, request *JoinRequest) (*Admission, error) {
 	var out *jacov1.JoinResponse
 	err := c.call(ctx, joinTimeout, c.config(token), func(ctx context.Context, api jacov1.JoinClient) (err error) {
@@ -135,7 +134,7 @@ func (c *JoinClient) config(token Token) *tls.Config {
 	return identity.StrangerConfig(token.Authority, identity.ProtocolJoin, c.clock)
 }
 
-// call makes one call over a connection of its own.
+// call runs do over a new connection, which it closes afterwards.
 func (c *JoinClient) call(ctx context.Context, timeout time.Duration, config *tls.Config, do func(context.Context, jacov1.JoinClient) error) (err error) {
 	if err := CheckServer(c.server); err != nil {
 		return err
@@ -150,7 +149,7 @@ func (c *JoinClient) call(ctx context.Context, timeout time.Duration, config *tl
 	return explain(c.server, l, do(ctx, jacov1.NewJoinClient(l)))
 }
 
-// explain says what a stranger's failed call means and what to do about it.
+// explain converts the error of a join or remote read call to a readable error with advice.
 func explain(server string, l *link, err error) error {
 	s, ok := status.FromError(err)
 	if err == nil || !ok {
@@ -179,7 +178,7 @@ func explain(server string, l *link, err error) error {
 	}
 }
 
-// advise adds what to do to a refusal that does not say so by itself.
+// advise returns advice to append to an error from the server, or "" if none is needed.
 func advise(refused error) string {
 	switch {
 	case errors.Is(refused, cluster.ErrToken) && !strings.Contains(refused.Error(), "jaco bootstrap token"):
@@ -190,8 +189,8 @@ func advise(refused error) string {
 	return ""
 }
 
-// explainConnection says why there was no connection. cause is nil when there
-// was one, and it broke.
+// explainConnection describes a connection failure. cause is nil if the connection was established
+// and then broke.
 func explainConnection(server string, cause error, message string) error {
 	var record tls.RecordHeaderError
 	switch {

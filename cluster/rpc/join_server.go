@@ -10,34 +10,35 @@ import (
 	jacov1 "github.com/jaco-sh/jaco/proto/jaco/v1"
 )
 
-// JoinServer answers those who are no members, or whose certificate expired.
-// Any member may be asked; it passes on what only the leader can do.
+// JoinServer serves nodes that are not members yet, and members whose certificate has expired. Any
+// member accepts these calls, and forwards to the leader where necessary.
 type JoinServer interface {
-	// Hello returns what a join token stands for, by its public id. It returns
-	// an error that wraps cluster.ErrToken where CheckToken would, but for the
+	// Hello describes the cluster for the join token with the given public ID. It returns an error
+	// that wraps cluster.ErrToken in the same cases as CheckToken, except that it cannot check the
 	// secret.
 	Hello(ctx context.Context, tokenID string) (*HelloResult, error)
-	// Join admits a node. The request has been checked but for its token.
+	// Join admits a node. The request has been validated, except for its token.
 	Join(ctx context.Context, request *JoinRequest) (*Admission, error)
 	// Renew issues a certificate to a member, which has been authenticated. It must refuse a key
 	// that the member table does not list for that member.
 	Renew(ctx context.Context, node string, public ed25519.PublicKey) (certPEM []byte, err error)
 }
 
-// joinServer translates for strangers.
+// joinServer implements the Join service by forwarding to Network.Join.
 type joinServer struct {
 	jacov1.UnimplementedJoinServer
 	network *Network
 }
 
-// Hello implements the service.
+// Hello implements the Join service.
 func (s *joinServer) Hello(ctx context.Context, in *jacov1.HelloRequest) (*jacov1.HelloResponse, error) {
 	hello, err := s.network.Join.Hello(ctx, in.GetTokenId())
 	if err != nil {
 		return nil, toStatus(err)
 	}
 	if len(hello.Checkpoint) == 0 {
-		// A used token has none: say so, before the node stumbles over its hash.
+		// A used token has no checkpoint. Report that here, or the client would report a confusing
+		// hash mismatch.
 		return nil, toStatus(fmt.Errorf("%w: token %s was used: %s", cluster.ErrToken, in.GetTokenId(), another(cluster.TokenJoin)))
 	}
 	answerWay(ctx, hello.Now, s.network.Dial)
@@ -47,7 +48,7 @@ func (s *joinServer) Hello(ctx context.Context, in *jacov1.HelloRequest) (*jacov
 	}, nil
 }
 
-// Join implements the service.
+// Join implements the Join service.
 func (s *joinServer) Join(ctx context.Context, in *jacov1.JoinRequest) (*jacov1.JoinResponse, error) {
 	request, err := joinRequest(ctx, in, s.network.Identity.AuthorityHash())
 	if err != nil {
@@ -60,7 +61,7 @@ func (s *joinServer) Join(ctx context.Context, in *jacov1.JoinRequest) (*jacov1.
 	return admission.message(), nil
 }
 
-// Renew implements the service.
+// Renew implements the Join service.
 func (s *joinServer) Renew(ctx context.Context, in *jacov1.RenewRequest) (*jacov1.RenewResponse, error) {
 	state, ok := stateOf(ctx)
 	if !ok {

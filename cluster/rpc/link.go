@@ -20,26 +20,25 @@ import (
 )
 
 const (
-	// redialFirst and redialMax bound the pause between two attempts to
-	// connect: failover waits for the next one.
+	// redialFirst and redialMax bound the backoff between connection attempts. They are short
+	// because failover has to wait for the next attempt.
 	redialFirst = 50 * time.Millisecond
 	redialMax   = time.Second
-	// connectTimeout bounds one attempt, handshake included. A lost SYN is
-	// repeated by the kernel after 1 s, so that this allows for one loss.
+	// connectTimeout limits one attempt, including the handshake. The kernel retransmits a lost SYN
+	// after 1 s, so this tolerates one loss.
 	connectTimeout = 3 * time.Second
-	// deadAfter is how long a node may leave data unacknowledged before its
-	// connection is given up.
+	// deadAfter is how long a node may leave data unacknowledged before its connection is closed.
 	deadAfter = 3 * time.Second
-	// pingEvery is when a silent connection with a call under way is tried;
-	// gRPC allows no less.
+	// pingEvery is the keepalive interval for a silent connection with an active call. It is the
+	// minimum that gRPC allows.
 	pingEvery = 10 * time.Second
-	// window is how many bytes may be under way, of a call and of a connection. Without
-	// a size of ours gRPC measures the network with a ping for every message that it
-	// receives, which doubles the work of a heartbeat at both ends.
+	// window is the flow control window of a stream and of a connection, in bytes. Without a static
+	// size, gRPC estimates the bandwidth by sending a ping for every message that it receives,
+	// which doubles the cost of a heartbeat at both ends.
 	window = 4 << 20
 )
 
-// Dial makes a connection, as net.Dialer.DialContext does. A nil one is that.
+// Dial opens a connection, like net.Dialer.DialContext. A nil Dial uses a default net.Dialer.
 type Dial func(ctx context.Context, network, address string) (net.Conn, error)
 
 func (d Dial) orNet() Dial {
@@ -49,11 +48,11 @@ func (d Dial) orNet() Dial {
 	return d
 }
 
-// target says where a node is at this moment, and how to know it.
+// target returns a node's current address and the TLS configuration that authenticates it.
 type target func() (address string, config *tls.Config, err error)
 
-// link is a gRPC connection over TLS that knows to whom it leads, and why it
-// leads nowhere. It connects when it is used, and again when it broke.
+// link is a gRPC connection over TLS that records the peer's identity and the last connection
+// error. It connects on first use and reconnects after a failure.
 type link struct {
 	*grpc.ClientConn
 	target  target
@@ -62,7 +61,7 @@ type link struct {
 	mu      sync.Mutex // guards the fields below
 	address string     // of the last attempt
 	state   *tls.ConnectionState
-	failure error // of the last attempt; nil when it succeeded
+	failure error // of the last attempt; nil if it succeeded
 }
 
 func newLink(to target, connect Dial, options ...grpc.DialOption) (*link, error) {
@@ -87,7 +86,7 @@ func newLink(to target, connect Dial, options ...grpc.DialOption) (*link, error)
 	return l, nil
 }
 
-// dial makes the TCP connection of one attempt.
+// dial opens the TCP connection for one attempt.
 func (l *link) dial(ctx context.Context, _ string) (net.Conn, error) {
 	address, _, err := l.target()
 	if err != nil {
@@ -105,9 +104,10 @@ func (l *link) dial(ctx context.Context, _ string) (net.Conn, error) {
 	return conn, nil
 }
 
-// handshake ends one attempt. In TLS 1.3 a server judges the client's
-// certificate after the client is through, and its refusal would be lost to the
-// first write. So the server's first byte is awaited: gRPC servers speak first.
+// handshake performs the TLS handshake for one attempt, and waits for the server's first byte. In
+// TLS 1.3 the server verifies the client's certificate after the client's handshake has returned,
+// so a rejection would otherwise be hidden by a failed write. The wait is safe because a gRPC
+// server sends first.
 func (l *link) handshake(ctx context.Context, raw net.Conn) (*startedConn, error) {
 	_, config, err := l.target()
 	if err != nil {
@@ -117,14 +117,14 @@ func (l *link) handshake(ctx context.Context, raw net.Conn) (*startedConn, error
 	if err := conn.HandshakeContext(ctx); err != nil {
 		return nil, err
 	}
-	// gRPC closes raw when ctx ends, and with it this read.
+	// gRPC closes raw when ctx ends, which unblocks this read.
 	if _, err := io.ReadFull(conn.Conn, conn.first[:]); err != nil {
 		return nil, explainAlert(err)
 	}
 	return conn, nil
 }
 
-// explainAlert says what a server's refusal of our certificate means.
+// explainAlert describes a TLS alert with which the server rejected this node's certificate.
 func explainAlert(err error) error {
 	switch {
 	case strings.Contains(err.Error(), "tls: bad certificate"):
@@ -135,11 +135,11 @@ func explainAlert(err error) error {
 	return err
 }
 
-// startedConn is a connection whose first byte was read already.
+// startedConn is a connection whose first byte has already been read. Read returns that byte first.
 type startedConn struct {
 	*tls.Conn
 	first [1]byte
-	given bool // only one goroutine reads
+	given bool // first was returned; only one goroutine reads
 }
 
 // Read implements net.Conn.
@@ -160,15 +160,15 @@ func (l *link) note(address string, state *tls.ConnectionState, failure error) {
 	l.state, l.failure = state, failure
 }
 
-// failed returns why the last attempt to connect failed; nil when it did not.
+// failed returns the error of the last connection attempt, or nil if it succeeded.
 func (l *link) failed() error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.failure
 }
 
-// stale reports whether the link leads elsewhere than it should by now: to
-// another address, or to a node whose key is no member's any more.
+// stale reports whether the link must be replaced, because the node's address has changed or the
+// peer's key no longer belongs to a member.
 func (l *link) stale(address string, config *tls.Config) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -178,8 +178,8 @@ func (l *link) stale(address string, config *tls.Config) bool {
 	return l.state != nil && config.VerifyConnection(*l.state) != nil
 }
 
-// linkCredentials do the handshake of a link. gRPC's own would offer h2 beside
-// the protocol that the configuration names.
+// linkCredentials perform the TLS handshake of a link. gRPC's TLS credentials are unsuitable
+// because they add h2 to the configured ALPN protocols.
 type linkCredentials struct {
 	link *link
 }

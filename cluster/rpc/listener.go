@@ -19,28 +19,29 @@ import (
 )
 
 const (
-	// handshakeTimeout bounds what a silent or slow stranger can hold.
+	// handshakeTimeout limits how long a silent or slow client can hold a connection before it has
+	// completed the handshake.
 	handshakeTimeout = 5 * time.Second
-	// maxHandshakes is how many may be under way. One more ends the oldest: an
-	// honest handshake takes milliseconds, so the oldest is a stranger's.
+	// maxHandshakes limits concurrent handshakes. At the limit, a new connection evicts the oldest
+	// handshake. A legitimate handshake takes milliseconds, so the oldest is unlikely to be a
+	// member's.
 	maxHandshakes = 64
 	// maxWaiting is how many connections of a protocol may wait for Accept.
 	maxWaiting = 64
-	// maxJoining and maxReading are how many strangers may have a connection
-	// open at once. One more is turned away: members never share with them.
+	// maxJoining and maxReading limit the open connections of joining nodes and of remote readers.
+	// Further connections are rejected. Members do not count toward these limits.
 	maxJoining = 16
 	maxReading = 64
 	unlimited  = 0
-	// acceptRetry is the pause after a passing error of the port, such as too
-	// many open files.
+	// acceptRetry is the delay after a temporary Accept error, such as too many open files.
 	acceptRetry = 100 * time.Millisecond
 )
 
 // ErrListen is returned when the control port cannot be opened.
 var ErrListen = errors.New("cannot open the control port")
 
-// Listener is the control port: it does the TLS handshake of each connection
-// and hands it to whoever serves the protocol that was agreed on.
+// Listener is the control port. It performs the TLS handshake of each connection, and passes the
+// connection to the net.Listener for the negotiated ALPN protocol.
 type Listener struct {
 	port   net.Listener
 	config *tls.Config
@@ -51,13 +52,13 @@ type Listener struct {
 	read   *branch
 
 	mu         sync.Mutex             // guards the fields below
-	handshakes *list.List             // of net.Conn, the oldest first
-	members    map[*tls.Conn]struct{} // handed over and open
+	handshakes *list.List             // of net.Conn, oldest first
+	members    map[*tls.Conn]struct{} // open connections of members
 	closed     bool
 }
 
-// Listen opens the control port on address (host:port). Nothing is accepted
-// before Run. Its errors wrap ErrListen and say what to do.
+// Listen opens the control port on address (host:port). Connections are not accepted until Run is
+// called. Errors wrap ErrListen and include advice.
 func Listen(ctx context.Context, address string, config *tls.Config, logger *slog.Logger) (*Listener, error) {
 	port, err := OpenPort(ctx, address, nil)
 	if err != nil {
@@ -66,8 +67,8 @@ func Listen(ctx context.Context, address string, config *tls.Config, logger *slo
 	return NewListener(port, config, logger), nil
 }
 
-// OpenPort opens the port alone, for NewListener, by a function that listens on a TCP
-// address; a nil one does. Its errors are those of Listen.
+// OpenPort opens the TCP port for NewListener by calling listen. If listen is nil, it uses a
+// default net.ListenConfig. It returns the same errors as Listen.
 func OpenPort(ctx context.Context, address string, listen func(context.Context, string) (net.Listener, error)) (net.Listener, error) {
 	if listen == nil {
 		listen = func(ctx context.Context, address string) (net.Listener, error) {
@@ -81,7 +82,7 @@ func OpenPort(ctx context.Context, address string, listen func(context.Context, 
 	return port, nil
 }
 
-// NewListener makes a control port of one that is open already.
+// NewListener returns a Listener for a port that is already open.
 func NewListener(port net.Listener, config *tls.Config, logger *slog.Logger) *Listener {
 	return &Listener{
 		port:       port,
@@ -109,25 +110,24 @@ func explainListen(address string, err error) error {
 	return fmt.Errorf("%w %s: %w: %s", ErrListen, address, err, advice)
 }
 
-// Addr returns the address that is listened on.
+// Addr returns the port's address.
 func (l *Listener) Addr() net.Addr { return l.port.Addr() }
 
-// Raft returns the connections that speak raft. Closing it closes them alone.
+// Raft returns the listener for raft connections. Closing it does not affect the other protocols.
 func (l *Listener) Raft() net.Listener { return l.raft }
 
-// GRPC returns the connections that speak HTTP/2, for a server with
-// HandshakenCredentials.
+// GRPC returns the listener for members' gRPC connections. Serve it with HandshakenCredentials.
 func (l *Listener) GRPC() net.Listener { return l.grpc }
 
-// Join returns the connections of those who want to join or to renew, Read
-// those of readers with a token. Nobody has been told from anybody yet.
+// Join returns the listener for nodes that join or renew their certificate. Its clients have not
+// been authenticated.
 func (l *Listener) Join() net.Listener { return l.join }
 
-// Read is described at Join.
+// Read returns the listener for remote readers. Their tokens have not been checked.
 func (l *Listener) Read() net.Listener { return l.read }
 
-// Recheck ends the connections of nodes that are members no more. Whoever
-// removes a node calls it: by itself a connection is checked when it is made.
+// Recheck closes the connections of nodes that are no longer members. Call it after a node is
+// removed, because the Listener otherwise verifies a connection only when it is established.
 func (l *Listener) Recheck() {
 	l.mu.Lock()
 	open := slices.Collect(maps.Keys(l.members))
@@ -137,7 +137,7 @@ func (l *Listener) Recheck() {
 	}
 }
 
-// recheck ends the connection of a node that is no member any more.
+// recheck closes conn if its node is no longer a member.
 func (l *Listener) recheck(conn *tls.Conn) {
 	state := conn.ConnectionState()
 	if err := l.config.VerifyConnection(state); err != nil {
@@ -147,9 +147,8 @@ func (l *Listener) recheck(conn *tls.Conn) {
 	}
 }
 
-// Run accepts connections until ctx ends, and returns nil then. Before it
-// returns, the port is closed and every handshake has ended; connections that
-// were handed over stay.
+// Run accepts connections until ctx ends, and then returns nil. When it returns, the port is closed
+// and all handshakes have ended. Connections that a server has already accepted stay open.
 func (l *Listener) Run(ctx context.Context) error {
 	var handshakes sync.WaitGroup
 	closed := make(chan struct{})
@@ -161,7 +160,7 @@ func (l *Listener) Run(ctx context.Context) error {
 	defer func() {
 		_ = l.Close()
 		if !stop() {
-			<-closed // the port is shut when the first Close ends, not the second
+			<-closed // wait for the concurrent Close, which may still be closing the port
 		}
 	}()
 	for {
@@ -191,7 +190,7 @@ func (l *Listener) Run(ctx context.Context) error {
 	}
 }
 
-// Close closes the port, ends the handshakes and what waits for Accept.
+// Close closes the port, aborts running handshakes and closes connections that wait for Accept.
 func (l *Listener) Close() error {
 	l.mu.Lock()
 	l.closed = true
@@ -212,8 +211,8 @@ func (l *Listener) isClosed() bool {
 	return l.closed
 }
 
-// admit counts a handshake that begins and ends the oldest if there are too
-// many; forget is to be called at its end.
+// admit registers a new handshake, and evicts the oldest at maxHandshakes. The caller must call
+// forget when the handshake ends. ok is false if the Listener is closed.
 func (l *Listener) admit(conn net.Conn) (forget func(), ok bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -229,19 +228,19 @@ func (l *Listener) admit(conn net.Conn) (forget func(), ok bool) {
 	return func() {
 		l.mu.Lock()
 		defer l.mu.Unlock()
-		l.handshakes.Remove(e) // no harm if it was removed before
+		l.handshakes.Remove(e) // a no-op if e was already removed
 	}, true
 }
 
-// closeConn closes the connection of a list's element.
+// closeConn closes the connection that e holds.
 func closeConn(e *list.Element) {
 	if conn, ok := e.Value.(net.Conn); ok {
 		conn.Close()
 	}
 }
 
-// handshake brings one connection to the branch that it asked for. It forgets
-// the handshake before it hands over: from then on, Close is not to end it.
+// handshake performs the TLS handshake and passes the connection to the listener for its protocol.
+// It calls forget before that, so that Close no longer closes the connection.
 func (l *Listener) handshake(ctx context.Context, accepted net.Conn, forget func()) {
 	ctx, cancel := context.WithTimeout(ctx, handshakeTimeout)
 	defer cancel()
@@ -250,7 +249,8 @@ func (l *Listener) handshake(ctx context.Context, accepted net.Conn, forget func
 	remote := raw.RemoteAddr().String()
 	if err := conn.HandshakeContext(ctx); err != nil {
 		accepted.Close()
-		// Only holders of a certificate of this cluster get that far.
+		// This error requires a certificate from this cluster's CA, so outsiders cannot flood the
+		// log.
 		if errors.Is(err, identity.ErrNotMember) {
 			l.logger.Warn("control port refused a node", "remote", remote, "error", err)
 			return
@@ -286,15 +286,16 @@ func (l *Listener) handshake(ctx context.Context, accepted net.Conn, forget func
 	}
 	raw.whenClosed(release)
 	if identity.PeerNode(state) != "" {
-		l.recheck(conn) // Recheck may have looked before it was followed
+		l.recheck(conn) // Recheck may have run before conn was tracked
 	}
 	if !to.offer(conn) {
 		l.logger.Debug("nobody takes the connection", "remote", remote, "protocol", state.NegotiatedProtocol)
-		_ = raw.Close() // gives its place back
+		_ = raw.Close() // frees the connection's slot
 	}
 }
 
-// follow has Recheck know a member's connection until release is called.
+// follow tracks a member's connection for Recheck. The returned function stops tracking it and
+// calls release.
 func (l *Listener) follow(conn *tls.Conn, release func()) func() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -307,7 +308,7 @@ func (l *Listener) follow(conn *tls.Conn, release func()) func() {
 	}
 }
 
-// trackedConn tells when it is closed.
+// trackedConn is a connection that runs a callback when it is closed.
 type trackedConn struct {
 	net.Conn
 
@@ -316,8 +317,8 @@ type trackedConn struct {
 	then   func()
 }
 
-// whenClosed has then called once when the connection is closed, at once when
-// it is already.
+// whenClosed registers then to run once when the connection is closed. If it is already closed,
+// then runs immediately.
 func (c *trackedConn) whenClosed(then func()) {
 	c.mu.Lock()
 	closed := c.closed
@@ -342,7 +343,7 @@ func (c *trackedConn) Close() error {
 	return c.Conn.Close()
 }
 
-// pause returns false when ctx ended first.
+// pause sleeps for d. It returns false if ctx ends first.
 func pause(ctx context.Context, d time.Duration) bool {
 	timer := time.NewTimer(d)
 	defer timer.Stop()
@@ -360,12 +361,12 @@ type branch struct {
 	conns  chan net.Conn
 	closed chan struct{}
 	once   sync.Once
-	places chan struct{} // one value for each open connection; nil: unlimited
+	places chan struct{} // semaphore for open connections; nil if unlimited
 }
 
 var _ net.Listener = (*branch)(nil)
 
-// newBranch makes a branch for at most limit open connections.
+// newBranch returns a listener that allows at most limit open connections.
 func newBranch(addr net.Addr, limit int) *branch {
 	b := &branch{addr: addr, conns: make(chan net.Conn, maxWaiting), closed: make(chan struct{})}
 	if limit != unlimited {
@@ -374,8 +375,7 @@ func newBranch(addr net.Addr, limit int) *branch {
 	return b
 }
 
-// reserve takes a place for one connection until release is called, unless all
-// are taken.
+// reserve takes a connection slot until release is called. ok is false if no slot is free.
 func (b *branch) reserve() (release func(), ok bool) {
 	if b.places == nil {
 		return func() {}, true
@@ -388,7 +388,7 @@ func (b *branch) reserve() (release func(), ok bool) {
 	}
 }
 
-// offer hands a connection over unless nobody takes it.
+// offer queues conn for Accept. It returns false if the listener is closed or the queue is full.
 func (b *branch) offer(conn net.Conn) bool {
 	select {
 	case <-b.closed:
@@ -401,7 +401,7 @@ func (b *branch) offer(conn net.Conn) bool {
 		return false
 	}
 	select {
-	case <-b.closed: // meanwhile, and Close may have looked before
+	case <-b.closed: // Close may have drained the queue before conn was added
 		b.drain()
 	default:
 	}
@@ -430,7 +430,7 @@ func (b *branch) Close() error {
 	return nil
 }
 
-// drain closes what waits for Accept.
+// drain closes the connections that wait for Accept.
 func (b *branch) drain() {
 	for {
 		select {
@@ -445,8 +445,8 @@ func (b *branch) drain() {
 // Addr implements net.Listener.
 func (b *branch) Addr() net.Addr { return b.addr }
 
-// Dialer returns the dial function for raft. config gives the TLS
-// configuration for the node with the given address, pinned to its name.
+// Dialer returns the dial function for raft. config returns the TLS configuration for the node at
+// an address, pinned to that node's name.
 func Dialer(config func(address string) (*tls.Config, error), dial Dial) func(ctx context.Context, address string) (net.Conn, error) {
 	return func(ctx context.Context, address string) (net.Conn, error) {
 		c, err := config(address)

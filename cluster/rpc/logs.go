@@ -21,17 +21,16 @@ type LogsRequest struct {
 	Follow     bool
 	Since      time.Time
 	Tail       int    // lines per replica; negative: all
-	Grep       string // an RE2 expression that lines match; "": all do; see Matcher
-	// From is, by replica, from when on lines are still to come, where that is later than
-	// Since. A node that knows nothing of it sends all from Since on.
+	Grep       string // an RE2 expression that lines must match; "" matches all
+	// From holds a start time for each replica whose lines should start later than Since. Older
+	// nodes ignore it and send all lines from Since.
 	From map[string]time.Time
 }
 
-// maxGrep bounds an expression: what it takes to match grows with it.
+// maxGrep limits the length of Grep, because the cost of matching grows with it.
 const maxGrep = 4096
 
-// Matcher compiles Grep, which every line passes where it is empty. What it cannot is an
-// error that wraps cluster.ErrInvalid.
+// Matcher compiles Grep. An empty Grep matches every line. Errors wrap cluster.ErrInvalid.
 func (r LogsRequest) Matcher() (func(text []byte) bool, error) {
 	if r.Grep == "" {
 		return func([]byte) bool { return true }, nil
@@ -74,7 +73,7 @@ func (r LogsRequest) message() *jacov1.LogsRequest {
 	return m
 }
 
-// maxTail is what a message has room for.
+// maxTail is the largest Tail that fits the message's int32 field.
 const maxTail = 1<<31 - 1
 
 // LogLine is one line that a container wrote.
@@ -84,9 +83,9 @@ type LogLine struct {
 	Replica string
 	Time    time.Time
 	Stderr  bool
-	Text    []byte // without the line's end
-	// Notice says that the line is no container's: it says which lines are missing. Service is
-	// then what it is about, a node or a service, so that clients that know no notices show it too.
+	Text    []byte // without the line ending
+	// Notice marks a line from JACO that reports missing lines. Service then names the affected
+	// node or service, so that older clients still display the line sensibly.
 	Notice bool
 }
 
@@ -104,20 +103,20 @@ func (l LogLine) message() *jacov1.LogsResponse {
 	}
 }
 
-// Logs implements the service.
+// Logs implements the Control service.
 func (s *Server) Logs(in *jacov1.LogsRequest, stream grpc.ServerStreamingServer[jacov1.LogsResponse]) error {
 	member, err := s.attached()
 	if err != nil {
 		return err
 	}
 	request := logsRequest(in)
-	request.From = nil // between peers alone
+	request.From = nil // only peers may set it
 	return toStatus(member.Lines(stream.Context(), request, func(line LogLine) error {
 		return stream.Send(line.message())
 	}))
 }
 
-// Usage implements the service.
+// Usage implements the Control service.
 func (s *Server) Usage(ctx context.Context, in *jacov1.UsageRequest) (*jacov1.UsageResponse, error) {
 	member, err := s.attached()
 	if err != nil {
@@ -152,7 +151,7 @@ func (c *Client) Logs(ctx context.Context, request LogsRequest, each func(LogLin
 	}, func(m *jacov1.LogsResponse) error { return each(logLine(m)) })
 }
 
-// Usage returns what a deployment used over the last day.
+// Usage returns a deployment's resource usage over the last day.
 func (c *Client) Usage(ctx context.Context, deployment string) (*cluster.Usage, error) {
 	out, err := c.api.Usage(ctx, &jacov1.UsageRequest{Deployment: deployment})
 	if err != nil {
@@ -161,20 +160,20 @@ func (c *Client) Usage(ctx context.Context, deployment string) (*cluster.Usage, 
 	return usageOf(out)
 }
 
-// Logs implements the service.
+// Logs implements the Peer service.
 func (s *peerServer) Logs(in *jacov1.LogsRequest, stream grpc.ServerStreamingServer[jacov1.LogsResponse]) error {
 	return toStatus(s.network.Data.Logs(stream.Context(), logsRequest(in), func(line LogLine) error {
 		return stream.Send(line.message())
 	}))
 }
 
-// Usage implements the service.
+// Usage implements the Peer service.
 func (s *peerServer) Usage(ctx context.Context, in *jacov1.UsageRequest) (*jacov1.UsageResponse, error) {
 	return usageMessage(s.network.Data.Usage(ctx, in.GetDeployment()))
 }
 
-// Logs calls each for every log line of a node's own replicas, until ctx ends or the node
-// is lost: a reader may take any time.
+// Logs calls each for every log line of the replicas on node. The call has no timeout, because a
+// reader may be slow or follow the log. It stops early if ctx ends or the connection is lost.
 func (p *Peers) Logs(ctx context.Context, node string, request LogsRequest, each func(LogLine) error) error {
 	var stopped error
 	err := p.call(ctx, node, "read logs of", 0, func(ctx context.Context, api jacov1.PeerClient) error {
@@ -191,7 +190,7 @@ func (p *Peers) Logs(ctx context.Context, node string, request LogsRequest, each
 	return err
 }
 
-// Usage asks a node what it knows of the use of a deployment.
+// Usage returns the resource usage that node has recorded for a deployment.
 func (p *Peers) Usage(ctx context.Context, node, deployment string) (usage *cluster.Usage, err error) {
 	err = p.call(ctx, node, "ask", usageTimeout, func(ctx context.Context, api jacov1.PeerClient) error {
 		out, err := api.Usage(ctx, &jacov1.UsageRequest{Deployment: deployment})
@@ -204,5 +203,5 @@ func (p *Peers) Usage(ctx context.Context, node, deployment string) (usage *clus
 	return usage, err
 }
 
-// usageTimeout is for an answer of some megabytes.
+// usageTimeout allows for a response of several megabytes.
 const usageTimeout = 5 * time.Second

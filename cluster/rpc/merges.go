@@ -2,23 +2,24 @@ package rpc
 
 import "slices"
 
-// Merges says how changes get onto the branch of a repository that init makes. The values are
-// written in scripts and sent from one version to another: never change one.
+// Merges is the merge workflow for which init writes the trust policy of a new repository. The
+// values appear in scripts and are exchanged between versions, so they must not change.
 type Merges string
 
-// The ways that a policy can be written for.
+// The supported merge workflows.
 const (
-	// SignedCommits is the default: people sign every commit, also the merges, which they make
+	// SignedCommits is the default. People sign every commit, including merges, which they create
 	// on their own machines.
 	SignedCommits Merges = "signed-commits"
-	// SignedMerges: a person signs the merge, and vouches for all that it brings in.
+	// SignedMerges means that a person signs the merge commit, which approves all commits that it
+	// brings in.
 	SignedMerges Merges = "signed-merges"
-	// MergeButton: a forge's button makes a merge commit, which the forge signs, of commits that
-	// people signed.
+	// MergeButton means that people sign their commits, and the forge creates and signs the merge
+	// commit.
 	MergeButton Merges = "merge-button"
 )
 
-// Known reports whether there is a policy for it; nothing is the default.
+// Known reports whether m is a supported workflow. The empty string selects the default.
 func (m Merges) Known() bool {
 	return slices.Contains([]Merges{"", SignedCommits, SignedMerges, MergeButton}, m)
 }

@@ -16,20 +16,21 @@ import (
 )
 
 const (
-	// maxPeerMessage is the largest that a member sends: one object alone, or a
-	// checkpoint, with what goes around it.
+	// maxPeerMessage limits a message from a member. The largest messages hold one git object or
+	// one checkpoint, plus some overhead.
 	maxPeerMessage = max(cluster.MaxObjectBytes, cluster.MaxCheckpointBytes) + 1<<20
-	// maxStrangerMessage is far above any request of a stranger, which hold
-	// names and keys; so is maxStrangerHeader.
+	// maxStrangerMessage and maxStrangerHeader limit requests from clients that are not members.
+	// Valid requests hold little more than names and keys, and are much smaller.
 	maxStrangerMessage = 16 << 10
 	maxStrangerHeader  = 16 << 10
-	// maxStrangerStreams is how many calls one stranger may have under way.
+	// maxStrangerStreams limits the concurrent calls on one connection of a non-member.
 	maxStrangerStreams = 8
 )
 
-// Network is what a member answers on the control port. All of it is needed.
+// Network holds the handlers that a member serves on the control port. All fields except Grants and
+// Dial are required.
 type Network struct {
-	// Identity and Members say whose connections and renewals are good.
+	// Identity and Members authenticate peer calls and certificate renewals.
 	Identity *identity.Identity
 	Members  identity.MemberCheck
 
@@ -42,14 +43,13 @@ type Network struct {
 	Recovery PeerRecovery
 	Join     JoinServer
 	Tokens   ReadTokens
-	// Control is the service of the local socket; readers reach its reading
-	// half.
+	// Control is the service on the local socket. Remote readers can call its read-only methods.
 	Control *Server
-	// Dial tries the way back to a node that wants to join.
+	// Dial connects back to a joining node, to check that it is reachable.
 	Dial Dial
 }
 
-// Check returns an error that names what is missing.
+// Check returns an error that names the first required field that is nil.
 func (n *Network) Check() error {
 	for _, part := range []struct {
 		name    string
@@ -74,9 +74,9 @@ func (n *Network) Check() error {
 	return nil
 }
 
-// ServeNetwork answers members, those who want to become one, and readers on
-// the control port until ctx ends, and returns nil then. Each of the three has
-// a server of its own, so that strangers use up nothing of the members'.
+// ServeNetwork serves members, joining nodes and remote readers on the control port until ctx ends,
+// and then returns nil. Each group has its own gRPC server, so that non-members cannot exhaust the
+// members' resources.
 func ServeNetwork(ctx context.Context, listener *Listener, network Network) error {
 	if err := network.Check(); err != nil {
 		return err
@@ -94,11 +94,11 @@ func ServeNetwork(ctx context.Context, listener *Listener, network Network) erro
 	if err := group.Wait(); ctx.Err() == nil {
 		return err
 	}
-	return nil // the listener may have been told to end a moment before its servers
+	return nil // during shutdown the listener may close just before its servers stop
 }
 
-// peerServer is for members: their connections come with the handshake done
-// and the certificate checked, and stay open for good.
+// peerServer returns the gRPC server for members. Their connections arrive with a verified
+// certificate and stay open indefinitely.
 func (n *Network) peerServer() *grpc.Server {
 	guard := memberGuard{n.Identity, n.Members}
 	server := grpc.NewServer(
@@ -107,11 +107,11 @@ func (n *Network) peerServer() *grpc.Server {
 		grpc.MaxRecvMsgSize(maxPeerMessage),
 		grpc.StaticStreamWindowSize(window), grpc.StaticConnWindowSize(window),
 		grpc.ConnectionTimeout(handshakeTimeout),
-		// Heartbeats come one by one: a goroutine that waits for them has the stack already
-		// that a new one would have to grow.
+		// Heartbeats arrive one at a time. A reused worker already has a large enough stack, which
+		// a new goroutine would have to grow for each call.
 		grpc.NumStreamWorkers(1),
 		grpc.KeepaliveParams(keepalive.ServerParameters{Time: pingEvery, Timeout: deadAfter}),
-		// A link pings a little more often than this allows by default.
+		// A link pings more often than gRPC's default policy allows.
 		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: pingEvery / 2, PermitWithoutStream: true}),
 	)
 	grpc_health_v1.RegisterHealthServer(server, health.NewServer())
@@ -119,7 +119,8 @@ func (n *Network) peerServer() *grpc.Server {
 	return server
 }
 
-// joinServer is for strangers who make one call and go.
+// joinServer returns the gRPC server for the Join service, whose clients make one call per
+// connection.
 func (n *Network) joinServer() *grpc.Server {
 	server := grpc.NewServer(append(strangerOptions(identity.ProtocolJoin),
 		grpc.UnaryInterceptor(limitTime),
@@ -131,8 +132,8 @@ func (n *Network) joinServer() *grpc.Server {
 	return server
 }
 
-// readServer is for strangers who show a token with every call, and may follow
-// what they read.
+// readServer returns the gRPC server for remote readers. They present a token with every call, and
+// may keep streams open.
 func (n *Network) readServer() *grpc.Server {
 	guard := tokenGuard{n.Tokens}
 	server := grpc.NewServer(append(strangerOptions(identity.ProtocolRead),
@@ -155,15 +156,15 @@ func strangerOptions(protocol string) []grpc.ServerOption {
 	}
 }
 
-// limitTime bounds a call of somebody who may have set no bound.
+// limitTime applies joinTimeout to a call, because the client may not have set a deadline.
 func limitTime(ctx context.Context, request any, _ *grpc.UnaryServerInfo, handle grpc.UnaryHandler) (any, error) {
 	ctx, cancel := context.WithTimeout(ctx, joinTimeout)
 	defer cancel()
 	return handle(ctx, request)
 }
 
-// memberGuard checks with each call that the caller is a member still: its
-// connection may be older than its removal.
+// memberGuard checks on each call that the caller is still a member, because a node may be removed
+// after it has connected.
 type memberGuard struct {
 	identity *identity.Identity
 	members  identity.MemberCheck
@@ -172,7 +173,7 @@ type memberGuard struct {
 // callerKey is the context key of the calling node's name.
 type callerKey struct{}
 
-// callerOf returns the name of the node that calls, from its certificate.
+// callerOf returns the name of the calling node, from its certificate.
 func callerOf(ctx context.Context) string {
 	name, _ := ctx.Value(callerKey{}).(string)
 	return name
@@ -206,7 +207,7 @@ func (g memberGuard) stream(server any, stream grpc.ServerStream, _ *grpc.Stream
 	return handle(server, contextStream{stream, ctx})
 }
 
-// contextStream is a stream with another context.
+// contextStream overrides the context of a stream.
 type contextStream struct {
 	grpc.ServerStream
 	ctx context.Context //nolint:containedctx // gRPC has no other way to hand a stream's context on

@@ -60,7 +60,7 @@ func (e *DamagedBackupError) Error() string { return e.Message }
 // errNoGrants is returned by a server whose Network has no Grants.
 var errNoGrants = fmt.Errorf("%w: this node serves no secrets", ErrNotFound)
 
-// Decrypt implements the service.
+// Decrypt implements the Peer service.
 func (s *peerServer) Decrypt(ctx context.Context, in *jacov1.DecryptRequest) (*jacov1.DecryptResponse, error) {
 	if s.network.Grants == nil {
 		return nil, toStatus(errNoGrants)
@@ -82,7 +82,7 @@ func (p *Peers) Decrypt(ctx context.Context, node, encrypted string) ([]byte, er
 	return out.GetPlaintext(), err
 }
 
-// RepositoryPasswords implements the service.
+// RepositoryPasswords implements the Peer service.
 func (s *peerServer) RepositoryPasswords(ctx context.Context, in *jacov1.RepositoryPasswordsRequest) (*jacov1.RepositoryPasswordsResponse, error) {
 	if s.network.Grants == nil {
 		return nil, toStatus(errNoGrants)
@@ -108,7 +108,7 @@ func (p *Peers) RepositoryPasswords(ctx context.Context, node string, of cluster
 	return out.GetPasswords(), err
 }
 
-// AccessBackups implements the service.
+// AccessBackups implements the Peer service.
 func (s *peerServer) AccessBackups(in *jacov1.AccessBackupsRequest, stream grpc.ServerStreamingServer[jacov1.AccessBackupsResponse]) error {
 	if s.network.Grants == nil {
 		return toStatus(errNoGrants)

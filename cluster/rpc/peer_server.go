@@ -15,81 +15,80 @@ import (
 	jacov1 "github.com/jaco-sh/jaco/proto/jaco/v1"
 )
 
-// PeerLog is what the leader answers to members; a node that does not lead
-// returns a NotLeaderError. node is the caller, by its certificate.
+// PeerLog handles the peer calls that need the leader's raft log. On other nodes its methods return
+// a NotLeaderError. node is the caller, according to its certificate.
 type PeerLog interface {
-	// Propose puts an entry of node into the log. Its actor is node, its
-	// command one that no other node is named in; whether node owns the
-	// repository that it writes of, and the entry's time, are left to the
-	// leader. A refusal of the state may be in the result or be the error.
+	// Propose appends an entry from node to the log. The server has checked that node is the
+	// entry's actor and that the command names no other node. The implementation must check that
+	// node owns the repository that the command concerns, and is responsible for the entry's time.
+	// If the state machine rejects the entry, that error may be returned directly or in the result.
 	Propose(ctx context.Context, node string, entry cluster.Entry) (cluster.Result, error)
-	// IssueToken makes a token for node, which has been checked.
+	// IssueToken issues a token for an operator of node. The request has been validated.
 	IssueToken(ctx context.Context, node string, request IssueTokenRequest) (*IssuedToken, error)
 	// RevokeToken revokes a token for an operator of node.
 	RevokeToken(ctx context.Context, node, operator, nameOrID string) (*RevokedToken, error)
-	// ReadIndex returns an index at which everything is applied that anybody was
-	// told of before the call, once others have said that this node leads.
+	// ReadIndex confirms with other nodes that this node is still the leader. It returns a log
+	// index that covers every write acknowledged before the call.
 	ReadIndex(ctx context.Context) (uint64, error)
-	// Join admits the node that asked node to be admitted. The request has been
-	// checked but for its token.
+	// Join admits a new node whose request node has forwarded. The request has been validated,
+	// except for its token.
 	Join(ctx context.Context, node string, request *JoinRequest) (*Admission, error)
 }
 
-// PeerLiveness is about who lives. node is the caller, by its certificate.
+// PeerLiveness handles the peer calls about the liveness of nodes.
 type PeerLiveness interface {
-	// Heartbeat takes what the caller, who is beat.Node, says of itself, and
-	// returns this node's clock. Only the leader answers.
+	// Heartbeat records a heartbeat and returns this node's time. The server has checked that
+	// beat.Node is the caller. Only the leader accepts the call.
 	Heartbeat(ctx context.Context, beat cluster.Heartbeat) (time.Time, error)
-	// Soft returns what the leader knows and the log does not carry.
+	// Soft returns the leader's soft state, which is not stored in the raft log.
 	Soft(ctx context.Context) (*cluster.LeaderStatus, error)
-	// Release returns once what is to stop gets nothing new, and is out of use as far as
-	// the request says. Only the leader answers.
+	// Release blocks until a stopping replica receives no new traffic and is drained as far
+	// as the request requires. Only the leader accepts the call.
 	Release(ctx context.Context, request cluster.ReleaseRequest) error
-	// Probe says whether a node answers this one.
+	// Probe reports whether this node can reach the named node.
 	Probe(ctx context.Context, node string) (bool, error)
 }
 
-// PeerSync is the sync of the answering node.
+// PeerSync controls the git sync on this node.
 type PeerSync interface {
-	// Poke has it look at the repository soon.
+	// Poke schedules a poll of the repository soon.
 	Poke(ctx context.Context) error
-	// Refresh has it ask the remote now, as Member's does.
+	// Refresh polls the git remote now. See Member.Refresh.
 	Refresh(ctx context.Context, revision string) (head string, contains bool, err error)
 }
 
-// PeerData is what the answering node holds.
+// PeerData serves the data that is stored on this node.
 type PeerData interface {
-	// Logs calls each for every log line of the answering node's own replicas.
+	// Logs calls each for every log line of this node's replicas.
 	Logs(ctx context.Context, request LogsRequest, each func(LogLine) error) error
-	// Usage returns what the answering node knows of the use of a deployment.
+	// Usage returns the resource usage that this node has recorded for a deployment.
 	Usage(ctx context.Context, deployment string) (*cluster.Usage, error)
 	// Segment returns the bytes of an audit segment.
 	Segment(ctx context.Context, first uint64, hash [32]byte) ([]byte, error)
-	// Copy gives the files of a volume to node, which may have them because an accepted file names
-	// it for them; if it may not, an error that wraps ErrForbidden.
+	// Copy sends the files of a volume to node. It returns an error that wraps ErrForbidden unless
+	// an accepted revision names node as a destination for the volume.
 	Copy(ctx context.Context, node string, of CopyOf, stream CopyAnswers) error
 }
 
-// PeerSecrets gives out what opens the secrets of units: deployments, and
-// cluster.yaml as "cluster". node is the caller, by its certificate.
+// PeerSecrets serves the keys for the secrets of units. A unit is a deployment, or "cluster" for
+// cluster.yaml. node is the caller, according to its certificate.
 type PeerSecrets interface {
-	// Recipient returns what a unit's secrets are encrypted to.
+	// Recipient returns the age recipient to which a unit's secrets are encrypted.
 	Recipient(ctx context.Context, unit string) (string, error)
-	// UnitKey returns a unit's identity, which node may have because it runs the
-	// unit; if it may not, an error that wraps ErrForbidden.
+	// UnitKey returns a unit's age identity. It returns an error that wraps ErrForbidden unless
+	// node runs the unit.
 	UnitKey(ctx context.Context, node, unit string) (*identity.UnitKey, error)
 }
 
-// IssueTokenRequest is what a member asks the leader for, on an operator's
-// behalf.
+// IssueTokenRequest is a token request that a member sends to the leader on behalf of an operator.
 type IssueTokenRequest struct {
 	Kind cluster.TokenKind
 	TTL  time.Duration
 	// Name and Owner are optional, and need cluster.FormatRevocation.
 	Name, Owner string
-	// Checkpoint is the asking node's own; for join tokens alone.
+	// Checkpoint is the requesting node's checkpoint. It is set only for join tokens.
 	Checkpoint []byte
-	// Operator is who asks, as audit shows it: "uid:1000@node-1".
+	// Operator is the requesting user as shown in the audit log, such as "uid:1000@node-1".
 	Operator string
 }
 
@@ -107,13 +106,14 @@ func (r *IssueTokenRequest) check(node string) error {
 	return nil
 }
 
-// peerServer translates for members, and has each speak for itself alone.
+// peerServer implements the Peer service by forwarding to the Network's handlers. It ensures that
+// each member acts only in its own name.
 type peerServer struct {
 	jacov1.UnimplementedPeerServer
 	network *Network
 }
 
-// Propose implements the service.
+// Propose implements the Peer service.
 func (s *peerServer) Propose(ctx context.Context, in *jacov1.ProposeRequest) (*jacov1.ProposeResponse, error) {
 	entry, err := cluster.Decode(in.GetEntry())
 	if err != nil {
@@ -139,9 +139,9 @@ func (s *peerServer) Propose(ctx context.Context, in *jacov1.ProposeRequest) (*j
 	return out, nil
 }
 
-// mayPropose returns an error that wraps ErrForbidden unless the entry is one
-// that node may have put into the log: in its own name, about itself, and none
-// of those that only the leader decides.
+// mayPropose returns an error that wraps ErrForbidden unless node may propose entry. The node must
+// be the entry's actor, and the command must not concern another node or be reserved for the
+// leader.
 func mayPropose(node string, entry cluster.Entry) error {
 	if entry.Actor != (cluster.Actor{Kind: cluster.ActorNode, Name: node}) {
 		return forbidden("node %s proposes in the name of %s %q", node, entry.Actor.Kind, entry.Actor.Name)
@@ -195,14 +195,15 @@ func mayPropose(node string, entry cluster.Entry) error {
 			}
 		}
 	case *cluster.PutObjects, *cluster.AdvanceRevision, *cluster.RecordRefusal, *cluster.SetSync, *cluster.RequestRun:
-		// Of whoever owns the repository; who that is stands in the state.
+		// Only the repository's owner may propose these. PeerLog.Propose checks that against the
+		// state.
 	default:
 		return forbidden("node %s proposes %s, which only the leader decides", node, command.Kind())
 	}
 	return nil
 }
 
-// ReadIndex implements the service.
+// ReadIndex implements the Peer service.
 func (s *peerServer) ReadIndex(ctx context.Context, _ *jacov1.ReadIndexRequest) (*jacov1.ReadIndexResponse, error) {
 	index, err := s.network.Log.ReadIndex(ctx)
 	if err != nil {
@@ -215,7 +216,7 @@ func (s *peerServer) ReadIndex(ctx context.Context, _ *jacov1.ReadIndexRequest) 
 // returns all of them in Soft.
 const maxHeartbeat = 1 << 20
 
-// Heartbeat implements the service.
+// Heartbeat implements the Peer service.
 func (s *peerServer) Heartbeat(ctx context.Context, in *jacov1.HeartbeatRequest) (*jacov1.HeartbeatResponse, error) {
 	if size := len(in.GetHeartbeatJson()); size > maxHeartbeat {
 		return nil, toStatus(fmt.Errorf("%w: heartbeat of %d bytes; the limit is %d", cluster.ErrInvalid, size, maxHeartbeat))
@@ -234,7 +235,7 @@ func (s *peerServer) Heartbeat(ctx context.Context, in *jacov1.HeartbeatRequest)
 	return &jacov1.HeartbeatResponse{Time: timestamppb.New(now)}, nil
 }
 
-// Soft implements the service.
+// Soft implements the Peer service.
 func (s *peerServer) Soft(ctx context.Context, _ *jacov1.SoftRequest) (*jacov1.SoftResponse, error) {
 	soft, err := s.network.Liveness.Soft(ctx)
 	if err != nil {
@@ -247,7 +248,7 @@ func (s *peerServer) Soft(ctx context.Context, _ *jacov1.SoftRequest) (*jacov1.S
 	return &jacov1.SoftResponse{SoftJson: data}, nil
 }
 
-// Release implements the service.
+// Release implements the Peer service.
 func (s *peerServer) Release(ctx context.Context, in *jacov1.ReleaseRequest) (*jacov1.ReleaseResponse, error) {
 	request := cluster.ReleaseRequest{Index: in.GetIndex(), Replica: in.GetReplica(), Named: in.GetNamed()}
 	if err := s.network.Liveness.Release(ctx, request); err != nil {
@@ -256,7 +257,7 @@ func (s *peerServer) Release(ctx context.Context, in *jacov1.ReleaseRequest) (*j
 	return &jacov1.ReleaseResponse{}, nil
 }
 
-// Probe implements the service.
+// Probe implements the Peer service.
 func (s *peerServer) Probe(ctx context.Context, in *jacov1.ProbeRequest) (*jacov1.ProbeResponse, error) {
 	answers, err := s.network.Liveness.Probe(ctx, in.GetNode())
 	if err != nil {
@@ -265,7 +266,7 @@ func (s *peerServer) Probe(ctx context.Context, in *jacov1.ProbeRequest) (*jacov
 	return &jacov1.ProbeResponse{Answers: answers}, nil
 }
 
-// Poke implements the service.
+// Poke implements the Peer service.
 func (s *peerServer) Poke(ctx context.Context, _ *jacov1.PokeRequest) (*jacov1.PokeResponse, error) {
 	if err := s.network.Sync.Poke(ctx); err != nil {
 		return nil, toStatus(err)
@@ -273,7 +274,7 @@ func (s *peerServer) Poke(ctx context.Context, _ *jacov1.PokeRequest) (*jacov1.P
 	return &jacov1.PokeResponse{}, nil
 }
 
-// Refresh implements the service.
+// Refresh implements the Peer service.
 func (s *peerServer) Refresh(ctx context.Context, in *jacov1.RefreshRequest) (*jacov1.RefreshResponse, error) {
 	head, contains, err := s.network.Sync.Refresh(ctx, in.GetRevision())
 	if err != nil {
@@ -282,7 +283,7 @@ func (s *peerServer) Refresh(ctx context.Context, in *jacov1.RefreshRequest) (*j
 	return &jacov1.RefreshResponse{Head: head, Contains: contains}, nil
 }
 
-// Segment implements the service.
+// Segment implements the Peer service.
 func (s *peerServer) Segment(in *jacov1.SegmentRequest, stream grpc.ServerStreamingServer[jacov1.SegmentResponse]) error {
 	var hash [32]byte
 	if copy(hash[:], in.GetHash()) != len(hash) || len(in.GetHash()) != len(hash) {
@@ -295,7 +296,7 @@ func (s *peerServer) Segment(in *jacov1.SegmentRequest, stream grpc.ServerStream
 	return sendChunks(data, func(chunk []byte) error { return stream.Send(&jacov1.SegmentResponse{Chunk: chunk}) })
 }
 
-// IssueToken implements the service.
+// IssueToken implements the Peer service.
 func (s *peerServer) IssueToken(ctx context.Context, in *jacov1.IssueTokenRequest) (*jacov1.IssueTokenResponse, error) {
 	node := callerOf(ctx)
 	request := IssueTokenRequest{
@@ -312,7 +313,7 @@ func (s *peerServer) IssueToken(ctx context.Context, in *jacov1.IssueTokenReques
 	return issued.message(), nil
 }
 
-// Join implements the service.
+// Join implements the Peer service.
 func (s *peerServer) Join(ctx context.Context, in *jacov1.JoinRequest) (*jacov1.JoinResponse, error) {
 	request, err := joinRequest(ctx, in, s.network.Identity.AuthorityHash())
 	if err != nil {
@@ -325,7 +326,7 @@ func (s *peerServer) Join(ctx context.Context, in *jacov1.JoinRequest) (*jacov1.
 	return admission.message(), nil
 }
 
-// Recipient implements the service.
+// Recipient implements the Peer service.
 func (s *peerServer) Recipient(ctx context.Context, in *jacov1.RecipientRequest) (*jacov1.RecipientResponse, error) {
 	if err := CheckUnit(in.GetUnit()); err != nil {
 		return nil, toStatus(err)
@@ -337,7 +338,7 @@ func (s *peerServer) Recipient(ctx context.Context, in *jacov1.RecipientRequest)
 	return &jacov1.RecipientResponse{Recipient: recipient}, nil
 }
 
-// UnitKey implements the service.
+// UnitKey implements the Peer service.
 func (s *peerServer) UnitKey(ctx context.Context, in *jacov1.UnitKeyRequest) (*jacov1.UnitKeyResponse, error) {
 	if err := CheckUnit(in.GetUnit()); err != nil {
 		return nil, toStatus(err)
@@ -349,8 +350,8 @@ func (s *peerServer) UnitKey(ctx context.Context, in *jacov1.UnitKeyRequest) (*j
 	return &jacov1.UnitKeyResponse{Identity: key.Secret(), Generation: key.Generation}, nil
 }
 
-// CheckUnit returns an error that wraps cluster.ErrInvalid unless the name is a
-// deployment's, which need not exist yet, or identity.ClusterUnit.
+// CheckUnit returns an error that wraps cluster.ErrInvalid unless unit is identity.ClusterUnit or a
+// valid deployment name. The deployment need not exist.
 func CheckUnit(unit string) error {
 	if unit == identity.ClusterUnit {
 		return nil

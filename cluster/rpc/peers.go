@@ -16,25 +16,23 @@ import (
 	jacov1 "github.com/jaco-sh/jaco/proto/jaco/v1"
 )
 
-// How long a call may take when its context does not say. Those that a loop
-// makes every second are to fail before the next one.
+// Timeouts for calls whose context has no deadline. softTimeout is short because periodic loops
+// make those calls, and must not be held up by an unresponsive node.
 const (
 	softTimeout    = 2 * time.Second
 	proposeTimeout = 15 * time.Second
-	remoteTimeout  = 2 * time.Minute // of what asks the git host, or moves megabytes
+	remoteTimeout  = 2 * time.Minute // for calls that contact the git host or transfer megabytes
 )
 
-// Peers are the connections of this node to the others. A connection is made
-// when the first call needs it, kept, and made again when it broke, or when the
-// node has another address or key. All methods may be called concurrently; each
-// call ends with its context, or by a time of its own where that has none.
+// Peers manages this node's connections to other nodes. It connects on the first call to a node,
+// and reconnects when the connection breaks or the node's address or key changes. It is safe for
+// concurrent use. If a call's context has no deadline, most methods apply a default timeout.
 //
-// A call that fails returns an error that wraps ErrUnreachable when the node
-// did not answer, which leaves open whether it acted; else what the node said:
-// ErrNotLeader, ErrForbidden, ErrNotFound, identity.ErrNotMember, or one of
-// cluster.ErrConflict, ErrExists, ErrInvalid and ErrToken.
+// If the node does not respond, the error wraps ErrUnreachable, and the request may or may not have
+// taken effect. Otherwise the error is the node's own: ErrNotLeader, ErrForbidden, ErrNotFound,
+// identity.ErrNotMember, or one of cluster.ErrConflict, ErrExists, ErrInvalid and ErrToken.
 type Peers struct {
-	// Dial makes the connections. It is set before the first call.
+	// Dial opens connections. It must not be changed after the first call.
 	Dial   Dial
 	target func(node string) (address string, config *tls.Config, err error)
 	logger *slog.Logger
@@ -44,15 +42,13 @@ type Peers struct {
 	closed bool
 }
 
-// NewPeers makes the connections' keeper. dial says where a node is at this
-// moment and how to know it (identity.ClientConfig for ProtocolGRPC); it is
-// asked for every call and must be cheap.
+// NewPeers returns a Peers without connections. dial returns a node's current address and TLS
+// configuration (identity.ClientConfig for ProtocolGRPC). It runs for every call and must be cheap.
 func NewPeers(dial func(node string) (address string, config *tls.Config, err error), logger *slog.Logger) *Peers {
 	return &Peers{target: dial, logger: logger, links: map[string]*link{}}
 }
 
-// Run keeps the connections until ctx ends, closes them, and returns nil. From
-// then on every call returns ErrClosed.
+// Run blocks until ctx ends, closes all connections and returns nil. Later calls return ErrClosed.
 func (p *Peers) Run(ctx context.Context) error {
 	<-ctx.Done()
 	p.mu.Lock()
@@ -66,7 +62,7 @@ func (p *Peers) Run(ctx context.Context) error {
 	return nil
 }
 
-// Keep closes the connections to all nodes but those named.
+// Keep closes the connections to all nodes that are not in nodes.
 func (p *Peers) Keep(nodes []string) {
 	gone := map[string]*link{}
 	p.mu.Lock()
@@ -88,8 +84,7 @@ func (p *Peers) close(node string, l *link) {
 	}
 }
 
-// link returns the connection to a node, a new one if that which is there
-// leads elsewhere by now.
+// link returns the connection to a node, replacing it if it is stale.
 func (p *Peers) link(node string) (*link, error) {
 	address, config, err := p.target(node)
 	if err != nil {
@@ -103,7 +98,8 @@ func (p *Peers) link(node string) (*link, error) {
 	return l, err
 }
 
-// replace returns the connection to a node, and the one that made way for it.
+// replace returns the connection to a node, creating it if necessary. It also returns the stale
+// connection that it replaced, if any, which the caller must close.
 func (p *Peers) replace(node, address string, config *tls.Config) (l, stale *link, err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -122,7 +118,8 @@ func (p *Peers) replace(node, address string, config *tls.Config) (l, stale *lin
 	return l, stale, nil
 }
 
-// call makes one call to a node; what names it in errors.
+// call runs do with a client for node. what describes the action in errors. timeout applies if it
+// is positive and ctx has no deadline.
 func (p *Peers) call(ctx context.Context, node, what string, timeout time.Duration, do func(context.Context, jacov1.PeerClient) error) error {
 	if _, bounded := ctx.Deadline(); !bounded && timeout > 0 {
 		var cancel context.CancelFunc
@@ -139,8 +136,8 @@ func (p *Peers) call(ctx context.Context, node, what string, timeout time.Durati
 	return fmt.Errorf("%s node %s: %w", what, node, explainPeer(ctx, l, err))
 }
 
-// explainPeer turns what a call to a member returned back into what that
-// member said, or why it said nothing.
+// explainPeer converts the gRPC status of a peer call to the peer's original error, or to an error
+// that explains why the peer did not respond.
 func explainPeer(ctx context.Context, l *link, err error) error {
 	s, ok := status.FromError(err)
 	if !ok || l == nil {
@@ -157,7 +154,7 @@ func explainPeer(ctx context.Context, l *link, err error) error {
 		return fmt.Errorf("it %w: %s", ErrUnreachable, s.Message())
 	case codes.Canceled:
 		if ctx.Err() == nil {
-			return fmt.Errorf("it %w: %s", ErrUnreachable, s.Message()) // its connection was given up
+			return fmt.Errorf("it %w: %s", ErrUnreachable, s.Message()) // the connection was closed on this side
 		}
 		return context.Canceled
 	case codes.DeadlineExceeded:

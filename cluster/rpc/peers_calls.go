@@ -15,11 +15,11 @@ import (
 	jacov1 "github.com/jaco-sh/jaco/proto/jaco/v1"
 )
 
-// maxSegment is far above any audit segment, whose entries are small.
+// maxSegment limits a fetched audit segment. Real segments are much smaller.
 const maxSegment = 256 << 20
 
-// Propose has the leader, which node is taken for, put an entry of this node
-// into the log. What the state refuses is in the result and is the error too.
+// Propose asks node, the presumed leader, to append an entry to the log. If the state machine
+// rejects the entry, that error is returned and also set in the result.
 func (p *Peers) Propose(ctx context.Context, node string, entry cluster.Entry) (cluster.Result, error) {
 	data, err := cluster.Encode(entry)
 	if err != nil {
@@ -40,8 +40,7 @@ func (p *Peers) Propose(ctx context.Context, node string, entry cluster.Entry) (
 	return result, result.Err
 }
 
-// Heartbeat tells the leader, which node is taken for, how this node is, and
-// returns the leader's clock.
+// Heartbeat sends a heartbeat to node, the presumed leader, and returns the leader's time.
 func (p *Peers) Heartbeat(ctx context.Context, node string, beat cluster.Heartbeat) (time.Time, error) {
 	data, err := json.Marshal(beat)
 	if err != nil {
@@ -55,8 +54,7 @@ func (p *Peers) Heartbeat(ctx context.Context, node string, beat cluster.Heartbe
 	return fromTimestamp(out.GetTime()), err
 }
 
-// Soft asks the leader, which node is taken for, what it knows and the log does
-// not carry.
+// Soft asks node, the presumed leader, for the state that is not stored in the raft log.
 func (p *Peers) Soft(ctx context.Context, node string) (*cluster.LeaderStatus, error) {
 	soft := new(cluster.LeaderStatus)
 	err := p.call(ctx, node, "ask", softTimeout, func(ctx context.Context, api jacov1.PeerClient) error {
@@ -75,8 +73,8 @@ func (p *Peers) Soft(ctx context.Context, node string) (*cluster.LeaderStatus, e
 	return soft, nil
 }
 
-// Release waits until the leader, which node is taken for, says that nothing reaches what
-// is to stop. How long that may take is for ctx to say.
+// Release waits until node, the presumed leader, confirms that no traffic reaches the stopping
+// replica. The caller should limit the wait with ctx.
 func (p *Peers) Release(ctx context.Context, node string, request cluster.ReleaseRequest) error {
 	return p.call(ctx, node, "wait for", remoteTimeout, func(ctx context.Context, api jacov1.PeerClient) error {
 		_, err := api.Release(ctx, &jacov1.ReleaseRequest{Index: request.Index, Replica: request.Replica, Named: request.Named})
@@ -84,8 +82,8 @@ func (p *Peers) Release(ctx context.Context, node string, request cluster.Releas
 	})
 }
 
-// ReadIndex asks the leader, which node is taken for, for an index that holds all
-// that anybody was told of before the call.
+// ReadIndex asks node, the presumed leader, for a log index that covers every write acknowledged
+// before the call.
 func (p *Peers) ReadIndex(ctx context.Context, node string) (index uint64, err error) {
 	err = p.call(ctx, node, "ask", softTimeout, func(ctx context.Context, api jacov1.PeerClient) error {
 		out, err := api.ReadIndex(ctx, &jacov1.ReadIndexRequest{})
@@ -95,7 +93,7 @@ func (p *Peers) ReadIndex(ctx context.Context, node string) (index uint64, err e
 	return index, err
 }
 
-// Probe asks a node whether another one answers it.
+// Probe asks node whether it can reach the node named about.
 func (p *Peers) Probe(ctx context.Context, node, about string) (bool, error) {
 	var out *jacov1.ProbeResponse
 	err := p.call(ctx, node, "ask", softTimeout, func(ctx context.Context, api jacov1.PeerClient) (err error) {
@@ -105,7 +103,7 @@ func (p *Peers) Probe(ctx context.Context, node, about string) (bool, error) {
 	return out.GetAnswers(), err
 }
 
-// Poke has the sync of a node look at the repository soon.
+// Poke asks node to poll the repository soon.
 func (p *Peers) Poke(ctx context.Context, node string) error {
 	return p.call(ctx, node, "poke", softTimeout, func(ctx context.Context, api jacov1.PeerClient) error {
 		_, err := api.Poke(ctx, &jacov1.PokeRequest{})
@@ -113,7 +111,7 @@ func (p *Peers) Poke(ctx context.Context, node string) error {
 	})
 }
 
-// Refresh has the sync of a node ask the remote now.
+// Refresh asks node to poll the git remote now.
 func (p *Peers) Refresh(ctx context.Context, node, revision string) (head string, contains bool, err error) {
 	var out *jacov1.RefreshResponse
 	err = p.call(ctx, node, "refresh by", remoteTimeout, func(ctx context.Context, api jacov1.PeerClient) (err error) {
@@ -123,10 +121,10 @@ func (p *Peers) Refresh(ctx context.Context, node, revision string) (head string
 	return out.GetHead(), out.GetContains(), err
 }
 
-// asIs leaves an error to be explained later.
+// asIs returns err unchanged, for callers that convert the error later.
 func asIs(err error) error { return err }
 
-// Segment returns the bytes of an audit segment, which have the hash.
+// Segment fetches an audit segment from node and verifies it against hash.
 func (p *Peers) Segment(ctx context.Context, node string, first uint64, hash [32]byte) ([]byte, error) {
 	var data bytes.Buffer
 	err := p.call(ctx, node, "fetch an audit segment from", remoteTimeout, func(ctx context.Context, api jacov1.PeerClient) error {
@@ -158,13 +156,12 @@ func (p *Peers) Segment(ctx context.Context, node string, first uint64, hash [32
 	return data.Bytes(), nil
 }
 
-// errSwapped is returned when the leader made a token for another checkpoint
-// or cluster than it was asked to.
+// errSwapped is returned when the leader issues a token for a different checkpoint or cluster than
+// requested.
 var errSwapped = errors.New("the leader made a token that does not carry what this node pins: nobody may join with it")
 
-// IssueToken has the leader, which node is taken for, make a token. The token
-// must lead to what this node itself pins: its authority, and for a join token
-// the request's checkpoint.
+// IssueToken asks node, the presumed leader, to issue a token. It verifies that the token names
+// this node's CA and, for a join token, the request's checkpoint.
 func (p *Peers) IssueToken(ctx context.Context, node string, authority [32]byte, request IssueTokenRequest) (*IssuedToken, error) {
 	var issued *IssuedToken
 	err := p.call(ctx, node, "have a token made by", proposeTimeout, func(ctx context.Context, api jacov1.PeerClient) error {
@@ -191,7 +188,7 @@ func (p *Peers) IssueToken(ctx context.Context, node string, authority [32]byte,
 	return issued, nil
 }
 
-// Join passes a stranger's request on to the leader, which node is taken for.
+// Join forwards a join request to node, the presumed leader.
 func (p *Peers) Join(ctx context.Context, node string, request *JoinRequest) (*Admission, error) {
 	var out *jacov1.JoinResponse
 	err := p.call(ctx, node, "have a node admitted by", joinTimeout, func(ctx context.Context, api jacov1.PeerClient) (err error) {
@@ -204,7 +201,7 @@ func (p *Peers) Join(ctx context.Context, node string, request *JoinRequest) (*A
 	return admissionOf(out)
 }
 
-// Recipient asks a voter what the secrets of a unit are encrypted to.
+// Recipient asks a voter for the age recipient of a unit's secrets.
 func (p *Peers) Recipient(ctx context.Context, node, unit string) (string, error) {
 	var out *jacov1.RecipientResponse
 	err := p.call(ctx, node, "ask", softTimeout, func(ctx context.Context, api jacov1.PeerClient) (err error) {
@@ -214,7 +211,7 @@ func (p *Peers) Recipient(ctx context.Context, node, unit string) (string, error
 	return out.GetRecipient(), err
 }
 
-// UnitKey asks a voter for the identity of a unit that this node runs.
+// UnitKey asks a voter for the age identity of a unit that this node runs.
 func (p *Peers) UnitKey(ctx context.Context, node, unit string) (*identity.UnitKey, error) {
 	var key *identity.UnitKey
 	err := p.call(ctx, node, "ask", softTimeout, func(ctx context.Context, api jacov1.PeerClient) error {

@@ -13,13 +13,14 @@ import (
 
 // PlanFile is one file of a working tree.
 type PlanFile struct {
-	Path string // from the top of the tree, with slashes
+	Path string // slash-separated, relative to the root of the tree
 	Mode string // "file", "executable" or "symlink"
 	Data []byte
 }
 
-// The bounds of one Plan: bytes of a message, which must pass where strangers
-// read, and files and bytes of all of them. A tree that is planned is smaller.
+// Limits of a Plan call. planChunk is the data per message, and must stay below maxStrangerMessage
+// so that remote readers can call Plan. maxPlanFiles and maxPlanBytes apply to the whole tree, and
+// exceed the size of any valid tree.
 const (
 	planChunk    = 8 << 10
 	maxPlanFiles = 20_000
@@ -27,10 +28,10 @@ const (
 	maxPlanPath  = 4 << 10
 )
 
-// errPlanTooLarge is what a server answers that was sent more than it takes.
+// errPlanTooLarge is returned when a working tree exceeds these limits.
 var errPlanTooLarge = fmt.Errorf("the working tree is too large: at most %d files and %d bytes", maxPlanFiles, maxPlanBytes)
 
-// Plan implements the service.
+// Plan implements the Control service.
 func (s *Server) Plan(stream grpc.ClientStreamingServer[jacov1.PlanRequest, jacov1.PlanResponse]) error {
 	member, err := s.attached()
 	if err != nil {
@@ -47,7 +48,7 @@ func (s *Server) Plan(stream grpc.ClientStreamingServer[jacov1.PlanRequest, jaco
 	return stream.SendAndClose(&jacov1.PlanResponse{PlanJson: data})
 }
 
-// receiveFiles puts the parts of files together.
+// receiveFiles reassembles files from the chunks that sendFile sends.
 func receiveFiles(next func() (*jacov1.PlanRequest, error)) ([]PlanFile, error) {
 	var files []PlanFile
 	size := 0
@@ -76,13 +77,12 @@ func receiveFiles(next func() (*jacov1.PlanRequest, error)) ([]PlanFile, error) 
 	}
 }
 
-// Plan implements the service.
+// Plan implements the Control service.
 func (r readControl) Plan(stream grpc.ClientStreamingServer[jacov1.PlanRequest, jacov1.PlanResponse]) error {
 	return r.server.Plan(stream)
 }
 
-// Plan asks what the cluster would do with files, and returns the answer's JSON
-// (scheduler/preview.Plan).
+// Plan asks the cluster what it would do with files. It returns a scheduler/preview.Plan as JSON.
 func (c *Client) Plan(ctx context.Context, files []PlanFile) ([]byte, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -92,7 +92,7 @@ func (c *Client) Plan(ctx context.Context, files []PlanFile) ([]byte, error) {
 	}
 	for _, f := range files {
 		if err := sendFile(stream.Send, f); err != nil {
-			break // CloseAndRecv says why the server stopped listening
+			break // CloseAndRecv returns the server's error
 		}
 	}
 	out, err := stream.CloseAndRecv()
@@ -102,7 +102,7 @@ func (c *Client) Plan(ctx context.Context, files []PlanFile) ([]byte, error) {
 	return out.GetPlanJson(), nil
 }
 
-// sendFile sends a file in parts; the first one names it.
+// sendFile sends a file in chunks. The first chunk carries its path and mode.
 func sendFile(send func(*jacov1.PlanRequest) error, f PlanFile) error {
 	part := &jacov1.PlanRequest{Path: f.Path, Mode: f.Mode}
 	for data := f.Data; ; {

@@ -11,41 +11,41 @@ import (
 	jacov1 "github.com/jaco-sh/jaco/proto/jaco/v1"
 )
 
-// RecoverRequest is what `jaco bootstrap recover` asks for.
+// RecoverRequest holds the arguments of `jaco bootstrap recover`.
 type RecoverRequest struct {
-	// Confirmed says that the operator was shown what is lost, and Lost the voters that
-	// this was said of. Without it nothing is changed.
+	// Confirmed is set once the operator has seen what the recovery loses, and Lost lists the
+	// voters that the operator was shown. An unconfirmed request changes nothing.
 	Confirmed bool
 	Lost      []string
-	// Resume takes a cut-off of the local node back instead of recovering the cluster.
+	// Resume undoes a cut-off of the local node instead of recovering the cluster.
 	Resume bool
 }
 
-// RecoverResult is what a recovery costs or, once confirmed, has brought about.
+// RecoverResult describes what a recovery would lose or, for a confirmed request, what it did.
 type RecoverResult struct {
 	Lost  []string // the voters that are cut off
-	Lines []string // for the operator
+	Lines []string // output for the operator
 }
 
-// LogState is how the log of a node stands when there is no leader.
+// LogState describes a node's raft log, for recovering a cluster that has no leader.
 type LogState struct {
 	End   cluster.LogEnd
-	Epoch uint64 // how often the cluster was recovered
-	Voter bool   // the node votes, as it has it
+	Epoch uint64 // the number of times that the cluster was recovered
+	Voter bool   // whether the node considers itself a voter
 	// Steady reports that the node has a leader and has not just returned from an outage.
 	Steady bool
 }
 
-// PeerRecovery is what members ask each other when most voters are lost. node is the
-// caller, by its certificate.
+// PeerRecovery handles the peer calls that are used after the majority of voters is lost. node is
+// the caller, according to its certificate.
 type PeerRecovery interface {
-	// LogEnd returns where the answering node's log ends.
+	// LogEnd returns the state of this node's log.
 	LogEnd(ctx context.Context) (LogState, error)
-	// CutOff says that node has recovered the cluster without the answering one.
+	// CutOff notifies this node that node has recovered the cluster without it.
 	CutOff(ctx context.Context, node string, epoch uint64, at time.Time) error
 }
 
-// Recover implements the service.
+// Recover implements the Control service.
 func (s *Server) Recover(ctx context.Context, in *jacov1.RecoverRequest) (*jacov1.RecoverResponse, error) {
 	if err := fromRoot(ctx); err != nil {
 		return nil, toStatus(err)
@@ -61,8 +61,8 @@ func (s *Server) Recover(ctx context.Context, in *jacov1.RecoverRequest) (*jacov
 	return &jacov1.RecoverResponse{Lost: result.Lost, Lines: result.Lines}, nil
 }
 
-// Recover has the local node go on as the cluster's only voter or, before that is
-// confirmed, say what would be lost.
+// Recover makes the local node the cluster's only voter. An unconfirmed request only reports what
+// would be lost.
 func (c *Client) Recover(ctx context.Context, request *RecoverRequest) (*RecoverResult, error) {
 	out, err := c.api.Recover(ctx, &jacov1.RecoverRequest{Confirmed: request.Confirmed, Lost: request.Lost, Resume: request.Resume})
 	if err != nil {
@@ -71,7 +71,7 @@ func (c *Client) Recover(ctx context.Context, request *RecoverRequest) (*Recover
 	return &RecoverResult{out.GetLost(), out.GetLines()}, nil
 }
 
-// LogEnd implements the service.
+// LogEnd implements the Peer service.
 func (s *peerServer) LogEnd(ctx context.Context, _ *jacov1.LogEndRequest) (*jacov1.LogEndResponse, error) {
 	state, err := s.network.Recovery.LogEnd(ctx)
 	if err != nil {
@@ -82,7 +82,7 @@ func (s *peerServer) LogEnd(ctx context.Context, _ *jacov1.LogEndRequest) (*jaco
 	}, nil
 }
 
-// CutOff implements the service.
+// CutOff implements the Peer service.
 func (s *peerServer) CutOff(ctx context.Context, in *jacov1.CutOffRequest) (*jacov1.CutOffResponse, error) {
 	if err := s.network.Recovery.CutOff(ctx, callerOf(ctx), in.GetEpoch(), fromTimestamp(in.GetTime())); err != nil {
 		return nil, toStatus(err)
@@ -90,7 +90,8 @@ func (s *peerServer) CutOff(ctx context.Context, in *jacov1.CutOffRequest) (*jac
 	return &jacov1.CutOffResponse{}, nil
 }
 
-// LogEnd asks a node where its log ends. A build that cannot say is not known.
+// LogEnd asks node for the state of its log. known is false if the call fails, or if the node is
+// too old to support it.
 func (p *Peers) LogEnd(ctx context.Context, node string) (state LogState, known bool, err error) {
 	err = p.call(ctx, node, "ask", softTimeout, func(ctx context.Context, api jacov1.PeerClient) error {
 		out, err := api.LogEnd(ctx, &jacov1.LogEndRequest{})
@@ -107,7 +108,7 @@ func (p *Peers) LogEnd(ctx context.Context, node string) (state LogState, known 
 	return state, known, err
 }
 
-// CutOff tells a node that this one has recovered the cluster without it.
+// CutOff notifies node that this node has recovered the cluster without it.
 func (p *Peers) CutOff(ctx context.Context, node string, epoch uint64, at time.Time) error {
 	return p.call(ctx, node, "cut off", softTimeout, func(ctx context.Context, api jacov1.PeerClient) error {
 		_, err := api.CutOff(ctx, &jacov1.CutOffRequest{Epoch: epoch, Time: toTimestamp(at)})

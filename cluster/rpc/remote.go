@@ -17,10 +17,9 @@ import (
 	jacov1 "github.com/jaco-sh/jaco/proto/jaco/v1"
 )
 
-// DialServer prepares a client that reads from afar, from any member's control
-// port (host:port) with a read token. The connection is made by the first call;
-// what changes anything, and Refresh, is refused by the member. Certificates
-// are judged by clock.
+// DialServer returns a client that uses a read token to access any member's control port
+// (host:port). It connects on the first call. The member rejects methods that change the cluster.
+// The client uses clock to verify certificates.
 func DialServer(server string, token Token, clock func() time.Time) (*Client, error) {
 	if err := CheckServer(server); err != nil {
 		return nil, err
@@ -45,7 +44,7 @@ const (
 	bearerScheme = "Bearer "
 )
 
-// bearer shows a read token with every call.
+// bearer sends a read token with every call.
 type bearer struct {
 	id     string
 	secret Secret
@@ -61,8 +60,7 @@ func (b bearer) GetRequestMetadata(context.Context, ...string) (map[string]strin
 // RequireTransportSecurity implements credentials.PerRPCCredentials.
 func (bearer) RequireTransportSecurity() bool { return true }
 
-// parseBearer reads what GetRequestMetadata wrote. Errors wrap
-// cluster.ErrToken.
+// parseBearer parses the header that GetRequestMetadata produces. Errors wrap cluster.ErrToken.
 func parseBearer(header string) (bearer, error) {
 	bad := fmt.Errorf("%w: none was shown, or not a whole one: give --token-file with a read token", cluster.ErrToken)
 	text, found := strings.CutPrefix(header, bearerScheme)

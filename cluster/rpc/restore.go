@@ -8,20 +8,22 @@ import (
 	jacov1 "github.com/jaco-sh/jaco/proto/jaco/v1"
 )
 
-// MinuteFormat is how people name a backup: by the minute in which it was begun, in UTC.
+// MinuteFormat is the time layout with which users identify a backup: the minute in which it
+// started, in UTC.
 const MinuteFormat = "2006-01-02T15:04"
 
-// RestoreRequest is what `jaco bootstrap restore` asks for. It prints without the target, which
-// has secrets in clear.
+// RestoreRequest holds the arguments of `jaco bootstrap restore`. Its String method omits Target,
+// which contains plaintext secrets.
 type RestoreRequest struct {
 	// Target is an entry of backup.targets in YAML.
 	Target []byte
-	// Cluster is the id of the one that is meant; "": the only one that has backups there.
+	// Cluster is the ID of the cluster to restore. It may be "" if the target holds backups of only
+	// one cluster.
 	Cluster string
-	// Before is as of which minute; zero: the newest backup.
+	// Before selects the newest backup as of that minute. Zero selects the newest backup.
 	Before time.Time
-	// Confirmed says that the operator was shown a backup, and Backup which one. Without it
-	// nothing is changed.
+	// Confirmed is set once the operator has been shown a backup, and Backup identifies that
+	// backup. An unconfirmed request changes nothing.
 	Confirmed bool
 	Backup    string
 }
@@ -34,13 +36,13 @@ func (r *RestoreRequest) String() string {
 // GoString implements fmt.GoStringer.
 func (r *RestoreRequest) GoString() string { return r.String() }
 
-// RestoreResult is what was found or, once confirmed, has come of it.
+// RestoreResult describes the backup that was found or, for a confirmed request, the outcome.
 type RestoreResult struct {
 	Backup string
-	Lines  []string // for the operator
+	Lines  []string // output for the operator
 }
 
-// Restore implements the service.
+// Restore implements the Control service.
 func (s *Server) Restore(ctx context.Context, in *jacov1.RestoreRequest) (*jacov1.RestoreResponse, error) {
 	if err := fromRoot(ctx); err != nil {
 		return nil, toStatus(err)
@@ -54,8 +56,8 @@ func (s *Server) Restore(ctx context.Context, in *jacov1.RestoreRequest) (*jacov
 	return &jacov1.RestoreResponse{Backup: result.Backup, Lines: result.Lines}, nil
 }
 
-// Restore has the local node bring a lost cluster back or, before that is confirmed, say which
-// backup it found.
+// Restore restores a lost cluster on the local node. An unconfirmed request only reports which
+// backup would be used.
 func (c *Client) Restore(ctx context.Context, r *RestoreRequest) (*RestoreResult, error) {
 	out, err := c.api.Restore(ctx, &jacov1.RestoreRequest{
 		Target: r.Target, Cluster: r.Cluster, Before: toTimestamp(r.Before), Confirmed: r.Confirmed, Backup: r.Backup,

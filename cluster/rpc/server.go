@@ -16,76 +16,75 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// Initializer makes a cluster of this node.
+// Initializer creates a cluster with this node as its first member.
 type Initializer interface {
 	Init(ctx context.Context, request *InitRequest) (*InitResult, error)
-	// Restore makes it the first node of a cluster that was lost, for the operator who asks.
+	// Restore restores a lost cluster from a backup, on behalf of operator.
 	Restore(ctx context.Context, operator string, request *RestoreRequest) (*RestoreResult, error)
 }
 
-// Joiner makes this node a member of another node's cluster.
+// Joiner joins this node to an existing cluster.
 type Joiner interface {
 	JoinCluster(ctx context.Context, request *JoinClusterRequest) (*JoinClusterResult, error)
 }
 
-// Recipients says what secrets are encrypted to.
+// Recipients provides the public keys to which secrets are encrypted.
 type Recipients interface {
-	// Recipient returns the age recipient of a unit: a deployment's, or
-	// identity.ClusterUnit. The name has been checked.
+	// Recipient returns the age recipient of a deployment or of identity.ClusterUnit. The name has
+	// been validated.
 	Recipient(ctx context.Context, unit string) (string, error)
 }
 
-// Member is what a node of a cluster answers. Its methods may be called
-// concurrently.
+// Member handles the calls that require the node to belong to a cluster. Its methods may be called
+// concurrently. An operator argument identifies the calling user, such as "uid:1000".
 type Member interface {
-	// Status is the whole status at this moment.
+	// Status returns the current status.
 	Status() *cluster.Status
-	// Changed returns two channels, of the state and of the node's view: a
-	// status taken afterwards holds until one of them is closed.
+	// Changed returns channels that are closed when the cluster state or the node's view changes. A
+	// status read after this call is current until either is closed.
 	Changed() (state, view <-chan struct{})
-	// Refresh makes the leader ask the remote once. contains says whether the
-	// head is or descends from the revision, which may be empty.
+	// Refresh makes the leader poll the git remote now. contains reports whether the head is
+	// revision or a descendant of it. revision may be empty.
 	Refresh(ctx context.Context, revision string) (head string, contains bool, err error)
-	// Reanchor moves this node's own pin for the operator ("uid:1000") who asks.
+	// Reanchor pins this node to commit.
 	Reanchor(ctx context.Context, operator string, commit signing.Hash) (*ReanchorResult, error)
-	// MoveRepository has the cluster fetch its repository otherwise, and returns lines
-	// for the operator.
+	// MoveRepository changes the URL or the credentials of the cluster's repository. It returns
+	// output lines for the operator.
 	MoveRepository(ctx context.Context, operator string, request *MoveRequest) ([]string, error)
-	// Recover has this node go on as the only voter, for the operator who asks.
+	// Recover makes this node the cluster's only voter.
 	Recover(ctx context.Context, operator string, request *RecoverRequest) (*RecoverResult, error)
-	// BackupKeys returns the passwords of the backup targets, for the operator who asks.
+	// BackupKeys returns the passwords of the backup targets.
 	BackupKeys(ctx context.Context, operator string) ([]BackupKey, error)
-	// Trace proves a container or replica back to its signatures.
+	// Trace links a container or replica to the signatures that approved it.
 	Trace(id string) (*cluster.TraceReport, error)
 	// Export writes an audit bundle.
 	Export(ctx context.Context, w io.Writer) error
-	// Plan answers, in JSON, what the cluster would do with the files of a working
-	// tree. It changes nothing.
+	// Plan returns, as JSON, what the cluster would do with the files of a working tree. It changes
+	// nothing.
 	Plan(ctx context.Context, files []PlanFile) ([]byte, error)
 }
 
-// Log gives the log lines of replicas, what they used, and the audit log.
+// Log provides the audit log, and the log lines and resource usage of replicas.
 type Log interface {
-	// Audit calls each for every record that passes the filter, oldest first,
-	// and with follow goes on until ctx ends.
+	// Audit calls each for every record that matches the filter, oldest first. If follow is set, it
+	// then waits for new records until ctx ends.
 	Audit(ctx context.Context, filter cluster.AuditFilter, follow bool, each func(cluster.AuditRecord) error) error
-	// Lines calls each for every log line of the selected replicas; calls do
-	// not overlap.
+	// Lines calls each for every log line of the selected replicas. Calls to each do not overlap.
 	Lines(ctx context.Context, request LogsRequest, each func(LogLine) error) error
-	// Usage returns what a deployment used over the last day, on all nodes.
+	// Usage returns a deployment's resource usage on all nodes over the last day.
 	Usage(ctx context.Context, deployment string) (*cluster.Usage, error)
 }
 
-// Server is the control service behind the local socket.
+// Server implements the Control service on the local socket.
 type Server struct {
 	jacov1.UnimplementedControlServer
 	initializer Initializer
 	joiner      Joiner
 	member      atomic.Pointer[attached]
-	starting    atomic.Pointer[error] // what is answered before Attach; nil for ErrNotInitialized
+	starting    atomic.Pointer[error] // the error returned before Attach; nil means ErrNotInitialized
 }
 
-// attached is what the node answers with once it belongs to a cluster.
+// attached holds the handlers that are available once the node belongs to a cluster.
 type attached struct {
 	Member
 	Log
@@ -93,31 +92,30 @@ type attached struct {
 	Recipients
 }
 
-// NewServer returns a server that answers Init and JoinCluster alone until
-// Attach.
+// NewServer returns a server that handles only Init, JoinCluster and Restore until Attach is
+// called.
 func NewServer(initializer Initializer, joiner Joiner) *Server {
 	return &Server{initializer: initializer, joiner: joiner}
 }
 
-// Attach makes the server answer for a member of a cluster.
+// Attach enables the methods that require the node to belong to a cluster.
 func (s *Server) Attach(member Member, log Log, issuer TokenIssuer, recipients Recipients) {
 	s.member.Store(&attached{member, log, issuer, recipients})
 }
 
-// Serve answers on the listener until ctx ends; then it ends running calls and
-// returns nil.
+// Serve serves the listener until ctx ends. It then aborts running calls and returns nil.
 func (s *Server) Serve(ctx context.Context, listener net.Listener) error {
 	server := grpc.NewServer(grpc.Creds(socketCredentials{}), grpc.MaxRecvMsgSize(maxMessage))
 	jacov1.RegisterControlServer(server, s)
 	return serve(ctx, server, listener, "control socket")
 }
 
-// serve runs a gRPC server until ctx ends, and returns nil then.
+// serve runs a gRPC server until ctx ends, and then returns nil.
 func serve(ctx context.Context, server *grpc.Server, listener net.Listener, what string) error {
 	stopped := make(chan struct{})
 	stop := context.AfterFunc(ctx, func() {
 		defer close(stopped)
-		server.Stop() // watches never end by themselves
+		server.Stop() // GracefulStop would wait forever for watches
 	})
 	err := server.Serve(listener)
 	if stop() {
@@ -131,11 +129,11 @@ func serve(ctx context.Context, server *grpc.Server, listener net.Listener, what
 	return fmt.Errorf("serve the %s: %w", what, err)
 }
 
-// maxMessage bounds one message in bytes, in both directions: a status of
-// 10,000 replicas has about 5 MiB.
+// maxMessage limits the size of a message in either direction. The status of 10,000 replicas is
+// about 5 MiB.
 const maxMessage = 64 << 20
 
-// Init implements the service.
+// Init implements the Control service.
 func (s *Server) Init(ctx context.Context, in *jacov1.InitRequest) (*jacov1.InitResponse, error) {
 	if err := fromRoot(ctx); err != nil {
 		return nil, toStatus(err)
@@ -161,7 +159,7 @@ func (s *Server) Init(ctx context.Context, in *jacov1.InitRequest) (*jacov1.Init
 	}, nil
 }
 
-// parsePool reads a prefix; nothing is the zero one.
+// parsePool parses an address prefix. The empty string yields the zero Prefix.
 func parsePool(text string) (netip.Prefix, error) {
 	if text == "" {
 		return netip.Prefix{}, nil
@@ -173,7 +171,7 @@ func parsePool(text string) (netip.Prefix, error) {
 	return pool, nil
 }
 
-// poolText is what parsePool reads.
+// poolText is the inverse of parsePool.
 func poolText(pool netip.Prefix) string {
 	if !pool.IsValid() {
 		return ""
@@ -181,7 +179,7 @@ func poolText(pool netip.Prefix) string {
 	return pool.String()
 }
 
-// JoinCluster implements the service.
+// JoinCluster implements the Control service.
 func (s *Server) JoinCluster(ctx context.Context, in *jacov1.JoinClusterRequest) (*jacov1.JoinClusterResponse, error) {
 	if err := fromRoot(ctx); err != nil {
 		return nil, toStatus(err)
@@ -205,7 +203,7 @@ func (s *Server) JoinCluster(ctx context.Context, in *jacov1.JoinClusterRequest)
 	}, nil
 }
 
-// Recipient implements the service.
+// Recipient implements the Control service.
 func (s *Server) Recipient(ctx context.Context, in *jacov1.RecipientRequest) (*jacov1.RecipientResponse, error) {
 	member, err := s.attached()
 	if err != nil {
@@ -221,7 +219,7 @@ func (s *Server) Recipient(ctx context.Context, in *jacov1.RecipientRequest) (*j
 	return &jacov1.RecipientResponse{Recipient: recipient}, nil
 }
 
-// Status implements the service.
+// Status implements the Control service.
 func (s *Server) Status(in *jacov1.StatusRequest, stream grpc.ServerStreamingServer[jacov1.StatusResponse]) error {
 	member, err := s.attached()
 	if err != nil {
@@ -245,14 +243,14 @@ func (s *Server) Status(in *jacov1.StatusRequest, stream grpc.ServerStreamingSer
 		}
 		select {
 		case <-stream.Context().Done():
-			return toStatus(stream.Context().Err()) // a watch has no end that is good
+			return toStatus(stream.Context().Err()) // a watch always ends with an error
 		case <-state:
 		case <-view:
 		}
 	}
 }
 
-// Refresh implements the service.
+// Refresh implements the Control service.
 func (s *Server) Refresh(ctx context.Context, in *jacov1.RefreshRequest) (*jacov1.RefreshResponse, error) {
 	member, err := s.attached()
 	if err != nil {
@@ -265,7 +263,7 @@ func (s *Server) Refresh(ctx context.Context, in *jacov1.RefreshRequest) (*jacov
 	return &jacov1.RefreshResponse{Head: head, Contains: contains}, nil
 }
 
-// Audit implements the service.
+// Audit implements the Control service.
 func (s *Server) Audit(in *jacov1.AuditRequest, stream grpc.ServerStreamingServer[jacov1.AuditResponse]) error {
 	member, err := s.attached()
 	if err != nil {
@@ -287,7 +285,7 @@ func (s *Server) Audit(in *jacov1.AuditRequest, stream grpc.ServerStreamingServe
 	}))
 }
 
-// Trace implements the service.
+// Trace implements the Control service.
 func (s *Server) Trace(_ context.Context, in *jacov1.TraceRequest) (*jacov1.TraceResponse, error) {
 	member, err := s.attached()
 	if err != nil {
@@ -304,7 +302,7 @@ func (s *Server) Trace(_ context.Context, in *jacov1.TraceRequest) (*jacov1.Trac
 	return &jacov1.TraceResponse{TraceJson: data}, nil
 }
 
-// Export implements the service.
+// Export implements the Control service.
 func (s *Server) Export(_ *jacov1.ExportRequest, stream grpc.ServerStreamingServer[jacov1.ExportResponse]) error {
 	member, err := s.attached()
 	if err != nil {
@@ -313,7 +311,7 @@ func (s *Server) Export(_ *jacov1.ExportRequest, stream grpc.ServerStreamingServ
 	return toStatus(member.Export(stream.Context(), chunkWriter{stream}))
 }
 
-// chunkWriter sends what is written.
+// chunkWriter is an io.Writer that sends to an Export stream.
 type chunkWriter struct {
 	stream grpc.ServerStreamingServer[jacov1.ExportResponse]
 }
@@ -326,48 +324,49 @@ func (w chunkWriter) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// InitRequest is what `jaco bootstrap init` asks for.
+// InitRequest holds the arguments of `jaco bootstrap init`.
 type InitRequest struct {
 	ClusterName string
-	Repo        string // "" makes a bare repository in the data directory
+	Repo        string // "" creates a bare repository in the data directory
 	Branch      string
 	Anchor      string // a full commit hash or "tip"; with Repo only
 	Signers     []Signer
 	SSHKey      []byte
 	Token       []byte
 	KnownHosts  []byte
-	// Pool is where the addresses of containers come from; zero: the default.
+	// Pool is the address range for containers. Zero selects the default.
 	Pool netip.Prefix
-	// Merges and ForgeKey, the public key of MergeButton, go without Repo.
+	// Merges and ForgeKey apply only if Repo is empty. ForgeKey is the forge's public key for
+	// MergeButton.
 	Merges   Merges
 	ForgeKey []byte
 }
 
-// Signer is a name with public key material.
+// Signer is a signer's name and public key material.
 type Signer struct {
 	Name string
 	Key  []byte
 }
 
-// InitResult is what init made.
+// InitResult describes the cluster that Init created.
 type InitResult struct {
 	ClusterID string
 	Repo      string
 	Branch    string
 	Anchor    string
-	Lines     []string // for the operator
+	Lines     []string // output for the operator
 }
 
-// JoinClusterRequest is what `jaco bootstrap join` asks for.
+// JoinClusterRequest holds the arguments of `jaco bootstrap join`.
 type JoinClusterRequest struct {
 	Server string // host:port of any member's control port
-	Token  Token  // to join with
+	Token  Token  // a join token
 }
 
-// JoinClusterResult is what the node became a member of.
+// JoinClusterResult describes the cluster that the node joined.
 type JoinClusterResult struct {
 	ClusterID   string
 	ClusterName string
-	Node        string   // the name that it joined under
-	Lines       []string // for the operator
+	Node        string   // the node's name in the cluster
+	Lines       []string // output for the operator
 }

@@ -9,8 +9,8 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// MoveRequest says where a cluster's repository is from now on. What is empty stays as
-// it is; with another URL, nothing but the branch does.
+// MoveRequest holds the new URL or credentials of the cluster's repository. Empty fields keep their
+// current values. If the URL changes, however, only the branch is kept.
 type MoveRequest struct {
 	URL        string
 	SSHKey     []byte
@@ -18,14 +18,14 @@ type MoveRequest struct {
 	KnownHosts []byte
 }
 
-// ReanchorResult is what a node trusts after its pin was moved.
+// ReanchorResult describes the trust policy that a node uses after Reanchor.
 type ReanchorResult struct {
 	TrustVersion int
-	Root         []string // who may change trust.yaml from now on
-	Lines        []string // for the operator
+	Root         []string // the root signers, who may change trust.yaml
+	Lines        []string // output for the operator
 }
 
-// Reanchor implements the service.
+// Reanchor implements the Control service.
 func (s *Server) Reanchor(ctx context.Context, in *jacov1.ReanchorRequest) (*jacov1.ReanchorResponse, error) {
 	if err := fromRoot(ctx); err != nil {
 		return nil, toStatus(err)
@@ -44,7 +44,7 @@ func (s *Server) Reanchor(ctx context.Context, in *jacov1.ReanchorRequest) (*jac
 	return &jacov1.ReanchorResponse{TrustVersion: int64(result.TrustVersion), Root: result.Root, Lines: result.Lines}, nil
 }
 
-// MoveRepository implements the service.
+// MoveRepository implements the Control service.
 func (s *Server) MoveRepository(ctx context.Context, in *jacov1.MoveRepositoryRequest) (*jacov1.MoveRepositoryResponse, error) {
 	if err := fromRoot(ctx); err != nil {
 		return nil, toStatus(err)

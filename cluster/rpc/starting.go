@@ -1,10 +1,10 @@
 package rpc
 
-// Starting makes the server answer with why until Attach: the node belongs to a
-// cluster and cannot answer for it yet.
+// Starting sets the error that the server returns until Attach is called. It is for a node that
+// belongs to a cluster but is not ready to serve.
 func (s *Server) Starting(why error) { s.starting.Store(&why) }
 
-// Absent says why the server answers for no member; nil when it does.
+// Absent returns the reason why no member is attached, or nil if Attach has been called.
 func (s *Server) Absent() error {
 	if s.member.Load() != nil {
 		return nil
@@ -16,7 +16,7 @@ func (s *Server) Absent() error {
 }
 
 func (s *Server) attached() (*attached, error) {
-	why := s.Absent() // before the look at the member, which stays once it is there
+	why := s.Absent() // must come first: if it returns nil, the member below is set
 	if member := s.member.Load(); member != nil {
 		return member, nil
 	}

@@ -13,60 +13,60 @@ import (
 	jacov1 "github.com/jaco-sh/jaco/proto/jaco/v1"
 )
 
-// StorageOperation is what the edge wants of the certificate storage. It is on
-// the wire: never rename one.
+// StorageOperation is an operation that the edge requests on the certificate storage. The values
+// are part of the wire protocol and must not change.
 type StorageOperation string
 
-// The operations.
+// The storage operations.
 const (
-	StorageLoad    StorageOperation = "load"    // the value of a key
-	StorageList    StorageOperation = "list"    // what is below a path
-	StorageStat    StorageOperation = "stat"    // of a key or directory
-	StorageStore   StorageOperation = "store"   // a value
-	StorageDelete  StorageOperation = "delete"  // a key, and what is below it
-	StorageLock    StorageOperation = "lock"    // take one, waiting for it unless Try
-	StorageRelease StorageOperation = "release" // the locks in Fences
-	// StorageOwn is for a certificate of the user's own , by deployment, name
-	// and digest: the answer is its PEM, the key's among it.
+	StorageLoad    StorageOperation = "load"    // read the value of a key
+	StorageList    StorageOperation = "list"    // list the entries below a path
+	StorageStat    StorageOperation = "stat"    // describe a key or directory
+	StorageStore   StorageOperation = "store"   // write a value
+	StorageDelete  StorageOperation = "delete"  // delete a key and everything below it
+	StorageLock    StorageOperation = "lock"    // acquire a lock; waits unless Try is set
+	StorageRelease StorageOperation = "release" // release the locks in Fences
+	// StorageOwn reads a user-supplied certificate, identified by deployment, name and digest. The
+	// response holds the certificate and its private key as PEM.
 	StorageOwn StorageOperation = "own"
-	// StorageSecret is for the secret of cluster.yaml that binds the account at the
-	// certificates' authority, as it stands there: the answer is what it holds.
+	// StorageSecret decrypts the external account binding secret for the ACME CA. The request
+	// carries the secret as written in cluster.yaml, and the response holds the plaintext.
 	StorageSecret StorageOperation = "secret"
 
-	storageCancel StorageOperation = "cancel" // the question of that number
+	storageCancel StorageOperation = "cancel" // cancel the request with the same number
 )
 
 var (
-	// ErrStorageHeld is returned for a lock that another holds.
+	// ErrStorageHeld is returned when a lock already has another holder.
 	ErrStorageHeld = errors.New("another holds the lock")
-	// ErrStorageLost is returned for a value that another makes by now, who has the
-	// lock.
+	// ErrStorageLost is returned for a write whose lock has passed to another holder, which now
+	// produces the value.
 	ErrStorageLost = errors.New("the lock was lost")
 )
 
-// StorageQuestion is what the edge asks jacod. Fields that the operation does not
-// need are empty.
+// StorageQuestion is a storage request from the edge to jacod. Fields that the operation does not
+// use are empty.
 type StorageQuestion struct {
 	Operation StorageOperation
 	Key       string // a key, a path or the name of a lock
 	Value     []byte
-	Recursive bool // of a list
-	// Request is of a change, and stays the same when it is asked for again.
+	Recursive bool // for StorageList
+	// Request is the idempotency key of a write. It stays the same when the write is retried.
 	Request cluster.RequestID
 	Fences  []cluster.CertificateFence // the locks to release
 	Try     bool
 }
 
-// StorageAnswer is what jacod answers, beside an error: fs.ErrNotExist,
-// ErrStorageHeld, ErrStorageLost, ErrUnreachable, ErrForbidden,
-// cluster.ErrInvalid, cluster.ErrConflict, or what has no name.
+// StorageAnswer is jacod's response to a StorageQuestion. A failed request returns an error
+// instead, which may match fs.ErrNotExist, ErrStorageHeld, ErrStorageLost, ErrUnreachable,
+// ErrForbidden, cluster.ErrInvalid or cluster.ErrConflict.
 type StorageAnswer struct {
 	Value   []byte
 	Entries []StorageEntry
-	Token   uint64 // of the lock that was taken; 0 when an order was only waited for
+	Token   uint64 // fencing token of the acquired lock; 0 if the call only waited for a certificate order
 }
 
-// StorageEntry describes a value, or a directory, which has a key alone.
+// StorageEntry describes a value or a directory. A directory has no time or size.
 type StorageEntry struct {
 	Key       string
 	Modified  time.Time
@@ -74,8 +74,8 @@ type StorageEntry struct {
 	Directory bool
 }
 
-// The reasons of the storage, beside those of errors.go. They are on the wire:
-// never rename one.
+// Error reasons for storage requests, in addition to those in errors.go. They are part of the wire
+// protocol and must not change.
 const (
 	reasonMissing = "missing"
 	reasonHeld    = "held"
@@ -126,7 +126,8 @@ func fencesOf(messages []*jacov1.StorageFence) []cluster.CertificateFence {
 	return out
 }
 
-// storageMessage is an answer with its error, on the wire.
+// storageMessage encodes a response or its error. The message type is StorageRequest because jacod
+// is the gRPC client on this stream.
 func storageMessage(number uint64, answer *StorageAnswer, err error) *jacov1.StorageRequest {
 	m := &jacov1.StorageRequest{Number: number}
 	if err != nil {

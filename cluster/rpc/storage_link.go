@@ -12,21 +12,23 @@ import (
 	jacov1 "github.com/jaco-sh/jaco/proto/jaco/v1"
 )
 
-// StorageLink is the edge's end of the certificate storage: jacod comes, and the
-// edge asks. Its methods may be called concurrently.
+// StorageLink is the edge's client for the certificate storage. The gRPC roles are reversed: jacod
+// opens the stream, and the edge sends requests on it. It is safe for concurrent use.
 type StorageLink struct {
 	mu      sync.Mutex // guards the fields below
 	current *storageSession
-	arrived chan struct{} // closed when jacod comes, and made anew
+	arrived chan struct{} // closed and replaced when jacod connects
 }
 
-// NewStorageLink makes a link to which nobody has come yet. ServeEdge serves it.
+// NewStorageLink returns an unconnected link. Pass it to ServeEdge.
 func NewStorageLink() *StorageLink { return &StorageLink{arrived: make(chan struct{})} }
 
-// Ask asks jacod. With wait it waits, until ctx ends, for a jacod that is away;
-// else that is ErrUnreachable. ErrUnreachable is also an answer that did not
-// come: what was asked for may have been done. Other errors are StorageAnswer's.
-// A lock that is given to somebody who has gone is released.
+// Ask sends a request to jacod and returns the response. If jacod is not connected, Ask returns
+// ErrUnreachable or, if wait is set, waits for it until ctx ends. Ask also returns ErrUnreachable
+// if the response is lost, in which case the request may have taken effect. See StorageAnswer for
+// the other errors.
+//
+// A lock that is granted after ctx has ended is released automatically.
 func (l *StorageLink) Ask(ctx context.Context, q *StorageQuestion, wait bool) (StorageAnswer, error) {
 	for {
 		l.mu.Lock()
@@ -46,7 +48,8 @@ func (l *StorageLink) Ask(ctx context.Context, q *StorageQuestion, wait bool) (S
 	}
 }
 
-// serve takes the place of the session before, until the stream ends.
+// serve replaces the current session with a new session on stream, and blocks until that session
+// ends.
 func (l *StorageLink) serve(stream grpc.BidiStreamingServer[jacov1.StorageRequest, jacov1.StorageResponse]) error {
 	ctx, end := context.WithCancelCause(stream.Context())
 	defer end(nil)
@@ -59,7 +62,7 @@ func (l *StorageLink) serve(stream grpc.BidiStreamingServer[jacov1.StorageReques
 	close(l.arrived)
 	l.arrived = make(chan struct{})
 	l.mu.Unlock()
-	// The reader ends with the stream, which ends when this returns.
+	// The goroutine exits when the stream ends, at the latest when serve returns.
 	go func() { end(session.receive()) }()
 	<-ctx.Done()
 	l.mu.Lock()
@@ -70,25 +73,25 @@ func (l *StorageLink) serve(stream grpc.BidiStreamingServer[jacov1.StorageReques
 	return context.Cause(ctx)
 }
 
-// storageSession is the time between jacod's coming and going.
+// storageSession is the state of one stream from jacod.
 type storageSession struct {
 	stream grpc.BidiStreamingServer[jacov1.StorageRequest, jacov1.StorageResponse]
 	ctx    context.Context //nolint:containedctx // of the session, which questions of others end with
 	end    context.CancelCauseFunc
 
-	sending sync.Mutex // held while something is sent
+	sending sync.Mutex // serializes stream.Send
 
 	mu      sync.Mutex // guards the fields below
 	number  uint64
 	pending map[uint64]*pendingQuestion
 }
 
-// pendingQuestion waits for its answer.
+// pendingQuestion is a request that awaits its response.
 type pendingQuestion struct {
 	question *StorageQuestion
-	answers  chan *jacov1.StorageRequest // has a place
-	// abandoned says that nobody waits any more. One for a lock stays until it is
-	// known whether the lock was given.
+	answers  chan *jacov1.StorageRequest // capacity 1
+	// abandoned is set when the caller has stopped waiting. An abandoned lock request stays pending
+	// until the response shows whether the lock was granted.
 	abandoned bool
 }
 
@@ -124,8 +127,8 @@ func (s *storageSession) forget(number uint64) {
 	delete(s.pending, number)
 }
 
-// abandon tells jacod that nobody waits for an answer any more. One that came
-// meanwhile is looked at all the same.
+// abandon cancels a request whose caller has stopped waiting. If the response has already arrived
+// and granted a lock, abandon releases the lock.
 func (s *storageSession) abandon(number uint64, p *pendingQuestion) {
 	s.mu.Lock()
 	_, waits := s.pending[number]
@@ -134,7 +137,7 @@ func (s *storageSession) abandon(number uint64, p *pendingQuestion) {
 	}
 	s.mu.Unlock()
 	if waits {
-		// When it does not arrive the session ends, and with it the question.
+		// If the send fails, the session ends, which also cancels the request.
 		_ = s.send(&jacov1.StorageResponse{Number: number, Operation: string(storageCancel)})
 		return
 	}
@@ -145,7 +148,7 @@ func (s *storageSession) abandon(number uint64, p *pendingQuestion) {
 	}
 }
 
-// receive takes answers until the stream ends, and returns why.
+// receive dispatches responses until the stream ends, and returns the error that ended it.
 func (s *storageSession) receive() error {
 	for {
 		m, err := s.stream.Recv()
@@ -157,7 +160,7 @@ func (s *storageSession) receive() error {
 		delete(s.pending, m.GetNumber())
 		abandoned := p != nil && p.abandoned
 		if p != nil && !abandoned {
-			p.answers <- m // has room: a question has one answer
+			p.answers <- m // never blocks: each request has one response
 		}
 		s.mu.Unlock()
 		if abandoned {
@@ -166,8 +169,8 @@ func (s *storageSession) receive() error {
 	}
 }
 
-// giveBack releases a lock that nobody waited for any more. Whether that was
-// done nobody asks: the lease ends too.
+// giveBack releases the lock, if any, that m granted to an abandoned request. It ignores failures,
+// because the lock's lease expires anyway.
 func (s *storageSession) giveBack(q *StorageQuestion, m *jacov1.StorageRequest) {
 	if q.Operation != StorageLock || m.GetRefusal() != "" || m.GetToken() == 0 {
 		return
@@ -178,7 +181,7 @@ func (s *storageSession) giveBack(q *StorageQuestion, m *jacov1.StorageRequest) 
 	s.mu.Unlock()
 	request := make([]byte, len(q.Request))
 	for i, b := range q.Request {
-		request[i] = ^b // another request, and as much its own
+		request[i] = ^b // derive a different but equally unique request ID
 	}
 	_ = s.send(&jacov1.StorageResponse{
 		Number: number, Operation: string(StorageRelease), Request: request,
@@ -192,7 +195,7 @@ func (s *storageSession) send(m *jacov1.StorageResponse) error {
 	return s.stream.Send(m)
 }
 
-// Storage implements the service.
+// Storage implements the Edge service.
 func (s *edgeServer) Storage(stream grpc.BidiStreamingServer[jacov1.StorageRequest, jacov1.StorageResponse]) error {
 	if s.storage == nil {
 		return status.Error(codes.Unimplemented, "this edge needs no certificates")

@@ -11,19 +11,19 @@ import (
 	jacov1 "github.com/jaco-sh/jaco/proto/jaco/v1"
 )
 
-// maxStorageQuestions bounds the questions that jacod works on at a time; most of
-// them wait for a lock.
+// maxStorageQuestions limits the requests that jacod handles concurrently. Most of them wait for a
+// lock.
 const maxStorageQuestions = 4096
 
-// StorageKeeper answers the edge. Calls come concurrently, each until its
-// context ends.
+// StorageKeeper handles the edge's storage requests. Answer is called concurrently, and must return
+// when its context ends.
 type StorageKeeper interface {
 	Answer(ctx context.Context, question *StorageQuestion) (*StorageAnswer, error)
 }
 
-// ServeStorage goes to the edge that listens at the socket and answers what it
-// asks, until ctx ends, when it returns nil, or the edge goes away. It fails with
-// ErrUnreachable as DialEdge does. It returns when all its answers have ended.
+// ServeStorage connects to the edge at socket and serves its storage requests until the edge
+// disconnects or ctx ends. It returns nil if ctx ends, and ErrUnreachable in the same cases as
+// DialEdge. It waits for all running handlers before it returns.
 func ServeStorage(ctx context.Context, socket string, keeper StorageKeeper) (err error) {
 	connection, failure, err := edgeConnection(socket)
 	if err != nil {
@@ -55,19 +55,19 @@ func ServeStorage(ctx context.Context, socket string, keeper StorageKeeper) (err
 	}
 }
 
-// storageServer is one stream of questions.
+// storageServer serves the requests of one stream.
 type storageServer struct {
 	stream    grpc.BidiStreamingClient[jacov1.StorageRequest, jacov1.StorageResponse]
 	keeper    StorageKeeper
 	answering sync.WaitGroup
 
-	sending sync.Mutex // held while something is sent
+	sending sync.Mutex // serializes stream.Send
 
 	mu      sync.Mutex // guards the field below
 	working map[uint64]context.CancelFunc
 }
 
-// take begins the work on a question, or ends it.
+// take starts a handler for the request in m, or cancels a running handler.
 func (s *storageServer) take(ctx context.Context, m *jacov1.StorageResponse) {
 	number := m.GetNumber()
 	s.mu.Lock()
@@ -105,7 +105,7 @@ func (s *storageServer) done(number uint64) {
 	delete(s.working, number)
 }
 
-// send sends an answer. When it does not arrive, Recv says why.
+// send sends a response. It ignores errors, because Recv reports a broken stream.
 func (s *storageServer) send(m *jacov1.StorageRequest) {
 	s.sending.Lock()
 	defer s.sending.Unlock()

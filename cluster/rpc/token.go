@@ -16,19 +16,18 @@ import (
 	"github.com/jaco-sh/jaco/cluster"
 )
 
-// The ways in which the text of a token is refused, by whoever was given it and
-// before anything is sent.
+// Errors from checking a token locally, before anything is sent.
 var (
 	// ErrNoToken is returned for a text that is not a token at all.
 	ErrNoToken = errors.New("not a token")
-	// ErrAlteredToken is returned for a token that was cut or altered on its way.
+	// ErrAlteredToken is returned for a token that was truncated or altered.
 	ErrAlteredToken = errors.New("the token was cut or altered on its way")
-	// ErrTokenKind is returned for a token that is good for something else.
+	// ErrTokenKind is returned for a read token where a join token is needed, or the reverse.
 	ErrTokenKind = errors.New("the token is of another kind")
 )
 
-// The prefixes that tokens start with, and what goes before a secret when it
-// is hashed. They are in the hands of people and in state: never change one.
+// The prefixes of token texts, and the prefix of a secret when it is hashed. Issued tokens and
+// stored hashes depend on them, so they must not change.
 const (
 	joinPrefix   = "jaco-join-1."
 	readPrefix   = "jaco-read-1."
@@ -38,21 +37,20 @@ const (
 const (
 	tokenIDBytes  = 8
 	checksumBytes = 4
-	// maxTokenText is far above any token; what is longer is not one.
+	// maxTokenText is much longer than any valid token.
 	maxTokenText = 1 << 10
 )
 
-// How long tokens may live. Whoever has a join token can become a member.
+// Maximum token lifetimes. Join tokens are short-lived because any holder can become a member.
 const (
 	maxJoinTTL = 7 * 24 * time.Hour
 	maxReadTTL = 366 * 24 * time.Hour
 )
 
-// Secret is what makes a token worth something. It prints as no more than that
-// it is one, whatever prints it.
+// Secret is the secret part of a token. It is redacted when it is formatted, logged or marshaled.
 type Secret [16]byte
 
-// hidden stands for a secret.
+// hidden is printed in place of a secret.
 const hidden = "[secret]"
 
 // Format implements fmt.Formatter for every verb.
@@ -64,26 +62,25 @@ func (Secret) MarshalText() ([]byte, error) { return []byte(hidden), nil }
 // LogValue implements slog.LogValuer.
 func (Secret) LogValue() slog.Value { return slog.StringValue(hidden) }
 
-// Hash returns what state holds of a secret.
+// Hash returns the hash of the secret that is stored in the cluster state.
 func (s Secret) Hash() [32]byte {
 	return sha256.Sum256(append([]byte(secretPrefix), s[:]...))
 }
 
-// Token is what an operator carries from a member to a new node, or to whoever
-// reads from afar: proof of having been let in, and all that is needed to know
-// the cluster by.
+// Token is a credential for a joining node or a remote reader. It authenticates its holder to the
+// cluster, and contains the hashes with which the holder authenticates the cluster.
 type Token struct {
 	ID     string // 16 hexadecimal digits; public
 	Kind   cluster.TokenKind
 	Secret Secret
-	// Authority is the SHA-256 of the cluster authority's certificate, DER.
+	// Authority is the SHA-256 of the cluster's CA certificate in DER form.
 	Authority [32]byte
-	// Checkpoint is the SHA-256 of what a joining node pins; zero in a read
+	// Checkpoint is the SHA-256 of the checkpoint that a joining node pins. It is zero in a read
 	// token.
 	Checkpoint [32]byte
 }
 
-// NewToken draws the id and the secret of a new token.
+// NewToken returns a token with a random ID and secret.
 func NewToken(rand io.Reader, kind cluster.TokenKind, authority, checkpoint [32]byte) (Token, error) {
 	t := Token{Kind: kind, Authority: authority}
 	switch kind {
@@ -102,22 +99,22 @@ func NewToken(rand io.Reader, kind cluster.TokenKind, authority, checkpoint [32]
 	return t, nil
 }
 
-// Hash returns what state holds of the token's secret.
+// Hash returns the hash of the token's secret that is stored in the cluster state.
 func (t Token) Hash() [32]byte { return t.Secret.Hash() }
 
 // String names the token without its secret.
 func (t Token) String() string { return string(t.Kind) + " token " + t.ID }
 
-// GoString keeps %#v readable; the secret would not print.
+// GoString implements fmt.GoStringer. Like String, it omits the secret.
 func (t Token) GoString() string { return t.String() }
 
 // LogValue implements slog.LogValuer.
 func (t Token) LogValue() slog.Value { return slog.StringValue(t.String()) }
 
-// Text returns the one line that is handed over. It reveals the secret.
+// Text encodes the token as one line for the user. The result contains the secret.
 func (t Token) Text() string {
 	prefix := readPrefix
-	body, _ := hex.DecodeString(t.ID) // hexadecimal in every token that was made or parsed
+	body, _ := hex.DecodeString(t.ID) // NewToken and ParseToken always produce a hexadecimal ID
 	body = append(body, t.Secret[:]...)
 	body = append(body, t.Authority[:]...)
 	if t.Kind == cluster.TokenJoin {
@@ -128,15 +125,15 @@ func (t Token) Text() string {
 	return prefix + base64.RawURLEncoding.EncodeToString(append(body, sum...))
 }
 
-// tokenChecksum is over the prefix too, so that one kind does not pass for the
-// other. It guards against slips of a hand; the secret guards against malice.
+// tokenChecksum returns the checksum of a token. It covers the prefix, so that one kind of token
+// cannot pass for the other. It detects copying mistakes, not tampering.
 func tokenChecksum(prefix string, body []byte) []byte {
 	sum := sha256.Sum256(append([]byte(prefix), body...))
 	return sum[:checksumBytes]
 }
 
-// ParseToken reads what Text wrote, with white space around it. Errors wrap
-// ErrNoToken or ErrAlteredToken, and never hold the text.
+// ParseToken parses the result of Text, ignoring surrounding white space. Errors wrap ErrNoToken or
+// ErrAlteredToken, and never contain the text.
 func ParseToken(text string) (Token, error) {
 	text = strings.TrimSpace(text)
 	t := Token{Kind: cluster.TokenJoin}
@@ -164,7 +161,7 @@ func ParseToken(text string) (Token, error) {
 			ErrAlteredToken, len(text), len(prefix)+want)
 	}
 	data, err := base64.RawURLEncoding.Strict().DecodeString(rest)
-	if err != nil || len(data) != size { // line breaks within are skipped by the decoder
+	if err != nil || len(data) != size { // the decoder skips line breaks, which shortens data
 		return Token{}, fmt.Errorf("%w: it holds a character that none has: copy all of it again", ErrAlteredToken)
 	}
 	body, sum := data[:size-checksumBytes], data[size-checksumBytes:]
@@ -178,8 +175,8 @@ func ParseToken(text string) (Token, error) {
 	return t, nil
 }
 
-// WantKind returns an error that wraps ErrTokenKind and says where to get
-// another, unless the token is of the given kind.
+// WantKind returns an error unless the token has the given kind. The error wraps ErrTokenKind and
+// explains how to get the right token.
 func (t Token) WantKind(kind cluster.TokenKind) error {
 	switch {
 	case t.Kind == kind:
@@ -191,8 +188,8 @@ func (t Token) WantKind(kind cluster.TokenKind) error {
 	}
 }
 
-// CheckTTL returns an error that wraps cluster.ErrInvalid unless a token of
-// the kind may live that long.
+// CheckTTL returns an error that wraps cluster.ErrInvalid unless ttl is a valid lifetime for the
+// kind of token.
 func CheckTTL(kind cluster.TokenKind, ttl time.Duration) error {
 	longest := maxReadTTL
 	if kind == cluster.TokenJoin {
@@ -218,7 +215,7 @@ func CheckToken(stored *cluster.Token, id string, secret Secret, kind cluster.To
 		want = stored.Hash
 	}
 	got := secret.Hash()
-	// A wrong secret and an unknown id give the same answer after the same work.
+	// A wrong secret and an unknown ID return the same error in the same time.
 	if same := subtle.ConstantTimeCompare(got[:], want[:]) == 1; !same || stored == nil || stored.ID != id {
 		return fmt.Errorf("%w: this cluster knows no token %s, or forgot it when it expired: %s", cluster.ErrToken, id, another(kind))
 	}
@@ -257,7 +254,7 @@ func CheckOffer(stored *cluster.Token, id string, now time.Time) error {
 	return nil
 }
 
-// another says where tokens come from.
+// another returns advice on how to create a new token of the given kind.
 func another(kind cluster.TokenKind) string {
 	if kind == cluster.TokenRead {
 		return "`jaco bootstrap token --read` on a member makes another"

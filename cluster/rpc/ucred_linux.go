@@ -5,7 +5,7 @@ import (
 	"syscall"
 )
 
-// peerUID asks the kernel for the user at the other end of a unix socket.
+// peerUID returns the user ID of the process at the other end of a unix socket.
 func peerUID(conn net.Conn) (uint32, bool) {
 	socket, ok := conn.(*net.UnixConn)
 	if !ok {

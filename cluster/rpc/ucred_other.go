@@ -4,5 +4,5 @@ package rpc
 
 import "net"
 
-// peerUID is known on Linux alone, where the daemon runs.
+// peerUID is implemented only on Linux, where the daemon runs.
 func peerUID(net.Conn) (uint32, bool) { return 0, false }
