@@ -12,8 +12,8 @@ import (
 	"github.com/jaco-sh/jaco/desired"
 )
 
-// Check implements agent.Engine. The command runs as the engine runs it: by the
-// container's user, with its environment and, with CMD-SHELL, its shell.
+// Check implements agent.Engine. It runs the healthcheck command as the engine would: with the
+// container's user and environment and, for CMD-SHELL, its shell.
 func (e *Engine) Check(ctx context.Context, id string) (bool, error) {
 	in, err := e.api.ContainerInspect(ctx, id, client.ContainerInspectOptions{})
 	if err != nil {
@@ -30,13 +30,13 @@ func (e *Engine) Check(ctx context.Context, id string) (bool, error) {
 	return status == 0, nil
 }
 
-// maxHookOutput bounds, in bytes, what is kept of a command's output.
+// maxHookOutput is the number of bytes of a hook's output that are kept.
 const maxHookOutput = 4096
 
 // Exec implements agent.Engine.
 func (e *Engine) Exec(ctx context.Context, id string, h desired.Hook, privileges []string) (status int, output string, err error) {
 	kept := &head{left: maxHookOutput}
-	// With a terminal there is one stream of plain text.
+	// A TTY merges stdout and stderr into one unframed stream.
 	status, err = e.exec(ctx, id, client.ExecCreateOptions{
 		Cmd: h.Command, User: h.User, WorkingDir: h.WorkingDir, Env: environment(h.Environment), Privileged: h.Privileged,
 		AttachStdout: true, AttachStderr: true, TTY: true,
@@ -44,7 +44,7 @@ func (e *Engine) Exec(ctx context.Context, id string, h desired.Hook, privileges
 	return status, kept.String(), err
 }
 
-// head keeps the beginning of what is written to it.
+// head is an io.Writer that keeps only the first bytes written to it.
 type head struct {
 	strings.Builder
 	left int
@@ -83,7 +83,7 @@ func (e *Engine) exec(ctx context.Context, id string, options client.ExecCreateO
 	return ran.ExitCode, nil
 }
 
-// first returns the first error that is one.
+// first returns the first non-nil error.
 func first(errs ...error) error {
 	for _, err := range errs {
 		if err != nil {
@@ -93,8 +93,8 @@ func first(errs ...error) error {
 	return nil
 }
 
-// checkCommand is what a container's healthcheck runs; nil: it has none. The
-// forms are those of the image specification's Healthcheck.Test.
+// checkCommand returns the command of a container's healthcheck, or nil if it has none. It
+// understands the forms of Healthcheck.Test in the image specification.
 func checkCommand(config *container.Config) []string {
 	if config == nil || config.Healthcheck == nil || len(config.Healthcheck.Test) < 2 {
 		return nil

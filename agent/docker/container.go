@@ -23,7 +23,7 @@ import (
 	"github.com/jaco-sh/jaco/desired"
 )
 
-// What JACO bounds a container's log with, when the user names no driver.
+// The log driver and rotation limits for containers that specify no driver.
 const (
 	logDriver   = "json-file"
 	logMaxSize  = "10m"
@@ -44,7 +44,7 @@ func (e *Engine) Create(ctx context.Context, spec agent.ContainerSpec) (string, 
 	if slices.ContainsFunc(spec.Container.Mounts, func(m desired.Mount) bool { return m.Subpath != "" }) && e.minor() < subpathSince {
 		return "", fmt.Errorf("a volume's subpath needs Docker 26, and this engine speaks API %s", e.api.ClientVersion())
 	}
-	if node, err := os.ReadFile(resolvConf); err == nil && len(spec.DNS) > 0 { // without the file the engine has no options either
+	if node, err := os.ReadFile(resolvConf); err == nil && len(spec.DNS) > 0 { // if the file is unreadable, the engine has no options to pass on either
 		options.HostConfig.DNSOptions = append(resolverOptions(string(node)), spec.Container.DNSOptions...)
 	}
 	grant, err := e.grantOf(ctx, spec)
@@ -69,18 +69,18 @@ func (e *Engine) Create(ctx context.Context, spec agent.ContainerSpec) (string, 
 	return res.ID, nil
 }
 
-// subpathSince is the minor version of the engine's API 1.45.
+// subpathSince is the minor version of the first API with volume subpaths, 1.45.
 const subpathSince = 45
 
-// minor is the second part of the version that is spoken with the engine.
+// minor returns the minor part of the negotiated API version.
 func (e *Engine) minor() int {
 	_, text, _ := strings.Cut(e.api.ClientVersion(), ".")
 	n, _ := strconv.Atoi(text)
 	return n
 }
 
-// createOptions maps a spec to the engine's structures. Every field of
-// desired.Container is mapped here or listed with its reason in the test.
+// createOptions converts a spec to a create request. Every field of desired.Container must be
+// mapped here, or listed in the test with the reason why it is not.
 func createOptions(spec agent.ContainerSpec) (client.ContainerCreateOptions, error) {
 	c := spec.Container
 	ports, err := portBindings(c.Ports)
@@ -157,7 +157,7 @@ func createOptions(spec agent.ContainerSpec) (client.ContainerCreateOptions, err
 	return options, nil
 }
 
-// hostNamespaces joins the container to the node's namespaces.
+// hostNamespaces selects the host namespaces that the container shares.
 func hostNamespaces(host *container.HostConfig, i desired.Isolation) {
 	const node = "host"
 	if i.Network != "" {
@@ -208,14 +208,15 @@ func portBindings(ports []desired.Port) (network.PortMap, error) {
 	return out, nil
 }
 
-// maxStartInterval is the engine's own default for how often it checks what starts.
+// maxStartInterval is the engine's default healthcheck interval during the start period.
 const maxStartInterval = 5 * time.Second
 
-// healthConfig maps a healthcheck; nil leaves the image's own.
+// healthConfig converts a healthcheck. For nil it returns nil, which keeps the image's healthcheck.
 //
-// An engine from version 25 on checks a container more often while it starts, for which it wants
-// a start period. One that lasts for an interval changes nothing else: the first failure that
-// counts is still the one after an interval. Earlier engines do not know the field.
+// Docker 25 and later can check a starting container more often, but only during a start period.
+// healthConfig therefore sets a start period of at least one interval. This has no other effect,
+// because the first failure that counts still comes after one interval. Older engines ignore
+// StartInterval.
 func healthConfig(h *desired.Healthcheck) *container.HealthConfig {
 	switch {
 	case h == nil:
@@ -230,7 +231,7 @@ func healthConfig(h *desired.Healthcheck) *container.HealthConfig {
 		StartPeriod: h.StartPeriod,
 		Retries:     h.Retries,
 	}
-	if h.Interval > 0 { // otherwise the image's, which may be any
+	if h.Interval > 0 { // otherwise the image's interval applies, which is unknown here
 		config.StartPeriod = max(h.StartPeriod, h.Interval)
 		config.StartInterval = min(max(h.Interval/4, time.Millisecond), maxStartInterval)
 	}
@@ -246,15 +247,15 @@ func logConfig(l desired.Logging) container.LogConfig {
 	return container.LogConfig{Type: logDriver, Config: config}
 }
 
-// listWorkers and listPatience bound the inspections of a listing.
+// listWorkers limits the concurrent inspections in List, and listPatience is the timeout of each.
 const (
 	listWorkers  = 8
 	listPatience = 5 * time.Second
 )
 
-// List implements agent.Engine. The engine's list lacks exit codes, times and
-// health, so each container is inspected. One that does not answer in time (an
-// engine can hang on a single container for ever) is told as the list has it.
+// List implements agent.Engine. It inspects each container, because the engine's list lacks exit
+// codes, times and health. An engine can hang forever on a single container, so List falls back to
+// the list entry if an inspection times out.
 func (e *Engine) List(ctx context.Context) ([]agent.Container, error) {
 	res, err := e.api.ContainerList(ctx, client.ContainerListOptions{
 		All:     true,
@@ -272,7 +273,7 @@ func (e *Engine) List(ctx context.Context) ([]agent.Container, error) {
 			defer cancel()
 			c, err := e.Inspect(patience, item.ID)
 			switch {
-			case errors.Is(err, agent.ErrNotFound): // gone meanwhile
+			case errors.Is(err, agent.ErrNotFound): // removed since it was listed
 				return nil
 			case errors.Is(err, context.DeadlineExceeded) && groupCtx.Err() == nil:
 				c = summarized(item)
@@ -330,7 +331,7 @@ func (e *Engine) Inspect(ctx context.Context, idOrName string) (agent.Container,
 	return observed(res.Container), nil
 }
 
-// defaultGrace is the engine's own when a container has none.
+// defaultGrace is the engine's default stop timeout.
 const defaultGrace = 10 * time.Second
 
 // observed converts the result of a container inspection.
@@ -361,7 +362,7 @@ func observed(in container.InspectResponse) agent.Container {
 	if s := in.State; s != nil {
 		c.Status, c.Dead = status(s.Status), s.Status == container.StateDead
 		c.ExitCode, c.OOMKilled, c.Error = s.ExitCode, s.OOMKilled, s.Error
-		// A container that never ran has the year 1.
+		// A container that never ran reports a start time in year 1.
 		if t, err := time.Parse(time.RFC3339Nano, s.StartedAt); err == nil && t.Year() > 1 {
 			c.StartedAt = t.UTC()
 		}
@@ -380,15 +381,15 @@ func observed(in container.InspectResponse) agent.Container {
 	return c
 }
 
-// The engine's defaults for a healthcheck, and the most that a check is given
-// to answer before it counts as overdue: most take no time at all.
+// defaultInterval is the engine's default healthcheck interval. maxCheckTime is the longest that a
+// check may run before its result counts as overdue. Most checks finish much sooner.
 const (
 	defaultInterval = 30 * time.Second
 	maxCheckTime    = 5 * time.Second
 )
 
-// healthDue is when a check should have answered next: an interval and its own
-// time after the last one, or after the start.
+// healthDue returns when the next healthcheck result is due: one interval plus the check's run time
+// after the last result, or after the container started.
 func healthDue(started time.Time, check *container.HealthConfig, h *container.Health) time.Time {
 	interval, takes := defaultInterval, maxCheckTime
 	if check != nil && check.Interval > 0 {
@@ -417,20 +418,20 @@ func status(s container.ContainerState) agent.Status {
 		return agent.StatusCreated
 	case container.StatePaused:
 		return agent.StatusPaused
-	case container.StateExited, container.StateDead: // dead is what could not be removed
+	case container.StateExited, container.StateDead: // dead means that removal failed
 		return agent.StatusExited
-	case container.StateRemoving: // never said while a process runs
+	case container.StateRemoving: // never reported while a process runs
 		return agent.StatusRemoving
-	default: // running; restarting, which the restart policy rules out
+	default: // running, or restarting, which the restart policy prevents
 		return agent.StatusRunning
 	}
 }
 
-// defaultRetries is the engine's: how many checks in a row must fail.
+// defaultRetries is the engine's default number of consecutive failed checks that make a container
+// unhealthy.
 const defaultRetries = 3
 
-// health is what the checks of a container came to, and what the last one that
-// failed said.
+// health returns a container's health and, if it is unhealthy, the output of the last failed check.
 func health(check *container.HealthConfig, h *container.Health) (agent.Health, string) {
 	if h == nil {
 		return agent.HealthNone, ""
@@ -449,7 +450,7 @@ func health(check *container.HealthConfig, h *container.Health) (agent.Health, s
 			return interrupted(h), ""
 		}
 		for _, r := range slices.Backward(h.Log) {
-			if r != nil && r.ExitCode != 0 && r.Output != "" { // one that a stop interrupts says nothing
+			if r != nil && r.ExitCode != 0 && r.Output != "" { // a check that a stop interrupted has no output
 				return agent.HealthUnhealthy, r.Output
 			}
 		}
@@ -459,9 +460,9 @@ func health(check *container.HealthConfig, h *container.Health) (agent.Health, s
 	}
 }
 
-// interrupted is the health of a container whose checks the engine stopped for
-// a moment: it calls it unhealthy then, whatever the checks said, until the
-// next one passes. A pause does that, that of a recheck too.
+// interrupted returns the real health of a container whose checks the engine has briefly suspended.
+// After a pause, including the pause in Recheck, the engine reports unhealthy until the next check
+// passes, regardless of earlier results.
 func interrupted(h *container.Health) agent.Health {
 	for _, r := range h.Log {
 		if r != nil && r.ExitCode == 0 {

@@ -42,7 +42,8 @@ func (e *Engine) VolumePath(ctx context.Context, name string) (string, error) {
 	return v.Mountpoint, nil
 }
 
-// markFile is beside the directory of a volume's files, which containers see, and goes with the volume.
+// markFile stores a volume's agent.CopyMark. It is next to the volume's data directory, so
+// containers cannot see it and it is removed with the volume.
 const markFile = "jaco-copy.json"
 
 // markOf returns the mark of a listed volume. A volume whose mark is unreadable counts as incomplete.
@@ -117,7 +118,7 @@ func (e *Engine) Unpause(ctx context.Context, id string) error {
 	return translate(err)
 }
 
-// maxProblems bounds, in bytes, what is kept of a command's standard error.
+// maxProblems is the number of bytes of a command's standard error that are kept.
 const maxProblems = 4096
 
 // Pipe implements agent.DataEngine. out may block for any length of time: it receives the whole
@@ -167,7 +168,7 @@ func (e *Engine) Pipe(ctx context.Context, id string, command []string, in io.Re
 	return ran.ExitCode, string(kept.data), nil
 }
 
-// tail keeps the end of what is written to it.
+// tail is an io.Writer that keeps only the last bytes written to it.
 type tail struct {
 	data []byte
 	most int

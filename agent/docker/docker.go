@@ -1,13 +1,13 @@
-// Package docker is agent.Engine over the Docker Engine's API.
+// Package docker implements agent.Engine with the Docker Engine API.
 //
-// Requests that can weaken isolation pass package guard first. Otherwise
-// it only translates: the spec of a container to the engine's
-// three structures, the engine's answers to the agent's types, its errors to
-// the agent's sentinels. The version of the API is agreed on at the first call:
-// no version is right for all, as Engine 20.10 speaks up to 1.41 and Engine 29.0
-// wants at least 1.44 (its release notes). Nothing that is asked for needs more
-// than 1.41. An engine that is upgraded from below 25 to 29 or later under a
-// running jacod is understood after jacod's restart.
+// Requests that can weaken isolation are first checked by package guard. Otherwise the package only
+// converts: container specs to the engine's requests, responses to the agent's types, and errors to
+// the agent's sentinel errors.
+//
+// The API version is negotiated on the first call, because no single version suits all engines:
+// Engine 20.10 supports up to 1.41, and Engine 29.0 requires at least 1.44. Apart from optional
+// features such as volume subpaths, the package needs only 1.41. If the engine is upgraded from
+// below 25 to 29 or later while jacod runs, jacod must be restarted.
 package docker
 
 import (
@@ -31,13 +31,13 @@ import (
 	"github.com/jaco-sh/jaco/agent"
 )
 
-// thawTimeout bounds the end of a pause, which outlives its caller.
+// thawTimeout limits the unpause in Recheck, which runs even if the caller's context has ended.
 const thawTimeout = 10 * time.Second
 
-// DefaultHost is where Docker's packages put the socket.
+// DefaultHost is the default address of the engine's socket.
 const DefaultHost = "unix:///var/run/docker.sock"
 
-// Engine is a Docker Engine, seen through one cluster's label.
+// Engine is a client for a Docker Engine. It selects containers by the label of one cluster.
 type Engine struct {
 	api     *client.Client
 	cluster string
@@ -47,8 +47,8 @@ type Engine struct {
 
 var _ agent.Engine = (*Engine)(nil)
 
-// New returns the engine at host ("unix:///path" or "tcp://address:port") for
-// one cluster. It does not connect: an engine may come up later.
+// New returns a client for the engine at host ("unix:///path" or "tcp://address:port"). It does not
+// connect, so the engine may start later.
 func New(host, clusterID string) (*Engine, error) {
 	api, err := client.New(client.WithHost(host))
 	if err != nil {
@@ -57,7 +57,7 @@ func New(host, clusterID string) (*Engine, error) {
 	return &Engine{api: api, cluster: clusterID}, nil
 }
 
-// Close drops idle connections.
+// Close closes idle connections.
 func (e *Engine) Close() error {
 	if err := e.api.Close(); err != nil {
 		return fmt.Errorf("close docker client: %w", err)
@@ -97,8 +97,9 @@ func (e *Engine) Image(ctx context.Context, reference string) (agent.Image, erro
 	return img, nil
 }
 
-// digestOf picks the digest under the repository that reference names; an
-// image may be known by several.
+// digestOf returns the image's digest in the repository that reference names, because an image may
+// have digests in several repositories. It falls back to the first digest, and then to the image
+// ID.
 func digestOf(reference, id string, digests []string) string {
 	want := repository(reference)
 	for _, d := range digests {
@@ -112,8 +113,8 @@ func digestOf(reference, id string, digests []string) string {
 	return id
 }
 
-// repository cuts tag and digest off a reference and Docker Hub's defaults,
-// which the engine leaves out, off its front.
+// repository strips the tag and digest from an image reference. It also strips Docker Hub's default
+// prefixes, as the engine does.
 func repository(reference string) string {
 	name, _, _ := strings.Cut(reference, "@")
 	if i := strings.LastIndexByte(name, ':'); i > strings.LastIndexByte(name, '/') {
@@ -154,14 +155,14 @@ func (e *Engine) Stop(ctx context.Context, id string) error {
 	return translate(err)
 }
 
-// Recheck implements agent.Engine. The engine takes a container's healthchecks
-// up when it is unpaused; it is frozen for some ten milliseconds.
+// Recheck implements agent.Engine. It pauses and unpauses the container, which makes the engine
+// resume its healthchecks. The container is frozen for a few tens of milliseconds.
 func (e *Engine) Recheck(ctx context.Context, id string) error {
 	if _, err := e.api.ContainerPause(ctx, id, client.ContainerPauseOptions{}); err != nil && ctx.Err() != nil {
 		return translate(err)
 	}
-	// Whatever else became of the pause (it may have been paused before, or the
-	// answer was lost) and of the caller, it must not stay frozen.
+	// The container must not stay frozen. Unpause it even if ctx has ended or the pause failed: it
+	// may have been paused already, or the response may have been lost.
 	thaw, cancel := context.WithTimeout(context.WithoutCancel(ctx), thawTimeout)
 	defer cancel()
 	_, err := e.api.ContainerUnpause(thaw, id, client.ContainerUnpauseOptions{})
@@ -183,7 +184,7 @@ func (e *Engine) Remove(ctx context.Context, id string) error {
 	case c.Status == agent.StatusRunning || c.Status == agent.StatusPaused:
 		return translate(err)
 	}
-	return nil // it is being removed already: its end will be an event
+	return nil // removal is already in progress, and an event will report its end
 }
 
 // Destroy implements agent.Engine.
@@ -191,7 +192,7 @@ func (e *Engine) Destroy(ctx context.Context, id string) error {
 	e.beforeUnmount(ctx)
 	err := e.remove(ctx, id, true)
 	if cerrdefs.IsConflict(err) {
-		return nil // as above
+		return nil // removal is already in progress
 	}
 	return translate(err)
 }
@@ -204,9 +205,9 @@ func (e *Engine) remove(ctx context.Context, id string, kill bool) error {
 	return err
 }
 
-// translate gives an error of the client the sentinel that the agent knows. An
-// answer of the engine has a status and becomes not found, a conflict or a
-// refusal; what broke on the way to it is ErrUnavailable.
+// translate wraps a client error in the matching sentinel error of the agent: ErrNotFound or
+// ErrConflict for those responses, and ErrUnavailable for transport errors and timeouts. Other
+// errors get no sentinel.
 func translate(err error) error {
 	var neterr net.Error
 	switch {
@@ -223,14 +224,14 @@ func translate(err error) error {
 	return tagged{nil, err}
 }
 
-// tagged is an error of the client under one of the agent's sentinels, in the
-// engine's words alone.
+// tagged is a client error that also matches one of the agent's sentinel errors. Its message does
+// not include the sentinel's text.
 type tagged struct {
 	sentinel error
 	err      error
 }
 
-// Error returns the engine's words.
+// Error returns the engine's message.
 func (t tagged) Error() string {
 	if errors.Is(t.err, context.DeadlineExceeded) {
 		return "the engine did not answer in time"
@@ -238,7 +239,7 @@ func (t tagged) Error() string {
 	return strings.TrimPrefix(t.err.Error(), "Error response from daemon: ")
 }
 
-// Unwrap makes both errors known to errors.Is.
+// Unwrap returns the sentinel, if any, and the client error.
 func (t tagged) Unwrap() []error {
 	if t.sentinel == nil {
 		return []error{t.err}

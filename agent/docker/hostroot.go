@@ -97,13 +97,13 @@ func (e *Engine) prepareRoots(ctx context.Context, spec agent.ContainerSpec) err
 	return nil
 }
 
-// makeBelow makes a folder below another one, following no link out of it.
+// makeBelow creates a directory below root. It does not follow symbolic links out of root.
 func makeBelow(root, path string) error {
 	folder, err := os.OpenRoot(root)
 	if err != nil {
 		return err
 	}
-	defer func() { _ = folder.Close() }() // nothing was written through it
+	defer func() { _ = folder.Close() }() // closing a directory cannot lose data
 	if _, err := folder.Lstat(path); !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}

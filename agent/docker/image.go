@@ -14,10 +14,10 @@ import (
 )
 
 const (
-	// noTag is what old engines list as the name of an image that has none.
+	// noTag is the tag that old engines list for an untagged image.
 	noTag = "<none>:<none>"
-	// snapshotterDriver is what an engine names that leaves its images to containerd, and
-	// containerdRoot where that keeps them unless it is told otherwise.
+	// snapshotterDriver is the driver type of an engine that stores its images in containerd.
+	// containerdRoot is containerd's default data directory.
 	snapshotterDriver = "io.containerd.snapshotter.v1"
 	containerdRoot    = "/var/lib/containerd"
 )
@@ -26,7 +26,8 @@ var _ agent.Images = (*Engine)(nil)
 
 // Images implements agent.Images.
 func (e *Engine) Images(ctx context.Context) ([]agent.StoredImage, error) {
-	// The containers second: one that is made in between keeps its image by itself.
+	// List the containers second, so that a container created between the two calls still marks its
+	// image as used.
 	images, err := e.api.ImageList(ctx, client.ImageListOptions{})
 	if err != nil {
 		return nil, translate(err)
@@ -53,8 +54,8 @@ func (e *Engine) Images(ctx context.Context) ([]agent.StoredImage, error) {
 	return out, nil
 }
 
-// RemoveImage implements agent.Images. Nothing is forced: the engine keeps what a
-// container has.
+// RemoveImage implements agent.Images. It does not force the removal, so the engine keeps an image
+// that a container uses.
 func (e *Engine) RemoveImage(ctx context.Context, nameOrID string) error {
 	_, err := e.api.ImageRemove(ctx, nameOrID, client.ImageRemoveOptions{PruneChildren: true})
 	if cerrdefs.IsNotFound(err) {
@@ -88,8 +89,8 @@ func (e *Engine) Disk(ctx context.Context) (agent.Disk, error) {
 	return fullest, nil
 }
 
-// usedOf is the part of a file system that is used, as df has it: without what is
-// reserved for root.
+// usedOf returns the used fraction of the file system at path. Like df, it excludes the space that
+// is reserved for root.
 func usedOf(path string) (float64, error) {
 	var stat syscall.Statfs_t
 	if err := syscall.Statfs(path, &stat); err != nil {

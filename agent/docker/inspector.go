@@ -56,7 +56,7 @@ func (*Engine) ScanFiles(ctx context.Context, directory string, since time.Time)
 	if err != nil {
 		return scan, fmt.Errorf("scan files: %w", err)
 	}
-	defer func() { _ = root.Close() }() // only read
+	defer func() { _ = root.Close() }() // opened only for reading
 	headerReads := 0
 	err = filepath.WalkDir(directory, func(path string, entry fs.DirEntry, err error) error {
 		if err != nil || !entry.Type().IsRegular() {

@@ -7,29 +7,29 @@ import (
 	"github.com/moby/moby/api/types/container"
 )
 
-// keepalive has the kernel ask after 15 s of silence whether the other side of a TCP
-// connection is there, and give up after three questions 5 s apart: a peer that is
-// gone is noticed within half a minute, where the kernel's own values take more than
-// two hours. It also has whoever only waits send something, which is when the mesh can
-// say that a node is down. A quarter of a minute is what many programs choose
-// themselves, and one small packet each way. Only sockets with SO_KEEPALIVE are asked
-// about, and what a program sets on a socket itself comes first.
+// keepalive holds the default TCP keepalive sysctls for containers. The kernel sends a probe after
+// 15 s of silence, and gives up after three probes 5 s apart. A dead peer is thus detected within
+// 30 s, instead of the kernel's default of over two hours. The probes also make an idle client send
+// a packet, which lets the mesh report that the peer's node is down.
+//
+// Many programs choose 15 s themselves, and a probe costs one small packet each way. The settings
+// affect only sockets with SO_KEEPALIVE, and a program's own socket options take precedence.
 var keepalive = map[string]string{
 	"net.ipv4.tcp_keepalive_time":   "15", // seconds
 	"net.ipv4.tcp_keepalive_intvl":  "5",  // seconds
 	"net.ipv4.tcp_keepalive_probes": "3",
 }
 
-// sysctls are the file's, and keepalive's where the file says nothing. They are no part
-// of the spec that is hashed, so that they replace no container. An engine refuses all
-// of net where a container has no network namespace of its own.
+// sysctls merges the compose file's sysctls with the keepalive defaults. The defaults are not part
+// of the hashed spec, so they never cause a container to be replaced. They are omitted for a
+// container without its own network namespace, for which the engine rejects all net.* sysctls.
 func sysctls(file map[string]string, mode container.NetworkMode) map[string]string {
 	if !mode.IsPrivate() {
 		return file
 	}
 	all := maps.Clone(keepalive)
 	for name := range file {
-		// Runtimes take both signs between the parts of a name.
+		// Runtimes accept both "/" and "." as separators.
 		delete(all, strings.ReplaceAll(name, "/", "."))
 	}
 	maps.Copy(all, file)

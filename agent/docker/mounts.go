@@ -22,8 +22,8 @@ func mounts(ms []desired.Mount, spec agent.ContainerSpec) []mount.Mount {
 		switch m.Kind {
 		case desired.TmpfsMount:
 			to.Type = mount.TypeTmpfs
-			// The engine prints the mode in octal as it stands: these are the
-			// kernel's bits, not Go's.
+			// The engine prints the mode in octal without converting it, so it must hold Unix mode
+			// bits, not os.FileMode bits.
 			to.TmpfsOptions = &mount.TmpfsOptions{SizeBytes: m.Size, Mode: os.FileMode(m.FileMode)}
 		case desired.BindMount:
 			if root := rootOf(m, spec); root != "" {
@@ -74,7 +74,8 @@ func binds(ms []desired.Mount, spec agent.ContainerSpec) []string {
 	return out
 }
 
-// tmpfsOptions are those with mount options, which the engine takes in another place: by target.
+// tmpfsOptions returns HostConfig.Tmpfs, the mount options by target. Tmpfs mounts that have
+// options go there instead of into HostConfig.Mounts.
 func tmpfsOptions(ms []desired.Mount) map[string]string {
 	var out map[string]string
 	for _, m := range ms {
@@ -99,8 +100,8 @@ func tmpfsOptions(ms []desired.Mount) map[string]string {
 	return out
 }
 
-// secretMounts bind single files: a source that is not there is an error of the
-// engine, never an empty directory that it makes.
+// secretMounts returns a bind mount for each secret file. With this kind of mount, the engine fails
+// on a missing source instead of creating an empty directory.
 func secretMounts(ms []agent.SecretMount) []mount.Mount {
 	var out []mount.Mount
 	for _, m := range ms {

@@ -8,22 +8,22 @@ import (
 	"github.com/jaco-sh/jaco/agent"
 )
 
-// resolvers are those that the engine's own, which containers find at 127.0.0.11,
-// passes questions on to. It asks from the container's address, so that the mesh
-// knows who wants to know.
+// resolvers returns the upstream servers for the engine's embedded resolver, which containers use
+// at 127.0.0.11. It forwards queries from the container's address, so the mesh's DNS server can
+// identify the client.
 func resolvers(spec agent.ContainerSpec) []netip.Addr {
 	if len(spec.DNS) > 0 {
-		return spec.DNS // which asks those of the file
+		return spec.DNS // the mesh's server, which forwards to the compose file's servers
 	}
 	return spec.Container.DNS
 }
 
-// resolvConf is the node's file, whose options the engine gives to containers.
+// resolvConf is the node's resolver configuration. The engine copies its options into containers.
 const resolvConf = "/etc/resolv.conf"
 
-// resolverOptions are those of the node without ndots, where it has one; nil leaves
-// them to the engine. With ndots, even 0, the engine's resolver keeps names without a
-// dot to itself, and those are the names of services.
+// resolverOptions returns the options in the node's resolv.conf without ndots. It returns nil if
+// ndots is not set, which leaves the options to the engine. If ndots is set, even to 0, the
+// engine's resolver does not forward names without a dot, such as service names.
 func resolverOptions(node string) []string {
 	var all []string
 	for line := range strings.Lines(node) {
@@ -36,7 +36,7 @@ func resolverOptions(node string) []string {
 	case len(others) == len(all):
 		return nil
 	case len(others) == 0:
-		return []string{"timeout:5"} // the default: an empty list would mean the node's
+		return []string{"timeout:5"} // the default timeout; an empty list would select the node's options
 	}
 	return others
 }

@@ -11,15 +11,14 @@ import (
 	"github.com/moby/moby/client"
 )
 
-// errStops ends a stream of events whose engine stops.
+// errStops ends an event stream when the engine shuts down.
 var errStops = errors.New("the engine stops")
 
-// Stopping returns when the engine at the other end of api stops or has gone, or when ctx
-// ends.
+// Stopping blocks until the engine shuts down or disappears, or until ctx ends.
 //
-// From 24 on, an engine that stops waits up to 5 s for requests that are still being
-// answered, and a stream of events always is. But first it closes the connections on which
-// nothing is asked, and this keeps one of those.
+// Docker 24 and later wait up to 5 s at shutdown for active requests, and an event stream is always
+// active. They close idle connections first, however. Stopping holds an idle connection and waits
+// for it to close, so that the caller can end its streams without delaying the shutdown.
 func Stopping(ctx context.Context, api *client.Client) error {
 	conn, err := api.Dialer()(ctx)
 	if err != nil {
@@ -27,7 +26,7 @@ func Stopping(ctx context.Context, api *client.Client) error {
 	}
 	defer conn.Close()
 	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
-	// A connection counts as idle once something was asked and answered.
+	// A connection counts as idle only after it has completed a request.
 	ping, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://engine/_ping", http.NoBody)
 	if err != nil {
 		return fmt.Errorf("ask the engine: %w", err)
@@ -44,11 +43,11 @@ func Stopping(ctx context.Context, api *client.Client) error {
 	if _, err := io.Copy(io.Discard, answer.Body); err != nil {
 		return fmt.Errorf("ask the engine: %w", err)
 	}
-	_, _ = reader.ReadByte() // the engine says nothing more: it is the end that counts
+	_, _ = reader.ReadByte() // blocks until the connection closes; the engine sends no more data
 	return nil
 }
 
-// untilStop ends a context when the engine stops.
+// untilStop calls cancel when the engine shuts down.
 func (e *Engine) untilStop(ctx context.Context, cancel context.CancelCauseFunc) {
 	if err := Stopping(ctx, e.api); err == nil {
 		cancel(errStops)

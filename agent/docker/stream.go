@@ -21,9 +21,9 @@ import (
 // maxLine is the length above which a log line is delivered in pieces.
 const maxLine = 16 << 10
 
-// Events implements agent.Engine. The engine filters by kind of event, so that
-// the healthchecks' exec events, three a run, never leave it; it cannot filter
-// by label here, as events of networks carry none.
+// Events implements agent.Engine. It asks the engine to filter by event type, which drops the three
+// exec events of every healthcheck. It cannot also filter by label, because network events have no
+// labels.
 func (e *Engine) Events(ctx context.Context) (<-chan agent.Event, <-chan error) {
 	filters := client.Filters{}.
 		Add("type", string(events.ContainerEventType), string(events.NetworkEventType), string(events.VolumeEventType)).
@@ -36,8 +36,8 @@ func (e *Engine) Events(ctx context.Context) (<-chan agent.Event, <-chan error) 
 	res := e.api.Events(ctx, client.EventsListOptions{Filters: filters})
 	out := make(chan agent.Event)
 	failed := make(chan error, 1)
-	// An engine that refused has answered already, and the caller is to know
-	// before he goes on.
+	// If the engine rejected the request, the error is already available. Report it before
+	// returning, so that the caller does not assume it is subscribed.
 	select {
 	case err := <-res.Err:
 		cancel(nil)
@@ -73,7 +73,7 @@ func (e *Engine) Events(ctx context.Context) (<-chan agent.Event, <-chan error) 
 	return out, failed
 }
 
-// ended gives the closing of the error channel a name.
+// ended converts the nil that a closed error channel yields to io.EOF.
 func ended(err error) error {
 	if err == nil {
 		return io.EOF
@@ -81,7 +81,8 @@ func ended(err error) error {
 	return err
 }
 
-// event maps a message and reports whether it concerns this cluster.
+// event converts an engine event and reports whether the agent needs it. Container events of other
+// clusters are dropped.
 func (e *Engine) event(m events.Message) (agent.Event, bool) {
 	attr := m.Actor.Attributes
 	out := agent.Event{Action: agent.EventAction(m.Action), Time: time.Unix(0, m.TimeNano)}
@@ -102,7 +103,7 @@ func (e *Engine) event(m events.Message) (agent.Event, bool) {
 	}
 	out.Container = m.Actor.ID
 	out.Replica = labels[agent.LabelReplica]
-	// Absent or malformed numbers are 0, which says nothing.
+	// Missing or malformed numbers become 0, which means unknown.
 	out.Signal, _ = strconv.Atoi(attr["signal"])
 	out.ExitCode, _ = strconv.Atoi(attr["exitCode"])
 	return out, true
@@ -127,16 +128,16 @@ func (e *Engine) Logs(ctx context.Context, idOrName string, o agent.LogOptions, 
 		return translate(err)
 	}
 	res, err := e.api.ContainerLogs(ctx, idOrName, options)
-	if cerrdefs.IsConflict(err) { // it is being removed
+	if cerrdefs.IsConflict(err) { // the container is being removed
 		return tagged{agent.ErrNotFound, err}
 	}
 	if err != nil {
 		return translate(err)
 	}
-	defer res.Close() // read to its end, or given up
+	defer res.Close()
 	stdout := &lineWriter{line: line}
 	stderr := &lineWriter{line: line, stderr: true}
-	if c := info.Container.Config; c != nil && c.Tty { // a terminal has one stream, which is not framed
+	if c := info.Container.Config; c != nil && c.Tty { // a TTY has a single unframed stream
 		_, err = io.Copy(stdout, res)
 	} else {
 		_, err = stdcopy.StdCopy(stdout, stderr, res)
@@ -157,18 +158,18 @@ func (e *Engine) Logs(ctx context.Context, idOrName string, o agent.LogOptions, 
 	return nil
 }
 
-// callerError is what the caller's function returned, to be told from what the
-// engine said.
+// callerError wraps an error from the caller's callback, to distinguish it from the engine's
+// errors.
 type callerError struct{ err error }
 
 func (e *callerError) Error() string { return e.err.Error() }
 
-// lineWriter cuts one of a container's two streams into lines.
+// lineWriter splits a container's stdout or stderr into lines.
 type lineWriter struct {
 	line   func(agent.LogLine) error
 	stderr bool
 	rest   []byte
-	last   time.Time // of the last line; the rest of a long one has none
+	last   time.Time // time of the last line, reused for the continuation of a long line
 }
 
 // Write implements io.Writer.
@@ -196,7 +197,8 @@ func (w *lineWriter) flush() error {
 	return w.emit(w.rest)
 }
 
-// emit splits off the time that the engine put in front.
+// emit parses the timestamp that the engine prepends to a line, and passes the line to the
+// callback.
 func (w *lineWriter) emit(raw []byte) error {
 	l := agent.LogLine{Time: w.last, Stderr: w.stderr, Text: strings.TrimSuffix(string(raw), "\r")}
 	if stamp, text, ok := strings.Cut(l.Text, " "); ok {

@@ -9,15 +9,15 @@ import (
 	"github.com/moby/moby/client"
 )
 
-// Usage returns how much time of the processors a running container has used since it began,
-// and how many bytes of memory it has that the kernel cannot drop. The engine answers at once,
-// from the container's control group.
+// Usage returns the CPU time that a running container has used since it started, and its memory
+// usage in bytes, excluding inactive page cache. The engine reads both from the container's cgroup
+// and responds immediately.
 func (e *Engine) Usage(ctx context.Context, id string) (cpu time.Duration, memory int64, err error) {
 	res, err := e.api.ContainerStats(ctx, id, client.ContainerStatsOptions{})
 	if err != nil {
 		return 0, 0, translate(err)
 	}
-	defer res.Body.Close() // read to its end, or given up
+	defer res.Body.Close()
 	var stats struct {
 		CPU struct {
 			Usage struct {
@@ -32,7 +32,7 @@ func (e *Engine) Usage(ctx context.Context, id string) (cpu time.Duration, memor
 	if err := json.NewDecoder(res.Body).Decode(&stats); err != nil {
 		return 0, 0, fmt.Errorf("read what container %s uses: %w", id, err)
 	}
-	cache, one := stats.Memory.Stats["total_inactive_file"] // cgroup 1
+	cache, one := stats.Memory.Stats["total_inactive_file"] // cgroup v1
 	if !one {
 		cache = stats.Memory.Stats["inactive_file"]
 	}

@@ -64,15 +64,17 @@ func (e *Engine) ListVolumes(ctx context.Context) ([]agent.Volume, error) {
 	}
 	out := make([]agent.Volume, 0, len(res.Items))
 	for _, v := range res.Items {
-		// Only of what an earlier cluster left it matters; the others need not be opened.
+		// Empty matters only for volumes that an earlier cluster left behind, so do not open the
+		// others.
 		left := v.Labels[agent.LabelCluster] != "" && v.Labels[agent.LabelCluster] != e.cluster
 		out = append(out, agent.Volume{Name: v.Name, Driver: v.Driver, Labels: v.Labels, Empty: left && isEmpty(v), Mark: markOf(v)})
 	}
 	return out, nil
 }
 
-// isEmpty reports whether a volume is a directory of this node without a file in it. One
-// with options, such as those of a network's file system, is mounted only while it is used.
+// isEmpty reports whether a volume is an empty local directory. It returns false for a volume with
+// driver options, such as a network file system, because such a volume is mounted only while it is
+// in use.
 func isEmpty(v volume.Volume) bool {
 	if v.Driver != "local" || v.Mountpoint == "" || len(v.Options) > 0 {
 		return false
@@ -95,11 +97,11 @@ func (e *Engine) RemoveVolume(ctx context.Context, name string) error {
 	return translate(err)
 }
 
-// blockSize is the unit of Stat_t.Blocks, whatever the file system's own is.
+// blockSize is the unit of Stat_t.Blocks, regardless of the file system's block size.
 const blockSize = 512
 
-// VolumeSize implements agent.Engine. The engine would measure everything that it has;
-// a local volume is a directory of this node.
+// VolumeSize implements agent.Engine. It walks the directory of a local volume, because the
+// engine's API can only measure all volumes at once.
 func (e *Engine) VolumeSize(ctx context.Context, name string) (int64, error) {
 	res, err := e.api.VolumeInspect(ctx, name, client.VolumeInspectOptions{})
 	if err != nil {
@@ -124,7 +126,7 @@ func (e *Engine) VolumeSize(ctx context.Context, name string) (int64, error) {
 		return nil
 	})
 	if errors.Is(err, fs.ErrNotExist) {
-		return 0, nil // another machine's engine, or one that hides its directory
+		return 0, nil // the engine is remote, or its directory is hidden from this process
 	}
 	return size, err
 }
@@ -144,7 +146,7 @@ func (e *Engine) Mounted(ctx context.Context) ([]agent.Container, error) {
 	return out, nil
 }
 
-// mountsOf maps what the engine says that a container has mounted.
+// mountsOf converts a container's volume and bind mounts.
 func mountsOf(points []container.MountPoint) []agent.Mount {
 	var out []agent.Mount
 	for _, p := range points {
