@@ -16,45 +16,45 @@ import (
 	jacov1 "github.com/jaco-sh/jaco/proto/jaco/v1"
 )
 
-// Memory is what one pass leaves to the next: the files that need not be looked at again as long as
-// they are as they were. The zero value remembers nothing.
+// Memory carries state from one pass to the next, so that files that have not changed are skipped.
+// The zero value is ready for a first pass.
 type Memory struct {
 	files map[string]*jacov1.CopyEntry
-	// hashes are those of all blocks of large files, as this node has them.
+	// hashes holds the block hashes of this node's copies of large files.
 	hashes map[string][]byte
 	stalls int // passes that ended with ErrStalled
 }
 
 const (
-	// largeFile is from what size on the hashes of a file are remembered, and maxHashes how many
-	// bytes of them at most: those of a quarter of a TiB.
+	// Block hashes are kept between passes for files of at least largeFile bytes. maxHashes limits
+	// their total size, and covers 256 GiB of data.
 	largeFile = 1 << 20
 	maxHashes = 64 << 20
 )
 
-// question is a file that is asked for.
+// question is a file that has been requested from the source.
 type question struct {
 	*jacov1.CopyEntry
 	mu     sync.Mutex // guards the field below
-	hashes []byte     // of the blocks that this node has
+	hashes []byte     // of the blocks that this node already has
 }
 
-// Of says what is copied.
+// Of identifies the volume to copy.
 type Of struct {
-	Volume     string // the engine's name
-	Generation uint64 // as its record has it
-	Last       bool   // nobody writes to it any more
+	Volume     string // the volume's name in the engine
+	Generation uint64 // the generation in the volume's record
+	Last       bool   // final pass: the volume has no more writers
 }
 
-// Pass is what a pass did.
+// Pass holds the statistics of one pass.
 type Pass struct {
-	Size     int64 // bytes that the files take on the disk
-	Received int64 // bytes that had changed
+	Size     int64 // disk usage of the volume's files, in bytes
+	Received int64 // bytes of changed data that were received
 }
 
-// Pull makes one pass into a directory that nothing else uses. open starts the stream, which must end
-// with its context. told receives the bytes done and the total. Pull returns when the stream breaks
-// or stalls (ErrStalled), and when ctx ends.
+// Pull runs one pass into a directory that nothing else uses. open starts the stream, which must
+// end with its context. told reports progress as bytes done and total bytes. Pull returns early if
+// the stream breaks or stalls (ErrStalled), or if ctx ends.
 //
 // After a failed pass the directory is incomplete, and the next pass continues from it.
 func Pull(ctx context.Context, directory string, of Of, open func(context.Context) (Requests, error), memory *Memory, told func(done, all int64)) (Pass, error) {
@@ -67,7 +67,7 @@ func Pull(ctx context.Context, directory string, of Of, open func(context.Contex
 	if err != nil {
 		return Pass{}, fmt.Errorf("open the copy: %w", err)
 	}
-	defer func() { _ = root.Close() }() // it only read names
+	defer func() { _ = root.Close() }() // closing a directory cannot lose data
 	watched, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	timeout := pullTimeout << min(memory.stalls, maxDoublings)
@@ -94,8 +94,8 @@ func Pull(ctx context.Context, directory string, of Of, open func(context.Contex
 		was: memory.files, files: map[string]*jacov1.CopyEntry{}, here: map[string]*jacov1.CopyEntry{}, asked: make(chan *question, listBatch),
 		hadHashes: memory.hashes, hashes: map[string][]byte{},
 	}
-	memory.hashes = nil     // a pass that fails leaves files of which they are not true
-	group.Go(func() error { // its errors end the stream
+	memory.hashes = nil     // a failed pass may change files and invalidate their hashes
+	group.Go(func() error { // an error cancels ctx, which ends the stream
 		if err := p.prepare(&jacov1.CopyBegin{Volume: of.Volume, Generation: of.Generation, Last: of.Last}); err != nil {
 			return err
 		}
@@ -109,7 +109,7 @@ func Pull(ctx context.Context, directory string, of Of, open func(context.Contex
 	return Pass{Size: p.size, Received: p.received}, nil
 }
 
-// puller is one pass.
+// puller holds the state of one pass on the receiving node.
 type puller struct {
 	tree     *tree
 	root     *os.Root
@@ -118,16 +118,17 @@ type puller struct {
 	still    bool
 	told     func(done, all int64)
 
-	list  []*jacov1.CopyEntry          // of the other node
-	named map[string]*jacov1.CopyEntry // the same, by path
-	here  map[string]*jacov1.CopyEntry // what this node has and keeps, by path
+	list  []*jacov1.CopyEntry          // the source's files
+	named map[string]*jacov1.CopyEntry // list, indexed by path
+	here  map[string]*jacov1.CopyEntry // local files that are kept, by path
 	began int64                        // see jacov1.CopyListed
-	// first is the path that stands for all links to a file, by the other node's inode.
+	// first maps the source's inode of each hard-linked file to the first path that lists it.
 	first map[uint64]string
-	was   map[string]*jacov1.CopyEntry // of the pass before
-	files map[string]*jacov1.CopyEntry // for the next
-	asked chan *question               // what answers are to come for, in order
-	// hadHashes are those of the pass before, hashes for the next, and remembered how many bytes.
+	was   map[string]*jacov1.CopyEntry // files that the previous pass completed
+	files map[string]*jacov1.CopyEntry // files that this pass completed
+	asked chan *question               // requested files, in the order of the responses
+	// hadHashes holds the block hashes from the previous pass, and hashes those for the next pass.
+	// remembered is the size of hashes in bytes.
 	hadHashes, hashes map[string][]byte
 	remembered        int
 
@@ -135,11 +136,12 @@ type puller struct {
 	unchecked                int64 // bytes written since the last check of free space
 }
 
-// prepare learns which files there are, removes what is none of them, and makes the directories.
+// prepare receives the file list, removes local files that are not in it, checks the free space and
+// creates the directories.
 func (p *puller) prepare(begin *jacov1.CopyBegin) error {
 	if err := p.stream.Send(&jacov1.CopyRequest{Begin: begin}); err != nil && !errors.Is(err, io.EOF) {
 		return err
-	} // io.EOF: the reason comes with what is received
+	} // after io.EOF, Recv returns the actual error
 	if err := p.learn(); err != nil {
 		return err
 	}
@@ -163,7 +165,7 @@ func (p *puller) prepare(begin *jacov1.CopyBegin) error {
 	return nil
 }
 
-// learn receives the list of files.
+// learn receives and validates the source's file list.
 func (p *puller) learn() error {
 	p.named, p.first = map[string]*jacov1.CopyEntry{}, map[uint64]string{}
 	for {
@@ -201,7 +203,8 @@ func (p *puller) learn() error {
 	return nil
 }
 
-// checkEntry refuses what is no file of the volume. Each stands behind the directory that it is in.
+// checkEntry rejects an entry that is not a valid file inside the volume. Each entry must follow
+// its parent directory in the list.
 func (p *puller) checkEntry(e *jacov1.CopyEntry) error {
 	name := string(e.GetPath())
 	wrong := !isLocal(name) || p.named[name] != nil || e.GetSize() < 0 || e.GetUsed() < 0 || len(e.GetTarget()) > maxPath
@@ -230,23 +233,24 @@ func trimSlash(directory string) string {
 	return directory[:len(directory)-1]
 }
 
-// isLinked reports whether a file has several names.
+// isLinked reports whether a file has several hard links.
 func isLinked(e *jacov1.CopyEntry) bool { return e.GetLinks() > 1 && !isDirectory(e) }
 
-// isFurtherLink reports whether a file has been listed under another name.
+// isFurtherLink reports whether e is a hard link to a file that was listed earlier.
 func (p *puller) isFurtherLink(e *jacov1.CopyEntry) bool {
 	return isLinked(e) && p.first[e.GetInode()] != string(e.GetPath())
 }
 
-// prune removes what the other node does not have, or has as something else.
+// prune removes local files that the source does not have, or that differ in type, device number or
+// link target.
 func (p *puller) prune() error {
 	var gone []string
-	linked := map[uint64]uint64{} // the other node's inode by this one's
+	linked := map[uint64]uint64{} // maps local inodes to the source's inodes
 	err := p.tree.walk(func(e *jacov1.CopyEntry) error {
 		name := string(e.GetPath())
 		its := p.named[name]
 		keeps := its != nil && kindOf(its) == kindOf(e) && its.GetDevice() == e.GetDevice() && string(its.GetTarget()) == string(e.GetTarget())
-		if keeps && isLinked(e) { // names of one file there that were names of one here
+		if keeps && isLinked(e) { // keep local hard links only if they are also linked on the source
 			inode, known := linked[e.GetInode()]
 			if !known {
 				linked[e.GetInode()] = its.GetInode()
@@ -272,13 +276,13 @@ func (p *puller) prune() error {
 }
 
 const (
-	// spareParts is which part of a disk a copy leaves free for everybody else on the node.
+	// A copy leaves 1/spareParts of the disk free for the node's other users.
 	spareParts = 50
-	// checkEach is after how many bytes the room is looked at again.
+	// checkEach is the number of bytes written between checks of the free space.
 	checkEach = 64 << 20
 )
 
-// room returns an error that wraps ErrNoSpace unless the disk takes so many bytes more.
+// room returns an error that wraps ErrNoSpace unless the disk has space for need more bytes.
 func (p *puller) room(need int64) error {
 	var s unix.Statfs_t
 	if err := unix.Fstatfs(int(p.tree.root.Fd()), &s); err != nil {
@@ -291,18 +295,19 @@ func (p *puller) room(need int64) error {
 	return nil
 }
 
-// isUnchanged reports whether a file is as the pass before left it.
+// isUnchanged reports whether a file has not changed since the previous pass copied it.
 func (p *puller) isUnchanged(e *jacov1.CopyEntry) bool {
 	was, here := p.was[string(e.GetPath())], p.here[string(e.GetPath())]
 	return was != nil && here != nil && was.GetInode() == e.GetInode() && was.GetChanged() == e.GetChanged() && was.GetModified() == e.GetModified() &&
 		was.GetSize() == e.GetSize() && was.GetMode() == e.GetMode() && was.GetUid() == e.GetUid() && was.GetGid() == e.GetGid()
 }
 
-// quiet is how long before a pass a file was touched last that is taken as it was read: the
-// times of files are coarse.
+// quiet is how long before the start of a pass a file must have last changed for its copy to count
+// as current. The margin allows for coarse file timestamps.
 const quiet = int64(time.Second)
 
-// remember notes a file that is done for the next pass, unless it may have changed while it was read.
+// remember records a completed file for the next pass, unless it may have changed while it was
+// read.
 func (p *puller) remember(e *jacov1.CopyEntry) {
 	if e.GetChanged() < p.began-quiet {
 		p.files[string(e.GetPath())] = e
@@ -324,7 +329,7 @@ func (p *puller) ask(ctx context.Context) error {
 		}
 		if err := p.askFor(ctx, q); err != nil {
 			if errors.Is(err, io.EOF) {
-				return nil // the reason comes with what is received
+				return nil // Recv returns the actual error
 			}
 			return err
 		}
@@ -385,5 +390,5 @@ func (p *puller) hashesOf(ctx context.Context, q *question) ([]byte, error) {
 	}
 }
 
-// hashBytes is how long the hashes of a file of some size are.
+// hashBytes returns the total size of the block hashes for a file of the given size.
 func hashBytes(size int64) int64 { return (size + blockSize - 1) / blockSize * hashSize }

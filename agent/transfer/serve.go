@@ -18,12 +18,12 @@ import (
 	jacov1 "github.com/jaco-sh/jaco/proto/jaco/v1"
 )
 
-// Serve answers one pass over the files of a directory: it lists them, then sends the blocks that
+// Serve handles one pass over the files of a directory: it lists them, then sends the blocks that
 // the other node requests. The caller has read the first message, and must end the stream when
 // Serve returns. Serve returns nil once the other node has no more requests.
 //
 // still means that the volume's writers have stopped. Serve then returns ErrStalled if the other
-// node stops responding, so that they can start again.
+// node stops responding, so that the writers can start again.
 func Serve(ctx context.Context, directory string, still bool, stream Answers) error {
 	if !still {
 		return serve(directory, still, stream)
@@ -67,11 +67,11 @@ func serve(directory string, still bool, stream Answers) error {
 	}
 }
 
-// list tells of all files.
+// list sends the list of all files.
 //
-// A file is unchanged in the next pass when it has the times of this one, unless it was touched
-// while this pass looked. That holds for files that programs have in their memory (mmap) too, once
-// all of it is on the disk: only then does the kernel note the next write.
+// The next pass skips a file whose timestamps are unchanged, unless it was modified during this
+// pass. For memory-mapped files, the kernel updates the timestamps only on the first write after a
+// page was flushed. list therefore flushes the file system first if writers are still running.
 func list(t *tree, still bool, stream Answers) error {
 	began := time.Now().UnixNano()
 	if !still {
@@ -81,7 +81,7 @@ func list(t *tree, still bool, stream Answers) error {
 	}
 	var stat unix.Statfs_t
 	if unix.Fstatfs(int(t.root.Fd()), &stat) == nil && stat.Type == unix.TMPFS_MAGIC {
-		began = 0 // it has no disk, and notes no such write
+		began = 0 // tmpfs does not timestamp writes through mmap, so no file may be skipped
 	}
 	batch := &jacov1.CopyResponse{}
 	err := t.walk(func(e *jacov1.CopyEntry) error {
@@ -102,16 +102,17 @@ func list(t *tree, still bool, stream Answers) error {
 	return stream.Send(&jacov1.CopyResponse{Listed: &jacov1.CopyListed{Began: began}})
 }
 
-// server has the file in hand that is asked for in parts.
+// server holds the state of one pass on the source node. It has one current file, which may be
+// requested in several parts.
 type server struct {
 	tree      *tree
 	stream    Answers
 	keptAlive time.Time // when compare last sent a block regardless of its hash
 
 	path   string
-	entry  *jacov1.CopyEntry // nil: there is no file in hand, or it is gone
-	blocks *blocks           // of a regular file
-	next   uint64            // block that is to be asked for next
+	entry  *jacov1.CopyEntry // nil if there is no current file, or if it has disappeared
+	blocks *blocks           // nil unless the current file is regular
+	next   uint64            // index of the next block that the receiver must request
 }
 
 func (s *server) done() {
@@ -121,7 +122,8 @@ func (s *server) done() {
 	s.entry, s.blocks, s.next = nil, nil, 0
 }
 
-// answer gives what is wanted of a file: the blocks that differ, and at its end all that is known of it.
+// answer handles one request. It sends the blocks that differ and, after the file's last request,
+// the remaining blocks and the metadata.
 func (s *server) answer(want *jacov1.CopyWant) error {
 	hashes := want.GetHashes()
 	name := string(want.GetPath())
@@ -223,12 +225,12 @@ func (s *server) open(name string) error {
 	return nil
 }
 
-// isGone reports whether a file is not there any more, or is another kind of file by now.
+// isGone reports whether err means that a file was removed or replaced by another type of file.
 func isGone(err error) bool {
 	return errors.Is(err, fs.ErrNotExist) || errors.Is(err, unix.ELOOP) || errors.Is(err, unix.ENOTDIR) || errors.Is(err, unix.ENXIO)
 }
 
-// give sends the next block. It reports whether there may be a further one.
+// give sends the next block of the current file, and reports whether more may follow.
 func (s *server) give() (bool, error) {
 	offset := int64(s.next) * blockSize //nolint:gosec // counted up from 0
 	s.next++
@@ -245,7 +247,8 @@ func (s *server) give() (bool, error) {
 	return true, s.stream.Send(&jacov1.CopyResponse{Block: newBlock(offset, block, hole)})
 }
 
-// end tells what a file was when its reading began.
+// end sends the current file's metadata, as it was when the file was opened, and its extended
+// attributes.
 func (s *server) end() error {
 	out := &jacov1.CopyEnd{Entry: s.entry}
 	if s.entry != nil && kindOf(s.entry) != unix.S_IFLNK {
@@ -260,7 +263,7 @@ func (s *server) end() error {
 	return s.stream.Send(&jacov1.CopyResponse{End: out})
 }
 
-// attributes reads the extended attributes of the file in hand, but for those that its node gives it.
+// attributes reads the extended attributes of the current file.
 func (s *server) attributes() ([]*jacov1.CopyAttribute, error) {
 	directory, base, err := s.tree.parent(s.path)
 	if err != nil {
@@ -274,7 +277,7 @@ func (s *server) attributes() ([]*jacov1.CopyAttribute, error) {
 	return attributesOf(fmt.Sprintf("/proc/self/fd/%d", file.Fd()))
 }
 
-// attributesOf reads the extended attributes of a path.
+// attributesOf reads the extended attributes of a path, omitting those that are not copied.
 func attributesOf(file string) ([]*jacov1.CopyAttribute, error) {
 	names, err := grown(func(b []byte) (int, error) { return unix.Listxattr(file, b) })
 	if errors.Is(err, unix.ENOTSUP) {
@@ -300,13 +303,15 @@ func attributesOf(file string) ([]*jacov1.CopyAttribute, error) {
 	return out, nil
 }
 
-// travels reports whether an attribute belongs to the file, and not to the node that has it.
+// travels reports whether an extended attribute is copied. Attributes that are specific to a node,
+// such as SELinux labels, are not.
 func travels(name string) bool {
 	return strings.HasPrefix(name, "user.") || strings.HasPrefix(name, "trusted.") || strings.HasPrefix(name, "system.posix_acl_") ||
 		name == "security.capability"
 }
 
-// grown reads what has a length that is only known when it is read.
+// grown calls read first to get the size of a value and then to fetch it. It retries if the value
+// grows between the calls.
 func grown(read func([]byte) (int, error)) ([]byte, error) {
 	for {
 		n, err := read(nil)

@@ -10,7 +10,7 @@ import (
 	jacov1 "github.com/jaco-sh/jaco/proto/jaco/v1"
 )
 
-// ErrStalled is returned when the stream stays open but nothing moves on it.
+// ErrStalled is returned when the stream stays open but makes no progress.
 var ErrStalled = errors.New("the other node stopped responding")
 
 const (

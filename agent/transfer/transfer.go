@@ -1,15 +1,15 @@
-// Package transfer copies a volume from one node to another, in passes. The node that gets
-// the copy asks (Pull), and the one that has the files answers (Serve).
+// Package transfer copies a volume from one node to another in several passes. The receiving node
+// calls Pull, and the source node calls Serve.
 //
-// A pass costs what has changed: a file is left out when nothing has touched it since the
-// pass before read it, and of one that was touched only the blocks travel that differ. So a
-// service runs on while its volume is copied, and stands still for the last, short pass alone.
+// Each pass transfers only changes. It skips files that were not modified since the previous pass,
+// and sends only the differing blocks of the others. A service can therefore keep running during
+// the copy, and stops only for the short final pass.
 //
-// Files keep owner, mode, time in nanoseconds, extended attributes, hard and symbolic links, and
-// holes. Sockets, pipes and devices are made anew as what they are.
+// The copy preserves owners, modes, modification times in nanoseconds, extended attributes, hard
+// links, symbolic links and holes. Sockets, FIFOs and device nodes are recreated.
 //
-// Neither side trusts the other: nothing outside of the volume is read or written, whatever
-// the other one says, and whatever a container does to the files at the same time.
+// Neither node trusts the other. Nothing outside the volume is read or written, regardless of what
+// the peer sends or what a container does to the files during the copy.
 package transfer
 
 import (
@@ -21,44 +21,44 @@ import (
 	jacov1 "github.com/jaco-sh/jaco/proto/jaco/v1"
 )
 
-// Requests is the stream as the node sees it that gets the copy. One goroutine may send while
-// another one receives.
+// Requests is the receiving node's end of the stream. One goroutine may send while another
+// receives.
 type Requests interface {
 	Send(*jacov1.CopyRequest) error
 	Recv() (*jacov1.CopyResponse, error)
 	CloseSend() error
 }
 
-// Answers is the stream as the node sees it that has the files.
+// Answers is the source node's end of the stream.
 type Answers interface {
 	Send(*jacov1.CopyResponse) error
 	Recv() (*jacov1.CopyRequest, error)
 }
 
 var (
-	// ErrNoSpace is returned when the copy does not fit on the disk. Nothing was written
-	// that would have filled it.
+	// ErrNoSpace is returned when the copy does not fit on the disk. Pull checks the free space as
+	// it writes, so that it stops before the disk is full.
 	ErrNoSpace = errors.New("the disk has no room for the copy")
 	// ErrMalformed is returned when the other node breaks the protocol.
 	ErrMalformed = errors.New("the other node sent what makes no sense")
 )
 
 const (
-	// blockSize is what travels of a large file where a byte has changed.
+	// blockSize is the unit in which files are compared and transferred.
 	blockSize = 64 << 10
 	hashSize  = 16
-	// wantBlocks bounds the blocks that one request is about, so that the other node reads
-	// while this one does.
+	// wantBlocks limits the blocks in one request, so that the source can read a file while the
+	// receiver is still sending its hashes.
 	wantBlocks = 256
-	// listBatch is how many files one message lists.
+	// listBatch is the number of files in one list message.
 	listBatch = 256
-	// maxPath is far above what an engine's directory may have.
+	// maxPath limits the length of paths and link targets. Real paths are much shorter.
 	maxPath = 32 << 10
-	// maxFiles bounds the memory of a pass: some 300 bytes each.
+	// maxFiles limits the memory of a pass, which needs about 300 bytes per file.
 	maxFiles = 20_000_000
 )
 
-// hashOf is a block's hash; zero for one that is all zeros.
+// hashOf returns the hash of a block. The hash of an all-zero block is zero.
 func hashOf(block []byte) (h [hashSize]byte) {
 	if isZero(block) {
 		return h
@@ -68,7 +68,8 @@ func hashOf(block []byte) (h [hashSize]byte) {
 	return h
 }
 
-// isZero compares a block with itself, one byte on: there is nothing faster.
+// isZero reports whether block is all zeros. It compares the block with itself shifted by one byte,
+// which is faster than a loop.
 func isZero(block []byte) bool {
 	return len(block) == 0 || block[0] == 0 && bytes.Equal(block[1:], block[:len(block)-1])
 }

@@ -15,10 +15,11 @@ import (
 	jacov1 "github.com/jaco-sh/jaco/proto/jaco/v1"
 )
 
-// tree is a directory below which no symbolic link is followed: containers may write to it.
+// tree accesses files below a directory without following symbolic links, because containers may be
+// writing to it.
 type tree struct {
 	root *os.File
-	// at is the directory that was used last, open as dir.
+	// at is the path of the most recently used directory, and dir is its cached handle.
 	at  string
 	dir *os.File
 }
@@ -38,15 +39,14 @@ func (t *tree) close() {
 	t.root.Close()
 }
 
-// isLocal reports whether a path names something below the volume, in one way only. "" is the
-// volume itself.
+// isLocal reports whether name is a clean relative path inside the volume. "" is the volume's root.
 func isLocal(name string) bool {
 	return name == "" || len(name) <= maxPath && name != "." && !strings.ContainsRune(name, 0) &&
 		path.Clean("/"+name) == "/"+name
 }
 
-// parent returns the open directory that a file is in, and its name there; "." for the volume
-// itself. It is valid until the next call.
+// parent returns the descriptor of a file's directory, and the file's base name ("." for the
+// volume's root). The descriptor is valid until the next call.
 func (t *tree) parent(name string) (directory int, base string, err error) {
 	if name == "" {
 		return int(t.root.Fd()), ".", nil
@@ -84,7 +84,8 @@ func (t *tree) descend(name string) (*os.File, error) {
 	return dir, nil
 }
 
-// openAt opens a file of a directory, and never what a link leads to. A pipe does not block.
+// openAt opens a file in a directory. It does not follow a symbolic link, and does not block on a
+// FIFO.
 func openAt(directory int, base string, flags int) (*os.File, error) {
 	fd, err := retry(func() (int, error) {
 		return unix.Openat(directory, base, flags|unix.O_NOFOLLOW|unix.O_CLOEXEC|unix.O_NONBLOCK, 0o600)
@@ -126,7 +127,7 @@ func retry[T any](call func() (T, error)) (T, error) {
 	}
 }
 
-// stat is what a directory says of a file.
+// stat returns a file's metadata without following symbolic links.
 func (t *tree) stat(name string) (*jacov1.CopyEntry, error) {
 	directory, base, err := t.parent(name)
 	if err != nil {
@@ -146,7 +147,7 @@ func statAt(directory int, base, name string) (*jacov1.CopyEntry, error) {
 	}
 	switch kindOf(e) {
 	case unix.S_IFDIR:
-		e.Size, e.Links = 0, 1 // differ between file systems, and say nothing
+		e.Size, e.Links = 0, 1 // these vary between file systems and carry no information
 	case unix.S_IFCHR, unix.S_IFBLK:
 		e.Device = s.Rdev
 	case unix.S_IFLNK:
@@ -164,8 +165,8 @@ func kindOf(e *jacov1.CopyEntry) uint32 { return e.GetMode() & unix.S_IFMT }
 
 func isDirectory(e *jacov1.CopyEntry) bool { return kindOf(e) == unix.S_IFDIR }
 
-// walk calls each for the volume itself and all that is in it, a directory before what is in it.
-// What vanishes meanwhile is left out.
+// walk calls each for the volume's root and every file in it, visiting a directory before its
+// contents. It skips files that disappear during the walk.
 func (t *tree) walk(each func(*jacov1.CopyEntry) error) error {
 	e, err := statAt(int(t.root.Fd()), ".", "")
 	if err != nil {
@@ -181,18 +182,18 @@ func (t *tree) walk(each func(*jacov1.CopyEntry) error) error {
 	return walkDirectory(dir, "", each)
 }
 
-// walkDirectory closes dir.
+// walkDirectory walks the contents of dir, whose path is at, and closes it.
 func walkDirectory(dir *os.File, at string, each func(*jacov1.CopyEntry) error) error {
 	defer dir.Close()
 	names, err := dir.Readdirnames(-1)
-	if err != nil && !errors.Is(err, io.EOF) && !errors.Is(err, fs.ErrNotExist) { // it may have gone
+	if err != nil && !errors.Is(err, io.EOF) && !errors.Is(err, fs.ErrNotExist) { // the directory may have been removed
 		return fmt.Errorf("read directory %q: %w", at, err)
 	}
 	slices.Sort(names)
 	for _, base := range names {
 		name := path.Join(at, base)
 		e, err := statAt(int(dir.Fd()), base, name)
-		if errors.Is(err, fs.ErrNotExist) || errors.Is(err, unix.EINVAL) { // gone, or no link any more
+		if errors.Is(err, fs.ErrNotExist) || errors.Is(err, unix.EINVAL) { // removed, or no longer a symbolic link
 			continue
 		}
 		if err == nil {
@@ -202,7 +203,7 @@ func walkDirectory(dir *os.File, at string, each func(*jacov1.CopyEntry) error) 
 			var next *os.File
 			next, err = openAt(int(dir.Fd()), base, unix.O_RDONLY|unix.O_DIRECTORY)
 			if errors.Is(err, fs.ErrNotExist) || errors.Is(err, unix.ENOTDIR) || errors.Is(err, unix.ELOOP) {
-				continue // the next pass sees what it is now
+				continue // removed or replaced; the next pass handles it
 			}
 			if err == nil {
 				err = walkDirectory(next, name, each)
@@ -215,10 +216,10 @@ func walkDirectory(dir *os.File, at string, each func(*jacov1.CopyEntry) error) 
 	return nil
 }
 
-// blocks reads a file in blocks, and knows its holes.
+// blocks reads a file in blocks and detects holes.
 type blocks struct {
 	file *os.File
-	// data is where the next bytes are that are no hole, as far as was asked; -1: not yet.
+	// data is the offset of the next data, from the last SEEK_DATA. It is -1 before the first seek.
 	data   int64
 	buffer []byte
 }
@@ -227,8 +228,8 @@ func newBlocks(file *os.File) *blocks {
 	return &blocks{file: file, data: -1, buffer: make([]byte, blockSize)}
 }
 
-// at returns the block at an offset, which is valid until the next call: shorter at the end of
-// the file, empty behind it. hole says that it takes no room.
+// at returns the block at offset, which is valid until the next call. The file's last block may be
+// short, and a block past the end is empty. hole reports whether the block occupies no disk space.
 func (b *blocks) at(offset, size int64) (block []byte, hole bool, err error) {
 	n := min(blockSize, size-offset)
 	if n <= 0 {
@@ -237,9 +238,9 @@ func (b *blocks) at(offset, size int64) (block []byte, hole bool, err error) {
 	if b.data < offset {
 		b.data, err = unix.Seek(int(b.file.Fd()), offset, unix.SEEK_DATA)
 		if errors.Is(err, unix.ENXIO) {
-			b.data = size // nothing but a hole to the end
+			b.data = size // the rest of the file is a hole
 		} else if err != nil {
-			b.data = offset // this file system does not tell
+			b.data = offset // the file system does not support SEEK_DATA
 		}
 	}
 	if b.data >= offset+n {

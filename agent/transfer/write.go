@@ -14,7 +14,8 @@ import (
 	jacov1 "github.com/jaco-sh/jaco/proto/jaco/v1"
 )
 
-// receive writes what was asked for, and then what could not be right before all was there.
+// receive writes the requested files. It then creates hard links and sets the times of directories,
+// which is possible only after all files exist.
 func (p *puller) receive() error {
 	for _, e := range p.list {
 		if !p.isFurtherLink(e) && p.isUnchanged(e) {
@@ -85,7 +86,7 @@ func (p *puller) receiveFile(e *question) error {
 			}
 		}
 		switch end := m.GetEnd(); {
-		case m.GetBlock() != nil && kindOf(e.CopyEntry) != unix.S_IFREG: // it is a file by now, which the next pass makes
+		case m.GetBlock() != nil && kindOf(e.CopyEntry) != unix.S_IFREG: // it has become a regular file; the next pass creates it
 		case m.GetBlock() != nil:
 			b := m.GetBlock()
 			index := b.GetOffset() / blockSize
@@ -112,13 +113,14 @@ func (p *puller) receiveFile(e *question) error {
 	}
 }
 
-// wrote is a block that was written.
+// wrote describes a block that was written.
 type wrote struct {
 	hash   [hashSize]byte
 	length int64
 }
 
-// rememberHashes spares the next pass to read a large file again that this node has written itself.
+// rememberHashes records the block hashes of a large file that was just written, so that the next
+// pass need not read it again.
 func (p *puller) rememberHashes(q *question, size int64, changed map[int64]wrote) {
 	length := hashBytes(size)
 	if int64(p.remembered)+length > maxHashes {
@@ -131,7 +133,7 @@ func (p *puller) rememberHashes(q *question, size int64, changed map[int64]wrote
 	for at := int64(0); at < length; at += hashSize {
 		block, is := changed[at/hashSize]
 		if is && block.length != min(blockSize, size-at/hashSize*blockSize) || !is && at >= int64(known) {
-			return // the file was cut short while it was read: what lies behind is of before
+			return // the file was truncated while it was read, so the local data past that point is stale
 		}
 		if is {
 			copy(hashes[at:], block.hash[:])
@@ -168,20 +170,20 @@ func (p *puller) write(file *os.File, b *jacov1.CopyBlock) error {
 	return err
 }
 
-// finish gives a file its length, owner, mode, attributes and time.
+// finish sets a file's size, owner, mode, extended attributes and modification time.
 func (p *puller) finish(listed *jacov1.CopyEntry, end *jacov1.CopyEnd, file *os.File) error {
 	e, name := end.GetEntry(), string(listed.GetPath())
 	if p.still && (e == nil || e.GetChanged() != listed.GetChanged()) {
 		return fmt.Errorf("somebody still writes to the volume: %q has changed", name)
 	}
 	if e == nil {
-		return nil // the next pass knows what became of it
+		return nil // the file is gone; the next pass handles it
 	}
 	if string(e.GetPath()) != name || e.GetSize() < 0 {
 		return fmt.Errorf("%w: %q in the place of %q", ErrMalformed, e.GetPath(), name)
 	}
 	if kindOf(e) != kindOf(listed) {
-		return nil // likewise
+		return nil // the file changed its type; the next pass handles it
 	}
 	if file != nil {
 		if err := file.Truncate(e.GetSize()); err != nil {
@@ -202,7 +204,7 @@ func (p *puller) finish(listed *jacov1.CopyEntry, end *jacov1.CopyEnd, file *os.
 	return nil
 }
 
-// makeSpecial makes what is neither a directory nor a regular file.
+// makeSpecial creates a symbolic link, FIFO, socket or device node.
 func (p *puller) makeSpecial(e *jacov1.CopyEntry) error {
 	directory, base, err := p.tree.parent(string(e.GetPath()))
 	if err != nil {
@@ -216,8 +218,8 @@ func (p *puller) makeSpecial(e *jacov1.CopyEntry) error {
 
 const permissions = 0o7777
 
-// setAttributes sets owner, mode and extended attributes, in this order: the first takes rights away
-// that the others give.
+// setAttributes sets the owner, mode and extended attributes. The owner must come first, because
+// chown clears setuid bits and file capabilities.
 func (p *puller) setAttributes(e *jacov1.CopyEntry, attributes []*jacov1.CopyAttribute) error {
 	directory, base, err := p.tree.parent(string(e.GetPath()))
 	if err != nil {
@@ -261,7 +263,7 @@ func (p *puller) setAttributes(e *jacov1.CopyEntry, attributes []*jacov1.CopyAtt
 	return nil
 }
 
-// setTime sets when a file was written last.
+// setTime sets a file's modification time.
 func (p *puller) setTime(e *jacov1.CopyEntry) error {
 	name := string(e.GetPath())
 	directory, base, err := p.tree.parent(name)
@@ -275,7 +277,7 @@ func (p *puller) setTime(e *jacov1.CopyEntry) error {
 	return nil
 }
 
-// link gives files their further names.
+// link creates the additional hard links of files.
 func (p *puller) link() error {
 	for _, e := range p.list {
 		if !p.isFurtherLink(e) {
@@ -284,7 +286,7 @@ func (p *puller) link() error {
 		name, first := string(e.GetPath()), p.first[e.GetInode()]
 		one, err := p.tree.stat(first)
 		if errors.Is(err, fs.ErrNotExist) && !p.still {
-			continue // it went while it was read
+			continue // removed on the source during the pass
 		}
 		if err != nil {
 			return err
