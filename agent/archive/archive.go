@@ -84,25 +84,25 @@ func (p Place) resolved() Place {
 	return p
 }
 
-// S3 is a bucket, or a part of one.
+// S3 is a bucket, or a prefix within a bucket.
 type S3 struct {
 	Endpoint  string // host:port or a URL; http:// means without TLS
 	Bucket    string
-	Prefix    string // of every object's name, usually with a slash at the end
-	Region    string // "" has the server asked
+	Prefix    string // prefix of every object name, usually ending in a slash
+	Region    string // "" asks the server for the region
 	AccessKey string
 	SecretKey string
 }
 
-// SFTP is a directory of an SSH server.
+// SFTP is a directory on an SSH server.
 type SFTP struct {
-	Host       string // an IPv6 address has no brackets
-	Port       int    // 0: 22
+	Host       string // an IPv6 address is written without brackets
+	Port       int    // 0 means 22
 	Path       string
 	User       string
-	PrivateKey string // its text, without a passphrase
-	// KnownHosts has all lines that ssh-keyscan prints for the server, as one key of several
-	// may not be the one that it shows. Other servers are refused.
+	PrivateKey string // the key's text; it must not have a passphrase
+	// KnownHosts must hold every line that ssh-keyscan prints for the server, because the server
+	// may present any of its keys. A server with another key is rejected.
 	KnownHosts string
 }
 
@@ -141,35 +141,36 @@ type Snapshot struct {
 	Repository string
 }
 
-// The errors of this package that a caller may want to tell apart. Their texts say what to
-// do; what happened stands after them.
+// Errors that callers may test for. Their texts contain the advice for the user, and the cause is
+// appended after them.
 var (
 	// ErrPassword is returned when the password does not open the repository.
 	ErrPassword = errors.New("the password does not open this repository: give the one that it was made with")
-	// ErrUnreachable is returned when the target does not answer, or not any more.
+	// ErrUnreachable is returned when the target does not respond, or stops responding.
 	ErrUnreachable = errors.New("the target cannot be reached: check that it runs, its address, and the network")
-	// ErrRefused is returned when the target does not accept the credentials, or is another
-	// server than the known one.
+	// ErrRefused is returned when the target rejects the credentials, or its SSH host key is
+	// unknown.
 	ErrRefused = errors.New("the target and the credentials do not match: check user and key, and for SFTP that the known hosts are all that ssh-keyscan prints")
-	// ErrFull is returned when the target has no room left.
+	// ErrFull is returned when the target has no free space.
 	ErrFull = errors.New("the target is full: make room there, or keep fewer snapshots")
 	// ErrReadOnly is returned when the target can be read but not written.
 	ErrReadOnly = errors.New("the target cannot be written: check its permissions, and whether it is mounted read-only")
-	// ErrNoRepository is returned by what only reads when nothing was ever saved there.
+	// ErrNoRepository is returned by operations other than Save if nothing was ever saved at the
+	// place.
 	ErrNoRepository = errors.New("there is no repository at this place: check the place; the first save makes one")
 	// ErrWrongRepository is returned when the expected repository is missing or has been replaced.
 	ErrWrongRepository = errors.New("the repository of earlier backups was not found")
-	// ErrNoSnapshot is returned for an id that the repository does not have.
+	// ErrNoSnapshot is returned for an ID that is not in the repository.
 	ErrNoSnapshot = errors.New("the repository has no such snapshot: list them for those that it has")
-	// ErrDamaged is returned when data of the repository is missing or changed.
+	// ErrDamaged is returned when data in the repository is missing or corrupt.
 	ErrDamaged = errors.New("the repository is damaged: try another snapshot, and check the target's disks")
 	// ErrUnreadable is returned when a file of the source cannot be read.
 	ErrUnreadable = errors.New("a file cannot be read: check its permissions and the disk")
-	// ErrDiffers is returned by Compare for a directory that is not what the snapshot says.
+	// ErrDiffers is returned by Compare when a directory does not match the snapshot.
 	ErrDiffers = errors.New("the directory differs from the snapshot")
 )
 
-// sentinels gives every error above the name by which a worker reports it. The names are
+// sentinels returns the errors above by the names under which a worker reports them. The names are
 // not stored anywhere.
 func sentinels() map[string]error {
 	return map[string]error{
@@ -179,7 +180,7 @@ func sentinels() map[string]error {
 	}
 }
 
-// String names the place without its secrets.
+// String describes the place without its secrets.
 func (p Place) String() string {
 	switch p = p.resolved(); {
 	case p.S3 != nil:
@@ -196,7 +197,7 @@ func (p Place) GoString() string { return "archive.Place(" + p.String() + ")" }
 
 func (s *SFTP) port() int { return cmp.Or(s.Port, 22) }
 
-// Validate says what is missing.
+// Validate returns an error if the place is incomplete or invalid.
 func (p Place) Validate() error {
 	kinds := 0
 	for _, given := range []bool{p.Path != "", p.S3 != nil, p.SFTP != nil} {
@@ -217,7 +218,8 @@ func (p Place) Validate() error {
 	if p.S3 != nil {
 		need(p.S3.Endpoint, "endpoint")
 		need(p.S3.Bucket, "bucket")
-		// Without keys the client would look for some in the environment and at the cloud's metadata service.
+		// Without keys, the S3 client would look for credentials in the environment and at the
+		// cloud's metadata service.
 		need(p.S3.AccessKey, "access key")
 		need(p.S3.SecretKey, "secret key")
 	}
@@ -240,7 +242,7 @@ func (p Place) Validate() error {
 	return nil
 }
 
-// Validate says what is missing. Only lists may leave fields out.
+// Validate returns an error if a field is empty. Only Client.Snapshots accepts a partial Source.
 func (s Source) Validate() error {
 	if s.Cluster == "" || s.Deployment == "" || s.Volume == "" {
 		return fmt.Errorf("the source %q lacks its cluster, deployment or volume", s.Cluster+"/"+s.Deployment+"/"+s.Volume)

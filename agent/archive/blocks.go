@@ -13,40 +13,41 @@ import (
 )
 
 const (
-	// blockSize is how much of a pack is fetched at once, for pieces of up to pieceSize.
+	// Reads of up to pieceSize bytes are served from cached blocks of blockSize bytes.
 	blockSize = 4 << 20
 	pieceSize = 128 << 10
-	// blocksHeld is how many blocks are in memory, beside those that are being read.
-	// blocksTidying is for maintenance, which needs memory for other things and reads pack by
-	// pack.
+	// blocksHeld is the number of cached blocks, not counting blocks that are being read.
+	// blocksTidying replaces it during maintenance, which needs the memory elsewhere and reads one
+	// pack at a time.
 	blocksHeld, blocksTidying = 12, 3
-	// blocksKnown is for how many blocks the pieces are counted.
+	// blocksKnown is the number of blocks whose reads are counted.
 	blocksKnown = 256
-	// blockWorth is the how manieth piece of a block has all of it fetched.
+	// blockWorth is the number of reads from a block at which the whole block is fetched.
 	blockWorth = 3
 )
 
-// blocks reads the packs of a repository for a restore. kopia keeps the content of small
-// files together in them, and would fetch it piece by piece: a request to the target for
-// every file. What was in one directory is mostly side by side.
+// blocks is an LRU cache for parts of pack blobs, which speeds up restores. kopia stores small
+// files together in packs, but reads them with one request to the target per file. Files from one
+// directory are usually adjacent, so one block serves many reads.
 type blocks struct {
-	most  int        // that are held; 0: blocksHeld
+	most  int        // maximum number of cached blocks; 0 means blocksHeld
 	mu    sync.Mutex // guards the fields below
-	known []*block   // the one that was used last is the last one
-	spare []*buffer  // of blocks that were let go
+	known []*block   // least recently used first
+	spare []*buffer  // buffers of evicted blocks, for reuse
 	sizes map[blob.ID]int64
 }
 
-// block is a part of a pack.
+// block is an aligned part of a pack.
 type block struct {
 	pack  blob.ID
 	index int64
 	mu    sync.Mutex // guards the fields below
 	asked int
-	data  *buffer // nil: not fetched
+	data  *buffer // nil until the block is fetched
 }
 
-// read writes a piece to output, or returns false when it is to be fetched by itself.
+// read writes a piece to output from the cache. It returns false if the caller must fetch the piece
+// directly.
 func (b *blocks) read(ctx context.Context, t *target, p piece, output blob.OutputBuffer) (bool, error) {
 	index := p.offset / blockSize
 	if !p.small() || (p.offset+p.length-1)/blockSize != index {
@@ -62,7 +63,7 @@ func (b *blocks) read(ctx context.Context, t *target, p piece, output blob.Outpu
 	if found.data == nil {
 		size, err := b.size(ctx, t, p.pack)
 		if err != nil || p.offset+p.length > size {
-			return false, err // of a pack that was cut short: to fetch the piece will fail
+			return false, err // if the pack is truncated, the direct fetch reports that
 		}
 		data := b.buffer()
 		begin := index * blockSize
@@ -77,7 +78,7 @@ func (b *blocks) read(ctx context.Context, t *target, p piece, output blob.Outpu
 	return true, err
 }
 
-// size is that of a pack, which never changes.
+// size returns the size of a pack. The result is cached, because packs are immutable.
 func (b *blocks) size(ctx context.Context, t *target, pack blob.ID) (int64, error) {
 	b.mu.Lock()
 	size, known := b.sizes[pack]
@@ -98,7 +99,7 @@ func (b *blocks) size(ctx context.Context, t *target, pack blob.ID) (int64, erro
 	return metadata.Length, nil
 }
 
-// buffer returns one with room for a block.
+// buffer returns a buffer with capacity for one block.
 func (b *blocks) buffer() *buffer {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -112,7 +113,8 @@ func (b *blocks) buffer() *buffer {
 	return made
 }
 
-// find returns a block, and lets go of those that were not used for the longest time.
+// find returns the entry for a block, creating it if necessary, and evicts the least recently used
+// blocks.
 func (b *blocks) find(pack blob.ID, index int64) *block {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -124,7 +126,7 @@ func (b *blocks) find(pack blob.ID, index int64) *block {
 	b.known = append(b.known, found)
 	held := 0
 	for _, known := range slices.Backward(b.known) {
-		if !known.mu.TryLock() { // it is being read
+		if !known.mu.TryLock() { // the block is being read
 			continue
 		}
 		if known.data != nil {
@@ -142,20 +144,20 @@ func (b *blocks) find(pack blob.ID, index int64) *block {
 	return found
 }
 
-// piece is a part of a blob.
+// piece is a byte range of a blob.
 type piece struct {
 	pack           blob.ID
 	offset, length int64
 }
 
-// small reports whether it is worth to fetch what is beside the piece too.
+// small reports whether p is a small piece of a pack, so that fetching its whole block may pay off.
 func (p piece) small() bool {
 	pack := strings.HasPrefix(string(p.pack), string(content.PackBlobIDPrefixRegular)) ||
 		strings.HasPrefix(string(p.pack), string(content.PackBlobIDPrefixSpecial))
 	return pack && p.length > 0 && p.length <= pieceSize
 }
 
-// buffer takes a piece.
+// buffer is a blob.OutputBuffer in memory.
 type buffer struct{ bytes.Buffer }
 
 func (b *buffer) Length() int { return b.Len() }

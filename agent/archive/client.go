@@ -16,42 +16,43 @@ import (
 )
 
 const (
-	// defaultStall is long enough for a server that restarts.
+	// defaultStall is long enough for the target's server to restart.
 	defaultStall      = 5 * time.Minute
 	defaultCheckpoint = 30 * time.Minute
 	defaultCache      = 256 << 20
-	// grace is how long a worker may take to end by itself, for it to leave nothing half
-	// written.
+	// grace is how long a worker has to exit cleanly after SIGTERM, so that it leaves no partial
+	// writes.
 	grace = 10 * time.Second
-	// tailSize is how much of what a worker prints while it crashes is told.
+	// tailSize is the approximate number of bytes of a crashed worker's stderr that are included in
+	// the error.
 	tailSize = 4 << 10
 )
 
-// Config is what a Client may be told. The zero value is the default.
+// Config holds the Client's options. Zero values select the defaults.
 type Config struct {
-	// Stall is how long a target may make no progress before that is an error; default 5
+	// Stall is how long a target may make no progress before the operation fails. The default is 5
 	// minutes.
 	Stall time.Duration
-	// Cache is how many bytes of a repository's directories are kept on this node, so that
-	// the next save need not fetch them; default 256 MiB. The list of what the repository
-	// has comes on top: about 50 bytes for each of its files. Both are removed a month after
-	// the repository was used last.
+	// Cache is the size in bytes of the local cache for a repository's directory listings, which
+	// the next save would otherwise have to fetch. The default is 256 MiB. The repository's index
+	// takes about 50 bytes per file in addition. Both are removed a month after the repository was
+	// last used.
 	Cache int64
 	// Checkpoint is how often a running save records its progress; default 30 minutes. kopia's
 	// garbage collection requires at most 45 minutes.
 	Checkpoint time.Duration
 }
 
-// Client does the work of this package in a process for each call. Its methods may be
-// called at the same time, for the same place too.
+// Client runs each operation in a new worker process. It is safe for concurrent use, even on the
+// same place.
 type Client struct {
 	program   string
 	directory string
 	config    Config
 }
 
-// New makes a client. The program is jacod's own; the directory is for kopia's
-// configuration and cache, and is made when it is needed.
+// New returns a client. program is the path of jacod. directory holds kopia's configuration and
+// cache, and is created on demand.
 func New(program, directory string, config Config) *Client {
 	config.Stall = cmp.Or(config.Stall, defaultStall)
 	config.Cache = cmp.Or(config.Cache, defaultCache)
@@ -71,7 +72,7 @@ func (c *Client) Save(ctx context.Context, place Place, source Source, in Input)
 	return one(c.run(ctx, r, in.Stream, nil))
 }
 
-// one is the only snapshot of an answer.
+// one returns the single snapshot in a worker's answer.
 func one(a answer, err error) (Snapshot, error) {
 	if err != nil {
 		return Snapshot{}, err
@@ -82,29 +83,30 @@ func one(a answer, err error) (Snapshot, error) {
 	return a.Snapshots[0], nil
 }
 
-// Snapshots lists the snapshots of a source, oldest first. Fields of the source that are ""
-// match all.
+// Snapshots lists the snapshots of a source, oldest first. An empty field in source matches any
+// value.
 func (c *Client) Snapshots(ctx context.Context, place Place, source Source) ([]Snapshot, error) {
 	a, err := c.run(ctx, request{Task: list, Place: place, Source: source}, nil, nil)
 	return a.Snapshots, err
 }
 
-// RestoreFiles brings the files of a snapshot back into an empty directory, which gets the
-// owner, mode and time of the one that was saved.
+// RestoreFiles restores the files of a snapshot into an empty directory. That directory gets the
+// owner, mode and modification time of the saved directory.
 func (c *Client) RestoreFiles(ctx context.Context, place Place, id, directory string) error {
 	_, err := c.run(ctx, request{Task: restoreFiles, Place: place, ID: id, Directory: directory}, nil, nil)
 	return err
 }
 
-// RestoreStream writes the stream of a snapshot to w. After an error w has got a part of it.
+// RestoreStream writes the stream of a snapshot to w. After an error, w may have received part of
+// it.
 func (c *Client) RestoreStream(ctx context.Context, place Place, id string, w io.Writer) error {
 	_, err := c.run(ctx, request{Task: restoreStream, Place: place, ID: id}, nil, w)
 	return err
 }
 
-// Compare proves that a directory holds what the snapshot says: the same names, of every
-// file the checksum, owner and mode, and of every symbolic link the target. The error says
-// what differs first. Data is not fetched again for it.
+// Compare verifies that a directory matches a snapshot: the names, each file's checksum, owner and
+// mode, and each symbolic link's target. The error describes the first difference. Compare does not
+// download file contents.
 func (c *Client) Compare(ctx context.Context, place Place, id, directory string) error {
 	_, err := c.run(ctx, request{Task: compare, Place: place, ID: id, Directory: directory}, nil, nil)
 	return err
@@ -145,7 +147,7 @@ func (c *Client) run(ctx context.Context, r request, in io.Reader, out io.Writer
 	crash := &tail{}
 	command := exec.CommandContext(ctx, c.program, Command)
 	command.Stderr, command.ExtraFiles = crash, []*os.File{theirs}
-	// A group of its own, whose priority the worker lowers.
+	// Use a new process group, because the worker lowers its whole group's priority.
 	command.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	command.Cancel = func() error { return command.Process.Signal(syscall.SIGTERM) }
 	command.WaitDelay = grace
@@ -180,14 +182,15 @@ func (c *Client) run(ctx context.Context, r request, in io.Reader, out io.Writer
 	ended := command.Wait()
 	cause := context.Cause(ctx)
 	if closer, ok := in.(io.Closer); ok {
-		closer.Close() // ends a Read that waits for data that nobody needs any more
+		closer.Close() // unblocks a pending Read in feed
 	}
 	<-fed
 	return a, outcome(cause, err, ended, crash)
 }
 
-// feed gives a worker its request and the stream, and returns the error of the stream alone:
-// why a worker stopped reading, its answer says. The input stays open; see request.
+// feed writes the request and the stream, if any, to a worker. It returns only errors from reading
+// the stream. If the worker stops reading, its answer has the reason. feed leaves stdin open; see
+// request.
 func feed(stdin io.Writer, line []byte, in io.Reader) error {
 	if _, err := stdin.Write(line); err != nil || in == nil {
 		return nil
@@ -199,12 +202,12 @@ func feed(stdin io.Writer, line []byte, in io.Reader) error {
 		return fmt.Errorf("read the stream to save: %w", source.err)
 	}
 	if err == nil {
-		_ = chunks.Close() // as above
+		_ = chunks.Close() // the worker's answer reports any failure
 	}
 	return nil
 }
 
-// source tells the errors of reading from those of writing.
+// source records read errors, to distinguish them from write errors in io.Copy.
 type source struct {
 	io.Reader
 	err error
@@ -218,7 +221,7 @@ func (s *source) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// receive reads a worker's answer, or finds that it ended without one.
+// receive reads a worker's answer. It returns an error if the worker exited without one.
 func receive(r io.Reader) (answer, error) {
 	var a answer
 	if err := json.NewDecoder(r).Decode(&a); err != nil {
@@ -227,8 +230,8 @@ func receive(r io.Reader) (answer, error) {
 	return a, a.err()
 }
 
-// outcome is the error to return: why the caller or the stream ended the work, else what
-// the worker says, else how it ended.
+// outcome selects the error to return. In order of preference, that is the cause of a cancellation,
+// the error that the worker reported, or the worker's exit status with its stderr.
 func outcome(cause, err, ended error, crash *tail) error {
 	var told *failure
 	switch {
@@ -242,7 +245,7 @@ func outcome(cause, err, ended error, crash *tail) error {
 	return nil
 }
 
-// tail keeps the end of what is written to it.
+// tail is an io.Writer that keeps only the last bytes written to it.
 type tail struct{ data []byte }
 
 func (t *tail) Write(p []byte) (int, error) {

@@ -142,7 +142,7 @@ func (s contentSource) GetContent(ctx context.Context, id content.ID) ([]byte, e
 
 var _ visitor = (*marker)(nil)
 
-// sweepFlush is after how many deleted contents the repository is written to.
+// sweepFlush is the number of deleted contents between flushes of the repository.
 const sweepFlush = 100_000
 
 // sweep deletes the unused contents written before a time, and undeletes contents that are used

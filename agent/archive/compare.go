@@ -18,14 +18,15 @@ import (
 	"github.com/kopia/kopia/snapshot"
 )
 
-// compare has kopia compute the ids of the directory's files, which are checksums of their
-// content, and holds them against those of the snapshot.
+// compare computes kopia's object ID, a checksum of the content, for each file in the directory,
+// and compares it with the ID in the snapshot.
 func (w *worker) compare(ctx context.Context, repository repo.Repository) error {
 	m, err := w.load(ctx, repository)
 	if err != nil {
 		return err
 	}
-	// Content that the repository does not have yet would be written to it: it differs.
+	// Computing an ID would upload content that the repository lacks. Block those writes: such
+	// content differs from the snapshot anyway.
 	w.target.seal()
 	ctx, writer, err := repository.NewWriter(ctx, repo.WriteSessionOptions{Purpose: "compare"})
 	if err != nil {
@@ -40,7 +41,7 @@ func (w *worker) compare(ctx context.Context, repository repo.Repository) error 
 	}})
 }
 
-// comparer holds a directory against a snapshot.
+// comparer is a visitor that compares a directory with a snapshot.
 type comparer struct {
 	writer    repo.RepositoryWriter
 	directory string
@@ -55,7 +56,8 @@ func (c *comparer) enter(_ context.Context, path string, entry *snapshot.DirEntr
 	return c.attributes(path, entry)
 }
 
-// leave finds what the snapshot does not have: all that it has was found in there.
+// leave detects extra files by counting entries. All entries of the snapshot have already been
+// found in the directory.
 func (c *comparer) leave(_ context.Context, path string, _ *snapshot.DirEntry, entries int) error {
 	directory, err := os.Open(filepath.Join(c.directory, path))
 	if err != nil {
@@ -113,7 +115,7 @@ func (c *comparer) leaf(ctx context.Context, path string, entry *snapshot.DirEnt
 	return nil
 }
 
-// id is what kopia calls this content, when it is written as save does.
+// id returns the object ID that save would assign to content.
 func (c *comparer) id(ctx context.Context, content io.Reader, entry *snapshot.DirEntry) (object.ID, error) {
 	options := object.WriterOptions{MetadataCompressor: rules().EffectivePolicy().MetadataCompressionPolicy.MetadataCompressor()}
 	if entry.Type == snapshot.EntryTypeFile {
@@ -123,7 +125,8 @@ func (c *comparer) id(ctx context.Context, content io.Reader, entry *snapshot.Di
 	defer writer.Close()
 	part := c.parts.Get()
 	defer c.parts.Put(part)
-	// Hiding what else the two can do has the part used, and not a new one for each file.
+	// Hide ReadFrom and WriteTo, so that CopyBuffer uses the pooled buffer instead of allocating
+	// one per file.
 	if _, err := io.CopyBuffer(struct{ io.Writer }{writer}, struct{ io.Reader }{content}, *part.(*[]byte)); err != nil {
 		return object.EmptyID, err
 	}

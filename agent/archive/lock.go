@@ -15,8 +15,8 @@ import (
 
 const (
 	lockPrefix = "jaco.lock."
-	// lockAge is from when on a lock is that of a node that died with it; lockRenewal is how
-	// often one that lives writes its own again.
+	// lockAge is the age at which a lock counts as abandoned by a dead node. The holder rewrites
+	// its lock every lockRenewal.
 	lockAge     = 5 * time.Minute
 	lockRenewal = time.Minute
 )
@@ -24,10 +24,11 @@ const (
 // errLocked is returned while another node holds a lock.
 var errLocked = errors.New("another node is at it")
 
-// withLock runs work while no other node does the same. It needs nothing of a storage but
-// that what was written is listed: each writes a lock of its own first and looks for others
-// then, so that of two at least one sees the other. Both may step back; they try again later.
-// Ages are compared by the storage's clock alone.
+// withLock runs work while it holds the named lock, or returns errLocked.
+//
+// The lock requires only that the storage lists a blob once it is written. Each node writes its own
+// lock blob and then lists the others, so at least one of two competing nodes sees the other. Both
+// may back off, and then retry later. Lock ages are measured only with the storage's clock.
 func withLock(ctx context.Context, storage blob.Storage, name string, work func(context.Context) error) error {
 	prefix := blob.ID(lockPrefix + name + ".")
 	own := prefix + blob.ID(strings.ToLower(rand.Text()))
@@ -35,7 +36,7 @@ func withLock(ctx context.Context, storage blob.Storage, name string, work func(
 	if err := write(ctx); err != nil {
 		return fmt.Errorf("write lock: %w", err)
 	}
-	// A lock that stays is as good as that of a node that died.
+	// If the deletion fails, the lock expires after lockAge.
 	defer func() { _ = storage.DeleteBlob(context.WithoutCancel(ctx), own) }()
 	if err := alone(ctx, storage, prefix, own); err != nil {
 		return err
@@ -53,7 +54,8 @@ func withLock(ctx context.Context, storage blob.Storage, name string, work func(
 				return
 			case <-ticker.C:
 			}
-			// The work ends before others may take the lock for that of a dead node.
+			// If the renewal fails, cancel the work before other nodes can consider the lock
+			// abandoned.
 			writing, done := context.WithTimeout(ctx, lockAge/2)
 			if err := write(writing); err != nil {
 				cancel(fmt.Errorf("renew lock: %w", err))
@@ -67,7 +69,7 @@ func withLock(ctx context.Context, storage blob.Storage, name string, work func(
 	return err
 }
 
-// alone returns errLocked when there is another node's lock, and removes those of dead nodes.
+// alone returns errLocked if another node holds a lock. It removes abandoned locks.
 func alone(ctx context.Context, storage blob.Storage, prefix, own blob.ID) error {
 	locks, err := blob.ListAllBlobs(ctx, storage, prefix)
 	if err != nil {
@@ -96,7 +98,7 @@ func alone(ctx context.Context, storage blob.Storage, prefix, own blob.ID) error
 	return nil
 }
 
-// pause waits for one to three seconds, for two that stepped back not to meet again.
+// pause sleeps for a random one to three seconds, so that competing nodes do not collide again.
 func pause(ctx context.Context) error {
 	select {
 	case <-ctx.Done():

@@ -43,9 +43,9 @@ func (w *worker) remove(ctx context.Context, repository repo.DirectRepository) e
 	return nil
 }
 
-// maintain runs kopia's maintenance when it is due and no other node is at it. kopia gives
-// data that nothing refers to some days before it removes it, so that nodes which save
-// meanwhile need not be waited for.
+// maintain runs kopia's maintenance if it is due and no other node is running it. kopia keeps
+// unreferenced data for days before it deletes it, so maintenance need not wait for concurrent
+// saves.
 func (w *worker) maintain(ctx context.Context, repository repo.DirectRepository) error {
 	schedule, err := maintenance.GetSchedule(ctx, repository)
 	if err != nil {
@@ -89,18 +89,18 @@ func (w *worker) maintainWith(ctx context.Context, writer repo.DirectRepositoryW
 			if err := w.collect(ctx, writer, safety, run.MaintenanceStartTime); err != nil {
 				return err
 			}
-			debug.FreeOSMemory() // what comes next needs as much for another purpose
+			debug.FreeOSMemory() // the next step needs as much memory again
 		}
 		return w.flushing(ctx, writer, func() error { return maintenance.Run(ctx, run, safety) })
 	})
 }
 
-// flushBytes is after how much of data that maintenance writes anew the repository is flushed:
-// until then kopia has it in memory, with its place. A pack of that size counts as full; smaller
-// ones are written anew the next time.
+// flushBytes is the amount of data that maintenance rewrites between flushes. kopia keeps that data
+// and its index entries in memory until the flush. A pack of this size counts as full, whereas the
+// next maintenance would rewrite smaller packs again.
 const flushBytes = 14 << 20
 
-// flushing flushes the repository now and then while work goes on.
+// flushing runs work, and flushes the repository after every flushBytes of data that work reads.
 func (w *worker) flushing(ctx context.Context, writer repo.DirectRepositoryWriter, work func() error) error {
 	done, ended := make(chan struct{}), make(chan error, 1)
 	go func() {

@@ -5,12 +5,13 @@ import (
 	"unicode/utf8"
 )
 
-// strayFirst is the first of 256 runes, in the last private plane of Unicode, that stand for
-// bytes which are no UTF-8. kopia keeps names as JSON, where such bytes would get lost.
+// strayFirst is the first of 256 runes, in Unicode's last private use plane, that represent bytes
+// that are not valid UTF-8. kopia stores names as JSON, which would lose such bytes.
 const strayFirst = 0x10FF00
 
-// encodeName makes any name one of valid UTF-8, from which decodeName has it back. Names
-// that have one of the runes above stay apart: theirs are written byte by byte too.
+// encodeName converts any file name to valid UTF-8, and decodeName reverses that. If the name
+// already contains one of the reserved runes, that rune's bytes are escaped too, so distinct names
+// stay distinct.
 func encodeName(name string) string {
 	if utf8.ValidString(name) && !strings.ContainsFunc(name, stray) {
 		return name

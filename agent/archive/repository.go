@@ -25,13 +25,14 @@ import (
 )
 
 const (
-	// user is the same everywhere: what kopia lets its owner alone do, the lock guards here.
+	// user is kopia's user and host name on every node. kopia lets only a repository's owner run
+	// maintenance, so all nodes act as the owner and use withLock instead.
 	user = "jaco"
-	// hash and splitter are for new repositories. Pieces of 1 MiB on average keep the
-	// snapshots of a database small, which changes here and there.
+	// hash and splitter apply to new repositories. Chunks of 1 MiB on average keep snapshots of a
+	// database small, because its changes are scattered.
 	hash     = "BLAKE3-256-128"
 	splitter = "DYNAMIC-1M-BUZHASH"
-	// unused is after how long without use the cache of a repository is removed.
+	// unused is how long a repository's cache is kept after its last use.
 	unused = 30 * 24 * time.Hour
 	// streamTag is the tag of snapshots that hold a stream, and the name of its only file.
 	streamTag = "stream"
@@ -71,13 +72,13 @@ func (w *worker) open(ctx context.Context, create bool) (repo.DirectRepository, 
 	if err != nil {
 		return nil, err
 	}
-	// What kopia opens by the name in its configuration is the target that is open already.
+	// Make kopia use the target that is already open when it resolves storageType.
 	blob.AddSupportedStorage(storageType, struct{}{}, func(context.Context, *struct{}, bool) (blob.Storage, error) { return w.target, nil })
 	opened, err := repo.Open(ctx, file, w.Place.Password, &repo.Options{DisableRepositoryLog: true})
 	if errors.Is(err, repo.ErrInvalidPassword) {
 		return nil, ErrPassword
 	}
-	if errors.As(err, new(*fs.PathError)) { // explain does not wrap those of the target
+	if errors.As(err, new(*fs.PathError)) { // a local error, because explain does not wrap the target's errors
 		return nil, fmt.Errorf("open the local cache of the repository: %w", err)
 	}
 	if err != nil {
@@ -87,7 +88,8 @@ func (w *worker) open(ctx context.Context, create bool) (repo.DirectRepository, 
 	if !ok {
 		return nil, fmt.Errorf("the repository is a %T", opened)
 	}
-	// To make a key of the password took 64 MiB, which would be the measure for all that follows.
+	// Deriving the key from the password allocated 64 MiB, which would otherwise inflate the
+	// garbage collector's heap target.
 	debug.FreeOSMemory()
 	return direct, nil
 }
@@ -145,19 +147,19 @@ func (w *worker) configure() (string, error) {
 	caching := &content.CachingOptions{
 		CacheDirectory:         filepath.Join(directory, "cache"),
 		MetadataCacheSizeBytes: w.Cache, MetadataCacheSizeLimitBytes: w.Cache,
-		// The content of files is not asked for, but kopia crashes without room for it.
+		// File contents are not read, but kopia crashes without a content cache.
 		ContentCacheSizeBytes: 1 << 20, ContentCacheSizeLimitBytes: 1 << 20,
 	}
 	if w.Task == restoreFiles || w.Task == restoreStream || w.Task == exportFiles || w.Repair {
-		// A restore would copy every file through the cache, and blocks serves it better. A repair
-		// must see the data as the target has it.
+		// A restore would copy every file through kopia's cache, and the block cache suits it
+		// better. A repair must read the data from the target itself.
 		caching = nil
 	}
 	data, err := json.Marshal(repo.LocalConfig{
 		Storage: &blob.ConnectionInfo{Type: storageType, Config: struct{}{}},
 		Caching: caching,
-		// The repository may have been replaced by another one: a negative duration has its
-		// format read each time.
+		// A negative duration makes kopia read the format blob each time, because the repository
+		// may have been replaced.
 		ClientOptions: repo.ClientOptions{Hostname: user, Username: user, FormatBlobCacheDuration: -1},
 	})
 	if err != nil {
@@ -170,7 +172,7 @@ func (w *worker) configure() (string, error) {
 	return file, w.clean()
 }
 
-// clean removes the caches of repositories that are not in use any more.
+// clean removes the caches of repositories that have not been used recently.
 func (w *worker) clean() error {
 	files, err := filepath.Glob(filepath.Join(w.State, "*", "repository.config"))
 	if err != nil {
@@ -188,7 +190,7 @@ func (w *worker) clean() error {
 	return nil
 }
 
-// origin is how kopia names a source.
+// origin converts a Source to kopia's SourceInfo.
 func origin(s Source) snapshot.SourceInfo {
 	return snapshot.SourceInfo{Host: s.Cluster, UserName: s.Deployment, Path: s.Volume}
 }

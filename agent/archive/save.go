@@ -24,13 +24,14 @@ import (
 )
 
 const (
-	// compressor is the fastest one that still halves text.
+	// compressor is the fastest compressor that still halves the size of text.
 	compressor = "zstd-fastest"
-	// flushAfter and flushFiles bound what is lost when a long run is ended, and the memory
-	// that the list of what is new takes.
+	// A save flushes after flushAfter or flushFiles, whichever comes first. This limits the work
+	// that is lost if a long save is interrupted, and the memory for pending index entries.
 	flushAfter = 5 * time.Minute
 	flushFiles = 50_000
-	// draft is why a draft is incomplete: as such, kopia's own program takes it for no backup either.
+	// draft is the IncompleteReason of a draft. Because a draft is incomplete, kopia's CLI does not
+	// treat it as a backup either.
 	draft = "draft"
 	// flushedTag holds a time before the source was flushed for a snapshot; see reusable.
 	flushedTag = "flushed"
@@ -38,8 +39,9 @@ const (
 	timeGranularity = 2 * time.Second
 )
 
-// rules are how files are saved. None of kopia's own apply: they would leave files out by a
-// .kopiaignore, compress nothing, and join large files from parts, which Compare cannot follow.
+// rules returns kopia's policy for a save. The default policy is unsuitable: it skips files that a
+// .kopiaignore lists, does not compress, and uploads large files in parallel parts, whose IDs
+// Compare cannot reproduce.
 func rules() *policy.Tree {
 	p := *policy.DefaultPolicy
 	p.CompressionPolicy.CompressorName = compressor
@@ -69,7 +71,7 @@ func (w *worker) save(ctx context.Context, repository repo.DirectRepository) ([]
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrUnreadable, err)
 	}
-	defer func() { _ = root.root.Close() }() // it was only read
+	defer func() { _ = root.root.Close() }() // opened only for reading
 	if err := syncTo(w.Directory); err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrUnreadable, err)
 	}
@@ -200,16 +202,16 @@ func (w *worker) upload(ctx context.Context, writer repo.RepositoryWriter, p pas
 	return m, checkpoint, nil
 }
 
-// progress is told by kopia how a run goes on. It writes out what is new from time to time,
-// and ends the run with the first error that is none of a file that vanished.
+// progress receives kopia's upload callbacks. It flushes the repository periodically, and cancels
+// the upload at the first error other than a deleted file.
 type progress struct {
 	upload.NullUploadProgress
 	flush func() error
 	end   func()
 
-	mu      sync.Mutex // guards the fields below, and has one flush at a time
+	mu      sync.Mutex // guards the fields below, and serializes flushes
 	flushed time.Time
-	files   int // since then
+	files   int // files since the last flush
 	err     error
 }
 

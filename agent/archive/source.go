@@ -16,22 +16,22 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// errMark is the error of a file that kopia takes for one of its own marks.
+// errMark is the error for a file that kopia would treat as one of its own placeholders.
 var errMark = errors.New(`names that end with "` + localfs.ShallowEntrySuffix + `" cannot be saved: rename it`)
 
-// folder is a directory to save, as kopia sees it, but for the names, which are encoded, and
-// the files: those are opened beneath the root alone. Else a container that puts a link in a
-// file's place at the right moment would have files of the host saved, and restored to it.
+// folder wraps kopia's view of a directory to save. It encodes file names, and opens files only
+// beneath root. Otherwise a container could replace a file with a symbolic link at the right
+// moment, so that a host file is saved and later restored into the container's volume.
 type folder struct {
 	kopiafs.Directory
 	root *os.Root
-	path string // from the root
-	name string // encoded
+	path string // relative to root
+	name string // encoded with encodeName
 	// rereadFrom is the modification time from which a file is read even if it looks unchanged.
 	rereadFrom time.Time
 }
 
-// openFolder opens the directory that a snapshot is made of.
+// openFolder opens the top directory of a snapshot.
 func openFolder(path string) (*folder, error) {
 	path, err := filepath.EvalSymlinks(path)
 	if err != nil {
@@ -58,7 +58,7 @@ func (f *folder) Iterate(ctx context.Context) (kopiafs.DirectoryIterator, error)
 	return &entries{DirectoryIterator: iterator, folder: f}, nil
 }
 
-// entries are those of a folder.
+// entries iterates over a folder.
 type entries struct {
 	kopiafs.DirectoryIterator
 	folder *folder
@@ -81,7 +81,7 @@ func (e *entries) Next(ctx context.Context) (kopiafs.Entry, error) {
 	case kopiafs.File:
 		return file{entry, e.folder, name}, nil
 	}
-	return entry, nil // sockets and the like, which kopia leaves out
+	return entry, nil // sockets and other special files, which kopia skips
 }
 
 type link struct {
@@ -108,7 +108,7 @@ func (f file) Size() int64 {
 	return f.File.Size()
 }
 
-// Open does not wait for the other end of a pipe that took the file's place.
+// Open opens the file. It does not block if the file has been replaced by a FIFO.
 func (f file) Open(context.Context) (kopiafs.Reader, error) {
 	opened, err := f.folder.root.OpenFile(filepath.Join(f.folder.path, f.File.Name()), os.O_RDONLY|unix.O_NONBLOCK, 0)
 	if err != nil {

@@ -26,11 +26,11 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// storageType is what kopia's configuration calls a target. The secrets stay out of that
-// file: whoever reads the name there has the target already.
+// storageType is the storage type in kopia's configuration file. It refers to the target that the
+// worker has already opened, so the file contains no secrets.
 const storageType = "jaco"
 
-// indexPrefix begins the names of the blobs that list what is in packs.
+// indexPrefix is the name prefix of index blobs, which list the contents of packs.
 const indexPrefix = "x"
 
 // target wraps the storage of a place. It detects stalls, retries reads and records the first failure.
@@ -46,17 +46,17 @@ type target struct {
 	indexSizes   sync.Map    // blob.ID to int64; index blobs never change
 
 	blocks blocks
-	moved  atomic.Int64 // grows with all that goes on
-	read   atomic.Int64 // bytes of packs that were asked for
+	moved  atomic.Int64 // progress counter, for stall detection
+	read   atomic.Int64 // bytes requested in small reads from packs
 
 	mu      sync.Mutex // guards the fields below
-	waiting int        // how many operations go on
+	waiting int        // number of running operations
 	timer   *time.Timer
-	seen    int64 // of moved, when the timer was set
-	failed  error // the first error that was no answer
-	// unwritable is the error by which a blob could not be written.
+	seen    int64 // value of moved when the timer was set
+	failed  error // the first storage failure; see isAnswer
+	// unwritable is the error of a failed PutBlob.
 	unwritable error
-	sealed     bool // nothing may be written
+	sealed     bool // writes are blocked
 }
 
 func newTarget(place Place, stall time.Duration, end context.CancelCauseFunc) *target {
@@ -69,7 +69,7 @@ func (t *target) connect(ctx context.Context, create bool) error {
 		t.Storage, err = t.dial(ctx, create)
 		return err
 	})
-	// kopia puts all settings of the connection into the error.
+	// Strip kopia's wrapping, which includes all connection settings.
 	for err != nil && strings.Contains(err.Error(), "ssh.ClientConfig") {
 		err = errors.Unwrap(err)
 	}
@@ -133,8 +133,8 @@ func fileSystemType(path string) uint32 {
 	return uint32(stat.Type)
 }
 
-// watch runs one operation. When operations go on and nothing moves for the time of a
-// stall, the work is ended: not every storage heeds a context.
+// watch runs one operation. If operations are running but make no progress for the stall timeout,
+// it cancels the worker. A context deadline would not do, because some storages ignore contexts.
 func (t *target) watch(operation func() error) error {
 	t.mu.Lock()
 	t.waiting++
@@ -168,7 +168,7 @@ func (t *target) check() {
 	t.end(fmt.Errorf("%w: %s made no progress for %s", ErrUnreachable, t.place, t.stall))
 }
 
-// failure is the first error by which the storage failed for good.
+// failure returns the first permanent storage failure, or nil.
 func (t *target) failure() error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -230,10 +230,10 @@ func classifyS3(err minio.ErrorResponse) error {
 	return ErrUnreachable
 }
 
-// errSealed is returned for what would be written to a sealed target.
+// errSealed is returned for a write after seal.
 var errSealed = errors.New("the repository is only read")
 
-// seal has nothing written any more.
+// seal makes all later PutBlob calls fail.
 func (t *target) seal() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -266,7 +266,7 @@ func (t *target) PutBlob(ctx context.Context, id blob.ID, data blob.Bytes, optio
 	if err == nil {
 		return nil
 	}
-	// SFTP has no error of its own for a target that is full.
+	// SFTP has no specific error for a full disk.
 	if errors.Is(t.classify(err), ErrUnreachable) {
 		if capacity, unknown := t.GetCapacity(ctx); unknown == nil && capacity.FreeB < uint64(data.Length()) {
 			err = fmt.Errorf("%w: %w", syscall.ENOSPC, err)
@@ -279,7 +279,7 @@ func (t *target) PutBlob(ctx context.Context, id blob.ID, data blob.Bytes, optio
 	return err
 }
 
-// sync has what was written to a directory be on disk, which kopia does not see to.
+// sync flushes a directory target to disk, which kopia does not do.
 func (t *target) sync() error {
 	if t.place.Path == "" {
 		return nil
@@ -287,7 +287,7 @@ func (t *target) sync() error {
 	return t.watch(func() error { return syncTo(t.place.Path) })
 }
 
-// syncTo has all of a directory's file system be on disk.
+// syncTo flushes the file system that contains path.
 func syncTo(path string) error {
 	directory, err := os.Open(path)
 	if err != nil {
@@ -310,7 +310,7 @@ func (t *target) ConnectionInfo() blob.ConnectionInfo {
 	return blob.ConnectionInfo{Type: storageType, Config: struct{}{}}
 }
 
-// sent counts what is read of a blob on its way out.
+// sent reports progress as a blob is uploaded.
 type sent struct {
 	blob.Bytes
 	t *target
@@ -335,7 +335,7 @@ func (s sentReader) Read(p []byte) (int, error) {
 	return s.ReadSeekCloser.Read(p)
 }
 
-// received counts what comes in of a blob.
+// received reports progress as a blob is downloaded.
 type received struct {
 	blob.OutputBuffer
 	t *target

@@ -29,22 +29,22 @@ var (
 	errPathTooLong   = errors.New("a path is longer than 32 KiB")
 )
 
-// tree walks the directories of a snapshot, several at a time. kopia's own walk holds all
-// entries in memory, and takes the newest time of a directory's files for the directory's.
+// tree walks the directories of a snapshot concurrently. kopia's own walk is unsuitable: it holds
+// all entries in memory, and replaces a directory's modification time with that of its newest file.
 type tree struct {
 	repository repo.Repository
-	workers    chan struct{} // one element for each that works beside the first one
+	workers    chan struct{} // semaphore for the additional goroutines
 	visitor    visitor
 	checkNames bool
 }
 
-// visitor is called for each entry, with its decoded path relative to the root.
-// Its methods are called at the same time for entries that do not contain each other.
+// visitor is called for each entry, with its decoded path relative to the root. Its methods may be
+// called concurrently for entries that do not contain each other.
 type visitor interface {
-	// enter returns fs.SkipDir to have the directory left out.
+	// enter may return fs.SkipDir to skip the directory.
 	enter(ctx context.Context, path string, directory *snapshot.DirEntry) error
 	leaf(ctx context.Context, path string, entry *snapshot.DirEntry) error
-	// leave is called after all entries of the directory, and told how many those are.
+	// leave is called after all entries of the directory, with their number.
 	leave(ctx context.Context, path string, directory *snapshot.DirEntry, entries int) error
 }
 
@@ -114,7 +114,7 @@ func checkEntryName(directory, name string) error {
 	return nil
 }
 
-// firstCause prefers the error that made the other one end.
+// firstCause returns the first non-nil error, but prefers b if a is only a cancellation.
 func firstCause(a, b error) error {
 	if a == nil || errors.Is(a, context.Canceled) && b != nil {
 		return b

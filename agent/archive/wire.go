@@ -9,10 +9,10 @@ import (
 // Command is the subcommand of jacod that calls Serve.
 const Command = "archive"
 
-// answerFile is the descriptor on which a worker answers; standard output is for data.
+// answerFile is the file descriptor for a worker's answer. Standard output carries restored data.
 const answerFile = 3
 
-// task is what a worker is to do.
+// task is the operation that a worker performs.
 type task string
 
 const (
@@ -28,16 +28,16 @@ const (
 	setVerification task = "set-verification"
 )
 
-// request is the first line of a worker's standard input. After it comes, for saveStream,
-// the data in chunks as in HTTP, whose last one tells an end from a failure. The input stays
-// open until the worker has answered: its end means that nobody waits for the answer.
+// request is the first line of a worker's standard input. For saveStream, the data follows in HTTP
+// chunked encoding, whose final chunk distinguishes a complete stream from a broken one. The client
+// keeps the input open until the worker has answered, so EOF means that the client is gone.
 type request struct {
 	Task         task
 	Place        Place
 	Source       Source
 	ID           string
-	Directory    string // of files
-	Draft        bool   // they are saved as one
+	Directory    string // the directory to save, restore into or compare
+	Draft        bool   // see Input.Draft
 	Repair       bool
 	At           time.Time
 	Labels       Labels
@@ -47,19 +47,19 @@ type request struct {
 	Cache        int64  // bytes
 	Checkpoint   time.Duration
 	Stall        time.Duration
-	// Began is when the client was asked: what was written before is in the snapshot.
+	// Began is when the client was called. The snapshot contains everything written before then.
 	Began time.Time
 }
 
-// answer is all that a worker writes to answerFile.
+// answer is the result that a worker writes to answerFile.
 type answer struct {
-	Kind      string // in sentinels(), "" for other errors
-	Error     string // "" when all went well
+	Kind      string // a key of sentinels(), or "" for other errors
+	Error     string // "" on success
 	Snapshots []Snapshot
 	Target    TargetInfo // set by probe
 }
 
-// failure is an error as it came from a worker.
+// failure is an error that a worker reported.
 type failure struct {
 	kind error // one of the sentinels, or nil
 	text string
@@ -68,7 +68,7 @@ type failure struct {
 func (f *failure) Error() string { return f.text }
 func (f *failure) Unwrap() error { return f.kind }
 
-// report puts an error into an answer.
+// report stores err in the answer.
 func (a *answer) report(err error) {
 	if err == nil {
 		return
@@ -81,7 +81,7 @@ func (a *answer) report(err error) {
 	}
 }
 
-// err is the error of an answer.
+// err returns the error that report stored, or nil.
 func (a *answer) err() error {
 	if a.Error == "" {
 		return nil
@@ -89,7 +89,7 @@ func (a *answer) err() error {
 	return &failure{kind: sentinels()[a.Kind], text: a.Error}
 }
 
-// as marks an error as one of the sentinels, unless it is marked already.
+// as wraps err in sentinel, unless it is nil or already wraps one of the sentinels.
 func as(sentinel, err error) error {
 	if err == nil {
 		return nil

@@ -19,36 +19,33 @@ import (
 )
 
 const (
-	// memoryLimit is where the garbage collector begins to work harder; memoryGrowth is by
-	// how many percent the memory may grow before it works at all.
+	// memoryLimit and memoryGrowth are the worker's GOMEMLIMIT and GOGC.
 	memoryLimit  = 200 << 20
 	memoryGrowth = 50
-	// processors is how many are used at most: each has its own buffers.
+	// processors limits GOMAXPROCS, because each parallel upload has its own buffers.
 	processors = 4
-	// idleClass is the I/O priority of a process that gets the disk when nobody else wants
-	// it, of ioprio_set(2).
+	// idleClass is the idle I/O scheduling class of ioprio_set(2).
 	idleClass = 3 << 13
-	groupWho  = 2 // of ioprio_set(2): a process group
+	groupWho  = 2 // IOPRIO_WHO_PGRP
 )
 
-// errAbandoned ends the work of a worker whose client is gone.
+// errAbandoned cancels a worker whose client has gone.
 var errAbandoned = errors.New("nobody waits for the answer any more")
 
-// Serve does one request of a Client and ends; it is all of "jacod archive". It lowers the
-// priority of its process group and bounds the memory of the process, so that it must be
-// the only thing that the process does. Its goroutines may outlive it where a target hangs:
-// they end with the process.
+// Serve implements "jacod archive". It handles one request from a Client and returns. It lowers the
+// priority of the process group and limits the process's memory, so the process must do nothing
+// else. If the target hangs, goroutines may outlive the call until the process exits.
 func Serve(ctx context.Context, stdin io.Reader, stdout io.Writer) error {
 	return runWorker(ctx, stdin, stdout, yieldToOthers)
 }
 
-// ServeAtOnce is Serve with the priority that the process has. It is for tests: beside others, or a
-// busy machine, one that yields hardly gets on.
+// ServeAtOnce is like Serve but keeps the process's priority. It is for tests, where a low-priority
+// worker would starve on a busy machine.
 func ServeAtOnce(ctx context.Context, stdin io.Reader, stdout io.Writer) error {
 	return runWorker(ctx, stdin, stdout, func() error { return nil })
 }
 
-// runWorker calls yield before it begins.
+// runWorker calls yield, and then handles one request.
 func runWorker(ctx context.Context, stdin io.Reader, stdout io.Writer, yield func() error) error {
 	output := os.NewFile(answerFile, "answer")
 	if _, err := output.Stat(); err != nil {
@@ -76,7 +73,7 @@ func runWorker(ctx context.Context, stdin io.Reader, stdout io.Writer, yield fun
 	return nil
 }
 
-// yieldToOthers has every thread of this process run when the machine has nothing else to do.
+// yieldToOthers gives the process group the lowest CPU and I/O priority.
 func yieldToOthers() error {
 	if err := unix.Setpriority(unix.PRIO_PGRP, 0, 19); err != nil {
 		return fmt.Errorf("lower the priority: %w", err)
@@ -121,7 +118,7 @@ func answerTo(ctx context.Context, r request, input io.Reader, stdout io.Writer)
 	return a
 }
 
-// worker does one request.
+// worker holds the state of one request.
 type worker struct {
 	request
 	data   io.ReadCloser
@@ -188,10 +185,11 @@ func (w *worker) do(ctx context.Context, a *answer) (err error) {
 	return err
 }
 
-// stream is the data that follows a request. It fails unless the client ended it.
+// stream reads the data that follows a request. It returns io.EOF only if the client sent the final
+// chunk.
 type stream struct {
 	io.Reader
-	finished chan struct{} // closed once it was read to its end
+	finished chan struct{} // closed when reading has ended
 	finish   func()
 }
 
@@ -209,7 +207,7 @@ func (s *stream) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// Close is for those who want a reader that can be closed.
+// Close does nothing. It exists because kopia requires an io.ReadCloser.
 func (s *stream) Close() error { return nil }
 
 var _ io.ReadCloser = (*stream)(nil)
