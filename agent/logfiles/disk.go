@@ -5,10 +5,12 @@ import (
 	"syscall"
 )
 
-// fullFrom is the part of a disk from which on it is short of room, as for the engine's images.
+// fullFrom is the used fraction at which a disk counts as full. Image cleanup uses the same
+// threshold.
 const fullFrom = 0.9
 
-// full is the default of Config.Full. Room that is root's alone counts as used, as with df.
+// full is the default for Config.Full. Like df, it does not count space that is reserved for root
+// as available.
 func full(directory string) (bool, error) {
 	var stat syscall.Statfs_t
 	if err := syscall.Statfs(directory, &stat); err != nil {

@@ -17,10 +17,10 @@ import (
 	"github.com/jaco-sh/jaco/agent"
 )
 
-// ErrDamaged is returned when a file is not what was written.
+// ErrDamaged is returned when a log file is corrupt.
 var ErrDamaged = errors.New("the saved log is damaged")
 
-// version is that of the files. Readers leave a newer one alone.
+// version is the file format version. Readers reject other versions.
 const version = 1
 
 // header is the first line of a file.
@@ -30,20 +30,21 @@ type header struct {
 }
 
 const (
-	// memberBytes is how much text a gzip member holds: what has no room goes by members.
+	// memberBytes is the amount of uncompressed text in one gzip member. A log that exceeds its
+	// size limit loses whole members, oldest first.
 	memberBytes = 256 << 10
-	// maxLine is above any line that was written: the engine cuts them at 16 KiB.
+	// maxLine is longer than any stored line. The engine splits lines at 16 KiB.
 	maxLine = 64 << 10
 )
 
-// packer compresses lines, and holds the newest that have room.
+// packer compresses log lines, and keeps the newest lines that fit in limit bytes.
 type packer struct {
 	limit   int
 	members []member
-	size    int // of all members
+	size    int // compressed size of all members
 	current bytes.Buffer
 	writer  *gzip.Writer
-	plain   int // bytes in the current member
+	plain   int // uncompressed bytes in the current member
 	first   time.Time
 	last    time.Time
 	line    []byte
@@ -56,12 +57,12 @@ type member struct {
 
 func newPacker(limit int) *packer {
 	p := &packer{limit: limit}
-	p.writer, _ = gzip.NewWriterLevel(&p.current, gzip.BestSpeed) // a level that there is
+	p.writer, _ = gzip.NewWriterLevel(&p.current, gzip.BestSpeed) // fails only for an invalid level
 	return p
 }
 
 func (p *packer) add(l agent.LogLine) error {
-	if l.Time.IsZero() { // the rest of a long line
+	if l.Time.IsZero() { // the continuation of a long line
 		l.Time = p.last
 	}
 	if p.plain == 0 {
@@ -87,7 +88,7 @@ func (p *packer) add(l agent.LogLine) error {
 	return nil
 }
 
-// cut ends the current member, and drops the oldest that have no room any more.
+// cut ends the current gzip member, and drops the oldest members that exceed the limit.
 func (p *packer) cut() error {
 	if p.plain == 0 {
 		return nil
@@ -107,7 +108,7 @@ func (p *packer) cut() error {
 	return nil
 }
 
-// pack returns the file, and nil when there was no line. It completes log.
+// pack returns the file's content, or nil if no line was added. It sets log.First and log.Last.
 func (p *packer) pack(log *agent.SavedLog) ([]byte, error) {
 	if err := p.cut(); err != nil || len(p.members) == 0 {
 		return nil, err
@@ -128,13 +129,13 @@ func (p *packer) pack(log *agent.SavedLog) ([]byte, error) {
 	return data, nil
 }
 
-// lines reads the lines of a file. It holds one at a time.
+// lines reads a log file one line at a time.
 type lines struct {
 	file *os.File
 	*bufio.Reader
 }
 
-// open opens a file behind its header.
+// open opens a log file and reads its header.
 func open(path string) (*lines, agent.SavedLog, error) {
 	file, err := os.Open(path)
 	if err != nil {
@@ -176,7 +177,8 @@ func readHeader(path string) (agent.SavedLog, error) {
 	return about, l.file.Close() //nolint:wrapcheck // nothing was written
 }
 
-// Read implements agent.LogFiles. Of a damaged file it calls line for what can be read.
+// Read implements agent.LogFiles. If the file is damaged, it calls line for the readable lines
+// before it returns the error.
 func (d *Directory) Read(ctx context.Context, container string, since time.Time, line func(agent.LogLine) error) error {
 	l, _, err := open(d.file(container))
 	if errors.Is(err, fs.ErrNotExist) {
@@ -185,7 +187,7 @@ func (d *Directory) Read(ctx context.Context, container string, since time.Time,
 	if err != nil {
 		return err
 	}
-	defer l.file.Close() // nothing was written
+	defer l.file.Close() // opened only for reading
 	if oldest := d.Since(); oldest.After(since) {
 		since = oldest
 	}

@@ -1,14 +1,14 @@
-// Package logfiles keeps the logs of containers that are gone, in a directory.
+// Package logfiles stores the logs of removed containers in a directory.
 //
-// Its rules:
+// Each file holds the log of one container and is written atomically. It is a sequence of gzip
+// members, so zcat can read it. The first line is a JSON header that identifies the container. The
+// other lines use the Kubernetes CRI log format: time, stream, the tag F and the text.
 //
-//   - A file is a container's log, and is written whole. It is a series of gzip members, which
-//     zcat reads: a first line that says whose log it is, and then each line as Kubernetes'
-//     runtimes write it: time, stream, the tag F, text.
-//   - What is kept is bounded in time, for each container and as a whole; the oldest logs go
-//     first. While the disk is short of room nothing is added.
-//   - A log may hold secrets, as it does with the engine: directory and files are their owner's.
-//   - A file that cannot be read harms no other one, and goes when it is old.
+// Retention is limited by age, by size per container and by total size. The oldest logs are removed
+// first. No logs are added while the disk is nearly full. An unreadable file does not affect other
+// files, and is removed when it expires.
+//
+// Logs may contain secrets, so only the owner can access the directory and its files.
 package logfiles
 
 import (
@@ -28,49 +28,50 @@ import (
 	"github.com/jaco-sh/jaco/cluster/atomicfile"
 )
 
-// Config bounds what is kept.
+// Config holds the retention limits.
 type Config struct {
-	// Age is for how long a line is kept after it was written.
+	// Age is how long a line is kept after it was written.
 	Age time.Duration
-	// Container and Total are the most that one log, and all of them, take on the disk, bytes.
+	// Container and Total limit the disk usage of one log and of all logs, in bytes.
 	Container, Total int64
-	// Clock is the time; default time.Now.
+	// Clock returns the current time. DefaultConfig uses time.Now.
 	Clock func() time.Time
-	// Full says that the disk of a directory is short of room. Default: from 90 % on.
+	// Full reports whether the disk that holds directory is nearly full. DefaultConfig uses a
+	// threshold of 90%.
 	Full func(directory string) (bool, error)
 }
 
-// DefaultConfig keeps a day, of a container what the engine has of it by default: 30 MiB of
-// text are some 3 MiB here.
+// DefaultConfig returns limits that keep logs for one day. The limit per container fits the 30 MiB
+// that the engine keeps by default, which compress to about 3 MiB.
 func DefaultConfig() Config {
 	return Config{Age: 24 * time.Hour, Container: 8 << 20, Total: 512 << 20, Clock: time.Now, Full: full}
 }
 
-// Directory keeps logs in a directory, which nobody else writes to.
+// Directory stores logs in a directory. No other writer may use that directory.
 type Directory struct {
 	path string
 	cfg  Config
 
-	mu   sync.Mutex // guards the field below, and is held while files come and go
+	mu   sync.Mutex // guards logs; held while files are added or removed
 	logs map[string]entry
 }
 
-// entry is a file.
+// entry describes one log file.
 type entry struct {
-	agent.SavedLog       // without a deployment where the file cannot be read
-	size           int64 // on the disk
+	agent.SavedLog       // Deployment is empty if the file is unreadable
+	size           int64 // file size in bytes
 }
 
 var _ agent.LogFiles = (*Directory)(nil)
 
-// suffix ends the names of logs, which are the containers' ids. block is what the smallest file
-// takes on a disk.
+// A log's file name is its container ID followed by suffix. block is the minimum disk usage of a
+// file.
 const (
 	suffix = ".log.gz"
 	block  = 4096
 )
 
-// New returns the logs at an absolute path. Nothing is made or read before the first call.
+// New returns a Directory for an absolute path. It does not access the disk.
 func New(path string, cfg Config) *Directory { return &Directory{path: path, cfg: cfg} }
 
 // Since implements agent.LogFiles.
@@ -105,7 +106,8 @@ func (d *Directory) Save(log agent.SavedLog, read func(func(agent.LogLine) error
 	if err := d.loadLocked(); err != nil {
 		return err
 	}
-	// Without fsync: a removal does not wait for the disk, and a power cut may take a log.
+	// Skip fsync, so that removing a container does not wait for the disk. A power failure may lose
+	// the log.
 	disk := atomicfile.Disk{Sync: func(*os.File) error { return nil }}
 	if err := disk.Write(d.file(log.Container), data); err != nil {
 		return fmt.Errorf("save a log: %w", err)
@@ -144,7 +146,7 @@ func (d *Directory) Prune() error {
 	return d.pruneLocked()
 }
 
-// loadLocked looks once at what an earlier process left.
+// loadLocked indexes the files in the directory, on the first call only.
 func (d *Directory) loadLocked() error {
 	if d.logs != nil {
 		return nil
@@ -156,7 +158,7 @@ func (d *Directory) loadLocked() error {
 	logs := make(map[string]entry, len(files))
 	for _, file := range files {
 		container, ok := strings.CutSuffix(file.Name(), suffix)
-		if !ok { // it was being written when the process ended
+		if !ok { // a temporary file from an interrupted write
 			if err := os.RemoveAll(filepath.Join(d.path, file.Name())); err != nil {
 				return fmt.Errorf("remove half a log: %w", err)
 			}
@@ -164,7 +166,7 @@ func (d *Directory) loadLocked() error {
 		}
 		info, err := file.Info()
 		if err != nil {
-			continue // it went
+			continue // removed since it was listed
 		}
 		e := entry{size: info.Size()}
 		if e.SavedLog, err = readHeader(d.file(container)); err != nil || e.Container != container {
@@ -176,7 +178,7 @@ func (d *Directory) loadLocked() error {
 	return nil
 }
 
-// pruneLocked removes what is too old, and then the oldest until the rest has room.
+// pruneLocked removes expired logs, and then the oldest logs until the rest fit the total limit.
 func (d *Directory) pruneLocked() error {
 	var total int64
 	for _, e := range d.logs {
