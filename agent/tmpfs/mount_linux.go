@@ -6,7 +6,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// inMemory reports whether a directory is on a file system that has no disk.
+// inMemory reports whether path is on a tmpfs or ramfs.
 func inMemory(path string) (bool, error) {
 	var stat unix.Statfs_t
 	if err := unix.Statfs(path, &stat); err != nil {
@@ -15,8 +15,8 @@ func inMemory(path string) (bool, error) {
 	return stat.Type == unix.TMPFS_MAGIC || stat.Type == unix.RAMFS_MAGIC, nil
 }
 
-// mount mounts a tmpfs, one that is never swapped out where the kernel knows
-// how (from 6.4 on).
+// mount mounts a tmpfs at path. It disables swapping if the kernel supports that (Linux 6.4 and
+// later).
 func mount(path string) error {
 	const flags = unix.MS_NOSUID | unix.MS_NODEV | unix.MS_NOEXEC
 	err := unix.Mount("jaco-secrets", path, "tmpfs", flags, "mode=0700,noswap")

@@ -1,13 +1,12 @@
-// Package tmpfs keeps decrypted files in the node's memory, where the container
-// engine can mount them from.
+// Package tmpfs stores decrypted files in the node's memory, from where the engine mounts them into
+// containers.
 //
-// Its rules:
+// Files are written only to a tmpfs. If the directory is not on a tmpfs, the package mounts one.
+// That is a fallback: /run is already a tmpfs on every systemd host, and the engine cannot see a
+// mount that a sandboxed daemon makes in its own namespace.
 //
-//   - Nothing is written below a directory that is not on a tmpfs. One that is
-//     on no tmpfs yet gets one; /run is one on every host that systemd started,
-//     and a mount of a sandboxed daemon's own would not be seen by the engine.
-//   - The directory is root's alone. A container sees the files that it mounts.
-//   - Files outlive the process, as the containers do, and nothing else.
+// Only root can access the directory, and a container sees only the files that it mounts. Like
+// containers, the files survive a restart of the daemon, but not a reboot.
 package tmpfs
 
 import (
@@ -24,17 +23,16 @@ import (
 // ErrNoTmpfs is returned when there is no tmpfs and none can be mounted.
 var ErrNoTmpfs = errors.New("no tmpfs for secrets")
 
-// Directory is where the files of a node's replicas are, each replica's in a
-// directory of its own. It may be used concurrently for different replicas.
+// Directory stores the files of a node's replicas, in one subdirectory per replica. It may be used
+// concurrently for different replicas.
 type Directory struct{ path string }
 
 var _ agent.LineFiles = (*Directory)(nil)
 
-// New returns the directory at an absolute path. Nothing is made before the
-// first Put.
+// New returns a Directory for an absolute path. The directory is created by the first Put.
 func New(path string) *Directory { return &Directory{path} }
 
-// ensure makes the directory, on a tmpfs.
+// ensure creates the directory and makes sure that it is on a tmpfs.
 func (d *Directory) ensure() error {
 	if err := os.MkdirAll(filepath.Dir(d.path), 0o700); err != nil {
 		return fmt.Errorf("%w: %w", ErrNoTmpfs, err)
