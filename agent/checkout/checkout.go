@@ -1,12 +1,10 @@
-// Package checkout puts files of the fleet repository on the node's disk, where the
-// container engine can mount them from.
+// Package checkout writes files from the fleet repository to the node's disk, from where the engine
+// mounts them into containers.
 //
-// Its rules:
-//
-//   - The directory is root's alone. A container sees what it mounts.
-//   - Each replica has files of its own, made anew from what the node verified, so that
-//     what one container writes no other one reads.
-//   - They live as long as their replica: nothing here is worth a backup, or a sync.
+// Only root can access the directory, and a container sees only the files that it mounts. Each
+// replica gets a fresh copy of the files that the node verified, so one container's writes are
+// never visible to another. The files live as long as their replica, and need neither backups nor
+// fsync.
 package checkout
 
 import (
@@ -21,11 +19,11 @@ import (
 	"github.com/jaco-sh/jaco/desired"
 )
 
-// Directory is where the files of a node's replicas are, each replica's in a directory of
-// its own. It may be used concurrently for different replicas.
+// Directory stores the files of a node's replicas, in one subdirectory per replica. It may be used
+// concurrently for different replicas.
 type Directory struct{ path string }
 
-// New returns the directory at an absolute path. Nothing is made before the first Put.
+// New returns a Directory for an absolute path. The directory is created by the first Put.
 func New(path string) *Directory { return &Directory{path} }
 
 // Put implements agent.MountedFiles.
@@ -69,7 +67,8 @@ func (d *Directory) put(own string, mounts []desired.Mount) (paths []string, err
 	return paths, nil
 }
 
-// folders makes the folders that a file is in, which belong to whom the file does.
+// folders creates the directory name and its parents, with the same owner as file. made records the
+// directories that already exist.
 func folders(root *os.Root, name string, made map[string]bool, file desired.File) error {
 	if made[name] {
 		return nil
