@@ -1,5 +1,5 @@
-// Package atomicfile replaces files so that after a crash there is the old one or the new
-// one, and nothing between.
+// Package atomicfile replaces files atomically. After a crash, a file has either its old or its new
+// content.
 package atomicfile
 
 import (
@@ -9,13 +9,13 @@ import (
 	"strings"
 )
 
-// Disk is what files are written to. The zero value is the machine's own.
+// Disk writes files with a configurable sync function. The zero value uses fsync.
 type Disk struct {
-	// Sync has what was written to a file or directory be on disk; default (*os.File).Sync.
+	// Sync flushes a file or directory to disk. If it is nil, (*os.File).Sync is used.
 	Sync func(*os.File) error
 }
 
-// SyncFile has what was written to a file be on disk.
+// SyncFile flushes a file to disk.
 func (d Disk) SyncFile(file *os.File) error {
 	if d.Sync == nil {
 		return file.Sync()
@@ -23,19 +23,19 @@ func (d Disk) SyncFile(file *os.File) error {
 	return d.Sync(file)
 }
 
-// Write is Disk.Write on the machine's own.
+// Write calls Disk.Write on the zero Disk.
 func Write(path string, data []byte) error { return Disk{}.Write(path, data) }
 
-// Write replaces a file, or makes it, for its owner alone. It is on disk when this returns
-// nil. Of several that write the same file at a time the last one stays. What a crash leaves
-// beside it Clean removes.
+// Write atomically creates or replaces a file, with mode 0600. If it returns nil, the data is on
+// disk. With concurrent writes to the same path, the last writer wins. A crash may leave a
+// temporary file in the same directory, which Clean removes.
 func (d Disk) Write(path string, data []byte) error {
-	file, err := os.CreateTemp(filepath.Dir(path), filepath.Base(path)+".*") // 0600
+	file, err := os.CreateTemp(filepath.Dir(path), filepath.Base(path)+".*") // mode 0600
 	if err != nil {
 		return err
 	}
 	temporary := file.Name()
-	defer os.Remove(temporary) // gone already when all went well
+	defer os.Remove(temporary) // does nothing after a successful rename
 	_, err = file.Write(data)
 	if err := errors.Join(err, d.SyncFile(file), file.Close()); err != nil {
 		return err
@@ -46,7 +46,9 @@ func (d Disk) Write(path string, data []byte) error {
 	return d.SyncDirectory(filepath.Dir(path))
 }
 
-// Clean removes what crashes left beside a file. Nobody may write the file at that time.
+// Clean removes the temporary files that interrupted writes to path have left. It deletes every
+// file whose name is path followed by a dot and any suffix. It must not run concurrently with a
+// Write to path.
 func Clean(path string) error {
 	directory, name := filepath.Split(path)
 	entries, err := os.ReadDir(directory)
@@ -58,7 +60,7 @@ func Clean(path string) error {
 	return err
 }
 
-// SyncDirectory has the names in a directory be on disk.
+// SyncDirectory flushes a directory's entries to disk.
 func (d Disk) SyncDirectory(path string) error {
 	directory, err := os.Open(path)
 	if err != nil {

@@ -28,7 +28,7 @@ func TestWrite(t *testing.T) {
 	}
 }
 
-// TestWriteFails leaves what there was.
+// TestWriteFails checks that a failed Write leaves the directory unchanged.
 func TestWriteFails(t *testing.T) {
 	directory := t.TempDir()
 	path := filepath.Join(directory, "here")
@@ -46,7 +46,7 @@ func TestWriteFails(t *testing.T) {
 	}
 }
 
-// TestWritesAtOnce: whoever comes last, the file is whole.
+// TestWritesAtOnce checks that concurrent writes never leave mixed content.
 func TestWritesAtOnce(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "state.json")
 	var writers sync.WaitGroup
