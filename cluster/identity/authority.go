@@ -17,45 +17,44 @@ import (
 const (
 	// authorityLifetime is long because only a signed commit rotates the CA.
 	authorityLifetime = 10 * 365 * 24 * time.Hour
-	// nodeLifetime bounds what a stolen backup of a node's key is worth.
+	// nodeLifetime limits how long a node certificate from a stolen backup stays valid.
 	nodeLifetime = 90 * 24 * time.Hour
-	// backdate makes a fresh certificate valid on nodes whose clock is behind.
+	// backdate makes a new certificate valid on nodes whose clock is behind.
 	backdate = time.Hour
-	// renewBefore leaves a month of failed renewals before anything breaks.
+	// renewBefore lets renewals fail for a month before the certificate expires.
 	renewBefore = 30 * 24 * time.Hour
 
-	// uriScheme is that of the one URI name in every certificate.
+	// uriScheme is the scheme of the single URI SAN in every certificate.
 	uriScheme = "jaco"
 )
 
-// The PEM types of what this package writes.
+// The PEM block types that this package writes.
 const (
 	pemCertificate = "CERTIFICATE"
 	pemPrivateKey  = "PRIVATE KEY"
 )
 
-// The ways in which certificate material is refused.
+// Errors for invalid certificates, keys and node names.
 var (
-	// ErrBadCertificate is returned for a certificate that does not parse, is
-	// not one of this cluster's, or does not fit its key.
+	// ErrBadCertificate is returned for a certificate that cannot be parsed, does not belong to
+	// this cluster, or does not match its key.
 	ErrBadCertificate = errors.New("bad certificate")
-	// ErrBadKey is returned for a private key that does not parse.
+	// ErrBadKey is returned for a key that cannot be parsed or used.
 	ErrBadKey = errors.New("bad private key")
-	// ErrBadName is returned for a node name that cannot stand in a certificate.
+	// ErrBadName is returned for a node name that is not valid in a certificate.
 	ErrBadName = errors.New("bad node name")
 )
 
-// Authority is the cluster's certificate authority: the key that admits nodes.
-// It exists in clear only in the memory of a voter; in state its key is a
-// sealed item.
+// Authority is the cluster's CA, which issues node certificates. Its key exists in plaintext only
+// in the memory of voters. The cluster state stores the key as a sealed item.
 type Authority struct {
 	cluster string
 	cert    *x509.Certificate
 	key     ed25519.PrivateKey
 }
 
-// NewAuthority makes the authority of the cluster with the given id: ed25519,
-// self-signed, valid for ten years from an hour before now.
+// NewAuthority creates a CA for the cluster with the given ID. Its certificate is self-signed with
+// an ed25519 key, valid for ten years, and backdated by an hour.
 func NewAuthority(clusterID string, now time.Time, rand io.Reader) (*Authority, error) {
 	if clusterID == "" {
 		return nil, fmt.Errorf("new cluster authority: %w: the cluster's id is empty", ErrBadCertificate)
@@ -83,8 +82,8 @@ func NewAuthority(clusterID string, now time.Time, rand io.Reader) (*Authority, 
 	return &Authority{cluster: clusterID, cert: cert, key: key}, nil
 }
 
-// ParseAuthority reads what CertificatePEM and KeyPEM wrote. The two must
-// belong together.
+// ParseAuthority parses the output of CertificatePEM and KeyPEM. The key must match the
+// certificate.
 func ParseAuthority(certPEM, keyPEM []byte) (*Authority, error) {
 	cert, cluster, err := parseAuthorityCertificate(certPEM)
 	if err != nil {
@@ -100,24 +99,24 @@ func ParseAuthority(certPEM, keyPEM []byte) (*Authority, error) {
 	return &Authority{cluster: cluster, cert: cert, key: key}, nil
 }
 
-// Cluster returns the id of the authority's cluster.
+// Cluster returns the ID of the CA's cluster.
 func (a *Authority) Cluster() string { return a.cluster }
 
-// CertificatePEM returns the authority's certificate, which is public.
+// CertificatePEM returns the CA certificate, which is public.
 func (a *Authority) CertificatePEM() []byte { return encodePEM(pemCertificate, a.cert.Raw) }
 
-// KeyPEM returns the private key, for sealing and nothing else.
+// KeyPEM returns the private key. Use it only to seal the key.
 func (a *Authority) KeyPEM() ([]byte, error) { return encodeKey(a.key) }
 
-// String names the authority without its key.
+// String describes the CA. It omits the key.
 func (a *Authority) String() string { return "authority of cluster " + a.cluster }
 
 // GoString keeps the key out of %#v.
 func (a *Authority) GoString() string { return a.String() }
 
-// Issue makes a node's certificate as PEM: valid for 90 days from an hour
-// before now, for both ends of a connection, with the node's name as common
-// name and DNS name, and the name that binds it to the cluster as URI.
+// Issue returns a PEM certificate for a node, for use as both TLS client and server. The
+// certificate is valid for 90 days or until the CA expires, and is backdated by an hour. Its common
+// name and DNS name are the node's name, and its URI SAN binds it to the cluster.
 func (a *Authority) Issue(node string, public ed25519.PublicKey, now time.Time, rand io.Reader) ([]byte, error) {
 	if err := CheckNodeName(node); err != nil {
 		return nil, fmt.Errorf("issue certificate: %w", err)
@@ -143,9 +142,9 @@ func (a *Authority) Issue(node string, public ed25519.PublicKey, now time.Time, 
 	return encodePEM(pemCertificate, der), nil
 }
 
-// CheckNodeName returns an error that wraps ErrBadName unless name can stand
-// in a certificate: 1 to 63 lower-case letters, digits, dots and hyphens, with
-// a letter or digit at both ends of each part.
+// CheckNodeName returns an error that wraps ErrBadName unless name is valid in a certificate. A
+// valid name has 1 to 63 lower-case letters, digits, dots and hyphens, and each dot-separated label
+// starts and ends with a letter or digit.
 func CheckNodeName(name string) error {
 	if name == "" || len(name) > 63 {
 		return fmt.Errorf("%w %q: want 1 to 63 characters", ErrBadName, name)
@@ -164,13 +163,13 @@ func CheckNodeName(name string) error {
 	return nil
 }
 
-// newTemplate fills in what both kinds of certificate have.
+// newTemplate returns a template with the fields that CA and node certificates share.
 func newTemplate(subject pkix.Name, now time.Time, lifetime time.Duration, rand io.Reader) (*x509.Certificate, error) {
 	serial := make([]byte, 16)
 	if _, err := io.ReadFull(rand, serial); err != nil {
 		return nil, fmt.Errorf("draw a serial number: %w", err)
 	}
-	serial[0] = serial[0]&0x7f | 0x40 // positive, and of full length
+	serial[0] = serial[0]&0x7f | 0x40 // positive, with no leading zero byte
 	start := now.UTC().Truncate(time.Second)
 	return &x509.Certificate{
 		SerialNumber:          new(big.Int).SetBytes(serial),
@@ -181,8 +180,8 @@ func newTemplate(subject pkix.Name, now time.Time, lifetime time.Duration, rand 
 	}, nil
 }
 
-// newKey draws the seed itself: ed25519.GenerateKey does not promise to use
-// the reader that it is given.
+// newKey generates an ed25519 key. It reads the seed itself, because ed25519.GenerateKey does not
+// promise to use the given reader.
 func newKey(rand io.Reader) (ed25519.PrivateKey, error) {
 	seed := make([]byte, ed25519.SeedSize)
 	if _, err := io.ReadFull(rand, seed); err != nil {
@@ -191,8 +190,8 @@ func newKey(rand io.Reader) (ed25519.PrivateKey, error) {
 	return ed25519.NewKeyFromSeed(seed), nil
 }
 
-// parseAuthorityCertificate reads an authority's certificate and the id of its
-// cluster, and checks that it signed itself.
+// parseAuthorityCertificate parses a CA certificate, checks that it is self-signed, and returns it
+// with its cluster ID.
 func parseAuthorityCertificate(certPEM []byte) (*x509.Certificate, string, error) {
 	cert, err := parseCertificate(certPEM)
 	if err != nil {
@@ -223,7 +222,7 @@ func parseCertificate(data []byte) (*x509.Certificate, error) {
 	return cert, nil
 }
 
-// parseKey never repeats what it read: the input is a secret.
+// parseKey parses a PEM private key. Its errors never quote the input.
 func parseKey(data []byte) (ed25519.PrivateKey, error) {
 	der, err := decodePEM(pemPrivateKey, data)
 	if err != nil {
@@ -252,8 +251,8 @@ func encodePEM(kind string, der []byte) []byte {
 	return pem.EncodeToMemory(&pem.Block{Type: kind, Bytes: der})
 }
 
-// decodePEM wants exactly one block: pem.Decode by itself skips what stands
-// before a block and ignores what follows it.
+// decodePEM decodes data that consists of exactly one block of the given type. pem.Decode would
+// ignore any text before and after the block.
 func decodePEM(kind string, data []byte) ([]byte, error) {
 	block, rest := pem.Decode(data)
 	switch {
@@ -269,14 +268,14 @@ func decodePEM(kind string, data []byte) ([]byte, error) {
 	return block.Bytes, nil
 }
 
-// clusterURI is the name that binds a certificate to a cluster and a node, as
-// in jaco://0123456789abcdef/node-1; an authority's has no node.
+// clusterURI returns the URI that binds a certificate to a cluster and a node, such as
+// jaco://0123456789abcdef/node-1. For a CA, node is empty.
 func clusterURI(cluster, node string) *url.URL {
 	return &url.URL{Scheme: uriScheme, Host: cluster, Path: "/" + node}
 }
 
-// certificateNames reads the cluster's id and the node's name (empty for an
-// authority) off a certificate. All names in it must agree.
+// certificateNames returns the cluster ID and the node name in a certificate. The node name is
+// empty for a CA. In a node certificate, the URI, common name and DNS name must agree.
 func certificateNames(cert *x509.Certificate) (cluster, node string, err error) {
 	if len(cert.URIs) != 1 || cert.URIs[0].Scheme != uriScheme || cert.URIs[0].Host == "" {
 		return "", "", fmt.Errorf("%w: it names no cluster", ErrBadCertificate)

@@ -2,11 +2,11 @@ package identity
 
 import "strings"
 
-// bech32Letters are the digits of bech32 (BIP 173), which age writes its keys in.
-const bech32Letters = "qpzry9x8gf2tvdw0s3jn54khce6mua7l"
+// bech32Alphabet is the alphabet of bech32 (BIP 173), the encoding of age keys.
+const bech32Alphabet = "qpzry9x8gf2tvdw0s3jn54khce6mua7l"
 
-// bech32 encodes data behind an upper-case prefix. age makes such texts of keys
-// that it drew itself alone.
+// bech32 encodes data with the given prefix, in upper case. It is needed for derived keys, because
+// age can encode only keys that it has generated or parsed.
 func bech32(prefix string, data []byte) string {
 	prefix = strings.ToLower(prefix)
 	digits := regroup(data)
@@ -14,12 +14,12 @@ func bech32(prefix string, data []byte) string {
 	var b strings.Builder
 	b.WriteString(prefix + "1")
 	for _, d := range append(digits, sum[:]...) {
-		b.WriteByte(bech32Letters[d])
+		b.WriteByte(bech32Alphabet[d])
 	}
 	return strings.ToUpper(b.String())
 }
 
-// regroup cuts bytes into groups of 5 bits, the last one filled up with zeros.
+// regroup splits bytes into groups of 5 bits, and pads the last group with zeros.
 func regroup(data []byte) []byte {
 	var out []byte
 	var rest uint

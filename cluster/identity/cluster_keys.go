@@ -14,8 +14,8 @@ import (
 
 // This file holds the operations on the cluster's own keys, which only a voter can decrypt.
 
-// backupPasswordPurpose derives the default password of backup targets. Changing it would make
-// existing backups unreadable.
+// backupPasswordPurpose is the purpose from which the default password of backup targets is
+// derived. Changing it would make existing backups unreadable.
 const backupPasswordPurpose = "jaco backup password 1"
 
 // ErrNoCA is returned by a node whose state does not hold the CA's key.
@@ -67,7 +67,7 @@ func (i *Identity) Certify(s *cluster.Snapshot, name string, key ed25519.PublicK
 	return ca.Issue(name, key, now, random)
 }
 
-// KeyCommand returns the command that takes a step of a key rotation. New keys are sealed to the
+// KeyCommand returns the command for the next step of a key rotation. New keys are encrypted to the
 // given voters.
 func (i *Identity) KeyCommand(s *cluster.Snapshot, plan cluster.KeyPlan, voters map[string]string, now time.Time, random io.Reader) (cluster.Command, error) {
 	generation := cluster.CA{Generation: plan.Generation}

@@ -37,8 +37,9 @@ type credentials struct {
 	issuer *x509.Certificate // the CA that issued certificate
 
 	certificate *tls.Certificate
-	// chain is what clients without a certificate are shown: the node's certificate, then earlier
-	// CAs, each followed by its endorsement of the next, and last the issuer.
+	// chain is the certificate chain for clients that need no certificate. It holds the node's
+	// certificate, then earlier CAs, each followed by its endorsement of the next, and finally the
+	// issuer.
 	chain [][]byte
 }
 

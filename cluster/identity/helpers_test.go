@@ -8,10 +8,10 @@ import (
 	"time"
 )
 
-// epoch is when the tests' clusters are made.
+// epoch is the creation time of the test clusters.
 var epoch = time.Date(2026, 11, 23, 12, 0, 0, 0, time.UTC)
 
-// seeded returns a source of bytes that are the same in every run.
+// seeded returns a deterministic source of random bytes.
 func seeded(seed string) io.Reader {
 	var key [32]byte
 	copy(key[:], seed)
@@ -44,7 +44,7 @@ func newTestNode(t *testing.T, a *Authority, node string, clock func() time.Time
 	return id
 }
 
-// members is a member table of the given nodes.
+// members returns a MemberCheck for a member table with the given nodes.
 func members(nodes ...*Identity) MemberCheck {
 	table := map[[32]byte]string{}
 	for _, n := range nodes {

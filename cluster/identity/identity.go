@@ -30,8 +30,8 @@ func newIdentity(f files, clock func() time.Time) (*Identity, error) {
 	return id, nil
 }
 
-// verifyNode checks that cert is a node certificate of the cluster, issued by
-// ca, and returns the node's name. The time of day plays no part.
+// verifyNode checks that cert is a node certificate of the cluster and was issued by ca, and
+// returns the node's name. It ignores the certificate's validity period.
 func verifyNode(cert, ca *x509.Certificate, cluster string) (string, error) {
 	if err := cert.CheckSignatureFrom(ca); err != nil {
 		return "", fmt.Errorf("%w: not issued by this cluster's authority: %w", ErrBadCertificate, err)
@@ -46,7 +46,7 @@ func verifyNode(cert, ca *x509.Certificate, cluster string) (string, error) {
 	return node, nil
 }
 
-// Cluster returns the id of the node's cluster.
+// Cluster returns the ID of the node's cluster.
 func (i *Identity) Cluster() string { return i.cluster }
 
 // Node returns the node's name.
@@ -78,32 +78,30 @@ func (i *Identity) AuthorityPEM() []byte {
 // NotAfter returns the time at which the node's certificate expires.
 func (i *Identity) NotAfter() time.Time { return i.current.Load().certificate.Leaf.NotAfter }
 
-// NeedsRenewal reports whether less than 30 days of the present certificate
-// are left at now, or none.
+// NeedsRenewal reports whether the node's certificate has expired or expires within 30 days of now.
 func (i *Identity) NeedsRenewal(now time.Time) bool {
 	return now.After(i.NotAfter().Add(-renewBefore))
 }
 
-// String names the node without its keys.
+// String returns the names of the node and its cluster. It omits the keys.
 func (i *Identity) String() string { return "node " + i.node + " of cluster " + i.cluster }
 
 // GoString keeps the keys out of %#v.
 func (i *Identity) GoString() string { return i.String() }
 
-// KeyHash returns the SHA-256 of a certificate's public key
-// (SubjectPublicKeyInfo, DER), by which members are known.
+// KeyHash returns the SHA-256 of a certificate's public key (SubjectPublicKeyInfo, DER). The member
+// table identifies nodes by this hash.
 func KeyHash(cert *x509.Certificate) [32]byte { return sha256.Sum256(cert.RawSubjectPublicKeyInfo) }
 
-// signaturePrefix keeps a signature over a digest apart from everything else
-// that the node's key signs, TLS handshakes above all. It reaches disk: never
-// change it.
+// signaturePrefix separates the signatures of Sign from everything else that the node's key signs,
+// especially TLS handshakes. Stored signatures depend on it, so it must never change.
 const signaturePrefix = "jaco node signature 1\x00"
 
-// ErrBadSignature is returned by Verify for a signature that does not stand.
+// ErrBadSignature is returned by Verify for an invalid signature.
 var ErrBadSignature = errors.New("bad node signature")
 
-// Sign signs the SHA-256 digest of something that leaves the cluster, such as
-// an audit bundle, and returns the signature with the certificate to check it.
+// Sign signs the SHA-256 digest of exported data, such as an audit bundle. It returns the
+// signature, and the certificate that Verify needs to check it.
 func (i *Identity) Sign(digest []byte) (signature, certPEM []byte, err error) {
 	if len(digest) != sha256.Size {
 		return nil, nil, fmt.Errorf("sign digest: want %d bytes, got %d", sha256.Size, len(digest))
@@ -112,10 +110,9 @@ func (i *Identity) Sign(digest []byte) (signature, certPEM []byte, err error) {
 	return ed25519.Sign(c.key, append([]byte(signaturePrefix), digest...)), encodePEM(pemCertificate, c.certificate.Leaf.Raw), nil
 }
 
-// Verify checks a signature that Sign made and returns the name of the node
-// that made it. The certificate must have been issued by the authority; that
-// it may have expired since plays no part, because what it signed stays on
-// record for years. Errors wrap ErrBadSignature or ErrBadCertificate.
+// Verify checks a signature made by Sign, and returns the name of the signing node. The certificate
+// must have been issued by the given CA. It may have expired, because signed records are kept for
+// years. Errors wrap ErrBadSignature or ErrBadCertificate.
 func Verify(authorityPEM, certPEM, digest, signature []byte) (string, error) {
 	ca, cluster, err := parseAuthorityCertificate(authorityPEM)
 	if err != nil {

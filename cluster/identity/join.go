@@ -17,23 +17,22 @@ import (
 	"github.com/jaco-sh/jaco/cluster"
 )
 
-// The ways in which a server is refused by whoever knows its cluster by the
-// authority's hash alone.
+// Errors for a server that is rejected by a client that knows only the CA's hash.
 var (
-	// ErrForeignCluster is returned when the server is not of the cluster that
-	// the hash stands for.
+	// ErrForeignCluster is returned if the server does not belong to the cluster with the expected
+	// CA hash.
 	ErrForeignCluster = errors.New("the server belongs to another cluster than the token")
-	// ErrClock is returned when the server's certificate is not valid by this
-	// machine's clock.
+	// ErrClock is returned if the server's certificate is not valid according to this machine's
+	// clock.
 	ErrClock = errors.New("the server's certificate is not valid at this machine's time")
 )
 
-// proofPrefix keeps what a candidate signs apart from everything else that the
-// node's key signs. It is on the wire: never change it.
+// proofPrefix separates join proofs from everything else that the node's key signs. It is part of
+// the join protocol, so it must never change.
 const proofPrefix = "jaco join proof 1\x00"
 
-// AuthorityHash returns the SHA-256 of an authority's certificate in DER form,
-// by which those know a cluster who are not its members: it stands in tokens.
+// AuthorityHash returns the SHA-256 of a CA certificate in DER form. Tokens contain this hash, so
+// that non-members can authenticate the cluster.
 func AuthorityHash(authorityPEM []byte) ([32]byte, error) {
 	ca, _, err := parseAuthorityCertificate(authorityPEM)
 	if err != nil {
@@ -45,15 +44,15 @@ func AuthorityHash(authorityPEM []byte) ([32]byte, error) {
 // AuthorityHash returns the hash of the CA that issued the node's certificate.
 func (i *Identity) AuthorityHash() [32]byte { return sha256.Sum256(i.current.Load().issuer.Raw) }
 
-// Candidate is the keys of a node that has no certificate yet. They are in
-// memory alone until Store.Admit writes them with their certificate: a crash
-// in between leaves nothing.
+// Candidate holds the keys of a node that has no certificate yet. They stay in memory until
+// Store.Admit writes them together with the certificate, so an earlier crash leaves nothing on
+// disk.
 type Candidate struct {
 	key  ed25519.PrivateKey
 	seal *age.X25519Identity
 }
 
-// NewCandidate draws the keys of a new node.
+// NewCandidate generates the keys of a new node.
 func NewCandidate(rand io.Reader) (*Candidate, error) {
 	key, err := newKey(rand)
 	if err != nil {
@@ -66,27 +65,27 @@ func NewCandidate(rand io.Reader) (*Candidate, error) {
 	return &Candidate{key: key, seal: seal}, nil
 }
 
-// PublicKey returns the key that the node's certificate is to be for.
+// PublicKey returns the public key to put in the node's certificate.
 func (c *Candidate) PublicKey() ed25519.PublicKey {
 	return publicKey(c.key)
 }
 
-// Recipient returns the age recipient to which secrets for the node are sealed.
+// Recipient returns the age recipient to which the node's secrets are encrypted.
 func (c *Candidate) Recipient() string { return c.seal.Recipient().String() }
 
-// Prove signs a request to join, so that nobody joins with another's key.
+// Prove signs a join request, which proves that the joining node holds the private key.
 func (c *Candidate) Prove(message []byte) []byte {
 	return ed25519.Sign(c.key, append([]byte(proofPrefix), message...))
 }
 
-// VerifyProof reports whether proof was made by Prove, over message, with the
-// private half of public.
+// VerifyProof reports whether proof is the result of Prove for message and the private key that
+// belongs to public.
 func VerifyProof(public ed25519.PublicKey, message, proof []byte) bool {
 	return len(public) == ed25519.PublicKeySize && ed25519.Verify(public, append([]byte(proofPrefix), message...), proof)
 }
 
-// CheckRecipient returns an error that wraps ErrBadKey unless secrets can be
-// sealed to recipient.
+// CheckRecipient returns an error that wraps ErrBadKey unless recipient is a valid age X25519
+// recipient.
 func CheckRecipient(recipient string) error {
 	if _, err := age.ParseX25519Recipient(recipient); err != nil {
 		return fmt.Errorf("%w: %q is no age recipient", ErrBadKey, recipient)
@@ -94,13 +93,14 @@ func CheckRecipient(recipient string) error {
 	return nil
 }
 
-// String names the candidate without its keys.
+// String identifies the candidate by its age recipient. It omits the private keys.
 func (c *Candidate) String() string { return "candidate " + c.Recipient() }
 
 // GoString keeps the keys out of %#v.
 func (c *Candidate) GoString() string { return c.String() }
 
-// files are the four of the candidate once it has its certificate.
+// files returns the content of the candidate's identity files, given the CA certificate and its own
+// certificate.
 func (c *Candidate) files(authorityPEM, certPEM []byte) (files, error) {
 	keyPEM, err := encodeKey(c.key)
 	if err != nil {
@@ -109,11 +109,10 @@ func (c *Candidate) files(authorityPEM, certPEM []byte) (files, error) {
 	return files{key: keyPEM, cert: certPEM, ca: authorityPEM, seal: []byte(c.seal.String() + "\n")}, nil
 }
 
-// Admit makes an identity of a candidate whose certificate was issued
-// elsewhere, under the given name, and writes it to disk. The certificate is
-// written last and makes the identity complete: what a crash left behind
-// without it is replaced. What does not fit together is refused before
-// anything is written, with an error that wraps ErrBadCertificate.
+// Admit combines a candidate with the certificate that was issued for it as node, and writes the
+// resulting identity to disk. The certificate is written last and marks the identity as complete.
+// Files that a crash left without a certificate are overwritten. If the keys, certificates and name
+// do not match, Admit writes nothing and returns an error that wraps ErrBadCertificate.
 func (s *Store) Admit(c *Candidate, node string, authorityPEM, certPEM []byte) (*Identity, error) {
 	if _, err := os.Lstat(s.path(certFile)); err == nil {
 		return nil, fmt.Errorf("create identity in %s: %w", s.dir, ErrExists)
@@ -138,7 +137,7 @@ func (s *Store) Admit(c *Candidate, node string, authorityPEM, certPEM []byte) (
 // persist writes the files of a new identity, the certificate last.
 func (s *Store) persist(f files) error {
 	if err := os.MkdirAll(s.dir, dirMode); err != nil {
-		return s.explain(s.dir, err)
+		return s.withAdvice(s.dir, err)
 	}
 	if err := s.checkMode(s.dir, 0o022, "0700"); err != nil {
 		return err
@@ -154,17 +153,16 @@ func (s *Store) persist(f files) error {
 	return nil
 }
 
-// VerifyRenewal judges the certificate that a caller showed over ProtocolJoin
-// in order to have it renewed, and returns the node that it is and the key to
-// certify. It may have expired, because a node renews also after a long
-// power-off; it must be of this cluster's authority, and its key in the member
-// table, because a removed node does not renew. Errors wrap ErrNotMember or
+// VerifyRenewal verifies the certificate that a client presented over ProtocolJoin for renewal, and
+// returns its node name and the key to certify. The certificate may have expired, so that a node
+// can renew it after a long power-off. It must have been issued by this cluster's CA, and its key
+// must be in the member table, so that a removed node cannot renew. Errors wrap ErrNotMember or
 // ErrBadCertificate.
 func (i *Identity) VerifyRenewal(state tls.ConnectionState, members MemberCheck) (string, ed25519.PublicKey, error) {
 	if !state.HandshakeComplete || len(state.PeerCertificates) == 0 {
 		return "", nil, fmt.Errorf("renew certificate: %w: none was shown", ErrBadCertificate)
 	}
-	// That the caller holds its key was proved in the handshake.
+	// The handshake has proved that the client holds the private key.
 	leaf := state.PeerCertificates[0]
 	if _, _, err := i.current.Load().verifyNode(leaf); err != nil {
 		return "", nil, fmt.Errorf("renew certificate: %w", err)
@@ -180,10 +178,9 @@ func (i *Identity) VerifyRenewal(state tls.ConnectionState, members MemberCheck)
 	return node, public, nil
 }
 
-// StrangerConfig returns the configuration for a connection without a
-// certificate, for ProtocolJoin or ProtocolRead, to any node of the cluster
-// whose authority has the given hash. What is refused wraps ErrForeignCluster,
-// ErrBadCertificate, ErrClock or ErrProtocol.
+// StrangerConfig returns the TLS configuration for a client without a certificate, for ProtocolJoin
+// or ProtocolRead. It accepts any node of the cluster whose CA has the given hash. Verification
+// errors wrap ErrForeignCluster, ErrBadCertificate, ErrClock or ErrProtocol.
 func StrangerConfig(authority [32]byte, protocol string, clock func() time.Time) *tls.Config {
 	return &tls.Config{
 		MinVersion:             tls.VersionTLS13,
@@ -191,8 +188,8 @@ func StrangerConfig(authority [32]byte, protocol string, clock func() time.Time)
 		NextProtos:             []string{protocol},
 		SessionTicketsDisabled: true,
 		Time:                   clock,
-		// The authority is not known before the server has shown it, nor is
-		// the server's name: VerifyConnection does all the verifying.
+		// The client knows neither the CA certificate nor the server's name in advance, so
+		// VerifyConnection does all verification.
 		InsecureSkipVerify: true,
 		VerifyConnection: func(state tls.ConnectionState) error {
 			if state.NegotiatedProtocol != protocol {
@@ -203,8 +200,8 @@ func StrangerConfig(authority [32]byte, protocol string, clock func() time.Time)
 	}
 }
 
-// RenewConfig is StrangerConfig for a member whose own certificate may have
-// expired: it shows it.
+// RenewConfig is like StrangerConfig for ProtocolJoin, but presents this node's certificate, which
+// may have expired.
 func (i *Identity) RenewConfig() *tls.Config {
 	config := StrangerConfig(i.AuthorityHash(), ProtocolJoin, i.clock)
 	config.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
@@ -214,7 +211,8 @@ func (i *Identity) RenewConfig() *tls.Config {
 }
 
 // followEndorsements returns the last CA of a server's history, after checking that it is the
-// pinned CA or follows from it by endorsements. The history alternates CAs and endorsements.
+// pinned CA or is linked to it by a chain of endorsements. The history alternates CAs and
+// endorsements.
 func followEndorsements(history []*x509.Certificate, pinned [32]byte) (*x509.Certificate, error) {
 	last := history[len(history)-1]
 	at := slices.IndexFunc(history, func(ca *x509.Certificate) bool { return sha256.Sum256(ca.Raw) == pinned })

@@ -21,9 +21,9 @@ func newTestCandidate(t *testing.T, seed string) *Candidate {
 	return c
 }
 
-// A stranger gets through with the authority's hash alone, whether or not it
-// shows a certificate, and is nobody to the members' protocols.
-func TestStrangersReachTheirProtocolsAlone(t *testing.T) {
+// A client that knows only the CA's hash can use the join and read protocols, but not the raft and
+// gRPC protocols.
+func TestNonMembersReachOnlyJoinAndRead(t *testing.T) {
 	a := newTestAuthority(t, "0123456789abcdef")
 	one, two := newTestNode(t, a, "node-1", fixed(epoch)), newTestNode(t, a, "node-2", fixed(epoch))
 	all := members(one, two)
@@ -47,7 +47,7 @@ func TestStrangersReachTheirProtocolsAlone(t *testing.T) {
 			t.Errorf("%s: the server shows %d certificates", protocol, len(state.PeerCertificates))
 		}
 
-		// Whoever also offers a member's protocol ends with the stranger's.
+		// A client that also offers the member protocols still gets the join or read protocol.
 		client.NextProtos = []string{ProtocolRaft, ProtocolGRPC, protocol}
 		if server, _, serverErr, clientErr = connect(t, one.ServerConfig(all), client); serverErr != nil || clientErr != nil {
 			t.Fatalf("%s among others: server %v, client %v", protocol, serverErr, clientErr)
@@ -64,7 +64,7 @@ func TestStrangersReachTheirProtocolsAlone(t *testing.T) {
 	}
 }
 
-// Members do not show the authority to each other: they have it.
+// Members do not send the CA certificate to each other, because they already have it.
 func TestMembersShowOneCertificate(t *testing.T) {
 	a := newTestAuthority(t, "0123456789abcdef")
 	one, two := newTestNode(t, a, "node-1", fixed(epoch)), newTestNode(t, a, "node-2", fixed(epoch))
@@ -83,11 +83,11 @@ func TestStrangerRefuses(t *testing.T) {
 	foreign := newTestNode(t, newTestAuthority(t, "fedcba9876543210"), "node-1", fixed(epoch))
 	none := members()
 	server := func(id *Identity, mutate func(*tls.Config)) *tls.Config {
-		c := id.openConfig(ProtocolJoin, tls.RequestClientCert)
+		c := id.anonymousConfig(ProtocolJoin, tls.RequestClientCert)
 		mutate(c)
 		return c
 	}
-	// shows has one's server show other certificates than its own.
+	// shows makes a server present the given certificate chain, with the key of id.
 	shows := func(id *Identity, chain ...[]byte) func(*tls.Config) {
 		return func(c *tls.Config) {
 			c.GetCertificate = func(*tls.ClientHelloInfo) (*tls.Certificate, error) {
@@ -97,7 +97,7 @@ func TestStrangerRefuses(t *testing.T) {
 			}
 		}
 	}
-	// An authority's own certificate is no server's, though its key is known.
+	// The CA certificate is not valid as a server certificate, even with the right key.
 	asAuthority := func(c *tls.Config) {
 		c.GetCertificate = func(*tls.ClientHelloInfo) (*tls.Certificate, error) {
 			return &tls.Certificate{Certificate: [][]byte{a.cert.Raw, a.cert.Raw}, PrivateKey: a.key}, nil
@@ -126,7 +126,8 @@ func TestStrangerRefuses(t *testing.T) {
 	}
 }
 
-// renewal makes the connection over which id asks server for a certificate.
+// renewal connects id to server for a certificate renewal, and returns the server's connection
+// state.
 func renewal(t *testing.T, server, id *Identity, table MemberCheck) tls.ConnectionState {
 	t.Helper()
 	state, _, serverErr, clientErr := connect(t, server.ServerConfig(table), id.RenewConfig())
@@ -136,8 +137,8 @@ func renewal(t *testing.T, server, id *Identity, table MemberCheck) tls.Connecti
 	return state
 }
 
-// A node that was off for a year still renews; what it gets serves its next
-// connections without a restart.
+// A node that was off for a year can still renew its certificate, and uses the new certificate
+// without a restart.
 func TestRenewAfterLongPowerOff(t *testing.T) {
 	a := newTestAuthority(t, "0123456789abcdef")
 	now := epoch
@@ -183,7 +184,7 @@ func TestVerifyRenewalRefuses(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	// They take the server for theirs, and show their own certificates.
+	// These clients skip verifying the server, and present their own certificates.
 	shown := func(id *Identity) tls.ConnectionState {
 		config := id.RenewConfig()
 		config.VerifyConnection = nil
@@ -212,9 +213,8 @@ func TestVerifyRenewalRefuses(t *testing.T) {
 	}
 }
 
-// Somebody who holds a member's certificate without its key does not get as
-// far as a renewal.
-func TestShownCertificateMustBeHeld(t *testing.T) {
+// A client that has a member's certificate but not its key fails the handshake, so it cannot renew.
+func TestRenewalRequiresPrivateKey(t *testing.T) {
 	a := newTestAuthority(t, "0123456789abcdef")
 	one, two := newTestNode(t, a, "node-1", fixed(epoch)), newTestNode(t, a, "node-2", fixed(epoch))
 	config := two.RenewConfig()
@@ -275,8 +275,8 @@ func TestAdmit(t *testing.T) {
 	}
 }
 
-// A crash at any step of Admit leaves no identity, and the next one takes its
-// place.
+// A crash at any step of Admit leaves no valid identity, and the next Admit overwrites the partial
+// files.
 func TestAdmitAfterCrash(t *testing.T) {
 	a := newTestAuthority(t, "0123456789abcdef")
 	for _, lost := range [][]string{{certFile}, {certFile, caFile}, {certFile, caFile, keyFile}, {certFile, caFile, keyFile, sealFile}} {
@@ -333,7 +333,7 @@ func TestProof(t *testing.T) {
 		VerifyProof(c.PublicKey(), message, proof[1:]) || VerifyProof(c.PublicKey()[1:], message, proof) || VerifyProof(nil, message, proof) {
 		t.Error("a wrong proof stands")
 	}
-	// Nothing else that the key signs can pass for a proof.
+	// Other signatures made with the same key are not valid as a proof.
 	digest := sha256.Sum256(message)
 	a := newTestAuthority(t, "0123456789abcdef")
 	s := newTestStore(t, fixed(epoch))

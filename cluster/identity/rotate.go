@@ -17,7 +17,8 @@ import (
 // issued more rotations ago than that no longer works.
 const MaxCAHistory = 8
 
-// Successor creates the next generation of the CA, and endorses it.
+// Successor creates the next generation of the CA, and endorses it by signing its certificate with
+// the current CA's key.
 func (a *Authority) Successor(generation uint32, now time.Time, rand io.Reader) (*Authority, cluster.CA, error) {
 	next, err := NewAuthority(a.cluster, now, rand)
 	if err != nil {
@@ -39,9 +40,9 @@ type RotationDeps struct {
 	Certify func(key ed25519.PublicKey) error
 }
 
-// Rotate updates the node's identity to match the cluster's state, and takes the node's next step in
-// a CA rotation. It returns the report to propose, or nil if the node has nothing to do. Every step
-// can be repeated, for example after a crash.
+// Rotate updates the node's identity to match the cluster's state, and takes the node's next step
+// in a CA rotation. It returns the report to propose, or nil if the node has nothing to do. Every
+// step can be repeated, for example after a crash.
 func (s *Store) Rotate(id *Identity, state *cluster.Snapshot, deps RotationDeps) (*cluster.ReportKeys, error) {
 	meta := state.Meta()
 	node, member := state.Node(id.node)
@@ -100,7 +101,7 @@ func PublicKeyHash(key ed25519.PublicKey) ([32]byte, error) {
 }
 
 // prepareKeys generates and stores a new TLS key and a new seal key, unless the node already has a
-// TLS key beside the one that it had before the rotation. It returns the newest TLS key.
+// second TLS key. It returns the newest TLS key.
 func (s *Store) prepareKeys(id *Identity) (nextKey, error) {
 	if len(id.current.Load().keys) == 1 {
 		candidate, err := NewCandidate(s.rand)
@@ -125,9 +126,9 @@ func (s *Store) prepareKeys(id *Identity) (nextKey, error) {
 	return nextKey{public: public, hash: hash}, err
 }
 
-// dropUnusedKeys deletes the TLS keys other than the key of the node's certificate. During a rotation
-// it keeps a newer key, which the node may have announced already. Old seal keys are never deleted,
-// because stored items may still be encrypted to them.
+// dropUnusedKeys deletes the TLS keys other than the key of the node's certificate. During a
+// rotation it keeps a newer key, which the node may have announced already. Old seal keys are never
+// deleted, because stored items may still be encrypted to them.
 func (s *Store) dropUnusedKeys(id *Identity, rotating bool) error {
 	c := id.current.Load()
 	first := slices.IndexFunc(c.keys, func(key ed25519.PrivateKey) bool { return key.Equal(c.key) })
@@ -173,8 +174,8 @@ func (s *Store) trustCAs(id *Identity, meta *cluster.Meta) error {
 	return s.update(id, caFile, func(*files) []byte { return trusted })
 }
 
-// encodeHistory returns the content of the history file: the newest CAs, with the endorsement of
-// each one but the first in front of it.
+// encodeHistory returns the content of the history file. It lists the newest CAs in order, and each
+// CA except the first is preceded by its endorsement.
 func encodeHistory(chain []cluster.CA) []byte {
 	if len(chain) == 1 {
 		return nil

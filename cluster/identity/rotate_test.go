@@ -92,7 +92,8 @@ func (c *rotationCluster) lead() {
 	}
 }
 
-// step lets a node catch up and take its next step. It returns the node's report without applying it.
+// step lets a node catch up and take its next step. It returns the node's report without applying
+// it.
 func (c *rotationCluster) step(n *rotationNode) *cluster.ReportKeys {
 	n.seen = c.state.Read()
 	report, err := n.store.Rotate(n.id, n.seen, RotationDeps{
@@ -120,7 +121,7 @@ func (c *rotationCluster) settle(nodes ...*rotationNode) {
 	}
 }
 
-// members is the member table of a node, as far as it has applied the log.
+// members is a MemberCheck for the member table that the node has applied so far.
 func (n *rotationNode) members(key [32]byte) (string, bool) {
 	for _, node := range n.seen.Nodes() {
 		if node.CertificateKey == key || node.Rotation.NextKey == key {
@@ -136,7 +137,7 @@ func (n *rotationNode) dial(t *testing.T, server *rotationNode) error {
 	return errors.Join(serverErr, clientErr)
 }
 
-// steal returns a copy of the node that keeps its present keys.
+// steal returns a copy of the node that keeps its current keys.
 func (n *rotationNode) steal(t *testing.T) *rotationNode {
 	t.Helper()
 	dir := filepath.Join(t.TempDir(), "stolen")
@@ -204,8 +205,8 @@ func TestRotationKeepsNodesConnected(t *testing.T) {
 	}
 }
 
-// TestStolenKeysAfterRotation gives a thief everything that a voter had, as a backup of the cluster's
-// state does.
+// TestStolenKeysAfterRotation gives a thief all of a voter's keys, as a stolen backup of the
+// cluster state would.
 func TestStolenKeysAfterRotation(t *testing.T) {
 	c := newRotationCluster(t)
 	thief := c.nodes[0].steal(t)
@@ -238,7 +239,8 @@ func TestStolenKeysAfterRotation(t *testing.T) {
 		t.Errorf("a member takes a certificate of the retired CA: %v", err)
 	}
 
-	// A made-up state cannot make a node trust the retired CA, or a successor that the thief endorsed.
+	// A forged state cannot make a node trust the retired CA, or a successor that the thief
+	// endorsed.
 	_, successor, err := stolenCA.Successor(3, epoch, c.random)
 	must(t, err)
 	meta, trusted := *state.Meta(), member.id.current.Load().files.ca
@@ -256,8 +258,9 @@ func TestStolenKeysAfterRotation(t *testing.T) {
 	}
 }
 
-// TestLeaderCannotPreemptRotation has a compromised leader rotate both keys without a commit, and
-// mark a node as already switched. The operator's request must still replace every key.
+// TestLeaderCannotPreemptRotation simulates an attack in which a compromised leader rotates both
+// keys without a commit, and marks a node as already switched. The operator's request must still
+// replace every key.
 func TestLeaderCannotPreemptRotation(t *testing.T) {
 	c := newRotationCluster(t)
 	c.view.KeyRequests = cluster.KeyRequests{CA: c.claim(), Secret: c.claim()}
@@ -280,8 +283,8 @@ func TestLeaderCannotPreemptRotation(t *testing.T) {
 	}
 }
 
-// TestNodeCertificateIsNoEndorsement has a member present a CA of its own, with its node certificate
-// as the endorsement.
+// TestNodeCertificateIsNoEndorsement simulates an attack in which a member presents its own CA, and
+// uses its node certificate as the endorsement.
 func TestNodeCertificateIsNoEndorsement(t *testing.T) {
 	genuine := newTestAuthority(t, testCluster)
 	fake, err := NewAuthority(testCluster, epoch, seeded("fake"))

@@ -14,31 +14,31 @@ import (
 	"github.com/jaco-sh/jaco/cluster"
 )
 
-// maxSealed bounds a secret: sealed items travel in the raft log.
-const maxSealed = 256 << 10
+// maxSealedSize limits the size of a secret, because sealed items are stored in the raft log.
+const maxSealedSize = 256 << 10
 
-// sealPrefix starts what is encrypted, followed by the item's name and a line
-// feed. It reaches disk: never change it.
+// sealPrefix starts the plaintext of a sealed item, and is followed by the item's name and a
+// newline. Stored items depend on it, so it must never change.
 const sealPrefix = "jaco sealed item 1 "
 
-// The ways in which sealing and opening fail.
+// Errors of Seal and Open.
 var (
-	// ErrNotRecipient is returned when an item is not sealed to this node.
+	// ErrNotRecipient is returned if an item is not encrypted to this node.
 	ErrNotRecipient = errors.New("not sealed to this node")
-	// ErrBadSeal is returned for an item that was damaged or swapped for
-	// another, and for a recipient that is none.
+	// ErrBadSeal is returned for an item that is damaged or was swapped for another item, and for
+	// invalid arguments to Seal.
 	ErrBadSeal = errors.New("bad sealed item")
 )
 
-// Seal encrypts a secret of at most 256 KiB to the given nodes: their names
-// with their age recipients. The item's name is encrypted with it, so that one
-// item cannot be passed off as another.
+// Seal encrypts a secret of at most 256 KiB to a set of nodes. recipients maps node names to age
+// recipients. The item's name is encrypted along with the secret, so that one item cannot be passed
+// off as another.
 func Seal(name string, plaintext []byte, recipients map[string]string) (cluster.SealedItem, error) {
 	if name == "" || strings.ContainsAny(name, "\n\x00") {
 		return cluster.SealedItem{}, fmt.Errorf("seal item %q: %w: bad name", name, ErrBadSeal)
 	}
-	if len(plaintext) > maxSealed {
-		return cluster.SealedItem{}, fmt.Errorf("seal item %s: %w: larger than %d bytes", name, ErrBadSeal, maxSealed)
+	if len(plaintext) > maxSealedSize {
+		return cluster.SealedItem{}, fmt.Errorf("seal item %s: %w: larger than %d bytes", name, ErrBadSeal, maxSealedSize)
 	}
 	if len(recipients) == 0 {
 		return cluster.SealedItem{}, fmt.Errorf("seal item %s: %w: no recipient", name, ErrBadSeal)
@@ -71,8 +71,8 @@ func Seal(name string, plaintext []byte, recipients map[string]string) (cluster.
 	return item, nil
 }
 
-// Open decrypts an item with any of the node's seal keys. Errors wrap
-// ErrNotRecipient or ErrBadSeal and never hold plaintext.
+// Open decrypts an item with any of the node's seal keys. Errors wrap ErrNotRecipient or
+// ErrBadSeal, and never contain plaintext.
 func (i *Identity) Open(item cluster.SealedItem) ([]byte, error) {
 	r, err := age.Decrypt(bytes.NewReader(item.Ciphertext), ageIdentities(i.current.Load().seals)...)
 	var noMatch *age.NoIdentityMatchError
@@ -84,12 +84,12 @@ func (i *Identity) Open(item cluster.SealedItem) ([]byte, error) {
 		return nil, fmt.Errorf("open item %s on node %s: %w: %w", item.Name, i.node, ErrBadSeal, err)
 	}
 	head := sealPrefix + item.Name + "\n"
-	data, err := io.ReadAll(io.LimitReader(r, int64(len(head)+maxSealed+1)))
+	data, err := io.ReadAll(io.LimitReader(r, int64(len(head)+maxSealedSize+1)))
 	if err != nil {
 		return nil, fmt.Errorf("open item %s on node %s: %w: %w", item.Name, i.node, ErrBadSeal, err)
 	}
 	plaintext, ok := bytes.CutPrefix(data, []byte(head))
-	if !ok || len(plaintext) > maxSealed {
+	if !ok || len(plaintext) > maxSealedSize {
 		return nil, fmt.Errorf("open item %s on node %s: %w: it was sealed under another name", item.Name, i.node, ErrBadSeal)
 	}
 	return plaintext, nil

@@ -55,7 +55,7 @@ func TestSealRefuses(t *testing.T) {
 		"nobody":         func() error { _, err := Seal("a", secret, nil); return err },
 		"bad recipient":  func() error { _, err := Seal("a", secret, map[string]string{"node-1": "age1x"}); return err },
 		"no recipient":   func() error { _, err := Seal("a", secret, map[string]string{"node-1": ""}); return err },
-		"huge plaintext": func() error { _, err := Seal("a", make([]byte, maxSealed+1), to); return err },
+		"huge plaintext": func() error { _, err := Seal("a", make([]byte, maxSealedSize+1), to); return err },
 	} {
 		if err := seal(); !errors.Is(err, ErrBadSeal) || strings.Contains(err.Error(), "SECRET") {
 			t.Errorf("%s: %v, want %v", name, err, ErrBadSeal)
@@ -63,7 +63,7 @@ func TestSealRefuses(t *testing.T) {
 	}
 }
 
-// Any changed byte and any cut are found, and no error tells the plaintext.
+// Open detects any changed byte and any truncation, and its errors never contain the plaintext.
 func TestOpenDamaged(t *testing.T) {
 	one := newTestNode(t, newTestAuthority(t, "0123456789abcdef"), "node-1", fixed(epoch))
 	item, err := Seal("ca-key", []byte("SECRET"), map[string]string{"node-1": one.Recipient()})
@@ -130,7 +130,7 @@ func TestSignVerify(t *testing.T) {
 	}
 }
 
-// mustSignBare signs as TLS or another protocol might: without our prefix.
+// mustSignBare signs without signaturePrefix, as TLS or another protocol might.
 func mustSignBare(t *testing.T, id *Identity, digest []byte) []byte {
 	t.Helper()
 	signature, err := id.current.Load().key.Sign(nil, digest, crypto.Hash(0))

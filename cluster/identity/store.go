@@ -27,39 +27,38 @@ const (
 
 	fileMode = 0o600
 	dirMode  = 0o700
-	// maxFile is far above any of the files; what is larger is not one of them.
-	maxFile = 64 << 10
+	// maxFileSize is the size limit for an identity file. Valid files are much smaller.
+	maxFileSize = 64 << 10
 )
 
-// The ways in which the identity on disk is refused.
+// Errors of Store.
 var (
-	// ErrNoIdentity is returned when the directory holds no complete identity:
-	// the node was never initialized or joined.
+	// ErrNoIdentity is returned if the directory contains no complete identity, because the node
+	// has never created or joined a cluster.
 	ErrNoIdentity = errors.New("this node has no identity yet")
-	// ErrExists is returned by Create and Admit when there is a complete one
-	// already.
+	// ErrExists is returned by Create and Admit if a complete identity already exists.
 	ErrExists = errors.New("this node has an identity already")
-	// ErrExposed is returned when others may read a private key or replace it.
+	// ErrExposed is returned if other users could read or replace a private key.
 	ErrExposed = errors.New("open to other users")
 	// ErrUnreadable is returned for a file that cannot be read or written.
 	ErrUnreadable = errors.New("unreadable")
 )
 
-// Store keeps a node's identity in a directory of its own. All files have mode
-// 0600, the directory 0700. One process uses it at a time.
+// Store keeps a node's identity in a dedicated directory. The files have mode 0600, and the
+// directory has mode 0700. Only one process may use it at a time.
 type Store struct {
 	dir   string
 	clock func() time.Time
 	rand  io.Reader
 }
 
-// NewStore returns a store on dir; it touches nothing yet.
+// NewStore returns a Store for dir. It does not access the disk.
 func NewStore(dir string, clock func() time.Time, rand io.Reader) *Store {
 	return &Store{dir: dir, clock: clock, rand: rand}
 }
 
-// Create makes a new node's keys, has the authority certify them and writes
-// all to disk, as Admit does.
+// Create generates keys for a new node, issues its certificate with authority, and stores the
+// identity with Admit.
 func (s *Store) Create(authority *Authority, node string) (*Identity, error) {
 	candidate, err := NewCandidate(s.rand)
 	if err != nil {
@@ -72,9 +71,8 @@ func (s *Store) Create(authority *Authority, node string) (*Identity, error) {
 	return s.Admit(candidate, node, authority.CertificatePEM(), cert)
 }
 
-// Load reads the identity and checks that its parts fit. Errors wrap
-// ErrNoIdentity, ErrExposed, ErrUnreadable, ErrBadKey or ErrBadCertificate and
-// name the file and the way out.
+// Load reads the identity and checks that its files are consistent. Errors wrap ErrNoIdentity,
+// ErrExposed, ErrUnreadable, ErrBadKey or ErrBadCertificate, and name the file and the remedy.
 func (s *Store) Load() (*Identity, error) {
 	if _, err := os.Lstat(s.path(certFile)); errors.Is(err, fs.ErrNotExist) {
 		return nil, fmt.Errorf("load identity from %s: %w: run jaco bootstrap init or jaco bootstrap join", s.dir, ErrNoIdentity)
@@ -106,8 +104,8 @@ func (s *Store) Load() (*Identity, error) {
 }
 
 // Replace stores a certificate for the node's current or next key, and uses it for new connections.
-// It returns an error that wraps ErrBadCertificate, and keeps the old certificate, if the new one is
-// for another node, comes from an untrusted CA, or renews the current key but expires earlier.
+// It returns an error that wraps ErrBadCertificate, and keeps the old certificate, if the new one
+// is for another node, comes from an untrusted CA, or renews the current key but expires earlier.
 func (s *Store) Replace(id *Identity, certPEM []byte) error {
 	old := id.current.Load()
 	f := old.files
@@ -151,7 +149,7 @@ func (s *Store) update(id *Identity, name string, content func(*files) []byte) e
 
 func (s *Store) path(name string) string { return filepath.Join(s.dir, name) }
 
-// read returns a file's content. A secret one must be closed to everybody else.
+// read returns a file's content. If secret is true, the file must not be accessible to other users.
 func (s *Store) read(name string, secret bool) ([]byte, error) {
 	path := s.path(name)
 	if secret {
@@ -161,24 +159,25 @@ func (s *Store) read(name string, secret bool) ([]byte, error) {
 	}
 	file, err := os.Open(path)
 	if err != nil {
-		return nil, s.explain(path, err)
+		return nil, s.withAdvice(path, err)
 	}
 	defer file.Close()
-	data, err := io.ReadAll(io.LimitReader(file, maxFile+1))
+	data, err := io.ReadAll(io.LimitReader(file, maxFileSize+1))
 	if err != nil {
-		return nil, s.explain(path, err)
+		return nil, s.withAdvice(path, err)
 	}
-	if len(data) > maxFile {
-		return nil, fmt.Errorf("%s: %w: larger than %d bytes, so it is none of jacod's files", path, ErrUnreadable, maxFile)
+	if len(data) > maxFileSize {
+		return nil, fmt.Errorf("%s: %w: larger than %d bytes, so it is none of jacod's files", path, ErrUnreadable, maxFileSize)
 	}
 	return data, nil
 }
 
-// checkMode refuses a file or directory that has any of the given bits.
+// checkMode returns ErrExposed if path is a symbolic link or has any of the forbidden permission
+// bits. want is the mode that the error recommends.
 func (s *Store) checkMode(path string, forbidden fs.FileMode, want string) error {
 	info, err := os.Lstat(path)
 	if err != nil {
-		return s.explain(path, err)
+		return s.withAdvice(path, err)
 	}
 	if info.Mode()&fs.ModeSymlink != 0 {
 		return fmt.Errorf("%s: %w: it is a symbolic link, whose target others may change: put the file itself there", path, ErrExposed)
@@ -190,17 +189,17 @@ func (s *Store) checkMode(path string, forbidden fs.FileMode, want string) error
 	return nil
 }
 
-// write replaces a file.
+// write replaces a file atomically.
 func (s *Store) write(name string, data []byte) error {
 	path := s.path(name)
 	if err := atomicfile.Write(path, data); err != nil {
-		return s.explain(path, err)
+		return s.withAdvice(path, err)
 	}
 	return nil
 }
 
-// explain turns a file system's error into advice.
-func (s *Store) explain(path string, err error) error {
+// withAdvice wraps a file system error in ErrUnreadable, and adds advice for the operator.
+func (s *Store) withAdvice(path string, err error) error {
 	advice := cmp.Or(cluster.DiskAdvice(s.dir, err), "check the disk")
 	switch {
 	case errors.Is(err, fs.ErrNotExist):

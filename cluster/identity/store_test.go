@@ -56,8 +56,8 @@ func TestStoreCreateLoad(t *testing.T) {
 	}
 }
 
-// What a crash leaves behind before the certificate stands is no identity,
-// and the next Create replaces it.
+// The files that a crash leaves before the certificate is written are not an identity, and the next
+// Create overwrites them.
 func TestStoreCreateAfterCrash(t *testing.T) {
 	a := newTestAuthority(t, "0123456789abcdef")
 	s := newTestStore(t, fixed(epoch))
@@ -124,7 +124,7 @@ func TestStoreLoadRefuses(t *testing.T) {
 		"seal key garbage":            {put(sealFile, "AGE-SECRET-KEY-1SECRETSECRET"), ErrBadKey, "not an age identity"},
 		"certificate empty":           {put(certFile, ""), ErrBadCertificate, "no PEM block"},
 		"authority instead of a node": {func(s *Store) error { return os.WriteFile(s.path(certFile), a.CertificatePEM(), 0o600) }, ErrBadCertificate, "not a node's"},
-		"huge file":                   {put(certFile, strings.Repeat("x", maxFile+1)), ErrUnreadable, "none of jacod's files"},
+		"huge file":                   {put(certFile, strings.Repeat("x", maxFileSize+1)), ErrUnreadable, "none of jacod's files"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := newTestStore(t, fixed(epoch))
@@ -164,8 +164,7 @@ func TestStoreFullDisk(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	// Whether the directory takes a page of its own is the kernel's affair:
-	// fill what is left.
+	// The kernel may or may not use a page for the directory, so fill whatever space is left.
 	if err := fill(filepath.Join(dir, "ballast")); !errors.Is(err, syscall.ENOSPC) {
 		t.Fatalf("the disk did not fill up: %v", err)
 	}
@@ -181,7 +180,7 @@ func TestStoreFullDisk(t *testing.T) {
 	}
 }
 
-// fill writes to a file until that fails.
+// fill writes to a file until a write fails, and returns the error.
 func fill(path string) error {
 	f, err := os.Create(path)
 	if err != nil {
@@ -210,7 +209,7 @@ func TestRenew(t *testing.T) {
 		}
 	}
 	hash := id.KeyHash()
-	now = epoch.Add(400 * day) // long after the first one ended
+	now = epoch.Add(400 * day) // long after the first certificate expired
 	if id, err = s.Load(); err != nil {
 		t.Fatalf("load with an expired certificate: %v", err)
 	}

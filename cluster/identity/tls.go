@@ -8,41 +8,45 @@ import (
 	"slices"
 )
 
-// The protocols of the control port, told apart by ALPN. They are on the wire:
-// never rename one.
+// The ALPN protocol names of the control port. Other nodes and clients depend on them, so they must
+// never change.
 const (
 	ProtocolRaft = "jaco-raft/1"
 	ProtocolGRPC = "h2"
-	// ProtocolJoin is for those who have no certificate yet, or none that is
-	// still valid; ProtocolRead for those who read with a token.
+	// ProtocolJoin is for clients that have no certificate, or an expired one. ProtocolRead is for
+	// clients with a read token.
 	ProtocolJoin = "jaco-join/1"
 	ProtocolRead = "jaco-read/1"
 )
 
-// The ways in which the other end of a connection is refused.
+// Errors for a rejected peer.
 var (
-	// ErrNotMember is returned for a certificate of the cluster whose key is
-	// not in the member table, or is there under another name.
+	// ErrNotMember is returned for a certificate of this cluster whose key is not in the member
+	// table, or is listed under another name.
 	ErrNotMember = errors.New("not a member of the cluster")
-	// ErrWrongNode is returned when another node answers than was dialed.
+	// ErrWrongNode is returned if the peer is not the node that was dialed.
 	ErrWrongNode = errors.New("another node answered")
-	// ErrProtocol is returned when the other end did not agree on the protocol.
+	// ErrProtocol is returned if the peer did not negotiate the requested protocol.
 	ErrProtocol = errors.New("no common protocol")
 )
 
-// MemberCheck looks a node up in the member table by the hash of its public
-// key. It is called for every connection, possibly at the same time.
+// MemberCheck looks up a node in the member table by the hash of its public key. It is called for
+// every connection, and must be safe for concurrent use.
 type MemberCheck func(keyHash [32]byte) (node string, ok bool)
 
-// ServerConfig returns the configuration of the control port: TLS 1.3 only, no
-// session tickets, so that every connection is checked in full. What is asked
-// of a client hangs on the protocol that it offers. Members (raft, gRPC) need a
-// certificate whose chain and membership are checked. Over ProtocolJoin a
-// certificate may be shown and is not checked (VerifyRenewal does that), over
-// ProtocolRead none is asked for; to both the server shows its authority too,
-// which they know by its hash.
+// ServerConfig returns the TLS configuration of the control port. It allows only TLS 1.3, and
+// disables session tickets so that every connection is fully verified. Client authentication
+// depends on the protocol:
+//
+//   - ProtocolRaft and ProtocolGRPC require a certificate, whose chain and membership are verified.
+//   - ProtocolJoin accepts an optional certificate, which the handshake does not verify. See
+//     VerifyRenewal.
+//   - ProtocolRead does not request a certificate.
+//
+// For the last two protocols the server also sends the CA certificate, because those clients know
+// only its hash.
 func (i *Identity) ServerConfig(members MemberCheck) *tls.Config {
-	join, read := i.openConfig(ProtocolJoin, tls.RequestClientCert), i.openConfig(ProtocolRead, tls.NoClientCert)
+	join, read := i.anonymousConfig(ProtocolJoin, tls.RequestClientCert), i.anonymousConfig(ProtocolRead, tls.NoClientCert)
 	config := &tls.Config{
 		MinVersion:             tls.VersionTLS13,
 		MaxVersion:             tls.VersionTLS13,
@@ -74,8 +78,9 @@ func (i *Identity) ServerConfig(members MemberCheck) *tls.Config {
 	return config
 }
 
-// openConfig is for clients of whom no certificate is demanded.
-func (i *Identity) openConfig(protocol string, ask tls.ClientAuthType) *tls.Config {
+// anonymousConfig returns the server configuration for a protocol that does not require a client
+// certificate.
+func (i *Identity) anonymousConfig(protocol string, ask tls.ClientAuthType) *tls.Config {
 	return &tls.Config{
 		MinVersion:             tls.VersionTLS13,
 		MaxVersion:             tls.VersionTLS13,
@@ -90,8 +95,8 @@ func (i *Identity) openConfig(protocol string, ask tls.ClientAuthType) *tls.Conf
 	}
 }
 
-// ClientConfig returns the configuration for a connection to the given node
-// and no other, for one protocol.
+// ClientConfig returns a TLS configuration that connects only to the given node, with the given
+// protocol.
 func (i *Identity) ClientConfig(node, protocol string, members MemberCheck) *tls.Config {
 	return &tls.Config{
 		MinVersion:             tls.VersionTLS13,
@@ -120,11 +125,10 @@ func (i *Identity) ClientConfig(node, protocol string, members MemberCheck) *tls
 	}
 }
 
-// CheckPeer judges the certificate at the other end of a member's connection
-// after crypto/tls verified its chain, and returns the name of its node. The
-// configurations call it for each new connection; whoever serves one that stays
-// open calls it again, because the node may have been removed. Errors wrap
-// ErrNotMember or ErrBadCertificate.
+// CheckPeer checks that the peer of a connection is a member, and returns its node name. crypto/tls
+// must already have verified the certificate chain. ServerConfig and ClientConfig call it for each
+// new connection. Servers of long-lived connections should call it again, because the node may have
+// been removed since. Errors wrap ErrNotMember or ErrBadCertificate.
 func (i *Identity) CheckPeer(state tls.ConnectionState, members MemberCheck) (string, error) {
 	if len(state.VerifiedChains) == 0 {
 		return "", fmt.Errorf("%w: no verified certificate", ErrNotMember)
@@ -132,8 +136,8 @@ func (i *Identity) CheckPeer(state tls.ConnectionState, members MemberCheck) (st
 	return i.checkMember(state.VerifiedChains[0][0], members)
 }
 
-// checkMember looks a certificate that the authority issued up in the member
-// table, and returns the name of its node.
+// checkMember looks up a certificate in the member table, and returns its node name. The caller
+// must have verified that the CA issued the certificate.
 func (i *Identity) checkMember(leaf *x509.Certificate, members MemberCheck) (string, error) {
 	cluster, node, err := certificateNames(leaf)
 	if err != nil {
@@ -152,8 +156,8 @@ func (i *Identity) checkMember(leaf *x509.Certificate, members MemberCheck) (str
 	return node, nil
 }
 
-// PeerNode returns the name of the node at the other end of a connection that
-// was made with a configuration of this package, and "" when it has none.
+// PeerNode returns the node name of the peer of a connection that uses a configuration from this
+// package. It returns "" if the peer has no verified node certificate.
 func PeerNode(state tls.ConnectionState) string {
 	if !state.HandshakeComplete || len(state.VerifiedChains) == 0 {
 		return ""

@@ -9,9 +9,9 @@ import (
 	"time"
 )
 
-// connect makes one connection over loopback and returns what both ends saw.
-// The client's side only counts after it read a byte: in TLS 1.3 the server's
-// refusal of its certificate arrives with the first read.
+// connect makes one TLS connection over loopback, and returns the state and error of each end. The
+// client also reads one byte, because in TLS 1.3 it learns that the server rejected its certificate
+// only on the first read.
 func connect(t *testing.T, server, client *tls.Config) (serverState, clientState tls.ConnectionState, serverErr, clientErr error) {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
@@ -70,7 +70,7 @@ func TestTLSRefuses(t *testing.T) {
 	a := newTestAuthority(t, "0123456789abcdef")
 	one, two := newTestNode(t, a, "node-1", fixed(epoch)), newTestNode(t, a, "node-2", fixed(epoch))
 	foreign := newTestNode(t, newTestAuthority(t, "fedcba9876543210"), "node-2", fixed(epoch))
-	// A second authority that claims to be of the same cluster.
+	// A second CA that claims the same cluster ID.
 	forgedBy, err := NewAuthority("0123456789abcdef", epoch, seeded("forger"))
 	if err != nil {
 		t.Fatal(err)
@@ -83,8 +83,8 @@ func TestTLSRefuses(t *testing.T) {
 
 	for name, c := range map[string]struct {
 		server, client *tls.Config
-		atServer       error  // what the server's error wraps; nil: the client refuses
-		text           string // in either error
+		atServer       error  // the error that the server must return; nil skips this check
+		text           string // must appear in the server's or the client's error
 	}{
 		"client not a member": {
 			one.ServerConfig(members(one)), two.ClientConfig("node-1", ProtocolRaft, all), ErrNotMember, "not in the member table",
@@ -142,7 +142,7 @@ func TestTLSRefuses(t *testing.T) {
 	}
 }
 
-// The member table is asked anew for each connection.
+// The member table is checked again for each connection.
 func TestRemovedMemberIsRefusedAtOnce(t *testing.T) {
 	a := newTestAuthority(t, "0123456789abcdef")
 	one, two := newTestNode(t, a, "node-1", fixed(epoch)), newTestNode(t, a, "node-2", fixed(epoch))
@@ -187,7 +187,7 @@ func TestRenewedCertificateServesNextConnection(t *testing.T) {
 	}
 }
 
-func TestPeerNodeOfNobody(t *testing.T) {
+func TestPeerNodeWithoutCertificate(t *testing.T) {
 	if got := PeerNode(tls.ConnectionState{}); got != "" {
 		t.Errorf("peer is %q", got)
 	}

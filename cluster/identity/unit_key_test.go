@@ -40,9 +40,9 @@ func encryptTo(t *testing.T, recipient string, plaintext []byte) string {
 	return out.String()
 }
 
-// TestUnitKeyIsForever pins the derivation: what is encrypted today must open
-// with every later build.
-func TestUnitKeyIsForever(t *testing.T) {
+// TestUnitKeyDerivationIsStable pins the key derivation, because every later version must decrypt
+// existing secrets.
+func TestUnitKeyDerivationIsStable(t *testing.T) {
 	const want = "age1ck754h8pew59kttmsyugqdmaq6njt00nmj6pg677pvd6pqc3gc5qjy0r2w"
 	if got := unitKey(t, 7, "shop").Recipient(); got != want {
 		t.Errorf("recipient of shop: %s, want %s", got, want)
@@ -76,7 +76,7 @@ func TestUnitKeyRefuses(t *testing.T) {
 	for name, bad := range map[string]string{
 		"nothing": "", "no armor": "swordfish", "cut": strings.Join(lines[:2], "\n"),
 		"altered":   strings.Replace(sealed, lines[len(lines)-3], strings.Repeat("A", len(lines[len(lines)-3])), 1),
-		"too large": encryptTo(t, shop.Recipient(), make([]byte, maxUnwrapped+1)),
+		"too large": encryptTo(t, shop.Recipient(), make([]byte, maxUnitPlaintext+1)),
 		"enormous":  strings.Repeat("A", 1<<20),
 	} {
 		if _, err := shop.Open(bad); !errors.Is(err, ErrBadArmor) {
@@ -100,7 +100,7 @@ func TestUnitKeyRefuses(t *testing.T) {
 	}
 }
 
-// TestBech32 holds the encoding against age's own, both ways.
+// TestBech32 decodes keys that age has generated, and checks that bech32 encodes them as age does.
 func TestBech32(t *testing.T) {
 	for range 50 {
 		id, err := age.GenerateX25519Identity()
@@ -112,7 +112,7 @@ func TestBech32(t *testing.T) {
 		var data []byte
 		rest, bits := uint(0), 0
 		for _, d := range digits {
-			rest = rest<<5 | uint(strings.IndexByte(bech32Letters, d))
+			rest = rest<<5 | uint(strings.IndexByte(bech32Alphabet, d))
 			if bits += 5; bits >= 8 {
 				bits -= 8
 				data = append(data, byte(rest>>bits))

@@ -8,10 +8,12 @@ import (
 	"github.com/jaco-sh/jaco/cluster"
 )
 
-// ErrNoUnitSecret is returned by a cluster whose leader has not made the secret of units yet.
+// ErrNoUnitSecret is returned if the leader has not yet created the cluster secret, from which unit
+// keys are derived.
 var ErrNoUnitSecret = errors.New("this cluster has no secret for its deployments yet; its leader makes it")
 
-// SealKeys are the keys to seal to the nodes of these names, as far as they are members.
+// SealKeys returns the age recipients of the named nodes, by node name. It skips nodes that are not
+// members.
 func SealKeys(s *cluster.Snapshot, names []string) map[string]string {
 	keys := map[string]string{}
 	for _, name := range names {
@@ -22,8 +24,8 @@ func SealKeys(s *cluster.Snapshot, names []string) map[string]string {
 	return keys
 }
 
-// SealedTo reports whether what is sealed to the nodes of these names is sealed to the
-// recipients and to nobody else.
+// SealedTo reports whether names, the nodes that an item is encrypted to, are exactly the nodes in
+// recipients.
 func SealedTo(names []string, recipients map[string]string) bool {
 	if len(names) != len(recipients) {
 		return false
@@ -36,8 +38,8 @@ func SealedTo(names []string, recipients map[string]string) bool {
 	return true
 }
 
-// Reseal returns, sealed to the recipients, those items that are not sealed to them alone.
-// This node must be able to open them.
+// Reseal re-encrypts the items that are not encrypted to exactly the given recipients, and returns
+// only those items. This node must be able to decrypt them.
 func (i *Identity) Reseal(items []cluster.SealedItem, recipients map[string]string) ([]cluster.SealedItem, error) {
 	if len(recipients) == 0 {
 		return nil, nil
@@ -60,7 +62,8 @@ func (i *Identity) Reseal(items []cluster.SealedItem, recipients map[string]stri
 	return out, nil
 }
 
-// SealUnitSecret draws the secret that units' identities are derived from.
+// SealUnitSecret generates the cluster secret, from which unit keys are derived, and encrypts it to
+// the recipients.
 func SealUnitSecret(random io.Reader, recipients map[string]string) (cluster.SealedItem, error) {
 	secret := make([]byte, UnitSecretBytes)
 	if _, err := io.ReadFull(random, secret); err != nil {
@@ -69,16 +72,17 @@ func SealUnitSecret(random io.Reader, recipients map[string]string) (cluster.Sea
 	return Seal(cluster.SealedUnitSecret, secret, recipients)
 }
 
-// LacksUnitSecret reports whether the leader is to make that secret, for a cluster that is
-// older than it. Init makes it with the authority's key.
+// LacksUnitSecret reports whether the leader must create the cluster secret, because the cluster
+// was initialized by a version without one. Newer versions create the secret together with the CA
+// key.
 func LacksUnitSecret(s *cluster.Snapshot) bool {
 	_, made := s.Sealed(cluster.SealedUnitSecret)
 	_, begun := s.Sealed(cluster.SealedCAKey)
 	return begun && !made
 }
 
-// UnitKey returns the identity of a unit on a node that can open their secret: others get
-// ErrNotRecipient.
+// UnitKey returns the key of a unit. It returns ErrNotRecipient on a node that cannot decrypt the
+// cluster secret.
 func (i *Identity) UnitKey(s *cluster.Snapshot, unit string) (*UnitKey, error) {
 	secret, err := i.unitSecrets(s)
 	if err != nil {
@@ -87,9 +91,10 @@ func (i *Identity) UnitKey(s *cluster.Snapshot, unit string) (*UnitKey, error) {
 	return DeriveUnitKey(secret, unit)
 }
 
-// UnitKeysOf returns the units whose identity a voter gives to a node: the deployments that the node
-// runs and, on an ingress node, those with a route that has its own certificate. The identity of
-// cluster.yaml is included only before log format 10, because older members cannot work without it.
+// UnitKeysOf returns the units whose keys a voter may give to a node: the deployments that the node
+// runs and, on an ingress node, the deployments with a route that has its own certificate. The key
+// of cluster.yaml is included only before log format 10, because older members cannot work without
+// it.
 func UnitKeysOf(s *cluster.Snapshot, v *cluster.View, node string) map[string]bool {
 	units := s.DeploymentsOn(node)
 	delete(units, ClusterUnit)

@@ -12,7 +12,8 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// sealedState is the state of a cluster of node-1, which votes, and node-2, which runs shop.
+// sealedState is the state of a test cluster in which node-1 is a voter and node-2 runs the
+// deployment shop.
 type sealedState struct {
 	t        *testing.T
 	state    *cluster.State
@@ -58,7 +59,7 @@ func (s *sealedState) apply(command cluster.Command) {
 	}
 }
 
-// seal seals an item and has the state hold it.
+// seal stores the result of Seal in the state.
 func (s *sealedState) seal(item cluster.SealedItem, err error) {
 	s.t.Helper()
 	if err != nil {
@@ -67,7 +68,8 @@ func (s *sealedState) seal(item cluster.SealedItem, err error) {
 	s.apply(&cluster.PutSealed{Items: []cluster.SealedItem{item}})
 }
 
-// TestReseal: what is sealed to voters follows them, and what is right stays as it is.
+// TestReseal checks that items are re-encrypted when the recipients change, and that items with the
+// right recipients are skipped.
 func TestReseal(t *testing.T) {
 	s := newSealedState(t)
 	one, both := SealKeys(s.state.Read(), []string{"node-1", "gone"}), SealKeys(s.state.Read(), []string{"node-1", "node-2"})
@@ -91,7 +93,8 @@ func TestReseal(t *testing.T) {
 	}
 }
 
-// TestUnitSecretOfAnOlderCluster is made once, and not while init is under way.
+// TestUnitSecretOfAnOlderCluster checks that a missing cluster secret is created once, and not
+// during initialization.
 func TestUnitSecretOfAnOlderCluster(t *testing.T) {
 	s := newSealedState(t)
 	voter := SealKeys(s.state.Read(), []string{"node-1"})
@@ -117,8 +120,8 @@ func TestUnitSecretOfAnOlderCluster(t *testing.T) {
 	}
 }
 
-// TestUnitKeysOf: a node may have the identity of what it runs, or whose certificates it
-// serves.
+// TestUnitKeysOf checks that a node may get the keys of the deployments that it runs or whose
+// certificates it serves.
 func TestUnitKeysOf(t *testing.T) {
 	s := newSealedState(t)
 	blog := &desired.Deployment{Name: "blog", RouteSecrets: []desired.RouteSecret{{Name: "tls"}}}
@@ -135,7 +138,7 @@ func TestUnitKeysOf(t *testing.T) {
 	want("node-1", view, "blog cluster")
 	want("node-2", view, "cluster shop")
 	s.apply(&cluster.ReportReplicas{Node: "node-2", Reports: []cluster.ReplicaReport{{ID: replicaID(), Phase: cluster.Failed}}})
-	want("node-2", view, "cluster") // what ran and runs no more is no reason
+	want("node-2", view, "cluster") // a replica that no longer runs does not count
 	s.apply(&cluster.SetFormat{Format: cluster.FormatRevocation})
 	want("node-1", view, "blog")
 	want("node-2", view, "")

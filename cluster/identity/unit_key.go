@@ -15,35 +15,33 @@ import (
 	"filippo.io/age/armor"
 )
 
-// A unit of the fleet repository (a deployment, or cluster.yaml) has an age
-// identity of its own, to which its secrets are encrypted: what was copied into
-// another unit does not decrypt there. All are derived from one secret of the
-// cluster, so that there is nothing to keep for each.
+// Each unit of the fleet repository (a deployment, or cluster.yaml) has its own age identity, to
+// which its secrets are encrypted. A secret that is copied into another unit therefore cannot be
+// decrypted there. All unit identities are derived from the cluster secret, so nothing is stored
+// per unit.
 
-// ClusterUnit is the name of cluster.yaml among the units that have secrets.
+// ClusterUnit is the unit name of cluster.yaml.
 const ClusterUnit = "cluster"
 
-// UnitSecretBytes is the size of the secret that units' identities are derived
-// from.
+// UnitSecretBytes is the size of the cluster secret, from which unit identities are derived.
 const UnitSecretBytes = 32
 
-// unitDomain separates this derivation from others, and is followed by a zero
-// byte and the unit's name. Never change it: every secret of every cluster is
-// encrypted to what comes out.
+// unitDomain, followed by the unit's name, is the HKDF info string for a unit's identity. It must
+// never change, because all existing secrets are encrypted to the derived keys.
 const unitDomain = "jaco unit identity 1\x00"
 
-// maxUnwrapped bounds, in bytes, what a unit's identity decrypts: data keys of
-// SOPS and credentials.
-const maxUnwrapped = 64 << 10
+// maxUnitPlaintext limits the size in bytes of a plaintext that a unit key decrypts, such as a SOPS
+// data key or a credential.
+const maxUnitPlaintext = 64 << 10
 
-// secretPrefix is age's for identities.
+// secretPrefix is the bech32 prefix of age identities.
 const secretPrefix = "AGE-SECRET-KEY-"
 
-// The ways in which using a unit's identity fails.
+// Errors of UnitKey.Open.
 var (
-	// ErrWrongRecipient is returned for what is encrypted to somebody else.
+	// ErrWrongRecipient is returned for a file that is not encrypted to this unit.
 	ErrWrongRecipient = errors.New("not encrypted to this recipient")
-	// ErrBadArmor is returned for what is not an age file in armor, is damaged, or
+	// ErrBadArmor is returned for input that is not an ASCII-armored age file, is damaged, or is
 	// too large.
 	ErrBadArmor = errors.New("not an age file in armor")
 )
@@ -52,7 +50,7 @@ var (
 // prints as its recipient.
 type UnitKey struct {
 	identities []*age.X25519Identity
-	// Generation is that of the newest cluster secret; 0 before the first rotation.
+	// Generation is the generation of the newest cluster secret. It is 0 before the first rotation.
 	Generation uint32
 }
 
@@ -82,7 +80,7 @@ func ParseUnitKey(secret string) (*UnitKey, error) {
 	return &UnitKey{identities: identities}, nil
 }
 
-// Secret returns the private keys, one per line, for a node that may have them.
+// Secret returns the private keys, one per line, to send to an authorized node.
 func (k *UnitKey) Secret() string {
 	lines := make([]string, len(k.identities))
 	for i, id := range k.identities {
@@ -94,7 +92,7 @@ func (k *UnitKey) Secret() string {
 // Recipient returns the age recipient ("age1…") to which new secrets of the unit are encrypted.
 func (k *UnitKey) Recipient() string { return k.identities[0].Recipient().String() }
 
-// Earlier returns a key for each of the unit's identities but the newest, newest first.
+// Earlier returns a separate key for each identity except the newest, ordered from newer to older.
 func (k *UnitKey) Earlier() []*UnitKey {
 	var keys []*UnitKey
 	for _, id := range k.identities[1:] {
@@ -108,7 +106,7 @@ func (k *UnitKey) WithoutEarlier() *UnitKey {
 	return &UnitKey{identities: k.identities[:1], Generation: k.Generation}
 }
 
-// Accepts reports whether the key decrypts what is encrypted to a recipient.
+// Accepts reports whether the key can decrypt data that is encrypted to recipient.
 func (k *UnitKey) Accepts(recipient string) bool {
 	return slices.ContainsFunc(k.identities, func(id *age.X25519Identity) bool { return id.Recipient().String() == recipient })
 }
@@ -119,21 +117,22 @@ func (k *UnitKey) String() string { return k.Recipient() }
 // GoString implements fmt.GoStringer.
 func (k *UnitKey) GoString() string { return k.Recipient() }
 
-// Derive returns a secret of 160 bits as text that follows from the newest identity, for a purpose.
+// Derive derives a 160-bit secret for the given purpose from the newest identity, and returns it as
+// lower-case base32.
 func (k *UnitKey) Derive(purpose string) string {
 	const size = 20
 	secret, err := hkdf.Key(sha256.New, []byte(k.identities[0].String()), nil, purpose, size)
 	if err != nil {
-		return "" // it fails for a size that is too large alone
+		return "" // unreachable: hkdf.Key fails only if size is too large
 	}
 	return strings.ToLower(base32.StdEncoding.EncodeToString(secret))
 }
 
-// Open decrypts an age file in armor of at most 64 KiB. Errors wrap
-// ErrWrongRecipient or ErrBadArmor and hold nothing of it.
+// Open decrypts an ASCII-armored age file with at most 64 KiB of plaintext. Errors wrap
+// ErrWrongRecipient or ErrBadArmor, and never quote the content.
 func (k *UnitKey) Open(armored string) ([]byte, error) {
-	if len(armored) > 2*maxUnwrapped {
-		return nil, fmt.Errorf("%w: larger than %d bytes", ErrBadArmor, maxUnwrapped)
+	if len(armored) > 2*maxUnitPlaintext {
+		return nil, fmt.Errorf("%w: larger than %d bytes", ErrBadArmor, maxUnitPlaintext)
 	}
 	r, err := age.Decrypt(armor.NewReader(strings.NewReader(strings.TrimSpace(armored)+"\n")), ageIdentities(k.identities)...)
 	var noMatch *age.NoIdentityMatchError
@@ -144,8 +143,11 @@ func (k *UnitKey) Open(armored string) ([]byte, error) {
 		return nil, ErrBadArmor
 	}
 	var out bytes.Buffer
-	if n, err := io.Copy(&out, io.LimitReader(r, maxUnwrapped+1)); err != nil || n > maxUnwrapped {
-		return nil, fmt.Errorf("%w: damaged, or larger than %d bytes", ErrBadArmor, maxUnwrapped)
+	if n, err := io.Copy(&out, io.LimitReader(r, maxUnitPlaintext+1)); err != nil || n > maxUnitPlaintext {
+		return nil, fmt.Errorf("%w: damaged, or larger than %d bytes", ErrBadArmor, maxUnitPlaintext)
 	}
 	return out.Bytes(), nil
 }
+
+// BackupPassword derives the default password of backup targets. Call it on the key of ClusterUnit.
+func (k *UnitKey) BackupPassword() string { return k.Derive(backupPasswordPurpose) }
