@@ -26,8 +26,8 @@ func TestThreeNodesFailOver(t *testing.T) {
 		t.Error("a follower has heard of no leader")
 	}
 
-	// The leader is cut off. It must stop leading before it knows why, and what
-	// it could not bring to a majority must never be applied.
+	// Isolate the leader. It must step down, and the entry that it could not replicate to a
+	// majority must never be applied.
 	term := first.Term()
 	first.isolate()
 	_, err = first.propose("lost")
@@ -44,7 +44,7 @@ func TestThreeNodesFailOver(t *testing.T) {
 		n.state.waitFor(t, "one two")
 	}
 
-	// A node that was away catches up.
+	// A node that was stopped catches up.
 	third := r.others(second)[0]
 	if err := third.stop(); err != nil {
 		t.Fatal(err)
@@ -55,7 +55,7 @@ func TestThreeNodesFailOver(t *testing.T) {
 	third.state.waitFor(t, "one two three")
 }
 
-// A node that was away for longer than the log reaches back gets a snapshot.
+// A node that has missed entries that were since compacted receives a snapshot.
 func TestSnapshotIsInstalled(t *testing.T) {
 	r := newRig(t, 3)
 	r.bootstrap()
@@ -89,7 +89,7 @@ func TestLeadershipTransfer(t *testing.T) {
 	for _, n := range r.nodes {
 		n.state.waitFor(t, "one")
 	}
-	// On a loaded machine the other may not win its election in time.
+	// On a busy machine the target may not win its election in time.
 	for first.IsLeader() {
 		if err := first.LeadershipTransfer(r.ctx); r.ctx.Err() != nil {
 			t.Fatal(err)
@@ -98,7 +98,7 @@ func TestLeadershipTransfer(t *testing.T) {
 	second := r.leader(r.others(first)...)
 	second.mustPropose("two")
 
-	// A planned stop hands over by itself.
+	// A clean shutdown transfers leadership automatically.
 	if err := second.stop(); err != nil {
 		t.Fatal(err)
 	}
@@ -128,7 +128,7 @@ func TestWhileLeaderFollowsTheTerms(t *testing.T) {
 			begun <- term{past: leader.state.messages()}
 			<-ctx.Done()
 			ended <- term{cause: context.Cause(ctx)}
-			return errors.New("stopped half-way") // after the end of the term: no reason to give up
+			return errors.New("stopped half-way") // WhileLeader ignores an error after the term has ended
 		})
 	})
 	defer loop.Wait()
@@ -137,7 +137,7 @@ func TestWhileLeaderFollowsTheTerms(t *testing.T) {
 		t.Errorf("the term began with %q applied", got.past)
 	}
 
-	// Without a majority the lease runs out.
+	// Without a majority the lease expires.
 	leader.isolate()
 	if got := receive(t, ended); !errors.Is(got.cause, ErrTermEnded) {
 		t.Errorf("the term ended by %v, want %v", got.cause, ErrTermEnded)
@@ -147,11 +147,11 @@ func TestWhileLeaderFollowsTheTerms(t *testing.T) {
 	leader.heal()
 	leader.state.waitFor(t, "one two")
 
-	// Leading again, it sees what the other leader did in between.
+	// In its next term, the node sees the entries of the intervening leader.
 	for !leader.IsLeader() {
 		if at := r.leader(); at != leader {
-			// The transfer goes to whoever is furthest along, which may be the third,
-			// and may time out on a loaded machine.
+			// The transfer goes to the most up-to-date voter, which may be the third node. It may
+			// also time out on a busy machine.
 			if err := at.LeadershipTransfer(r.ctx); r.ctx.Err() != nil {
 				t.Fatal(err)
 			}
@@ -170,13 +170,13 @@ func TestWhileLeaderFollowsTheTerms(t *testing.T) {
 }
 
 func TestWhileLeaderErrors(t *testing.T) {
-	n := single(t)
+	n := startSingleNode(t)
 	broken := errors.New("broken")
 	if err := n.WhileLeader(t.Context(), func(context.Context) error { return broken }); !errors.Is(err, broken) {
 		t.Errorf("error of fn: got %v", err)
 	}
 
-	// A sign of lost leadership in a term that goes on: fn is called again.
+	// fn is called again if its error suggests lost leadership but the term continues.
 	calls := 0
 	err := n.WhileLeader(t.Context(), func(context.Context) error {
 		switch calls++; calls {
@@ -191,7 +191,7 @@ func TestWhileLeaderErrors(t *testing.T) {
 		t.Errorf("%d calls, %v; want 3 and %v", calls, err, broken)
 	}
 
-	// fn that is done early is not called again in the same term.
+	// If fn returns nil, it is not called again in the same term.
 	ctx, cancel := context.WithCancel(t.Context())
 	calls = 0
 	done := make(chan error, 1)
@@ -210,7 +210,7 @@ func TestWhileLeaderErrors(t *testing.T) {
 		t.Errorf("%d calls, %v; want 1", calls, err)
 	}
 
-	// Run's end ends the term and the waiting.
+	// Stopping Run ends the term and makes WhileLeader return.
 	begun := make(chan struct{})
 	var cause error
 	go func() {
@@ -230,7 +230,7 @@ func TestWhileLeaderErrors(t *testing.T) {
 	}
 }
 
-// A term that is lost and won again before anybody looked is a new term.
+// Losing and regaining leadership starts a new term, even if no caller saw the loss.
 func TestLeadershipFlap(t *testing.T) {
 	l := newLeadership()
 	l.gain()
@@ -247,7 +247,7 @@ func TestLeadershipFlap(t *testing.T) {
 	if third, _ := l.term(); third != nil || !isClosed(second) {
 		t.Error("leading after lose")
 	}
-	l.lose() // once more does no harm
+	l.lose() // a second call is harmless
 }
 
 func receive[T any](t *testing.T, ch <-chan T) T {
@@ -255,7 +255,7 @@ func receive[T any](t *testing.T, ch <-chan T) T {
 	select {
 	case v := <-ch:
 		return v
-	case <-time.After(patience):
+	case <-time.After(testTimeout):
 		t.Fatal("nothing came")
 		return *new(T)
 	}

@@ -9,69 +9,68 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Config is how one node takes part in consensus. Start from DefaultConfig.
+// Config configures this node's raft server. Start from DefaultConfig.
 type Config struct {
-	// Dir holds the log (raft.db) and the snapshots. It belongs to one process
-	// at a time. No default.
+	// Dir holds the log (raft.db) and the snapshots. Only one process may use it at a time.
+	// Required.
 	Dir string
-	// Node is this node's name, which is its id in raft for ever. No default.
+	// Node is this node's name, which is also its permanent raft server ID. Required.
 	Node string
-	// Address is host:port of the control port as the other nodes reach it.
-	// No default.
+	// Address is the host:port at which other nodes reach this node's control port. Required.
 	Address string
 
-	// Join says that this node was admitted to a cluster and that the leader will
-	// bring it the log, so that an empty directory is right; default false:
-	// Run then refuses one with ErrNoState. A directory that holds a log is
-	// taken up as it is, whatever Join says. Set it until HasState has been
-	// true once, and never again without a new admission: a voter whose log was
-	// lost forgot for whom it voted and what it acknowledged, so it must be
-	// taken out of the membership (Remove) before it comes back with Join.
+	// Join allows Run to start with an empty directory, because this node was just admitted to a
+	// cluster and will receive the log from the leader. Without it, Run returns ErrNoState for an
+	// empty directory. Join has no effect if the directory already contains a log.
+	//
+	// Set Join only until HasState has returned true once, and never again without a new admission.
+	// A voter that has lost its log has forgotten its votes and the entries that it acknowledged.
+	// It must be removed from the membership (see Remove) before it joins again.
 	Join bool
 
-	// Heartbeat is how long a follower waits for its leader before it stands
-	// for election; default 720 ms. With Election and Lease at their defaults
-	// a lost leader is replaced in less than a second.
+	// Heartbeat is how long a follower waits to hear from the leader before it starts an election.
+	// The default is 720 ms. With the defaults for Election and Lease, a lost leader is replaced in
+	// less than a second.
 	Heartbeat time.Duration
-	// Election is how long a candidate waits for votes; at least Heartbeat;
-	// default 720 ms.
+	// Election is how long a candidate waits for votes. It must be at least Heartbeat. The default
+	// is 720 ms.
 	Election time.Duration
-	// Lease is how long a leader goes on without hearing from a majority; at
-	// most Heartbeat, so that two never lead at once; default 666 ms, which
-	// makes three heartbeats a second.
+	// Lease is how long a leader stays in office without contact to a majority. It must be at most
+	// Heartbeat, so that there are never two leaders at once. The default is 666 ms, which results
+	// in three heartbeats per second.
 	Lease time.Duration
-	// CommitTimeout is how often a leader looks whether it has something to say
-	// to a follower that it was not woken for; default 1 s. A commit wakes it.
+	// CommitTimeout is how often the leader checks for updates to send to an idle follower. Commits
+	// are sent immediately and do not wait for it. The default is 1 s.
 	CommitTimeout time.Duration
-	// ApplyTimeout is how long a proposal waits for its place in the log before
-	// it fails without effect; default 10 s.
+	// ApplyTimeout is how long a proposal waits for raft to enqueue it. A proposal that times out
+	// has no effect. The default is 10 s.
 	ApplyTimeout time.Duration
 
-	// SnapshotThreshold is the number of new entries that make a snapshot
-	// worthwhile; default 8192.
+	// SnapshotThreshold is the number of new entries that triggers a snapshot. The default is 8192.
 	SnapshotThreshold uint64
-	// SnapshotInterval is how often that is looked at, staggered up to twice
-	// as long; default 2 min.
+	// SnapshotInterval is how often raft checks SnapshotThreshold. Raft adds jitter, up to twice
+	// this value. The default is 2 min.
 	SnapshotInterval time.Duration
 
-	// RaiseFormat notes on the disk that what is stored from now on is of a format of
-	// the log (cluster.SetFormat), before the first of it is stored; nothing of it is
-	// when that fails. The same format may come again. Default: nothing is noted.
+	// RaiseFormat records on disk that the data directory uses the given log format (see
+	// cluster.SetFormat). It is called before any data of that format is stored, and the data is
+	// not stored if it fails. It may be called repeatedly with the same format. The default does
+	// nothing.
 	RaiseFormat func(format uint32) error
 
-	// Pulse is called with every heartbeat of a leader, on both sides: what a node does once in a
-	// while anyway costs least when it is awake. It must not wait. Default: nothing is done.
+	// Pulse is called on every raft heartbeat, on the leader and on followers. Periodic work can
+	// use it to avoid waking the process separately. It must not block. The default does nothing.
 	Pulse func()
 
-	// Clock stamps proposals; default time.Now.
+	// Clock provides the timestamps of proposals. The default is time.Now.
 	Clock func() time.Time
-	// Logger takes raft's own log, which names its parts as attribute
-	// "component". No default.
+	// Logger receives the log output of this package and of raft. Raft's subsystems are named in
+	// the attribute "component". Required.
 	Logger *slog.Logger
 }
 
-// DefaultConfig returns the defaults; Dir, Node, Address and Logger are still
-// to be set.
+// DefaultConfig returns the default configuration. The caller must set Dir, Node, Address and
+// Logger.
 func DefaultConfig() Config {
 	return Config{
 		Heartbeat:         720 * time.Millisecond,
@@ -114,7 +113,7 @@ func (c Config) Validate() error {
 	return nil
 }
 
-// raft returns the library's configuration.
+// raft converts c to a hashicorp/raft configuration.
 func (c Config) raft() *raft.Config {
 	rc := raft.DefaultConfig()
 	rc.LocalID = raft.ServerID(c.Node)
@@ -124,8 +123,8 @@ func (c Config) raft() *raft.Config {
 	rc.CommitTimeout = c.CommitTimeout
 	rc.SnapshotThreshold = c.SnapshotThreshold
 	rc.SnapshotInterval = c.SnapshotInterval
-	// A removed node's Run goes on, as a non-voter of nothing: what that means
-	// for the daemon is not raft's to decide.
+	// Keep raft running when this node is removed from the membership. The daemon, not raft,
+	// decides what a removed node does.
 	rc.ShutdownOnRemove = false
 	rc.NoLegacyTelemetry = true
 	rc.Logger = newLogger(c.Logger)

@@ -12,40 +12,38 @@ import (
 )
 
 const (
-	// transportTimeout bounds one exchange with another node; raft gives a
-	// snapshot more, by its size.
+	// transportTimeout limits one RPC to another node. Raft scales it up for a snapshot, according
+	// to the snapshot's size.
 	transportTimeout = 5 * time.Second
-	// pooledConns is how many idle connections are kept for each other node.
+	// pooledConns is the number of idle connections to keep per peer.
 	pooledConns = 3
-	// drain is how long Run lets operations finish that are under way when it
-	// is told to stop.
-	drain = 2 * time.Second
+	// drainTimeout is how long Run waits for in-flight operations when it shuts down.
+	drainTimeout = 2 * time.Second
 )
 
-// Consensus is this node's part in the cluster's log. Its methods are safe for
-// concurrent use; those that need raft return ErrNotRunning, or zero values,
-// while Run does not.
+// Consensus is this node's raft server. Its methods are safe for concurrent use. Methods that need
+// raft return ErrNotRunning, or zero values, while Run is not running.
 type Consensus struct {
-	cfg     Config
-	stream  Stream
-	wrap    func(disk) disk // what stands before the log on disk; for tests
-	hangs   time.Duration   // hangsAfter; less in tests
-	fsm     *fsm
-	faults  *faults
-	leading *leadership
-	started chan struct{} // closed when Run has opened raft
-	done    chan struct{} // closed when Run has returned
-	pacing  sync.Mutex    // held while raft's timers are changed
+	cfg         Config
+	stream      Stream
+	wrap        func(disk) disk // lets tests inject disk faults
+	hangTimeout time.Duration   // defaults to defaultHangTimeout; tests shorten it
+	fsm         *fsm
+	faults      *faults
+	leading     *leadership
+	started     chan struct{} // closed when Run has started raft
+	done        chan struct{} // closed when Run has returned
+	timeoutsMu  sync.Mutex    // held while raft's timeouts are changed
 
 	mu      sync.Mutex // guards the fields below
 	ran     bool
-	raft    *raft.Raft // nil unless Run has it open
-	guard   *guard     // likewise
+	raft    *raft.Raft // nil unless Run has started raft
+	guard   *guard     // set when Run has started raft
 	pending sync.WaitGroup
 }
 
-// New checks the configuration and does nothing else: no file is opened and no
-// goroutine started before Bootstrap or Run.
+// New validates the configuration and returns a Consensus. It opens no files and starts no
+// goroutines.
 func New(cfg Config, state State, stream Stream) (*Consensus, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
@@ -55,10 +53,10 @@ func New(cfg Config, state State, stream Stream) (*Consensus, error) {
 	}
 	faults, leading := newFaults(cfg.Dir, cfg.Logger), newLeadership()
 	return &Consensus{
-		cfg:    cfg,
-		stream: stream,
-		wrap:   func(d disk) disk { return d },
-		hangs:  hangsAfter,
+		cfg:         cfg,
+		stream:      stream,
+		wrap:        func(d disk) disk { return d },
+		hangTimeout: defaultHangTimeout,
 		fsm: &fsm{
 			state: state, faults: faults, members: &members{}, leading: leading, pipelines: &pipelines{open: map[*gatedPipeline]struct{}{}},
 		},
@@ -69,9 +67,8 @@ func New(cfg Config, state State, stream Stream) (*Consensus, error) {
 	}, nil
 }
 
-// Bootstrap begins the log of a new cluster whose only voter is this node. It
-// comes before Run, once in a cluster's life; ErrBootstrapped says that it was
-// done before.
+// Bootstrap creates the log of a new cluster with this node as the only voter. Call it before Run,
+// once in the life of a cluster. It returns ErrBootstrapped if a log already exists.
 func (c *Consensus) Bootstrap() error {
 	return c.bootstrap(raft.Server{ID: raft.ServerID(c.cfg.Node), Address: raft.ServerAddress(c.cfg.Address)})
 }
@@ -85,14 +82,14 @@ func (c *Consensus) bootstrap(voters ...raft.Server) error {
 	if errors.Is(err, raft.ErrCantBootstrap) {
 		err = fmt.Errorf("%s: %w", c.cfg.Dir, ErrBootstrapped)
 	}
-	if err := errors.Join(explain(c.cfg.Dir, err), s.close()); err != nil {
+	if err := errors.Join(withAdvice(c.cfg.Dir, err), s.close()); err != nil {
 		return fmt.Errorf("bootstrap: %w", err)
 	}
 	return nil
 }
 
-// HasState reports whether the directory holds a log, so that Run can take it
-// up. It must not be called while Run does.
+// HasState reports whether the directory contains a log that Run can resume from. It must not be
+// called while Run is running.
 func (c *Consensus) HasState() (bool, error) {
 	err := checkLog(c.cfg.Dir, filepath.Join(c.cfg.Dir, logFile))
 	if errors.Is(err, ErrNoState) {
@@ -109,10 +106,9 @@ func (c *Consensus) HasState() (bool, error) {
 	return has, errors.Join(err, s.close())
 }
 
-// Run takes part in the cluster until ctx ends, and returns nil then, or until
-// it cannot go on, and returns why. Before it returns, the leadership was
-// handed over if there is somebody to take it, the listener and all
-// connections are closed, and every goroutine has ended.
+// Run participates in the cluster. It returns nil when ctx is done, or an error if it cannot
+// continue. Before it returns, it tries to transfer leadership to another voter, closes the
+// listener and all connections, and waits for its goroutines to exit.
 func (c *Consensus) Run(ctx context.Context) error {
 	c.mu.Lock()
 	again := c.ran
@@ -130,9 +126,9 @@ func (c *Consensus) Run(ctx context.Context) error {
 	c.raft, c.guard = n.raft, n.stores.guard
 	c.mu.Unlock()
 	close(c.started)
-	c.leading.observe()
+	c.leading.leaderChanged()
 	if errors.Is(c.Halted(), ErrCutOff) {
-		c.pace(false)
+		c.setTimeouts(false)
 	}
 	select {
 	case <-ctx.Done():
@@ -143,17 +139,17 @@ func (c *Consensus) Run(ctx context.Context) error {
 	return errors.Join(err, c.stop(ctx, n))
 }
 
-// node is what Run has open.
+// node holds the resources that Run opens and must close.
 type node struct {
 	raft      *raft.Raft
 	stores    *stores
 	gate      *gate
-	probing   sync.WaitGroup // the guard's
+	probing   sync.WaitGroup // waits for guard.watch
 	stopWatch chan struct{}
 	watch     sync.WaitGroup
 }
 
-// start opens the stores and raft.
+// start opens the stores and starts raft and the background goroutines.
 func (c *Consensus) start(ctx context.Context) (*node, error) {
 	s, err := c.openStores(c.cfg.Join)
 	if err != nil {
@@ -161,21 +157,21 @@ func (c *Consensus) start(ctx context.Context) (*node, error) {
 	}
 	switch has, err := s.hasState(); {
 	case err != nil:
-		return nil, errors.Join(explain(c.cfg.Dir, err), s.close())
+		return nil, errors.Join(withAdvice(c.cfg.Dir, err), s.close())
 	case !has && !c.cfg.Join:
 		return nil, errors.Join(fmt.Errorf("%s: %w", c.cfg.Dir, ErrNoState), s.close())
 	}
-	if c.fsm.first, err = s.begins(); err != nil {
-		return nil, errors.Join(explain(c.cfg.Dir, err), s.close())
+	if c.fsm.first, err = s.firstIndex(); err != nil {
+		return nil, errors.Join(withAdvice(c.cfg.Dir, err), s.close())
 	}
 	n := &node{stores: s, stopWatch: make(chan struct{})}
 	n.gate = newGate(raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
-		Stream:  newLayer(ctx, c.stream.authorizeAfter(c.started), c.cfg.Address),
+		Stream:  newStreamLayer(ctx, c.stream.authorizeAfter(c.started), c.cfg.Address),
 		MaxPool: pooledConns,
 		Timeout: transportTimeout,
 		Logger:  newLogger(c.cfg.Logger).Named("transport"),
 	}), s.guard, c)
-	// Raft waits until a change of leadership was taken, so none is lost.
+	// Raft blocks until a leadership change is sent on this channel, so no change is lost.
 	terms := make(chan bool, 16)
 	cfg := c.cfg.raft()
 	cfg.NotifyCh = terms
@@ -188,66 +184,68 @@ func (c *Consensus) start(ctx context.Context) (*node, error) {
 		_, ok := o.Data.(raft.LeaderObservation)
 		return ok
 	}))
-	n.watch.Go(func() { c.watch(terms, observed, n.stopWatch) })
-	n.watch.Go(func() { c.beat(n.raft, n.stopWatch) })
-	n.watch.Go(func() { c.watchLeader(n.raft, n.gate.overdue, n.stopWatch) })
+	n.watch.Go(func() { c.watchLeadership(terms, observed, n.stopWatch) })
+	n.watch.Go(func() { c.sendHeartbeats(n.raft, n.stopWatch) })
+	n.watch.Go(func() { c.watchLeaderTimeout(n.raft, n.gate.overdue, n.stopWatch) })
 	return n, nil
 }
 
-// open starts raft. It panics when it cannot read its own log.
+// open starts raft. Raft panics if it cannot read its log, and open converts that panic to
+// ErrDamaged.
 func (c *Consensus) open(cfg *raft.Config, n *node) (r *raft.Raft, err error) {
 	defer func() {
 		if p := recover(); p != nil {
-			r, err = nil, explain(c.cfg.Dir, fmt.Errorf("%w: %v", ErrDamaged, p))
+			r, err = nil, withAdvice(c.cfg.Dir, fmt.Errorf("%w: %v", ErrDamaged, p))
 		}
 	}()
 	r, err = raft.NewRaft(cfg, c.fsm, n.stores.log, n.stores.guard, n.stores.snapshots, n.gate)
 	if err != nil {
-		// Raft does not tell why a snapshot did not load; the FSM remembers.
-		if halted := c.faults.stopped(); halted != nil {
+		// Raft's error omits why a snapshot failed to load, but the FSM has recorded the cause.
+		if halted := c.faults.haltError(); halted != nil {
 			err = fmt.Errorf("%w: %w: %w", ErrDamaged, err, halted)
 		}
-		return nil, explain(c.cfg.Dir, err)
+		return nil, withAdvice(c.cfg.Dir, err)
 	}
-	c.faults.live.Store(true)
+	c.faults.raftRunning.Store(true)
 	return r, nil
 }
 
-// watch passes on what raft tells of leadership.
-func (c *Consensus) watch(terms <-chan bool, observed <-chan raft.Observation, stop <-chan struct{}) {
+// watchLeadership forwards raft's leadership notifications to c.leading, and adjusts raft's
+// timeouts to this node's role.
+func (c *Consensus) watchLeadership(terms <-chan bool, observed <-chan raft.Observation, stop <-chan struct{}) {
 	defer c.leading.lose()
 	for {
 		select {
 		case leads := <-terms:
-			c.pace(leads)
+			c.setTimeouts(leads)
 			if leads {
 				c.leading.gain()
 			} else {
 				c.leading.lose()
 			}
 		case <-observed:
-			c.leading.observe()
+			c.leading.leaderChanged()
 		case <-stop:
 			return
 		}
 	}
 }
 
-// leads returns the index that is committed, and whether this node is the
-// leader of the term, now that it is.
-func (c *Consensus) leads(term uint64) (commit uint64, leads bool) {
-	r, err := c.node()
+// commitIfLeader returns the commit index, and whether this node was still the leader of term after
+// that index was read.
+func (c *Consensus) commitIfLeader(term uint64) (commit uint64, leads bool) {
+	r, err := c.currentRaft()
 	if err != nil {
 		return 0, false
 	}
-	commit = r.CommitIndex() // before the question, see gatedPipeline.tell
+	commit = r.CommitIndex() // must be read before the state; see gatedPipeline.sendCommit
 	return commit, r.State() == raft.Leader && r.CurrentTerm() == term
 }
 
-// stop ends what start began, in the order that loses nothing: first the
-// work, then the leadership, then the connections, raft, and the files.
+// stop undoes start, in an order that loses no data. It transfers leadership, waits for in-flight
+// operations, shuts down raft and its connections, and closes the stores last.
 func (c *Consensus) stop(ctx context.Context, n *node) error {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), drain)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), drainTimeout)
 	defer cancel()
 	if n.raft.State() == raft.Leader && countVoters(c.Servers()) > 1 {
 		if err := c.LeadershipTransfer(ctx); err != nil {
@@ -281,8 +279,8 @@ func (c *Consensus) stop(ctx context.Context, n *node) error {
 	return nil
 }
 
-// node returns raft while Run has it open.
-func (c *Consensus) node() (*raft.Raft, error) {
+// currentRaft returns the raft instance, or ErrNotRunning if Run is not running.
+func (c *Consensus) currentRaft() (*raft.Raft, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.raft == nil {
@@ -291,8 +289,9 @@ func (c *Consensus) node() (*raft.Raft, error) {
 	return c.raft, nil
 }
 
-// enter returns raft for one operation, whose end finish tells.
-func (c *Consensus) enter() (r *raft.Raft, finish func(), err error) {
+// beginOperation returns the raft instance and registers an in-flight operation, which shutdown
+// waits for. The caller must call finish when the operation ends.
+func (c *Consensus) beginOperation() (r *raft.Raft, finish func(), err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.raft == nil {

@@ -12,8 +12,8 @@ import (
 	"github.com/jaco-sh/jaco/cluster"
 )
 
-// single returns a bootstrapped cluster of one.
-func single(t *testing.T) *testNode {
+// startSingleNode starts a single-node cluster.
+func startSingleNode(t *testing.T) *testNode {
 	t.Helper()
 	r := newRig(t, 1)
 	n := r.nodes[0]
@@ -26,7 +26,7 @@ func single(t *testing.T) *testNode {
 }
 
 func TestSingleVoterKeepsItsState(t *testing.T) {
-	n := single(t)
+	n := startSingleNode(t)
 	if got := n.rig.leader(); got != n {
 		t.Fatalf("leader is %v", got)
 	}
@@ -54,7 +54,7 @@ func TestSingleVoterKeepsItsState(t *testing.T) {
 }
 
 func TestRefusedCommandReturnsTheStatesError(t *testing.T) {
-	n := single(t)
+	n := startSingleNode(t)
 	n.rig.leader()
 	n.state.apply = func(_ uint64, message string) error {
 		if message == "bad" {
@@ -71,7 +71,7 @@ func TestRefusedCommandReturnsTheStatesError(t *testing.T) {
 }
 
 func TestSnapshotAndRestore(t *testing.T) {
-	n := single(t)
+	n := startSingleNode(t)
 	n.rig.leader()
 	n.mustPropose("one")
 	n.mustPropose("two")
@@ -98,10 +98,10 @@ func TestSnapshotAndRestore(t *testing.T) {
 	}
 }
 
-// Raft files a snapshot under an index that the state may have passed when it
-// is written. Nothing may be applied twice for that.
+// The state may have advanced past a snapshot's raft index by the time the snapshot is written. The
+// snapshot must record its own index, so that no entry is applied twice.
 func TestSnapshotAheadOfItsIndex(t *testing.T) {
-	n := single(t)
+	n := startSingleNode(t)
 	n.rig.leader()
 	n.mustPropose("one")
 	snap, err := n.fsm.Snapshot()
@@ -126,7 +126,7 @@ func TestSnapshotAheadOfItsIndex(t *testing.T) {
 }
 
 func TestUnknownCommandHaltsTheState(t *testing.T) {
-	n := single(t)
+	n := startSingleNode(t)
 	n.rig.leader()
 	n.mustPropose("one")
 	n.state.apply = func(_ uint64, message string) error {
@@ -154,14 +154,14 @@ func TestUnknownCommandHaltsTheState(t *testing.T) {
 		t.Errorf("Run: %v", err)
 	}
 
-	// A build that knows the command takes the log up where this one stopped.
+	// A version that knows the command resumes where this one halted.
 	n.open()
 	n.run()
 	n.rig.leader()
 	n.state.waitFor(t, "one future")
 }
 
-// What was passed over must not be lost in a snapshot.
+// A halted state must refuse snapshots, which would lose the skipped entries.
 func TestHaltedStateIsNotSaved(t *testing.T) {
 	faults := newFaults("dir", testConfig(t, t.TempDir(), "node-1", "a:1").Logger)
 	state := newMemory()
@@ -176,15 +176,15 @@ func TestHaltedStateIsNotSaved(t *testing.T) {
 	if _, err := f.Snapshot(); !errors.Is(err, ErrHalted) {
 		t.Errorf("snapshot: %v, want %v", err, ErrHalted)
 	}
-	if err := faults.stopped(); !errors.Is(err, cluster.ErrUnknownCommand) || !strings.Contains(err.Error(), "entry 1 ") {
+	if err := faults.haltError(); !errors.Is(err, cluster.ErrUnknownCommand) || !strings.Contains(err.Error(), "entry 1 ") {
 		t.Errorf("it is halted with %v, want the first entry's reason", err)
 	}
 }
 
-// An entry that the state's own disk refused is applied when there is room
-// again: it is neither lost nor the end of Run.
+// An entry that the state machine fails to store is retried until there is free space. It is not
+// lost, and Run continues.
 func TestStorageFaultIsTriedAgain(t *testing.T) {
-	n := single(t)
+	n := startSingleNode(t)
 	n.rig.leader()
 	refused := make(chan struct{}, 16)
 	attempts := 0
@@ -201,7 +201,7 @@ func TestStorageFaultIsTriedAgain(t *testing.T) {
 		done <- err
 	}()
 	<-refused
-	<-refused // the fault was noted before the second attempt
+	<-refused // the fault was recorded before the second attempt
 	if fault := n.Stats().Fault; !errors.Is(fault, cluster.ErrStorage) {
 		t.Errorf("fault is %v, want %v", fault, cluster.ErrStorage)
 	}
@@ -215,7 +215,7 @@ func TestStorageFaultIsTriedAgain(t *testing.T) {
 }
 
 func TestStopDuringStorageFault(t *testing.T) {
-	n := single(t)
+	n := startSingleNode(t)
 	n.rig.leader()
 	refused := make(chan struct{}, 1)
 	n.state.apply = func(uint64, string) error {
@@ -288,7 +288,7 @@ func TestBeforeAndAfterRun(t *testing.T) {
 	}
 }
 
-// refusal is a directory that Run must not take up.
+// refusal is a test case with a directory that Run must reject.
 type refusal struct {
 	prepare func(t *testing.T, n *testNode)
 	want    error
@@ -339,7 +339,7 @@ func refusals() map[string]refusal {
 				t.Fatal(err)
 			}
 			page := os.Getpagesize()
-			for i := 2 * page; i < len(data); i++ { // behind the two meta pages
+			for i := 2 * page; i < len(data); i++ { // skip the two meta pages
 				data[i] = 0xff
 			}
 			if err := os.WriteFile(logPath(n), data, 0o600); err != nil {
@@ -434,7 +434,7 @@ func TestConfigValidate(t *testing.T) {
 }
 
 func TestProposeHonoursItsContext(t *testing.T) {
-	n := single(t)
+	n := startSingleNode(t)
 	n.rig.leader()
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()

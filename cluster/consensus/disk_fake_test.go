@@ -8,36 +8,36 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// moodyDisk refuses writes when it is told to.
-type moodyDisk struct {
+// faultyDisk wraps a disk and fails selected writes with ENOSPC.
+type faultyDisk struct {
 	disk
 
 	mu sync.Mutex // guards the fields below
-	// refuses says of a write whether it fails; nil is never.
+	// refuses reports whether a write should fail. If it is nil, no write fails.
 	refuses func(write) bool
 }
 
-// write is what a moodyDisk is asked to take.
+// write describes a write to a faultyDisk.
 type write struct {
-	entries []*raft.Log // of StoreLogs
-	cut     bool        // DeleteRange
-	key     string      // of Set and SetUint64
+	entries []*raft.Log // set for StoreLogs
+	cut     bool        // true for DeleteRange
+	key     string      // set for Set and SetUint64
 	size    int
 }
 
-// over puts the disk over another.
-func (d *moodyDisk) over(below disk) disk {
+// over makes d wrap below, and returns d.
+func (d *faultyDisk) over(below disk) disk {
 	d.disk = below
 	return d
 }
 
-func (d *moodyDisk) refuse(which func(write) bool) {
+func (d *faultyDisk) refuse(which func(write) bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.refuses = which
 }
 
-func (d *moodyDisk) mood(w write) error {
+func (d *faultyDisk) injectedError(w write) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.refuses != nil && d.refuses(w) {
@@ -46,41 +46,42 @@ func (d *moodyDisk) mood(w write) error {
 	return nil
 }
 
-func (d *moodyDisk) StoreLog(entry *raft.Log) error { return d.StoreLogs([]*raft.Log{entry}) }
+func (d *faultyDisk) StoreLog(entry *raft.Log) error { return d.StoreLogs([]*raft.Log{entry}) }
 
-func (d *moodyDisk) StoreLogs(entries []*raft.Log) error {
+func (d *faultyDisk) StoreLogs(entries []*raft.Log) error {
 	w := write{entries: entries}
 	for _, entry := range entries {
 		w.size += len(entry.Data)
 	}
-	if err := d.mood(w); err != nil {
+	if err := d.injectedError(w); err != nil {
 		return err
 	}
 	return d.disk.StoreLogs(entries)
 }
 
-func (d *moodyDisk) DeleteRange(first, last uint64) error {
-	if err := d.mood(write{cut: true}); err != nil {
+func (d *faultyDisk) DeleteRange(first, last uint64) error {
+	if err := d.injectedError(write{cut: true}); err != nil {
 		return err
 	}
 	return d.disk.DeleteRange(first, last)
 }
 
-func (d *moodyDisk) Set(key, value []byte) error {
-	if err := d.mood(write{key: string(key), size: len(value)}); err != nil {
+func (d *faultyDisk) Set(key, value []byte) error {
+	if err := d.injectedError(write{key: string(key), size: len(value)}); err != nil {
 		return err
 	}
 	return d.disk.Set(key, value)
 }
 
-func (d *moodyDisk) SetUint64(key []byte, value uint64) error {
-	if err := d.mood(write{key: string(key), size: 8}); err != nil {
+func (d *faultyDisk) SetUint64(key []byte, value uint64) error {
+	if err := d.injectedError(write{key: string(key), size: 8}); err != nil {
 		return err
 	}
 	return d.disk.SetUint64(key, value)
 }
 
-// everything is what a disk refuses that is gone, and big what a full one does.
+// everything selects all writes, like a failed disk. largeWrites selects the writes that fail on a
+// full disk.
 func everything(write) bool { return true }
 
-func big(w write) bool { return w.size > 1000 || w.cut }
+func largeWrites(w write) bool { return w.size > 1000 || w.cut }

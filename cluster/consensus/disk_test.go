@@ -13,8 +13,9 @@ import (
 	"github.com/jaco-sh/jaco/cluster"
 )
 
-// three returns three nodes that have applied "one", and the leader.
-func three(t *testing.T) (*rig, *testNode) {
+// startThreeNodes starts a three-node cluster in which every node has applied "one", and returns it
+// with its leader.
+func startThreeNodes(t *testing.T) (*rig, *testNode) {
 	t.Helper()
 	r := newRig(t, 3)
 	r.bootstrap()
@@ -26,14 +27,14 @@ func three(t *testing.T) (*rig, *testNode) {
 	return r, leader
 }
 
-// large is a message that a full disk does not take.
+// large returns a message that is too large for a full disk.
 func large() string { return "large-" + strings.Repeat("x", 2000) }
 
-// A leader whose disk refuses an entry makes way at once, does not come back
-// while that lasts, and catches up afterwards. A full disk still takes a vote.
-func TestLeaderWithFullDiskMakesWay(t *testing.T) {
-	r, full := three(t)
-	full.disk.refuse(big)
+// A leader that cannot store an entry steps down immediately, is not re-elected while the fault
+// lasts, and catches up afterwards. A node with a full disk can still vote.
+func TestLeaderWithFullDiskStepsDown(t *testing.T) {
+	r, full := startThreeNodes(t)
+	full.disk.refuse(largeWrites)
 	begun := time.Now()
 	_, err := full.propose(large())
 	if !errors.Is(err, ErrDisk) || !errors.Is(err, syscall.ENOSPC) || !strings.Contains(err.Error(), "free space") {
@@ -42,12 +43,12 @@ func TestLeaderWithFullDiskMakesWay(t *testing.T) {
 	second := r.leader(r.others(full)...)
 	second.mustPropose("two")
 	t.Logf("another leader has committed a write after %v", time.Since(begun))
-	full.state.waitFor(t, "one two") // it takes small entries
+	full.state.waitFor(t, "one two") // small entries still fit
 	if fault := full.Stats().Fault; !errors.Is(fault, syscall.ENOSPC) {
 		t.Errorf("a small entry has cleared the fault: %v", fault)
 	}
 	err = second.LeadershipTransferTo(r.ctx, full.name)
-	for errors.Is(err, ErrNotLeader) { // a busy machine elects more than once
+	for errors.Is(err, ErrNotLeader) { // a busy machine may hold several elections
 		second = r.leader(r.others(full)...)
 		err = second.LeadershipTransferTo(r.ctx, full.name)
 	}
@@ -57,7 +58,7 @@ func TestLeaderWithFullDiskMakesWay(t *testing.T) {
 	second.mustPropose("three")
 	second = r.leader(r.others(full)...)
 
-	// With the second gone, the full one has to vote for the third.
+	// With the second leader gone, the node with the full disk must vote for the third node.
 	second.isolate()
 	third := r.others(second)[0]
 	if third == full {
@@ -77,10 +78,10 @@ func TestLeaderWithFullDiskMakesWay(t *testing.T) {
 	}
 }
 
-// A disk that takes nothing at all: no vote is given that is not written, and
-// the node can neither follow into a new term nor stop its raft by trying.
+// A node whose disk fails every write grants no votes, because it cannot store them. It cannot
+// enter a new term either, and trying must not block its raft.
 func TestNodeWithoutADisk(t *testing.T) {
-	r, broken := three(t)
+	r, broken := startThreeNodes(t)
 	broken.disk.refuse(everything)
 	if _, err := broken.propose("lost"); !errors.Is(err, ErrDisk) {
 		t.Fatalf("propose: %v, want %v", err, ErrDisk)
@@ -89,7 +90,7 @@ func TestNodeWithoutADisk(t *testing.T) {
 	second := r.leader(others...)
 	second.mustPropose("two")
 
-	// Of three, one is gone and one cannot vote: there is no leader.
+	// One node is isolated and one cannot vote, so there is no leader.
 	second.isolate()
 	third := others[0]
 	if third == second {
@@ -112,7 +113,7 @@ func TestNodeWithoutADisk(t *testing.T) {
 	}
 }
 
-// quorum reports whether any node knows a leader.
+// quorum reports whether any node knows of a leader with a majority.
 func (r *rig) quorum() bool {
 	for _, n := range r.nodes {
 		if n.Quorum() {
@@ -123,7 +124,7 @@ func (r *rig) quorum() bool {
 }
 
 func TestFollowerWithFullDiskLags(t *testing.T) {
-	r, leader := three(t)
+	r, leader := startThreeNodes(t)
 	follower := r.others(leader)[0]
 	follower.disk.refuse(everything)
 	leader.mustPropose("two")
@@ -140,13 +141,14 @@ func TestFollowerWithFullDiskLags(t *testing.T) {
 	eventually(t, "the fault passes", func() bool { return follower.Stats().Fault == nil })
 }
 
-// What the leader's state cannot store stops its state, not the cluster.
-func TestLeaderWithStuckStateFallsSilent(t *testing.T) {
+// If the leader's state machine cannot store an entry, the rest of the cluster elects a new leader
+// and continues.
+func TestLeaderWithStuckStateIsMuted(t *testing.T) {
 	for _, name := range []string{"raft goes on", "raft stands still"} {
 		t.Run(name, func(t *testing.T) {
-			r, stuck := three(t)
+			r, stuck := startThreeNodes(t)
 			stuck.state.refuse(cluster.ErrStorage)
-			hold, release := barred(t)
+			hold, release := blockUntilReleased(t)
 			if name == "raft stands still" {
 				stuck.disk.refuse(func(w write) bool {
 					if len(w.entries) > 0 && strings.Contains(string(w.entries[0].Data), "held") {
@@ -177,9 +179,9 @@ func TestLeaderWithStuckStateFallsSilent(t *testing.T) {
 	}
 }
 
-// barred returns a channel that holds up its readers until release is called,
-// or the test ends.
-func barred(t *testing.T) (hold <-chan struct{}, release func()) {
+// blockUntilReleased returns a channel that blocks its readers until release is called or the test
+// ends.
+func blockUntilReleased(t *testing.T) (hold <-chan struct{}, release func()) {
 	t.Helper()
 	closed := make(chan struct{})
 	release = sync.OnceFunc(func() { close(closed) })
@@ -187,14 +189,14 @@ func barred(t *testing.T) (hold <-chan struct{}, release func()) {
 	return closed, release
 }
 
-// refuse makes Apply return err; nil is all is well.
+// refuse makes Apply return err. A nil err restores normal behavior.
 func (m *memory) refuse(err error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.apply = func(uint64, string) error { return err }
 }
 
-// refuseAt makes the state one of a build that does not know a message.
+// refuseAt makes Apply treat the given message as an unknown command, like an older version.
 func (m *memory) refuseAt(unknown string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -206,13 +208,13 @@ func (m *memory) refuseAt(unknown string) {
 	}
 }
 
-// A leader whose disk neither takes nor refuses an entry falls silent.
-func TestLeaderWithHangingDiskFallsSilent(t *testing.T) {
+// A leader whose disk hangs is muted, so that another node takes over.
+func TestLeaderWithHangingDiskIsMuted(t *testing.T) {
 	r := newRig(t, 3)
-	r.hangs = 2 * retryEvery
+	r.hangTimeout = 2 * diskRetryInterval
 	r.bootstrap()
 	hanging := r.leader()
-	hold, release := barred(t)
+	hold, release := blockUntilReleased(t)
 	hanging.disk.refuse(func(w write) bool {
 		if len(w.entries) > 0 {
 			<-hold
@@ -235,10 +237,10 @@ func TestLeaderWithHangingDiskFallsSilent(t *testing.T) {
 	}
 }
 
-// The end of a log that is to be replaced stays until the disk takes what
-// replaces it; raft would wait for ever for entries that it believes to have.
-func TestEndOfLogIsReplacedAtOnce(t *testing.T) {
-	r, first := three(t)
+// A conflicting end of the log is kept until its replacement can be stored. Otherwise raft would
+// wait forever for entries that it believes it still has.
+func TestTruncationWaitsForReplacement(t *testing.T) {
+	r, first := startThreeNodes(t)
 	first.isolate()
 	for _, message := range []string{"lost", "lost", "lost"} {
 		if _, err := first.propose(message); err == nil {
@@ -252,7 +254,7 @@ func TestEndOfLogIsReplacedAtOnce(t *testing.T) {
 	kept := first.Stats().LastIndex
 	second := r.leader(r.others(first)...)
 	second.mustPropose("two")
-	// It would take the cut, and not the entry.
+	// The truncation would succeed, but storing the new entry would fail.
 	asked := make(chan struct{}, 64)
 	first.disk.refuse(func(w write) bool {
 		if w.key == keyProbe && w.size >= probeSize || len(w.entries) > 0 {
@@ -276,16 +278,16 @@ func TestEndOfLogIsReplacedAtOnce(t *testing.T) {
 	}
 }
 
-// Raft has put a change of membership into force that its disk then refused.
-func TestHalfMadeMembershipEndsRun(t *testing.T) {
-	n := single(t)
+// Run fails if raft has activated a membership change that it then cannot store.
+func TestUnstoredMembershipChangeEndsRun(t *testing.T) {
+	n := startSingleNode(t)
 	n.rig.leader()
 	full := func(w write) bool { return w.size >= probeSize }
 	n.disk.refuse(full)
 	if err := n.AddNonvoter(t.Context(), "node-9", "127.0.0.1:9"); !errors.Is(err, ErrDisk) {
 		t.Errorf("change on a full disk: %v, want %v", err, ErrDisk)
 	}
-	if got := who(n); got != " node-1*" {
+	if got := membershipString(n); got != " node-1*" {
 		t.Errorf("membership is%s", got)
 	}
 	n.disk.refuse(nil)
@@ -297,21 +299,21 @@ func TestHalfMadeMembershipEndsRun(t *testing.T) {
 		t.Errorf("change that is refused half-way: %v, want %v", err, ErrDisk)
 	}
 	err := receive(t, n.ended)
-	n.ended <- err // for the rig
+	n.ended <- err // put it back for the rig's cleanup
 	if !errors.Is(err, ErrDisk) || !strings.Contains(err.Error(), "start again") {
 		t.Errorf("Run: %v, want %v and advice", err, ErrDisk)
 	}
 	n.open()
 	n.run()
 	n.rig.leader()
-	if got := who(n); got != " node-1*" {
+	if got := membershipString(n); got != " node-1*" {
 		t.Errorf("membership is%s after the restart", got)
 	}
 }
 
-// Quorum tells at once who leads and who follows, and soon who does not.
+// Quorum is true on the leader and its followers, and becomes false soon after they lose contact.
 func TestQuorum(t *testing.T) {
-	r, leader := three(t)
+	r, leader := startThreeNodes(t)
 	for _, n := range r.nodes {
 		eventually(t, n.name+" knows of a leader", n.Quorum)
 	}
@@ -322,9 +324,9 @@ func TestQuorum(t *testing.T) {
 		t.Error("the leader lost its majority")
 	}
 
-	// Raft forgets a leader that is gone unless it stands still.
+	// A blocked raft never notices that its leader is gone, but Quorum must.
 	still := r.others(leader)[1]
-	hold, release := barred(t)
+	hold, release := blockUntilReleased(t)
 	held := make(chan struct{}, 1)
 	still.disk.refuse(func(w write) bool {
 		if len(w.entries) > 0 {

@@ -1,24 +1,26 @@
-// Package consensus runs hashicorp/raft around the cluster's state: it puts
-// commands in one order, keeps the log on disk, and says who leads.
+// Package consensus replicates the cluster state with hashicorp/raft. It orders commands, stores
+// the raft log on disk, and reports which node is the leader.
 //
-// Rules of the package:
-//   - New does no work. Bootstrap writes the first entry of a new log. Run opens
-//     the log, takes part in the cluster, and owns every goroutine until it
-//     returns; a Consensus runs once.
-//   - A node whose log is gone never takes part as if it were new: it might vote
-//     a second time in the same term. Run refuses an empty directory, unless
-//     Config.Join says that the node was admitted and the leader brings the log.
-//   - A full disk stops this node's part, not the daemon and not the cluster. A
-//     leader makes way for another voter, and stays away from elections until
-//     there is room; without another voter, and on a follower, what must be
-//     written is tried again. Stats says so.
-//   - An entry that this build does not know ends Run with an error: going on
-//     would make this node's state differ from everybody else's.
-//   - Who takes part, and who of those votes, is the leader's to change, one
-//     server at a time. NextChange decides, and knows nothing of raft.
-//   - When most voters are lost for good, Recover has one go on without them. Terms say in
-//     which epoch a server is, and servers of different epochs do not mix (epoch.go).
-//   - Leader work runs in WhileLeader and nowhere else. Its context ends with
-//     the leadership.
-//   - The FSM is thin: bytes go to State.Apply, snapshots to Save and Load.
+// The package follows these rules:
+//   - New does no I/O. Bootstrap writes the first entry of a new log. Run opens the log,
+//     participates in the cluster, and owns every goroutine until it returns. A Consensus can run
+//     only once.
+//   - A node that has lost its log must not participate as if it were new, because it might vote
+//     twice in one term. Run therefore refuses an empty directory, unless Config.Join states that
+//     the node was just admitted and will receive the log from the leader.
+//   - A full disk suspends this node's participation, but stops neither the daemon nor the cluster.
+//     A leader with a full disk yields to another voter, and stays out of elections until there is
+//     free space. A follower, or the only voter, retries the writes that it cannot do without.
+//     Stats reports the fault.
+//   - An entry that this version cannot read halts the state machine (see Halted), because skipping
+//     the entry would make this node's state diverge. The node still stores the log and votes.
+//   - Only the leader changes the membership, one server at a time. NextChange chooses the change,
+//     and does not depend on raft.
+//   - If a majority of voters is permanently lost, Recover lets one voter continue without them. A
+//     recovery starts a new epoch. The epoch is encoded in the raft term, and servers of different
+//     epochs reject each other (see epoch.go).
+//   - Work that only the leader may do runs in WhileLeader, whose context is canceled when
+//     leadership ends.
+//   - The FSM is a thin adapter. It passes entries to State.Apply, and snapshots to State.Save and
+//     State.Load.
 package consensus

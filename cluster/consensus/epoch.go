@@ -7,32 +7,32 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// An epoch is the time between two recoveries of a cluster (Recover). It is part of raft's
-// term, which every message between servers carries and every server keeps on its disk: a
-// cluster that was never recovered is in epoch 0, and nothing of it says so. Servers of
-// different epochs do not mix:
+// An epoch is the period between two disaster recoveries (see Recover). It is encoded in the raft
+// term, which every RPC carries and every server persists. A cluster that was never recovered is in
+// epoch 0, and its terms are ordinary raft terms. These rules keep servers of different epochs
+// apart:
 //
-//   - What comes from an earlier epoch is refused, by an error that does not tell the
-//     present term: who learns it could stand for election in it.
-//   - A server comes into a later epoch by its leader alone, never by a vote.
-//   - A server that leads or follows a leader stays in its epoch: a recovery needs a cluster
-//     without a leader.
+//   - Requests from an earlier epoch are rejected. The error does not reveal the current term,
+//     because the sender could use it to start an election.
+//   - A server enters a later epoch only through that epoch's leader, never through a vote request.
+//   - A server that is the leader, or follows one, stays in its epoch. Only a cluster without a
+//     leader needs a recovery.
 
-// epochTerms is how many terms an epoch has: more than elections can use up. It reaches
-// disk and wire: never change it.
+// epochTerms is the number of terms in an epoch, more than elections can ever use. Stored and
+// transmitted terms depend on it, so it must never change.
 const epochTerms = 10_000_000_000
 
-// recovererTerms keeps the terms of two nodes apart that were both told to recover the
-// cluster in the same epoch.
+// recovererTerms separates the starting terms of different voters, in case a recovery into the same
+// epoch is started on two of them.
 const recovererTerms = epochTerms / 10
 
-// ErrEarlierEpoch is what a server is told that was left behind by a recovery.
+// ErrEarlierEpoch is returned to a server that a recovery has excluded.
 var ErrEarlierEpoch = errors.New("the cluster was recovered without this server, which takes no part in it any more")
 
-// errLaterEpoch is returned for what only a leader may bring.
+// errLaterEpoch is returned for a vote request from a later epoch.
 var errLaterEpoch = errors.New("the cluster was recovered, and this server has not heard of its leader yet")
 
-// errHasLeader is returned to the leader of a later epoch while the present epoch has a leader.
+// errHasLeader is returned to the leader of a later epoch while the current epoch has a leader.
 var errHasLeader = errors.New("this server follows a leader of its own epoch, so the cluster needs no recovery")
 
 // EpochOf returns the epoch of a term.
@@ -66,9 +66,10 @@ func (g *gate) checkEpoch(rpc raft.RPC) error {
 	return checkTerm(own, term, g.clock())
 }
 
-// checkAnswer refuses the answer to a vote request if its term is implausible or of a later epoch,
-// because raft would adopt it. Versions that do not know epochs answer with their own term.
-func (g *gate) checkAnswer(asked, told uint64) error {
+// checkVoteResponse rejects the response to a vote request if its term is implausible or in a later
+// epoch, because raft would adopt that term. Versions that predate epochs respond with their own
+// term instead of an error.
+func (g *gate) checkVoteResponse(asked, told uint64) error {
 	if EpochOf(told) > EpochOf(asked) {
 		return fmt.Errorf("%w (epoch %d, now %d)", ErrEarlierEpoch, EpochOf(asked), EpochOf(told))
 	}

@@ -9,54 +9,53 @@ import (
 )
 
 var (
-	// ErrNotLeader is what a NotLeaderError is, for errors.Is.
+	// ErrNotLeader matches any *NotLeaderError in errors.Is.
 	ErrNotLeader = errors.New("not the leader")
-	// ErrUncertain is returned when it is not known whether a command will be
-	// applied: leadership was lost, or the caller's context ended, while it
-	// was under way. Look at the state before proposing it again.
+	// ErrUncertain means that a command may or may not be applied, because leadership was lost or
+	// the caller's context ended while it was in flight. Check the state before proposing the
+	// command again.
 	ErrUncertain = errors.New("outcome unknown")
-	// ErrBusy is returned when a command found no place in the log in time. It
+	// ErrBusy means that raft did not enqueue a command within Config.ApplyTimeout. The command
 	// will not be applied.
 	ErrBusy = errors.New("the log is busy")
-	// ErrNotRunning is returned before Run has opened the log and after it
-	// began to shut down.
+	// ErrNotRunning is returned before Run has opened the log, and after Run has begun to shut
+	// down.
 	ErrNotRunning = errors.New("consensus is not running")
-	// ErrHalted is returned when this node stopped applying the log.
+	// ErrHalted is returned when this node has stopped applying the log.
 	ErrHalted = errors.New("stopped applying the log")
-	// ErrDisk is returned when this node's disk refused the entry. It is not in
-	// the log; where there are several voters, another one takes over and may
-	// be asked.
+	// ErrDisk means that this node could not write the entry to disk, so the entry is not in the
+	// log. If there are several voters, another voter becomes leader and the command can be retried
+	// there.
 	ErrDisk = errors.New("the disk refuses writes")
-	// ErrMembershipChanged is returned when another change of membership came
-	// first. Look at Servers and decide again.
+	// ErrMembershipChanged means that a concurrent membership change came first. Call Servers and
+	// decide again.
 	ErrMembershipChanged = errors.New("the membership has changed in between")
-	// ErrUnknownServer is returned for a node that takes no part in consensus.
+	// ErrUnknownServer is returned for a node that is not in the raft membership.
 	ErrUnknownServer = errors.New("no such server: add the node first")
-	// ErrNotVoter is returned when the leadership is to go to a node that does
-	// not vote.
+	// ErrNotVoter is returned for a leadership transfer to a non-voter.
 	ErrNotVoter = errors.New("not a voter: promote the node first")
-	// ErrLastVoter is returned when the only voter is to lose its vote.
+	// ErrLastVoter is returned for an attempt to demote or remove the only voter.
 	ErrLastVoter = errors.New("the only voter: promote another node first")
-	// ErrLeads is returned when the leader is to lose its vote.
+	// ErrLeads is returned for an attempt to demote or remove the leader.
 	ErrLeads = errors.New("the node leads: transfer the leadership first")
-	// ErrNotTransferred is returned when the leadership stayed where it was.
+	// ErrNotTransferred is returned when a leadership transfer fails.
 	ErrNotTransferred = errors.New("the leadership was not handed over")
-	// ErrNoState is returned by Run when the directory holds no log and
-	// Config.Join is not set: this node was never initialized.
+	// ErrNoState is returned by Run if the directory contains no log and Config.Join is not set,
+	// which means that this node was never initialized.
 	ErrNoState = errors.New("no raft log: run jaco bootstrap init or jaco bootstrap join")
-	// ErrBootstrapped is returned by Bootstrap when there is a log already.
+	// ErrBootstrapped is returned by Bootstrap and Restore if a log already exists.
 	ErrBootstrapped = errors.New("there is a raft log already")
-	// ErrDamaged is returned when the log or all snapshots cannot be read.
+	// ErrDamaged is returned if the log is unreadable, or every snapshot is.
 	ErrDamaged = errors.New("the raft log is damaged")
-	// ErrTermEnded is the cause (context.Cause) of the end of the context that
-	// WhileLeader passes on, when the leadership ended.
+	// ErrTermEnded is the context.Cause of the context that WhileLeader passes to its function,
+	// once this node has lost leadership.
 	ErrTermEnded = errors.New("leadership ended")
 )
 
-// NotLeaderError is returned when only the leader can do what was asked.
+// NotLeaderError is returned when an operation requires the leader and this node is not the leader.
 type NotLeaderError struct {
-	// Leader is the leader's name and Address its control port; both are
-	// empty when none is known.
+	// Leader and Address are the leader's name and control address. Both are empty if no leader is
+	// known.
 	Leader  string
 	Address string
 }
@@ -72,7 +71,7 @@ func (e *NotLeaderError) Error() string {
 // Is makes errors.Is(err, ErrNotLeader) true.
 func (e *NotLeaderError) Is(target error) bool { return target == ErrNotLeader }
 
-// translate turns raft's answer to a proposal into this package's errors.
+// translate converts the error of a raft operation to one of this package's errors.
 func (c *Consensus) translate(r *raft.Raft, err error) error {
 	switch {
 	case err == nil:
@@ -88,27 +87,27 @@ func (c *Consensus) translate(r *raft.Raft, err error) error {
 	case errors.Is(err, ErrDisk):
 		return err
 	case refusedByDisk(err):
-		return fmt.Errorf("%w: %w", ErrDisk, c.faults.lastOfLog(err))
-	case strings.HasPrefix(err.Error(), "configuration changed since "): // raft has no value for it
+		return fmt.Errorf("%w: %w", ErrDisk, c.faults.lastLogError(err))
+	case strings.HasPrefix(err.Error(), "configuration changed since "): // raft has no sentinel error for this
 		return fmt.Errorf("%w: %w", ErrMembershipChanged, err)
 	}
 	if fault := c.faults.current(); fault != nil {
 		return fault
 	}
-	return explain(c.cfg.Dir, err)
+	return withAdvice(c.cfg.Dir, err)
 }
 
-// refusedByDisk reports whether the log did not take an entry. Raft's log cache
-// hands on the text of the guard's error, not the error.
+// refusedByDisk reports whether err means that an entry could not be written to the log. It matches
+// on text, because raft's log cache does not wrap the guard's error.
 func refusedByDisk(err error) bool {
 	return err != nil && strings.HasPrefix(err.Error(), "unable to store logs within log store")
 }
 
-// notLeader says who leads instead.
+// notLeader returns a *NotLeaderError that names the current leader, if known.
 func notLeader(r *raft.Raft) error {
 	address, name := r.LeaderWithID()
 	if r.State() == raft.Leader {
-		address, name = "", "" // this node is on its way out
+		address, name = "", "" // this node is stepping down
 	}
 	return &NotLeaderError{Leader: string(name), Address: string(address)}
 }

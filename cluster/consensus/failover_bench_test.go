@@ -7,9 +7,9 @@ import (
 	"time"
 )
 
-// BenchmarkFailover takes the time from the death of a leader, whose
-// connections break, until another one has committed a write, with the default
-// timers. Use -benchtime=20x or so: an operation is one death.
+// BenchmarkFailover measures the time from breaking a leader's connections until a new leader has
+// committed a write, with the default timeouts. Each iteration is one failover, so use about
+// -benchtime=20x.
 func BenchmarkFailover(b *testing.B) {
 	r := newRig(b, 3)
 	r.logger = slog.New(slog.DiscardHandler)
@@ -34,5 +34,5 @@ func BenchmarkFailover(b *testing.B) {
 	slices.Sort(took)
 	b.ReportMetric(float64(took[len(took)/2].Microseconds())/1000, "ms-p50")
 	b.ReportMetric(float64(took[len(took)-1].Microseconds())/1000, "ms-max")
-	b.ReportMetric(0, "ns/op") // the waiting for the old leader is in there
+	b.ReportMetric(0, "ns/op") // it would include waiting for the old leader to catch up
 }

@@ -11,33 +11,33 @@ import (
 	"github.com/jaco-sh/jaco/cluster"
 )
 
-// retryEvery is how often a write that the disk refused is tried again.
-const retryEvery = 500 * time.Millisecond
+// diskRetryInterval is the interval between retries of a failed disk write.
+const diskRetryInterval = 500 * time.Millisecond
 
-// faultKind is what does not work at the moment.
+// faultKind identifies the store that is failing.
 type faultKind string
 
 const (
-	faultLog   faultKind = "log"   // raft.db does not take what is written to it
-	faultState faultKind = "state" // the state's own stores do not
+	faultLog   faultKind = "log"   // writes to raft.db fail
+	faultState faultKind = "state" // writes to the state machine's stores fail
 )
 
-// faults collects what goes wrong on raft's goroutines, to which no error can
-// be returned: what will pass is noted for Stats, what will not ends Run.
+// faults collects errors that occur on raft's goroutines, where they cannot be returned. Temporary
+// faults are reported by Stats. Fatal faults make Run return.
 type faults struct {
 	dir     string
 	logger  *slog.Logger
-	ended   chan error    // takes the first fatal fault
-	closing chan struct{} // closed when Run begins to shut raft down
-	// live is set while raft's goroutines run. Before, errors go to Run itself,
-	// which also recovers from raft's panics.
-	live atomic.Bool
+	ended   chan error    // receives the first fatal error
+	closing chan struct{} // closed when Run begins to shut down raft
+	// raftRunning is set once raft has started its goroutines. Until then, errors are returned
+	// directly to Run, which also recovers from raft's panics.
+	raftRunning atomic.Bool
 
-	mu      sync.Mutex // guards the fields below
-	halted  error      // why nothing is applied any more; nil while all is well
-	present map[faultKind]error
-	since   time.Time // when the first of present was noted
-	refusal error     // the last of faultLog, present or not
+	mu         sync.Mutex // guards the fields below
+	halted     error      // why the state machine is halted, or nil
+	present    map[faultKind]error
+	since      time.Time // when present last became non-empty
+	lastLogErr error     // the latest faultLog error, even if it has been cleared
 }
 
 func newFaults(dir string, logger *slog.Logger) *faults {
@@ -48,16 +48,16 @@ func newFaults(dir string, logger *slog.Logger) *faults {
 	}
 }
 
-// fatal ends Run with err.
+// fatal makes Run return err.
 func (f *faults) fatal(err error) {
 	select {
 	case f.ended <- err:
-	default: // only the first one counts
+	default: // only the first error is kept
 	}
 }
 
-// note records a fault that may pass, and logs it once.
-func (f *faults) note(kind faultKind, err error) {
+// record stores a temporary fault, and logs it if it is new.
+func (f *faults) record(kind faultKind, err error) {
 	f.mu.Lock()
 	_, known := f.present[kind]
 	if len(f.present) == 0 {
@@ -65,15 +65,15 @@ func (f *faults) note(kind faultKind, err error) {
 	}
 	f.present[kind] = err
 	if kind == faultLog {
-		f.refusal = err
+		f.lastLogErr = err
 	}
 	f.mu.Unlock()
 	if !known {
-		f.logger.Error("disk refuses a write, trying again until it takes it", "what", string(kind), "error", explain(f.dir, err))
+		f.logger.Error("disk refuses a write, trying again until it takes it", "what", string(kind), "error", withAdvice(f.dir, err))
 	}
 }
 
-// clear forgets a fault that has passed.
+// clear removes a fault that has been resolved.
 func (f *faults) clear(kind faultKind) {
 	f.mu.Lock()
 	_, known := f.present[kind]
@@ -84,8 +84,8 @@ func (f *faults) clear(kind faultKind) {
 	}
 }
 
-// halt has nothing applied any more. The first reason stands, unless the server was cut
-// off: that is for good.
+// halt marks the state machine as halted. The first reason is kept, except that ErrCutOff, which is
+// permanent, overrides any other.
 func (f *faults) halt(err error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -94,7 +94,7 @@ func (f *faults) halt(err error) {
 	}
 }
 
-// resume ends a halt: the state was replaced by a whole one.
+// resume ends a halt after the state was replaced by a snapshot. It does not undo ErrCutOff.
 func (f *faults) resume() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -103,8 +103,9 @@ func (f *faults) resume() {
 	}
 }
 
-// stopped returns an error that wraps ErrHalted once nothing is applied any more.
-func (f *faults) stopped() error {
+// haltError returns an error that wraps ErrHalted if the state machine is halted, and nil
+// otherwise.
+func (f *faults) haltError() error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.halted == nil {
@@ -113,42 +114,43 @@ func (f *faults) stopped() error {
 	return fmt.Errorf("%w: %w", ErrHalted, f.halted)
 }
 
-// current returns the present fault, nil when all is well.
+// current returns the reason for a halt or the current disk fault, with advice. It returns nil if
+// there is neither.
 func (f *faults) current() error {
-	if err := f.stopped(); err != nil {
-		return explain(f.dir, err)
+	if err := f.haltError(); err != nil {
+		return withAdvice(f.dir, err)
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	for _, kind := range []faultKind{faultLog, faultState} {
 		if err := f.present[kind]; err != nil {
-			return explain(f.dir, err)
+			return withAdvice(f.dir, err)
 		}
 	}
 	return nil
 }
 
-// lasting reports whether something has not worked for d or longer.
-func (f *faults) lasting(d time.Duration) bool {
+// failingFor reports whether there has been a disk fault continuously for at least d.
+func (f *faults) failingFor(d time.Duration) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return len(f.present) > 0 && time.Since(f.since) >= d
 }
 
-// lastOfLog returns why the log last refused something, which may have passed
-// by now; otherwise without such a reason.
-func (f *faults) lastOfLog(otherwise error) error {
+// lastLogError returns the latest write error of the log, even if the fault has been cleared since.
+// If there was none, it returns otherwise.
+func (f *faults) lastLogError(otherwise error) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.refusal == nil {
+	if f.lastLogErr == nil {
 		return otherwise
 	}
-	return explain(f.dir, f.refusal)
+	return withAdvice(f.dir, f.lastLogErr)
 }
 
-// wait returns true when it is time to try again, false when raft shuts down.
+// wait sleeps for diskRetryInterval and returns true. It returns false as soon as raft shuts down.
 func (f *faults) wait() bool {
-	timer := time.NewTimer(retryEvery)
+	timer := time.NewTimer(diskRetryInterval)
 	defer timer.Stop()
 	select {
 	case <-timer.C:
@@ -158,7 +160,7 @@ func (f *faults) wait() bool {
 	}
 }
 
-// shuttingDown reports whether Run has begun to shut raft down.
+// shuttingDown reports whether Run has begun to shut down raft.
 func (f *faults) shuttingDown() bool {
 	select {
 	case <-f.closing:
@@ -168,8 +170,8 @@ func (f *faults) shuttingDown() bool {
 	}
 }
 
-// explain adds to an error of the store what can be done about it.
-func explain(dir string, err error) error {
+// withAdvice appends advice for the operator to a storage error, if there is any for that error.
+func withAdvice(dir string, err error) error {
 	advice := cluster.DiskAdvice(dir, err)
 	if advice == "" && errors.Is(err, ErrDamaged) {
 		advice = cluster.DiskAdvice(dir, cluster.ErrCorrupt)

@@ -8,17 +8,18 @@ import (
 	"github.com/jaco-sh/jaco/cluster"
 )
 
-// formats sees to it that the data directory says of which format it is before
-// anything of that format is in it: a build that cannot read it must find that out
-// before it reads half of it.
+// formats records a new log format in the data directory before any data of that format is stored.
+// An older version then detects at startup that it cannot read the directory, instead of failing
+// halfway through the log.
 type formats struct {
 	raise func(format uint32) error // Config.RaiseFormat
-	halt  func(error)               // the fsm's
+	halt  func(error)               // fsm.halt
 }
 
-// log looks at entries that are about to be stored. Nothing of a format stands
-// before the entry that brings it into force.
-func (f *formats) log(entries []*raft.Log) error {
+// recordEntries records the format of any entry that raises the log format. It is called before the
+// entries are stored. Checking those entries is enough, because no data of a format precedes the
+// entry that activates it.
+func (f *formats) recordEntries(entries []*raft.Log) error {
 	for _, entry := range entries {
 		if entry.Type != raft.LogCommand {
 			continue
@@ -32,8 +33,8 @@ func (f *formats) log(entries []*raft.Log) error {
 	return nil
 }
 
-// Create implements raft.SnapshotStore, for the node's own snapshots and for those
-// that a leader sends.
+// Create implements raft.SnapshotStore. Raft calls it both for local snapshots and for snapshots
+// received from the leader.
 func (s snapshotStore) Create(version raft.SnapshotVersion, index, term uint64, configuration raft.Configuration, configurationIndex uint64, transport raft.Transport) (raft.SnapshotSink, error) {
 	sink, err := s.SnapshotStore.Create(version, index, term, configuration, configurationIndex, transport)
 	if err != nil {
@@ -42,17 +43,17 @@ func (s snapshotStore) Create(version raft.SnapshotVersion, index, term uint64, 
 	return &formatSink{SnapshotSink: sink, formats: s.formats}, nil
 }
 
-// formatSink holds the beginning of a snapshot back until its format is known.
+// formatSink buffers the start of a snapshot until the snapshot's format is known.
 type formatSink struct {
 	raft.SnapshotSink
 	formats *formats
 	head    []byte
-	passed  bool
+	flushed bool
 }
 
 // Write implements io.Writer.
 func (s *formatSink) Write(p []byte) (int, error) {
-	if s.passed {
+	if s.flushed {
 		return s.SnapshotSink.Write(p)
 	}
 	s.head = append(s.head, p...)
@@ -60,15 +61,16 @@ func (s *formatSink) Write(p []byte) (int, error) {
 	if !known {
 		return len(p), nil
 	}
-	if err := s.pass(format); err != nil {
+	if err := s.flushHead(format); err != nil {
 		return 0, err
 	}
 	return len(p), nil
 }
 
-// pass writes what was held back. A snapshot that this build cannot read would
-// take the place of one that it can.
-func (s *formatSink) pass(format uint32) error {
+// flushHead records the format and writes the buffered bytes. If this version cannot read the
+// format, pass halts the state machine and returns an error, so that the snapshot does not replace
+// a readable one.
+func (s *formatSink) flushHead(format uint32) error {
 	if format > cluster.FormatNewest {
 		err := fmt.Errorf("the leader's snapshot: %w: it is of format %d, and this jacod reads %d: upgrade jacod on this node to the version of the others",
 			cluster.ErrUnknownCommand, format, cluster.FormatNewest)
@@ -80,7 +82,7 @@ func (s *formatSink) pass(format uint32) error {
 			return fmt.Errorf("note format %d of a snapshot: %w", format, err)
 		}
 	}
-	s.passed = true
+	s.flushed = true
 	_, err := s.SnapshotSink.Write(s.head)
 	s.head = nil
 	return err
@@ -88,8 +90,8 @@ func (s *formatSink) pass(format uint32) error {
 
 // Close implements io.Closer.
 func (s *formatSink) Close() error {
-	if !s.passed { // it is too short to be one, which Load will say
-		if err := s.pass(cluster.FormatFirst); err != nil {
+	if !s.flushed { // too short to be a snapshot, which Load will report
+		if err := s.flushHead(cluster.FormatFirst); err != nil {
 			return err
 		}
 	}

@@ -11,37 +11,37 @@ import (
 	"github.com/jaco-sh/jaco/cluster"
 )
 
-// State is what the log is applied to; cluster.State is one. Apply and Load are
-// never called at the same time, the others beside either.
+// State is the state machine that the log is applied to. cluster.State implements it. Apply and
+// Load are never called concurrently with each other, but the other methods may be called
+// concurrently with either.
 type State interface {
-	// Apply applies the entry at index, or passes over it when the state holds
-	// it already. When cluster.Stops says so of its error, nothing was applied
-	// and nothing more may be.
+	// Apply applies the entry at index, or skips it if the state already includes it. If
+	// cluster.Stops is true for the result's error, the entry was not applied, and no later entry
+	// may be.
 	Apply(index uint64, data []byte) cluster.Result
-	// Permits returns an error for a command that must not reach the log, because a
-	// member may not be able to read it.
+	// Permits returns an error if the command must not be appended to the log, because some member
+	// may be unable to read it.
 	Permits(command cluster.Command) error
-	// Date returns the time that a command bears which is proposed now.
+	// Date returns the timestamp for a command that is proposed at now.
 	Date(command cluster.Command, now time.Time) time.Time
-	// Save writes the state as it is when it is called.
+	// Save writes the state as of the time of the call.
 	Save(w io.Writer) error
-	// Load replaces the state by what Save wrote, or fails and leaves it.
+	// Load replaces the state with the output of Save. On error the state is unchanged.
 	Load(r io.Reader) error
 }
 
 var _ State = (*cluster.State)(nil)
 
-// fsm is the thin layer between raft and State. Raft calls it from one
-// goroutine at a time.
+// fsm adapts State to raft.FSM. Raft calls it from one goroutine at a time.
 type fsm struct {
 	state   State
 	faults  *faults
 	members *members
-	// leading hears when the state is halted: whoever leads works by it.
+	// leading is notified when the state machine halts, so that leader work stops.
 	leading *leadership
-	// pipelines hear of every commit before it is applied here.
+	// pipelines is notified of every commit before the entry is applied locally.
 	pipelines *pipelines
-	// first is the oldest entry that the log had when raft was started; 0: none.
+	// first is the index of the oldest log entry when raft was started, or 0 if the log was empty.
 	first uint64
 }
 
@@ -50,10 +50,10 @@ var (
 	_ raft.ConfigurationStore = (*fsm)(nil)
 )
 
-// Apply implements raft.FSM. Its answer is a cluster.Result.
+// Apply implements raft.FSM. It returns a cluster.Result.
 func (f *fsm) Apply(entry *raft.Log) any {
 	f.pipelines.committed()
-	if err := f.faults.stopped(); err != nil {
+	if err := f.faults.haltError(); err != nil {
 		return cluster.Result{Index: entry.Index, Err: err}
 	}
 	for {
@@ -63,43 +63,42 @@ func (f *fsm) Apply(entry *raft.Log) any {
 			f.faults.clear(faultState)
 			return result
 		case errors.Is(result.Err, cluster.ErrStorage):
-			// Nothing was applied, so the same entry may be tried again when
-			// the disk has room.
-			f.faults.note(faultState, fmt.Errorf("apply entry %d: %w", entry.Index, result.Err))
+			// Nothing was applied, so the entry can be retried when the disk has free space.
+			f.faults.record(faultState, fmt.Errorf("apply entry %d: %w", entry.Index, result.Err))
 			if f.faults.wait() {
 				continue
 			}
-			f.faults.halt(result.Err) // Run is ending, and nobody works any more
+			f.faults.halt(result.Err) // Run is shutting down, so there is no leader work to stop
 		default:
-			// Run goes on: this node stores the log, votes for others, and says in its
-			// status what is wrong. Nothing acts on its state any more.
+			// Run continues. This node still stores the log, votes for other nodes and reports the
+			// problem in its status, but nothing acts on its state any more.
 			f.halt(fmt.Errorf("entry %d of the log: %w: upgrade jacod on this node to the version of the others",
 				entry.Index, result.Err))
 		}
-		return cluster.Result{Index: entry.Index, Err: f.faults.stopped()}
+		return cluster.Result{Index: entry.Index, Err: f.faults.haltError()}
 	}
 }
 
-// halt has nothing applied any more, and ends what this node does as leader.
+// halt stops applying entries, and ends this node's leader work.
 func (f *fsm) halt(err error) {
 	f.faults.halt(err)
 	f.faults.logger.Error("the state does not follow the log any more, and nothing acts on it; containers run on", "error", err)
-	f.leading.bar()
+	f.leading.suspend()
 }
 
 // Snapshot implements raft.FSM.
 func (f *fsm) Snapshot() (raft.FSMSnapshot, error) {
-	if err := f.faults.stopped(); err != nil {
-		// Raft counts the entries that were passed over as applied; a snapshot
-		// would lose them for good.
+	if err := f.faults.haltError(); err != nil {
+		// Raft counts the entries skipped since the halt as applied. A snapshot would compact them
+		// away, and they would be lost permanently.
 		return nil, err
 	}
 	return snapshot{f.state}, nil
 }
 
-// StoreConfiguration implements raft.ConfigurationStore: raft tells the index
-// of its configuration nowhere else. It also makes raft count these entries
-// as applied, so that a snapshot may follow one at once.
+// StoreConfiguration implements raft.ConfigurationStore, which is the only way to learn the index
+// of raft's configuration. Implementing it also makes raft count configuration entries as applied,
+// so that a snapshot can directly follow one.
 func (f *fsm) StoreConfiguration(index uint64, configuration raft.Configuration) {
 	f.pipelines.committed()
 	f.members.set(index, configuration)
@@ -116,13 +115,13 @@ func (f *fsm) Restore(source io.ReadCloser) error {
 			break
 		}
 		err = fmt.Errorf("load snapshot: %w", err)
-		if !f.faults.live.Load() { // at the start raft still tries an older one
+		if !f.faults.raftRunning.Load() { // at startup, raft goes on to try an older snapshot
 			f.faults.halt(err)
 			return err
 		}
 		if labelled && errors.Is(err, cluster.ErrStorage) {
-			// The state is what it was, and the snapshot can be read again.
-			f.faults.note(faultState, err)
+			// The state is unchanged, so reopen the snapshot and retry.
+			f.faults.record(faultState, err)
 			if f.faults.wait() {
 				again, failed := stored.reopen()
 				if failed == nil {
@@ -137,15 +136,16 @@ func (f *fsm) Restore(source io.ReadCloser) error {
 		f.faults.fatal(err)
 		return err
 	}
-	if labelled && !f.faults.live.Load() && stored.meta.Index+1 < f.first {
-		// Raft tries an older snapshot when the newest is damaged.
+	if labelled && !f.faults.raftRunning.Load() && stored.meta.Index+1 < f.first {
+		// Raft falls back to an older snapshot if the newest is damaged, and the log may no longer
+		// reach back to it.
 		err := fmt.Errorf("the snapshot ends at entry %d and the log begins at entry %d: what lies between is lost", stored.meta.Index, f.first)
 		f.faults.halt(err)
 		return err
 	}
 	f.faults.resume()
-	if f.faults.stopped() == nil {
-		f.leading.unbar()
+	if f.faults.haltError() == nil {
+		f.leading.resume()
 	}
 	if labelled {
 		f.members.set(stored.meta.ConfigurationIndex, stored.meta.Configuration)
@@ -153,13 +153,14 @@ func (f *fsm) Restore(source io.ReadCloser) error {
 	return nil
 }
 
-// snapshotStore gives the FSM what raft files beside a snapshot.
+// snapshotStore wraps raft's snapshot store. It makes a snapshot's metadata available to
+// fsm.Restore, and checks the format of new snapshots.
 type snapshotStore struct {
 	raft.SnapshotStore
 	formats *formats
 }
 
-// storedSnapshot is one snapshot that is being read.
+// storedSnapshot is an open snapshot with its metadata.
 type storedSnapshot struct {
 	io.ReadCloser
 	meta   *raft.SnapshotMeta
@@ -179,7 +180,7 @@ func (s snapshotStore) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error
 	return meta, storedSnapshot{source, meta, reopen}, nil
 }
 
-// unwrap returns the snapshot behind the reader that raft counts with.
+// unwrap returns the storedSnapshot inside raft's byte-counting reader, if there is one.
 func unwrap(source io.ReadCloser) (storedSnapshot, bool) {
 	if counted, ok := source.(raft.ReadCloserWrapper); ok {
 		source = counted.WrappedReadCloser()
@@ -188,10 +189,9 @@ func unwrap(source io.ReadCloser) (storedSnapshot, bool) {
 	return stored, ok
 }
 
-// snapshot is the state on its way to disk. Persist runs beside Apply, so what
-// it writes may be a few entries ahead of the index that raft files it under.
-// That does no harm: the state carries its own index and passes over the
-// entries that raft then brings again.
+// snapshot implements raft.FSMSnapshot. Persist runs concurrently with Apply, so the saved state
+// may be a few entries ahead of the index that raft records for it. That is harmless, because the
+// state stores its own index and skips those entries when raft replays them.
 type snapshot struct{ state State }
 
 // Persist implements raft.FSMSnapshot.

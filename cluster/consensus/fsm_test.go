@@ -20,10 +20,10 @@ func TestPersistCancelsWhatItCannotWrite(t *testing.T) {
 	}
 }
 
-// A snapshot that the leader sent and that does not load leaves the node
-// without a state to go on with.
+// Run fails if a snapshot from the leader cannot be loaded, because the node then has no usable
+// state.
 func TestSnapshotThatDoesNotLoadEndsRun(t *testing.T) {
-	n := single(t)
+	n := startSingleNode(t)
 	n.rig.leader()
 	n.mustPropose("one")
 	n.state.mu.Lock()
@@ -33,14 +33,14 @@ func TestSnapshotThatDoesNotLoadEndsRun(t *testing.T) {
 		t.Errorf("restore: %v", err)
 	}
 	err := receive(t, n.ended)
-	n.ended <- err // for the rig
+	n.ended <- err // put it back for the rig's cleanup
 	if !errors.Is(err, cluster.ErrCorrupt) {
 		t.Errorf("Run: %v, want %v", err, cluster.ErrCorrupt)
 	}
 }
 
 func TestProposeRefusesWhatItCannotEncode(t *testing.T) {
-	n := single(t)
+	n := startSingleNode(t)
 	n.rig.leader()
 	before := n.Stats().LastIndex
 	if _, err := n.Propose(t.Context(), cluster.Actor{Name: "\xff"}, event("x")); err == nil {
@@ -51,7 +51,7 @@ func TestProposeRefusesWhatItCannotEncode(t *testing.T) {
 	}
 }
 
-// Nothing of raft outlives Run.
+// No raft goroutine keeps running after Run has returned.
 func TestRunLeavesNoGoroutine(t *testing.T) {
 	r := newRig(t, 3)
 	r.bootstrap()
@@ -64,7 +64,7 @@ func TestRunLeavesNoGoroutine(t *testing.T) {
 			t.Errorf("Run: %v", err)
 		}
 	}
-	deadline := time.After(patience)
+	deadline := time.After(testTimeout)
 	again := time.NewTicker(10 * time.Millisecond)
 	defer again.Stop()
 	for {
@@ -74,14 +74,14 @@ func TestRunLeavesNoGoroutine(t *testing.T) {
 			return
 		}
 		select {
-		case <-again.C: // raft does not await its connection handlers
+		case <-again.C: // raft does not wait for its connection handlers
 		case <-deadline:
 			t.Fatalf("goroutines are left:\n%s", stacks)
 		}
 	}
 }
 
-// failingState saves nothing.
+// failingState is a State whose Save and Load fail with err.
 type failingState struct{ err error }
 
 func (f failingState) Apply(index uint64, _ []byte) cluster.Result {

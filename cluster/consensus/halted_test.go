@@ -14,11 +14,10 @@ import (
 	"github.com/jaco-sh/jaco/cluster"
 )
 
-// A node that restarts with a build which cannot read the log wins the election
-// where it is the only voter. It does not act as leader all the same: what it has
-// replayed is half of the state.
+// The only voter wins the election even if it restarts with a version that cannot read the log. It
+// must not do leader work, because it has replayed only part of the state.
 func TestHaltedLeaderHasNoTerm(t *testing.T) {
-	n := single(t)
+	n := startSingleNode(t)
 	n.rig.leader()
 	n.mustPropose("one")
 	n.mustPropose("future")
@@ -55,10 +54,10 @@ func TestHaltedLeaderHasNoTerm(t *testing.T) {
 	}
 }
 
-// A leader that comes to an entry which it cannot read ends its term at once,
-// leaves the leadership to others, and does not win it again.
-func TestHaltedLeaderMakesWay(t *testing.T) {
-	r, leader := three(t)
+// A leader that reaches an entry that it cannot read ends its term immediately, yields to another
+// voter, and is not re-elected.
+func TestHaltedLeaderStepsDown(t *testing.T) {
+	r, leader := startThreeNodes(t)
 	begun, over := make(chan struct{}), make(chan struct{})
 	go func() {
 		_ = leader.WhileLeader(r.ctx, func(ctx context.Context) error {
@@ -92,9 +91,9 @@ func TestHaltedLeaderMakesWay(t *testing.T) {
 	}
 }
 
-// A log whose older part was dropped says nothing by itself.
+// A compacted log is unusable without its snapshot.
 func TestLogWithoutItsSnapshotIsDamaged(t *testing.T) {
-	n := single(t)
+	n := startSingleNode(t)
 	n.rig.leader()
 	n.mustPropose("one")
 	compact(t, n)
@@ -105,15 +104,15 @@ func TestLogWithoutItsSnapshotIsDamaged(t *testing.T) {
 	n.open()
 	n.run()
 	err := receive(t, n.ended)
-	n.ended <- err // for the rig
+	n.ended <- err // put it back for the rig's cleanup
 	if !errors.Is(err, ErrDamaged) || !strings.Contains(err.Error(), "no snapshot") {
 		t.Errorf("Run: %v, want %v", err, ErrDamaged)
 	}
 }
 
-// The directory's format is noted before the entry that raises it is stored, and
-// without the note the entry is not.
-func TestFormatIsNotedBeforeItsFirstEntry(t *testing.T) {
+// A new format is recorded in the directory before the entry that activates it is stored. If
+// recording fails, the entry is not stored.
+func TestFormatIsRecordedBeforeItsFirstEntry(t *testing.T) {
 	data, err := cluster.Encode(cluster.Entry{Time: epoch, Command: &cluster.SetFormat{Format: cluster.FormatVolumes}})
 	if err != nil {
 		t.Fatal(err)
@@ -125,8 +124,8 @@ func TestFormatIsNotedBeforeItsFirstEntry(t *testing.T) {
 		noted = append(noted, format)
 		return answer
 	}}
-	g, below := guarded(t)
-	g.before = f.log
+	g, below := newTestGuard(t)
+	g.beforeStore = f.recordEntries
 	before := &raft.Log{Index: 1, Type: raft.LogCommand, Data: logEntry(t, 1, "x").Data}
 	raises := &raft.Log{Index: 2, Type: raft.LogCommand, Data: data}
 	if err := g.StoreLogs([]*raft.Log{before, raises}); !errors.Is(err, full) {

@@ -25,28 +25,28 @@ import (
 	testrig "github.com/jaco-sh/jaco/tests/rig"
 )
 
-// patience bounds every wait of a test, so that one that hangs says where. None
-// takes nearly as long, however busy the machine is.
-const patience = 2 * time.Minute
+// testTimeout limits every wait in these tests, so that a hung test reports where it hangs. It is
+// far longer than any wait takes, even on a busy machine.
+const testTimeout = 2 * time.Minute
 
 var epoch = time.Date(2026, 11, 23, 12, 0, 0, 0, time.UTC)
 
-// memory is a State that keeps the messages of applied events.
+// memory is an in-memory State that records the messages of applied events.
 type memory struct {
 	mu      sync.Mutex
 	content struct {
 		Index uint64
 		Lines []string
 	}
-	ballast []byte // what the message "ballast" leaves: ballastSize bytes
+	ballast []byte // ballastSize bytes once the message "ballast" is applied
 	loads   int
 	changed chan struct{}
-	// apply, when set, may return what Apply is to return instead.
+	// apply, if set, is called first by Apply, and can inject an error.
 	apply func(index uint64, message string) error
-	load  func() error // likewise for Load
+	load  func() error // like apply, for Load
 }
 
-// ballastSize makes a state that takes a while to send.
+// ballastSize returns a state size that is large enough to take a while to send.
 func ballastSize() int {
 	if testing.Short() {
 		return 5 << 20
@@ -139,7 +139,7 @@ func (m *memory) messages() string {
 // waitFor waits until the applied messages are want.
 func (m *memory) waitFor(t testing.TB, want string) {
 	t.Helper()
-	deadline := time.After(patience)
+	deadline := time.After(testTimeout)
 	for {
 		m.mu.Lock()
 		changed := m.changed
@@ -155,19 +155,18 @@ func (m *memory) waitFor(t testing.TB, want string) {
 	}
 }
 
-// testNode is one node of a test cluster: its directory and identity outlive
-// its runs.
+// testNode is a node of a test cluster. Its directory and identity survive restarts.
 type testNode struct {
 	name    string
 	address string
 	dir     string
 	rig     *rig
 	id      *identity.Identity
-	join    bool // Config.Join of the runs to come
+	join    bool // Config.Join for future runs
 
-	*Consensus // of the present run
+	*Consensus // the current run
 	state      *memory
-	disk       *moodyDisk // below its log
+	disk       *faultyDisk // wraps the node's log store
 	cancel     context.CancelFunc
 	ended      chan error
 	pulses     atomic.Int64 // calls of Config.Pulse
@@ -177,23 +176,23 @@ type testNode struct {
 	conns    map[net.Conn]struct{}
 }
 
-// rig is a cluster over real TLS on loopback, in which nodes can be cut off.
+// rig is a test cluster that uses real TLS on loopback, and can partition nodes.
 type rig struct {
 	t     testing.TB
 	ctx   context.Context
 	nodes []*testNode
-	names sync.Map // by address, for all that nodes ever had: move runs beside connect
-	// hangs is Consensus.hangs and logger Config.Logger of the runs to come, when
-	// set.
-	hangs  time.Duration
-	logger *slog.Logger
-	// commitTimeout is Config.CommitTimeout of the runs to come, when set.
+	names sync.Map // node names by current or former address; move and connect run concurrently
+	// hangTimeout and logger, if set, override Consensus.hangTimeout and Config.Logger in future
+	// runs.
+	hangTimeout time.Duration
+	logger      *slog.Logger
+	// commitTimeout, if set, overrides Config.CommitTimeout in future runs.
 	commitTimeout time.Duration
 }
 
 func newRig(t testing.TB, size int) *rig {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), 20*patience)
+	ctx, cancel := context.WithTimeout(t.Context(), 20*testTimeout)
 	t.Cleanup(cancel)
 	r := &rig{t: t, ctx: ctx}
 	random := rand.NewChaCha8([32]byte{})
@@ -218,14 +217,14 @@ func newRig(t testing.TB, size int) *rig {
 	return r
 }
 
-// move gives the node, which is not running, another address.
+// move gives a stopped node a new address.
 func (n *testNode) move() {
 	n.rig.t.Helper()
 	n.address = testrig.LoopbackAddress(n.rig.t)
 	n.rig.names.Store(n.address, n.name)
 }
 
-// bootstrap begins the log on every node and runs all.
+// bootstrap makes every node a voter of a new cluster, and starts all nodes.
 func (r *rig) bootstrap() {
 	r.t.Helper()
 	var voters []raft.Server
@@ -241,13 +240,13 @@ func (r *rig) bootstrap() {
 	}
 }
 
-// leader waits until one of the given nodes leads and returns it.
+// leader waits until one of the given nodes, by default any node, is the leader, and returns it.
 func (r *rig) leader(among ...*testNode) *testNode {
 	r.t.Helper()
 	if len(among) == 0 {
 		among = r.nodes
 	}
-	ctx, cancel := context.WithTimeout(r.ctx, patience)
+	ctx, cancel := context.WithTimeout(r.ctx, testTimeout)
 	defer cancel()
 	found := make(chan *testNode, len(among))
 	var waits sync.WaitGroup
@@ -297,7 +296,7 @@ func testConfig(t testing.TB, dir, node, address string) Config {
 	return cfg
 }
 
-// open makes a new, empty state and a Consensus on the node's directory.
+// open creates an empty state and a new Consensus on the node's directory.
 func (n *testNode) open() {
 	n.rig.t.Helper()
 	l, err := net.Listen("tcp", n.address)
@@ -305,7 +304,7 @@ func (n *testNode) open() {
 		n.rig.t.Fatal(err)
 	}
 	n.state = newMemory()
-	secured := tls.NewListener(&cuttable{l, n}, n.id.ServerConfig(n.rig.member))
+	secured := tls.NewListener(&isolatingListener{l, n}, n.id.ServerConfig(n.rig.member))
 	cfg := testConfig(n.rig.t, n.dir, n.name, n.address)
 	cfg.Join = n.join
 	cfg.Pulse = func() { n.pulses.Add(1) }
@@ -315,17 +314,17 @@ func (n *testNode) open() {
 	if n.rig.commitTimeout != 0 {
 		cfg.CommitTimeout = n.rig.commitTimeout
 	}
-	if len(n.rig.nodes) == 1 { // there is nobody to be slow
+	if len(n.rig.nodes) == 1 { // short timeouts are safe without peers
 		cfg.Heartbeat, cfg.Election, cfg.Lease = 50*time.Millisecond, 50*time.Millisecond, 50*time.Millisecond
 	}
 	n.Consensus, err = New(cfg, n.state, Stream{Listener: secured, Dial: n.connect})
 	if err != nil {
 		n.rig.t.Fatal(err)
 	}
-	n.disk = &moodyDisk{}
+	n.disk = &faultyDisk{}
 	n.wrap = n.disk.over
-	if n.rig.hangs != 0 {
-		n.hangs = n.rig.hangs
+	if n.rig.hangTimeout != 0 {
+		n.hangTimeout = n.rig.hangTimeout
 	}
 }
 
@@ -335,7 +334,7 @@ func (n *testNode) run() {
 	go func() { n.ended <- n.Run(ctx) }()
 }
 
-// stop ends the present run and returns what Run returned.
+// stop ends the current run and returns the result of Run.
 func (n *testNode) stop() error {
 	if n.cancel == nil {
 		return nil
@@ -345,7 +344,7 @@ func (n *testNode) stop() error {
 	return <-n.ended
 }
 
-// restart ends the present run and begins another with an empty state.
+// restart stops the node and starts it again with an empty state.
 func (n *testNode) restart() {
 	n.rig.t.Helper()
 	if err := n.stop(); err != nil {
@@ -373,7 +372,7 @@ func (n *testNode) connect(ctx context.Context, address string) (net.Conn, error
 	return conn, nil
 }
 
-// isolate cuts the node off from all others; heal lets it back.
+// isolate disconnects the node from all other nodes until heal is called.
 func (n *testNode) isolate() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -401,15 +400,15 @@ func (n *testNode) admit(c net.Conn) (net.Conn, error) {
 	return c, nil
 }
 
-// propose puts a message into the log.
+// propose proposes an event with the given message.
 func (n *testNode) propose(message string) (cluster.Result, error) {
-	ctx, cancel := context.WithTimeout(n.rig.ctx, patience)
+	ctx, cancel := context.WithTimeout(n.rig.ctx, testTimeout)
 	defer cancel()
 	return n.Propose(ctx, cluster.Actor{Kind: cluster.ActorNode, Name: n.name}, event(message))
 }
 
-// mustPropose commits message, on n or, when an election on a busy machine has
-// moved the leadership, on the node that leads now: ErrNotLeader says that
+// mustPropose commits message on n. If an election on a busy machine has moved leadership, it
+// retries on the new leader. That is safe because ErrNotLeader without ErrUncertain means that
 // nothing was appended.
 func (n *testNode) mustPropose(message string) cluster.Result {
 	r := n.rig
@@ -426,7 +425,7 @@ func (n *testNode) mustPropose(message string) cluster.Result {
 	}
 }
 
-// connected returns the nodes that are not cut off.
+// connected returns the nodes that are not isolated.
 func (r *rig) connected() []*testNode {
 	var out []*testNode
 	for _, n := range r.nodes {
@@ -443,13 +442,13 @@ func event(message string) cluster.Command {
 	return &cluster.RecordEvents{Events: []cluster.Event{{Type: cluster.EventConverged, Message: message}}}
 }
 
-// cuttable drops connections while its node is isolated.
-type cuttable struct {
+// isolatingListener drops connections while its node is isolated.
+type isolatingListener struct {
 	net.Listener
 	node *testNode
 }
 
-func (l *cuttable) Accept() (net.Conn, error) {
+func (l *isolatingListener) Accept() (net.Conn, error) {
 	for {
 		c, err := l.Listener.Accept()
 		if err != nil {

@@ -10,7 +10,7 @@ import (
 	"github.com/jaco-sh/jaco/cluster"
 )
 
-// sink is a raft.SnapshotSink in memory.
+// sink is an in-memory raft.SnapshotSink.
 type sink struct {
 	bytes.Buffer
 	canceled bool
@@ -22,10 +22,10 @@ func (s *sink) ID() string    { return "sink" }
 func (s *sink) Close() error  { return nil }
 func (s *sink) Cancel() error { s.canceled = true; return nil }
 
-// eventually waits until the condition holds, which nothing tells of.
+// eventually polls until the condition holds, and fails the test on a timeout.
 func eventually(t testing.TB, what string, condition func() bool) {
 	t.Helper()
-	deadline := time.After(patience)
+	deadline := time.After(testTimeout)
 	again := time.NewTicker(5 * time.Millisecond)
 	defer again.Stop()
 	for !condition() {
@@ -37,7 +37,7 @@ func eventually(t testing.TB, what string, condition func() bool) {
 	}
 }
 
-// logEntry is an entry as raft hands it to the FSM.
+// logEntry returns a log entry in the form that raft passes to the FSM.
 func logEntry(t *testing.T, index uint64, message string) *raft.Log {
 	t.Helper()
 	data, err := cluster.Encode(cluster.Entry{Time: epoch, Command: event(message)})

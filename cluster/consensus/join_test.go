@@ -39,7 +39,7 @@ func TestJoin(t *testing.T) {
 		t.Errorf("joined as %+v among %+v", joined.Stats(), joined.Servers())
 	}
 
-	// A log is taken up as it is, with Join and without.
+	// An existing log is used, with or without Join.
 	for _, join := range []bool{true, false} {
 		joined.join = join
 		joined.restart()
@@ -47,7 +47,7 @@ func TestJoin(t *testing.T) {
 		joined.state.waitFor(t, "one")
 	}
 
-	// It votes when it is told to, and can lead.
+	// A promoted node votes and can become the leader.
 	for _, n := range r.others(first) {
 		if err := first.Promote(r.ctx, n.name); err != nil {
 			t.Fatal(err)
@@ -60,8 +60,9 @@ func TestJoin(t *testing.T) {
 	first.state.waitFor(t, "one two")
 }
 
-// A node that waits for its leader holds no election: it would be one of one.
-func TestJoiningNodeDoesNotStand(t *testing.T) {
+// A joining node starts no election while it waits for the leader. It would otherwise form a
+// cluster of its own.
+func TestJoiningNodeStartsNoElection(t *testing.T) {
 	n := newRig(t, 1).nodes[0]
 	n.join = true
 	n.open()
@@ -80,7 +81,7 @@ func TestJoiningNodeDoesNotStand(t *testing.T) {
 		t.Errorf("it knows of %+v", n.Servers())
 	}
 
-	// It is still waiting after a restart, and still needs to be told.
+	// After a restart the node still has no state, and still needs Join.
 	n.restart()
 	if err := n.stop(); err != nil {
 		t.Fatal(err)
@@ -95,9 +96,9 @@ func TestJoiningNodeDoesNotStand(t *testing.T) {
 	}
 }
 
-// Join makes a log where there is none, and nothing else good.
+// Join allows an empty directory, but not a damaged one.
 func TestJoinRefusesDamage(t *testing.T) {
-	n := single(t)
+	n := startSingleNode(t)
 	n.rig.leader()
 	n.mustPropose("one")
 	if err := errors.Join(n.Snapshot(t.Context()), n.stop(), os.Remove(logPath(n))); err != nil {
@@ -113,7 +114,7 @@ func TestJoinRefusesDamage(t *testing.T) {
 	}
 }
 
-// writerFunc is an io.Writer.
+// writerFunc adapts a function to io.Writer.
 type writerFunc func([]byte)
 
 func (f writerFunc) Write(p []byte) (int, error) {

@@ -10,53 +10,55 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// retryTerm is how long WhileLeader waits before it takes up the same term
-// again, after a command of its own found that leadership was just going.
-const retryTerm = 100 * time.Millisecond
+// termRetryDelay is how long WhileLeader waits before it calls its function again in the same term,
+// after an error that suggests that leadership is ending.
+const termRetryDelay = 100 * time.Millisecond
 
-// leadership is what this node knows of who leads. It is told every change
-// by Run's watcher, in order, so that no term is missed however short.
+// leadership tracks this node's terms as leader and signals leader changes.
+// Consensus.watchLeadership feeds it every change in order, so even a very short term is seen.
 type leadership struct {
 	mu sync.Mutex // guards the fields below
-	// ended is closed at the end of the present term of this node; nil while
-	// it does not lead.
+	// ended is closed when this node's current term as leader ends. It is nil while this node is
+	// not the leader.
 	ended chan struct{}
-	// barred is set while the state is halted: then no term of this node counts.
-	barred bool
-	// changed is closed and replaced at every change of leader.
+	// suspended is set while the state machine is halted. Elections that this node wins during that
+	// time are ignored.
+	suspended bool
+	// changed is closed and replaced whenever the leader changes.
 	changed chan struct{}
 }
 
 func newLeadership() *leadership { return &leadership{changed: make(chan struct{})} }
 
-// gain begins a term of this node.
+// gain records that this node has become the leader.
 func (l *leadership) gain() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.endLocked()
-	if !l.barred {
+	if !l.suspended {
 		l.ended = make(chan struct{})
 	}
 	l.notifyLocked()
 }
 
-// bar ends the present term of this node, and has it begin no other before unbar.
-func (l *leadership) bar() {
+// suspend ends this node's current term as leader, and ignores new terms until resume is called.
+func (l *leadership) suspend() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.barred = true
+	l.suspended = true
 	l.endLocked()
 	l.notifyLocked()
 }
 
-// unbar lets the next term count. Only a follower is given a new state.
-func (l *leadership) unbar() {
+// resume undoes suspend, from the next term on. There is no current term to continue, because only
+// followers receive the snapshot that ends a halt.
+func (l *leadership) resume() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.barred = false
+	l.suspended = false
 }
 
-// lose ends it.
+// lose records that this node is no longer the leader.
 func (l *leadership) lose() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -64,8 +66,8 @@ func (l *leadership) lose() {
 	l.notifyLocked()
 }
 
-// observe tells of a change of leader elsewhere.
-func (l *leadership) observe() {
+// leaderChanged signals that the known leader has changed.
+func (l *leadership) leaderChanged() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.notifyLocked()
@@ -83,26 +85,24 @@ func (l *leadership) notifyLocked() {
 	l.changed = make(chan struct{})
 }
 
-// term returns the channel that is closed at the end of the present term (nil
-// while this node does not lead), and the one that is closed at the next change.
+// term returns two channels. ended is closed when this node's current term as leader ends, and is
+// nil if this node is not the leader. changed is closed at the next leader change.
 func (l *leadership) term() (ended, changed <-chan struct{}) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.ended, l.changed
 }
 
-// WhileLeader calls fn once in each of this node's terms as leader, with a
-// context that ends with the term (cause ErrTermEnded), and awaits it. Before,
-// it waits until the state holds everything that earlier leaders committed, so
-// that fn reads its own past; while the state is halted (Halted) there is no term.
-// Any number of callers may use it at once, also
-// before Run.
+// WhileLeader calls fn once for each term in which this node is the leader, and waits for it to
+// return. The context of fn is canceled with the cause ErrTermEnded when the term ends. Before it
+// calls fn, WhileLeader waits until every entry that earlier leaders committed is applied locally.
+// It does not call fn while the state machine is halted (see Halted). WhileLeader may be called
+// concurrently, and before Run.
 //
-// When fn returns nil, or any error after its context has ended, the next term
-// is waited for. When it fails because leadership was just going (ErrNotLeader,
-// ErrUncertain, ErrBusy, ErrDisk), it is called again should the term go on
-// after all. Any other error ends WhileLeader, which returns it. It returns nil
-// when ctx ends, and ErrNotRunning when Run has returned.
+// If fn returns nil, or returns after its context was canceled, WhileLeader waits for the next
+// term. If fn fails with an error that suggests that leadership is ending (ErrNotLeader,
+// ErrUncertain, ErrBusy or ErrDisk) but the term continues, fn is called again. WhileLeader returns
+// any other error of fn. It returns nil when ctx is done, and ErrNotRunning once Run has returned.
 func (c *Consensus) WhileLeader(ctx context.Context, fn func(context.Context) error) error {
 	for {
 		ended, changed := c.leading.term()
@@ -123,7 +123,7 @@ func (c *Consensus) WhileLeader(ctx context.Context, fn func(context.Context) er
 			return nil
 		case isClosed(ended) || err == nil:
 		case errors.Is(err, ErrNotLeader), errors.Is(err, ErrUncertain), errors.Is(err, ErrBusy), errors.Is(err, ErrDisk):
-			again = time.After(retryTerm)
+			again = time.After(termRetryDelay)
 		case errors.Is(err, ErrNotRunning):
 		default:
 			return err
@@ -139,7 +139,8 @@ func (c *Consensus) WhileLeader(ctx context.Context, fn func(context.Context) er
 	}
 }
 
-// runTerm calls fn with a context that ends with the term.
+// runTerm waits for the state to catch up, then calls fn with a context that is canceled when the
+// term ends.
 func (c *Consensus) runTerm(ctx context.Context, ended <-chan struct{}, fn func(context.Context) error) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	var watch sync.WaitGroup
@@ -158,11 +159,11 @@ func (c *Consensus) runTerm(ctx context.Context, ended <-chan struct{}, fn func(
 	return fn(ctx)
 }
 
-// barrier waits until everything committed so far is applied here.
+// barrier waits until all entries committed so far are applied on this node.
 func (c *Consensus) barrier(ctx context.Context) error {
 	_, err := c.await(ctx, func(r *raft.Raft) raft.Future { return r.Barrier(c.cfg.ApplyTimeout) })
 	if err == nil {
-		// Raft counts what a halted state passed over as applied.
+		// Raft also counts the entries that a halted state machine skipped as applied.
 		err = c.Halted()
 	}
 	if err != nil {
@@ -171,14 +172,14 @@ func (c *Consensus) barrier(ctx context.Context) error {
 	return nil
 }
 
-// Halted returns an error that wraps ErrHalted, with the reason and the way out,
-// once this node's state does not follow the log any more: it is neither current
-// nor whole, and nobody may act on it. Nil while all is well.
-func (c *Consensus) Halted() error { return c.faults.stopped() }
+// Halted returns nil while this node applies the log. Once it has stopped, Halted returns an error
+// that wraps ErrHalted and gives the reason and the remedy. A halted state is stale and incomplete,
+// and callers must not act on it.
+func (c *Consensus) Halted() error { return c.faults.haltError() }
 
-// VerifyLeader returns nil once a majority has said that this node leads now: what
-// it had applied before the call is then what the cluster has told anybody of.
-// It returns ErrNotLeader when it does not lead.
+// VerifyLeader returns nil once a majority has confirmed that this node is still the leader. The
+// state that it had applied before the call then includes every change that the cluster had
+// acknowledged. VerifyLeader returns ErrNotLeader if this node is not the leader.
 func (c *Consensus) VerifyLeader(ctx context.Context) error {
 	_, err := c.await(ctx, func(r *raft.Raft) raft.Future { return r.VerifyLeader() })
 	if err != nil {
@@ -187,10 +188,9 @@ func (c *Consensus) VerifyLeader(ctx context.Context) error {
 	return nil
 }
 
-// Leader returns the name and address of the leader; both are empty when none
-// is known.
+// Leader returns the leader's name and address. Both are empty if no leader is known.
 func (c *Consensus) Leader() (name, address string) {
-	r, err := c.node()
+	r, err := c.currentRaft()
 	if err != nil {
 		return "", ""
 	}
@@ -198,8 +198,8 @@ func (c *Consensus) Leader() (name, address string) {
 	return string(n), string(a)
 }
 
-// WaitLeader waits until a leader is known and returns it. It returns the
-// context's error when that ends first, ErrNotRunning when Run returns.
+// WaitLeader waits until a leader is known, and returns its name and address. It returns the
+// context's error if ctx is done first, and ErrNotRunning if Run returns first.
 func (c *Consensus) WaitLeader(ctx context.Context) (name, address string, err error) {
 	for {
 		_, changed := c.leading.term()
@@ -216,14 +216,14 @@ func (c *Consensus) WaitLeader(ctx context.Context) (name, address string, err e
 	}
 }
 
-// IsLeader reports whether this node leads, as far as it knows.
+// IsLeader reports whether this node considers itself the leader.
 func (c *Consensus) IsLeader() bool {
-	r, err := c.node()
+	r, err := c.currentRaft()
 	return err == nil && r.State() == raft.Leader
 }
 
-// LeadershipTransfer hands the leadership to the voter that is furthest
-// along. It takes some milliseconds, an election otherwise about a second.
+// LeadershipTransfer transfers leadership to the most up-to-date voter. A transfer takes
+// milliseconds, whereas electing a replacement for a lost leader takes about a second.
 func (c *Consensus) LeadershipTransfer(ctx context.Context) error {
 	_, err := c.await(ctx, func(r *raft.Raft) raft.Future { return r.LeadershipTransfer() })
 	if err != nil {
@@ -232,13 +232,14 @@ func (c *Consensus) LeadershipTransfer(ctx context.Context) error {
 	return nil
 }
 
-// LeadershipTransferTo hands the leadership to the voter of that name, which
-// raft first brings up to date; it is no error when that one leads already. It
-// returns ErrUnknownServer, ErrNotVoter, ErrNotTransferred (try again, or
-// another one) and the errors of Propose. After nil this node does not lead
-// any more; that the other one does Leader tells.
+// LeadershipTransferTo transfers leadership to the named voter, after raft has brought that voter
+// up to date. Naming this node while it is the leader is not an error.
+//
+// It returns ErrUnknownServer, ErrNotVoter, ErrNotTransferred (retry, or choose another voter), or
+// any error that Propose returns. A nil result means only that this node has stepped down. Call
+// Leader to see whether the named voter has won the election.
 func (c *Consensus) LeadershipTransferTo(ctx context.Context, name string) error {
-	r, err := c.node()
+	r, err := c.currentRaft()
 	if err != nil {
 		return fmt.Errorf("transfer leadership to %s: %w", name, err)
 	}
@@ -249,7 +250,7 @@ func (c *Consensus) LeadershipTransferTo(ctx context.Context, name string) error
 	case !found:
 		err = ErrUnknownServer
 	case !s.Voter:
-		// It would stand for election, win no vote, and disturb those who may.
+		// A non-voter would start an election that it cannot win, and disrupt the voters.
 		err = ErrNotVoter
 	default:
 		_, err = c.await(ctx, func(r *raft.Raft) raft.Future {
@@ -263,7 +264,8 @@ func (c *Consensus) LeadershipTransferTo(ctx context.Context, name string) error
 	return nil
 }
 
-// transferError tells what raft has no value for.
+// transferError wraps the errors of a failed transfer in ErrNotTransferred, because raft has no
+// sentinel errors for them.
 func transferError(err error) error {
 	switch {
 	case err == nil, errors.Is(err, ErrNotLeader), errors.Is(err, ErrUncertain), errors.Is(err, ErrNotRunning):

@@ -10,18 +10,19 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Server is a node that takes part in consensus.
+// Server is a node in the raft membership.
 type Server struct {
-	// Name is the node's name and Address its control port.
+	// Name and Address are the node's name and control address.
 	Name    string
 	Address string
-	// Voter says that it counts in elections and commits. The others receive
-	// the log like everybody else.
+	// Voter is true if the server counts in elections and commits. Non-voters still receive the
+	// log.
 	Voter bool
 }
 
-// members is the membership as last applied, and the index of its entry, which
-// a change must name.
+// members holds the last applied raft configuration and the index of its log entry. A membership
+// change passes that index to raft, which rejects the change if the configuration has changed
+// since.
 type members struct {
 	mu            sync.Mutex // guards the fields below
 	index         uint64
@@ -46,13 +47,13 @@ func (m *members) count() int {
 	return len(m.configuration.Servers)
 }
 
-// voters counts those that vote.
+// voters returns the number of voters.
 func (m *members) voters() int {
 	_, present := m.get()
 	return countVoters(present)
 }
 
-// servers returns the configuration in this package's words, sorted by name.
+// servers converts a raft configuration to Servers, sorted by name.
 func servers(configuration raft.Configuration) []Server {
 	out := make([]Server, 0, len(configuration.Servers))
 	for _, s := range configuration.Servers {
@@ -72,7 +73,7 @@ func countVoters(present []Server) int {
 	return count
 }
 
-// find returns the server of that name.
+// find returns the server with the given name.
 func find(present []Server, name string) (Server, bool) {
 	for _, s := range present {
 		if s.Name == name {
@@ -82,10 +83,10 @@ func find(present []Server, name string) (Server, bool) {
 	return Server{}, false
 }
 
-// Servers returns the present membership sorted by name, a change that is
-// under way included; nil while Run is not running or has not learned it yet.
+// Servers returns the current membership sorted by name, including a change that is not committed
+// yet. It returns nil if Run is not running or this node has not received the membership yet.
 func (c *Consensus) Servers() []Server {
-	r, err := c.node()
+	r, err := c.currentRaft()
 	if err != nil {
 		return nil
 	}
@@ -95,19 +96,18 @@ func (c *Consensus) Servers() []Server {
 	return nil
 }
 
-// alteration puts one change of membership into the log, unless the membership
-// is no longer that of the entry at index.
-type alteration func(r *raft.Raft, index uint64) raft.Future
+// submitFunc submits one membership change to raft. The change fails if index is no longer the
+// index of the current configuration.
+type submitFunc func(r *raft.Raft, index uint64) raft.Future
 
-// AddNonvoter adds a node that receives the log and does not vote. For a
-// server that is there already, voter or not, it changes the address.
+// AddNonvoter adds a node that receives the log but does not vote. If the server already exists, as
+// a voter or not, only its address is updated.
 //
-// It and the other changes are for the leader, and return when the change is
-// committed; what is so already is no error. Of changes at the same time one
-// is made and the others return ErrMembershipChanged. They also return the
-// errors of Propose.
+// AddNonvoter, Promote, Demote and Remove must be called on the leader, and return once the change
+// is committed. They are idempotent. If several changes are made concurrently, one succeeds and the
+// others return ErrMembershipChanged. They can also return any error that Propose returns.
 func (c *Consensus) AddNonvoter(ctx context.Context, name, address string) error {
-	err := c.change(ctx, func(present []Server) (alteration, error) {
+	err := c.change(ctx, func(present []Server) (submitFunc, error) {
 		if s, found := find(present, name); found && s.Address == address {
 			return nil, nil
 		}
@@ -121,10 +121,9 @@ func (c *Consensus) AddNonvoter(ctx context.Context, name, address string) error
 	return nil
 }
 
-// Promote gives a server a vote. It returns ErrUnknownServer for one that was
-// not added.
+// Promote makes a server a voter. It returns ErrUnknownServer if the server has not been added.
 func (c *Consensus) Promote(ctx context.Context, name string) error {
-	err := c.change(ctx, func(present []Server) (alteration, error) {
+	err := c.change(ctx, func(present []Server) (submitFunc, error) {
 		s, found := find(present, name)
 		switch {
 		case !found:
@@ -142,10 +141,10 @@ func (c *Consensus) Promote(ctx context.Context, name string) error {
 	return nil
 }
 
-// Demote takes a server's vote. It returns ErrLastVoter for the only voter and
-// ErrLeads for the leader.
+// Demote makes a server a non-voter. It returns ErrLastVoter for the only voter, and ErrLeads for
+// the leader.
 func (c *Consensus) Demote(ctx context.Context, name string) error {
-	err := c.change(ctx, func(present []Server) (alteration, error) {
+	err := c.change(ctx, func(present []Server) (submitFunc, error) {
 		if s, _ := find(present, name); !s.Voter {
 			return nil, nil
 		}
@@ -162,10 +161,10 @@ func (c *Consensus) Demote(ctx context.Context, name string) error {
 	return nil
 }
 
-// Remove takes a server out of the membership. It returns ErrLastVoter for the
-// only voter and ErrLeads for the leader.
+// Remove removes a server from the membership. It returns ErrLastVoter for the only voter, and
+// ErrLeads for the leader.
 func (c *Consensus) Remove(ctx context.Context, name string) error {
-	err := c.change(ctx, func(present []Server) (alteration, error) {
+	err := c.change(ctx, func(present []Server) (submitFunc, error) {
 		s, found := find(present, name)
 		if !found {
 			return nil, nil
@@ -189,16 +188,16 @@ func (c *Consensus) mayLoseVote(present []Server, name string) error {
 	switch {
 	case countVoters(present) == 1:
 		return ErrLastVoter
-	case name == c.cfg.Node: // changes are made by the leader
+	case name == c.cfg.Node: // this node is the leader, as only the leader changes the membership
 		return ErrLeads
 	}
 	return nil
 }
 
-// change makes the alteration that decide returns for the present membership;
-// nil is none. It begins only when the disk has room: see changeFuture.
-func (c *Consensus) change(ctx context.Context, decide func([]Server) (alteration, error)) error {
-	r, err := c.node()
+// change calls decide with the current membership and submits the change that it returns, unless
+// that is nil. It first checks that the disk has free space; see changeFuture for the reason.
+func (c *Consensus) change(ctx context.Context, decide func([]Server) (submitFunc, error)) error {
+	r, err := c.currentRaft()
 	if err != nil {
 		return err
 	}
@@ -215,24 +214,26 @@ func (c *Consensus) change(ctx context.Context, decide func([]Server) (alteratio
 	}
 	_, err = c.await(ctx, func(r *raft.Raft) raft.Future {
 		if err := c.guard.probe(probeSize); err != nil {
-			return failedFuture{fmt.Errorf("%w: %w", ErrDisk, explain(c.cfg.Dir, err))}
+			return failedFuture{fmt.Errorf("%w: %w", ErrDisk, withAdvice(c.cfg.Dir, err))}
 		}
 		return changeFuture{alter(r, index), c}
 	})
 	return err
 }
 
-// failedFuture is an operation that was not begun.
+// failedFuture is the raft.Future of an operation that failed before it was submitted.
 type failedFuture struct{ err error }
 
 // Error implements raft.Future.
 func (f failedFuture) Error() error { return f.err }
 
-// changeFuture is a change of membership under way. Raft puts it into force
-// before it is written, and keeps it in memory when the disk then refuses the
-// entry. Nobody else knows of it, and the next change would carry it along, two
-// at a time, which is not safe. Only a new start forgets it, so that is what
-// the daemon is asked for by the end of Run.
+// changeFuture is the raft.Future of a membership change. If the change cannot be written to disk,
+// it makes Run return an error, so that the daemon restarts.
+//
+// Raft activates a new configuration before it writes the entry, and keeps it in memory if the
+// write fails. No other node knows that configuration, and the next change would build on it. The
+// cluster would then see two changes at once, which is unsafe. Only a restart discards the
+// configuration.
 type changeFuture struct {
 	raft.Future
 	consensus *Consensus
@@ -243,12 +244,12 @@ func (f changeFuture) Error() error {
 	err := f.Future.Error()
 	if refusedByDisk(err) {
 		f.consensus.faults.fatal(fmt.Errorf("%w: a change of membership is half made; jacod must start again: %w",
-			ErrDisk, f.consensus.faults.lastOfLog(err)))
+			ErrDisk, f.consensus.faults.lastLogError(err)))
 	}
 	return err
 }
 
-// Make makes a change that NextChange has decided on.
+// Make carries out a change that NextChange has returned.
 func (c *Consensus) Make(ctx context.Context, change Change) error {
 	switch change.Kind {
 	case ChangeAdd:

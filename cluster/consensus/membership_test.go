@@ -9,8 +9,8 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// who returns the membership as a text: voters with a star.
-func who(n *testNode) string {
+// membershipString returns the membership as text, with voters marked by "*".
+func membershipString(n *testNode) string {
 	out := ""
 	for _, s := range n.Servers() {
 		if out += " " + s.Name; s.Voter {
@@ -38,7 +38,7 @@ func TestMembership(t *testing.T) {
 	}
 	want := func(text string) {
 		t.Helper()
-		if got := who(one); got != text {
+		if got := membershipString(one); got != text {
 			t.Fatalf("membership is%s, want%s", got, text)
 		}
 	}
@@ -47,7 +47,7 @@ func TestMembership(t *testing.T) {
 		t.Error(diff)
 	}
 
-	// What is so already makes no entry.
+	// A change that has no effect appends no entry.
 	before := one.Stats().LastIndex
 	must(one.AddNonvoter(r.ctx, two.name, two.address))
 	must(one.Promote(r.ctx, one.name))
@@ -58,7 +58,7 @@ func TestMembership(t *testing.T) {
 		t.Errorf("the log went from %d to %d", before, after)
 	}
 
-	// The only voter stays one, and only the leader changes anything.
+	// The only voter cannot be demoted or removed, and only the leader can make changes.
 	refused(one.Demote(r.ctx, one.name), ErrLastVoter)
 	refused(one.Remove(r.ctx, one.name), ErrLastVoter)
 	refused(one.Promote(r.ctx, "nobody"), ErrUnknownServer)
@@ -88,7 +88,7 @@ func TestMembership(t *testing.T) {
 
 	// The other voter takes over and can remove the first.
 	one.mustPropose("x")
-	for one.IsLeader() { // a loaded machine may need more than one attempt
+	for one.IsLeader() { // a busy machine may need several attempts
 		if err := one.Make(r.ctx, Change{Kind: ChangeTransfer, Node: two.name}); err != nil && !errors.Is(err, ErrNotTransferred) {
 			t.Fatal(err)
 		}
@@ -96,7 +96,7 @@ func TestMembership(t *testing.T) {
 	r.leader(two)
 	must(two.Demote(r.ctx, one.name))
 	must(two.Remove(r.ctx, one.name))
-	if got := who(two); got != " node-2*" {
+	if got := membershipString(two); got != " node-2*" {
 		t.Errorf("membership is%s", got)
 	}
 	must(two.stop())
@@ -107,36 +107,36 @@ func TestMembership(t *testing.T) {
 	refused(two.LeadershipTransferTo(r.ctx, one.name), ErrNotRunning)
 }
 
-// A change that was decided on before another one is not made.
+// A change fails if another change was made after it was decided.
 func TestMembershipChangesExcludeEachOther(t *testing.T) {
 	r := newRig(t, 3)
 	one := r.form()
 	two, three := r.nodes[1].name, r.nodes[2].name
-	err := one.change(r.ctx, func([]Server) (alteration, error) {
+	err := one.change(r.ctx, func([]Server) (submitFunc, error) {
 		if err := one.Promote(r.ctx, two); err != nil {
 			t.Fatal(err)
 		}
 		return func(r *raft.Raft, index uint64) raft.Future {
-			return r.RemoveServer(raft.ServerID(three), index, patience)
+			return r.RemoveServer(raft.ServerID(three), index, testTimeout)
 		}, nil
 	})
 	if !errors.Is(err, ErrMembershipChanged) {
 		t.Errorf("the second change: %v, want %v", err, ErrMembershipChanged)
 	}
-	if got := who(one); got != " node-1* node-2* node-3" {
+	if got := membershipString(one); got != " node-1* node-2* node-3" {
 		t.Errorf("membership is%s", got)
 	}
 }
 
-// The index that a change must name is known after a restart, from the log and
-// from a snapshot, and on a node that was sent one.
+// The configuration index, which every change needs, is restored after a restart, both from the log
+// and from a snapshot.
 func TestMembershipIsKnownAfterARestart(t *testing.T) {
 	r := newRig(t, 2)
 	one := r.form()
 	one.mustPropose("x")
 	for _, snapshot := range []bool{false, true} {
 		if snapshot {
-			// Right after a change, with no command behind it.
+			// Take the snapshot directly after a change, with no command in between.
 			if err := errors.Join(one.AddNonvoter(r.ctx, "node-9", "127.0.0.1:9"), one.Snapshot(r.ctx)); err != nil {
 				t.Fatal(err)
 			}
@@ -153,7 +153,7 @@ func TestMembershipIsKnownAfterARestart(t *testing.T) {
 	}
 }
 
-// A server that has moved is followed to its new address, voter or not.
+// AddNonvoter updates the address of a server that has moved, whether or not it is a voter.
 func TestAddressOfAServerChanges(t *testing.T) {
 	for _, voter := range []bool{false, true} {
 		r := newRig(t, 3)

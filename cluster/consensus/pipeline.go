@@ -8,122 +8,126 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// repeatAfter is when an append that says nothing new is sent all the same, so
-// that a connection that broke without a word is found. A failed heartbeat ends
-// that wait: the follower may have started again, and know of no commit.
-const repeatAfter = 10 * time.Second
+// emptyAppendInterval is how often a redundant empty append is sent anyway, to detect a connection
+// that broke silently. After a failed heartbeat the next append is always sent, because the
+// follower may have restarted and lost its commit index.
+const emptyAppendInterval = 10 * time.Second
 
-// A follower refuses the news of a commit that overtook its entries. Then it is
-// told again, first after tellAgain and after twice as long each time, up to
-// tellLast: raft's own next append is not much later than that.
+// A follower rejects a commit notification that arrives before its entries. The notification is
+// then retried after commitRetryMinDelay, and the delay doubles up to commitRetryMaxDelay. By then
+// raft's own next append is almost due.
 const (
-	tellAgain = 2 * time.Millisecond
-	tellLast  = 500 * time.Millisecond
+	commitRetryMinDelay = 2 * time.Millisecond
+	commitRetryMaxDelay = 500 * time.Millisecond
 )
 
-// gatedPipeline falls silent with its gate, and when there is nothing to say,
-// and tells of a commit at once.
+// gatedPipeline wraps the append pipeline to one follower. It notifies the follower of commits
+// immediately, drops redundant empty appends, and stops sending when the gate mutes this leader.
 //
-// Raft sends every follower an empty append at each CommitTimeout, for the news
-// of a commit that it may carry. A short time-out makes these most of the work
-// of an idle cluster, a long one makes every follower late. So the time-out is
-// long, and the news also goes out by itself (tell). What a connection has
-// carried once it need not carry again: it delivers in order or it breaks, and a
-// new one begins where the last append outside it ended. Heartbeats, on which leases and elections hang,
-// go another way (gate.AppendEntries) and are never left out.
+// Raft sends each follower an empty append every CommitTimeout to propagate the commit index. With
+// a short timeout these appends are most of an idle cluster's work, and with a long timeout
+// followers lag. So the timeout is long, and sendCommit propagates commits separately.
+//
+// Dropping a repeated append is safe because a connection either delivers in order or breaks, and a
+// new pipeline starts after the last append made outside a pipeline. Heartbeats, which leases and
+// elections depend on, go through gate.AppendEntries and are never dropped as redundant.
 type gatedPipeline struct {
 	raft.AppendPipeline
-	silent func() error
-	now    func() time.Time
-	// leads returns the index that is committed, if this node is the leader of
-	// the term.
-	leads func(term uint64) (commit uint64, leads bool)
-	// send appends beside the pipeline, and says whether the follower took it.
+	checkMuted func() error
+	now        func() time.Time
+	// commitIfLeader returns the commit index, and whether this node is the leader of term.
+	commitIfLeader func(term uint64) (commit uint64, leads bool)
+	// send sends an append outside the pipeline, and reports whether the follower accepted it.
 	send func(*raft.AppendEntriesRequest) (taken bool, err error)
-	// hangs is how long one append may take before the pipeline is given up.
-	hangs time.Duration
+	// hangTimeout is how long one append may block before the pipeline is closed.
+	hangTimeout time.Duration
 
 	follower raft.ServerID
-	// doubted says that a message beside the pipeline failed since the last append.
-	doubted atomic.Bool
+	// rpcFailed is true if an RPC to the follower outside the pipeline has failed since the last
+	// append.
+	rpcFailed atomic.Bool
 
-	wake   chan struct{} // holds one token when something was committed
+	wake   chan struct{} // signals a possible new commit; capacity 1
 	closed chan struct{}
 	once   sync.Once
 
-	// Raft's alone, which uses a pipeline from one goroutine.
-	said appendNews
-	at   time.Time
+	// The position and time of the last append that was sent. They need no lock, because raft uses
+	// a pipeline from a single goroutine.
+	lastState  appendState
+	lastSentAt time.Time
 
-	mu   sync.Mutex                // guards the fields below
-	last raft.AppendEntriesRequest // the last append, as it would stand behind its entries; Term is 0 before the first
-	told uint64                    // the highest commit that the follower was told of
+	mu         sync.Mutex                // guards the fields below
+	last       raft.AppendEntriesRequest // afterEntries of the last append; Term is 0 before the first
+	sentCommit uint64                    // highest commit index sent to the follower
 }
 
 func newGatedPipeline(p raft.AppendPipeline, g *gate, send func(*raft.AppendEntriesRequest) (bool, error), now func() time.Time) *gatedPipeline {
 	return &gatedPipeline{
-		AppendPipeline: p, silent: g.silent, leads: g.leads, send: send, hangs: g.hangs, now: now,
+		AppendPipeline: p, checkMuted: g.checkMuted, commitIfLeader: g.commitIfLeader, send: send, hangTimeout: g.hangTimeout, now: now,
 		wake: make(chan struct{}, 1), closed: make(chan struct{}),
 	}
 }
 
-// appendNews is all that an append without entries tells.
-type appendNews struct {
+// appendState is all the information that an append without entries carries.
+type appendState struct {
 	term, previous, previousTerm, commit uint64
 }
 
-// AppendEntries implements raft.AppendPipeline. The future of an append that is
-// left out is nil: raft looks at the answers in the pipeline's own channel, and
-// there is none.
+// AppendEntries implements raft.AppendPipeline. It returns a nil future for an append that it
+// drops. That is safe because raft reads responses only from the pipeline's Consumer channel.
 func (p *gatedPipeline) AppendEntries(args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
-	if err := p.silent(); err != nil {
+	if err := p.checkMuted(); err != nil {
 		return nil, err
 	}
-	news, now := newsOf(args), p.now()
-	if doubted := p.doubted.Swap(false); !doubted && len(args.Entries) == 0 && news == p.said && now.Sub(p.at) < repeatAfter {
+	news, now := appendStateOf(args), p.now()
+	if doubted := p.rpcFailed.Swap(false); !doubted && len(args.Entries) == 0 && news == p.lastState && now.Sub(p.lastSentAt) < emptyAppendInterval {
 		return nil, nil
 	}
-	p.said, p.at = news, now
+	p.lastState, p.lastSentAt = news, now
 	if len(args.Entries) > 0 {
-		p.said = appendNews{} // what follows them is news
+		p.lastState = appendState{} // never drop the append that follows entries
 	}
-	// Raft stops to read answers at the first refusal. An append that it sends
-	// before it sees that would wait for its turn for ever.
-	stuck := time.AfterFunc(p.hangs, func() { _ = p.AppendPipeline.Close() })
+	// Raft stops reading responses at the first rejection. An append that it sends before it
+	// notices the rejection would block forever.
+	stuck := time.AfterFunc(p.hangTimeout, func() { _ = p.AppendPipeline.Close() })
 	defer stuck.Stop()
 	future, err := p.AppendPipeline.AppendEntries(args, resp)
 	if err == nil {
-		p.sent(args)
-		// The others may have committed these entries since raft wrote this append,
-		// and who was told of that then did not know of them yet.
-		p.look()
+		p.recordSent(args)
+		// Other followers may have committed these entries since raft built this append. The
+		// notification for that commit could not cover them, because they had not been sent on this
+		// pipeline yet.
+		p.wakeUp()
 	}
 	return future, err
 }
 
-// look has run see whether there is something to tell.
-func (p *gatedPipeline) look() {
+// wakeUp wakes run to check for a new commit. It does not block.
+func (p *gatedPipeline) wakeUp() {
 	select {
 	case p.wake <- struct{}{}:
-	default: // it will look
+	default: // a wake-up is already pending
 	}
 }
 
-// sent remembers where the follower's log ends behind an append.
-func (p *gatedPipeline) sent(args *raft.AppendEntriesRequest) {
+// recordSent records where the follower's log ends after an append, and the commit index that the
+// append carried.
+func (p *gatedPipeline) recordSent(args *raft.AppendEntriesRequest) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.last = afterEntries(args)
-	p.told = max(p.told, args.LeaderCommitIndex)
+	p.sentCommit = max(p.sentCommit, args.LeaderCommitIndex)
 }
 
-// begin takes up what was appended before the pipeline was open.
+// begin initializes the pipeline with the last append that the follower accepted before the
+// pipeline was opened.
 func (p *gatedPipeline) begin(last raft.AppendEntriesRequest) {
-	p.sent(&last)
-	p.look() // it may have been committed since
+	p.recordSent(&last)
+	p.wakeUp() // its entries may have been committed since
 }
 
-// afterEntries is an append as it would stand behind its own entries.
+// afterEntries returns the empty append that would directly follow args. Its previous entry is the
+// last entry of args.
 func afterEntries(args *raft.AppendEntriesRequest) raft.AppendEntriesRequest {
 	last := *args
 	if n := len(args.Entries); n > 0 {
@@ -133,18 +137,18 @@ func afterEntries(args *raft.AppendEntriesRequest) raft.AppendEntriesRequest {
 	return last
 }
 
-func newsOf(args *raft.AppendEntriesRequest) appendNews {
-	return appendNews{args.Term, args.PrevLogEntry, args.PrevLogTerm, args.LeaderCommitIndex}
+func appendStateOf(args *raft.AppendEntriesRequest) appendState {
+	return appendState{args.Term, args.PrevLogEntry, args.PrevLogTerm, args.LeaderCommitIndex}
 }
 
-// run tells of commits until the pipeline is closed, or stop is.
+// run sends commit notifications until the pipeline or stop is closed.
 func (p *gatedPipeline) run(stop <-chan struct{}) {
-	var again <-chan time.Time // nil: nothing was refused
-	pause := tellAgain
+	var again <-chan time.Time // nil unless a retry is pending
+	pause := commitRetryMinDelay
 	for {
 		select {
 		case <-p.wake:
-			pause = tellAgain
+			pause = commitRetryMinDelay
 		case <-again:
 			pause *= 2
 		case <-p.closed:
@@ -153,35 +157,35 @@ func (p *gatedPipeline) run(stop <-chan struct{}) {
 			return
 		}
 		again = nil
-		if taken := p.tell(); !taken && pause <= tellLast {
+		if taken := p.sendCommit(); !taken && pause <= commitRetryMaxDelay {
 			again = time.After(pause)
 		}
 	}
 }
 
-// tell sends the news of a commit, if there is any. It reports false when the
-// follower refuses it, as it does before it has the entries that it is about.
-// Should it be lost, raft's next append carries it too.
+// sendCommit sends the commit index to the follower if it has advanced. It returns false if the
+// follower rejects the notification, which happens when the entries have not arrived yet. A lost
+// notification is harmless, because raft's next append also carries the commit index.
 //
-// The follower takes the commit for its own log, which the append ties to this
-// leader's up to the last entry that was sent: no more than that is called
-// committed. And the entry must be one that this leader's log holds. It is when
-// this node leads in the term of the connection after the commit was known: it
-// has led since the connection was opened, and until the end of its term a leader
-// has every entry that is committed (Leader Completeness; Ongaro and Ousterhout,
-// In Search of an Understandable Consensus Algorithm, 5.4).
-func (p *gatedPipeline) tell() (taken bool) {
-	if p.silent() != nil {
+// Two conditions make this safe. First, the follower applies the commit index to its own log, and
+// the append proves only that this log matches the leader's up to the last entry sent. The index is
+// therefore capped at that entry. Second, the committed entry must be in this leader's log. That
+// holds if this node is still the leader of the connection's term after it has read the commit
+// index. It has then been leader since the connection was opened, and a leader has every committed
+// entry until its term ends (Leader Completeness; Ongaro and Ousterhout, "In Search of an
+// Understandable Consensus Algorithm", section 5.4).
+func (p *gatedPipeline) sendCommit() (taken bool) {
+	if p.checkMuted() != nil {
 		return true
 	}
 	p.mu.Lock()
 	args := p.last
-	commit, leads := p.leads(args.Term)
+	commit, leads := p.commitIfLeader(args.Term)
 	args.LeaderCommitIndex = min(commit, args.PrevLogEntry)
-	before := p.told
+	before := p.sentCommit
 	news := leads && args.Term > 0 && args.LeaderCommitIndex > before
 	if news {
-		p.told = args.LeaderCommitIndex
+		p.sentCommit = args.LeaderCommitIndex
 	}
 	p.mu.Unlock()
 	if !news {
@@ -189,12 +193,12 @@ func (p *gatedPipeline) tell() (taken bool) {
 	}
 	taken, err := p.send(&args)
 	if err != nil || taken {
-		return true // raft finds by itself what is broken
+		return true // raft detects a broken connection on its own
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.told == args.LeaderCommitIndex { // raft has not told more meanwhile
-		p.told = before
+	if p.sentCommit == args.LeaderCommitIndex { // raft has not sent a higher index in the meantime
+		p.sentCommit = before
 	}
 	return false
 }
@@ -205,14 +209,14 @@ func (p *gatedPipeline) Close() error {
 	return p.AppendPipeline.Close()
 }
 
-// pipelines are the open connections of a leader.
+// pipelines is the set of a leader's open pipelines.
 type pipelines struct {
 	mu   sync.Mutex
 	open map[*gatedPipeline]struct{}
-	any  atomic.Bool // whether open holds one
+	any  atomic.Bool // whether open is non-empty
 }
 
-// committed says that an entry was committed.
+// committed notifies every pipeline that an entry was committed.
 func (ps *pipelines) committed() {
 	if !ps.any.Load() {
 		return
@@ -220,23 +224,24 @@ func (ps *pipelines) committed() {
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
 	for p := range ps.open {
-		p.look()
+		p.wakeUp()
 	}
 }
 
-// doubt says that a message to a follower failed.
-func (ps *pipelines) doubt(follower raft.ServerID) {
+// markFailed records that an RPC to follower has failed, so that its pipeline does not drop the
+// next append.
+func (ps *pipelines) markFailed(follower raft.ServerID) {
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
 	for p := range ps.open {
 		if p.follower == follower {
-			p.doubted.Store(true)
+			p.rpcFailed.Store(true)
 		}
 	}
 }
 
-// follow runs p until its end.
-func (ps *pipelines) follow(p *gatedPipeline, stop <-chan struct{}) {
+// run adds p to the set and runs it until it is closed.
+func (ps *pipelines) run(p *gatedPipeline, stop <-chan struct{}) {
 	ps.set(p, true)
 	defer ps.set(p, false)
 	p.run(stop)

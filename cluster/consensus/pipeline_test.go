@@ -12,7 +12,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// countedPipeline counts what is sent.
+// countedPipeline counts the appends that it is asked to send.
 type countedPipeline struct {
 	raft.AppendPipeline
 	sent int
@@ -23,19 +23,20 @@ func (p *countedPipeline) AppendEntries(*raft.AppendEntriesRequest, *raft.Append
 	return nil, nil
 }
 
-// TestPipelineSaysNothingTwice: an empty append goes out when it says something
-// new, after entries, once in a while, and after a heartbeat to its follower failed.
-func TestPipelineSaysNothingTwice(t *testing.T) {
+// TestPipelineDropsRedundantAppends checks that an empty append is sent only if it carries new
+// information, follows entries, is due after emptyAppendInterval, or follows a failed heartbeat to
+// that follower.
+func TestPipelineDropsRedundantAppends(t *testing.T) {
 	now := time.Unix(1000, 0)
 	inner := &countedPipeline{}
 	var stuck error
 	p := testPipeline(inner)
-	p.silent, p.now = func() error { return stuck }, func() time.Time { return now }
+	p.checkMuted, p.now = func() error { return stuck }, func() time.Time { return now }
 	entry := []*raft.Log{{Index: 8, Term: 2}}
 	for _, step := range []struct {
 		what string
 		args raft.AppendEntriesRequest
-		wait time.Duration // before it
+		wait time.Duration // time that passes before the append
 		sent bool
 	}{
 		{"the first", raft.AppendEntriesRequest{Term: 2, PrevLogEntry: 7, PrevLogTerm: 2, LeaderCommitIndex: 6}, 0, true},
@@ -45,7 +46,7 @@ func TestPipelineSaysNothingTwice(t *testing.T) {
 		{"an entry", raft.AppendEntriesRequest{Term: 2, PrevLogEntry: 7, PrevLogTerm: 2, LeaderCommitIndex: 7, Entries: entry}, 0, true},
 		{"the same entry", raft.AppendEntriesRequest{Term: 2, PrevLogEntry: 7, PrevLogTerm: 2, LeaderCommitIndex: 7, Entries: entry}, 0, true},
 		{"as before the entry", raft.AppendEntriesRequest{Term: 2, PrevLogEntry: 7, PrevLogTerm: 2, LeaderCommitIndex: 7}, 0, true},
-		{"a while later", raft.AppendEntriesRequest{Term: 2, PrevLogEntry: 7, PrevLogTerm: 2, LeaderCommitIndex: 7}, repeatAfter, true},
+		{"a while later", raft.AppendEntriesRequest{Term: 2, PrevLogEntry: 7, PrevLogTerm: 2, LeaderCommitIndex: 7}, emptyAppendInterval, true},
 		{"another term", raft.AppendEntriesRequest{Term: 3, PrevLogEntry: 7, PrevLogTerm: 2, LeaderCommitIndex: 7}, 0, true},
 		{"another term's entry", raft.AppendEntriesRequest{Term: 3, PrevLogEntry: 7, PrevLogTerm: 3, LeaderCommitIndex: 7}, 0, true},
 	} {
@@ -64,7 +65,7 @@ func TestPipelineSaysNothingTwice(t *testing.T) {
 		failed raft.ServerID
 		want   int
 	}{{"node-3", 0}, {"node-2", 1}} {
-		open.doubt(step.failed)
+		open.markFailed(step.failed)
 		before := inner.sent
 		for range 2 {
 			if _, err := p.AppendEntries(&raft.AppendEntriesRequest{Term: 3, PrevLogEntry: 7, PrevLogTerm: 3, LeaderCommitIndex: 7}, nil); err != nil {
@@ -81,29 +82,29 @@ func TestPipelineSaysNothingTwice(t *testing.T) {
 	}
 }
 
-// TestPipelineTellsOfCommits: the news goes out for what was sent before, and only
-// from the leader of the connection's term.
-func TestPipelineTellsOfCommits(t *testing.T) {
+// TestPipelineSendsCommits checks that a commit notification covers only entries that were
+// already sent, and is sent only by the leader of the connection's term.
+func TestPipelineSendsCommits(t *testing.T) {
 	inner := &countedPipeline{}
 	p := testPipeline(inner)
 	var stuck error
 	var term, commit uint64
-	var told []appendNews
-	p.silent = func() error { return stuck }
-	p.leads = func(asked uint64) (uint64, bool) { return commit, asked == term }
+	var told []appendState
+	p.checkMuted = func() error { return stuck }
+	p.commitIfLeader = func(asked uint64) (uint64, bool) { return commit, asked == term }
 	var sent error
 	taken := false
 	p.send = func(args *raft.AppendEntriesRequest) (bool, error) {
 		if len(args.Entries) != 0 {
 			t.Errorf("the news carries %d entries", len(args.Entries))
 		}
-		told = append(told, newsOf(args))
+		told = append(told, appendStateOf(args))
 		return taken, sent
 	}
-	tell := func(what string, want ...appendNews) {
+	tell := func(what string, want ...appendState) {
 		t.Helper()
 		told = nil
-		p.tell()
+		p.sendCommit()
 		if !slices.Equal(told, want) {
 			t.Errorf("%s: told %+v, want %+v", what, told, want)
 		}
@@ -127,12 +128,12 @@ func TestPipelineTellsOfCommits(t *testing.T) {
 	commit = 7
 	tell("nothing new")
 	commit, sent = 8, nil
-	tell("a commit that overtakes its entries", appendNews{2, 9, 2, 8})
+	tell("a commit that overtakes its entries", appendState{2, 9, 2, 8})
 	sent = errors.New("lost on the way")
-	tell("a commit", appendNews{2, 9, 2, 8})
+	tell("a commit", appendState{2, 9, 2, 8})
 	tell("the same again")
 	commit = 12
-	tell("more than the follower was sent", appendNews{2, 9, 2, 9})
+	tell("more than the follower was sent", appendState{2, 9, 2, 9})
 	send(raft.AppendEntriesRequest{Term: 2, PrevLogEntry: 9, PrevLogTerm: 2, LeaderCommitIndex: 9}, true)
 	send(raft.AppendEntriesRequest{Term: 2, PrevLogEntry: 9, PrevLogTerm: 2, LeaderCommitIndex: 9}, false)
 	send(raft.AppendEntriesRequest{Term: 2, PrevLogEntry: 9, PrevLogTerm: 2, LeaderCommitIndex: 9,
@@ -142,14 +143,14 @@ func TestPipelineTellsOfCommits(t *testing.T) {
 	term, stuck = 2, ErrDisk
 	tell("behind a closed gate")
 	stuck = nil
-	tell("and behind an open one", appendNews{2, 10, 2, 10})
+	tell("and behind an open one", appendState{2, 10, 2, 10})
 }
 
-// TestPipelineLooksAfterEachAppend: entries that the others committed while they
-// were being sent are told of, without another commit.
-func TestPipelineLooksAfterEachAppend(t *testing.T) {
+// TestPipelineChecksCommitAfterEachAppend checks that a follower is notified of entries that were
+// committed while they were being sent to it, even if no later commit follows.
+func TestPipelineChecksCommitAfterEachAppend(t *testing.T) {
 	p := testPipeline(&countedPipeline{})
-	p.leads = func(uint64) (uint64, bool) { return 5, true }
+	p.commitIfLeader = func(uint64) (uint64, bool) { return 5, true }
 	told := make(chan uint64)
 	refusals := 2
 	p.send = func(args *raft.AppendEntriesRequest) (bool, error) {
@@ -171,21 +172,21 @@ func TestPipelineLooksAfterEachAppend(t *testing.T) {
 		if commit != 5 {
 			t.Errorf("told of commit %d, want 5", commit)
 		}
-	case <-time.After(patience):
+	case <-time.After(testTimeout):
 		t.Error("nobody was told of a commit that came during the append")
 	}
 	close(stop)
 	<-ended
 }
 
-// TestPipelineBeginsWhereAppendsEnded: what was appended before the pipeline was open
-// is told of without another append.
+// TestPipelineBeginsWhereAppendsEnded checks that a follower is notified of the commit of entries
+// that were appended before the pipeline was opened, even if no later append follows.
 func TestPipelineBeginsWhereAppendsEnded(t *testing.T) {
 	p := testPipeline(&countedPipeline{})
-	p.leads = func(uint64) (uint64, bool) { return 5, true }
-	told := make(chan appendNews, 1)
+	p.commitIfLeader = func(uint64) (uint64, bool) { return 5, true }
+	told := make(chan appendState, 1)
 	p.send = func(args *raft.AppendEntriesRequest) (bool, error) {
-		told <- newsOf(args)
+		told <- appendStateOf(args)
 		return true, nil
 	}
 	stop, ended := make(chan struct{}), make(chan struct{})
@@ -193,17 +194,17 @@ func TestPipelineBeginsWhereAppendsEnded(t *testing.T) {
 	go func() { p.run(stop); close(ended) }()
 	select {
 	case news := <-told:
-		if want := (appendNews{2, 5, 2, 5}); news != want {
+		if want := (appendState{2, 5, 2, 5}); news != want {
 			t.Errorf("told %+v, want %+v", news, want)
 		}
-	case <-time.After(patience):
+	case <-time.After(testTimeout):
 		t.Error("nobody was told of a commit from before the pipeline")
 	}
 	close(stop)
 	<-ended
 }
 
-// hungPipeline takes nothing until it is closed.
+// hungPipeline blocks every append until it is closed.
 type hungPipeline struct {
 	raft.AppendPipeline
 	closed chan struct{}
@@ -220,10 +221,10 @@ func (p *hungPipeline) Close() error {
 	return nil
 }
 
-// TestPipelineGivesUp: an append that never gets its turn ends the pipeline.
+// TestPipelineGivesUp checks that an append that blocks for too long closes the pipeline.
 func TestPipelineGivesUp(t *testing.T) {
 	p := testPipeline(&hungPipeline{closed: make(chan struct{})})
-	p.hangs = time.Millisecond
+	p.hangTimeout = time.Millisecond
 	ended := make(chan error, 1)
 	go func() {
 		_, err := p.AppendEntries(&raft.AppendEntriesRequest{Term: 1}, nil)
@@ -234,7 +235,7 @@ func TestPipelineGivesUp(t *testing.T) {
 		if !errors.Is(err, raft.ErrPipelineShutdown) {
 			t.Errorf("an append that hangs: %v, want %v", err, raft.ErrPipelineShutdown)
 		}
-	case <-time.After(patience):
+	case <-time.After(testTimeout):
 		t.Fatal("an append that hangs was not given up")
 	}
 	if p.last.Term != 0 {
@@ -242,18 +243,18 @@ func TestPipelineGivesUp(t *testing.T) {
 	}
 }
 
-// testPipeline stands before inner, in a node that does not lead.
+// testPipeline wraps inner in a gatedPipeline of a node that is not the leader.
 func testPipeline(inner raft.AppendPipeline) *gatedPipeline {
-	g := &gate{guard: &guard{}, faults: newFaults("", slog.New(slog.DiscardHandler)), members: &members{}, hangs: patience}
-	g.leads = func(uint64) (uint64, bool) { return 0, false }
+	g := &gate{guard: &guard{}, faults: newFaults("", slog.New(slog.DiscardHandler)), members: &members{}, hangTimeout: testTimeout}
+	g.commitIfLeader = func(uint64) (uint64, bool) { return 0, false }
 	return newGatedPipeline(inner, g, func(*raft.AppendEntriesRequest) (bool, error) { return true, nil }, time.Now)
 }
 
-// TestFollowersHearOfCommits: with a CommitTimeout that would be far too long,
-// every follower applies an entry all the same, the first of a term included.
-func TestFollowersHearOfCommits(t *testing.T) {
+// TestFollowersLearnOfCommits checks that followers apply entries without waiting for
+// CommitTimeout, including the first entry of a term.
+func TestFollowersLearnOfCommits(t *testing.T) {
 	r := newRig(t, 3)
-	r.commitTimeout = 4 * patience
+	r.commitTimeout = 4 * testTimeout
 	r.bootstrap()
 	want := ""
 	for _, message := range []string{"one", "two", "three"} {

@@ -9,12 +9,13 @@ import (
 	"github.com/jaco-sh/jaco/cluster"
 )
 
-// Propose puts a command into the log and waits until this node has applied
-// it. It is the only way there, and refuses what some member cannot read
-// (cluster.ErrFormat). The entry carries the clock's time, as State.Date has it. A command that the state refused
-// returns the state's typed error (cluster.ErrConflict and so on) beside the
-// result. The other errors are ErrNotLeader, ErrUncertain, ErrBusy,
-// ErrNotRunning, ErrHalted, and those of the disk, with advice.
+// Propose appends a command to the log and waits until this node has applied it. It is the only way
+// to append a command, and it returns cluster.ErrFormat for a command that some member cannot read.
+// The entry's timestamp is the time of Config.Clock, adjusted by State.Date.
+//
+// If the state machine rejects the command, Propose returns the result together with the state
+// machine's error, such as cluster.ErrConflict. It can also return ErrNotLeader, ErrUncertain,
+// ErrBusy, ErrNotRunning, ErrHalted, or a disk error with advice.
 func (c *Consensus) Propose(ctx context.Context, actor cluster.Actor, command cluster.Command) (cluster.Result, error) {
 	if err := c.Halted(); err != nil {
 		return cluster.Result{}, fmt.Errorf("propose %s: %w", command.Kind(), err)
@@ -42,8 +43,8 @@ func (c *Consensus) Propose(ctx context.Context, actor cluster.Actor, command cl
 	return result, result.Err
 }
 
-// Snapshot writes a snapshot now and drops what it makes superfluous of the
-// log. Nothing new since the last one is no error.
+// Snapshot takes a snapshot now and compacts the log. It returns nil if there are no new entries
+// since the last snapshot.
 func (c *Consensus) Snapshot(ctx context.Context) error {
 	_, err := c.await(ctx, func(r *raft.Raft) raft.Future { return r.Snapshot() })
 	if err != nil && !isNothingNew(err) {
@@ -52,13 +53,14 @@ func (c *Consensus) Snapshot(ctx context.Context) error {
 	return nil
 }
 
-// await starts an operation and waits for its end. Raft's futures know no
-// context, so the waiting is done by a goroutine of its own, which Run awaits.
+// await starts a raft operation and waits until it completes or ctx is done. Raft's futures do not
+// accept a context, so a separate goroutine waits for the future. Run waits for that goroutine when
+// it shuts down.
 func (c *Consensus) await(ctx context.Context, start func(*raft.Raft) raft.Future) (raft.Future, error) {
 	if err := ctx.Err(); err != nil {
 		return nil, context.Cause(ctx)
 	}
-	r, finish, err := c.enter()
+	r, finish, err := c.beginOperation()
 	if err != nil {
 		return nil, err
 	}

@@ -14,29 +14,29 @@ import (
 )
 
 var (
-	// ErrCutOff is in the reason of Halted on a server that a recovery left behind.
+	// ErrCutOff is wrapped by the error of Halted on a server that a recovery has excluded.
 	ErrCutOff = errors.New("cut off")
-	// ErrReplaced is returned by Run when the leader of a recovered cluster has another
-	// log than this node had applied. It is right to start again: the state is made anew.
+	// ErrReplaced is returned by Run if the leader of a recovered cluster lacks entries that this
+	// node has already applied. The daemon should restart, which rebuilds the state.
 	ErrReplaced = errors.New("the cluster was recovered on a node that did not have all that was applied here")
 )
 
-// Recover puts a new membership at the end of the log, as a leader does who has only just
-// stored it: nothing of the log is lost, and the present voters are not asked. It comes
-// before Run. After a crash it is called again, and does not do it twice.
+// Recover appends the membership of r to the log, as if a leader had just stored it. It keeps all
+// existing entries, and does not consult the current voters. Call it before Run. It is idempotent,
+// so it can be repeated after a crash.
 func (c *Consensus) Recover(r Recovery) error {
 	s, err := c.openStores(false)
 	if err != nil {
 		return fmt.Errorf("recover: %w", err)
 	}
-	if err := errors.Join(explain(c.cfg.Dir, s.recover(r)), s.close()); err != nil {
+	if err := errors.Join(withAdvice(c.cfg.Dir, s.recover(r)), s.close()); err != nil {
 		return fmt.Errorf("recover: %w", err)
 	}
 	return nil
 }
 
 func (s *stores) recover(r Recovery) error {
-	last, err := s.end()
+	last, err := s.logEnd()
 	if err != nil || EpochOf(last.Term) >= r.Epoch {
 		return err
 	}
@@ -50,7 +50,7 @@ func (s *stores) recover(r Recovery) error {
 			Suffrage: suffrage, ID: raft.ServerID(server.Name), Address: raft.ServerAddress(server.Address),
 		})
 	}
-	// The term first: no entry may be of a later one than the server's own.
+	// Write the term first, because no entry may have a later term than the server.
 	if err := s.guard.SetUint64([]byte(keyCurrentTerm), r.Term); err != nil {
 		return err
 	}
@@ -60,15 +60,16 @@ func (s *stores) recover(r Recovery) error {
 	})
 }
 
-// Restore begins a log with a state that was saved elsewhere, whose last entry is end. It comes
-// before Recover, which gives the cluster that had the state its new membership: servers of
-// before are in an earlier epoch. ErrBootstrapped: there is a log.
+// Restore initializes an empty directory with a snapshot of a state that was saved elsewhere. end
+// is the last entry that the state includes. Call Recover afterwards, which sets the new membership
+// and leaves the former servers in an earlier epoch. Restore returns ErrBootstrapped if a log
+// already exists.
 func (c *Consensus) Restore(end cluster.LogEnd, state io.Reader) error {
 	s, err := c.openStores(true)
 	if err != nil {
 		return fmt.Errorf("restore: %w", err)
 	}
-	if err := errors.Join(explain(c.cfg.Dir, c.restore(s, end, state)), s.close()); err != nil {
+	if err := errors.Join(withAdvice(c.cfg.Dir, c.restore(s, end, state)), s.close()); err != nil {
 		return fmt.Errorf("restore: %w", err)
 	}
 	return nil
@@ -80,7 +81,7 @@ func (c *Consensus) restore(s *stores, end cluster.LogEnd, state io.Reader) erro
 	}
 	address := raft.ServerAddress(c.cfg.Address)
 	self := raft.Configuration{Servers: []raft.Server{{ID: raft.ServerID(c.cfg.Node), Address: address}}}
-	_, spelling := raft.NewInmemTransport(address) // a snapshot has addresses as a transport spells them
+	_, spelling := raft.NewInmemTransport(address) // Create needs a transport to encode addresses
 	sink, err := s.snapshots.Create(raft.SnapshotVersionMax, end.Index, end.Term, self, end.Index, spelling)
 	if err != nil {
 		return err
@@ -91,8 +92,8 @@ func (c *Consensus) restore(s *stores, end cluster.LogEnd, state io.Reader) erro
 	return errors.Join(sink.Close(), s.guard.SetUint64([]byte(keyCurrentTerm), end.Term))
 }
 
-// end is the last entry, which may be in the snapshot alone.
-func (s *stores) end() (cluster.LogEnd, error) {
+// logEnd returns the position of the last entry, which may exist only in a snapshot.
+func (s *stores) logEnd() (cluster.LogEnd, error) {
 	index, err := s.log.LastIndex()
 	if err != nil {
 		return cluster.LogEnd{}, err
@@ -111,13 +112,13 @@ func (s *stores) end() (cluster.LogEnd, error) {
 	return cluster.LogEnd{Index: index, Term: entry.Term, Time: entry.AppendedAt}, nil
 }
 
-// LogEnd returns the last entry of this node's log, committed or not.
+// LogEnd returns the position of the last entry in this node's log, committed or not.
 func (c *Consensus) LogEnd() (cluster.LogEnd, error) {
-	r, err := c.node()
+	r, err := c.currentRaft()
 	if err != nil {
 		return cluster.LogEnd{}, err
 	}
-	stats := r.Stats() // raft gives the terms nowhere else
+	stats := r.Stats() // raft exposes these terms only through Stats
 	number := func(name string) uint64 {
 		n, failed := strconv.ParseUint(stats[name], 10, 64)
 		err = errors.Join(err, failed)
@@ -134,18 +135,21 @@ func (c *Consensus) LogEnd() (cluster.LogEnd, error) {
 	return end, err
 }
 
-// CutOff ends this node's part for good: it neither leads nor votes, and nothing acts on
-// its state. The reason is for people. It may come before Run.
+// CutOff permanently excludes this node from consensus. The node no longer leads or votes, and its
+// state machine is halted. reason is shown to users. CutOff may be called before Run.
 func (c *Consensus) CutOff(reason string) {
 	c.fsm.halt(fmt.Errorf("%w: %s", ErrCutOff, reason))
-	c.pace(false)
+	c.setTimeouts(false)
 }
 
-// mayReplace is asked before the log from an entry on is replaced. What was applied is
-// replaced only when another node, that did not have it, has recovered the cluster. Raft
-// would not apply anything in its place, and this state would differ from all others.
+// mayReplace is called before raft overwrites the log from index first on. It returns an error if
+// that range includes applied entries, which happens only after a recovery on a node that lacked
+// them. Raft would not apply the replacement entries, so this node's state would diverge.
+//
+// If the latest snapshot predates first, Run returns and a restart rebuilds the state. Otherwise
+// the node halts and has to join again.
 func (c *Consensus) mayReplace(first uint64) error {
-	r, err := c.node()
+	r, err := c.currentRaft()
 	if err != nil || first > r.AppliedIndex() {
 		return nil
 	}

@@ -9,7 +9,7 @@ import (
 	"github.com/jaco-sh/jaco/cluster"
 )
 
-// servers makes a membership of names; those with a star do not vote.
+// membership returns servers with the given names. A trailing "*" marks a non-voter.
 func membership(names ...string) []Server {
 	var out []Server
 	for _, name := range names {
@@ -28,7 +28,7 @@ func TestPlanRecovery(t *testing.T) {
 	for name, c := range map[string]struct {
 		servers   []Server
 		leader    string
-		term      uint64 // 0: 9
+		term      uint64 // defaults to 9
 		survivors []Survivor
 		want      string
 	}{
@@ -85,7 +85,7 @@ func TestPlanRecovery(t *testing.T) {
 	}
 }
 
-// recoverOn has a node that is stopped go on alone, and runs it.
+// recoverOn plans a recovery on n, stops n, recovers the cluster there, and starts n again.
 func (r *rig) recoverOn(n *testNode, alive ...*testNode) {
 	r.t.Helper()
 	eventually(r.t, "no leader is followed any more", func() bool { return !n.Quorum() })
@@ -105,7 +105,7 @@ func (r *rig) recoverOn(n *testNode, alive ...*testNode) {
 		r.t.Fatal(err)
 	}
 	n.open()
-	for range 2 { // as after a crash
+	for range 2 { // repeat it, as after a crash
 		if err := n.Recover(plan); err != nil {
 			r.t.Fatal(err)
 		}
@@ -113,9 +113,10 @@ func (r *rig) recoverOn(n *testNode, alive ...*testNode) {
 	n.run()
 }
 
-// TestRecoveredClusterAndItsPast loses three of five for good, and has them come back as
-// the majority that they are of what they remember.
-func TestRecoveredClusterAndItsPast(t *testing.T) {
+// TestRecoveredClusterIgnoresOldMajority recovers a cluster after losing three of five voters. The
+// three then return, and form a majority of their old membership. They must not disturb the
+// recovered cluster.
+func TestRecoveredClusterIgnoresOldMajority(t *testing.T) {
 	r := newRig(t, 5)
 	r.bootstrap()
 	r.leader().mustPropose("one")
@@ -132,8 +133,8 @@ func TestRecoveredClusterAndItsPast(t *testing.T) {
 	}
 	survivor.mustPropose("two")
 	other.state.waitFor(t, "one two")
-	if who(survivor) != who(other) || countVoters(survivor.Servers()) != 1 {
-		t.Errorf("members are %s, and %s for the other survivor", who(survivor), who(other))
+	if membershipString(survivor) != membershipString(other) || countVoters(survivor.Servers()) != 1 {
+		t.Errorf("members are %s, and %s for the other survivor", membershipString(survivor), membershipString(other))
 	}
 	term := survivor.Term()
 
@@ -177,8 +178,9 @@ func TestRecoveredClusterAndItsPast(t *testing.T) {
 	}
 }
 
-// TestRecoveredFromLess has a node that applied more than the one that goes on.
-func TestRecoveredFromLess(t *testing.T) {
+// TestRecoveryFromShorterLog checks that a node rebuilds its state if it has applied entries that
+// the recovering node lacks.
+func TestRecoveryFromShorterLog(t *testing.T) {
 	r := newRig(t, 4)
 	watcher := r.nodes[3]
 	r.nodes = r.nodes[:3]

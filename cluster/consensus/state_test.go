@@ -12,7 +12,7 @@ import (
 	"github.com/jaco-sh/jaco/cluster"
 )
 
-// The real state, through the log, a snapshot and a restart.
+// TestClusterState runs the real cluster.State through the log, a snapshot and a restart.
 func TestClusterState(t *testing.T) {
 	n := newRig(t, 1).nodes[0]
 	n.open()

@@ -8,32 +8,31 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Stats is how consensus stands on this node, for status and metrics.
+// Stats describes this node's raft server, for status output and metrics.
 type Stats struct {
 	// Role is "leader", "follower", "candidate" or "shutdown".
 	Role string
 	Term uint64
-	// LastIndex is the newest entry in the log, CommitIndex the newest that a
-	// majority has, AppliedIndex the newest that was passed to the state.
+	// LastIndex is the newest entry in the log. CommitIndex is the newest committed entry.
+	// AppliedIndex is the newest entry passed to the state machine.
 	LastIndex    uint64
 	CommitIndex  uint64
 	AppliedIndex uint64
-	// SnapshotIndex is the newest entry in the last snapshot; 0 without one.
+	// SnapshotIndex is the newest entry in the latest snapshot, or 0 if there is no snapshot.
 	SnapshotIndex uint64
 	Voters        int
-	// Fault is what the disk refuses at the moment, with advice; nil when all
-	// is well.
+	// Fault is the current disk write error or the reason for a halt, with advice. It is nil if the
+	// node is healthy.
 	Fault error
 }
 
-// Stats returns how consensus stands; its role is "shutdown" while Run is not
-// running.
+// Stats returns the current statistics. The role is "shutdown" while Run is not running.
 func (c *Consensus) Stats() Stats {
-	r, err := c.node()
+	r, err := c.currentRaft()
 	if err != nil {
 		return Stats{Role: strings.ToLower(raft.Shutdown.String()), Fault: c.faults.current()}
 	}
-	// Raft gives the snapshot's index nowhere else.
+	// Raft exposes the snapshot index only through Stats.
 	snapshot, err := strconv.ParseUint(r.Stats()["last_snapshot_index"], 10, 64)
 	if err != nil {
 		snapshot = 0
@@ -50,32 +49,31 @@ func (c *Consensus) Stats() Stats {
 	}
 }
 
-// Fault returns Stats().Fault alone, which costs less.
+// Fault is a cheaper way to get Stats().Fault.
 func (c *Consensus) Fault() error { return c.faults.current() }
 
-// LastIndex returns Stats().LastIndex alone.
+// LastIndex is a cheaper way to get Stats().LastIndex.
 func (c *Consensus) LastIndex() uint64 {
-	r, err := c.node()
+	r, err := c.currentRaft()
 	if err != nil {
 		return 0
 	}
 	return r.LastIndex()
 }
 
-// Term returns the present term of leadership; 0 while Run is not running.
+// Term returns the current raft term, or 0 while Run is not running.
 func (c *Consensus) Term() uint64 {
-	r, err := c.node()
+	r, err := c.currentRaft()
 	if err != nil {
 		return 0
 	}
 	return r.CurrentTerm()
 }
 
-// LastContact returns when this node last heard of its leader, by the
-// operating system's clock; the leader itself has heard of it just now. It is
-// zero when there was none yet.
+// LastContact returns when this follower last had contact with the leader, by the system clock, or
+// the zero time if it never had. On the leader it returns the current time.
 func (c *Consensus) LastContact() time.Time {
-	r, err := c.node()
+	r, err := c.currentRaft()
 	if err != nil {
 		return time.Time{}
 	}
@@ -85,11 +83,11 @@ func (c *Consensus) LastContact() time.Time {
 	return r.LastContact()
 }
 
-// Quorum reports whether this node knows of a leader that a majority follows,
-// as far as it can tell: it leads, and its state follows the log, or it has heard of its leader within twice
-// Config.Heartbeat.
+// Quorum reports whether, as far as this node knows, the cluster has a leader with a majority. That
+// is the case if this node is the leader and is not halted, or if it had contact with the leader
+// within twice Config.Heartbeat.
 func (c *Consensus) Quorum() bool {
-	r, err := c.node()
+	r, err := c.currentRaft()
 	if err != nil {
 		return false
 	}

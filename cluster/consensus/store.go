@@ -17,20 +17,20 @@ import (
 
 const (
 	logFile       = "raft.db"
-	snapshotDir   = "snapshots" // made by raft's file store below Dir
+	snapshotDir   = "snapshots" // created below Config.Dir by raft's file snapshot store
 	snapshotsKept = 2
 	cachedEntries = 512
 	// openTimeout is how long to wait for another process's lock on the log.
 	openTimeout = time.Second
 )
 
-// disk is where the log and raft's few values are kept.
+// disk stores the raft log, the current term and the last vote.
 type disk interface {
 	raft.LogStore
 	raft.StableStore
 }
 
-// stores is what raft keeps on disk.
+// stores holds raft's open on-disk stores.
 type stores struct {
 	bolt      *raftboltdb.BoltStore
 	guard     *guard
@@ -38,13 +38,13 @@ type stores struct {
 	snapshots raft.SnapshotStore
 }
 
-// openStores opens the log and the snapshots of cfg.Dir. A log that is missing
-// is made when create is set and refused otherwise.
+// openStores opens the log and the snapshot store in Config.Dir. If the log is missing, it is
+// created when create is true, and an error is returned otherwise.
 func (c *Consensus) openStores(create bool) (*stores, error) {
 	cfg, path := c.cfg, filepath.Join(c.cfg.Dir, logFile)
 	err := checkLog(cfg.Dir, path)
 	if create && errors.Is(err, ErrNoState) {
-		err = explain(cfg.Dir, os.MkdirAll(cfg.Dir, 0o700))
+		err = withAdvice(cfg.Dir, os.MkdirAll(cfg.Dir, 0o700))
 	}
 	if err != nil {
 		return nil, err
@@ -58,24 +58,24 @@ func (c *Consensus) openStores(create bool) (*stores, error) {
 		},
 	})
 	if err != nil {
-		return nil, explain(cfg.Dir, fmt.Errorf("open %s: %w", path, err))
+		return nil, withAdvice(cfg.Dir, fmt.Errorf("open %s: %w", path, err))
 	}
 	formats := &formats{raise: cfg.RaiseFormat, halt: c.fsm.halt}
-	s := &stores{bolt: bolt, guard: newGuard(c.wrap(bolt), c.faults, formats.log)}
-	s.guard.replace = c.mayReplace
+	s := &stores{bolt: bolt, guard: newGuard(c.wrap(bolt), c.faults, formats.recordEntries)}
+	s.guard.beforeTruncate = c.mayReplace
 	if s.log, err = raft.NewLogCache(cachedEntries, s.guard); err == nil {
 		var files *raft.FileSnapshotStore
 		files, err = raft.NewFileSnapshotStoreWithLogger(cfg.Dir, snapshotsKept, newLogger(cfg.Logger))
 		s.snapshots = snapshotStore{files, formats}
 	}
 	if err != nil {
-		return nil, explain(cfg.Dir, errors.Join(fmt.Errorf("open snapshots in %s: %w", cfg.Dir, err), bolt.Close()))
+		return nil, withAdvice(cfg.Dir, errors.Join(fmt.Errorf("open snapshots in %s: %w", cfg.Dir, err), bolt.Close()))
 	}
 	return s, nil
 }
 
-// checkLog refuses to take part without the log: raft would begin a new one,
-// and forget for whom this node voted. It refuses a damaged one too.
+// checkLog returns an error if the log is missing or damaged. Raft would replace a missing log with
+// an empty one, and forget this node's vote.
 func checkLog(dir, path string) error {
 	err := cluster.CheckBolt(path, openTimeout)
 	switch {
@@ -83,23 +83,23 @@ func checkLog(dir, path string) error {
 		return nil
 	case errors.Is(err, fs.ErrNotExist):
 		if kept, err := os.ReadDir(filepath.Join(dir, snapshotDir)); err == nil && len(kept) > 0 {
-			return explain(dir, fmt.Errorf("%s is missing beside its snapshots: %w", path, ErrDamaged))
+			return withAdvice(dir, fmt.Errorf("%s is missing beside its snapshots: %w", path, ErrDamaged))
 		}
 		return fmt.Errorf("%s: %w", dir, ErrNoState)
 	case errors.Is(err, cluster.ErrCorrupt):
 		err = fmt.Errorf("%w: %w", ErrDamaged, err)
 	}
-	return explain(dir, fmt.Errorf("open %s: %w", path, err))
+	return withAdvice(dir, fmt.Errorf("open %s: %w", path, err))
 }
 
 func (s *stores) hasState() (bool, error) {
 	return raft.HasExistingState(s.log, s.guard, s.snapshots)
 }
 
-// begins returns the log's first entry, 0 when it has none. A log whose older part
-// was dropped says nothing without the snapshot that holds it: raft would begin
-// with an empty state.
-func (s *stores) begins() (uint64, error) {
+// firstIndex returns the index of the log's first entry, or 0 if the log is empty. It returns
+// ErrDamaged if the log was compacted and no snapshot exists, because raft would then apply the
+// remaining entries to an empty state.
+func (s *stores) firstIndex() (uint64, error) {
 	first, err := s.log.FirstIndex()
 	if err != nil || first <= 1 {
 		return first, err

@@ -24,7 +24,7 @@ func smallDisk(t *testing.T, size string) string {
 	return dir
 }
 
-// fill takes all space that is left and returns the file that holds it.
+// fill uses up all free space in dir, and returns the file that occupies it.
 func fill(t *testing.T, dir string) string {
 	t.Helper()
 	f, err := os.Create(filepath.Join(dir, "ballast"))
@@ -41,8 +41,8 @@ func fill(t *testing.T, dir string) string {
 	return f.Name()
 }
 
-// A full disk stops the log, says so, and takes nothing down: raft by itself
-// would panic at the next election, when it cannot write its term.
+// A full disk blocks the log and is reported, but Run continues. Without the guard, raft would
+// panic at the next election, when it cannot write its term.
 func TestFullDisk(t *testing.T) {
 	dir := smallDisk(t, "2m")
 	r := newRig(t, 1)
@@ -61,7 +61,7 @@ func TestFullDisk(t *testing.T) {
 	if !errors.Is(err, syscall.ENOSPC) || !strings.Contains(err.Error(), "free space on the file system of "+n.cfg.Dir) {
 		t.Fatalf("propose on a full disk: %v", err)
 	}
-	// It stands for election again, which needs the disk.
+	// The node steps down and starts an election, which needs a disk write.
 	ended, changed := n.leading.term()
 	for ended != nil {
 		receive(t, changed)
@@ -84,11 +84,11 @@ func TestFullDisk(t *testing.T) {
 	if got := n.state.messages(); got != "one two" {
 		t.Errorf("applied %q", got)
 	}
-	// A small entry does not show that the disk takes the large one.
+	// The small entry does not clear the fault, so wait for a successful probe.
 	eventually(t, "the fault passes", func() bool { return n.Stats().Fault == nil })
 }
 
-// Run ends in order while the disk is full.
+// Run shuts down cleanly while the disk is full.
 func TestStopOnFullDisk(t *testing.T) {
 	dir := smallDisk(t, "2m")
 	r := newRig(t, 1)
@@ -105,7 +105,7 @@ func TestStopOnFullDisk(t *testing.T) {
 	if _, err := n.propose(strings.Repeat("x", 1<<20)); err == nil {
 		t.Fatal("the disk took it")
 	}
-	// raft's goroutine is in the guard now, or about to be
+	// Raft's goroutine is now blocked in the guard, or is about to be.
 	if n.Stats().Fault == nil {
 		t.Error("no fault is noted")
 	}

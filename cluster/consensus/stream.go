@@ -10,10 +10,10 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Stream is how raft reaches the other nodes. Both directions come
-// authenticated and encrypted.
+// Stream provides raft's connections to other nodes. The caller must authenticate and encrypt them
+// in both directions.
 type Stream struct {
-	// Listener yields the connections of other nodes. Run closes it.
+	// Listener accepts connections from other nodes. Run closes it.
 	Listener net.Listener
 	// Dial connects to the node with the given address.
 	Dial func(ctx context.Context, address string) (net.Conn, error)
@@ -38,14 +38,13 @@ func (s Stream) authorizeAfter(started <-chan struct{}) Stream {
 	return s
 }
 
-// layer is the stream as raft wants it. It knows every connection in use:
-// raft's transport does not cut them when it closes, so a node that has shut
-// down would go on answering its peers.
-type layer struct {
+// streamLayer adapts a Stream to raft.StreamLayer. It tracks all open connections, because raft's
+// transport does not close them on shutdown, and a stopped node would keep responding to its peers.
+type streamLayer struct {
 	listener net.Listener
 	address  advertised
 	dial     func(address string, timeout time.Duration) (net.Conn, error)
-	cancel   context.CancelFunc // ends dials that are under way
+	cancel   context.CancelFunc // cancels dials in progress
 
 	authorize func(net.Conn) (final bool, err error) // nil allows every peer
 
@@ -54,13 +53,13 @@ type layer struct {
 	closed bool
 }
 
-var _ raft.StreamLayer = (*layer)(nil)
+var _ raft.StreamLayer = (*streamLayer)(nil)
 
-// newLayer wraps s. The dials outlive the end of ctx, because handing the
-// leadership over at the end needs them; Close ends them.
-func newLayer(ctx context.Context, s Stream, address string) *layer {
+// newStreamLayer wraps s. Dials are not canceled with ctx, because the leadership transfer at
+// shutdown needs them. Close cancels them.
+func newStreamLayer(ctx context.Context, s Stream, address string) *streamLayer {
 	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx))
-	l := &layer{
+	l := &streamLayer{
 		listener: s.Listener,
 		address:  advertised(address),
 		cancel:   cancel,
@@ -78,7 +77,7 @@ func newLayer(ctx context.Context, s Stream, address string) *layer {
 }
 
 // Accept implements net.Listener.
-func (l *layer) Accept() (net.Conn, error) {
+func (l *streamLayer) Accept() (net.Conn, error) {
 	c, err := l.listener.Accept()
 	if err != nil {
 		return nil, err
@@ -87,7 +86,7 @@ func (l *layer) Accept() (net.Conn, error) {
 }
 
 // Dial implements raft.StreamLayer.
-func (l *layer) Dial(address raft.ServerAddress, timeout time.Duration) (net.Conn, error) {
+func (l *streamLayer) Dial(address raft.ServerAddress, timeout time.Duration) (net.Conn, error) {
 	c, err := l.dial(string(address), timeout)
 	if err != nil {
 		return nil, fmt.Errorf("dial raft at %s: %w", address, err)
@@ -95,11 +94,11 @@ func (l *layer) Dial(address raft.ServerAddress, timeout time.Duration) (net.Con
 	return l.track(&conn{Conn: c, layer: l})
 }
 
-// Addr implements net.Listener: the address that other nodes know.
-func (l *layer) Addr() net.Addr { return l.address }
+// Addr implements net.Listener. It returns the advertised address.
+func (l *streamLayer) Addr() net.Addr { return l.address }
 
-// Close implements net.Listener. It also cuts every connection.
-func (l *layer) Close() error {
+// Close implements net.Listener. It also closes every open connection.
+func (l *streamLayer) Close() error {
 	l.cancel()
 	l.mu.Lock()
 	l.closed = true
@@ -107,32 +106,32 @@ func (l *layer) Close() error {
 	l.conns = nil
 	l.mu.Unlock()
 	for c := range conns {
-		c.cut()
+		c.abort()
 	}
 	return l.listener.Close()
 }
 
-func (l *layer) track(tracked *conn) (net.Conn, error) {
+func (l *streamLayer) track(tracked *conn) (net.Conn, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.closed {
-		tracked.cut()
+		tracked.abort()
 		return nil, net.ErrClosed
 	}
 	l.conns[tracked] = struct{}{}
 	return tracked, nil
 }
 
-func (l *layer) forget(c *conn) {
+func (l *streamLayer) forget(c *conn) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	delete(l.conns, c)
 }
 
-// conn is one connection in use.
+// conn is a connection that a streamLayer tracks.
 type conn struct {
 	net.Conn
-	layer *layer
+	layer *streamLayer
 	// authorize is nil for outgoing connections, and once the peer is finally authorized.
 	authorize func(net.Conn) (final bool, err error)
 }
@@ -159,9 +158,9 @@ func (c *conn) Close() error {
 	return c.Conn.Close()
 }
 
-// cut closes the connection at once: a TLS connection would first try to say
-// goodbye, for up to 5 s if the other end does not read.
-func (c *conn) cut() {
+// abort closes the connection immediately. Closing a TLS connection normally sends an alert first,
+// which blocks for up to 5 s if the peer does not read.
+func (c *conn) abort() {
 	if inner, ok := c.Conn.(interface{ NetConn() net.Conn }); ok {
 		inner.NetConn().Close()
 		return
@@ -169,7 +168,7 @@ func (c *conn) cut() {
 	c.Conn.Close()
 }
 
-// advertised is an address as other nodes know it.
+// advertised is the address at which other nodes reach this node.
 type advertised string
 
 // Network implements net.Addr.

@@ -10,8 +10,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Close must end what is under way: raft's own transport leaves connections
-// in use open.
+// Close must close connections that are in use, because raft's transport leaves them open.
 func TestLayerCloseCutsConnections(t *testing.T) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -20,12 +19,12 @@ func TestLayerCloseCutsConnections(t *testing.T) {
 	dial := func(ctx context.Context, address string) (net.Conn, error) {
 		return (&net.Dialer{}).DialContext(ctx, "tcp", address)
 	}
-	layer := newLayer(t.Context(), Stream{Listener: l, Dial: dial}, "node-1.example:7000")
+	layer := newStreamLayer(t.Context(), Stream{Listener: l, Dial: dial}, "node-1.example:7000")
 	if got := layer.Addr().String(); got != "node-1.example:7000" {
 		t.Errorf("address is %s", got)
 	}
 	address := raft.ServerAddress(l.Addr().String())
-	out, err := layer.Dial(address, patience)
+	out, err := layer.Dial(address, testTimeout)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -33,7 +32,7 @@ func TestLayerCloseCutsConnections(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	closed, err := layer.Dial(address, patience)
+	closed, err := layer.Dial(address, testTimeout)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -47,14 +46,14 @@ func TestLayerCloseCutsConnections(t *testing.T) {
 		t.Fatal(err)
 	}
 	for name, c := range map[string]net.Conn{"dialed": out, "accepted": in} {
-		if err := c.SetReadDeadline(time.Now().Add(patience)); !errors.Is(err, net.ErrClosed) {
+		if err := c.SetReadDeadline(time.Now().Add(testTimeout)); !errors.Is(err, net.ErrClosed) {
 			t.Errorf("%s connection is open: %v", name, err)
 		}
 	}
 	if _, err := layer.Accept(); !errors.Is(err, net.ErrClosed) {
 		t.Errorf("accept: %v", err)
 	}
-	if _, err := layer.Dial(address, patience); err == nil {
+	if _, err := layer.Dial(address, testTimeout); err == nil {
 		t.Error("dialed after Close")
 	}
 }
@@ -65,14 +64,14 @@ func TestLayerCloseEndsDials(t *testing.T) {
 		t.Fatal(err)
 	}
 	began := make(chan struct{})
-	layer := newLayer(t.Context(), Stream{Listener: l, Dial: func(ctx context.Context, _ string) (net.Conn, error) {
+	layer := newStreamLayer(t.Context(), Stream{Listener: l, Dial: func(ctx context.Context, _ string) (net.Conn, error) {
 		close(began)
 		<-ctx.Done()
 		return nil, ctx.Err()
 	}}, "a:1")
 	done := make(chan error, 1)
 	go func() {
-		_, err := layer.Dial("b:1", 10*patience)
+		_, err := layer.Dial("b:1", 10*testTimeout)
 		done <- err
 	}()
 	<-began
@@ -84,18 +83,18 @@ func TestLayerCloseEndsDials(t *testing.T) {
 	}
 }
 
-// A dial that succeeds only after Close must not leave a connection behind.
+// A dial that succeeds only after Close must not leak its connection.
 func TestLayerRefusesLateConnection(t *testing.T) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
 	here, there := net.Pipe()
-	layer := newLayer(t.Context(), Stream{Listener: l, Dial: func(context.Context, string) (net.Conn, error) { return here, nil }}, "a:1")
+	layer := newStreamLayer(t.Context(), Stream{Listener: l, Dial: func(context.Context, string) (net.Conn, error) { return here, nil }}, "a:1")
 	if err := layer.Close(); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := layer.Dial("b:1", patience); !errors.Is(err, net.ErrClosed) {
+	if _, err := layer.Dial("b:1", testTimeout); !errors.Is(err, net.ErrClosed) {
 		t.Errorf("dial: %v", err)
 	}
 	if _, err := there.Read(make([]byte, 1)); err == nil {

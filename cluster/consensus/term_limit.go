@@ -17,7 +17,8 @@ import (
 var errTermLimit = errors.New("implausible raft term")
 
 const (
-	// maxEpochJump is how many recoveries a server may have missed. It keeps terms from overflowing.
+	// maxEpochJump is how many recoveries a server may have missed. It keeps terms from
+	// overflowing.
 	maxEpochJump = 100
 	// baseTermLimit is above the first term of every epoch (Recovery.Term), with room for a
 	// hundred million elections.
@@ -67,8 +68,9 @@ func (s *stepDowns) allow(follower raft.ServerID, now time.Time) bool {
 	return s.limiters[follower].AllowN(now, 1)
 }
 
-// checkFollowerTerm returns an error if raft must not see a follower's answer. Dropping an answer
-// is always safe: to raft it is a lost message.
+// checkFollowerTerm returns an error if a follower's response must be hidden from raft, because the
+// follower is a non-voter that has exceeded its limit on step-downs. Dropping a response is always
+// safe, since raft treats it as a lost message.
 func (g *gate) checkFollowerTerm(follower raft.ServerID, sent, answered uint64) error {
 	if answered <= sent {
 		return nil
@@ -80,8 +82,9 @@ func (g *gate) checkFollowerTerm(follower raft.ServerID, sent, answered uint64) 
 	return fmt.Errorf("%w: non-voter %s keeps answering with a higher term (%d, the leader's is %d)", errTermLimit, follower, answered, sent)
 }
 
-// checkedPipeline hides higher terms in the answers of a pipeline. Such an answer becomes a plain
-// refusal; raft then repeats the append outside the pipeline, where checkFollowerTerm decides.
+// checkedPipeline hides higher terms in a pipeline's responses, by turning such a response into a
+// plain rejection. Raft then repeats the append outside the pipeline, where checkFollowerTerm
+// decides.
 type checkedPipeline struct {
 	raft.AppendPipeline
 	answers chan raft.AppendFuture
@@ -90,7 +93,7 @@ type checkedPipeline struct {
 // Consumer implements raft.AppendPipeline.
 func (p checkedPipeline) Consumer() <-chan raft.AppendFuture { return p.answers }
 
-// forward passes the answers on until the pipeline or the gate is closed.
+// forward passes responses to raft until the pipeline or the gate is closed.
 func (p checkedPipeline) forward(closed, stop <-chan struct{}) {
 	for {
 		var answer raft.AppendFuture

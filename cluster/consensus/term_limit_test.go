@@ -36,15 +36,15 @@ func TestCheckTerm(t *testing.T) {
 	}
 }
 
-// bareTransport returns a raft transport with the node's identity, without raft behind it.
+// bareTransport returns a raft transport that has the node's identity but no raft server.
 func (n *testNode) bareTransport() *raft.NetworkTransport {
 	n.open()
-	transport := raft.NewNetworkTransport(newLayer(n.rig.ctx, n.stream, n.address), 1, patience, io.Discard)
+	transport := raft.NewNetworkTransport(newStreamLayer(n.rig.ctx, n.stream, n.address), 1, testTimeout, io.Discard)
 	n.rig.t.Cleanup(func() { transport.Close() })
 	return transport
 }
 
-// TestTermsThatEndElectionsAreRefused sends a leader the terms that would stop its cluster for good.
+// TestTermsThatEndElectionsAreRefused sends a leader terms that would prevent all future elections.
 func TestTermsThatEndElectionsAreRefused(t *testing.T) {
 	r := newRig(t, 2)
 	leader, liar := r.nodes[0], r.nodes[1].bareTransport()
@@ -64,8 +64,8 @@ func TestTermsThatEndElectionsAreRefused(t *testing.T) {
 	}
 }
 
-// TestNonVoterCannotKeepDeposingTheLeader has a non-voter accept entries, which opens a pipeline,
-// and answer every other append with a higher term.
+// TestNonVoterCannotKeepDeposingTheLeader uses a non-voter that accepts one append in three, which
+// opens a pipeline, and responds to the rest with a higher term.
 func TestNonVoterCannotKeepDeposingTheLeader(t *testing.T) {
 	r := newRig(t, 2)
 	leader, liar := r.nodes[0], r.nodes[1].bareTransport()
@@ -110,8 +110,8 @@ func TestNonVoterCannotKeepDeposingTheLeader(t *testing.T) {
 	}
 }
 
-// TestUnauthorizedDataIsDiscarded checks that a provisional answer is asked for again, and a final
-// answer is not.
+// TestUnauthorizedDataIsDiscarded checks that Authorize is called again after a provisional result,
+// but not after a final one.
 func TestUnauthorizedDataIsDiscarded(t *testing.T) {
 	refused := errors.New("refused")
 	for final, want := range map[bool]error{false: refused, true: nil} {

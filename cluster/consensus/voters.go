@@ -7,94 +7,89 @@ import (
 	"time"
 )
 
-// Who votes is decided here, by one pure function that the leader calls again
-// after each change it has made. The rules, the first that applies:
+// This file decides which nodes vote. The leader calls NextChange again after each change that it
+// makes, and the first rule that applies wins:
 //
-//  1. Without a live majority of voters nothing can be committed: no change.
-//  2. A member's new address is carried into the membership, and a member that
-//     is missing is added as a non-voter.
-//  3. A server that is no member any more is removed, after its vote was taken.
-//     If there is somebody to replace it, that one is promoted first. A leader
-//     that is no member hands the leadership over first.
-//  4. A voter that has been down for DownFor is replaced: first the other one
-//     is promoted, then it is demoted. Without a replacement it stays: taking
-//     it away would leave as many that must agree out of fewer that can.
-//  5. Voters beyond MaxVoters are demoted.
-//  6. An even number of voters bears no more losses than one less: it is made
-//     odd, by one more if a node is ready and by one less otherwise. So two
-//     nodes have one voter; were it two, the loss of either would stop all
-//     changes.
-//  7. Two more voters, when two nodes are ready and all voters alive.
-//  8. A voter of a crowded zone gives its vote to a ready node of an emptier
-//     one, if that makes the spread more even.
+//   - Without a live majority of voters nothing can be committed, so nothing changes.
+//   - A member's new address is updated, and a member that is missing from raft is added as a
+//     non-voter.
+//   - A server that is no longer a member is demoted and then removed. If a replacement is ready,
+//     it is promoted first. A leader that is no longer a member first transfers leadership.
+//   - A voter that has been down for DeadAfter is replaced: another node is promoted, and then the
+//     dead voter is demoted. Without a replacement it stays, because demoting it would leave the
+//     same quorum size with fewer voters.
+//   - Voters in excess of MaxVoters are demoted.
+//   - An even number of voters is made odd, because it tolerates no more failures than one voter
+//     fewer. A node is promoted if one is ready, and otherwise a voter is demoted. A cluster of two
+//     nodes therefore has one voter. With two voters, losing either node would block all changes.
+//   - Two more voters are added if two nodes are ready and all voters are alive.
+//   - A vote moves from a crowded zone to a ready node in an emptier zone, if that spreads the
+//     voters more evenly.
 //
-// None of them takes the majority's life: a promoted node is alive, and a vote
-// is taken only if those that are alive remain a majority of the others.
+// No rule endangers the live majority. Only live nodes are promoted, and a voter is demoted only if
+// a majority of the remaining voters is alive.
 
 const (
-	// DeadAfter is how long a voter must have been down to be replaced: longer
-	// than a restart of the daemon or a short cut of the network, and short
-	// enough that a second loss seldom comes before. What a replacement costs
-	// is two entries; a node that comes back is a non-voter and waits its turn.
+	// DeadAfter is how long a voter must be down before it is replaced. It is longer than a daemon
+	// restart or a brief network outage, but short enough that a second failure rarely happens
+	// first. A replacement costs only two log entries. A replaced node that returns is a non-voter,
+	// and can be promoted again later.
 	DeadAfter = 30 * time.Second
-	// CaughtUp is how many entries a node may be behind the leader to be ready
-	// for a vote. With a vote it would otherwise hold up every commit for which
-	// it is needed.
+	// CaughtUp is the maximum number of entries by which a node may lag behind the leader and still
+	// be promoted. A lagging voter would delay every commit that needs its acknowledgment.
 	CaughtUp = 256
-	// caughtUpHalfway is the same for the second of two promotions, so that a
-	// node that was ready when the first was decided on still is.
+	// caughtUpHalfway replaces CaughtUp for the second of two promotions. It is larger, so that a
+	// node that was ready at the first promotion still qualifies.
 	caughtUpHalfway = 4 * CaughtUp
-	// defaultMaxVoters is MembershipInput.MaxVoters when it is not set.
+	// defaultMaxVoters is the default for MembershipInput.MaxVoters.
 	defaultMaxVoters = 5
 )
 
-// Candidate is what the leader knows of a node that may take part.
+// Candidate is the leader's knowledge of a node that may be in the raft membership.
 type Candidate struct {
 	Name    string
 	Address string
-	// Zone is the node's label "zone". A node without one is a zone of its own.
+	// Zone is the node's "zone" label. A node without the label counts as its own zone.
 	Zone string
-	// Index is the entry that the node had applied when last heard of.
+	// Index is the applied index that the node last reported.
 	Index uint64
-	// Alive says that its heartbeats come, and DownFor how long they have not;
-	// 0 when alive.
+	// Alive is true if the node's heartbeats arrive. DownFor is how long they have been missing, or
+	// 0 if the node is alive.
 	Alive   bool
 	DownFor time.Duration
-	// Removed says that a signed cluster.yaml takes it out, or that it is not
-	// in the member table.
+	// Removed is true if a signed cluster.yaml removes the node, or the node is not in the member
+	// table.
 	Removed bool
 }
 
-// MembershipInput is what NextChange decides on.
+// MembershipInput is the input of NextChange.
 type MembershipInput struct {
-	// Servers is the present membership, as Consensus.Servers returns it.
+	// Servers is the current membership, as returned by Consensus.Servers.
 	Servers []Server
-	// Candidates are the nodes of the member table. A server without a
-	// candidate is to be removed.
+	// Candidates are the nodes in the member table. A server that has no candidate is removed.
 	Candidates []Candidate
-	// Leader is the name of the node that asks, and LeaderIndex its newest
-	// entry.
+	// Leader is this node's name, and LeaderIndex is the index of its newest entry.
 	Leader      string
 	LeaderIndex uint64
-	// MaxVoters is how many may vote, odd; an even number counts as one less.
-	// Default 5: each further voter bears no loss that two do not, and every
-	// commit waits for one more.
+	// MaxVoters is the maximum number of voters. An even number is rounded down. The default is 5,
+	// because tolerating each further failure takes two more voters, and every commit then waits
+	// for one more acknowledgment.
 	MaxVoters int
 }
 
-// ChangeKind is what is to be done to a server.
+// ChangeKind is the kind of a membership change.
 type ChangeKind string
 
-// The kinds of changes.
+// The kinds of membership changes.
 const (
-	ChangeAdd      ChangeKind = "add"      // as a non-voter; or a new address
-	ChangePromote  ChangeKind = "promote"  // give it a vote
-	ChangeDemote   ChangeKind = "demote"   // take its vote
-	ChangeRemove   ChangeKind = "remove"   // take it out
-	ChangeTransfer ChangeKind = "transfer" // hand the leadership to it
+	ChangeAdd      ChangeKind = "add"      // add as a non-voter, or update the address
+	ChangePromote  ChangeKind = "promote"  // make the server a voter
+	ChangeDemote   ChangeKind = "demote"   // make the server a non-voter
+	ChangeRemove   ChangeKind = "remove"   // remove the server from the membership
+	ChangeTransfer ChangeKind = "transfer" // transfer leadership to the server
 )
 
-// Change is one change of membership.
+// Change is a single membership change.
 type Change struct {
 	Kind ChangeKind
 	Node string
@@ -103,7 +98,7 @@ type Change struct {
 	Reason  string
 }
 
-// String returns the change in one line.
+// String describes the change in one line.
 func (c Change) String() string {
 	if c.Address != "" {
 		return fmt.Sprintf("%s %s at %s: %s", c.Kind, c.Node, c.Address, c.Reason)
@@ -111,16 +106,16 @@ func (c Change) String() string {
 	return fmt.Sprintf("%s %s: %s", c.Kind, c.Node, c.Reason)
 }
 
-// NextChange returns the change of membership to make now; false when all is
-// as it should be, or nothing can be done about it. It looks at its argument
-// alone and does not depend on the order in there.
+// NextChange returns the next membership change to make. It returns false if no change is needed or
+// none is possible. It is a pure function, and does not depend on the order of the servers and
+// candidates.
 func NextChange(in MembershipInput) (Change, bool) {
 	v := newVoting(in)
 	if leader, found := find(v.servers, in.Leader); !found || !leader.Voter || v.live() < majority(len(v.voters)) {
 		return Change{}, false
 	}
 	for _, rule := range []func() (Change, bool){
-		v.readdress, v.admit, v.dismiss, v.replace, v.shrink, v.even, v.grow, v.spread,
+		v.updateAddress, v.addMissing, v.removeDeparted, v.replaceDead, v.shrink, v.makeOdd, v.grow, v.spread,
 	} {
 		if change, found := rule(); found {
 			return change, true
@@ -129,19 +124,19 @@ func NextChange(in MembershipInput) (Change, bool) {
 	return Change{}, false
 }
 
-// majority returns how many of the voters must agree.
+// majority returns the quorum size for the given number of voters.
 func majority(voters int) int { return voters/2 + 1 }
 
-// voting is the input, looked through.
+// voting is a MembershipInput, sorted and indexed for the rules.
 type voting struct {
 	servers     []Server // sorted by name
-	voters      []Server // likewise
+	voters      []Server // sorted by name
 	candidates  []Candidate
 	byName      map[string]Candidate
-	used        map[string]string // address to the server that has it
+	used        map[string]string // server names by address
 	leader      string
 	leaderIndex uint64
-	max         int // odd
+	max         int // maximum number of voters; always odd
 }
 
 func newVoting(in MembershipInput) *voting {
@@ -179,7 +174,8 @@ func (v *voting) dead(name string) bool {
 	return !v.alive(name) && !v.departs(name) && v.byName[name].DownFor >= DeadAfter
 }
 
-// zone is the key under which a node's zone is counted.
+// zone returns the key under which a node's zone is counted. A node without a zone gets a key of
+// its own.
 func (v *voting) zone(name string) string {
 	if zone := v.byName[name].Zone; zone != "" {
 		return "zone " + zone
@@ -198,11 +194,11 @@ func (v *voting) live() int {
 	return count
 }
 
-// odd reports whether the number of voters is.
+// odd reports whether the number of voters is odd.
 func (v *voting) odd() bool { return len(v.voters)%2 == 1 }
 
-// crowd counts the voters of the zone that will stay: neither dead nor leaving.
-func (v *voting) crowd(zone string) int {
+// votersInZone counts the voters in a zone that are neither dead nor leaving.
+func (v *voting) votersInZone(zone string) int {
 	count := 0
 	for _, s := range v.voters {
 		if v.zone(s.Name) == zone && !v.dead(s.Name) && !v.departs(s.Name) {
@@ -212,8 +208,8 @@ func (v *voting) crowd(zone string) int {
 	return count
 }
 
-// ready returns the non-voters that can be given a vote, the one whose zone
-// has fewest voters first.
+// ready returns the live non-voters that lag by at most lag entries and are not leaving. Nodes in
+// the zones with the fewest voters come first.
 func (v *voting) ready(lag uint64) []Server {
 	var out []Server
 	for _, s := range v.servers {
@@ -223,14 +219,14 @@ func (v *voting) ready(lag uint64) []Server {
 		}
 	}
 	slices.SortStableFunc(out, func(a, b Server) int {
-		return cmp.Compare(v.crowd(v.zone(a.Name)), v.crowd(v.zone(b.Name)))
+		return cmp.Compare(v.votersInZone(v.zone(a.Name)), v.votersInZone(v.zone(b.Name)))
 	})
 	return out
 }
 
-// bears reports whether those that are alive remain a majority when this voter
-// loses its vote.
-func (v *voting) bears(name string) bool {
+// canDemote reports whether a majority of the remaining voters is alive if the named voter is
+// demoted.
+func (v *voting) canDemote(name string) bool {
 	live := v.live()
 	if v.alive(name) {
 		live--
@@ -238,12 +234,13 @@ func (v *voting) bears(name string) bool {
 	return live >= majority(len(v.voters)-1)
 }
 
-// spare returns the voter that is missed least, never the leader: one that is
-// dead or down before one of the most crowded zone; false when none can go.
-func (v *voting) spare() (Server, bool) {
+// leastNeededVoter returns the best voter to demote, which is never the leader. It prefers dead
+// voters, then voters that are down, then voters in the most crowded zone. It returns false if no
+// voter can be demoted safely.
+func (v *voting) leastNeededVoter() (Server, bool) {
 	var out []Server
 	for _, s := range v.voters {
-		if s.Name != v.leader && v.bears(s.Name) {
+		if s.Name != v.leader && v.canDemote(s.Name) {
 			out = append(out, s)
 		}
 	}
@@ -262,7 +259,7 @@ func (v *voting) spare() (Server, bool) {
 	return slices.MinFunc(out, func(a, b Server) int {
 		return cmp.Or(
 			cmp.Compare(rank(b), rank(a)),
-			cmp.Compare(v.crowd(v.zone(b.Name)), v.crowd(v.zone(a.Name))),
+			cmp.Compare(v.votersInZone(v.zone(b.Name)), v.votersInZone(v.zone(a.Name))),
 			cmp.Compare(b.Name, a.Name),
 		)
 	}), true

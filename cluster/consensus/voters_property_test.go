@@ -9,8 +9,7 @@ import (
 	"pgregory.net/rapid"
 )
 
-// drawMembership draws a cluster in any state that raft could be in, a live
-// majority or not.
+// drawMembership generates any membership that raft could be in, with or without a live majority.
 func drawMembership(t *rapid.T) MembershipInput {
 	in := MembershipInput{LeaderIndex: 10_000, MaxVoters: rapid.IntRange(0, 7).Draw(t, "max")}
 	addresses := []string{"h:1", "h:2", "h:3", "h:4", "h:5", "h:6", "h:7", "h:8", "h:9", "h:10", "h:11", "h:12"}
@@ -45,7 +44,7 @@ func drawMembership(t *rapid.T) MembershipInput {
 	}
 	if len(voters) > 0 {
 		in.Leader = rapid.SampledFrom(voters).Draw(t, "leader")
-		// It knows itself, and its successor will hear of it.
+		// The leader always has a candidate and is alive, also in the view of a successor.
 		at := slices.IndexFunc(in.Candidates, func(c Candidate) bool { return c.Name == in.Leader })
 		if at < 0 {
 			in.Candidates, at = append(in.Candidates, Candidate{Name: in.Leader, Removed: true}), len(in.Candidates)
@@ -55,7 +54,7 @@ func drawMembership(t *rapid.T) MembershipInput {
 	return in
 }
 
-// census is what the properties are about.
+// census holds the voter counts that the properties check.
 type census struct{ voters, live, max int }
 
 func count(in MembershipInput) census {
@@ -65,9 +64,9 @@ func count(in MembershipInput) census {
 
 func (c census) works() bool { return c.live >= majority(c.voters) }
 
-// From any state the changes come to an end, and on the way the live majority
-// is never lost and no rule of raft's broken.
-func TestChangesComeToAnEnd(t *testing.T) {
+// From any state, the sequence of changes terminates. No change loses the live majority or breaks a
+// rule of raft.
+func TestChangesTerminate(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		in := drawMembership(t)
 		first := count(in)
@@ -107,7 +106,7 @@ func shuffled(t *rapid.T, in MembershipInput) MembershipInput {
 	return in
 }
 
-// checkStep checks that the change does something, and something that may be.
+// checkStep checks that a change has an effect and is allowed.
 func checkStep(t *rapid.T, in MembershipInput, change Change) {
 	v := newVoting(in)
 	s, present := find(v.servers, change.Node)
@@ -144,7 +143,7 @@ func checkStep(t *rapid.T, in MembershipInput, change Change) {
 	}
 }
 
-// checkEnd checks a state in which nothing more is to be done.
+// checkEnd checks a state for which NextChange returns no change.
 func checkEnd(t *rapid.T, in MembershipInput) {
 	v, c := newVoting(in), count(in)
 	if _, found := find(v.servers, in.Leader); !found || !c.works() {
@@ -160,7 +159,7 @@ func checkEnd(t *rapid.T, in MembershipInput) {
 			t.Fatalf("%s was not removed", s.Name)
 		case v.departs(s.Name) && len(ready) > 0:
 			t.Fatalf("%s was not replaced by %s", s.Name, ready[0].Name)
-		case v.departs(s.Name) && s.Name != in.Leader && v.bears(s.Name):
+		case v.departs(s.Name) && s.Name != in.Leader && v.canDemote(s.Name):
 			t.Fatalf("%s was not demoted", s.Name)
 		case s.Voter && v.dead(s.Name) && len(ready) > 0:
 			t.Fatalf("%s is dead and was not replaced by %s", s.Name, ready[0].Name)
@@ -176,8 +175,8 @@ func checkEnd(t *rapid.T, in MembershipInput) {
 	}
 }
 
-// A cluster in which all is well is left alone, whatever its indexes and
-// however briefly somebody is away.
+// A healthy cluster is not changed, whatever the nodes' indexes are, and even if nodes are down for
+// less than DeadAfter.
 func TestNothingIsChangedWhenAllIsWell(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		in := MembershipInput{LeaderIndex: 10_000, Leader: "n0"}

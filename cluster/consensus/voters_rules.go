@@ -7,9 +7,9 @@ import (
 	"time"
 )
 
-// readdress carries a member's new address. An address that another server
-// still has waits until that one has moved on or is gone.
-func (v *voting) readdress() (Change, bool) {
+// updateAddress updates a server whose node has a new address. If another server still has that
+// address, the update waits until that server has moved or is removed.
+func (v *voting) updateAddress() (Change, bool) {
 	for _, s := range v.servers {
 		c := v.byName[s.Name]
 		if v.departs(s.Name) || c.Address == "" || c.Address == s.Address || v.used[c.Address] != "" {
@@ -20,9 +20,9 @@ func (v *voting) readdress() (Change, bool) {
 	return Change{}, false
 }
 
-// admit adds a member that does not take part yet, alive or not: before it has
-// the log it can tell nobody that it is.
-func (v *voting) admit() (Change, bool) {
+// addMissing adds a member that is missing from the raft membership. It does not require the node
+// to be alive, because a node cannot send heartbeats until it has received the log.
+func (v *voting) addMissing() (Change, bool) {
 	for _, c := range v.candidates {
 		if _, present := find(v.servers, c.Name); present || c.Removed || c.Address == "" || v.used[c.Address] != "" {
 			continue
@@ -32,8 +32,8 @@ func (v *voting) admit() (Change, bool) {
 	return Change{}, false
 }
 
-// dismiss takes out who is no member any more.
-func (v *voting) dismiss() (Change, bool) {
+// removeDeparted demotes and removes servers that are no longer members.
+func (v *voting) removeDeparted() (Change, bool) {
 	const reason = "it is no member any more"
 	var leaving []Server
 	for _, s := range v.servers {
@@ -49,11 +49,11 @@ func (v *voting) dismiss() (Change, bool) {
 		return Change{}, false
 	}
 	if v.departs(v.leader) {
-		if change, found := v.abdicate(); found {
+		if change, found := v.findSuccessor(); found {
 			return change, true
 		}
 	}
-	// Those that are down first: without them a live majority is more likely.
+	// Demote the voters that are down first, which helps to keep a live majority.
 	slices.SortStableFunc(leaving, func(a, b Server) int {
 		return cmp.Compare(liveRank(v.alive(a.Name)), liveRank(v.alive(b.Name)))
 	})
@@ -64,7 +64,7 @@ func (v *voting) dismiss() (Change, bool) {
 		if ready := v.ready(CaughtUp); len(ready) > 0 && v.odd() && len(v.voters) <= v.max {
 			return Change{ChangePromote, ready[0].Name, "", fmt.Sprintf("to replace %s, which is no member any more", s.Name)}, true
 		}
-		if v.bears(s.Name) {
+		if v.canDemote(s.Name) {
 			return Change{ChangeDemote, s.Name, "", reason}, true
 		}
 	}
@@ -78,9 +78,9 @@ func liveRank(alive bool) int {
 	return 0
 }
 
-// abdicate finds a successor for a leader that is no member any more: the live
-// voter that is furthest along, or else a node that must be promoted first.
-func (v *voting) abdicate() (Change, bool) {
+// findSuccessor chooses a successor for a leader that is no longer a member. It transfers
+// leadership to the most up-to-date live voter. If there is none, it first promotes a ready node.
+func (v *voting) findSuccessor() (Change, bool) {
 	var heir *Server
 	for _, s := range v.voters {
 		if s.Name == v.leader || v.departs(s.Name) || !v.alive(s.Name) {
@@ -99,15 +99,16 @@ func (v *voting) abdicate() (Change, bool) {
 	return Change{}, false
 }
 
-// replace gives the vote of a dead voter to another node.
-func (v *voting) replace() (Change, bool) {
+// replaceDead replaces a dead voter in two steps: it promotes a ready node, and on the next call
+// demotes the dead voter.
+func (v *voting) replaceDead() (Change, bool) {
 	for _, s := range v.voters {
 		if !v.dead(s.Name) {
 			continue
 		}
 		down := fmt.Sprintf("down for %v", v.byName[s.Name].DownFor.Truncate(time.Second))
 		if !v.odd() || len(v.voters) > v.max {
-			if v.bears(s.Name) {
+			if v.canDemote(s.Name) {
 				return Change{ChangeDemote, s.Name, "", down}, true
 			}
 			continue
@@ -119,7 +120,7 @@ func (v *voting) replace() (Change, bool) {
 	return Change{}, false
 }
 
-// shrink takes votes beyond the maximum.
+// shrink demotes a voter if there are more than the maximum.
 func (v *voting) shrink() (Change, bool) {
 	if len(v.voters) <= v.max {
 		return Change{}, false
@@ -127,8 +128,8 @@ func (v *voting) shrink() (Change, bool) {
 	return v.demoteSpare(fmt.Sprintf("%d voters are more than %d", len(v.voters), v.max))
 }
 
-// even makes the number of voters odd.
-func (v *voting) even() (Change, bool) {
+// makeOdd makes an even number of voters odd.
+func (v *voting) makeOdd() (Change, bool) {
 	if v.odd() {
 		return Change{}, false
 	}
@@ -139,14 +140,14 @@ func (v *voting) even() (Change, bool) {
 }
 
 func (v *voting) demoteSpare(reason string) (Change, bool) {
-	s, found := v.spare()
+	s, found := v.leastNeededVoter()
 	if !found {
 		return Change{}, false
 	}
 	return Change{ChangeDemote, s.Name, "", reason}, true
 }
 
-// grow begins to give a vote to two more nodes; even goes on with the second.
+// grow promotes the first of two additional voters. makeOdd then promotes the second.
 func (v *voting) grow() (Change, bool) {
 	if len(v.voters)+2 > v.max || v.live() < len(v.voters) {
 		return Change{}, false
@@ -158,8 +159,9 @@ func (v *voting) grow() (Change, bool) {
 	return Change{ChangePromote, ready[0].Name, "", fmt.Sprintf("%d voters bear more losses than %d", len(v.voters)+2, len(v.voters))}, true
 }
 
-// spread begins to move a vote to an emptier zone; shrink or even then take it
-// from the most crowded one, where the leader is never alone.
+// spread starts to move a vote to an emptier zone, by promoting a node there. shrink or makeOdd
+// then demotes a voter in the most crowded zone. That zone has at least two voters, so one of them
+// is not the leader.
 func (v *voting) spread() (Change, bool) {
 	ready := v.ready(CaughtUp)
 	if len(ready) == 0 || v.live() < len(v.voters) {
@@ -167,12 +169,12 @@ func (v *voting) spread() (Change, bool) {
 	}
 	crowded := ""
 	for _, s := range v.voters {
-		if zone := v.zone(s.Name); crowded == "" || v.crowd(zone) > v.crowd(crowded) {
+		if zone := v.zone(s.Name); crowded == "" || v.votersInZone(zone) > v.votersInZone(crowded) {
 			crowded = zone
 		}
 	}
-	if v.crowd(crowded)-v.crowd(v.zone(ready[0].Name)) < 2 {
+	if v.votersInZone(crowded)-v.votersInZone(v.zone(ready[0].Name)) < 2 {
 		return Change{}, false
 	}
-	return Change{ChangePromote, ready[0].Name, "", fmt.Sprintf("%d voters are in %s", v.crowd(crowded), crowded)}, true
+	return Change{ChangePromote, ready[0].Name, "", fmt.Sprintf("%d voters are in %s", v.votersInZone(crowded), crowded)}, true
 }

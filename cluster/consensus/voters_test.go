@@ -11,19 +11,20 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// parseMembership reads a cluster written in one line: a word per node, in
-// which the first letter is the name and the rest says what it is.
+// parseMembership parses a one-line description of a cluster. Each word describes a node. Its first
+// letter is the node's name, and these markers may follow:
 //
-//	!         leads (the leader is at entry 1000)
-//	*         votes
-//	+         is in raft's membership, without a vote
-//	(neither) is not in there
-//	@zone     its label
-//	-N        is N entries behind the leader
-//	~N        has been down for N seconds
-//	x         is removed
-//	?         is not in the member table
-//	>addr     has a new address
+//	!      leader (at entry 1000)
+//	*      voter
+//	+      non-voter
+//	@zone  zone label
+//	-N     N entries behind the leader
+//	~N     down for N seconds
+//	x      removed
+//	?      not in the member table
+//	>addr  new address
+//
+// A node without "!", "*" or "+" is not in the raft membership. The word "max=N" sets MaxVoters.
 func parseMembership(t *testing.T, text string) MembershipInput {
 	t.Helper()
 	in := MembershipInput{LeaderIndex: 1000}
@@ -81,7 +82,7 @@ func number(t *testing.T, text string) int {
 	return n
 }
 
-// carryOut changes the input as the change changes the cluster.
+// carryOut returns the input as it would be after the change.
 func carryOut(in MembershipInput, change Change) MembershipInput {
 	in.Servers = slices.Clone(in.Servers)
 	at := slices.IndexFunc(in.Servers, func(s Server) bool { return s.Name == change.Node })
@@ -108,7 +109,7 @@ func TestNextChange(t *testing.T) {
 	for _, c := range []struct {
 		name string
 		in   string
-		want string // the changes to the end, one after the other
+		want string // all changes in order, one per line
 	}{
 		{"one node", "a!", ""},
 		{"two nodes keep one voter", "a! b", "add b at b:1: it is a member"},
@@ -200,7 +201,7 @@ demote c: down for 1m0s`},
 	}
 }
 
-// changes carries out what NextChange wants until it wants nothing more.
+// changes applies the results of NextChange until there are no more, and returns them as text.
 func changes(in MembershipInput) []string {
 	var out []string
 	for len(out) < 20 {

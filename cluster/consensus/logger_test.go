@@ -49,12 +49,12 @@ level=WARN msg="failed to get previous log" error="input/output error"
 	}
 }
 
-// TestLoggerRepeats writes once a minute what raft says of a node that is down.
+// TestLoggerRepeats checks that raft's errors about a node that is down are logged once a minute.
 func TestLoggerRepeats(t *testing.T) {
 	var out bytes.Buffer
 	l := newLogger(slog.New(slog.NewTextHandler(&out, nil)))
 	now := time.Now()
-	l.said.now = func() time.Time { return now }
+	l.recent.now = func() time.Time { return now }
 	transport := l.Named("transport")
 	for range 150 { // seconds
 		l.Error("failed to heartbeat to", "peer", "node-2", "error", "refused")
@@ -70,7 +70,7 @@ func TestLoggerRepeats(t *testing.T) {
 	for i := range 3 * maxRepeats {
 		l.Warn("odd", "from", i)
 	}
-	if got := len(l.said.known); got > maxRepeats {
+	if got := len(l.recent.known); got > maxRepeats {
 		t.Errorf("%d complaints are remembered", got)
 	}
 }

@@ -4,8 +4,8 @@ import (
 	"testing"
 )
 
-// decide carries out what NextChange decides on for the nodes as they are,
-// until it has nothing more to say.
+// decide makes the changes that NextChange returns until there are no more. The nodes in down count
+// as dead.
 func (r *rig) decide(leader *testNode, down ...*testNode) {
 	r.t.Helper()
 	for {
@@ -29,8 +29,8 @@ func (r *rig) decide(leader *testNode, down ...*testNode) {
 	}
 }
 
-// Raft and the policy together: a cluster forms, and replaces a voter that has
-// gone; the one that comes back waits its turn.
+// This test combines NextChange with real raft. A cluster forms and replaces a lost voter, which
+// stays a non-voter when it returns.
 func TestClusterFormsAndReplacesAVoter(t *testing.T) {
 	r := newRig(t, 4)
 	leader := r.form()
@@ -39,7 +39,7 @@ func TestClusterFormsAndReplacesAVoter(t *testing.T) {
 		n.state.waitFor(t, "one")
 	}
 	r.decide(leader)
-	if got, want := who(leader), " node-1* node-2* node-3* node-4"; got != want {
+	if got, want := membershipString(leader), " node-1* node-2* node-3* node-4"; got != want {
 		t.Fatalf("membership is%s, want%s", got, want)
 	}
 	gone := r.nodes[2]
@@ -48,13 +48,13 @@ func TestClusterFormsAndReplacesAVoter(t *testing.T) {
 	r.nodes[3].state.waitFor(t, "one two")
 	r.decide(leader, gone)
 	want := " node-1* node-2* node-3 node-4*"
-	if got := who(leader); got != want {
+	if got := membershipString(leader); got != want {
 		t.Fatalf("membership is%s, want%s", got, want)
 	}
 	gone.heal()
 	gone.state.waitFor(t, "one two")
 	r.decide(leader)
-	if got := who(leader); got != want {
+	if got := membershipString(leader); got != want {
 		t.Fatalf("membership is%s, want%s", got, want)
 	}
 	if !leader.IsLeader() {

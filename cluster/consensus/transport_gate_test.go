@@ -9,14 +9,14 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// TestFailedHeartbeatDoubtsThePipeline: the pipeline of that follower, and of no other, is to
-// repeat its last append.
-func TestFailedHeartbeatDoubtsThePipeline(t *testing.T) {
+// TestFailedHeartbeatRepeatsAppend checks that a failed heartbeat makes only that follower's
+// pipeline repeat its last append.
+func TestFailedHeartbeatRepeatsAppend(t *testing.T) {
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
-	// Every follower takes a connection, and hangs up.
+	// Every follower accepts a connection and closes it immediately.
 	stream := Stream{Listener: listener, Dial: func(context.Context, string) (net.Conn, error) {
 		ours, theirs := net.Pipe()
 		return ours, theirs.Close()
@@ -28,7 +28,7 @@ func TestFailedHeartbeatDoubtsThePipeline(t *testing.T) {
 		t.Fatal(err)
 	}
 	g := newGate(raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
-		Stream: newLayer(t.Context(), stream, cfg.Address), Logger: newLogger(cfg.Logger),
+		Stream: newStreamLayer(t.Context(), stream, cfg.Address), Logger: newLogger(cfg.Logger),
 	}), &guard{}, c)
 	defer g.Close()
 	open := map[raft.ServerID]*gatedPipeline{}
@@ -41,15 +41,15 @@ func TestFailedHeartbeatDoubtsThePipeline(t *testing.T) {
 		open[follower] = p.(*gatedPipeline)
 	}
 	eventually(t, "both pipelines run", func() bool {
-		g.open.mu.Lock()
-		defer g.open.mu.Unlock()
-		return len(g.open.open) == len(open)
+		g.pipelines.mu.Lock()
+		defer g.pipelines.mu.Unlock()
+		return len(g.pipelines.open) == len(open)
 	})
 	if err := g.AppendEntries("node-2", "node-2", &raft.AppendEntriesRequest{Term: 1}, &raft.AppendEntriesResponse{}); err == nil {
 		t.Fatal("a heartbeat to a follower that hung up did not fail")
 	}
 	for follower, p := range open {
-		if got, want := p.doubted.Load(), follower == "node-2"; got != want {
+		if got, want := p.rpcFailed.Load(), follower == "node-2"; got != want {
 			t.Errorf("%s: doubted is %v", follower, got)
 		}
 	}

@@ -21,7 +21,7 @@ func TestCandidates(t *testing.T) {
 		Leaving: map[string]bool{"d": true},
 	}
 	want := []Candidate{
-		{Name: "a", Address: "a:1", Alive: true, Index: 9}, // whatever it heard of itself
+		{Name: "a", Address: "a:1", Alive: true, Index: 9}, // the leader's own heartbeat is ignored
 		{Name: "b", Alive: true, Index: 8},
 		{Name: "c", DownFor: 4 * time.Second, Index: 7},
 		{Name: "d", DownFor: time.Minute, Removed: true},

@@ -10,45 +10,44 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// gate stands between raft and the network on a node whose disk may refuse
-// writes. It says no where raft would go too far to turn back:
+// gate wraps raft's network transport. It blocks RPCs that would put raft into a state that it
+// cannot recover from:
 //
-//   - Nothing that raises the term comes in unless the disk takes a few bytes:
-//     raft would stop until it can write the term, and answer nobody.
-//   - While something does not work, or the state is halted, this node asks nobody
-//     for votes and accepts no leadership: it would lose it at the next entry.
-//   - What comes from another epoch stays out (checkEpoch), and so does everything on a
-//     server that was cut off.
-//   - Terms that would prevent elections, or cause them constantly, stay out (term_limit.go).
-//   - A leader whose state or log is stuck falls silent, and the voters elect
-//     another. Raft's heartbeats come from goroutines of their own, which would
-//     go on for ever while everything else stands still.
-//
-// With a single voter there is nobody else to go to, and the gate is open.
+//   - A request that raises the term is rejected unless the disk accepts a small write. Otherwise
+//     raft would block until it can store the term, and respond to no RPCs.
+//   - While there is a disk fault or the state machine is halted, this node requests no pre-votes
+//     and accepts no leadership transfer. It would lose leadership again at the next entry.
+//   - Requests from another epoch are rejected (see checkEpoch). A server that a recovery has
+//     excluded rejects all requests.
+//   - Terms that would prevent elections, or cause them constantly, are rejected (see
+//     term_limit.go).
+//   - A leader whose state machine or log is stuck is muted, so that the voters elect another
+//     leader. Raft sends heartbeats from separate goroutines, which would otherwise continue
+//     forever. The only voter is never muted, because no other node could take over.
 type gate struct {
 	*raft.NetworkTransport
-	guard   *guard
-	faults  *faults
-	members *members
-	hangs   time.Duration // how long an entry may take to be stored
-	leads   func(term uint64) (commit uint64, leads bool)
-	open    *pipelines
-	pulse   func()
-	clock   func() time.Time
-	quorum  func() bool // Consensus.Quorum
+	guard          *guard
+	faults         *faults
+	members        *members
+	hangTimeout    time.Duration // how long storing an entry may take before the leader is muted
+	commitIfLeader func(term uint64) (commit uint64, leads bool)
+	pipelines      *pipelines
+	pulse          func()
+	clock          func() time.Time
+	quorum         func() bool // Consensus.Quorum
 
 	stepDowns stepDowns
-	// overdue fires when no leader was heard for as long as patience.
-	overdue  *time.Timer
-	patience time.Duration
-	// appended is the last append that each follower took outside a pipeline, as it
-	// would stand behind its entries: a pipeline begins there.
-	appended sync.Map // of raft.ServerID to raft.AppendEntriesRequest
+	// overdue fires when no append or heartbeat has arrived for heartbeatTimeout.
+	overdue          *time.Timer
+	heartbeatTimeout time.Duration
+	// appended holds, for each follower, afterEntries of the last append that it accepted outside a
+	// pipeline. A new pipeline starts from there.
+	appended sync.Map // raft.ServerID to raft.AppendEntriesRequest
 
-	rpcs   chan raft.RPC
-	closed chan struct{}
-	once   sync.Once
-	pump   sync.WaitGroup
+	rpcs    chan raft.RPC
+	closed  chan struct{}
+	once    sync.Once
+	workers sync.WaitGroup
 }
 
 var (
@@ -57,21 +56,22 @@ var (
 	_ raft.WithClose   = (*gate)(nil)
 )
 
-// hangsAfter is gate.hangs: as long as other nodes wait for an answer.
-const hangsAfter = transportTimeout
+// defaultHangTimeout is the default for gate.hangTimeout. It equals the time that other nodes wait
+// for a response.
+const defaultHangTimeout = transportTimeout
 
-// errStuck is what another node is told when raft does not take what it sent.
+// errStuck is returned to a peer if raft does not accept its request in time.
 var errStuck = errors.New("busy with its disk")
 
-// newGate puts a gate before transport; Close ends both.
+// newGate wraps transport in a gate. Closing the gate also closes transport.
 func newGate(transport *raft.NetworkTransport, guard *guard, c *Consensus) *gate {
 	g := &gate{
-		NetworkTransport: transport, guard: guard, faults: c.faults, members: c.fsm.members, hangs: c.hangs,
-		leads: c.leads, open: c.fsm.pipelines, pulse: c.cfg.Pulse, clock: c.cfg.Clock, quorum: c.Quorum,
-		overdue: time.NewTimer(c.cfg.Heartbeat), patience: c.cfg.Heartbeat,
+		NetworkTransport: transport, guard: guard, faults: c.faults, members: c.fsm.members, hangTimeout: c.hangTimeout,
+		commitIfLeader: c.commitIfLeader, pipelines: c.fsm.pipelines, pulse: c.cfg.Pulse, clock: c.cfg.Clock, quorum: c.Quorum,
+		overdue: time.NewTimer(c.cfg.Heartbeat), heartbeatTimeout: c.cfg.Heartbeat,
 		rpcs: make(chan raft.RPC), closed: make(chan struct{}),
 	}
-	g.pump.Go(g.forward)
+	g.workers.Go(g.forward)
 	return g
 }
 
@@ -79,7 +79,7 @@ func newGate(transport *raft.NetworkTransport, guard *guard, c *Consensus) *gate
 func (g *gate) Close() error {
 	g.once.Do(func() { close(g.closed) })
 	err := g.NetworkTransport.Close()
-	g.pump.Wait()
+	g.workers.Wait()
 	return err
 }
 
@@ -98,9 +98,8 @@ func (g *gate) SetHeartbeatHandler(handle func(raft.RPC)) {
 	})
 }
 
-// forward passes on what comes in. What raft does not take in time is refused:
-// its sender has given up, and would otherwise leave one more connection
-// behind at each attempt.
+// forward passes incoming requests to raft. It rejects a request that raft does not accept in time.
+// The sender has given up by then, and each of its attempts would otherwise leak a connection.
 func (g *gate) forward() {
 	for {
 		select {
@@ -110,7 +109,7 @@ func (g *gate) forward() {
 				err = g.deliver(rpc)
 			}
 			if err != nil {
-				g.pump.Go(func() { refuse(rpc, err) })
+				g.workers.Go(func() { refuse(rpc, err) })
 			}
 		case <-g.closed:
 			return
@@ -118,8 +117,8 @@ func (g *gate) forward() {
 	}
 }
 
-// refuse answers with err. It first reads the snapshot that may follow, behind
-// which the connection goes on; closing the gate ends that.
+// refuse responds to rpc with err. It first discards any snapshot data that follows the request, so
+// that the connection stays usable. Closing the gate interrupts that read.
 func refuse(rpc raft.RPC, err error) {
 	if rpc.Reader != nil {
 		if _, failed := io.Copy(io.Discard, rpc.Reader); failed != nil {
@@ -142,9 +141,9 @@ func (g *gate) deliver(rpc raft.RPC) error {
 	}
 }
 
-// admit decides what comes in.
+// admit returns an error if an incoming request must not reach raft.
 func (g *gate) admit(rpc raft.RPC) error {
-	if halted := g.faults.stopped(); errors.Is(halted, ErrCutOff) {
+	if halted := g.faults.haltError(); errors.Is(halted, ErrCutOff) {
 		return halted
 	}
 	if err := g.checkEpoch(rpc); err != nil {
@@ -153,38 +152,39 @@ func (g *gate) admit(rpc raft.RPC) error {
 	var term uint64
 	switch command := rpc.Command.(type) {
 	case *raft.AppendEntriesRequest:
-		g.overdue.Reset(g.patience)
+		g.overdue.Reset(g.heartbeatTimeout)
 		term = command.Term
 	case *raft.RequestVoteRequest:
 		term = command.Term
 	case *raft.InstallSnapshotRequest:
 		term = command.Term
 	case *raft.TimeoutNowRequest:
-		return g.mayStand()
+		return g.checkMayLead()
 	}
 	if term <= g.guard.term.Load() {
 		return nil
 	}
-	if err := g.guard.ready(); err != nil {
+	if err := g.guard.checkWritable(); err != nil {
 		return fmt.Errorf("cannot follow into term %d: %w", term, err)
 	}
 	return nil
 }
 
-// mayStand returns why this node must not become leader.
-func (g *gate) mayStand() error {
+// checkMayLead returns an error if this node must not become the leader.
+func (g *gate) checkMayLead() error {
 	if err := g.faults.current(); err != nil {
 		return fmt.Errorf("cannot lead: %w", err)
 	}
-	if err := g.guard.ready(); err != nil {
+	if err := g.guard.checkWritable(); err != nil {
 		return fmt.Errorf("cannot lead: %w", err)
 	}
 	return nil
 }
 
-// silent returns why this node must not act as leader any more.
-func (g *gate) silent() error {
-	failing, hanging, halted := g.faults.lasting(retryEvery), g.guard.hangs(g.hangs), g.faults.stopped()
+// checkMuted returns an error if this leader must stop sending to its followers, so that another
+// voter takes over.
+func (g *gate) checkMuted() error {
+	failing, hanging, halted := g.faults.failingFor(diskRetryInterval), g.guard.hasHungFor(g.hangTimeout), g.faults.haltError()
 	switch {
 	case !failing && !hanging && halted == nil, g.members.voters() < 2:
 		return nil
@@ -193,18 +193,18 @@ func (g *gate) silent() error {
 	case failing:
 		return fmt.Errorf("no longer leading: %w", errors.Join(ErrDisk, g.faults.current()))
 	}
-	return fmt.Errorf("no longer leading: %w: an entry has not been stored for %v", ErrDisk, g.hangs)
+	return fmt.Errorf("no longer leading: %w: an entry has not been stored for %v", ErrDisk, g.hangTimeout)
 }
 
 // RequestPreVote implements raft.WithPreVote.
 func (g *gate) RequestPreVote(id raft.ServerID, target raft.ServerAddress, args *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse) error {
-	if err := g.mayStand(); err != nil {
+	if err := g.checkMayLead(); err != nil {
 		return err
 	}
 	if err := g.NetworkTransport.RequestPreVote(id, target, args, resp); err != nil {
 		return err
 	}
-	return g.checkAnswer(args.Term, resp.Term)
+	return g.checkVoteResponse(args.Term, resp.Term)
 }
 
 // RequestVote implements raft.Transport.
@@ -212,25 +212,25 @@ func (g *gate) RequestVote(id raft.ServerID, target raft.ServerAddress, args *ra
 	if err := g.NetworkTransport.RequestVote(id, target, args, resp); err != nil {
 		return err
 	}
-	return g.checkAnswer(args.Term, resp.Term)
+	return g.checkVoteResponse(args.Term, resp.Term)
 }
 
 // AppendEntries implements raft.Transport.
 func (g *gate) AppendEntries(id raft.ServerID, target raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
-	if err := g.silent(); err != nil {
+	if err := g.checkMuted(); err != nil {
 		return err
 	}
 	if err := g.NetworkTransport.AppendEntries(id, target, args, resp); err != nil {
-		g.open.doubt(id)
+		g.pipelines.markFailed(id)
 		return err
 	}
 	if len(args.Entries) == 0 && args.PrevLogEntry == 0 && args.LeaderCommitIndex == 0 {
-		return nil // raft ignores the term in the answer to a heartbeat
+		return nil // raft ignores the term in a heartbeat's response
 	}
 	if err := g.checkFollowerTerm(id, args.Term, resp.Term); err != nil {
 		return err
 	}
-	if last := afterEntries(args); resp.Success && last.PrevLogEntry > 0 { // a heartbeat has none
+	if last := afterEntries(args); resp.Success && last.PrevLogEntry > 0 { // false for a heartbeat
 		g.appended.Store(id, last)
 	}
 	return nil
@@ -238,7 +238,7 @@ func (g *gate) AppendEntries(id raft.ServerID, target raft.ServerAddress, args *
 
 // AppendEntriesPipeline implements raft.Transport.
 func (g *gate) AppendEntriesPipeline(id raft.ServerID, target raft.ServerAddress) (raft.AppendPipeline, error) {
-	if err := g.silent(); err != nil {
+	if err := g.checkMuted(); err != nil {
 		return nil, err
 	}
 	pipeline, err := g.NetworkTransport.AppendEntriesPipeline(id, target)
@@ -255,14 +255,14 @@ func (g *gate) AppendEntriesPipeline(id raft.ServerID, target raft.ServerAddress
 	if last, ok := g.appended.Load(id); ok {
 		p.begin(last.(raft.AppendEntriesRequest))
 	}
-	g.pump.Go(func() { g.open.follow(p, g.closed) })
-	g.pump.Go(func() { checked.forward(p.closed, g.closed) })
+	g.workers.Go(func() { g.pipelines.run(p, g.closed) })
+	g.workers.Go(func() { checked.forward(p.closed, g.closed) })
 	return p, nil
 }
 
 // InstallSnapshot implements raft.Transport.
 func (g *gate) InstallSnapshot(id raft.ServerID, target raft.ServerAddress, args *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader) error {
-	if err := g.silent(); err != nil {
+	if err := g.checkMuted(); err != nil {
 		return err
 	}
 	if err := g.NetworkTransport.InstallSnapshot(id, target, args, resp, data); err != nil {

@@ -12,20 +12,20 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// logger passes raft's log on to slog. What raft never calls (standard
-// loggers and writers) discards, as the embedded one does.
+// logger adapts raft's hclog output to slog. Methods that raft never calls, such as StandardLogger,
+// fall through to the embedded null logger.
 type logger struct {
 	hclog.Logger
-	base *slog.Logger // without the name
-	out  *slog.Logger
-	name string
-	said *repeats // of all loggers that come from one
+	base   *slog.Logger // out without the "component" attribute
+	out    *slog.Logger
+	name   string
+	recent *repeats // shared by all derived loggers
 }
 
 var _ hclog.Logger = (*logger)(nil)
 
 func newLogger(out *slog.Logger) *logger {
-	return &logger{Logger: hclog.NewNullLogger(), base: out, out: out, said: &repeats{now: time.Now, known: map[string]*repeated{}}}
+	return &logger{Logger: hclog.NewNullLogger(), base: out, out: out, recent: &repeats{now: time.Now, known: map[string]*repeated{}}}
 }
 
 // Log implements hclog.Logger.
@@ -43,10 +43,11 @@ func (l *logger) Log(level hclog.Level, msg string, args ...any) {
 	}
 }
 
-// complain writes what is wrong. Of a node that is down raft says so every second, for as long as it
-// is: the same of the same is written once a minute, and else for who debugs.
-func (l *logger) complain(write func(string, ...any), msg string, attributes []any) {
-	repeats, again := l.said.note(msg, attributes)
+// logLimited logs a warning or error with write, at most once per repeatLogInterval for the same
+// message and subject. Repeats are logged at debug level. Without this, raft would log an error
+// every second for as long as a node is down.
+func (l *logger) logLimited(write func(string, ...any), msg string, attributes []any) {
+	repeats, again := l.recent.record(msg, attributes)
 	if again {
 		write = l.out.Debug
 	} else if repeats > 0 {
@@ -56,28 +57,30 @@ func (l *logger) complain(write func(string, ...any), msg string, attributes []a
 }
 
 const (
-	// sayAgain is how long the same is not said again.
-	sayAgain = time.Minute
-	// maxRepeats bounds what is remembered of that.
+	// repeatLogInterval is how long repeats of a warning or error are suppressed.
+	repeatLogInterval = time.Minute
+	// maxRepeats limits the number of messages that are tracked for suppression.
 	maxRepeats = 1000
 )
 
-// repeats are complaints that were written not long ago.
+// repeats tracks recently logged warnings and errors.
 type repeats struct {
 	now func() time.Time
 
 	mu    sync.Mutex           // guards the field below
-	known map[string]*repeated // by message, and whom it is about
+	known map[string]*repeated // keyed by message and subject
 }
 
 type repeated struct {
 	at    time.Time
-	times int // since then
+	times int // repeats suppressed since at
 }
 
-// note returns whether a complaint was written within sayAgain, and how often it was kept back before
-// when it was not. The first attribute is whom it is about.
-func (r *repeats) note(msg string, attributes []any) (before int, again bool) {
+// record counts a message. again is true if the same message was logged within repeatLogInterval
+// and should be suppressed. Otherwise, before is the number of repeats that were suppressed since
+// it was last logged. The value of the first attribute identifies the message's subject, such as a
+// peer.
+func (r *repeats) record(msg string, attributes []any) (before int, again bool) {
 	key, now := msg, r.now()
 	if len(attributes) > 1 {
 		key += fmt.Sprint(" ", attributes[1])
@@ -85,7 +88,7 @@ func (r *repeats) note(msg string, attributes []any) (before int, again bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if k := r.known[key]; k != nil {
-		if now.Sub(k.at) < sayAgain {
+		if now.Sub(k.at) < repeatLogInterval {
 			k.times++
 			return 0, true
 		}
@@ -111,15 +114,15 @@ func (l *logger) Info(msg string, args ...any) {
 	l.out.Info(msg, attributes(args)...) //nolint:sloglint // the message is raft's own
 }
 
-// Warn implements hclog.Logger. That an append came before the entries ahead of it is no warning:
-// the news of a commit overtakes them on a healthy cluster (gatedPipeline.tell), and the leader
-// sends what is missing.
+// Warn implements hclog.Logger. It demotes raft's warning about a missing previous entry to debug
+// level. That case is normal in a healthy cluster: a commit notification can overtake its entries
+// (see gatedPipeline.sendCommit), and the leader sends the missing entries anyway.
 func (l *logger) Warn(msg string, args ...any) {
 	if msg == "failed to get previous log" && slices.ContainsFunc(args, isLogNotFound) {
 		l.Debug(msg, args...)
 		return
 	}
-	l.complain(l.out.Warn, msg, attributes(args))
+	l.logLimited(l.out.Warn, msg, attributes(args))
 }
 
 func isLogNotFound(value any) bool {
@@ -129,7 +132,7 @@ func isLogNotFound(value any) bool {
 
 // Error implements hclog.Logger.
 func (l *logger) Error(msg string, args ...any) {
-	l.complain(l.out.Error, msg, attributes(args))
+	l.logLimited(l.out.Error, msg, attributes(args))
 }
 
 // IsTrace implements hclog.Logger; slog's handler decides what is written.
@@ -150,7 +153,7 @@ func (l *logger) IsError() bool { return true }
 // With implements hclog.Logger.
 func (l *logger) With(args ...any) hclog.Logger {
 	args = attributes(args)
-	return &logger{Logger: l.Logger, base: l.base.With(args...), out: l.out.With(args...), name: l.name, said: l.said}
+	return &logger{Logger: l.Logger, base: l.base.With(args...), out: l.out.With(args...), name: l.name, recent: l.recent}
 }
 
 // Name implements hclog.Logger.
@@ -166,11 +169,11 @@ func (l *logger) Named(name string) hclog.Logger {
 
 // ResetNamed implements hclog.Logger.
 func (l *logger) ResetNamed(name string) hclog.Logger {
-	return &logger{Logger: l.Logger, base: l.base, out: l.base.With("component", name), name: name, said: l.said}
+	return &logger{Logger: l.Logger, base: l.base, out: l.base.With("component", name), name: name, recent: l.recent}
 }
 
-// attributes renders hclog's formatted values, which slog does not know, and
-// gives a key that is no string, and a value without a key, a name.
+// attributes converts hclog arguments to slog arguments. It renders hclog.Format values, converts
+// keys to strings, and gives a trailing value without a key the key "extra".
 func attributes(args []any) []any {
 	out := make([]any, 0, len(args)+1)
 	for i := 0; i < len(args); i += 2 {

@@ -6,27 +6,28 @@ import (
 	"github.com/jaco-sh/jaco/cluster"
 )
 
-// zoneLabel names where a node stands, as the fleet repository says.
+// zoneLabel is the node label in cluster.yaml that names a node's zone.
 const zoneLabel = "zone"
 
-// Members is what a leader knows of the cluster's members, from which it follows who
-// takes part.
+// Members is the leader's knowledge of the cluster's nodes, from which it derives the raft
+// membership.
 type Members struct {
-	// Leader is the node that asks, and Index what it has applied.
+	// Leader is this node's name, and Index is its applied index.
 	Leader string
 	Index  uint64
 	Nodes  []cluster.Node
-	// View has the nodes' zones; nil: none is known.
+	// View provides the nodes' zones. If it is nil, no zones are known.
 	View *cluster.View
-	// Heard is what was heard in this term, which has lasted for Term.
+	// Heard holds each node's latest heartbeat in this term. Term is how long the term has lasted.
 	Heard map[string]cluster.NodeSoft
 	Term  time.Duration
-	// Leaving are those that a commit removes and that go now (cluster.Departures).
+	// Leaving is the set of nodes that a commit has removed and that may leave now (see
+	// cluster.Departures).
 	Leaving map[string]bool
 }
 
-// Candidates are the members as NextChange judges them. One that was never heard of is as
-// silent as the term is long.
+// Candidates converts the nodes to input for NextChange. A node that has sent no heartbeat in this
+// term counts as down since the start of the term.
 func (m *Members) Candidates() []Candidate {
 	suspect := cluster.DefaultLivenessConfig().Suspect
 	out := make([]Candidate, len(m.Nodes))
@@ -53,8 +54,8 @@ func (m *Members) Candidates() []Candidate {
 	return out
 }
 
-// Dismissed returns a member that leaves and takes part in consensus no more: it is taken
-// out of the member table. The last one stays.
+// Dismissed returns a leaving node that is no longer in the raft membership, and so can be deleted
+// from the member table. It never returns the cluster's last node.
 func (m *Members) Dismissed(servers []Server) (name string, found bool) {
 	for i := range m.Nodes {
 		name := m.Nodes[i].Name
@@ -65,7 +66,7 @@ func (m *Members) Dismissed(servers []Server) (name string, found bool) {
 	return "", false
 }
 
-// Voters names the servers that vote.
+// Voters returns the names of the servers that vote.
 func Voters(servers []Server) []string {
 	var names []string
 	for _, s := range servers {

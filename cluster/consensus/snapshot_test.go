@@ -13,7 +13,7 @@ import (
 	"github.com/jaco-sh/jaco/cluster"
 )
 
-// compact leaves nothing in the node's log that its snapshot holds.
+// compact takes a snapshot and removes all entries that it covers from the node's log.
 func compact(t *testing.T, n *testNode) {
 	t.Helper()
 	config := n.raft.ReloadableConfig()
@@ -23,7 +23,8 @@ func compact(t *testing.T, n *testNode) {
 	}
 }
 
-// 50 MiB of state, 5 with -short, reach a node that was away and one whose disk is gone.
+// A state of 50 MiB (5 MiB with -short) reaches a node that was isolated and a node that has lost
+// its disk.
 func TestLargeSnapshotIsInstalled(t *testing.T) {
 	r := newRig(t, 3)
 	leader := r.form()
@@ -57,11 +58,11 @@ func TestLargeSnapshotIsInstalled(t *testing.T) {
 	}
 }
 
-// behind returns a leader and a follower that is cut off, to which every leader
-// must send a snapshot: on a slow machine that may be another one by then.
-func behind(t *testing.T) (leader, away *testNode) {
+// startLaggingFollower returns a leader and an isolated follower that can catch up only from a
+// snapshot. It compacts both other nodes, because the leader may change on a slow machine.
+func startLaggingFollower(t *testing.T) (leader, away *testNode) {
 	t.Helper()
-	r, leader := three(t)
+	r, leader := startThreeNodes(t)
 	away = r.others(leader)[0]
 	away.isolate()
 	leader.mustPropose("two")
@@ -72,26 +73,25 @@ func behind(t *testing.T) (leader, away *testNode) {
 	return leader, away
 }
 
-// A snapshot that a follower cannot load ends its Run with the reason, and the
-// others go on.
+// If a follower cannot load a snapshot, its Run returns the reason, and the other nodes continue.
 func TestBadSnapshotEndsTheFollower(t *testing.T) {
-	leader, away := behind(t)
+	leader, away := startLaggingFollower(t)
 	away.state.mu.Lock()
 	away.state.load = func() error { return cluster.ErrCorrupt }
 	away.state.mu.Unlock()
 	away.heal()
 	err := receive(t, away.ended)
-	away.ended <- err // for the rig
+	away.ended <- err // put it back for the rig's cleanup
 	if !errors.Is(err, cluster.ErrCorrupt) {
 		t.Errorf("Run: %v, want %v", err, cluster.ErrCorrupt)
 	}
 	leader.mustPropose("three")
 }
 
-// A snapshot for which the state's own disk has no room waits for it, and
-// what was handled before is handled after: an unknown command halts the state.
+// Loading a snapshot is retried until the state machine's disk has free space. Afterwards the FSM
+// behaves as before: an unknown command still halts it.
 func TestSnapshotWaitsForRoom(t *testing.T) {
-	leader, away := behind(t)
+	leader, away := startLaggingFollower(t)
 	attempts := 0
 	away.state.mu.Lock()
 	away.state.load = func() error {
@@ -115,9 +115,9 @@ func TestSnapshotWaitsForRoom(t *testing.T) {
 	eventually(t, "it is halted", func() bool { return errors.Is(away.Halted(), cluster.ErrUnknownCommand) })
 }
 
-// A snapshot that is gone when it is to be read again ends Run.
+// Run fails if a snapshot cannot be reopened for a retry.
 func TestSnapshotThatIsGoneEndsRun(t *testing.T) {
-	n := single(t)
+	n := startSingleNode(t)
 	n.rig.leader()
 	gone := errors.New("gone")
 	n.state.mu.Lock()
@@ -128,7 +128,7 @@ func TestSnapshotThatIsGoneEndsRun(t *testing.T) {
 		t.Errorf("restore: %v", err)
 	}
 	err := receive(t, n.ended)
-	n.ended <- err // for the rig
+	n.ended <- err // put it back for the rig's cleanup
 	if !errors.Is(err, gone) {
 		t.Errorf("Run: %v, want %v", err, gone)
 	}

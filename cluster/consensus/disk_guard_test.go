@@ -13,17 +13,18 @@ import (
 	"github.com/jaco-sh/jaco/tests/rig/bubble"
 )
 
-// guarded returns a guard over a moody disk in memory, as of a running raft.
-func guarded(t *testing.T) (*guard, *moodyDisk) {
+// newTestGuard returns a guard over an in-memory faultyDisk. The guard behaves as if raft were
+// running.
+func newTestGuard(t *testing.T) (*guard, *faultyDisk) {
 	t.Helper()
 	memory := raft.NewInmemStore()
-	below := &moodyDisk{disk: struct {
+	below := &faultyDisk{disk: struct {
 		raft.LogStore
 		raft.StableStore
 	}{memory, memory}}
 	faults := newFaults("dir", testConfig(t, "dir", "node-1", "a:1").Logger)
-	faults.live.Store(true)
-	return newGuard(below, faults, takesAll), below
+	faults.raftRunning.Store(true)
+	return newGuard(below, faults, acceptAllEntries), below
 }
 
 func entries(first, last uint64) []*raft.Log {
@@ -34,11 +35,10 @@ func entries(first, last uint64) []*raft.Log {
 	return out
 }
 
-// A vote of which only a part was written must not look like one that was
-// given: raft grants a vote again that it finds written, without a look at
-// the candidate.
-func TestVoteIsWrittenWholeOrNot(t *testing.T) {
-	g, below := guarded(t)
+// A partly written vote must not look like a granted vote. Raft repeats a stored vote without
+// checking the candidate.
+func TestVoteIsWrittenAtomically(t *testing.T) {
+	g, below := newTestGuard(t)
 	vote := func(term uint64, name string) error {
 		if err := g.SetUint64([]byte(keyLastVoteTerm), term); err != nil {
 			return err
@@ -74,10 +74,10 @@ func TestVoteIsWrittenWholeOrNot(t *testing.T) {
 	}
 }
 
-// Raft begins by writing the term that it has read.
+// At startup raft rewrites the term that it has read, which must succeed on a full disk.
 func TestKnownTermNeedsNoDisk(t *testing.T) {
-	g, below := guarded(t)
-	g.faults.live.Store(false)
+	g, below := newTestGuard(t)
+	g.faults.raftRunning.Store(false)
 	if err := g.SetUint64([]byte(keyCurrentTerm), 4); err != nil {
 		t.Fatal(err)
 	}
@@ -88,13 +88,13 @@ func TestKnownTermNeedsNoDisk(t *testing.T) {
 	if err := g.SetUint64([]byte(keyCurrentTerm), 5); err == nil {
 		t.Error("another term was written")
 	}
-	if g.term.Load() != 4 || newGuard(below, g.faults, takesAll).term.Load() != 4 {
+	if g.term.Load() != 4 || newGuard(below, g.faults, acceptAllEntries).term.Load() != 4 {
 		t.Errorf("term %d", g.term.Load())
 	}
 }
 
-// watched runs the guard's watch within a bubble until the test ends.
-func watched(t *testing.T, g *guard) (end func()) {
+// startWatch runs guard.watch in the test's synctest bubble until end is called.
+func startWatch(t *testing.T, g *guard) (end func()) {
 	t.Helper()
 	ended := make(chan struct{})
 	go func() {
@@ -107,12 +107,12 @@ func watched(t *testing.T, g *guard) (end func()) {
 	}
 }
 
-// The fault lasts until the disk has taken as much as it has refused, and
-// watch finds that out by itself.
+// A fault lasts until a write as large as the failed one succeeds. guard.watch detects that by
+// probing.
 func TestFaultLastsUntilThereIsRoom(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		g, below := guarded(t)
-		end := watched(t, g)
+		g, below := newTestGuard(t)
+		end := startWatch(t, g)
 		entry := entries(1, 1)
 		entry[0].Data = make([]byte, 1<<20)
 		below.refuse(func(w write) bool { return w.size > 100_000 })
@@ -128,7 +128,7 @@ func TestFaultLastsUntilThereIsRoom(t *testing.T) {
 			if g.faults.current() == nil {
 				t.Error("the fault has passed")
 			}
-			if err := g.ready(); err != nil {
+			if err := g.checkWritable(); err != nil {
 				t.Errorf("it takes a vote: %v", err)
 			}
 		}
@@ -145,36 +145,36 @@ func TestFaultLastsUntilThereIsRoom(t *testing.T) {
 	})
 }
 
-// A disk that hangs is not waited for.
+// checkWritable times out on a disk that hangs.
 func TestDiskThatHangsIsNotReady(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		g, below := guarded(t)
-		end := watched(t, g)
+		g, below := newTestGuard(t)
+		end := startWatch(t, g)
 		hold := make(chan struct{})
 		below.refuse(func(write) bool { <-hold; return false })
 		for range 3 {
 			begun := time.Now()
-			if err := g.ready(); !errors.Is(err, errHangs) || time.Since(begun) != readyWithin {
-				t.Errorf("%v after %v, want %v after %v", err, time.Since(begun), errHangs, readyWithin)
+			if err := g.checkWritable(); !errors.Is(err, errHangs) || time.Since(begun) != testWriteTimeout {
+				t.Errorf("%v after %v, want %v after %v", err, time.Since(begun), errHangs, testWriteTimeout)
 			}
 		}
 		close(hold)
 		synctest.Wait()
-		if err := g.ready(); err != nil {
+		if err := g.checkWritable(); err != nil {
 			t.Error(err)
 		}
 		end()
-		<-time.After(2 * readyFor)
-		if err := g.ready(); !errors.Is(err, ErrNotRunning) {
+		<-time.After(2 * recentWriteWindow)
+		if err := g.checkWritable(); !errors.Is(err, ErrNotRunning) {
 			t.Errorf("after the end: %v, want %v", err, ErrNotRunning)
 		}
 	})
 }
 
-// A disk that takes the end of the log away and then not what replaces it,
-// though there was room a moment before, leaves raft with a wrong idea of it.
+// If the log is truncated but storing the replacement fails, although the probe succeeded, raft's
+// view of the log is wrong. That is a fatal fault.
 func TestHalfReplacedEndIsFatal(t *testing.T) {
-	g, below := guarded(t)
+	g, below := newTestGuard(t)
 	if err := g.StoreLogs(entries(1, 9)); err != nil {
 		t.Fatal(err)
 	}
@@ -197,7 +197,7 @@ func TestHalfReplacedEndIsFatal(t *testing.T) {
 		t.Errorf("fatal fault is %v", err)
 	}
 
-	// Old entries go at once, all of them too.
+	// Old entries are deleted immediately, even if the range covers the whole log.
 	below.refuse(nil)
 	if err := g.DeleteRange(1, 2); err != nil {
 		t.Fatal(err)
@@ -213,7 +213,7 @@ func TestHalfReplacedEndIsFatal(t *testing.T) {
 	}
 }
 
-// Raft that stands still does not collect one connection after the other.
+// The gate rejects requests while raft is blocked, so that connections do not pile up.
 func TestGateRefusesWhatRaftDoesNotTake(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		g := &gate{rpcs: make(chan raft.RPC), closed: make(chan struct{})}
@@ -233,5 +233,5 @@ func TestGateRefusesWhatRaftDoesNotTake(t *testing.T) {
 	})
 }
 
-// takesAll is guard.before of a directory whose format stays what it is.
-func takesAll([]*raft.Log) error { return nil }
+// acceptAllEntries is a guard.beforeStore function that accepts all entries.
+func acceptAllEntries([]*raft.Log) error { return nil }

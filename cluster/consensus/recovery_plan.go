@@ -10,55 +10,58 @@ import (
 	"github.com/jaco-sh/jaco/cluster"
 )
 
-// longer reports whether a log has what another has not, as raft compares them.
-func longer(e, than cluster.LogEnd) bool {
+// moreUpToDate reports whether the log that ends at e is more up to date than the other log, by
+// raft's rule: first by term, then by index.
+func moreUpToDate(e, than cluster.LogEnd) bool {
 	return e.Term > than.Term || e.Term == than.Term && e.Index > than.Index
 }
 
-// Survivor is a server that answers while there is no leader.
+// Survivor is a server that is still reachable in a cluster without a leader.
 type Survivor struct {
 	Name string
-	// Version is of a jacod that cannot say how long its log is; "" of all others.
+	// Version is set only if the server's jacod is too old to report the end of its log.
 	Version string
 	Log     cluster.LogEnd
 	Epoch   uint64
-	// Voter says that it votes, as it has it: it may have been given its vote later than
-	// the log ends on the node that asks.
+	// Voter is true if the server is a voter in its own copy of the membership. It may have been
+	// promoted by an entry that the recovering node lacks.
 	Voter bool
 }
 
-// RecoveryInput is what PlanRecovery decides on.
+// RecoveryInput is the input of PlanRecovery.
 type RecoveryInput struct {
-	// Node is the node that is asked to recover the cluster, Term its present term, Log
-	// the end of its log, and Servers the membership as it has it.
+	// Node is the node on which the recovery was requested. Term, Log and Servers are its current
+	// term, the end of its log, and its copy of the membership.
 	Node    string
 	Term    uint64
 	Log     cluster.LogEnd
 	Servers []Server
-	// Leader is the leader that a majority follows, "" when there is none.
+	// Leader is the leader that a majority follows, or "" if there is none.
 	Leader    string
 	Survivors []Survivor
 }
 
-// Recovery is a cluster that goes on with one voter, whose log counts from then on.
+// Recovery describes how a cluster continues with a single voter, whose log becomes authoritative.
 type Recovery struct {
 	Epoch uint64
-	// Term is the one in which the new membership stands in the log.
+	// Term is the term of the entry that holds the new membership.
 	Term uint64
-	// Log is where the log ended.
+	// Log is the end of the log before the recovery.
 	Log     cluster.LogEnd
 	Servers []Server
-	// Lost names the voters that are cut off.
+	// Lost lists the unreachable voters, which the recovery excludes.
 	Lost []string
-	// Ahead names survivors without a vote that have entries which are lost.
+	// Ahead lists surviving non-voters whose logs have additional entries. The recovery discards
+	// those entries.
 	Ahead []string
 }
 
-// ErrNoRecovery is returned by PlanRecovery, with the reason and what to do instead.
+// ErrNoRecovery is wrapped by the errors of PlanRecovery, which add the reason and what to do
+// instead.
 var ErrNoRecovery = errors.New("nothing was changed")
 
-// PlanRecovery decides whether a node may go on as the only voter, and who is cut off by
-// that: the voters that do not answer. It looks at its argument alone.
+// PlanRecovery decides whether a node may continue as the only voter, and returns the new
+// membership. Unreachable voters are excluded from it. PlanRecovery is a pure function.
 func PlanRecovery(in RecoveryInput) (Recovery, error) {
 	r := Recovery{Epoch: EpochOf(in.Term) + 1, Log: in.Log}
 	answers := map[string]Survivor{}
@@ -72,7 +75,7 @@ func PlanRecovery(in RecoveryInput) (Recovery, error) {
 			alive = append(alive, name)
 		}
 	}
-	if err := in.refusal(voters, alive); err != nil {
+	if err := in.checkAllowed(voters, alive); err != nil {
 		return r, fmt.Errorf("%w: %w", ErrNoRecovery, err)
 	}
 	r.Term = r.Epoch*epochTerms + uint64(slices.Index(voters, in.Node)%10)*recovererTerms
@@ -82,7 +85,7 @@ func PlanRecovery(in RecoveryInput) (Recovery, error) {
 			r.Lost = append(r.Lost, s.Name)
 			continue
 		}
-		if longer(answer.Log, in.Log) {
+		if moreUpToDate(answer.Log, in.Log) {
 			r.Ahead = append(r.Ahead, s.Name)
 		}
 		s.Voter = s.Name == in.Node
@@ -91,18 +94,19 @@ func PlanRecovery(in RecoveryInput) (Recovery, error) {
 	return r, nil
 }
 
-// Restored is the membership of a cluster of which no server is left: the one that has its state
-// up to the end of a log, which may be another machine by now.
+// Restored returns the Recovery for a cluster that has lost all its servers and is restored from a
+// saved state that ends at log. The only member is server, which may be a different machine than
+// before.
 func Restored(server Server, log cluster.LogEnd, now time.Time) Recovery {
 	server.Voter = true
 	r := Recovery{Epoch: EpochOf(log.Term) + 1, Log: log, Servers: []Server{server}}
-	// The time keeps the terms of two machines apart that were both given the same state.
+	// The time gives two machines different terms if both restore the same state.
 	r.Term = r.Epoch*epochTerms + uint64(now.Unix())%recovererTerms
 	return r
 }
 
-// refusal says why the node must not go on alone; nil when it may.
-func (in *RecoveryInput) refusal(voters, alive []string) error {
+// checkAllowed returns the reason why the node must not recover the cluster, or nil if it may.
+func (in *RecoveryInput) checkAllowed(voters, alive []string) error {
 	for _, s := range in.Survivors {
 		if s.Epoch > EpochOf(in.Term) {
 			return fmt.Errorf("node %s is in a cluster that was recovered already: look at `jaco status` there", s.Name)
@@ -128,7 +132,7 @@ func (in *RecoveryInput) refusal(voters, alive []string) error {
 		if votes && s.Version != "" {
 			return fmt.Errorf("node %s runs jacod %s, which cannot say how long its log is: upgrade jacod there first", s.Name, s.Version)
 		}
-		if votes && longer(s.Log, log) {
+		if votes && moreUpToDate(s.Log, log) {
 			longest, log = s.Name, s.Log
 		}
 	}

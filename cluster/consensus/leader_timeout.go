@@ -1,0 +1,72 @@
+package consensus
+
+import (
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/hashicorp/raft"
+)
+
+// This file speeds up the detection of a lost leader.
+//
+// A raft follower checks for a silent leader at random intervals of up to two heartbeat timeouts,
+// and refuses to vote until its own check has failed. Replacing a leader therefore takes about two
+// timeouts, and sometimes three. To shorten that, each voter makes raft check as soon as the
+// timeout has expired. Voters take turns, so that they do not split the vote. Raft still decides
+// whether the leader has been silent for long enough.
+
+// turnsInTimeout is the number of turns per Config.Heartbeat. One turn is long enough for an
+// election.
+const turnsInTimeout = 7
+
+// watchLeaderTimeout triggers raft's leader check when the leader is overdue and it is this voter's
+// turn. It runs until stop is closed. Every append or heartbeat from the leader resets overdue to
+// Config.Heartbeat, so this goroutine never wakes while the leader is healthy.
+func (c *Consensus) watchLeaderTimeout(r *raft.Raft, overdue *time.Timer, stop <-chan struct{}) {
+	defer overdue.Stop()
+	for {
+		select {
+		case <-overdue.C:
+		case <-stop:
+			return
+		}
+		_, leader := r.LeaderWithID()
+		turn := turnOf(raft.ServerID(c.cfg.Node), leader, r.GetConfiguration().Configuration().Servers)
+		if leader == "" || turn < 0 {
+			continue
+		}
+		patience := c.cfg.Heartbeat + time.Duration(turn)*c.cfg.Heartbeat/turnsInTimeout
+		if left := patience - time.Since(r.LastContact()); left > 0 {
+			overdue.Reset(left)
+		} else {
+			c.triggerLeaderCheck(r)
+		}
+	}
+}
+
+// turnOf returns the position of node among the voters other than leader, or -1 if node is not one
+// of them.
+func turnOf(node, leader raft.ServerID, servers []raft.Server) int {
+	var followers []raft.ServerID
+	for _, s := range servers {
+		if s.Suffrage == raft.Voter && s.ID != leader {
+			followers = append(followers, s.ID)
+		}
+	}
+	return slices.Index(followers, node)
+}
+
+// triggerLeaderCheck makes raft check immediately whether the leader has timed out. Raft does that
+// whenever its heartbeat timeout is shortened, so the timeout is raised by 1 ns and then restored.
+func (c *Consensus) triggerLeaderCheck(r *raft.Raft) {
+	c.timeoutsMu.Lock()
+	defer c.timeoutsMu.Unlock()
+	timers := r.ReloadableConfig()
+	longer := timers
+	longer.HeartbeatTimeout++
+	longer.ElectionTimeout++
+	if err := errors.Join(r.ReloadConfig(longer), r.ReloadConfig(timers)); err != nil {
+		c.cfg.Logger.Warn("raft does not take its timers", "error", err)
+	}
+}
