@@ -6,15 +6,16 @@ import (
 	"strings"
 )
 
-// fixedAddress is an address that a service has with docker compose, and not here: the
-// cluster gives them out.
+// fixedAddress is a static address from ipv4_address or ipv6_address. Docker Compose would assign
+// it, but JACO allocates addresses itself.
 type fixedAddress struct {
 	text, service string
 }
 
-// fixedAddresses notes the addresses that services wish for. Where the deployment names one
-// of them it would ask nobody, so that is refused with the name to write instead.
-func (b *builder) fixedAddresses(d *Deployment) {
+// checkFixedAddresses adds a note for each static address, because they are ignored. If the
+// deployment also refers to such an address, nothing would answer there, so it reports a problem
+// that suggests the service's name.
+func (b *builder) checkFixedAddresses(d *Deployment) {
 	var all []fixedAddress
 	for _, service := range sortedKeys(b.project.Services) {
 		for _, network := range sortedKeys(b.project.Services[service].Networks) {
@@ -24,7 +25,7 @@ func (b *builder) fixedAddresses(d *Deployment) {
 			}
 			for field, text := range map[string]string{"ipv4_address": config.Ipv4Address, "ipv6_address": config.Ipv6Address} {
 				if text != "" {
-					b.notef([]string{"services", service, "networks", network, field}, "ignored: %s", givenByUs)
+					b.notef([]string{"services", service, "networks", network, field}, "ignored: %s", addressesAreAllocated)
 					all = append(all, fixedAddress{text, service})
 				}
 			}
@@ -35,12 +36,13 @@ func (b *builder) fixedAddresses(d *Deployment) {
 	}
 	slices.SortFunc(all, func(a, b fixedAddress) int { return strings.Compare(a.text, b.text) })
 	for i := range d.Services {
-		b.namedAddresses(&d.Services[i], all)
+		b.checkAddressReferences(&d.Services[i], all)
 	}
 }
 
-// namedAddresses reports the places of a service that name one of the addresses.
-func (b *builder) namedAddresses(s *Service, all []fixedAddress) {
+// checkAddressReferences reports each setting or mounted file of s that contains one of the
+// addresses.
+func (b *builder) checkAddressReferences(s *Service, all []fixedAddress) {
 	c := &s.Container
 	look := func(text, where string, steps ...string) {
 		for _, address := range all {
@@ -60,17 +62,17 @@ func (b *builder) namedAddresses(s *Service, all []fixedAddress) {
 	if c.Healthcheck != nil {
 		look(strings.Join(c.Healthcheck.Test, "\n"), "", "healthcheck", "test")
 	}
-	for _, m := range c.mountsOfFiles() {
+	for _, m := range c.fileMounts() {
 		for i := range m.Files {
 			look(m.Files[i].Data, quoted(strings.TrimSuffix(m.Source+"/"+m.Files[i].Path, "/"))+": ", "volumes")
 		}
 	}
 }
 
-// mentions says whether an address stands in a text, and not as a part of another one.
+// mentions reports whether text contains address, other than as part of a longer address.
 func mentions(text, address string) bool {
 	digits, separator, joined := "0123456789", ".", "."
-	if strings.Contains(address, ":") { // before one a colon also ends a name, as in extra_hosts
+	if strings.Contains(address, ":") { // a single colon before it may end a host name, as in extra_hosts
 		digits, separator, joined = "0123456789abcdefABCDEF", ":", "::"
 	}
 	digit := func(s string) bool { return s != "" && strings.Contains(digits, s[:1]) }

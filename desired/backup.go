@@ -15,22 +15,23 @@ import (
 	"strings"
 )
 
-// Backup is the part of cluster.yaml that says where backups go.
+// Backup is the backup section of cluster.yaml.
 type Backup struct {
 	Targets []BackupTarget // sorted by name
-	// Cluster is how each voter backs up the cluster's own state; nil: not at all. Only what
-	// backups of files have in common is set.
+	// Cluster configures how each voter backs up the cluster state. It is nil if the state is not
+	// backed up. Only Target, Schedule, Jitter and Keep can be configured.
 	Cluster *VolumeBackup `json:",omitempty"`
 }
 
-// BackupTarget is one place for backups. One of Path, S3 and SFTP says where it is.
+// BackupTarget is a place that stores backups. Exactly one of Path, S3 and SFTP is set.
 type BackupTarget struct {
 	Name string
-	Path string      // a folder of each node, such as a mounted file system
+	Path string      // a directory on each node, such as a mounted file system
 	S3   *S3Target   `json:",omitempty"`
 	SFTP *SFTPTarget `json:",omitempty"`
-	// Password is the password from which those of the target's repositories are derived. It is an
-	// age file in armor, encrypted to the cluster's recipient. "" selects the cluster's default.
+	// Password is the secret from which the passwords of the target's repositories are derived. It
+	// is an armored age file, encrypted to the cluster's recipient. "" selects the cluster's
+	// default.
 	Password string `json:",omitempty"`
 	// PreviousPasswords are earlier values of Password. They keep older backups readable.
 	PreviousPasswords []string `json:",omitempty"`
@@ -38,25 +39,25 @@ type BackupTarget struct {
 	Generation int `json:",omitempty"`
 }
 
-// S3Target is a bucket of a server that speaks S3.
+// S3Target is a bucket on an S3-compatible server.
 type S3Target struct {
 	Endpoint  string // host, or host:port
 	Bucket    string
-	Prefix    string `json:",omitempty"` // of the objects' names
+	Prefix    string `json:",omitempty"` // prepended to object names
 	Region    string `json:",omitempty"`
 	AccessKey string
-	SecretKey string // an age file in armor
-	Insecure  bool   `json:",omitempty"` // it is spoken to without TLS
+	SecretKey string // an armored age file
+	Insecure  bool   `json:",omitempty"` // connect without TLS
 }
 
-// SFTPTarget is a folder of an SSH server.
+// SFTPTarget is a directory on an SSH server.
 type SFTPTarget struct {
 	Host    string // an IPv6 address is in brackets
 	Port    int    // default 22
 	User    string
 	Path    string
-	Key     string // the private key: an age file in armor
-	HostKey string // the server's, each on a line as ssh-keyscan prints it behind the host: "ssh-ed25519 AAAA…"
+	Key     string // the private key, as an armored age file
+	HostKey string // the server's public keys, one per line: "ssh-ed25519 AAAA…"
 }
 
 // Fingerprint identifies the target's location and generation, regardless of its name and its
@@ -85,8 +86,8 @@ var (
 	hostKey    = regexp.MustCompile(`^(ssh-ed25519|ecdsa-sha2-nistp(256|384|521)|ssh-rsa) [A-Za-z0-9+/]{32,}={0,2}$`)
 )
 
-// BackupTarget returns the target of that name; "" is the only one that there is. An error says
-// what to write.
+// BackupTarget returns the target with the given name. An empty name selects the target if there is
+// only one. The error tells the user what to configure.
 func (c *Cluster) BackupTarget(name string) (*BackupTarget, error) {
 	var names []string
 	if c.Backup != nil {
@@ -129,15 +130,14 @@ func readClusterBackup(v *value, name string, rep *report) *VolumeBackup {
 	return plan
 }
 
-// ParseBackupTarget reads one entry of backup.targets whose secrets stand in clear, as a person
-// has it who restores a cluster. Its name may stand above it. The error is of type Problems, and
-// repeats no secret.
+// ParseBackupTarget parses one entry of backup.targets with its secrets in plaintext, as an
+// operator supplies it to restore a cluster. The error is of type Problems and contains no secret.
 func ParseBackupTarget(data []byte) (*BackupTarget, error) {
 	rep := newReport("the target")
-	rep.clear = true
+	rep.plaintextSecrets = true
 	t := &BackupTarget{}
 	if tree := parseDocument(data, rep); tree != nil {
-		// The name may stand above the target, as in cluster.yaml.
+		// The entry may be nested under the target's name, as in cluster.yaml.
 		e := entry{key: "target", value: tree, line: tree.line}
 		if tree.shape == mapping && len(tree.entries) == 1 && tree.entries[0].value.shape == mapping && tree.child("s3") == nil && tree.child("sftp") == nil {
 			e = tree.entries[0]
@@ -174,7 +174,7 @@ func readBackupTargets(v *value, name string, rep *report) []BackupTarget {
 func readBackupTarget(e entry, here string, rep *report) BackupTarget {
 	t := BackupTarget{Name: e.key}
 	ok := rep.fields(e.value, here, map[string]func(entry, string){
-		"path":               func(e entry, name string) { t.Path = readFolder(e.value, name, rep) },
+		"path":               func(e entry, name string) { t.Path = readHostDirectory(e.value, name, rep) },
 		"s3":                 func(e entry, name string) { t.S3 = readS3(e.value, name, rep) },
 		"sftp":               func(e entry, name string) { t.SFTP = readSFTP(e.value, name, rep) },
 		"password":           func(e entry, name string) { t.Password = readPassword(e.value, name, rep) },
@@ -193,7 +193,8 @@ func readBackupTarget(e entry, here string, rep *report) BackupTarget {
 	return t
 }
 
-// maxPreviousPasswords bounds previous_passwords, because every listing looks for a repository of each.
+// maxPreviousPasswords bounds previous_passwords, because listing backups looks for one repository
+// per password.
 const maxPreviousPasswords = 16
 
 func readPreviousPasswords(v *value, name string, rep *report) []string {
@@ -208,8 +209,8 @@ func readPreviousPasswords(v *value, name string, rep *report) []string {
 	return passwords
 }
 
-// readFolder reads the path of a folder of every node.
-func readFolder(v *value, name string, rep *report) string {
+// readHostDirectory reads the absolute path of a directory other than the root.
+func readHostDirectory(v *value, name string, rep *report) string {
 	text, ok := rep.text(v, name)
 	if ok && (!path.IsAbs(text) || path.Clean(text) == "/") {
 		rep.addf(v.line, name, "must be the absolute path of a folder, such as /mnt/backups")
@@ -257,7 +258,7 @@ func readSFTP(v *value, name string, rep *report) *SFTPTarget {
 		"host":     func(e entry, name string) { t.Host, _ = rep.text(e.value, name) },
 		"port":     func(e entry, name string) { t.Port, _ = rep.integer(e.value, name, 1, maxPort) },
 		"user":     func(e entry, name string) { t.User = readUsername(e.value, name, rep) },
-		"path":     func(e entry, name string) { t.Path = readFolder(e.value, name, rep) },
+		"path":     func(e entry, name string) { t.Path = readHostDirectory(e.value, name, rep) },
 		"key":      func(e entry, name string) { t.Key = readPassword(e.value, name, rep) },
 		"host_key": func(e entry, name string) { t.HostKey, _ = rep.text(e.value, name) },
 	})

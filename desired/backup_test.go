@@ -10,7 +10,6 @@ import (
 
 const sealedPassword = "|\n          -----BEGIN AGE ENCRYPTED FILE-----\n          YWdl\n          -----END AGE ENCRYPTED FILE-----\n"
 
-// TestBackupTargets reads where backups go.
 func TestBackupTargets(t *testing.T) {
 	c, err := ParseCluster([]byte(strings.ReplaceAll(`
 backup:
@@ -87,8 +86,9 @@ func TestTargetFingerprint(t *testing.T) {
 	}
 }
 
-// TestBackupTargetsWrong refuses what cannot work, and never repeats a password.
-func TestBackupTargetsWrong(t *testing.T) {
+// TestInvalidBackupTargets checks the problems of invalid targets, and that they never quote a
+// password.
+func TestInvalidBackupTargets(t *testing.T) {
 	for text, want := range map[string]string{
 		"{Main: {path: /x}}":         "not the name of a target",
 		"{main: {}}":                 "must have one of path, s3 and sftp",
@@ -115,7 +115,7 @@ func TestBackupTargetsWrong(t *testing.T) {
 	}
 }
 
-// TestClusterBackup reads how the cluster's own state is backed up: as a volume is.
+// TestClusterBackup checks that backup.cluster accepts the settings it shares with volume backups.
 func TestClusterBackup(t *testing.T) {
 	c, err := ParseCluster([]byte(`backup:
   targets: {main: {path: /b}}
@@ -145,7 +145,7 @@ func TestClusterBackup(t *testing.T) {
 	}
 }
 
-// TestParseBackupTarget reads a target as a person has it who restores a cluster.
+// TestParseBackupTarget parses targets with plaintext secrets, as used to restore a cluster.
 func TestParseBackupTarget(t *testing.T) {
 	s3 := "s3: {endpoint: s3.example.com, bucket: acme, access_key: a, secret_key: hunter2}\npassword: hunter3\n"
 	for name, text := range map[string]string{"": s3, "main": "main:\n  " + strings.ReplaceAll(strings.TrimSpace(s3), "\n", "\n  ")} {

@@ -8,8 +8,9 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// TestCareless takes what people have in their files and what means little here, and says so.
-func TestCareless(t *testing.T) {
+// TestToleratedFields checks that common settings with little or no effect in JACO are accepted,
+// with a note where the behaviour differs from Docker Compose.
+func TestToleratedFields(t *testing.T) {
 	const head = "services:\n  web:\n    image: web:1\n    "
 	for name, test := range map[string]struct {
 		lines, note string
@@ -59,8 +60,9 @@ func TestCareless(t *testing.T) {
 	}
 }
 
-// TestNamedAddress refuses what names an address that a service would have elsewhere.
-func TestNamedAddress(t *testing.T) {
+// TestStaticAddressReference checks that references to a service's ignored static address are
+// refused.
+func TestStaticAddressReference(t *testing.T) {
 	const head = "services:\n  db: {image: 'db:1', networks: {n: {ipv4_address: 172.20.0.5}}}\n  web:\n    image: web:1\n    networks: [n]\n    "
 	const tail = "\nnetworks: {n: }\n"
 	const wrong = "172.20.0.5 is the address of service \"db\" with docker compose, and not here, where addresses are given out by the cluster; write db"
@@ -82,7 +84,6 @@ func TestNamedAddress(t *testing.T) {
 	}
 }
 
-// TestHooks reads post_start and pre_stop.
 func TestHooks(t *testing.T) {
 	const head = "services:\n  web:\n    image: web:1\n    "
 	d, err := compose(head + "post_start: [{command: warm the cache, user: root, environment: [A=1]}]\n    pre_stop: [{command: [drain], working_dir: /x}]\n")
@@ -100,7 +101,7 @@ func TestHooks(t *testing.T) {
 	wantProblem(t, err, "services.web.post_start[0].privileged: refused: it weakens isolation")
 }
 
-// TestMentions: an address is not found in a longer one.
+// TestMentions checks that an address does not match inside a longer address.
 func TestMentions(t *testing.T) {
 	for text, want := range map[string]bool{
 		"db:fd00::5": true, "tcp://[fd00::5]:5432": true, "fd00::5a fd00::5": true,

@@ -12,15 +12,15 @@ import (
 	"github.com/compose-spec/compose-go/v2/types"
 )
 
-// The bounds of quantities. They are far above what a machine has; what they
-// keep out are values that overflow differently on different processors.
+// Upper bounds of quantities. They are far above the capacity of any machine, and only exclude
+// values that would overflow differently on different processors.
 const (
 	maxDuration = 366 * 24 * time.Hour
 	maxBytes    = 1 << 50
 	maxCPUs     = 100_000
 )
 
-// errValue is what a check answers; the caller prints place and value.
+// errValue is returned by a field check. The caller reports the position and the value.
 var errValue = errors.New("not a valid value")
 
 func checkCommand(v any) error {
@@ -53,7 +53,7 @@ func checkBytes(v any) error {
 	return nil
 }
 
-// checkSwap takes -1 too, which is no bound.
+// checkSwap is like checkBytes, but also accepts -1 for unlimited.
 func checkSwap(v any) error {
 	if fmt.Sprint(v) == "-1" {
 		return nil
@@ -72,7 +72,7 @@ func checkCPUs(v any) error {
 	return nil
 }
 
-// containerName is what compose's schema asks of one.
+// containerName is the pattern for container_name in the Compose schema.
 var containerName = regexp.MustCompile(`[a-zA-Z0-9][a-zA-Z0-9_.-]+`)
 
 func checkContainerName(v any) error {
@@ -105,8 +105,8 @@ func checkVolume(v any) error {
 
 var portRange = regexp.MustCompile(`([0-9]{1,9})-([0-9]{1,9})`)
 
-// countPorts adds what one entry of ports expands to, before it is expanded,
-// and says whether all of them are still within MaxPorts.
+// countPorts counts the ports that one entry of ports will expand to, without expanding it. It
+// reports whether the total is still within MaxPorts.
 func (c *checker) countPorts(v *value, name string) bool {
 	if c.ports > MaxPorts {
 		return false // reported already

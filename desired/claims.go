@@ -9,151 +9,155 @@ import (
 	"strings"
 )
 
-// ownNames begins the engine's names of what a deployment does not name itself.
-const ownNames = "jaco_"
+// enginePrefix starts the engine names that JACO generates for volumes and networks.
+const enginePrefix = "jaco_"
 
-// claim is something that one deployment alone can hold.
-type claim struct {
-	kind string // one of those below
+// resource identifies something that only one deployment can own.
+type resource struct {
+	kind string // one of the resource constants
 	name string
 }
 
-// The kinds of claims: names on the engine, and places where the ingress listens.
-// A domain is the one that can be shared, for other paths than the holder's.
+// The kinds of resources: volume and network names on the engine, and ingress routes. Only a domain
+// can be shared, by deployments that use different paths.
 const (
-	claimVolume  = "volume"
-	claimNetwork = "network"
-	claimRoute   = "route"  // Route.Key
-	claimDomain  = "domain" // Route.Domain
+	resourceVolume  = "volume"
+	resourceNetwork = "network"
+	resourceRoute   = "route"  // Route.Key
+	resourceDomain  = "domain" // Route.Domain
 )
 
-// EngineVolume is the engine's name of a named volume of a deployment.
+// EngineVolume returns the engine's name for one of the deployment's named volumes.
 func (d *Deployment) EngineVolume(volume string) string {
 	for _, v := range d.Volumes {
 		if v.Name == volume && v.Engine != "" {
 			return v.Engine
 		}
 	}
-	return ownVolume(d.Name, volume)
+	return defaultVolumeName(d.Name, volume)
 }
 
-// EngineNetwork is the engine's name of a network of a deployment.
+// EngineNetwork returns the engine's name for one of the deployment's networks.
 func (d *Deployment) EngineNetwork(network string) string {
 	for _, n := range d.Networks {
 		if n.Name == network && n.Engine != "" {
 			return n.Engine
 		}
 	}
-	return ownNames + d.Name + "_" + network
+	return enginePrefix + d.Name + "_" + network
 }
 
-// claimed is where a claim is made, and for a domain with which certificate.
-type claimed struct {
+// declaration records where and how a deployment declares a resource. tls is set only for routes
+// and domains.
+type declaration struct {
 	file  string
 	line  int
 	field string
 	tls   RouteTLSMode
-	// from is Volume.From where that gives the name, own says that the deployment's
-	// own name does.
+	// from is Volume.From if x-jaco-from determines a volume's engine name. own is true if the name
+	// derives from the deployment's own name.
 	from string
 	own  bool
 }
 
-// String is the place for a message; "" when it is not known.
-func (c claimed) String() string {
+// String returns the position for use in a message, or "" if it is unknown.
+func (c declaration) String() string {
 	if c.line == 0 {
 		return ""
 	}
 	return fmt.Sprintf(" (%s:%d)", c.file, c.line)
 }
 
-// claims are the volumes that the deployment has, the names that it gives to networks
-// which it makes, and the domains, paths and ports of its routes. What is external is
-// there for whoever may use it.
-func (d *Deployment) claims() map[claim]claimed {
-	held := map[claim]claimed{}
+// exclusiveResources returns the resources that the deployment owns: its volumes, its explicitly
+// named networks, the domains, paths and ports of its routes, and its published ports. External
+// volumes and networks are excluded, because any deployment with the privilege may use them.
+func (d *Deployment) exclusiveResources() map[resource]declaration {
+	held := map[resource]declaration{}
 	for _, v := range d.Volumes {
 		if !v.External {
-			held[claim{claimVolume, d.EngineVolume(v.Name)}] = d.placeOfVolume(v)
+			held[resource{resourceVolume, d.EngineVolume(v.Name)}] = d.volumeDeclaration(v)
 		}
 		if v.takesOver() {
-			held[claim{claimVolume, v.FromEngine()}] = d.placeOfVolume(v)
+			held[resource{resourceVolume, v.FromEngine()}] = d.volumeDeclaration(v)
 		}
 	}
 	for _, n := range d.Networks {
 		if n.Engine != "" && !n.External {
-			held[claim{claimNetwork, n.Engine}] = d.placeOfNeed(privilegeNetwork + n.Engine)
+			held[resource{resourceNetwork, n.Engine}] = d.needDeclaration(privilegeNetwork + n.Engine)
 		}
 	}
 	for i := range d.Routes {
 		r := &d.Routes[i]
-		at := claimed{file: r.File, line: r.Line, field: "routes", tls: r.TLS.Mode}
-		held[claim{claimRoute, r.Key()}] = at
-		if _, first := held[claim{claimDomain, r.Domain}]; r.Domain != "" && !first {
-			held[claim{claimDomain, r.Domain}] = at
+		at := declaration{file: r.File, line: r.Line, field: "routes", tls: r.TLS.Mode}
+		held[resource{resourceRoute, r.Key()}] = at
+		if _, first := held[resource{resourceDomain, r.Domain}]; r.Domain != "" && !first {
+			held[resource{resourceDomain, r.Domain}] = at
 		}
 	}
-	d.portClaims(held)
+	d.addPortResources(held)
 	return held
 }
 
-// placeOfVolume is where the deployment says which volume it has, as far as that is
-// known.
-func (d *Deployment) placeOfVolume(v Volume) claimed {
+// volumeDeclaration returns the position of the field that determines the engine name of v, as
+// precisely as it is known.
+func (d *Deployment) volumeDeclaration(v Volume) declaration {
 	if v.Engine == "" || v.Restores() && !v.takesOver() {
-		return claimed{file: "deployments/" + d.Name, field: "volumes." + v.Name, own: true}
+		return declaration{file: "deployments/" + d.Name, field: "volumes." + v.Name, own: true}
 	}
-	at := d.placeOfNeed(privilegeVolume + cmp.Or(v.FromEngine(), v.Engine))
+	at := d.needDeclaration(privilegeVolume + cmp.Or(v.FromEngine(), v.Engine))
 	if v.From != "" {
 		at.field, at.from = "volumes."+v.Name+".x-jaco-from", v.From
 	}
 	return at
 }
 
-// placeOfNeed is where the deployment asks for a privilege.
-func (d *Deployment) placeOfNeed(privilege string) claimed {
-	at := claimed{file: "deployments/" + d.Name}
+// needDeclaration returns the position of the field that needs a privilege.
+func (d *Deployment) needDeclaration(privilege string) declaration {
+	at := declaration{file: "deployments/" + d.Name}
 	for _, n := range d.Needs {
 		if n.Privilege == privilege {
-			at = claimed{file: n.File, line: n.Line, field: n.Field}
+			at = declaration{file: n.File, line: n.Line, field: n.Field}
 		}
 	}
 	return at
 }
 
-// ClaimsNames reports whether the deployment can be in Conflicts at all.
-func (d *Deployment) ClaimsNames() bool { return len(d.claims()) > 0 || len(d.folderFiles()) > 0 }
+// ClaimsNames reports whether the deployment declares anything that Conflicts checks.
+func (d *Deployment) ClaimsNames() bool {
+	return len(d.exclusiveResources()) > 0 || len(d.mountedFolders()) > 0
+}
 
-// Terms are what Conflicts goes by.
+// Terms holds the additional inputs of Conflicts.
 type Terms struct {
-	// Rank says of new revisions which one came first: the lower one, and among
-	// equals, or without Rank, the first by name.
+	// Rank orders the new revisions. The lower rank wins a conflict, and ties are broken by name.
 	Rank map[string]int
-	// Privileges are what the trust policy allows a deployment; nil: nothing.
+	// Privileges returns the privileges that the trust policy grants to a deployment. If it is nil,
+	// none are granted.
 	Privileges func(deployment string) []string
-	// Gone is what ran until now of the deployments that go. Nothing is held for it:
-	// it tells what the volumes were that others take over.
+	// Gone holds the last revisions of the deployments that are being removed. They own nothing,
+	// and are only used to look up volumes that other deployments take over.
 	Gone map[string]*Deployment
-	// Cluster is what cluster.yaml will say. Where not every node serves routes, a service
-	// can publish a port of the ingress on the others; and one domain may be the cluster's.
+	// Cluster is the cluster.yaml that will apply. It may reserve domains. If it limits the ingress
+	// to some nodes, services may publish the ingress's ports on the other nodes.
 	Cluster Cluster
 }
 
-// Conflicts says which new revisions cannot become active because they claim what
-// another deployment holds: the name of a volume or network, the domain and path of
-// a route, a route's port, a port of the node that the ingress needs. It is the one's
-// that has it already, or of two new ones that of the first by the terms. Active is what
-// every deployment that stays runs now, next what is to take its place. A revision that
-// is refused leaves what it was to replace in its place, so that names which that holds
-// stay taken.
+// Conflicts returns the problems of the new revisions that cannot become active, by deployment.
+// active holds the current revision of every deployment that remains, and next holds the new
+// revisions.
 //
-// Two deployments share a domain, with other paths, where the terms give one of them
-// the privilege for it.
+// A revision is refused if it needs a resource that another deployment owns: a volume or network
+// name, a route's domain and path or its port, or a host port that the ingress needs. The current
+// owner keeps a resource. Between two new revisions, terms.Rank decides. When a revision is
+// refused, its predecessor stays active and keeps its resources. Two deployments may use different
+// paths of one domain if either has the privilege for that domain.
+//
+// A revision is also refused if it would hide or overwrite existing volume data.
 func Conflicts(active, next map[string]*Deployment, terms Terms) map[string]Problems {
-	c := newContest(active, next, terms)
-	c.misnamed(active, next)
+	c := newConflictResolver(active, next, terms)
+	c.checkTakeOverNames(active, next)
 	for name, d := range next {
-		if problems := append(coveredData(active[name], d), unsafeRestores(active[name], d)...); problems != nil {
+		if problems := append(hiddenDataProblems(active[name], d), unsafeRestores(active[name], d)...); problems != nil {
 			c.refused[name] = problems
 		}
 	}
@@ -175,58 +179,58 @@ func Conflicts(active, next map[string]*Deployment, terms Terms) map[string]Prob
 	return c.refused
 }
 
-// contest is the memory of one Conflicts.
-type contest struct {
+// conflictResolver holds the state of one call to Conflicts.
+type conflictResolver struct {
 	terms        Terms
-	active, next map[string]map[claim]claimed // by deployment
-	claimants    map[claim][]string           // who has or wants it, sorted
+	active, next map[string]map[resource]declaration // by deployment
+	contenders   map[resource][]string               // deployments that own or want the resource, sorted
 	refused      map[string]Problems
 }
 
-func newContest(active, next map[string]*Deployment, terms Terms) *contest {
-	c := &contest{
-		terms: terms, active: map[string]map[claim]claimed{}, next: map[string]map[claim]claimed{},
-		claimants: map[claim][]string{}, refused: map[string]Problems{},
+func newConflictResolver(active, next map[string]*Deployment, terms Terms) *conflictResolver {
+	c := &conflictResolver{
+		terms: terms, active: map[string]map[resource]declaration{}, next: map[string]map[resource]declaration{},
+		contenders: map[resource][]string{}, refused: map[string]Problems{},
 	}
 	for _, side := range []struct {
 		from map[string]*Deployment
-		to   map[string]map[claim]claimed
+		to   map[string]map[resource]declaration
 	}{{active, c.active}, {next, c.next}} {
 		for name, d := range side.from {
 			if d == nil {
 				continue
 			}
-			side.to[name] = d.claims()
+			side.to[name] = d.exclusiveResources()
 			for what := range side.to[name] {
-				c.claimants[what] = append(c.claimants[what], name)
+				c.contenders[what] = append(c.contenders[what], name)
 			}
 		}
 	}
-	for what, names := range c.claimants {
+	for what, names := range c.contenders {
 		slices.Sort(names)
-		c.claimants[what] = slices.Compact(names)
+		c.contenders[what] = slices.Compact(names)
 	}
 	return c
 }
 
-// compare orders new revisions by who came first.
-func (c *contest) compare(a, b string) int {
+// compare orders new revisions by rank, then by name.
+func (c *conflictResolver) compare(a, b string) int {
 	return cmp.Or(cmp.Compare(c.terms.Rank[a], c.terms.Rank[b]), cmp.Compare(a, b))
 }
 
-// standing is what a deployment holds once the contest is over, as far as that is
-// decided, and whether it is new.
-func (c *contest) standing(name string) (held map[claim]claimed, isNew bool) {
+// effectiveResources returns the resources that a deployment will own, given the refusals so far.
+// isNew reports whether they belong to its new revision.
+func (c *conflictResolver) effectiveResources(name string) (held map[resource]declaration, isNew bool) {
 	if next, ok := c.next[name]; ok && c.refused[name] == nil {
 		return next, true
 	}
 	return c.active[name], false
 }
 
-// misnamed refuses new revisions that take over a volume by a name that is not its
-// own: its deployment had it from somewhere else. Under the wrong name there is no
-// data, and the new volume would begin empty.
-func (c *contest) misnamed(active, next map[string]*Deployment) {
+// checkTakeOverNames refuses new revisions whose x-jaco-from names a volume that the source
+// deployment stores under a different engine name, for example because it took the volume over
+// itself. The name that x-jaco-from implies holds no data, so the new volume would start empty.
+func (c *conflictResolver) checkTakeOverNames(active, next map[string]*Deployment) {
 	for name, d := range next {
 		if d == nil {
 			continue
@@ -235,7 +239,7 @@ func (c *contest) misnamed(active, next map[string]*Deployment) {
 		for _, v := range d.Volumes {
 			deployment, volume, _ := strings.Cut(v.From, "/")
 			had := cmp.Or(active[deployment], c.terms.Gone[deployment])
-			_, has := c.active[name][claim{claimVolume, v.Engine}]
+			_, has := c.active[name][resource{resourceVolume, v.Engine}]
 			if volume == "" || has || had == nil || had.EngineVolume(volume) == v.Engine {
 				continue
 			}
@@ -246,8 +250,8 @@ func (c *contest) misnamed(active, next map[string]*Deployment) {
 			if from := VolumeFrom(had.EngineVolume(volume)); from != "" {
 				write = "x-jaco-from: " + from
 			}
-			at := d.placeOfVolume(v)
-			rep.in(at.file).addf(at.line, at.field, "refused: deployment %s keeps the data of its volume %s in %s; write `%s`",
+			at := d.volumeDeclaration(v)
+			rep.forFile(at.file).addf(at.line, at.field, "refused: deployment %s keeps the data of its volume %s in %s; write `%s`",
 				deployment, quoted(volume), had.EngineVolume(volume), write)
 		}
 		var problems Problems
@@ -257,76 +261,77 @@ func (c *contest) misnamed(active, next map[string]*Deployment) {
 	}
 }
 
-// conflictsOf lists what others hold of a new revision's claims.
-func (c *contest) conflictsOf(name string) Problems {
+// conflictsOf returns a problem for each resource of a new revision that another deployment owns.
+func (c *conflictResolver) conflictsOf(name string) Problems {
 	own := c.next[name]
-	told := map[string]bool{} // domains whose conflict is named by their path
+	told := map[string]bool{} // domains already reported as part of a route conflict
 	rep := newReport("deployments/" + name)
-	c.portConflicts(name, rep)
-	c.clusterConflict(name, rep)
-	for _, what := range sortedClaims(own) {
-		if what.kind == claimPublished || what.kind == claimListened || what.kind == claimDomain && told[what.name] {
+	c.checkPortConflicts(name, rep)
+	c.checkClusterDomains(name, rep)
+	for _, what := range sortedResources(own) {
+		if what.kind == resourcePublishedPort || what.kind == resourceIngressPort || what.kind == resourceDomain && told[what.name] {
 			continue
 		}
-		for _, other := range c.claimants[what] {
-			held, isNew := c.standing(other)
+		for _, other := range c.contenders[what] {
+			held, isNew := c.effectiveResources(other)
 			at, holds := held[what]
 			if other == name || !holds || isNew && !c.winsOver(other, name, what) {
 				continue
 			}
-			message := c.problem(what, own[what], name, other, at)
+			message := c.conflictMessage(what, own[what], name, other, at)
 			if message == "" {
 				continue
 			}
-			if what.kind == claimRoute {
+			if what.kind == resourceRoute {
 				told[domainOfKey(what.name)] = true
 			}
-			rep.in(own[what].file).addf(own[what].line, own[what].field, "%s", message)
+			rep.forFile(own[what].file).addf(own[what].line, own[what].field, "%s", message)
 		}
 	}
 	var problems Problems
-	_ = errors.As(rep.err(), &problems) // it is of no other type
+	_ = errors.As(rep.err(), &problems) // the error is always of this type
 	return problems
 }
 
-// clusterConflict reports a route that a new revision wants at a domain of the cluster's own.
-func (c *contest) clusterConflict(name string, rep *report) {
+// checkClusterDomains reports new routes on a domain that cluster.yaml reserves.
+func (c *conflictResolver) checkClusterDomains(name string, rep *report) {
 	for domain, field := range c.terms.Cluster.Ingress.ClusterDomains() {
-		what := claim{claimDomain, domain}
+		what := resource{resourceDomain, domain}
 		_, had := c.active[name][what]
 		if own, wants := c.next[name][what]; wants && !had {
-			rep.in(own.file).addf(own.line, own.field, "refused: the domain %s belongs to the cluster, as %s in cluster.yaml; choose another", quoted(what.name), field)
+			rep.forFile(own.file).addf(own.line, own.field, "refused: the domain %s belongs to the cluster, as %s in cluster.yaml; choose another", quoted(what.name), field)
 		}
 	}
 }
 
-// domainOfKey is the domain of a Route.Key.
+// domainOfKey returns the domain of a Route.Key.
 func domainOfKey(key string) string {
 	domain, _, _ := strings.Cut(key, "/")
 	return domain
 }
 
-// winsOver says whether of two new revisions the other one gets a claim: it
-// has it now, or neither has and it came first.
-func (c *contest) winsOver(other, name string, what claim) bool {
+// winsOver reports whether the new revision of other gets a resource that the new revision of name
+// also wants. It does if other already owns the resource, or if neither does and other ranks first.
+func (c *conflictResolver) winsOver(other, name string, what resource) bool {
 	_, has := c.active[other][what]
 	_, had := c.active[name][what]
 	return has || !had && c.compare(other, name) < 0
 }
 
-// compareClaims orders routes before domains, and else by name.
-func compareClaims(a, b claim) int {
+// compareResources orders resources by descending kind, which puts routes before domains, and then
+// by name.
+func compareResources(a, b resource) int {
 	return cmp.Or(-cmp.Compare(a.kind, b.kind), cmp.Compare(a.name, b.name))
 }
 
-// problem says why a claim is refused in favour of another deployment; "" when the
-// two share it.
-func (c *contest) problem(what claim, own claimed, name, holder string, at claimed) string {
+// conflictMessage explains why a resource that holder owns is refused. It returns "" if the two
+// deployments may share the resource.
+func (c *conflictResolver) conflictMessage(what resource, own declaration, name, holder string, at declaration) string {
 	switch what.kind {
-	case claimRoute:
+	case resourceRoute:
 		return fmt.Sprintf("refused: the route of %s belongs to deployment %s%s; choose another, or have that one removed first",
 			quoted(what.name), holder, at)
-	case claimDomain:
+	case resourceDomain:
 		privilege := privilegeDomain + what.name
 		switch {
 		case !c.allows(name, privilege) && !c.allows(holder, privilege):
@@ -336,17 +341,17 @@ func (c *contest) problem(what claim, own claimed, name, holder string, at claim
 			return fmt.Sprintf("refused: the domain %s has tls: %s in deployment %s%s, and one certificate; write the same", quoted(what.name), at.tls, holder, at)
 		}
 		return ""
-	case claimVolume:
-		if text := volumeProblem(own, holder, at); text != "" {
+	case resourceVolume:
+		if text := volumeConflictMessage(own, holder, at); text != "" {
 			return text
 		}
 	}
 	return fmt.Sprintf("refused: the %s %s belongs to deployment %s%s; choose another name", what.kind, quoted(what.name), holder, at)
 }
 
-// volumeProblem says why a volume is refused of which one of the two has the name by
-// x-jaco-from; "" for names that the files give.
-func volumeProblem(own claimed, holder string, at claimed) string {
+// volumeConflictMessage explains a volume conflict that involves x-jaco-from. It returns "" for
+// other volume conflicts.
+func volumeConflictMessage(own declaration, holder string, at declaration) string {
 	switch {
 	case own.from != "" && at.own:
 		return fmt.Sprintf("refused: deployment %s still has the volume %s; remove that deployment, or the volume from its file, in the same commit",
@@ -359,13 +364,13 @@ func volumeProblem(own claimed, holder string, at claimed) string {
 	return ""
 }
 
-func (c *contest) privileges(name string) []string {
+func (c *conflictResolver) privileges(name string) []string {
 	if c.terms.Privileges == nil {
 		return nil
 	}
 	return c.terms.Privileges(name)
 }
 
-func (c *contest) allows(name, privilege string) bool {
+func (c *conflictResolver) allows(name, privilege string) bool {
 	return slices.Contains(c.privileges(name), privilege)
 }

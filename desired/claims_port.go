@@ -6,34 +6,35 @@ import (
 	"strconv"
 )
 
-// The kinds of claims on a port of the node. Any number of deployments may publish one,
-// as their replicas go to different nodes; but the ingress listens on every node.
+// The kinds of host port resources. Any number of deployments may publish the same port, because
+// their replicas can run on different nodes. By default the ingress listens on every node, so its
+// ports conflict with published ports.
 const (
-	claimPublished = "published" // by `ports`, "80/tcp"
-	claimListened  = "listened"  // by the ingress, for a route
+	resourcePublishedPort = "published" // published with `ports`, such as "80/tcp"
+	resourceIngressPort   = "listened"  // used by the ingress for a route
 )
 
-// portClaims adds the ports that a deployment wants on nodes.
-func (d *Deployment) portClaims(held map[claim]claimed) {
+// addPortResources adds the host ports that the deployment needs to held.
+func (d *Deployment) addPortResources(held map[resource]declaration) {
 	for i := range d.Services {
 		s := &d.Services[i]
 		for _, p := range s.Container.Ports {
 			if p.Host != 0 {
-				held[claim{claimPublished, portKey(p.Host, p.Protocol)}] = claimed{file: "deployments/" + d.Name, field: "services." + s.Name + ".ports"}
+				held[resource{resourcePublishedPort, portKey(p.Host, p.Protocol)}] = declaration{file: "deployments/" + d.Name, field: "services." + s.Name + ".ports"}
 			}
 		}
 	}
 	for i := range d.Routes {
 		r := &d.Routes[i]
-		at := claimed{file: r.File, line: r.Line, field: "routes"}
+		at := declaration{file: r.File, line: r.Line, field: "routes"}
 		if r.Listen != 0 {
-			held[claim{claimListened, portKey(r.Listen, "tcp")}] = at
+			held[resource{resourceIngressPort, portKey(r.Listen, "tcp")}] = at
 			continue
 		}
-		// HTTP/3 is UDP.
+		// HTTP/3 uses UDP.
 		for _, key := range []string{"80/tcp", "443/tcp", "443/udp"} {
-			if _, first := held[claim{claimListened, key}]; !first {
-				held[claim{claimListened, key}] = at
+			if _, first := held[resource{resourceIngressPort, key}]; !first {
+				held[resource{resourceIngressPort, key}] = at
 			}
 		}
 	}
@@ -43,50 +44,51 @@ func portKey(port uint16, protocol string) string {
 	return strconv.Itoa(int(port)) + "/" + protocol
 }
 
-// portConflicts reports the ports of a new revision that it publishes while the ingress
-// listens there for a route, or the other way round: which of the two got the port on a
-// node would hang on which came first there. What the deployment has already it keeps.
-func (c *contest) portConflicts(name string, rep *report) {
-	if c.terms.Cluster.someIngress() {
+// checkPortConflicts reports the ports that a new revision publishes although the ingress needs
+// them for a route, and the reverse. Otherwise the port would go to whichever listener started
+// first on each node. A deployment keeps the ports that it already has.
+func (c *conflictResolver) checkPortConflicts(name string, rep *report) {
+	if c.terms.Cluster.selectsIngressNodes() {
 		return
 	}
-	for _, what := range sortedClaims(c.next[name]) {
-		against := claim{name: what.name}
+	for _, what := range sortedResources(c.next[name]) {
+		against := resource{name: what.name}
 		switch what.kind {
-		case claimPublished:
-			against.kind = claimListened
-		case claimListened:
-			against.kind = claimPublished
+		case resourcePublishedPort:
+			against.kind = resourceIngressPort
+		case resourceIngressPort:
+			against.kind = resourcePublishedPort
 		default:
 			continue
 		}
 		if _, had := c.active[name][what]; had {
 			continue
 		}
-		for _, other := range c.claimants[against] {
-			held, isNew := c.standing(other)
+		for _, other := range c.contenders[against] {
+			held, isNew := c.effectiveResources(other)
 			at, holds := held[against]
 			_, has := c.active[other][against]
-			// Of two that are new it is the second's fault; in one deployment that which publishes.
-			first := other != name && c.compare(other, name) < 0 || other == name && what.kind == claimPublished
+			// Of two new revisions, the later is refused. Within one deployment, the published port
+			// is.
+			first := other != name && c.compare(other, name) < 0 || other == name && what.kind == resourcePublishedPort
 			if !holds || isNew && !has && !first {
 				continue
 			}
 			own := c.next[name][what]
-			rep.in(own.file).addf(own.line, own.field, "%s", portProblem(what, name, other, at))
+			rep.forFile(own.file).addf(own.line, own.field, "%s", portConflictMessage(what, name, other, at))
 			break
 		}
 	}
 }
 
-// portProblem says who has the port, and how both can be had.
-func portProblem(what claim, name, holder string, at claimed) string {
+// portConflictMessage names the port's owner and explains how to resolve the conflict.
+func portConflictMessage(what resource, name, holder string, at declaration) string {
 	whose := "deployment " + holder
 	if holder == name {
 		whose = "this deployment"
 	}
 	const apart = "or have cluster.yaml say on which nodes the ingress is (nodes.NAME.ingress), and place the service on others"
-	if what.kind == claimPublished {
+	if what.kind == resourcePublishedPort {
 		return fmt.Sprintf("refused: host port %s belongs to the ingress, on every node, for a route of %s%s; publish another port, give the service a route, %s",
 			what.name, whose, at, apart)
 	}
@@ -94,11 +96,11 @@ func portProblem(what claim, name, holder string, at claimed) string {
 		what.name, whose, at.field, apart)
 }
 
-func sortedClaims(held map[claim]claimed) []claim {
-	all := make([]claim, 0, len(held))
+func sortedResources(held map[resource]declaration) []resource {
+	all := make([]resource, 0, len(held))
 	for what := range held {
 		all = append(all, what)
 	}
-	slices.SortFunc(all, compareClaims)
+	slices.SortFunc(all, compareResources)
 	return all
 }

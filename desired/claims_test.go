@@ -9,8 +9,8 @@ import (
 	"pgregory.net/rapid"
 )
 
-// routed is a deployment with routes: "a.example.com/api", "5432/tcp"; "!" before
-// one turns its TLS off.
+// routed returns a deployment with routes such as "a.example.com/api" or "5432/tcp". A "!" prefix
+// turns a route's TLS off.
 func routed(name string, keys ...string) *Deployment {
 	d := &Deployment{Name: name}
 	for i, key := range keys {
@@ -46,7 +46,7 @@ func TestRouteConflicts(t *testing.T) {
 		active, next map[string]*Deployment
 		rank         map[string]int
 		allow        map[string][]string
-		want         map[string]string // refused, and what it is told
+		want         map[string]string // part of the problem, by refused deployment
 	}{
 		{"alone", setOf(), setOf(routed("a", root, "5432/tcp")), nil, nil, nil},
 		{
@@ -103,7 +103,7 @@ func TestRouteConflicts(t *testing.T) {
 	}
 }
 
-// TestManyRouteConflicts: an answer is bounded whatever the input is.
+// TestManyRouteConflicts checks that the number of reported problems is bounded.
 func TestManyRouteConflicts(t *testing.T) {
 	var keys []string
 	for i := range 2000 {
@@ -115,8 +115,8 @@ func TestManyRouteConflicts(t *testing.T) {
 	}
 }
 
-// TestConflictsProperty: whatever is claimed, no two deployments that then run hold
-// one route, and nobody loses what it has.
+// TestConflictsProperty checks that two running deployments never share a route, that only new
+// revisions are refused, and that the result is deterministic.
 func TestConflictsProperty(t *testing.T) {
 	keys := []string{"a.example.com", "a.example.com/x", "b.example.com", "*.example.com", "1/tcp", "2/tcp"}
 	names := []string{"p", "q", "r", "s"}
@@ -135,7 +135,7 @@ func TestConflictsProperty(t *testing.T) {
 		for _, name := range names {
 			terms.Rank[name] = rapid.IntRange(0, 2).Draw(t, "rank "+name)
 		}
-		active := after(map[string]*Deployment{}, first, Conflicts(nil, first, terms))
+		active := runningAfter(map[string]*Deployment{}, first, Conflicts(nil, first, terms))
 		refused := Conflicts(active, second, terms)
 		for name := range refused {
 			if second[name] == nil {
@@ -143,7 +143,7 @@ func TestConflictsProperty(t *testing.T) {
 			}
 		}
 		holders := map[string]string{}
-		for name, d := range after(active, second, refused) {
+		for name, d := range runningAfter(active, second, refused) {
 			for i := range d.Routes {
 				key := d.Routes[i].Key()
 				if other := holders[key]; other != "" {
@@ -159,8 +159,9 @@ func TestConflictsProperty(t *testing.T) {
 	})
 }
 
-// after is what runs once next took the place of active, as far as it is not refused.
-func after(active, next map[string]*Deployment, refused map[string]Problems) map[string]*Deployment {
+// runningAfter returns the revisions that run once the accepted revisions in next have replaced
+// those in active.
+func runningAfter(active, next map[string]*Deployment, refused map[string]Problems) map[string]*Deployment {
 	out := map[string]*Deployment{}
 	for name, d := range active {
 		out[name] = d

@@ -2,11 +2,11 @@ package desired
 
 import "fmt"
 
-// The helpers of this file read the closed schemas of jaco.yaml and
-// cluster.yaml: each reports what is wrong and returns false.
+// The helpers in this file read values of the closed schemas, such as jaco.yaml and cluster.yaml.
+// Each adds a problem to the report if the value is invalid.
 
-// fields calls the function of each key of a mapping; a key without one is an
-// unknown field.
+// fields calls the reader in known for each key of a mapping, and reports other keys as unknown
+// fields. It returns false if v is not a mapping.
 func (r *report) fields(v *value, name string, known map[string]func(e entry, name string)) bool {
 	if v.shape != mapping {
 		r.addf(v.line, name, "must be a mapping")
@@ -22,7 +22,7 @@ func (r *report) fields(v *value, name string, known map[string]func(e entry, na
 	return true
 }
 
-// text reads a string; it must not be empty.
+// text reads a non-empty string.
 func (r *report) text(v *value, name string) (string, bool) {
 	s, ok := v.scalar.(string)
 	if v.shape != scalar || !ok || s == "" {
@@ -32,7 +32,7 @@ func (r *report) text(v *value, name string) (string, bool) {
 	return s, true
 }
 
-// texts checks a list of strings.
+// texts reports whether v is a list of non-empty strings.
 func (r *report) texts(v *value, name string) bool {
 	if v.shape != list {
 		r.addf(v.line, name, "must be a list")
@@ -46,7 +46,7 @@ func (r *report) texts(v *value, name string) bool {
 	return all
 }
 
-// integer reads a whole number within bounds.
+// integer reads an integer between least and most, inclusive.
 func (r *report) integer(v *value, name string, least, most int) (int, bool) {
 	n, ok := v.scalar.(int)
 	if v.shape != scalar || !ok || n < least || n > most {

@@ -2,57 +2,57 @@ package desired
 
 import "time"
 
-// Cluster is cluster.yaml.
+// Cluster is the parsed cluster.yaml.
 type Cluster struct {
 	Nodes        map[string]NodeSettings
-	SyncInterval time.Duration // 0: the default of 30 s
-	// MaxPrune is how many deployments one push may remove without the word of
-	// root; 0: one, or a third of them, whichever is more.
+	SyncInterval time.Duration // 0 means DefaultSyncInterval
+	// MaxPrune is the number of deployments that one push may remove without root approval. 0 means
+	// a third of the deployments, but at least one.
 	MaxPrune   int
 	Registries []Registry `json:",omitempty"` // sorted by prefix
-	// Notifications is whom the cluster tells what; nil: nobody.
+	// Notifications is nil if the cluster sends none.
 	Notifications *Notifications `json:",omitempty"`
-	// Ingress is what the ingress goes by beside routes; nil: every default.
+	// Ingress holds the cluster-wide ingress settings. Nil selects the defaults.
 	Ingress *Ingress `json:",omitempty"`
-	// Networks are those of the cluster, which deployments join as external ones, sorted by
-	// name.
+	// Networks are the cluster's shared networks, sorted by name. Deployments join them as external
+	// networks.
 	Networks []SharedNetwork `json:",omitempty"`
-	// Backup is where backups of volumes go; nil: nowhere.
+	// Backup is nil if backups are not configured.
 	Backup *Backup `json:",omitempty"`
-	// NoRebalance keeps the replicas of all services where they are.
+	// NoRebalance disables rebalancing for all services.
 	NoRebalance bool `json:",omitempty"`
-	// Upgrade is the version that nodes bring themselves to; nil: each stays at its own.
+	// Upgrade is the version that nodes upgrade themselves to. If it is nil, each node keeps its
+	// version.
 	Upgrade *Upgrade `json:",omitempty"`
 }
 
 // SharedNetwork is a network that belongs to no deployment.
 type SharedNetwork struct {
-	Name     string // the engine's
+	Name     string // the name on the engine
 	Internal bool
 }
 
-// NodeSettings are the wishes for one node.
+// NodeSettings are the settings of one node in cluster.yaml.
 type NodeSettings struct {
 	Labels map[string]string
-	// Availability is what the node is there for; "" is NodeActive.
+	// Availability controls placement on the node. "" means NodeActive.
 	Availability NodeAvailability
-	// Ingress says whether routes are served on the node; nil: see
-	// Cluster.IngressNode.
+	// Ingress selects whether the node serves routes. See Cluster.IngressNode for the default.
 	Ingress *bool `json:",omitempty"`
 }
 
-// NodeAvailability says whether a node takes part.
+// NodeAvailability controls whether replicas are placed on a node.
 type NodeAvailability string
 
 // The availabilities of a node.
 const (
 	NodeActive NodeAvailability = "active"
-	// NodePause keeps what the node runs, and places nothing new on it.
+	// NodePause keeps the node's replicas running, but places no new replicas on it.
 	NodePause NodeAvailability = "pause"
-	// NodeDrain places nothing new on the node, and moves what it runs elsewhere as far
-	// as that can be.
+	// NodeDrain places no new replicas on the node, and moves its replicas elsewhere where
+	// possible.
 	NodeDrain NodeAvailability = "drain"
-	// NodeRemoved takes the node out of the cluster: its certificate opens
-	// nothing any more, and what ran on it is placed elsewhere.
+	// NodeRemoved removes the node from the cluster. Its certificate is no longer accepted, and its
+	// replicas are placed elsewhere.
 	NodeRemoved NodeAvailability = "removed"
 )

@@ -16,20 +16,20 @@ const (
 // maxPrune bounds prune.max_deployments.
 const maxPrune = 10_000
 
-// ClusterFile is the name of the cluster's own file at the repository's root.
+// ClusterFile is the name of the cluster settings file at the root of the repository.
 const ClusterFile = "cluster.yaml"
 
 var (
 	nodeName  = regexp.MustCompile(`^[a-zA-Z0-9][a-zA-Z0-9.-]*$`)
 	labelName = regexp.MustCompile(`^[a-zA-Z0-9][a-zA-Z0-9._/-]*$`)
-	// versionName is a directory's name too.
+	// versionName is strict because a version is also used as a directory name.
 	versionName = regexp.MustCompile(`^[a-zA-Z0-9][a-zA-Z0-9.+_-]{0,99}$`)
 	archName    = regexp.MustCompile(`^[a-z0-9]{1,20}$`)
 	sha256Text  = regexp.MustCompile(`^[0-9a-f]{64}$`)
 )
 
-// ParseCluster reads cluster.yaml. The error is of type Problems. An empty
-// file is a cluster with every default.
+// ParseCluster parses cluster.yaml. An empty file selects all defaults. The error is of type
+// Problems.
 func ParseCluster(data []byte) (*Cluster, error) {
 	rep := newReport(ClusterFile)
 	cluster := &Cluster{}
@@ -40,7 +40,7 @@ func ParseCluster(data []byte) (*Cluster, error) {
 	if err := rep.err(); err != nil {
 		return nil, err
 	}
-	if dashboard != nil { // the ingress serves it
+	if dashboard != nil { // the ingress serves the dashboard
 		if cluster.Ingress == nil {
 			cluster.Ingress = &Ingress{}
 		}
@@ -56,7 +56,7 @@ func sectionReaders(cluster *Cluster, dashboard **Dashboard, rep *report) map[st
 		"sync": func(e entry, name string) {
 			rep.fields(e.value, name, map[string]func(entry, string){
 				"interval": func(e entry, name string) { cluster.SyncInterval = readInterval(e.value, name, rep) },
-				"windows":  notYet(rep),
+				"windows":  notSupportedYet(rep),
 			})
 		},
 		"notifications": func(e entry, name string) { cluster.Notifications = readNotifications(e.value, name, rep) },
@@ -65,8 +65,8 @@ func sectionReaders(cluster *Cluster, dashboard **Dashboard, rep *report) map[st
 		"dashboard":     func(e entry, name string) { *dashboard = readDashboard(e.value, name, rep) },
 		"networks":      func(e entry, name string) { cluster.Networks = readSharedNetworks(e.value, name, rep) },
 		"rebalance":     func(e entry, name string) { cluster.NoRebalance = !rep.boolean(e.value, name) },
-		"rollout":       notYet(rep),
-		"placement":     notYet(rep),
+		"rollout":       notSupportedYet(rep),
+		"placement":     notSupportedYet(rep),
 		"backup":        func(e entry, name string) { cluster.Backup = readBackup(e.value, name, rep) },
 		"upgrade":       func(e entry, name string) { cluster.Upgrade = readUpgrade(e.value, name, rep) },
 		"prune": func(e entry, name string) {
@@ -77,9 +77,9 @@ func sectionReaders(cluster *Cluster, dashboard **Dashboard, rep *report) map[st
 	}
 }
 
-// notYet answers a field of the design that this build does not know: taking
-// it without acting on it would be a lie.
-func notYet(rep *report) func(entry, string) {
+// notSupportedYet returns a reader that refuses a reserved field. Accepting the field would wrongly
+// suggest that it has an effect.
+func notSupportedYet(rep *report) func(entry, string) {
 	return func(e entry, name string) { rep.addf(e.line, "", "not supported yet: %s", name) }
 }
 
@@ -109,7 +109,6 @@ func readNodes(v *value, name string, rep *report) map[string]NodeSettings {
 	return nodes
 }
 
-// readAvailability reads what a node is there for.
 func readAvailability(v *value, name string, rep *report) NodeAvailability {
 	text, ok := rep.text(v, name)
 	if !ok {
@@ -124,8 +123,8 @@ func readAvailability(v *value, name string, rep *report) NodeAvailability {
 	return ""
 }
 
-// readNodeLabels reads labels; numbers and booleans count as their text, as
-// constraints compare text.
+// readNodeLabels reads a node's labels. Numbers and booleans are kept as text, because constraints
+// compare text.
 func readNodeLabels(v *value, name string, rep *report) map[string]string {
 	if v.shape != mapping {
 		rep.addf(v.line, name, "must be a mapping")
@@ -146,7 +145,7 @@ func readNodeLabels(v *value, name string, rep *report) map[string]string {
 	return labels
 }
 
-// nodeLabelValue has no spaces, because a constraint could not name them.
+// nodeLabelValue excludes spaces, because a constraint cannot contain them.
 var nodeLabelValue = regexp.MustCompile(`^\S{1,255}$`)
 
 func readInterval(v *value, name string, rep *report) time.Duration {
@@ -166,7 +165,7 @@ func readInterval(v *value, name string, rep *report) time.Duration {
 	return d
 }
 
-// readUpgrade reads which version of jacod all nodes are to run.
+// readUpgrade reads the upgrade section, which sets the jacod version for all nodes.
 func readUpgrade(v *value, name string, rep *report) *Upgrade {
 	u := &Upgrade{}
 	ok := rep.fields(v, name, map[string]func(entry, string){
@@ -192,7 +191,7 @@ func readUpgrade(v *value, name string, rep *report) *Upgrade {
 	return u
 }
 
-// readSums reads the SHA-256 of each architecture's program.
+// readSums reads the SHA-256 of the jacod binary for each architecture.
 func readSums(v *value, name string, rep *report) map[string]string {
 	if v.shape != mapping || len(v.entries) == 0 {
 		rep.addf(v.line, name, "must be a mapping of architectures, such as amd64")

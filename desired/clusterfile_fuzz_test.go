@@ -6,8 +6,8 @@ import (
 	"testing"
 )
 
-// FuzzParseCluster reads any bytes as cluster.yaml: they are problems with a
-// line each, or settings that hold what the rest relies on.
+// FuzzParseCluster checks that any input yields either printable Problems, or settings that satisfy
+// the invariants which other packages rely on.
 func FuzzParseCluster(f *testing.F) {
 	for _, test := range clusterTests {
 		f.Add(test.text)

@@ -14,7 +14,7 @@ var sumA, sumB = strings.Repeat("a", 64), strings.Repeat("0b", 32)
 var clusterTests = []struct {
 	name, text string
 	want       *Cluster
-	problems   string // the error, a line each
+	problems   string // the error, one problem per line
 }{
 	{name: "empty", want: &Cluster{}},
 	{name: "comment only", text: "# nothing\n", want: &Cluster{}},

@@ -12,29 +12,29 @@ import (
 	"github.com/compose-spec/compose-go/v2/types"
 )
 
-// OverlayFile is the name of JACO's own file beside a compose file.
+// OverlayFile is the name of the file with JACO's own settings, next to the compose file.
 const OverlayFile = "jaco.yaml"
 
-// defaultEnvironment is read for ${VAR} when the overlay names no other file
-// and it exists, as docker compose does.
+// defaultEnvironment is the file that supplies ${VAR} values if jaco.yaml names no other, as in
+// Docker Compose. It is optional.
 const defaultEnvironment = ".env"
 
-// composeFiles are the names of a compose file, in docker compose's order:
-// the first one found is read.
+// composeFiles returns the default names of a compose file, in Docker Compose's order. The first
+// that exists is used.
 func composeFiles() []string {
 	return []string{"compose.yaml", "compose.yml", "docker-compose.yml", "docker-compose.yaml"}
 }
 
-// overrideFiles are the files that docker compose merges in by itself. JACO does when it is
-// told to: they are where what is only for a developer's machine belongs.
+// overrideFiles returns the names of the files that Docker Compose merges automatically. JACO reads
+// them only if jaco.yaml lists them, because they usually hold development settings.
 func overrideFiles() []string {
 	return []string{"compose.override.yml", "compose.override.yaml", "docker-compose.override.yml", "docker-compose.override.yaml"}
 }
 
 var deploymentName = regexp.MustCompile(`^[a-z0-9][a-z0-9-]*$`)
 
-// CheckName says what is wrong with the name of a deployment's folder: its
-// form, or that the command line or the approval tags use it for their own.
+// CheckName returns an error if name is not a valid deployment name, or is reserved by the command
+// line or by approval tags.
 func CheckName(name string) error {
 	if len(name) > MaxName || !deploymentName.MatchString(name) {
 		return fmt.Errorf("%s is no deployment name: lower-case letters, digits and -, at most %d", quoted(name), MaxName)
@@ -48,20 +48,18 @@ func CheckName(name string) error {
 	return nil
 }
 
-// Compile turns the files of one deployment into its desired state. The root
-// of fsys is the deployment's folder, prefix is that folder's path inside the
-// repository, for messages ("deployments/shop"). The error is of type Problems
-// and holds everything that was found, not only the first.
+// Compile turns the files of one deployment into its desired state, without granting any privilege.
+// The root of fsys is the deployment's folder. prefix is that folder's path in the repository, such
+// as "deployments/shop". The error is of type Problems and lists all problems found.
 //
-// Compile reads nothing but fsys and keeps nothing between calls. It costs
-// about a millisecond a service; callers that see the same tree again should
-// remember the result by the tree's hash. It allows no privilege.
+// Compile reads only fsys and keeps no state between calls. It takes about a millisecond per
+// service, so callers that see a tree repeatedly should cache the result by the tree's hash.
 func Compile(fsys fs.FS, name, prefix string) (*Deployment, error) {
 	return CompileWith(fsys, name, prefix, Options{})
 }
 
-// CompileWith is Compile with what the trust policy allows the deployment. A
-// deployment that compiles is the same whatever the options are.
+// CompileWith is like Compile, but applies the trust policy's options for the deployment. The
+// options affect only whether compilation succeeds, not the resulting Deployment.
 func CompileWith(fsys fs.FS, name, prefix string, options Options) (*Deployment, error) {
 	return newCompilation(fsys, name, prefix).compile(options)
 }
@@ -73,7 +71,7 @@ func newCompilation(fsys fs.FS, name, prefix string) *compilation {
 	}
 }
 
-// compile is CompileWith.
+// compile implements CompileWith.
 func (c *compilation) compile(options Options) (*Deployment, error) {
 	over, file, tree, err := c.read()
 	if err != nil {
@@ -96,8 +94,8 @@ func (c *compilation) compile(options Options) (*Deployment, error) {
 	return d, nil
 }
 
-// read reads jaco.yaml and the compose files, and says which of them is the first. Without
-// an error there may be problems in the report yet.
+// read reads jaco.yaml and the compose files, and returns the merged tree and the name of the first
+// compose file. The report may contain problems even if err is nil.
 func (c *compilation) read() (over *overlay, file string, tree *value, err error) {
 	if err := CheckName(c.name); err != nil {
 		c.rep.addf(0, "", "%s", err)
@@ -118,33 +116,33 @@ func (c *compilation) read() (over *overlay, file string, tree *value, err error
 	return over, files[0], tree, nil
 }
 
-// compilation is what the steps of one Compile share.
+// compilation holds the state of one call to Compile.
 type compilation struct {
-	fsys      fs.FS
-	name      string
-	prefix    string
-	rep       *report // for the folder
-	expander  *expander
-	variables map[string]string // for ${VAR}; the host's are never read
-	envFiles  map[string][]byte // contents, as many services may name one file
-	needs     []Need
-	triggers  map[string]*value // of jobs, by name
-	tags      map[string]string // of ImagesFile, once it was read
-	updating  bool              // x-jaco-update stands somewhere
+	fsys            fs.FS
+	name            string
+	prefix          string
+	rep             *report // for the folder as a whole
+	expander        *expander
+	variables       map[string]string // values for ${VAR}; the host's environment is never read
+	envFiles        map[string][]byte // cached contents, since many services may use one file
+	needs           []Need
+	triggers        map[string]*value // the triggers field of each job, by name
+	tags            map[string]string // contents of ImagesFile; nil until it is read
+	hasImageUpdates bool              // some service has x-jaco-update
 }
 
 func (c *compilation) fileReport(name string) *report {
-	return c.rep.in(path.Join(c.prefix, name))
+	return c.rep.forFile(path.Join(c.prefix, name))
 }
 
-// exists says whether a plain file of that name is in the folder.
+// exists reports whether the folder contains a regular file with the given name.
 func (c *compilation) exists(name string) bool {
 	info, err := fs.Stat(c.fsys, name)
 	return err == nil && info.Mode().IsRegular()
 }
 
-// findCompose returns the names of the compose files, or none after reporting that
-// something is missing.
+// findCompose returns the names of the compose files. If a file is missing, it reports a problem
+// and returns nil.
 func (c *compilation) findCompose(over *overlay) []string {
 	if over.files != nil {
 		return c.listedFiles(over.files)
@@ -165,13 +163,13 @@ func (c *compilation) findCompose(over *overlay) []string {
 	return found[:1]
 }
 
-// listedFiles are the compose files that jaco.yaml lists.
+// listedFiles returns the compose files that jaco.yaml lists, or nil if any entry is invalid.
 func (c *compilation) listedFiles(files *value) (names []string) {
 	rep := c.fileReport(OverlayFile)
 	for i, file := range files.items {
 		field := fmt.Sprintf("files[%d]", i)
 		switch {
-		case !c.local(file.text, file.line, field, rep):
+		case !c.checkInsideFolder(file.text, file.line, field, rep):
 		case !c.exists(path.Clean(file.text)):
 			rep.addf(file.line, field, "%s: no such file", quoted(file.text))
 		default:
@@ -187,7 +185,7 @@ func (c *compilation) listedFiles(files *value) (names []string) {
 	return names
 }
 
-// readVariables reads the file that ${VAR} takes its values from.
+// readVariables loads the values for ${VAR} from the environment file.
 func (c *compilation) readVariables(over *overlay) {
 	c.variables = map[string]string{}
 	defer c.setProjectName()
@@ -206,7 +204,7 @@ func (c *compilation) readVariables(over *overlay) {
 	}
 	rep := c.fileReport(OverlayFile)
 	name := over.environment.text
-	if !c.local(name, over.environment.line, "environment", rep) {
+	if !c.checkInsideFolder(name, over.environment.line, "environment", rep) {
 		return
 	}
 	values, err := c.readEnv(name, nothing)
@@ -217,13 +215,14 @@ func (c *compilation) readVariables(over *overlay) {
 	c.variables = values
 }
 
-// setProjectName offers the one variable that compose itself defines.
+// setProjectName sets the only variable that Compose itself defines.
 func (c *compilation) setProjectName() {
 	c.variables["COMPOSE_PROJECT_NAME"] = c.name
 }
 
-// local reports a path that leads out of the folder.
-func (c *compilation) local(name string, line int, field string, rep *report) bool {
+// checkInsideFolder reports whether a path stays inside the deployment's folder, and adds a problem
+// if it does not.
+func (c *compilation) checkInsideFolder(name string, line int, field string, rep *report) bool {
 	if filepath.IsLocal(name) && !strings.ContainsAny(name, "\\\x00") {
 		return true
 	}
@@ -231,8 +230,8 @@ func (c *compilation) local(name string, line int, field string, rep *report) bo
 	return false
 }
 
-// readEnv reads an env file of the folder. What is wrong inside of it is
-// reported in its own name; the error is about reading it at all.
+// readEnv reads and parses an env file in the folder. Problems in its content are added to the
+// report under the file's name. It returns an error only if the file cannot be read.
 func (c *compilation) readEnv(name string, from envSource) (map[string]string, error) {
 	name = path.Clean(filepath.ToSlash(name))
 	data, known := c.envFiles[name]
@@ -248,8 +247,8 @@ func (c *compilation) readEnv(name string, from envSource) (map[string]string, e
 		rep.addf(0, "", "%s", err)
 		return map[string]string{}, nil
 	}
-	if line := notUTF8(withoutComments(data)); line > 0 { // an earlier build passed it on garbled
-		c.needs = append(c.needs, Need{Privilege: forbidden, File: clean(rep.file), Line: line, Why: saveAsUTF8})
+	if line := notUTF8(withoutComments(data)); line > 0 { // not a compile error, because earlier versions accepted it
+		c.needs = append(c.needs, Need{Privilege: forbidden, File: sanitize(rep.file), Line: line, Why: saveAsUTF8})
 	}
 	return parseEnv(data, rep, c.expander, from), nil
 }
@@ -257,19 +256,19 @@ func (c *compilation) readEnv(name string, from envSource) (map[string]string, e
 // builder turns compose-go's model into a Deployment.
 type builder struct {
 	*compilation
-	rep       *report // of the compose file
+	rep       *report // for the first compose file
 	tree      *value
 	overlay   *overlay
 	project   *types.Project
 	published []publishedPort
-	// folders are the paths that volumes stand for, by volume; folderData is what was
-	// read of the folder for mounts, and mounted how much all mounts hold.
+	// folders maps each volume that replaces a missing relative path to that path. folderData
+	// caches the files read for mounts, and mounted is the total size of all mounted files.
 	folders    map[string]string
 	folderData map[string]string
 	mounted    int
 }
 
-// failf reports a problem at a place of the compose file.
+// failf reports a problem at the field of the compose file that steps lead to.
 func (b *builder) failf(steps []string, format string, args ...any) {
 	at := locate(b.tree, steps)
 	b.rep.addf(at.line, at.name, format, args...)
@@ -282,25 +281,24 @@ func (b *builder) deployment() *Deployment {
 	for _, name := range sortedKeys(b.project.Services) {
 		d.Services = append(d.Services, b.service(b.project.Services[name]))
 	}
-	b.joins(d)
-	b.jobsApart(d)
+	b.shareNetworks(d)
+	b.checkJobDependencies(d)
 	b.checkCycles(d)
-	b.endings(d)
+	b.markAwaitedJobs(d)
 	d.Networks = b.networks(d)
 	d.Volumes = b.volumes(d)
 	for i := range d.Services {
 		d.Services[i].SpecHash = specHash(d, &d.Services[i].Container)
 	}
-	b.fixedAddresses(d)
-	b.names(d) // names are answered by the mesh, and replace no replica
+	b.checkFixedAddresses(d)
+	b.addAliases(d) // after hashing: the mesh resolves these names, so they replace no replica
 	d.Routes = b.routes(d)
 	b.suggestRoutes(d)
 	d.Needs = sortedNeeds(b.needs)
 	return d
 }
 
-// service builds one service, with the overlay's wishes in the place of
-// compose's.
+// service builds one service. Settings in jaco.yaml override the compose file.
 func (b *builder) service(svc types.ServiceConfig) Service {
 	b.checkObjectName("services", svc.Name)
 	if svc.NetworkMode == "bridge" {
@@ -310,20 +308,20 @@ func (b *builder) service(svc types.ServiceConfig) Service {
 	over := b.overlay.service(svc.Name)
 	s := Service{Name: svc.Name, Container: b.container(svc, over)}
 	s.DependsOn = b.dependencies(svc)
-	b.place(&s, svc, over)
-	b.updates(&s, svc)
+	b.applyPlacement(&s, svc, over)
+	b.applyUpdateConfig(&s, svc)
 	s.Restart, s.Drain = b.restart(svc), b.drain(svc)
 	if triggers := b.triggers[svc.Name]; triggers != nil {
-		b.trigger(&s, triggers, over)
+		b.applyTriggers(&s, triggers, over)
 	}
-	b.ends(&s, svc)
+	b.applyJobDefaults(&s, svc)
 	return s
 }
 
 var objectName = regexp.MustCompile(`^[a-zA-Z0-9][a-zA-Z0-9._-]*$`)
 
-// checkObjectName holds the names of services, networks and volumes to what
-// container names, host names and labels can carry.
+// checkObjectName reports a service, network or volume name that cannot be used in container names,
+// host names and labels.
 func (b *builder) checkObjectName(section, name string) {
 	if len(name) > MaxName || !objectName.MatchString(name) {
 		b.failf([]string{section, name}, "not a usable name: letters, digits, . _ and -, at most %d", MaxName)

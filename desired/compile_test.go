@@ -20,9 +20,8 @@ import (
 
 var update = flag.Bool("update", false, "rewrite the golden files and the tables of docs/compose.md")
 
-// TestCompile holds every folder of testdata/compile: the files of a
-// deployment named shop in in/, and beside it what they become, in want.json,
-// or why they do not, in want.err.
+// TestCompile compiles each case in testdata/compile. The directory in/ holds a deployment named
+// shop. The expected result is in want.json, or the expected error in want.err.
 func TestCompile(t *testing.T) {
 	cases, err := filepath.Glob("testdata/compile/*")
 	if err != nil || len(cases) < 20 {
@@ -88,7 +87,7 @@ func checkGolden(t *testing.T, file, got string) {
 	}
 }
 
-// files is a deployment's folder in memory, from "name", "content" pairs.
+// files builds an in-memory deployment folder from pairs of name and content.
 func files(pairs ...string) fstest.MapFS {
 	fsys := fstest.MapFS{}
 	for i := 0; i+1 < len(pairs); i += 2 {
@@ -97,7 +96,7 @@ func files(pairs ...string) fstest.MapFS {
 	return fsys
 }
 
-// compose compiles one compose file and nothing beside it.
+// compose compiles a deployment that consists of one compose file.
 func compose(text string) (*Deployment, error) {
 	return Compile(files("compose.yaml", text), "shop", "deployments/shop")
 }
@@ -111,9 +110,9 @@ func wantProblem(t *testing.T, err error, parts ...string) {
 	}
 }
 
-// TestCorpus compiles public compose files when JACO_COMPOSE_CORPUS names a folder of them,
-// with whatever root would have to allow, and with empty files for env files that are not
-// there. Nearly all are taken; each of the others is refused with places.
+// TestCorpus compiles the public compose files in the directory $JACO_COMPOSE_CORPUS, with all
+// privileges and with empty stand-ins for missing env files. Nearly all must be accepted, and every
+// problem must have a line.
 func TestCorpus(t *testing.T) {
 	dir := os.Getenv("JACO_COMPOSE_CORPUS")
 	if dir == "" {
@@ -144,7 +143,7 @@ func TestCorpus(t *testing.T) {
 						t.Errorf("a problem without a line: %s", p)
 					}
 				}
-				if notWhole.MatchString(err.Error()) {
+				if incompleteProject.MatchString(err.Error()) {
 					incomplete++
 				}
 				t.Logf("refused:\n%s", err)
@@ -164,7 +163,7 @@ func TestCorpus(t *testing.T) {
 
 var (
 	missingEnv = regexp.MustCompile(`env_file[^:]*: "([^"]+)": no such file`)
-	// notWhole finds what docker compose does not run either, without more than the file: images
-	// that are to be built, values and files that are not there.
-	notWhole = regexp.MustCompile(`never built|no services|an image is missing|not a valid value: ":?|no image reference|required variable|no such file`)
+	// incompleteProject matches problems that the file alone would also have in Docker Compose:
+	// images that must be built, and missing values or files.
+	incompleteProject = regexp.MustCompile(`never built|no services|an image is missing|not a valid value: ":?|no image reference|required variable|no such file`)
 )

@@ -9,37 +9,38 @@ import (
 	"strings"
 )
 
-// A deployment may be written in several compose files of its folder, as for docker compose:
-// jaco.yaml lists them, and each may name others with include and extends. What they say
-// together is one tree, in which every value knows where it stands.
+// As in Docker Compose, a deployment may consist of several compose files. jaco.yaml lists them,
+// and each may refer to others with include and extends. They are merged into one tree in which
+// every value keeps its file and line.
 
-// source is one compose file as it was read.
+// source describes one compose file that was read.
 type source struct {
 	file      string            // path inside the repository
-	directory string            // where its relative paths begin, inside the folder
-	variables map[string]string // for its ${VAR}
+	directory string            // base of its relative paths, relative to the folder
+	variables map[string]string // values for its ${VAR} references
 }
 
-// The upper bits of a line say in which source it is, as those of a go/token.Pos do. The
-// first source has none, so its lines are plain.
+// The upper bits of a line number hold the index of its source, similar to a go/token.Pos. The
+// first source has index 0, so its line numbers are unchanged.
 const (
-	lineBits = 21 // MaxFileBytes lines
+	lineBits = 21 // enough for a file of MaxFileBytes lines
 	lineMask = 1<<lineBits - 1
 )
 
-// place is the file and the plain line of a line.
-func (r *report) place(line int) (file string, plain int) {
+// splitLine splits an encoded line number into the file and the line within that file.
+func (r *report) splitLine(line int) (file string, plain int) {
 	if i := line >> lineBits; i > 0 {
 		return (*r.sources)[i].file, line & lineMask
 	}
 	return r.file, line
 }
 
-// sourceOf is the compose file in which a line is.
+// sourceOf returns the compose file that an encoded line number belongs to.
 func (c *compilation) sourceOf(line int) *source { return &(*c.rep.sources)[line>>lineBits] }
 
-// beside is a relative path that stands in a line, as seen from the deployment's folder.
-func (c *compilation) beside(line int, name string) string {
+// resolvePath converts a relative path that is written on the given line to a path relative to the
+// deployment's folder.
+func (c *compilation) resolvePath(line int, name string) string {
 	directory := c.sourceOf(line).directory
 	if directory == "." || name == "" || path.IsAbs(name) {
 		return name
@@ -47,33 +48,34 @@ func (c *compilation) beside(line int, name string) string {
 	return path.Join(directory, name)
 }
 
-// composer makes one tree of compose files.
+// composer merges compose files into one tree.
 type composer struct {
 	*compilation
 	table  *fieldTable
 	check  checker
-	copied int // YAML nodes, for extends
-	// found is what was said of services. It counts only of those that are deployed.
+	copied int // YAML nodes copied for extends
+	// found holds the findings for each service. They are reported only if the service is deployed.
 	found map[*value]*findings
 }
 
-// findings are what a checker says of one service.
+// findings are the problems and notes that the checker found in one service.
 type findings struct {
 	problems Problems
 	notes    []Note
 	broken   bool
 }
 
-// project is what include reads as one: its files share variables and one directory.
+// project is a group of compose files that share variables and a base directory. Each entry of
+// include is a separate project.
 type project struct {
 	directory string
 	variables map[string]string
-	bases     map[string]*value // what files have that extends names
-	via       []string          // the files that lead to it
+	bases     map[string]*value // services of the files that extends refers to, by file
+	via       []string          // the chain of including files
 }
 
-// readCompose returns what the compose files say with everything taken out that
-// is not honoured, or nil when there is nothing left to look at.
+// readCompose reads, merges and validates the compose files, and returns a tree that contains only
+// honoured fields. It returns nil if a problem prevents further checks.
 func (c *compilation) readCompose(names []string, over *overlay) *value {
 	table := newFieldTable()
 	m := &composer{compilation: c, table: table, found: map[*value]*findings{}, check: checker{table: table, casts: casts(), expander: c.expander}}
@@ -82,7 +84,7 @@ func (c *compilation) readCompose(names []string, over *overlay) *value {
 		return nil
 	}
 	rep := c.fileReport(names[0])
-	withoutTags(tree)
+	removeReset(tree)
 	services := tree.child("services")
 	if services != nil && services.shape == mapping {
 		m.dropInactive(services, over, rep)
@@ -95,9 +97,9 @@ func (c *compilation) readCompose(names []string, over *overlay) *value {
 		rep.addf(services.line, "services", "%d services, more than the limit of %d", n, MaxServices)
 		return nil
 	}
-	m.deployed(services, rep)
+	m.reportFindings(services, rep)
 	for _, e := range services.entries {
-		m.merger(rep).withoutRedefined(e.value, "services."+e.key)
+		m.merger(rep).removeRedefined(e.value, "services."+e.key)
 	}
 	before := len(*rep.problems)
 	c.triggers = validateWithJobs(tree, rep)
@@ -107,23 +109,23 @@ func (c *compilation) readCompose(names []string, over *overlay) *value {
 	return tree
 }
 
-// deployed reports what was found in services, now that it is known which are deployed, and
-// refuses those that have nothing but a build: beside an image it is without effect.
-func (m *composer) deployed(services *value, rep *report) {
+// reportFindings reports the findings of the services that are deployed. It also removes build from
+// each service, and refuses services that have build but no image.
+func (m *composer) reportFindings(services *value, rep *report) {
 	for _, e := range services.entries {
 		if found := m.found[e.value]; found != nil {
 			*rep.problems = append(*rep.problems, found.problems...)
 			*rep.notes = append(*rep.notes, found.notes...)
 			m.check.broken = m.check.broken || found.broken
 		}
-		if build := e.value.take("build"); build != nil && e.value.child("image") == nil {
+		if build := e.value.remove("build"); build != nil && e.value.child("image") == nil {
 			rep.addf(build.line, join("services."+e.key, "build"), "%s",
 				refused(notPlanned, "images are pulled, never built; push the image and name it with `image`"))
 		}
 	}
 }
 
-// project reads compose files of which each overrides those before, with what they include.
+// project reads and merges compose files, with their includes. Later files override earlier files.
 func (m *composer) project(names []string, p project) *value {
 	p.bases = map[string]*value{}
 	p.via = append(slices.Clone(p.via), names[0])
@@ -133,8 +135,8 @@ func (m *composer) project(names []string, p project) *value {
 		if tree == nil {
 			return nil
 		}
-		if included := tree.take("include"); included != nil && !m.include(tree, included.value, p) {
-			m.check.broken = true // what is missing would only lead to more problems
+		if included := tree.remove("include"); included != nil && !m.include(tree, included.value, p) {
+			m.check.broken = true // the missing definitions would only cause follow-up problems
 		}
 		if services := tree.child("services"); services != nil && services.shape == mapping {
 			for _, e := range services.entries {
@@ -150,7 +152,8 @@ func (m *composer) project(names []string, p project) *value {
 	return all
 }
 
-// read reads one compose file, or some sections of it, and takes out what is not honoured.
+// read reads one compose file and removes the fields that are not honoured. If sections are given,
+// it keeps only those top-level sections.
 func (m *composer) read(name, directory string, variables map[string]string, sections ...string) *value {
 	rep := m.fileReport(name)
 	if len(*rep.sources) == MaxComposeFiles {
@@ -169,33 +172,34 @@ func (m *composer) read(name, directory string, variables map[string]string, sec
 	if len(sections) > 0 {
 		tree.entries = slices.DeleteFunc(tree.entries, func(e entry) bool { return !slices.Contains(sections, e.key) })
 	}
-	tree.shift(len(*rep.sources) << lineBits)
+	tree.shiftLines(len(*rep.sources) << lineBits)
 	*rep.sources = append(*rep.sources, source{file: rep.file, directory: directory, variables: variables})
 	m.check.rep = rep
 	m.check.find = func(name string) (string, bool) { v, ok := variables[name]; return v, ok }
 	m.check.service = m.checkService
 	m.check.walk(tree, "", "")
 	if !slices.Contains(composeFiles(), name) {
-		m.onlyInComposeFile(tree, rep)
+		m.refuseTakeOvers(tree, rep)
 	}
 	m.adoptJobs(tree, rep)
 	return tree
 }
 
-// checkService walks one service, and keeps what is found in it.
+// checkService walks one service and stores the findings in m.found.
 func (m *composer) checkService(v *value, path, name string) {
 	outer, broken := m.check.rep, m.check.broken
 	found := &findings{}
-	m.check.rep, m.check.broken = outer.into(&found.problems, &found.notes), false
-	m.chosenTag(v)
+	m.check.rep, m.check.broken = outer.withLists(&found.problems, &found.notes), false
+	m.applyImageTag(v)
 	m.check.walk(v, path, name)
 	found.broken = m.check.broken
 	m.check.rep, m.check.broken = outer, broken
 	m.found[v] = found
 }
 
-// onlyInComposeFile refuses what depends on who approved the compose file itself.
-func (m *composer) onlyInComposeFile(tree *value, rep *report) {
+// refuseTakeOvers refuses x-jaco-from in a secondary file. A takeover depends on the approvers of
+// the main compose file, and other files may have different approvers.
+func (m *composer) refuseTakeOvers(tree *value, rep *report) {
 	volumes := tree.child("volumes")
 	if volumes == nil {
 		return
@@ -207,13 +211,13 @@ func (m *composer) onlyInComposeFile(tree *value, rep *report) {
 	}
 }
 
-// include adds what the files of an include section say, each item being a project of its
-// own. What the including file says of the same things wins.
+// include merges the projects of an include section into the including file, whose own definitions
+// take precedence. It reports whether all projects could be read.
 func (m *composer) include(into, items *value, p project) bool {
 	rep := m.fileReport(p.via[len(p.via)-1])
 	all := true
 	for i, item := range listOf(items).items {
-		tree := m.included(item, fmt.Sprintf("include[%d]", i), p, rep)
+		tree := m.readInclude(item, fmt.Sprintf("include[%d]", i), p, rep)
 		if tree == nil {
 			all = false
 			continue
@@ -223,8 +227,8 @@ func (m *composer) include(into, items *value, p project) bool {
 	return all
 }
 
-// included reads one item of an include section; nil: with a problem.
-func (m *composer) included(item *value, name string, p project, rep *report) *value {
+// readInclude reads one entry of an include section. It returns nil if the entry is invalid.
+func (m *composer) readInclude(item *value, name string, p project, rep *report) *value {
 	files := &value{shape: list, items: []*value{item}}
 	if item.shape == mapping {
 		named := item.child("path")
@@ -234,7 +238,7 @@ func (m *composer) included(item *value, name string, p project, rep *report) *v
 		}
 		files = listOf(named)
 	}
-	names, ok := m.besideAll(files, name, rep)
+	names, ok := m.resolveFiles(files, name, rep)
 	if !ok || len(names) == 0 {
 		return nil
 	}
@@ -244,8 +248,8 @@ func (m *composer) included(item *value, name string, p project, rep *report) *v
 	}
 	next := project{directory: path.Dir(names[0]), via: p.via}
 	if named := item.child("project_directory"); named != nil {
-		directory := m.beside(named.line, named.text)
-		if !m.local(directory, named.line, name+".project_directory", rep) {
+		directory := m.resolvePath(named.line, named.text)
+		if !m.checkInsideFolder(directory, named.line, name+".project_directory", rep) {
 			return nil
 		}
 		next.directory = path.Clean(directory)
@@ -256,15 +260,15 @@ func (m *composer) included(item *value, name string, p project, rep *report) *v
 	return m.project(names, next)
 }
 
-// besideAll are the paths of files that stand in a list.
-func (m *composer) besideAll(files *value, name string, rep *report) (names []string, ok bool) {
+// resolveFiles resolves a list of file names, and checks that each file exists in the folder.
+func (m *composer) resolveFiles(files *value, name string, rep *report) (names []string, ok bool) {
 	for _, file := range files.items {
 		if strings.Contains(file.text, "://") || strings.HasPrefix(file.text, "oci:") {
 			rep.addf(file.line, name, "%s", refused(notPlanned, "nothing outside of the deployment's folder is read; copy the file into it"))
 			return nil, false
 		}
-		found := m.beside(file.line, file.text)
-		if !m.local(found, file.line, name, rep) {
+		found := m.resolvePath(file.line, file.text)
+		if !m.checkInsideFolder(found, file.line, name, rep) {
 			return nil, false
 		}
 		if !m.exists(path.Clean(found)) {
@@ -276,13 +280,13 @@ func (m *composer) besideAll(files *value, name string, rep *report) (names []st
 	return names, true
 }
 
-// includedVariables are those of the including file, and behind them what the env files of
-// the item set, or the .env of its directory.
+// includedVariables returns the variables of an included project. They come from the entry's env
+// files, or else from .env in its directory. The including project's variables take precedence.
 func (m *composer) includedVariables(item *value, name string, p project, directory string, rep *report) (map[string]string, bool) {
 	files := []string{path.Join(directory, defaultEnvironment)}
 	if named := item.child("env_file"); named != nil {
 		var ok bool
-		if files, ok = m.besideAll(listOf(named), name+".env_file", rep); !ok {
+		if files, ok = m.resolveFiles(listOf(named), name+".env_file", rep); !ok {
 			return nil, false
 		}
 	} else if directory == p.directory || !m.exists(files[0]) {
@@ -301,8 +305,8 @@ func (m *composer) includedVariables(item *value, name string, p project, direct
 	return all, true
 }
 
-// importAll adds what an included project has. Who includes it may say more of the same
-// things.
+// importAll adds the definitions of an included project. If the including file defines the same
+// name, its fields override the included fields.
 func (m *composer) importAll(into, from *value, rep *report) {
 	for _, section := range from.entries {
 		if section.value.shape != mapping {
@@ -313,7 +317,7 @@ func (m *composer) importAll(into, from *value, rep *report) {
 			into.entries = append(into.entries, section)
 			continue
 		}
-		if own.value.shape != mapping { // as the schema will say
+		if own.value.shape != mapping { // schema validation reports this
 			continue
 		}
 		for _, e := range section.value.entries {
@@ -321,14 +325,14 @@ func (m *composer) importAll(into, from *value, rep *report) {
 			switch {
 			case said == nil:
 				own.value.entries = append(own.value.entries, e)
-			case spelling(said.value) != spelling(e.value):
+			case contentKey(said.value) != contentKey(e.value):
 				said.value = m.mergeEntry(e.value, said.value, section.key, e.key, rep)
 			}
 		}
 	}
 }
 
-// merge is what two files are together.
+// merge merges the trees of two files. The later file takes precedence.
 func (m *composer) merge(earlier, later *value, rep *report) *value {
 	for _, section := range later.entries {
 		before := earlier.get(section.key)
@@ -354,8 +358,8 @@ func (m *composer) merger(rep *report) *merger {
 	return &merger{table: m.table, rep: rep, directory: func(line int) string { return m.sourceOf(line).directory }}
 }
 
-// mergeEntry merges what two places say of one service, network, volume, secret or config.
-// Of a service, what was found in both counts from now on.
+// mergeEntry merges two definitions of a service, network, volume, secret or config. A merged
+// service inherits the findings of both.
 func (m *composer) mergeEntry(earlier, later *value, section, name string, rep *report) *value {
 	if section != "services" {
 		return m.merger(rep).merge(earlier, later, section+".*", join(section, name))
@@ -369,31 +373,31 @@ func (m *composer) mergeEntry(earlier, later *value, section, name string, rep *
 		}
 	}
 	before := len(both.problems)
-	merged := m.merger(rep.into(&both.problems, &both.notes)).merge(earlier, later, "services.*", join(section, name))
+	merged := m.merger(rep.withLists(&both.problems, &both.notes)).merge(earlier, later, "services.*", join(section, name))
 	both.broken = both.broken || len(both.problems) > before
 	m.found[merged] = both
 	return merged
 }
 
-// serviceName is one of a compose file: "" for the file that is being read.
+// serviceName identifies a service in a compose file. file is "" for the current file.
 type serviceName struct{ file, name string }
 
-// extend gives a service what the one has that it extends, and returns it; nil when it does
-// so itself, by way of chain.
+// extend resolves a service's extends field and returns the merged service. chain lists the
+// services being resolved, and extend returns nil if s is among them.
 func (m *composer) extend(services *value, s serviceName, p project, chain []serviceName) *value {
 	if slices.Contains(chain, s) {
 		return nil
 	}
 	e := services.get(s.name)
-	extends := e.value.take("extends")
+	extends := e.value.remove("extends")
 	if extends == nil {
 		return e.value
 	}
 	found, at := m.found[e.value], "services."+s.name+".extends"
-	rep := m.fileReport(p.via[len(p.via)-1]).into(&found.problems, &found.notes)
+	rep := m.fileReport(p.via[len(p.via)-1]).withLists(&found.problems, &found.notes)
 	before := len(found.problems)
 	defer func() { found.broken = found.broken || len(found.problems) > before }()
-	from, base, line := m.base(services, s, extends.value, p, at, rep)
+	from, base, line := m.findBase(services, s, extends.value, p, at, rep)
 	if from == nil {
 		return e.value
 	}
@@ -412,8 +416,9 @@ func (m *composer) extend(services *value, s serviceName, p project, chain []ser
 	return e.value
 }
 
-// base finds what a service extends, and the services among which it is; nil after a problem.
-func (m *composer) base(services *value, s serviceName, extends *value, p project, at string, rep *report) (from *value, base serviceName, line int) {
+// findBase returns the service that extends refers to, and the services section that contains it.
+// It returns a nil section after reporting a problem.
+func (m *composer) findBase(services *value, s serviceName, extends *value, p project, at string, rep *report) (from *value, base serviceName, line int) {
 	named := extends
 	if extends.shape == mapping {
 		if named = extends.child("service"); named == nil {
@@ -423,7 +428,7 @@ func (m *composer) base(services *value, s serviceName, extends *value, p projec
 	}
 	base, from = serviceName{s.file, named.text}, services
 	if file := extends.child("file"); file != nil {
-		names, ok := m.besideAll(listOf(file), at+".file", rep)
+		names, ok := m.resolveFiles(listOf(file), at+".file", rep)
 		if !ok || len(names) == 0 {
 			return nil, base, 0
 		}
@@ -440,7 +445,7 @@ func (m *composer) base(services *value, s serviceName, extends *value, p projec
 	return from, base, named.line
 }
 
-// readBases are the services of a file that extends names. Nothing else of it counts.
+// readBases returns the services of a file that extends refers to. The rest of the file is ignored.
 func (m *composer) readBases(file string, p project) *value {
 	if services := m.read(file, path.Dir(file), p.variables, "services").child("services"); services != nil && services.shape == mapping {
 		return services
@@ -448,14 +453,14 @@ func (m *composer) readBases(file string, p project) *value {
 	return &value{shape: mapping}
 }
 
-// withoutTags takes out what a file has reset.
-func withoutTags(v *value) {
+// removeReset removes all values that are tagged !reset.
+func removeReset(v *value) {
 	v.entries = slices.DeleteFunc(v.entries, func(e entry) bool { return e.value.tag == resetTag })
 	v.items = slices.DeleteFunc(v.items, func(item *value) bool { return item.tag == resetTag })
 	for _, e := range v.entries {
-		withoutTags(e.value)
+		removeReset(e.value)
 	}
 	for _, item := range v.items {
-		withoutTags(item)
+		removeReset(item)
 	}
 }

@@ -18,8 +18,8 @@ import (
 	"pgregory.net/rapid"
 )
 
-// severalFiles are deployments in several compose files, with the names of those that
-// docker compose is given (-f).
+// severalFiles are deployments that consist of several compose files. names lists the files that
+// would be passed to docker compose -f.
 var severalFiles = map[string]struct {
 	names []string
 	files fstest.MapFS
@@ -144,8 +144,8 @@ volumes: {data: }
 		"cache/two.yaml", "services: {cache: {command: [go]}}\n", "cache/own.env", "VERSION=7\n", "cache/data/files/f", "f\n")},
 }
 
-// TestSeveralFiles holds what several compose files say together against docker compose's own
-// loader: what that makes of them, as one file, compiles to the same.
+// TestSeveralFiles checks that a deployment compiles to the same result as the single file that
+// compose-go's loader merges from it.
 func TestSeveralFiles(t *testing.T) {
 	for name, test := range severalFiles {
 		t.Run(name, func(t *testing.T) {
@@ -158,7 +158,7 @@ func TestSeveralFiles(t *testing.T) {
 				t.Fatal(err)
 			}
 			delete(fsys, OverlayFile)
-			one, err := asOne(t, test.files, test.names)
+			one, err := mergeWithCompose(t, test.files, test.names)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -174,8 +174,8 @@ func TestSeveralFiles(t *testing.T) {
 	}
 }
 
-// asOne is the one compose file that docker compose makes of several.
-func asOne(t *testing.T, fsys fstest.MapFS, names []string) ([]byte, error) {
+// mergeWithCompose merges compose files into one, using compose-go's loader.
+func mergeWithCompose(t *testing.T, fsys fstest.MapFS, names []string) ([]byte, error) {
 	t.Helper()
 	dir := t.TempDir()
 	for name, file := range fsys {
@@ -209,7 +209,7 @@ func asOne(t *testing.T, fsys fstest.MapFS, names []string) ([]byte, error) {
 	return []byte(strings.NewReplacer("$", "$$", dir, ".").Replace(string(data))), err
 }
 
-// spellings are ways to write some fields of a service.
+// spellings lists alternative ways to write some service fields.
 var spellings = map[string][]string{
 	"command":     {"run", "[run, --fast]", "[]", "null"},
 	"entrypoint":  {"/bin/x", "[/bin/y, z]", "null"},
@@ -233,11 +233,12 @@ var spellings = map[string][]string{
 	"configs":     {"[c]", "[{source: c, target: /d}, c]"},
 }
 
-// TestMergeLikeCompose merges two files of random fields, and a service that extends another.
+// TestMergeLikeCompose compares the merging of random fields with compose-go, both across two files
+// and through extends.
 func TestMergeLikeCompose(t *testing.T) {
 	all, refused := 0, 0
 	defer func() {
-		if all-refused <= all/10 { // some are: too few others would compare nothing
+		if all-refused <= all/10 { // if nearly all are refused, the test compares nothing
 			t.Errorf("%d of %d files are refused", refused, all)
 		}
 	}()
@@ -272,9 +273,9 @@ configs: {c: {file: conf/c}}
 		fsys["compose.yaml"] = &fstest.MapFile{Data: []byte(one + rest)}
 		got, err := CompileWith(fsys, "shop", "deployments/shop", Options{Ungated: true})
 		delete(fsys, OverlayFile)
-		merged, err2 := asOne(t, fsys, names)
+		merged, err2 := mergeWithCompose(t, fsys, names)
 		if err2 != nil {
-			r.Skip(err2) // docker compose itself cannot merge the two
+			r.Skip(err2) // compose-go itself cannot merge the two
 		}
 		want, wantErr := CompileWith(files("a.env", "A=1\n", "b.env", "B=1\n", "conf/c", "c\n", "compose.yaml", string(merged)), "shop", "deployments/shop", Options{Ungated: true})
 		if err != nil && wantErr != nil {
@@ -290,7 +291,8 @@ configs: {c: {file: conf/c}}
 	})
 }
 
-// TestComposeFilesRefused says where something is wrong, and stops at the limits.
+// TestComposeFilesRefused checks the positions of problems in include and extends, and their
+// limits.
 func TestComposeFilesRefused(t *testing.T) {
 	many := func(n int, format string) (out string) {
 		for i := range n {

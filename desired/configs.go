@@ -8,7 +8,7 @@ import (
 	"github.com/compose-spec/compose-go/v2/types"
 )
 
-// configs adds the files that a service has as configs to its mounts.
+// configs adds a service's configs to its mounts.
 func (b *builder) configs(svc types.ServiceConfig, mounts *[]Mount) {
 	for i, config := range svc.Configs {
 		steps := []string{"services", svc.Name, "configs", strconv.Itoa(i)}
@@ -24,7 +24,7 @@ func (b *builder) configs(svc types.ServiceConfig, mounts *[]Mount) {
 		switch {
 		case declared.File != "":
 			file.Data, _ = b.referencedFile(declared.File, append(at, "file"))
-			source = b.besideStep(declared.File, append(at, "file"))
+			source = b.resolvePathAt(declared.File, append(at, "file"))
 		case declared.Environment != "":
 			file.Data, source = b.variable(declared.Environment, append(at, "environment")), "environment"
 		case declared.Content != "" || b.has(append(at, "content")):
@@ -36,8 +36,8 @@ func (b *builder) configs(svc types.ServiceConfig, mounts *[]Mount) {
 	}
 }
 
-// fileReference reads how a service wants a file of configs or secrets: where, whose, and
-// with what mode. A target that is relative is below the directory.
+// fileReference returns the target path, owner and mode of an entry in a service's configs or
+// secrets. A relative target is resolved against directory.
 func (b *builder) fileReference(config types.FileReferenceConfig, directory string, steps []string) (target string, file File) {
 	target = config.Target
 	if target == "" {
@@ -59,23 +59,23 @@ func (b *builder) fileReference(config types.FileReferenceConfig, directory stri
 	return target, file
 }
 
-// mountFile adds one file to the mounts, which the container cannot change.
+// mountFile adds a read-only mount of a single file.
 func (b *builder) mountFile(mounts *[]Mount, source, target string, file File, steps []string) {
-	b.checkFree(*mounts, target, steps)
+	b.checkTargetUnused(*mounts, target, steps)
 	*mounts = append(*mounts, Mount{Kind: FilesMount, Source: source, Target: target, ReadOnly: true, Files: []File{file}})
 }
 
-func (b *builder) checkFree(mounts []Mount, target string, steps []string) {
+func (b *builder) checkTargetUnused(mounts []Mount, target string, steps []string) {
 	if slices.ContainsFunc(mounts, func(m Mount) bool { return m.Target == target }) {
 		b.failf(append(steps, "target"), "something is already mounted at %s", quoted(target))
 	}
 }
 
-// referencedFile reads a file that configs or secrets name.
+// referencedFile returns the content of the file that a config or secret names.
 func (b *builder) referencedFile(name string, steps []string) (string, bool) {
 	at := locate(b.tree, steps)
-	name = b.beside(at.line, name)
-	if !b.local(name, at.line, at.name, b.rep) {
+	name = b.resolvePath(at.line, name)
+	if !b.checkInsideFolder(name, at.line, at.name, b.rep) {
 		return "", false
 	}
 	files, err := b.folderFiles(path.Clean(name))
@@ -90,7 +90,8 @@ func (b *builder) referencedFile(name string, steps []string) (string, bool) {
 	return files[0].Data, true
 }
 
-// variable is the value of a variable of the environment file.
+// variable returns the value of a variable from the environment file, and reports a problem if it
+// is not set.
 func (b *builder) variable(name string, steps []string) string {
 	value, ok := b.variablesAt(steps...)[name]
 	if !ok {
@@ -99,12 +100,12 @@ func (b *builder) variable(name string, steps []string) string {
 	return value
 }
 
-// variablesAt are those of the compose file in which something stands.
+// variablesAt returns the variables of the compose file that contains the given field.
 func (b *builder) variablesAt(steps ...string) map[string]string {
 	return b.sourceOf(locate(b.tree, steps).line).variables
 }
 
-// besideStep is a relative path that stands somewhere, as seen from the deployment's folder.
-func (b *builder) besideStep(name string, steps []string) string {
-	return path.Clean(b.beside(locate(b.tree, steps).line, name))
+// resolvePathAt is like resolvePath for a path that is written in the given field.
+func (b *builder) resolvePathAt(name string, steps []string) string {
+	return path.Clean(b.resolvePath(locate(b.tree, steps).line, name))
 }

@@ -14,17 +14,17 @@ import (
 	"github.com/distribution/reference"
 )
 
-// ownLabels is the prefix of the labels by which replicas are found again.
-const ownLabels = "sh.jaco."
+// reservedLabelPrefix starts the labels by which JACO identifies its containers.
+const reservedLabelPrefix = "sh.jaco."
 
-// The defaults of a healthcheck with a test of its own, as the engine has them.
+// The engine's defaults for a healthcheck that defines a test.
 const (
 	defaultInterval = 30 * time.Second
 	defaultTimeout  = 30 * time.Second
 	defaultRetries  = 3
 )
 
-// defaultStopGrace is compose's and the engine's.
+// defaultStopGrace matches the default of Compose and the engine.
 const defaultStopGrace = 10 * time.Second
 
 func (b *builder) container(svc types.ServiceConfig, over *overlayService) Container {
@@ -89,20 +89,19 @@ func (b *builder) image(svc types.ServiceConfig) string {
 	if _, err := reference.ParseNormalizedNamed(svc.Image); err != nil {
 		b.failf(place, "%s is no image reference: %s", quoted(svc.Image), err)
 	}
-	b.pinned(svc)
+	b.checkPinned(svc)
 	return svc.Image
 }
 
-// refusedBuild says whether the missing image was already reported as a build
-// that will not happen.
+// refusedBuild reports whether the service's build field was already refused, which makes a
+// separate problem about the missing image redundant.
 func (b *builder) refusedBuild(service string) bool {
 	field := "services." + service + ".build"
 	return slices.ContainsFunc(*b.rep.problems, func(p Problem) bool { return p.Field == field })
 }
 
-// environment merges env_file and environment as compose does: later files win
-// over earlier ones, environment over files. Of encrypted files the names alone
-// take part.
+// environment merges env_file and environment as Compose does. Later files override earlier files,
+// and environment overrides all files. Encrypted files contribute only their variable names.
 func (b *builder) environment(svc types.ServiceConfig) (map[string]string, []SecretEnvironment) {
 	own := map[string]string{}
 	for name, v := range svc.Environment {
@@ -144,16 +143,16 @@ func (b *builder) environment(svc types.ServiceConfig) (map[string]string, []Sec
 	return env, secret.files
 }
 
-// envFile reads one file of env_file. Own is what environment says, before what earlier
-// files do.
+// envFile reads one file of env_file. own holds the service's environment field, and before holds
+// the variables from earlier files.
 func (b *builder) envFile(service string, i int, file types.EnvFile, own, before map[string]string) map[string]string {
 	at := locate(b.tree, b.itemSteps(service, "env_file", i))
 	if file.Format != "" && file.Format != rawFormat {
 		b.rep.addf(at.line, at.name, "%s", refused(notPlanned, "format "+quoted(file.Format)+" is not raw; remove it, files are read as docker compose reads them"))
 		return nil
 	}
-	file.Path = b.beside(at.line, file.Path)
-	if !b.local(file.Path, at.line, at.name, b.rep) {
+	file.Path = b.resolvePath(at.line, file.Path)
+	if !b.checkInsideFolder(file.Path, at.line, at.name, b.rep) {
 		return nil
 	}
 	values, err := b.readEnv(file.Path, envSource{
@@ -172,7 +171,7 @@ func (b *builder) envFile(service string, i int, file types.EnvFile, own, before
 	return values
 }
 
-// allLabels are those of label_file and of labels, which win.
+// allLabels merges label_file and labels. labels takes precedence.
 func (b *builder) allLabels(svc types.ServiceConfig) map[string]string {
 	if len(svc.LabelFiles) == 0 {
 		return svc.Labels
@@ -180,8 +179,8 @@ func (b *builder) allLabels(svc types.ServiceConfig) map[string]string {
 	all := map[string]string{}
 	for i, file := range svc.LabelFiles {
 		at := locate(b.tree, b.itemSteps(svc.Name, "label_file", i))
-		file = b.beside(at.line, file)
-		if !b.local(file, at.line, at.name, b.rep) {
+		file = b.resolvePath(at.line, file)
+		if !b.checkInsideFolder(file, at.line, at.name, b.rep) {
 			continue
 		}
 		values, err := b.readEnv(file, envSource{outer: func(name string) (string, bool) { v, ok := b.sourceOf(at.line).variables[name]; return v, ok }})
@@ -194,15 +193,15 @@ func (b *builder) allLabels(svc types.ServiceConfig) map[string]string {
 	return all
 }
 
-// labels checks a set of labels and copies it; an empty set is nil.
+// labels validates and copies a set of labels. It returns nil for an empty set.
 func (b *builder) labels(labels map[string]string, place []string) map[string]string {
 	if len(labels) == 0 {
 		return nil
 	}
 	out := make(map[string]string, len(labels))
 	for _, name := range sortedKeys(labels) {
-		if strings.HasPrefix(name, ownLabels) {
-			b.failf(append(slices.Clone(place), name), "refused, not planned: labels that start with %s are JACO's own", ownLabels)
+		if strings.HasPrefix(name, reservedLabelPrefix) {
+			b.failf(append(slices.Clone(place), name), "refused, not planned: labels that start with %s are JACO's own", reservedLabelPrefix)
 		}
 		out[name] = labels[name]
 	}

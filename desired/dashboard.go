@@ -5,25 +5,25 @@ import (
 	"strings"
 )
 
-// Dashboard is the route to the dashboard. The JSON is part of cluster.EdgeState: fields are
-// added, never renamed.
+// Dashboard configures the route to the dashboard. Its JSON encoding is part of cluster.EdgeState,
+// so fields may be added but never renamed.
 type Dashboard struct {
-	// Domain is in the form of Route.Domain, and no wildcard.
+	// Domain has the form of Route.Domain, but cannot be a wildcard.
 	Domain string `json:"domain"`
-	// Allow are the clients that get to its login; none: all.
+	// Allow lists the clients that may reach the login page. If it is empty, all clients may.
 	Allow []netip.Prefix `json:"allow,omitempty"`
 	Login DashboardLogin `json:"login"`
-	TLS   RouteTLSMode   `json:"tls"` // TLSAuto or TLSInternal: a login needs one of them
+	TLS   RouteTLSMode   `json:"tls"` // TLSAuto or TLSInternal, because logging in requires TLS
 }
 
-// DashboardLogin is what somebody shows to see the dashboard.
+// DashboardLogin is the dashboard's authentication method.
 type DashboardLogin string
 
-// LoginToken is a read token of the cluster.
+// LoginToken authenticates users by a read token.
 const LoginToken DashboardLogin = "token"
 
-// ClusterDomains are the domains that are the cluster's own, with the fields of cluster.yaml
-// that say so. No deployment has a route there.
+// ClusterDomains maps each domain that the cluster reserves to the field of cluster.yaml that sets
+// it. Deployments cannot add routes on these domains.
 func (i *Ingress) ClusterDomains() map[string]string {
 	domains := map[string]string{}
 	if i == nil {

@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// ChangeKind is what happens to a service between two revisions.
+// ChangeKind is the way in which a service differs between two revisions.
 type ChangeKind string
 
 // The kinds of changes, in the order in which they are listed.
@@ -17,20 +17,20 @@ const (
 	Scaled        ChangeKind = "scaled"         // mode or number of replicas
 	Moved         ChangeKind = "moved"          // placement
 	UpdatedPolicy ChangeKind = "updated-policy" // update, restart, depends_on, drain, rebalance or placement preferences
-	Routed        ChangeKind = "routed"         // its ways in from outside
+	Routed        ChangeKind = "routed"         // its ingress routes
 )
 
-// Change is one difference of one service. A service can have several.
+// Change is one kind of difference in one service. A service can have several changes.
 type Change struct {
 	Service string
 	Kind    ChangeKind
-	// Fields are the fields that differ ("image", "environment.LOG_LEVEL"),
-	// without values, which may be secret. Sorted.
+	// Fields lists the fields that differ, such as "image" or "environment.LOG_LEVEL", sorted.
+	// Values are omitted because they may be secret.
 	Fields []string
 }
 
-// Diff lists what changes for each service, sorted by service and kind. Nil
-// stands for a deployment that is not there.
+// Diff returns the changes between two revisions, sorted by service and kind. A nil argument means
+// that the deployment does not exist.
 func Diff(old, new *Deployment) []Change {
 	if old == nil {
 		old = &Deployment{}
@@ -83,7 +83,7 @@ func diffService(old, new *Deployment, a, b *Service) []Change {
 		"max_replicas_per_node": {a.Placement.MaxReplicasPerNode, b.Placement.MaxReplicasPerNode},
 	}))
 	add(UpdatedPolicy, differing("", map[string][2]any{
-		"placement.preferences": {a.Placement.Preferences, b.Placement.Preferences}, // nothing is replaced for them at once
+		"placement.preferences": {a.Placement.Preferences, b.Placement.Preferences}, // a change moves no replica immediately
 		"update_config":         {a.Update, b.Update},
 		"rollback_config":       {a.Rollback, b.Rollback},
 		"restart_policy":        {a.Restart, b.Restart},
@@ -96,7 +96,7 @@ func diffService(old, new *Deployment, a, b *Service) []Change {
 	return out
 }
 
-// differing names the pairs that are not equal; empty and nil lists are.
+// differing returns the names of the pairs whose values differ. Empty and nil slices are equal.
 func differing(prefix string, pairs map[string][2]any) []string {
 	var out []string
 	for name, pair := range pairs {
@@ -111,8 +111,8 @@ func differing(prefix string, pairs map[string][2]any) []string {
 	return out
 }
 
-// replacedFields names what differs between the specs of two services, down to
-// the single variable or label.
+// replacedFields returns the fields in which the specs of two services differ. Variables, labels,
+// files and secrets are listed individually.
 func replacedFields(old, new *Deployment, a, b *Service) []string {
 	var out []string
 	for _, name := range changedFields(specFields(old, &a.Container), specFields(new, &b.Container)) {

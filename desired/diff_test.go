@@ -94,7 +94,7 @@ func TestDiff(t *testing.T) {
 	}
 }
 
-// mustCompile compiles files; no compose file at all is no deployment.
+// mustCompile compiles files. It returns nil if compose.yaml is empty.
 func mustCompile(t *testing.T, pairs ...string) *Deployment {
 	t.Helper()
 	fsys := files(pairs...)

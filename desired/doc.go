@@ -1,18 +1,21 @@
-// Package desired turns the files of a fleet repository into desired state:
-// compose files, their jaco.yaml overlays and cluster.yaml become plain values
-// that scheduler, agent and mesh read.
+// Package desired compiles the files of a fleet repository into desired state. Compose files, their
+// jaco.yaml overlays and cluster.yaml become plain values that the scheduler, the agent and the
+// mesh read.
 //
-// Its rules:
+// The package follows four rules:
 //
-//   - It is pure over an fs.FS. No clock, no randomness, no host environment,
-//     no file of the host: two nodes that read the same bytes get the same
-//     values, the same hashes and the same problems in the same order.
-//   - The schema is closed. A field is honoured, ignored with a note, or
-//     refused with its name and line; fields.go holds the one table that both
-//     the check and docs/compose.md follow. Nothing is dropped in silence.
-//   - What is refused never reaches compose-go: the tree that was checked is
-//     the tree that is loaded, parsed once, so that no second parser can read
-//     it differently.
-//   - Input is hostile until it was counted. Every limit of limits.go is
-//     checked before the work that it bounds, and has its own message.
+//   - It is deterministic. It reads only an fs.FS, and uses no clock, randomness or host
+//     environment. Nodes that read the same bytes get the same values, hashes and problems, in the
+//     same order.
+//   - The schema is closed. Every field is honoured, ignored with a note, or refused with its name
+//     and line. The table in compose_field_table.go drives both this check and docs/compose.md.
+//   - Refused fields never reach compose-go. Each file is parsed once, and compose-go receives the
+//     checked tree, so a second parser cannot interpret the file differently.
+//   - Input is untrusted. Each limit in limits.go is checked before the work that it bounds, and
+//     has its own message.
+//
+// The yaml_*.go files parse YAML into a tree with line numbers, and the env_*.go files handle
+// variables. The compose*.go files check and merge compose files, and the service_*.go, volume*.go
+// and route*.go files build a Deployment from the result. The clusterfile*.go files parse
+// cluster.yaml. Start reading at [Compile].
 package desired

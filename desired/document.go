@@ -15,7 +15,7 @@ import (
 	yaml "go.yaml.in/yaml/v3"
 )
 
-// shape is the kind of a value.
+// shape is the kind of a YAML value: scalar, list or mapping.
 type shape int
 
 const (
@@ -24,38 +24,38 @@ const (
 	mapping
 )
 
-// value is one node of a document: aliases followed, merge keys applied, and
-// its line kept. Values are never shared, so they may be changed in place.
+// value is a node of a YAML document, with its line number. Aliases and merge keys are already
+// resolved. Values are never shared, so they may be modified in place.
 type value struct {
 	shape  shape
 	line   int
-	text   string // of a scalar, as written
+	text   string // a scalar's source text
 	scalar any    // nil, bool, int, int64, uint64, float64 or string
 	tag    string // resetTag, overrideTag or ""
-	// variable is the one that gives an image's tag, where x-jaco-update stands beside it.
+	// variable is the name of the variable that supplies an image's tag. It is set only on the
+	// image of a service with x-jaco-update.
 	variable string
 	entries  []entry
 	items    []*value
 }
 
-// The tags by which a compose file takes something out of the one before, or puts something
-// in its place.
+// The YAML tags with which a compose file removes or replaces a value from an earlier file.
 const (
 	resetTag    = "!reset"
 	overrideTag = "!override"
 )
 
-// isNull says whether there is nothing.
+// isNull reports whether v is a YAML null.
 func (v *value) isNull() bool { return v.shape == scalar && v.scalar == nil }
 
-// entry is one key of a mapping.
+// entry is a key and its value in a mapping.
 type entry struct {
 	key   string
 	line  int // of the key
 	value *value
 }
 
-// get returns the entry of that key, or nil.
+// get returns the entry with the given key, or nil.
 func (v *value) get(key string) *entry {
 	if v == nil {
 		return nil
@@ -68,7 +68,7 @@ func (v *value) get(key string) *entry {
 	return nil
 }
 
-// child returns the value of that key, or nil.
+// child returns the value of the given key, or nil.
 func (v *value) child(key string) *value {
 	if e := v.get(key); e != nil {
 		return e.value
@@ -76,8 +76,8 @@ func (v *value) child(key string) *value {
 	return nil
 }
 
-// take removes the entry of that key, and returns it; nil: there is none.
-func (v *value) take(key string) *entry {
+// remove removes and returns the entry with the given key. It returns nil if there is none.
+func (v *value) remove(key string) *entry {
 	for i, e := range v.entries {
 		if e.key == key {
 			v.entries = slices.Delete(v.entries, i, i+1)
@@ -87,19 +87,20 @@ func (v *value) take(key string) *entry {
 	return nil
 }
 
-// shift adds to all lines.
-func (v *value) shift(by int) {
+// shiftLines adds by to all line numbers in the tree.
+func (v *value) shiftLines(by int) {
 	v.line += by
 	for i := range v.entries {
 		v.entries[i].line += by
-		v.entries[i].value.shift(by)
+		v.entries[i].value.shiftLines(by)
 	}
 	for _, item := range v.items {
-		item.shift(by)
+		item.shiftLines(by)
 	}
 }
 
-// copy is the same value once more, and counts its nodes.
+// copy returns a deep copy of v and adds its node count to *nodes. The copy is incomplete if *nodes
+// exceeds MaxNodes.
 func (v *value) copy(nodes *int) *value {
 	if *nodes++; *nodes > MaxNodes {
 		return &value{line: v.line}
@@ -115,7 +116,7 @@ func (v *value) copy(nodes *int) *value {
 	return &c
 }
 
-// plain is the value as compose-go and the schema want it.
+// plain converts v to the maps and slices that compose-go and the schema validator expect.
 func (v *value) plain() any {
 	switch v.shape {
 	case list:
@@ -135,11 +136,11 @@ func (v *value) plain() any {
 	}
 }
 
-// parseDocument reads one YAML document within the limits. It returns nil
-// after reporting a problem. An empty document is an empty mapping.
+// parseDocument parses a YAML mapping and enforces the size limits. It returns nil after reporting
+// a problem. An empty document yields an empty mapping.
 func parseDocument(data []byte, rep *report) *value { return parse(data, rep, false) }
 
-// parseComposeFile is parseDocument for a file that may override another.
+// parseComposeFile is like parseDocument, but also accepts the tags !reset and !override.
 func parseComposeFile(data []byte, rep *report) *value { return parse(data, rep, true) }
 
 func parse(data []byte, rep *report, overrides bool) *value {
@@ -167,7 +168,7 @@ func parse(data []byte, rep *report, overrides bool) *value {
 	c := converter{overrides: overrides, building: map[*yaml.Node]bool{}}
 	v, err := c.convert(node, 0)
 	if err != nil {
-		var place *placeError
+		var place *lineError
 		if errors.As(err, &place) {
 			rep.addf(place.line, "", "%s", place.message)
 		} else {
@@ -185,11 +186,11 @@ func parse(data []byte, rep *report, overrides bool) *value {
 	return v
 }
 
-// saveAsUTF8 answers files of editors that write another encoding.
+// saveAsUTF8 is the message for a file in another encoding.
 const saveAsUTF8 = "a character here is not in UTF-8: save the file as UTF-8"
 
-// notUTF8 is the first line with bytes that are no UTF-8; 0: there is none, or the file says
-// that it is in UTF-16.
+// notUTF8 returns the number of the first line that is not valid UTF-8. It returns 0 if data is
+// valid or starts with a UTF-16 byte order mark.
 func notUTF8(data []byte) int {
 	if utf8.Valid(data) || bytes.HasPrefix(data, []byte("\xff\xfe")) || bytes.HasPrefix(data, []byte("\xfe\xff")) {
 		return 0
@@ -204,7 +205,7 @@ func notUTF8(data []byte) int {
 	return line
 }
 
-// tabHint says of a line that YAML cannot read that a tab is in the way.
+// tabHint returns a hint to append to a syntax error if the line is indented with a tab.
 func tabHint(data []byte, line int) string {
 	n := 0
 	for text := range bytes.Lines(data) {
@@ -216,15 +217,15 @@ func tabHint(data []byte, line int) string {
 	return ""
 }
 
-// errSecondDocument is what decodeNode answers for "---" within a file:
-// compose-go would merge the documents, which no reviewer expects.
+// errSecondDocument is the error for a file with several YAML documents. compose-go would merge
+// them, which a reviewer would not expect.
 var errSecondDocument = errors.New("more than one YAML document in the file")
 
-// decodeNode returns the root of the only document, or nil for an empty one.
+// decodeNode returns the root node of the file's only document, or nil if the file is empty.
 func decodeNode(data []byte) (node *yaml.Node, err error) {
 	defer func() {
-		// The parser answers malformed input with errors; should one input
-		// make it panic, that input is refused like any other.
+		// The parser should return errors for malformed input. If it panics instead, refuse the
+		// file.
 		if r := recover(); r != nil {
 			node, err = nil, fmt.Errorf("not readable as YAML: %v", r)
 		}
@@ -240,7 +241,7 @@ func decodeNode(data []byte) (node *yaml.Node, err error) {
 	var second yaml.Node
 	switch err := decoder.Decode(&second); {
 	case err == nil:
-		return nil, &placeError{second.Line, errSecondDocument.Error()}
+		return nil, &lineError{second.Line, errSecondDocument.Error()}
 	case !errors.Is(err, io.EOF):
 		return nil, err
 	}
@@ -252,9 +253,9 @@ func decodeNode(data []byte) (node *yaml.Node, err error) {
 
 var yamlLine = regexp.MustCompile(`^line ([0-9]+): `)
 
-// yamlError splits the parser's "yaml: line 3: did not find …".
+// yamlError splits a parser error such as "yaml: line 3: did not find …" into line and message.
 func yamlError(err error) (line int, message string) {
-	var place *placeError
+	var place *lineError
 	if errors.As(err, &place) {
 		return place.line, place.message
 	}
@@ -266,18 +267,18 @@ func yamlError(err error) (line int, message string) {
 	return line, "not readable as YAML: " + message
 }
 
-// placeError is a problem inside a document.
-type placeError struct {
+// lineError is an error on a specific line of a document.
+type lineError struct {
 	line    int
 	message string
 }
 
-func (e *placeError) Error() string { return e.message }
+func (e *lineError) Error() string { return e.message }
 
-// converter turns parser nodes into values. The counters make every alias
-// cost what it stands for, which is what defuses alias bombs.
+// converter turns parser nodes into values. It counts the nodes behind an alias each time the alias
+// is used, which stops alias bombs.
 type converter struct {
-	overrides bool // resetTag and overrideTag mean something
+	overrides bool // accept resetTag and overrideTag
 	nodes     int
 	building  map[*yaml.Node]bool // anchors being converted, to find cycles
 }
@@ -285,10 +286,10 @@ type converter struct {
 func (c *converter) convert(n *yaml.Node, depth int) (*value, error) {
 	c.nodes++
 	if c.nodes > MaxNodes {
-		return nil, &placeError{n.Line, fmt.Sprintf("more than the limit of %d YAML nodes, aliases counted each time", MaxNodes)}
+		return nil, &lineError{n.Line, fmt.Sprintf("more than the limit of %d YAML nodes, aliases counted each time", MaxNodes)}
 	}
 	if depth > MaxDepth {
-		return nil, &placeError{n.Line, fmt.Sprintf("nested deeper than the limit of %d", MaxDepth)}
+		return nil, &lineError{n.Line, fmt.Sprintf("nested deeper than the limit of %d", MaxDepth)}
 	}
 	if tag := n.Tag; c.overrides && (tag == resetTag || tag == overrideTag) {
 		untagged := *n
@@ -302,7 +303,7 @@ func (c *converter) convert(n *yaml.Node, depth int) (*value, error) {
 	switch n.Kind {
 	case yaml.AliasNode:
 		if c.building[n.Alias] {
-			return nil, &placeError{n.Line, "an alias refers to the mapping or list that holds it"}
+			return nil, &lineError{n.Line, "an alias refers to the mapping or list that holds it"}
 		}
 		return c.convert(n.Alias, depth)
 	case yaml.SequenceNode:
@@ -312,7 +313,7 @@ func (c *converter) convert(n *yaml.Node, depth int) (*value, error) {
 	case yaml.ScalarNode:
 		return convertScalar(n)
 	default:
-		return nil, &placeError{n.Line, "unexpected YAML node"}
+		return nil, &lineError{n.Line, "unexpected YAML node"}
 	}
 }
 
@@ -321,7 +322,7 @@ func (c *converter) convertList(n *yaml.Node, depth int) (*value, error) {
 		return nil, err
 	}
 	if len(n.Content) > MaxEntries {
-		return nil, &placeError{n.Line, fmt.Sprintf("%d entries in one list, more than the limit of %d", len(n.Content), MaxEntries)}
+		return nil, &lineError{n.Line, fmt.Sprintf("%d entries in one list, more than the limit of %d", len(n.Content), MaxEntries)}
 	}
 	c.building[n] = true
 	defer delete(c.building, n)
@@ -341,7 +342,7 @@ func (c *converter) convertMapping(n *yaml.Node, depth int) (*value, error) {
 		return nil, err
 	}
 	if len(n.Content)/2 > MaxEntries {
-		return nil, &placeError{n.Line, fmt.Sprintf("%d entries in one mapping, more than the limit of %d", len(n.Content)/2, MaxEntries)}
+		return nil, &lineError{n.Line, fmt.Sprintf("%d entries in one mapping, more than the limit of %d", len(n.Content)/2, MaxEntries)}
 	}
 	c.building[n] = true
 	defer delete(c.building, n)
@@ -355,13 +356,13 @@ func (c *converter) convertMapping(n *yaml.Node, depth int) (*value, error) {
 			continue
 		}
 		if key.Kind != yaml.ScalarNode || key.ShortTag() != "!!str" {
-			return nil, &placeError{key.Line, "a key must be a string; quote it"}
+			return nil, &lineError{key.Line, "a key must be a string; quote it"}
 		}
 		if len(key.Value) > MaxKey {
-			return nil, &placeError{key.Line, fmt.Sprintf("a key of %d bytes, more than the limit of %d", len(key.Value), MaxKey)}
+			return nil, &lineError{key.Line, fmt.Sprintf("a key of %d bytes, more than the limit of %d", len(key.Value), MaxKey)}
 		}
 		if first, ok := seen[key.Value]; ok {
-			return nil, &placeError{key.Line, fmt.Sprintf("key %s is already on line %d", quoted(key.Value), first)}
+			return nil, &lineError{key.Line, fmt.Sprintf("key %s is already on line %d", quoted(key.Value), first)}
 		}
 		seen[key.Value] = key.Line
 		converted, err := c.convert(n.Content[i+1], depth+1)
@@ -378,8 +379,8 @@ func (c *converter) convertMapping(n *yaml.Node, depth int) (*value, error) {
 	return v, nil
 }
 
-// merge adds the entries of a "<<" value that the mapping does not have: its
-// own keys win over merged ones, earlier merges over later ones.
+// merge adds the entries of a "<<" value to a mapping. The mapping's own keys take precedence over
+// merged keys, and earlier merges over later merges.
 func (c *converter) merge(into *value, seen map[string]int, n *yaml.Node, depth int) error {
 	source, err := c.convert(n, depth)
 	if err != nil {
@@ -391,7 +392,7 @@ func (c *converter) merge(into *value, seen map[string]int, n *yaml.Node, depth 
 	}
 	for _, s := range sources {
 		if s.shape != mapping {
-			return &placeError{n.Line, "<< needs a mapping or a list of mappings"}
+			return &lineError{n.Line, "<< needs a mapping or a list of mappings"}
 		}
 		for _, e := range s.entries {
 			if _, ok := seen[e.key]; ok {
@@ -402,16 +403,16 @@ func (c *converter) merge(into *value, seen map[string]int, n *yaml.Node, depth 
 		}
 	}
 	if len(into.entries) > MaxEntries {
-		return &placeError{n.Line, fmt.Sprintf("%d entries in one mapping, more than the limit of %d", len(into.entries), MaxEntries)}
+		return &lineError{n.Line, fmt.Sprintf("%d entries in one mapping, more than the limit of %d", len(into.entries), MaxEntries)}
 	}
 	return nil
 }
 
-// checkTag refuses the tags that would make a mapping or list something else,
-// compose's !reset and !override among them where no files are merged.
+// checkTag returns an error unless the node has the wanted tag. This also refuses !reset and
+// !override outside compose files.
 func checkTag(n *yaml.Node, want string) error {
 	if tag := n.ShortTag(); tag != want {
-		return &placeError{n.Line, fmt.Sprintf("YAML tag %s: refused, not planned: write the value itself", quoted(tag))}
+		return &lineError{n.Line, fmt.Sprintf("YAML tag %s: refused, not planned: write the value itself", quoted(tag))}
 	}
 	return nil
 }
@@ -421,7 +422,7 @@ func convertScalar(n *yaml.Node) (*value, error) {
 	tag := n.ShortTag()
 	switch tag {
 	case "!!str", "!!timestamp", "!!merge":
-		// A date stays the text that the user wrote.
+		// Timestamps are kept as written.
 		v.scalar = n.Value
 		return v, nil
 	case "!!null":
@@ -431,13 +432,13 @@ func convertScalar(n *yaml.Node) (*value, error) {
 		return nil, checkTag(n, "!!str")
 	}
 	if len(n.Value) > maxNumber {
-		return nil, &placeError{n.Line, "number too long; quote it if it is text"}
+		return nil, &lineError{n.Line, "number too long; quote it if it is text"}
 	}
 	if err := n.Decode(&v.scalar); err != nil {
-		return nil, &placeError{n.Line, fmt.Sprintf("not a %s", strings.TrimPrefix(tag, "!!"))}
+		return nil, &lineError{n.Line, fmt.Sprintf("not a %s", strings.TrimPrefix(tag, "!!"))}
 	}
 	if f, ok := v.scalar.(float64); ok && (math.IsNaN(f) || math.IsInf(f, 0)) {
-		return nil, &placeError{n.Line, "not a finite number; quote it if it is text"}
+		return nil, &lineError{n.Line, "not a finite number; quote it if it is text"}
 	}
 	return v, nil
 }

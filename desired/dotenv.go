@@ -10,23 +10,22 @@ import (
 	"unicode/utf16"
 )
 
-// rawFormat is the format of an env file whose values are taken as they stand.
+// rawFormat is the env_file format in which values are literal.
 const rawFormat = "raw"
 
-// envSource says how an env file is read.
+// envSource holds the options for parsing an env file.
 type envSource struct {
-	raw    bool              // rawFormat
-	outer  lookup            // answers for variables before the file's own earlier lines
-	before map[string]string // answers behind them: what earlier files of the service set
+	raw    bool              // the file is in rawFormat
+	outer  lookup            // consulted before the file's own earlier lines
+	before map[string]string // consulted last: variables from the service's earlier files
 }
 
-// parseEnv reads an env file in compose's format: NAME=value lines, quotes,
-// escapes, comments, `export`, and variables in unquoted and double-quoted
-// values. So a $ begins a variable, as in compose, except in single quotes.
+// parseEnv parses an env file in Compose's format: NAME=value lines with quotes, escapes, comments
+// and `export`. Variables are expanded everywhere except in single quotes.
 //
-// It is not compose-go's parser, whose variables can refer to variables until
-// memory ends (A=$B$B thirty times over) and which recurses once a comment;
-// a test holds the two equal on everything else.
+// It replaces compose-go's parser, which recurses once per comment and can exhaust memory on
+// variables that refer to each other (A=$B$B, repeated thirty times). A test checks that the two
+// parsers agree on other input.
 func parseEnv(data []byte, rep *report, x *expander, from envSource) map[string]string {
 	p := &envParser{
 		rest: envText(data), line: 1,
@@ -51,8 +50,8 @@ func parseEnv(data []byte, rep *report, x *expander, from envSource) map[string]
 	return p.values
 }
 
-// envText is the text of an env file as editors save it: with a byte-order mark, which
-// says UTF-16 too, or with the line ends of old Macs.
+// envText decodes an env file. It handles UTF-8 and UTF-16 byte order marks, and classic Mac OS
+// line endings.
 func envText(data []byte) string {
 	text := strings.TrimPrefix(string(data), "\ufeff")
 	for mark, order := range map[string]binary.ByteOrder{"\xff\xfe": binary.LittleEndian, "\xfe\xff": binary.BigEndian} {
@@ -73,7 +72,7 @@ func envText(data []byte) string {
 	return text
 }
 
-// withoutComments empties the lines that are comments alone.
+// withoutComments replaces comment lines with empty lines.
 func withoutComments(data []byte) []byte {
 	var out []byte
 	for line := range bytes.Lines(data) {
@@ -87,14 +86,14 @@ func withoutComments(data []byte) []byte {
 
 type envParser struct {
 	rest     string
-	line     int // of the start of rest
+	line     int // line number at the start of rest
 	rep      *report
 	expander *expander
 	envSource
 	values map[string]string
 }
 
-func (p *envParser) take(n int) string {
+func (p *envParser) consume(n int) string {
 	taken := p.rest[:n]
 	p.line += strings.Count(taken, "\n")
 	p.rest = p.rest[n:]
@@ -106,14 +105,14 @@ func (p *envParser) fail(format string, args ...any) bool {
 	return false
 }
 
-// next reads one statement and says whether more may follow.
+// next parses one statement and reports whether parsing should continue.
 func (p *envParser) next() bool {
-	p.take(len(p.rest) - len(strings.TrimLeftFunc(p.rest, unicode.IsSpace)))
+	p.consume(len(p.rest) - len(strings.TrimLeftFunc(p.rest, unicode.IsSpace)))
 	if p.rest == "" {
 		return false
 	}
 	if p.rest[0] == '#' {
-		p.take(lineLength(p.rest))
+		p.consume(lineLength(p.rest))
 		return true
 	}
 	p.skipExport()
@@ -122,13 +121,13 @@ func (p *envParser) next() bool {
 		return false
 	}
 	if separator != '=' && separator != ':' {
-		// A bare name takes the value of outside, if there is one.
+		// A bare name inherits its value from the outer variables, if it is set there.
 		if v, ok := p.outer(key); ok {
 			p.values[key] = v
 		}
 		return true
 	}
-	p.take(len(p.rest) - len(strings.TrimLeftFunc(p.rest, isBlank)))
+	p.consume(len(p.rest) - len(strings.TrimLeftFunc(p.rest, isBlank)))
 	if len(p.values) >= MaxEntries {
 		return p.fail("more than the limit of %d variables in one file", MaxEntries)
 	}
@@ -145,20 +144,19 @@ func (p *envParser) next() bool {
 	return true
 }
 
-// nextRaw reads one line as `docker run --env-file` does: nothing in a value means
-// anything.
+// nextRaw is like next for rawFormat. As in `docker run --env-file`, values are literal.
 func (p *envParser) nextRaw() bool {
 	if p.rest == "" {
 		return false
 	}
 	line := p.line
-	text := strings.TrimSuffix(strings.TrimSuffix(p.take(lineLength(p.rest)), "\n"), "\r")
+	text := strings.TrimSuffix(strings.TrimSuffix(p.consume(lineLength(p.rest)), "\n"), "\r")
 	text = strings.TrimLeftFunc(text, unicode.IsSpace)
 	if text == "" || text[0] == '#' {
 		return true
 	}
 	name, v, isSet := strings.Cut(text, "=")
-	p.line = line // for what is wrong with it
+	p.line = line // report problems on this line
 	switch {
 	case name == "":
 		return p.fail("a variable name is missing")
@@ -188,11 +186,10 @@ func (p *envParser) skipExport() {
 		return
 	}
 	trimmed := strings.TrimLeftFunc(after, isBlank)
-	p.take(len(p.rest) - len(trimmed))
+	p.consume(len(p.rest) - len(trimmed))
 }
 
-// key reads a name and the separator behind it: '=', ':', a line end, or 0 at
-// the end of the file.
+// key parses a name and the separator after it: '=', ':', a newline, or 0 at the end of the file.
 func (p *envParser) key() (key string, separator rune, ok bool) {
 	end := len(p.rest)
 	for i, r := range p.rest {
@@ -214,15 +211,15 @@ func (p *envParser) key() (key string, separator rune, ok bool) {
 	if separator != 0 {
 		end++
 	}
-	p.take(end)
+	p.consume(end)
 	return key, separator, true
 }
 
-// value reads what stands behind the separator.
+// value parses the value after the separator.
 func (p *envParser) value() (string, bool) {
 	if p.rest == "" || p.rest[0] != '"' && p.rest[0] != '\'' {
 		line := p.line
-		text := strings.TrimSuffix(p.take(lineLength(p.rest)), "\n")
+		text := strings.TrimSuffix(p.consume(lineLength(p.rest)), "\n")
 		text, _, _ = strings.Cut(text, " #")
 		return p.expand(line, strings.TrimRightFunc(text, unicode.IsSpace))
 	}
@@ -231,7 +228,7 @@ func (p *envParser) value() (string, bool) {
 	if !ok {
 		return "", p.fail("a quoted value is not closed")
 	}
-	p.take(length)
+	p.consume(length)
 	if quote == '\'' {
 		if err := p.expander.spend(len(text)); err != nil {
 			return "", p.fail("%s", err)
@@ -257,14 +254,13 @@ func (p *envParser) expand(line int, text string) (string, bool) {
 		return "", p.fail("%s", err)
 	}
 	for _, name := range unset {
-		p.rep.notef(line, "", "variable %s is not set and is empty here; for a plain $ write $$, or the value in single quotes", cut(name, maxQuoted))
+		p.rep.notef(line, "", "variable %s is not set and is empty here; for a plain $ write $$, or the value in single quotes", truncate(name, maxQuoted))
 	}
 	return v, true
 }
 
-// unquote returns the text between the quotes that s starts with, and the
-// length of both and the text. A backslash keeps its place except before the
-// quote.
+// unquote parses the quoted string at the start of s. It returns the content, and the length
+// including the quotes. Backslashes are kept, except before the quote character.
 func unquote(s string, quote byte) (text string, length int, ok bool) {
 	var b strings.Builder
 	for i := 1; i < len(s); i++ {
@@ -282,8 +278,8 @@ func unquote(s string, quote byte) (text string, length int, ok bool) {
 	return "", 0, false
 }
 
-// unescape replaces the escapes of a double-quoted value; an escaped $ becomes
-// the $$ that expand turns into a plain one.
+// unescape replaces the escape sequences in a double-quoted value. An escaped $ becomes $$, which
+// expand later turns into a literal $.
 func unescape(s string) string {
 	var b strings.Builder
 	for s != "" {
@@ -303,7 +299,7 @@ func unescape(s string) string {
 			s = s[1:]
 			continue
 		case s[0] == '0':
-			// \0123 is octal 123; Go writes that \123.
+			// Compose writes an octal escape as \0123, and Go as \123.
 			for s = s[1:]; n < len(s) && n < 3 && s[n] >= '0' && s[n] <= '9'; {
 				n++
 			}
@@ -320,7 +316,7 @@ func unescape(s string) string {
 	return b.String()
 }
 
-// lineLength is the length of the first line with its end.
+// lineLength returns the length of the first line, including its newline.
 func lineLength(s string) int {
 	if i := strings.IndexByte(s, '\n'); i >= 0 {
 		return i + 1
@@ -328,12 +324,12 @@ func lineLength(s string) int {
 	return len(s)
 }
 
-// isBlank is a space that does not end a line.
+// isBlank reports whether r is white space other than a newline.
 func isBlank(r rune) bool {
 	return r != '\n' && (r == ' ' || r == '\t' || r == '\v' || r == '\f' || r == '\r' || r == 0x85 || r == 0xA0)
 }
 
-// envNameError says what is wrong with the name of an environment variable.
+// envNameError returns an error if name is not a valid environment variable name.
 func envNameError(name string) error {
 	if name == "" || strings.ContainsAny(name, "=\x00") {
 		return fmt.Errorf("a variable name must not be empty or contain = or NUL")

@@ -9,7 +9,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// TestDollar has a $ in an env file mean what it means to docker compose.
+// TestDollar checks that a $ in an env file has the same meaning as in Docker Compose.
 func TestDollar(t *testing.T) {
 	for text, want := range map[string]string{
 		"pa$w0rd1": "pa", "'pa$w0rd1'": "pa$w0rd1", "pa$$w0rd1": "pa$w0rd1", `"pa\$w0rd1"`: "pa$w0rd1", "pa$": "pa$", "pa$1": "pa$1",
@@ -31,8 +31,8 @@ func TestDollar(t *testing.T) {
 	}
 }
 
-// TestEnvFiles reads several files of one service: a later one sees what earlier ones
-// set, behind what environment says.
+// TestEnvFiles checks that a later env file can refer to variables of earlier files, and that the
+// environment field takes precedence.
 func TestEnvFiles(t *testing.T) {
 	fsys := files("compose.yaml", `services:
   a:
@@ -51,8 +51,8 @@ func TestEnvFiles(t *testing.T) {
 	}
 }
 
-// TestEnvAsSaved reads one file as editors save it.
-func TestEnvAsSaved(t *testing.T) {
+// TestEnvFileEncodings parses one file in the encodings and line endings that editors produce.
+func TestEnvFileEncodings(t *testing.T) {
 	const text = "A=é\nB=2\n"
 	utf16 := func(first, second int) string {
 		var out []byte

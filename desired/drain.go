@@ -6,16 +6,15 @@ import (
 	"github.com/compose-spec/compose-go/v2/types"
 )
 
-// DefaultDrain is how long a replica that is to stop serves on for those who may still
-// know its address: as long as an answer to its name lives, and a second.
+// DefaultDrain is how long a replica keeps serving before it is stopped, for clients that have
+// cached its address. It is the TTL of its DNS record plus one second.
 const DefaultDrain = 3 * time.Second
 
-// MaxDrain bounds x-jaco-drain: a rollout that starts nothing before the old replica
-// has ended takes as long for each.
+// MaxDrain bounds x-jaco-drain, because a stop-first rollout waits that long for each replica.
 const MaxDrain = 10 * time.Minute
 
-// DrainTime is how long the service's replicas serve on at most for those who knew them
-// before; the default for a service that is not known.
+// DrainTime returns the longest time that a replica keeps serving existing clients before it is
+// stopped. It returns DefaultDrain if s is nil.
 func (s *Service) DrainTime() time.Duration {
 	if s == nil || s.Drain == nil {
 		return DefaultDrain
@@ -37,7 +36,7 @@ func (b *builder) drain(svc types.ServiceConfig) *time.Duration {
 	return &drain
 }
 
-// checkDrain is checkDuration with MaxDrain.
+// checkDrain is like checkDuration, with MaxDrain as the upper bound.
 func checkDrain(v any) error {
 	if err := checkDuration(v); err != nil {
 		return err

@@ -14,9 +14,8 @@ import (
 	"github.com/google/go-cmp/cmp/cmpopts"
 )
 
-// TestSameAsCompose loads every compose file of testdata that compiles a
-// second time, with compose-go's whole loader as docker compose uses it, and
-// compares what reaches the container: the same file must run the same there.
+// TestSameAsCompose loads each valid compose file in testdata with compose-go's full loader, as
+// Docker Compose does, and checks that the container settings match ours.
 func TestSameAsCompose(t *testing.T) {
 	cases, err := filepath.Glob("testdata/compile/*/want.json")
 	if err != nil || len(cases) < 8 {
@@ -25,13 +24,13 @@ func TestSameAsCompose(t *testing.T) {
 	for _, name := range cases {
 		dir := filepath.Join(filepath.Dir(name), "in")
 		if _, err := os.Stat(filepath.Join(dir, OverlayFile)); err == nil {
-			continue // docker compose does not read it
+			continue // Docker Compose does not read jaco.yaml
 		}
 		if _, err := os.Stat(filepath.Join(dir, "compose.yaml")); err != nil {
 			continue
 		}
 		if filepath.Base(filepath.Dir(name)) == "timestamps" {
-			continue // compose-go prints a date as a point in time; ours stays as written
+			continue // compose-go reformats dates, and we keep them as written
 		}
 		t.Run(filepath.Base(filepath.Dir(name)), func(t *testing.T) {
 			d, err := Compile(os.DirFS(dir), "shop", "deployments/shop")
@@ -67,7 +66,7 @@ func loadAsCompose(t *testing.T, dir string) *types.Project {
 	return project
 }
 
-// compareService compares what compose's service and our container both say.
+// compareService compares the settings that both models have.
 func compareService(t *testing.T, c *Container, svc types.ServiceConfig) {
 	t.Helper()
 	networks := []string{}

@@ -6,44 +6,43 @@ import (
 	"strings"
 )
 
-// verdict is what happens to a field of a compose file.
+// verdict is how JACO treats a field of a compose file.
 type verdict string
 
 const (
 	honoured   verdict = "honoured"
 	ignored    verdict = "ignored"
-	planned    verdict = "planned"     // refused until its own time comes
-	notPlanned verdict = "not planned" // refused for good
+	planned    verdict = "planned"     // refused until it is implemented
+	notPlanned verdict = "not planned" // refused permanently
 )
 
-// field is one row of the table that Compile follows and docs/compose.md
-// prints.
+// field is one row of the table that drives Compile and is printed in docs/compose.md.
 type field struct {
-	// path is the field's place: "*" stands for a name that the user
-	// chooses, "[]" for an item of a list. It is compose-go's notation.
+	// path locates the field, in compose-go's notation: "*" stands for a user-defined name and "[]"
+	// for a list item.
 	path    string
 	verdict verdict
-	// note says what honoured means here, why it is ignored, or what to do
-	// instead. Refused fields must have one.
+	// note explains how the field is honoured, why it is ignored, or what to use instead. Refused
+	// fields must have a note.
 	note string
-	// check, when set, reads a value as compose-go will, so that what is
-	// wrong with it is reported with its line.
+	// check, if set, parses a value as compose-go will, so that an invalid value is reported with
+	// its line.
 	check func(any) error
-	// lenient fields are ignored with a note where they cannot be read: nothing
-	// depends on them that a file could not do without.
+	// lenient marks a nonessential field. If its value is invalid, the field is ignored with a note
+	// instead of refused.
 	lenient bool
 }
 
-// fieldTable answers what a field is. A row that is ignored or refused covers
-// everything below it; below an honoured one every field needs its own row, so
-// that what a newer compose-go learns is refused until somebody decides.
+// fieldTable looks up the row of a field. An ignored or refused row covers all nested fields. Under
+// an honoured row each nested field needs its own row, so fields that a newer compose-go adds are
+// refused until they are added to the table.
 type fieldTable struct {
 	rows     map[string]*field
-	mappings map[string]bool // paths that have rows for keys below them
+	mappings map[string]bool // paths that have rows for nested keys
 }
 
-// newFieldTable builds the table. It is rebuilt for every compile, which
-// costs little beside the parsing, rather than kept in a global.
+// newFieldTable builds the table. Each compilation builds its own, which avoids a global and is
+// cheap compared to parsing.
 func newFieldTable() *fieldTable {
 	t := &fieldTable{rows: map[string]*field{}, mappings: map[string]bool{}}
 	for _, section := range fieldSections() {
@@ -73,11 +72,10 @@ func join(path, key string) string {
 	return path + "." + key
 }
 
-// child returns the path of a key below a path, and its row: nil for an
-// unknown field.
+// child returns the path and row of a key nested under path. The row is nil for an unknown field.
 func (t *fieldTable) child(path, key string) (string, *field) {
 	if path == anyJob && key != "triggers" {
-		path = "services.*" // they share the rest
+		path = "services.*" // jobs share all other fields with services
 	}
 	if wild := join(path, "*"); t.rows[wild] != nil {
 		return wild, t.rows[wild]
@@ -86,18 +84,18 @@ func (t *fieldTable) child(path, key string) (string, *field) {
 	return exact, t.rows[exact]
 }
 
-// checker walks a parsed compose file: it reports what is refused or unknown,
-// notes what is ignored, takes both out of the tree, and replaces variables in
-// what is left. What it leaves is what compose-go gets to see.
+// checker walks a parsed compose file. It reports refused and unknown fields, adds notes for
+// ignored fields, and removes all of these from the tree. It expands variables in the remaining
+// values, which are then passed to compose-go.
 type checker struct {
 	table    *fieldTable
 	casts    map[string]func(string) (any, error)
 	rep      *report
 	expander *expander
 	find     lookup
-	service  func(v *value, path, name string) // walks a service
+	service  func(v *value, path, name string) // called to walk each service or job
 	ports    int                               // published ports so far, ranges expanded
-	broken   bool                              // a value is unreadable, so compose-go need not try
+	broken   bool                              // a value is invalid, so compose-go must be skipped
 }
 
 func (c *checker) walk(v *value, path, name string) {
@@ -109,16 +107,16 @@ func (c *checker) walk(v *value, path, name string) {
 			here := fmt.Sprintf("%s[%d]", name, i)
 			c.walk(item, path+".[]", here)
 			if path == "services.*.networks" && strings.HasPrefix(item.text, "x-") {
-				c.breakf(item, here, "%s", takenForExtension)
+				c.breakf(item, here, "%s", extensionNameMessage)
 			}
 		}
 	case mapping:
 		if path != "" && !c.table.mappings[path] {
-			return // of the wrong type, as the schema will say
+			return // wrong type; schema validation reports it
 		}
 		kept := v.entries[:0]
 		for _, e := range v.entries {
-			if c.entry(e, path, name) {
+			if c.checkEntry(e, path, name) {
 				kept = append(kept, e)
 			}
 		}
@@ -126,8 +124,8 @@ func (c *checker) walk(v *value, path, name string) {
 	}
 }
 
-// entry checks one key of a mapping and says whether it stays in the tree.
-func (c *checker) entry(e entry, path, name string) bool {
+// checkEntry checks one entry of a mapping and reports whether it stays in the tree.
+func (c *checker) checkEntry(e entry, path, name string) bool {
 	childPath, f := c.table.child(path, e.key)
 	childName := join(name, e.key)
 	switch {
@@ -135,24 +133,24 @@ func (c *checker) entry(e entry, path, name string) bool {
 		c.rep.addf(e.line, childName, "%s", unknownExtension(e.key))
 		return false
 	case f == nil && strings.HasPrefix(e.key, "x-"):
-		return false // an extension: legal anywhere, without effect
+		return false // extensions are allowed anywhere and have no effect
 	case f == nil:
 		c.rep.addf(e.line, childName, "unknown field")
 		return false
 	case f.verdict == ignored:
 		c.rep.notef(e.line, childName, "ignored: %s", f.note)
-		return childPath == "services.*.build" // which a service without an image needs
+		return childPath == "services.*.build" // kept so that reportFindings can refuse build without image
 	case f.verdict != honoured:
 		c.rep.addf(e.line, childName, "%s", f.refusal())
 		return false
 	case strings.HasPrefix(e.key, "x-") && strings.HasSuffix(childPath, ".*") && !takesExtensionNames(childPath):
-		c.rep.addf(e.line, childName, "%s", takenForExtension)
+		c.rep.addf(e.line, childName, "%s", extensionNameMessage)
 		return false
 	}
 	switch {
 	case e.value.tag == resetTag:
 	case f.lenient:
-		return c.tries(e, childPath, childName)
+		return c.walkLenient(e, childPath, childName)
 	case path == "services", path == "jobs":
 		c.service(e.value, childPath, childName)
 	default:
@@ -161,8 +159,9 @@ func (c *checker) entry(e entry, path, name string) bool {
 	return true
 }
 
-// tries is walk for a lenient field, and says whether that stays in the tree.
-func (c *checker) tries(e entry, path, name string) bool {
+// walkLenient walks a lenient field, and turns its first problem into a note. It reports whether
+// the field stays in the tree.
+func (c *checker) walkLenient(e entry, path, name string) bool {
 	before, broken := len(*c.rep.problems), c.broken
 	if isList := path == "services.*.links"; e.value.shape == mapping || isList != (e.value.shape == list) {
 		c.rep.notef(e.line, name, "ignored: not a valid value")
@@ -178,11 +177,11 @@ func (c *checker) tries(e entry, path, name string) bool {
 	return false
 }
 
-// takenForExtension answers names that compose-go would lose without a word.
-const takenForExtension = "compose takes a name that starts with x- for an extension here and drops it; choose another"
+// extensionNameMessage is the problem for names that compose-go would silently drop.
+const extensionNameMessage = "compose takes a name that starts with x- for an extension here and drops it; choose another"
 
-// takesExtensionNames says whether compose reads a key "x-…" at this place as
-// a name like any other.
+// takesExtensionNames reports whether Compose treats a key that starts with "x-" at path as an
+// ordinary name.
 func takesExtensionNames(path string) bool {
 	switch path {
 	case "services.*", anyJob, "networks.*", "volumes.*", "secrets.*", "configs.*", "services.*.depends_on.*":
@@ -191,17 +190,18 @@ func takesExtensionNames(path string) bool {
 	return false
 }
 
-// refusal is the message of a refused field.
+// refusal returns the message for a refused field.
 func (f *field) refusal() string { return refused(f.verdict, f.note) }
 
-// refused is the message for what is not supported: whether it is planned,
-// and why or what to do instead.
+// refused formats the message for an unsupported feature. It states whether support is planned,
+// followed by the reason or an alternative.
 func refused(v verdict, instead string) string {
 	return fmt.Sprintf("refused, %s: %s", v, instead)
 }
 
-// unknownExtension says why an x-jaco-… extension is not taken as a comment:
-// it asks for behaviour that would silently be missing.
+// unknownExtension returns the message for an unknown or misplaced x-jaco-… key. Unlike other
+// extensions these are refused, because the requested behaviour would otherwise be silently
+// missing.
 func unknownExtension(key string) string {
 	switch key {
 	case "x-jaco-exclusive":
@@ -214,8 +214,8 @@ func unknownExtension(key string) string {
 	return "unknown field"
 }
 
-// fromField is the one value that is taken from the compose file alone: another file
-// of the folder may have other approvers.
+// fromField is the only field in which variables are not allowed. Their values come from another
+// file, which may have different approvers.
 const fromField = "volumes.*.x-jaco-from"
 
 func (c *checker) scalar(v *value, path, name string) {
@@ -231,7 +231,7 @@ func (c *checker) scalar(v *value, path, name string) {
 			return
 		}
 		for _, variable := range unset {
-			c.rep.notef(v.line, name, "variable %s is not set and is empty here", cut(variable, maxQuoted))
+			c.rep.notef(v.line, name, "variable %s is not set and is empty here", truncate(variable, maxQuoted))
 		}
 		if strings.ContainsRune(expanded, 0) {
 			c.breakf(v, name, "a value cannot hold a NUL character")
@@ -259,7 +259,7 @@ func (c *checker) scalar(v *value, path, name string) {
 	}
 }
 
-// breakf reports a value that cannot be read.
+// breakf reports an invalid value and marks the tree as broken.
 func (c *checker) breakf(v *value, name, format string, args ...any) {
 	c.broken = true
 	c.rep.addf(v.line, name, format, args...)

@@ -10,8 +10,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// TestEveryFieldIsDecided fails when compose's schema knows a field that the
-// table does not decide, which is how a newer compose-go announces itself.
+// TestEveryFieldIsDecided fails if the Compose schema has a field that the table does not cover,
+// which happens after an upgrade of compose-go.
 func TestEveryFieldIsDecided(t *testing.T) {
 	table := newFieldTable()
 	paths := schema.AttributePaths()
@@ -30,7 +30,7 @@ func TestEveryFieldIsDecided(t *testing.T) {
 	}
 }
 
-// decided says whether a path has a row, or lies below a row that covers it.
+// decided returns an error unless path has a row, or is nested under an ignored or refused row.
 func decided(table *fieldTable, path string) error {
 	if below, ok := strings.CutPrefix(path, anyJob+"."); ok && !strings.HasPrefix(below, "triggers") {
 		path = "services.*." + below
@@ -47,8 +47,7 @@ func decided(table *fieldTable, path string) error {
 	}
 }
 
-// TestNoFieldIsInvented fails when a row of the table names something that
-// compose does not have.
+// TestNoFieldIsInvented fails if the table has a row for a field that Compose does not have.
 func TestNoFieldIsInvented(t *testing.T) {
 	known := map[string]bool{
 		"volumes.*.x-jaco-prune":       true,
@@ -85,8 +84,8 @@ func TestNoFieldIsInvented(t *testing.T) {
 	}
 }
 
-// TestRefusedFieldsAreRefused writes every refused field of a service, network
-// or volume into a compose file and expects its name and its fate.
+// TestRefusedFieldsAreRefused writes each ignored or refused field into a compose file, and checks
+// the resulting note or problem.
 func TestRefusedFieldsAreRefused(t *testing.T) {
 	for _, section := range fieldSections() {
 		for _, f := range section.fields {
@@ -112,7 +111,8 @@ func TestRefusedFieldsAreRefused(t *testing.T) {
 	}
 }
 
-// examples are files with ignored fields that mean nothing by themselves.
+// examples holds a file and field name for the ignored fields that are valid only together with
+// other fields.
 var examples = func() map[string][2]string {
 	const head = "services:\n  some:\n    image: nginx\n    "
 	out := map[string][2]string{
@@ -128,7 +128,7 @@ var examples = func() map[string][2]string {
 	return out
 }()
 
-// writeField is a compose file with that field in it, and the field's name.
+// writeField returns a compose file that sets the field at path, and the field's name.
 func writeField(path string) (text, name string) {
 	parts := strings.Split(path, ".")
 	text = "null"
@@ -158,7 +158,8 @@ const (
 	docsEnding = "<!-- end of fields -->\n"
 )
 
-// TestDocs holds docs/compose.md to the table.
+// TestDocs checks that docs/compose.md matches the field table. With -update it rewrites the page's
+// tables.
 func TestDocs(t *testing.T) {
 	data, err := os.ReadFile(docsFile)
 	if err != nil {
@@ -181,7 +182,7 @@ func TestDocs(t *testing.T) {
 	}
 }
 
-// renderFields prints the table as Markdown, one table a section.
+// renderFields formats the field table as Markdown, with one table per section.
 func renderFields() string {
 	var b strings.Builder
 	for _, section := range fieldSections() {
@@ -198,7 +199,7 @@ func renderFields() string {
 	return b.String()
 }
 
-// TestLimitsAreDocumented fails when docs/compose.md does not name a limit.
+// TestLimitsAreDocumented fails if docs/compose.md omits a limit.
 func TestLimitsAreDocumented(t *testing.T) {
 	data, err := os.ReadFile(docsFile)
 	if err != nil {
@@ -211,7 +212,7 @@ func TestLimitsAreDocumented(t *testing.T) {
 	}
 }
 
-// grouped prints 10000 as "10,000".
+// grouped formats 10000 as "10,000".
 func grouped(n int) string {
 	text := fmt.Sprint(n)
 	for i := len(text) - 3; i > 0; i -= 3 {

@@ -2,20 +2,19 @@ package desired
 
 import "slices"
 
-// fieldSection is a part of the table with a heading of its own in
-// docs/compose.md.
+// fieldSection is a part of the field table that has its own heading in docs/compose.md.
 type fieldSection struct {
 	title  string
 	fields []field
 }
 
-// What needs an entry in the trust policy shares one explanation.
+// Notes that several rows share.
 const (
-	noAllow     = "it weakens isolation, and there is no privilege for it yet; remove it"
-	devOnly     = "keep it in compose.override.yaml, which docker compose reads and JACO does not"
-	useCPULimit = "use deploy.resources.limits.cpus"
-	givenByUs   = "addresses are given out by the cluster; use the service's name"
-	windowsOnly = "remove it, it is for Windows containers"
+	noPrivilegeYet        = "it weakens isolation, and there is no privilege for it yet; remove it"
+	devOnly               = "keep it in compose.override.yaml, which docker compose reads and JACO does not"
+	useCPULimit           = "use deploy.resources.limits.cpus"
+	addressesAreAllocated = "addresses are given out by the cluster; use the service's name"
+	windowsOnly           = "remove it, it is for Windows containers"
 )
 
 func fieldSections() []fieldSection {
@@ -150,14 +149,14 @@ func serviceNetworkFields() []field {
 		{path: n + ".driver_opts", verdict: ignored, note: "it has no effect here"},
 		{path: n + ".gw_priority", verdict: ignored, note: "it has no effect here"},
 		{path: n + ".interface_name", verdict: ignored, note: "it has no effect here"},
-		{path: n + ".ipv4_address", verdict: honoured, note: "ignored: " + givenByUs + "; where the deployment names one, in a variable or a mounted file, it is refused"},
+		{path: n + ".ipv4_address", verdict: honoured, note: "ignored: " + addressesAreAllocated + "; where the deployment names one, in a variable or a mounted file, it is refused"},
 		{path: n + ".ipv6_address", verdict: honoured, note: "as `ipv4_address`"},
-		{path: n + ".link_local_ips", verdict: ignored, note: givenByUs},
-		{path: n + ".mac_address", verdict: ignored, note: givenByUs},
+		{path: n + ".link_local_ips", verdict: ignored, note: addressesAreAllocated},
+		{path: n + ".mac_address", verdict: ignored, note: addressesAreAllocated},
 		{path: n + ".priority", verdict: ignored, note: "it has no effect here"},
 		{path: n + ".use_service_name_alias", verdict: ignored, note: "a service always answers to its name"},
 		{path: s + ".network_mode", verdict: honoured, note: "`none`; `bridge` is the network `default`; `service:NAME`, see above; `host` needs `allow: network_mode:host`"},
-		{path: s + ".mac_address", verdict: ignored, note: givenByUs},
+		{path: s + ".mac_address", verdict: ignored, note: addressesAreAllocated},
 		{path: s + ".ports", verdict: honoured, note: "published on the node of each replica, so a service with a fixed host port has one replica a node; ranges expand"},
 		{path: s + ".ports.[]", verdict: honoured, check: checkPort},
 		{path: s + ".ports.[].target", verdict: honoured},
@@ -245,7 +244,7 @@ func isolationFields() []field {
 		{path: s + ".ipc", verdict: honoured, note: "`host` alone; needs `allow: ipc:host`"},
 		{path: s + ".uts", verdict: honoured, note: "`host` alone; needs `allow: uts:host`"},
 		{path: s + ".userns_mode", verdict: honoured, note: "`host` alone; needs `allow: userns_mode:host`"},
-		{path: s + ".cgroup", verdict: planned, note: noAllow},
+		{path: s + ".cgroup", verdict: planned, note: noPrivilegeYet},
 		{path: s + ".runtime", verdict: honoured, note: "other than `runc` it needs `allow: runtime:NAME`"},
 		{path: s + ".cgroup_parent", verdict: notPlanned, note: "remove it, replicas have a parent of their own"},
 		{path: s + ".use_api_socket", verdict: notPlanned, note: "remove it, the engine's socket is the node"},
@@ -360,7 +359,7 @@ func networkFields() []field {
 		{path: n + ".driver_opts.*", verdict: honoured, note: "ignored, but for what would separate containers or encrypt, which is refused: JACO makes the bridges"},
 		{path: n + ".enable_ipv4", verdict: ignored, note: "networks have IPv4"},
 		{path: n + ".enable_ipv6", verdict: ignored, note: "containers reach each other by IPv4"},
-		{path: n + ".ipam", verdict: ignored, note: givenByUs},
+		{path: n + ".ipam", verdict: ignored, note: addressesAreAllocated},
 	}
 }
 

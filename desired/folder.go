@@ -16,42 +16,42 @@ import (
 	"github.com/compose-spec/compose-go/v2/types"
 )
 
-// File is one file of the deployment's folder, as a container has it.
+// File is a file from the deployment's folder that is mounted in a container.
 type File struct {
-	Path     string // below the mount's target; "" when the target is the file itself
+	Path     string // relative to the mount's target; "" if the target is the file itself
 	Data     string
 	Mode     uint32
 	UID, GID uint32 `json:",omitzero"`
 }
 
-// The modes of files that say nothing else, as git keeps them.
+// The two file modes that git records.
 const (
 	plainMode      = 0o644
 	executableMode = 0o755
 )
 
-// maxPath bounds, in bytes, a path that a mount names: what a file system takes.
+// maxPath bounds the length of a mount's source path in bytes. It is the file system's limit.
 const maxPath = 4_095
 
-// folderMount reads a mount of a path beside the compose file: what the repository holds
-// there is put on the node as it is; where it holds nothing, data is to be kept, in a
-// volume of the deployment.
+// folderMount reads a bind mount with a relative source. If the repository has files at that path,
+// they are copied to the node. Otherwise the path is assumed to hold data, and a volume of the
+// deployment replaces it.
 func (b *builder) folderMount(m Mount, v types.ServiceVolumeConfig, place []string) (Mount, error) {
 	name, err := folderPath(v.Source)
 	if err != nil {
 		return m, err
 	}
-	name = b.besideStep(name, place)
+	name = b.resolvePathAt(name, place)
 	if v.Bind != nil && !slices.Contains(propagations, v.Bind.Propagation) {
 		return m, propagationError(v.Bind.Propagation)
 	}
-	if fs.ValidPath(name) { // nothing above the folder is read
+	if fs.ValidPath(name) { // never read outside the folder
 		files, err := b.folderFiles(name)
 		switch {
 		case errors.Is(err, fs.ErrNotExist):
 		case err != nil:
 			return m, err
-		case !onlyKeepsFolder(files):
+		case !onlyPlaceholders(files):
 			m.Kind, m.Source, m.Files = FilesMount, name, files
 			if !m.ReadOnly {
 				uid, gid := numericUser(b.project.Services[place[1]].User)
@@ -77,12 +77,12 @@ func (b *builder) folderMount(m Mount, v types.ServiceVolumeConfig, place []stri
 	return m, nil
 }
 
-// numericUser reads a service's user where it is given by numbers; else it is root, from
-// whom programs take over what they need.
+// numericUser parses a user of the form UID[:GID]. It returns root for a named user, because
+// programs that start as root usually chown the files that they need.
 func numericUser(text string) (uid, gid uint32) {
 	user, group, found := strings.Cut(text, ":")
 	if !found {
-		group = "0" // as the engine has it
+		group = "0" // the engine's default
 	}
 	u, err := strconv.ParseUint(user, 10, 31)
 	g, groupErr := strconv.ParseUint(group, 10, 31)
@@ -92,7 +92,7 @@ func numericUser(text string) (uid, gid uint32) {
 	return uint32(u), uint32(g)
 }
 
-// folderPath is a relative path of a compose file in its plain form.
+// folderPath validates and cleans a relative mount source.
 func folderPath(source string) (string, error) {
 	switch {
 	case len(source) > maxPath:
@@ -107,13 +107,14 @@ func folderPath(source string) (string, error) {
 		}
 		below = below || step != "" && step != "." && step != ".."
 	}
-	if strings.HasPrefix(source, "~") { // somebody's home, which is no more in the repository than what is above the folder
+	if strings.HasPrefix(source, "~") { // treat a home directory like any other path outside the folder
 		source = "../" + source
 	}
 	return path.Clean(source), nil
 }
 
-// folderFiles reads what the folder holds at a path; fs.ErrNotExist: nothing.
+// folderFiles reads the file or directory tree at a path in the folder. It returns fs.ErrNotExist
+// if the path does not exist.
 func (b *builder) folderFiles(name string) ([]File, error) {
 	var files []File
 	err := fs.WalkDir(b.fsys, name, func(at string, entry fs.DirEntry, err error) error {
@@ -150,8 +151,9 @@ func (b *builder) folderFiles(name string) ([]File, error) {
 	return files, err
 }
 
-// onlyKeepsFolder says whether files are there only because git knows no empty folders.
-func onlyKeepsFolder(files []File) bool {
+// onlyPlaceholders reports whether files contains only placeholders such as .gitkeep, which exist
+// because git cannot store empty directories.
+func onlyPlaceholders(files []File) bool {
 	return !slices.ContainsFunc(files, func(f File) bool {
 		return f.Path != ".gitkeep" && f.Path != ".keep" && f.Path != ".gitignore"
 	})
@@ -159,8 +161,8 @@ func onlyKeepsFolder(files []File) bool {
 
 var plainFolder = regexp.MustCompile(`^[a-zA-Z0-9_-]{1,40}$`)
 
-// folderVolume is the name of the volume that stands for a folder. Data hangs on it: it
-// must never change.
+// folderVolume returns the name of the volume that replaces a relative path. Existing data is found
+// by this name, so it must never change.
 func folderVolume(name string) string {
 	if plainFolder.MatchString(name) {
 		return "folder-" + name
@@ -175,12 +177,12 @@ func folderVolume(name string) string {
 	return "folder-" + strings.TrimRight(words[:min(len(words), 40)], "-") + "-" + hex.EncodeToString(sum[:4])
 }
 
-// digest stands for what a file is, beside its name.
+// digest identifies the file's content, mode and owner, but not its path.
 func (f *File) digest() string {
 	return fmt.Sprintf("%x %o %d:%d", sha256.Sum256([]byte(f.Data)), f.Mode, f.UID, f.GID)
 }
 
-// fileFields is part of the canonical encoding.
+// fileFields returns the canonical encoding of a mount's files, for the spec hash.
 func fileFields(m *Mount) (f encodedFields) {
 	f.text("target", m.Target)
 	for i := range m.Files {
@@ -190,15 +192,15 @@ func fileFields(m *Mount) (f encodedFields) {
 	return f
 }
 
-// mountsOfFiles are the mounts that hold files of the repository.
-func (c *Container) mountsOfFiles() []Mount {
+// fileMounts returns the mounts that contain files from the repository.
+func (c *Container) fileMounts() []Mount {
 	return slices.DeleteFunc(slices.Clone(c.Mounts), func(m Mount) bool { return len(m.Files) == 0 })
 }
 
-// filesByPath is what files of the repository a container mounts, for comparison.
+// filesByPath returns the digest of each repository file that the container mounts, by path.
 func filesByPath(c *Container) map[string]string {
 	out := map[string]string{}
-	for _, m := range c.mountsOfFiles() {
+	for _, m := range c.fileMounts() {
 		for _, f := range m.Files {
 			out[path.Join(m.Source, f.Path)] = f.digest()
 		}
@@ -206,14 +208,14 @@ func filesByPath(c *Container) map[string]string {
 	return out
 }
 
-// folderFiles are the folders beside the compose file whose files services mount, by service.
-func (d *Deployment) folderFiles() map[string][]string {
+// mountedFolders returns the repository directories that each service mounts.
+func (d *Deployment) mountedFolders() map[string][]string {
 	found := map[string][]string{}
 	if d == nil {
 		return found
 	}
 	for _, s := range d.Services {
-		for _, m := range s.Container.mountsOfFiles() {
+		for _, m := range s.Container.fileMounts() {
 			if m.Files[0].Path != "" {
 				found[s.Name] = append(found[s.Name], m.Source)
 			}
@@ -222,22 +224,22 @@ func (d *Deployment) folderFiles() map[string][]string {
 	return found
 }
 
-// coveredData refuses files that a commit puts into a folder where containers have had their
-// data until now: they would begin on those files, and the data would be out of sight. A
-// single file, and a folder that nobody could write to, were only forgotten in the commits
-// before.
-func coveredData(was, is *Deployment) Problems {
+// hiddenDataProblems refuses a revision that adds files to a directory that was a writable volume
+// until now. The files would be mounted instead of the volume and hide its data. Single files and
+// read-only directories are allowed, because they were most likely just missing from earlier
+// commits.
+func hiddenDataProblems(was, is *Deployment) Problems {
 	if was == nil {
 		return nil
 	}
 	var problems Problems
-	for service, paths := range is.folderFiles() {
+	for service, paths := range is.mountedFolders() {
 		for _, name := range paths {
 			volume := folderVolume(name)
 			if was.writes(volume) {
 				problems = append(problems, Problem{
-					File: "deployments/" + is.Name, Field: clean("services." + service + ".volumes"),
-					Message: clean(fmt.Sprintf("refused: %s is data, in the volume %s, and now the repository has files there, which would take its place; "+
+					File: "deployments/" + is.Name, Field: sanitize("services." + service + ".volumes"),
+					Message: sanitize(fmt.Sprintf("refused: %s is data, in the volume %s, and now the repository has files there, which would take its place; "+
 						"remove them from the repository, or mount them from another path", quoted(name), volume)),
 				})
 			}
@@ -249,7 +251,7 @@ func coveredData(was, is *Deployment) Problems {
 	return problems
 }
 
-// writes reports whether a service could write to a volume.
+// writes reports whether any service mounts the volume writable.
 func (d *Deployment) writes(volume string) bool {
 	return slices.ContainsFunc(d.Services, func(s Service) bool {
 		return slices.ContainsFunc(s.Container.Mounts, func(m Mount) bool { return m.Volume == volume && !m.ReadOnly })

@@ -9,8 +9,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// TestFolderMounts: what the repository holds is mounted as it is, and what it does not
-// hold is a volume.
+// TestFolderMounts checks that a relative path is mounted from the repository if it exists there,
+// and becomes a volume otherwise.
 func TestFolderMounts(t *testing.T) {
 	fsys := files(
 		"compose.yaml", `services:
@@ -66,8 +66,8 @@ volumes:
 	}
 }
 
-// TestFolderContentIsSpec: a file that is changed alone replaces the replicas of those that
-// mount it, and the plan names it.
+// TestFolderContentIsSpec checks that changing a mounted file replaces the replicas that mount it,
+// and that Diff names the file.
 func TestFolderContentIsSpec(t *testing.T) {
 	compile := func(text string, mode fs.FileMode) *Deployment {
 		fsys := files("compose.yaml", "services:\n  web: {image: nginx, volumes: ['./conf:/conf:ro']}\n  db: {image: db}\n")
@@ -90,7 +90,8 @@ func TestFolderContentIsSpec(t *testing.T) {
 	}
 }
 
-// TestFolderPaths refuses ways out of the folder, with their line.
+// TestFolderPaths checks that a relative mount source is either refused with its line or becomes a
+// volume, so that it never leaves the folder.
 func TestFolderPaths(t *testing.T) {
 	for source, want := range map[string]string{
 		"./a/../../etc":                      "not written plainly",
@@ -115,7 +116,7 @@ func TestFolderPaths(t *testing.T) {
 	}
 }
 
-// TestConfigs reads configs of every kind, and secrets in clear.
+// TestConfigs covers each kind of config, and plaintext secrets.
 func TestConfigs(t *testing.T) {
 	fsys := files("compose.yaml", `services:
   web:
@@ -154,7 +155,7 @@ secrets:
 	}
 }
 
-// TestProfiles deploys what has no profile, or an active one.
+// TestProfiles checks that only services with no profile or an active profile are deployed.
 func TestProfiles(t *testing.T) {
 	const text = "services:\n  web: {image: nginx}\n  debug: {build: ., profiles: [dev]}\n  mail: {image: mail, profiles: [dev, full]}\n"
 	for name, test := range map[string]struct {
@@ -181,8 +182,9 @@ func TestProfiles(t *testing.T) {
 	}
 }
 
-// TestEndings: what others wait for to complete is not started again without a word.
-func TestEndings(t *testing.T) {
+// TestAwaitedJobRestart checks the restart policy of services whose completion another service
+// awaits.
+func TestAwaitedJobRestart(t *testing.T) {
 	d, err := Compile(files("compose.yaml", `services:
   web:
     image: web
@@ -210,7 +212,7 @@ func TestEndings(t *testing.T) {
 	}
 }
 
-// TestEncodings names the line of what is not in UTF-8, and of a tab.
+// TestEncodings checks the problems for invalid UTF-8 and for indentation with tabs.
 func TestEncodings(t *testing.T) {
 	const text = "services:\n  web:\n    image: web\n    env_file: app.env\n"
 	for name, test := range map[string]struct{ compose, env, want string }{
@@ -227,15 +229,15 @@ func TestEncodings(t *testing.T) {
 	if _, err := Compile(files("compose.yaml", text, "app.env", "A=1\n  # gr\xfcn\n"), "shop", "deployments/shop"); err != nil {
 		t.Errorf("a comment: %v", err)
 	}
-	// What an earlier build took runs on.
+	// A revision that an earlier version accepted must still compile.
 	if _, err := CompileWith(files("compose.yaml", text, "app.env", "NAME=\xfc\n"), "shop", "deployments/shop", Options{Ungated: true}); err != nil {
 		t.Error(err)
 	}
 }
 
-// TestDataIsNotCovered: a file that somebody commits into a folder of data does not take the
-// data's place.
-func TestDataIsNotCovered(t *testing.T) {
+// TestDataIsNotHidden checks that committing a file into a data directory is refused, because it
+// would hide the volume.
+func TestDataIsNotHidden(t *testing.T) {
 	compile := func(more ...string) *Deployment {
 		d, err := Compile(files(append([]string{"compose.yaml", "services: {db: {image: db, volumes: ['./data:/data', './conf:/conf:ro']}}\n", "conf/a", "a"}, more...)...), "shop", "deployments/shop")
 		if err != nil {
@@ -262,7 +264,8 @@ func TestDataIsNotCovered(t *testing.T) {
 	}
 }
 
-// TestForgottenFiles: what was to be there from the first commit on is taken once it is.
+// TestForgottenFiles checks that a single file or a read-only directory can be added in a later
+// commit.
 func TestForgottenFiles(t *testing.T) {
 	const text = "services: {web: {image: web, volumes: ['./nginx.conf:/etc/nginx/nginx.conf', './conf.d:/etc/nginx/conf.d:ro']}}\n"
 	compile := func(more ...string) *Deployment {

@@ -14,8 +14,8 @@ import (
 	"github.com/google/go-cmp/cmp/cmpopts"
 )
 
-// The fuzz targets hold for every input: no panic, an answer of bounded size,
-// the same answer twice, and desired state that keeps its own promises.
+// The fuzz targets check that no input causes a panic, that results are bounded and deterministic,
+// and that a compiled Deployment satisfies its invariants.
 
 func FuzzCompose(f *testing.F) {
 	addFiles(f, "compose.yaml", func(text string) { f.Add(text, "TAG=1\n") })
@@ -68,7 +68,7 @@ func FuzzCluster(f *testing.F) {
 	})
 }
 
-// addFiles adds the files of that name below testdata/compile as seeds.
+// addFiles adds each file with the given name in testdata/compile as a seed.
 func addFiles(f *testing.F, name string, add func(text string)) {
 	names, err := filepath.Glob("testdata/compile/*/in/" + name)
 	if err != nil || len(names) == 0 {
@@ -108,7 +108,7 @@ func sameAnswer(t *testing.T, got, again any, err, errAgain error) {
 	}
 }
 
-// checkDeployment holds desired state to what types.go says of it.
+// checkDeployment checks the invariants documented in types.go.
 func checkDeployment(t *testing.T, d *Deployment) {
 	t.Helper()
 	names := func(s Service) string { return s.Name }
@@ -126,7 +126,7 @@ func checkDeployment(t *testing.T, d *Deployment) {
 			t.Errorf("service %s has another service's hash", s.Name)
 		case s.Replicas < 0, s.Replicas > MaxReplicas, s.Mode == Global && s.Replicas != 0:
 			t.Errorf("service %s has %d replicas", s.Name, s.Replicas)
-		case c.fixedPort() && s.Placement.MaxReplicasPerNode != 1:
+		case c.hasFixedPort() && s.Placement.MaxReplicasPerNode != 1:
 			t.Errorf("service %s has a host port and %d replicas a node", s.Name, s.Placement.MaxReplicasPerNode)
 		}
 		for _, a := range c.Networks {
@@ -140,7 +140,7 @@ func checkDeployment(t *testing.T, d *Deployment) {
 			}
 		}
 		for label := range c.Labels {
-			if strings.HasPrefix(label, ownLabels) {
+			if strings.HasPrefix(label, reservedLabelPrefix) {
 				t.Errorf("service %s has the label %s", s.Name, label)
 			}
 		}

@@ -7,8 +7,8 @@ import (
 )
 
 // AssumedGrants returns the privileges and HostRoots of a revision that was accepted by a release
-// that did not record privileges. That release's gate passed the revision, so it keeps every
-// privilege that it needs. recorded are the HostRoots that the release stored.
+// that did not record privileges. That release accepted the revision, so it keeps every privilege
+// that it needs. recorded holds the HostRoots that the release stored.
 func (d *Deployment) AssumedGrants(recorded map[string]string) (privileges []string, roots map[string]string) {
 	roots = map[string]string{}
 	for _, n := range d.Needs {
@@ -16,7 +16,7 @@ func (d *Deployment) AssumedGrants(recorded map[string]string) (privileges []str
 		if source := strings.TrimPrefix(privilege, privilegeBind); n.Below {
 			// Those releases stored a root under the display text of the source, and stored
 			// none for a source that equals the pattern.
-			root := cmp.Or(recorded[source], recorded[strings.TrimPrefix(clean(privilege), privilegeBind)], patternRoot([]string{privilege}, source))
+			root := cmp.Or(recorded[source], recorded[strings.TrimPrefix(sanitize(privilege), privilegeBind)], patternRoot([]string{privilege}, source))
 			if root != "" {
 				roots[source], privilege = root, privilegeBind+strings.TrimSuffix(root, "/")+everythingBelow
 			}

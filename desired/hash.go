@@ -9,20 +9,18 @@ import (
 	"strconv"
 )
 
-// specDomain separates spec hashes from other hashes and names the encoding.
-// It changes only when the encoding itself does, which replaces every replica
-// of every cluster.
+// specDomain separates spec hashes from other hashes and versions the encoding. Changing it
+// replaces every replica in every cluster, so change it only together with the encoding.
 const specDomain = "jaco-spec-v1"
 
-// specHash is the hash of everything that makes a replica what it is: two
-// services with the same hash need no replacement. Replicas, placement,
-// update and restart are not part of it. Nor are TTY, StdinOpen and Mount.MustExist: versions
-// that did not know them have accepted files with all, whose replicas no upgrade may replace.
+// specHash returns the hash of everything that defines a replica. Two services with equal hashes
+// need no replacement. The hash excludes the replica count and the placement, update and restart
+// settings. It also excludes TTY, StdinOpen and Mount.MustExist, because earlier versions accepted
+// and ignored these fields, and an upgrade must not replace their replicas.
 //
-// The canonical encoding is a list of fields in a fixed order, each with its
-// name. A field with its zero value is left out, so that a field added later,
-// whose zero value means "as before", leaves every existing hash as it is.
-// Names and order below must therefore never change.
+// The canonical encoding is a list of named fields in a fixed order. Zero values are omitted, so a
+// new field leaves existing hashes unchanged as long as its zero value keeps the previous
+// behaviour. Field names and their order must never change.
 func specHash(d *Deployment, c *Container) string {
 	h := sha256.New()
 	h.Write([]byte(specDomain))
@@ -38,7 +36,7 @@ type encodedField struct {
 
 type encodedFields []encodedField
 
-// encode joins fields so that no two different lists give the same bytes.
+// encode serializes the fields unambiguously, using length prefixes.
 func (f encodedFields) encode() []byte {
 	var out []byte
 	for _, field := range f {
@@ -74,7 +72,8 @@ func (f *encodedFields) flag(name string, v bool) {
 	}
 }
 
-// texts leaves out a nil list only: an empty command is not the image's.
+// texts adds a list of strings. Only a nil list is omitted, because an empty command differs from
+// the image's default command.
 func (f *encodedFields) texts(name string, v []string) {
 	if v == nil {
 		return
@@ -98,7 +97,7 @@ func (f *encodedFields) pairs(name string, v map[string]string) {
 	f.add(name, data)
 }
 
-// group adds a struct; one that is all zero is left out.
+// group adds a nested struct, unless all its fields are zero.
 func (f *encodedFields) group(name string, v encodedFields) {
 	if len(v) > 0 {
 		f.add(name, v.encode())
@@ -125,7 +124,7 @@ func each[T any](items []T, encode func(*T) encodedFields) []encodedFields {
 	return out
 }
 
-// specFields is the canonical content of a replica's spec. Add at the end.
+// specFields returns the canonical fields of a spec. Add new fields at the end.
 func specFields(d *Deployment, c *Container) encodedFields {
 	var f encodedFields
 	f.text("image", c.Image)
@@ -161,7 +160,7 @@ func specFields(d *Deployment, c *Container) encodedFields {
 	f.groups("secret_environment", each(c.SecretEnvironment, secretEnvironmentFields))
 	f.texts("dns", addressTexts(c.DNS))
 	f.texts("dns_search", c.DNSSearch)
-	f.groups("files", each(c.mountsOfFiles(), fileFields))
+	f.groups("files", each(c.fileMounts(), fileFields))
 	f.texts("dns_opt", c.DNSOptions)
 	f.texts("group_add", c.GroupAdd)
 	f.text("domainname", c.DomainName)
@@ -173,8 +172,8 @@ func specFields(d *Deployment, c *Container) encodedFields {
 	return f
 }
 
-// addressTexts are addresses in their canonical form; nil without any, which is
-// how specs were encoded before they could have some.
+// addressTexts formats addresses canonically. It returns nil for an empty list, so that specs
+// without addresses keep their hash.
 func addressTexts(addresses []netip.Addr) []string {
 	var out []string
 	for _, a := range addresses {
@@ -183,7 +182,7 @@ func addressTexts(addresses []netip.Addr) []string {
 	return out
 }
 
-// isolationFieldsOf is part of the canonical encoding.
+// isolationFieldsOf returns the canonical fields of i.
 func isolationFieldsOf(i *Isolation) (f encodedFields) {
 	f.flag("privileged", i.Privileged)
 	f.texts("cap_add", i.CapAdd)
@@ -294,8 +293,8 @@ func loggingFields(l *Logging) (f encodedFields) {
 	return f
 }
 
-// networkDefinitions are what the networks of a container are beyond their
-// name: a network that becomes internal must be left and joined again.
+// networkDefinitions returns the settings of the container's networks. They are part of the spec
+// because a container must reconnect when they change, for example when a network becomes internal.
 func networkDefinitions(d *Deployment, c *Container) []encodedFields {
 	var out []encodedFields
 	for _, a := range c.Networks {
@@ -315,8 +314,8 @@ func networkDefinitions(d *Deployment, c *Container) []encodedFields {
 	return out
 }
 
-// volumeDefinitions are the drivers of a container's volumes. Labels and
-// pruning change nothing for a container that uses the volume.
+// volumeDefinitions returns the driver settings and engine names of the container's volumes. Labels
+// and pruning are omitted because they do not affect the container.
 func volumeDefinitions(d *Deployment, c *Container) []encodedFields {
 	var out []encodedFields
 	for _, m := range c.Mounts {
@@ -336,7 +335,7 @@ func volumeDefinitions(d *Deployment, c *Container) []encodedFields {
 	return out
 }
 
-// changedFields names the fields in which two specs differ.
+// changedFields returns the names of the fields in which two specs differ.
 func changedFields(a, b encodedFields) []string {
 	data := map[string][2][]byte{}
 	var order []string
@@ -346,7 +345,7 @@ func changedFields(a, b encodedFields) []string {
 			if !seen {
 				order = append(order, f.name)
 			}
-			// Present and empty differs from absent.
+			// The prefix distinguishes an empty field from an absent field.
 			pair[i] = append([]byte{1}, f.data...)
 			data[f.name] = pair
 		}

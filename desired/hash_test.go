@@ -12,7 +12,7 @@ import (
 	"pgregory.net/rapid"
 )
 
-// sampleDeployment has every kind of thing that a spec hash covers.
+// sampleDeployment returns a deployment with each kind of value that a spec hash covers.
 func sampleDeployment() *Deployment {
 	return &Deployment{
 		Name:     "shop",
@@ -36,9 +36,8 @@ func sampleDeployment() *Deployment {
 
 func hashOf(d *Deployment) string { return specHash(d, &d.Services[0].Container) }
 
-// TestSpecHashGolden pins hashes. When it fails, replicas of every cluster
-// would be replaced by an upgrade: do not update the golden file, fix the
-// encoding.
+// TestSpecHashGolden pins spec hashes. If it fails, an upgrade would replace the replicas of every
+// cluster. Fix the encoding instead of updating the golden file.
 func TestSpecHashGolden(t *testing.T) {
 	minimal := &Deployment{Services: []Service{{Container: Container{Image: "nginx"}}}}
 	got := fmt.Sprintf("minimal %s\nsample  %s\nempty   %s\n",
@@ -46,9 +45,8 @@ func TestSpecHashGolden(t *testing.T) {
 	checkGolden(t, "testdata/hash.golden", got)
 }
 
-// TestSpecHashCoversEveryField sets each field of Container, and of everything
-// in it, to something else and expects another hash, so that no field can be
-// added and forgotten.
+// TestSpecHashCoversEveryField changes each field of Container, recursively, and expects a new
+// hash. It catches fields that are added without being hashed.
 func TestSpecHashCoversEveryField(t *testing.T) {
 	d := sampleDeployment()
 	seen := map[string]string{hashOf(d): "unchanged"}
@@ -56,7 +54,7 @@ func TestSpecHashCoversEveryField(t *testing.T) {
 	var visit func(v reflect.Value, name string)
 	visit = func(v reflect.Value, name string) {
 		if _, ok := v.Interface().(netip.Addr); ok {
-			return // changed as an item of its list
+			return // changed together with its list
 		}
 		switch v.Kind() {
 		case reflect.Struct:
@@ -118,7 +116,7 @@ func expectNewHash(t *testing.T, d *Deployment, name string, seen map[string]str
 	seen[got] = name
 }
 
-// changeValue gives a value another one that no test value has.
+// changeValue sets v to a value that no other test value has.
 func changeValue(t *testing.T, v reflect.Value, name string) {
 	t.Helper()
 	switch v.Kind() {
@@ -150,8 +148,8 @@ func changeValue(t *testing.T, v reflect.Value, name string) {
 	}
 }
 
-// TestSpecHashLeavesOutTheRest changes what does not replace a replica.
-func TestSpecHashLeavesOutTheRest(t *testing.T) {
+// TestSpecHashExclusions checks that settings which need no new replica leave the hash unchanged.
+func TestSpecHashExclusions(t *testing.T) {
 	text := func(deploy, rest string) string {
 		return "services: {web: {image: nginx, volumes: ['vol:/v'], deploy: {" + deploy + "}" + rest +
 			"}, db: {image: db}}\nvolumes: {vol: {labels: {l: \"1\"}}}\n"
@@ -181,8 +179,7 @@ func TestSpecHashLeavesOutTheRest(t *testing.T) {
 	}
 }
 
-// TestEncodingIsInjective holds that lists of fields with the same bytes are
-// the same lists.
+// TestEncodingIsInjective checks that different lists of fields never have the same encoding.
 func TestEncodingIsInjective(t *testing.T) {
 	fields := rapid.Custom(func(t *rapid.T) encodedFields {
 		var f encodedFields

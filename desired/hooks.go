@@ -7,13 +7,12 @@ import (
 	"github.com/compose-spec/compose-go/v2/types"
 )
 
-// Hook is a command that is run inside a container when it has started, or before it is
-// stopped.
+// Hook is a command that runs inside a container after it starts or before it stops.
 type Hook struct {
 	Command     []string
-	User        string            `json:",omitempty"` // "": the container's
+	User        string            `json:",omitempty"` // "" means the container's user
 	WorkingDir  string            `json:",omitempty"`
-	Environment map[string]string `json:",omitempty"` // beside the container's own
+	Environment map[string]string `json:",omitempty"` // added to the container's environment
 	Privileged  bool              `json:",omitempty"`
 }
 
@@ -42,7 +41,7 @@ func (b *builder) hooks(service, field string, hooks []types.ServiceHook) []Hook
 			}
 		}
 		if hook.Privileged {
-			b.need(PrivilegePrivileged, weakens, append(slices.Clone(at), "privileged")...)
+			b.need(PrivilegePrivileged, whyWeakensIsolation, append(slices.Clone(at), "privileged")...)
 		}
 		out = append(out, hook)
 	}

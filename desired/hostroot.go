@@ -7,7 +7,8 @@ import (
 	"strings"
 )
 
-// everythingBelow ends a bind: privilege that is a pattern for all paths below a directory.
+// everythingBelow is the suffix that makes a bind: privilege a pattern for all paths below a
+// directory.
 const everythingBelow = "/**"
 
 // needBind records the privilege to mount a host path. confinable reports whether the agent can
@@ -16,7 +17,7 @@ func (b *builder) needBind(source string, confinable bool, steps ...string) {
 	if strings.HasSuffix(source, everythingBelow) {
 		b.need(forbidden, quoted(source)+" ends in /**, which is a pattern only in trust.yaml; mount the directory by its path", steps...)
 	}
-	b.need(privilegeBind+source, weakens, steps...)
+	b.need(privilegeBind+source, whyWeakensIsolation, steps...)
 	b.needs[len(b.needs)-1].Below = confinable
 }
 
@@ -50,8 +51,8 @@ func hostRoot(privileges []string, source string) string {
 	}
 }
 
-// gives reports whether the policy grants a need.
-func (o Options) gives(n Need) bool {
+// grants reports whether the options grant the privilege that n needs.
+func (o Options) grants(n Need) bool {
 	return slices.Contains(o.Privileges, n.Privilege) ||
 		n.Below && patternRoot(o.Privileges, strings.TrimPrefix(n.Privilege, privilegeBind)) != ""
 }

@@ -104,7 +104,7 @@ func TestPatternConfinesEverySpelling(t *testing.T) {
 
 			var recorded map[string]string
 			if !test.refused {
-				text, _ := json.Marshal(map[string]string{strings.TrimPrefix(clean("bind:"+source), "bind:"): "/srv"})
+				text, _ := json.Marshal(map[string]string{strings.TrimPrefix(sanitize("bind:"+source), "bind:"): "/srv"})
 				if err := json.Unmarshal(text, &recorded); err != nil {
 					t.Fatal(err)
 				}
@@ -117,8 +117,8 @@ func TestPatternConfinesEverySpelling(t *testing.T) {
 	}
 }
 
-// TestPatternIsNoExactPrivilege covers the mounts that need an exact privilege.
-func TestPatternIsNoExactPrivilege(t *testing.T) {
+// TestPatternIsNotAnExactPrivilege covers the mounts that need an exact privilege.
+func TestPatternIsNotAnExactPrivilege(t *testing.T) {
 	for _, lines := range []string{
 		`    volumes: [{type: bind, source: "/srv/**", target: /m, bind: {propagation: rslave}}]`,
 		"    volumes: [data:/m]\nvolumes: {data: {driver_opts: {type: none, o: bind, device: \"/srv/**\"}}}",

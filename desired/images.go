@@ -11,45 +11,46 @@ import (
 	"github.com/Masterminds/semver/v3"
 )
 
-// ImagesFile holds the tags that image updates choose, one VARIABLE=TAG a line. It gives
-// values to the tags of services with x-jaco-update, and to nothing else: whoever may
-// change this file alone chooses among the tags of the images that compose.yaml names.
+// ImagesFile is the file that holds the tags chosen by image updates, one VARIABLE=TAG per line.
+// Its variables apply only to the image tags of services with x-jaco-update. A signer who may
+// change only this file can therefore choose tags, but not images or other settings.
 const ImagesFile = "images.env"
 
-// The values of x-jaco-update's tag.
+// The forms of x-jaco-update.tag.
 const (
 	updateDigest  = "digest"
 	updateVersion = "semver:"
 )
 
-// maxVersionRange bounds, in bytes, a range of versions: dozens may be left out of one.
+// maxVersionRange bounds a version range in bytes. It leaves room to exclude dozens of versions.
 const maxVersionRange = 1_000
 
-// ImageUpdate is a service whose image is looked for in newer versions.
+// ImageUpdate describes a service whose image is checked for newer versions.
 type ImageUpdate struct {
 	Service  string
 	Image    string // without tag and digest
-	Variable string // that gives the tag
-	// Value is what the variable gives now: TAG or TAG@DIGEST, "" for nothing.
+	Variable string // the variable that supplies the tag
+	// Value is the variable's current value: TAG, TAG@DIGEST, or "" if it is not set.
 	Value string
-	// Versions are the versions to choose from; nil: the tag stays, and its digest is renewed.
+	// Versions is the range of acceptable versions. If it is nil, the tag is kept and only its
+	// digest is updated.
 	Versions *semver.Constraints
 }
 
-// imageWithVariable is an image whose tag a variable gives: NAME:$VAR, NAME:${VAR},
-// NAME:${VAR:-default} or NAME:${VAR:?what is missing}.
+// imageWithVariable matches an image whose tag is a variable: NAME:$VAR, NAME:${VAR},
+// NAME:${VAR:-default} or NAME:${VAR:?message}.
 var imageWithVariable = regexp.MustCompile(`^(.+):\$(?:([A-Za-z_][A-Za-z0-9_]*)|\{([A-Za-z_][A-Za-z0-9_]*)(?::?-[\w.@:-]*|:?\?[^{}$]*)?\})$`)
 
-// imageLine is a line of ImagesFile.
+// imageLine matches a line of ImagesFile.
 var imageLine = regexp.MustCompile(`^([A-Za-z_][A-Za-z0-9_]*)=(\w[\w.-]{0,127}(?:@sha256:[0-9a-f]{64})?)$`)
 
-// ImageUpdates lists what x-jaco-update asks for in the files of a deployment, as Compile
-// gets them. The deployment need not compile as a whole: a tag may be missing yet. What is
-// wrong with files without x-jaco-update is no error here.
+// ImageUpdates returns the x-jaco-update settings of a deployment. It takes the same arguments as
+// Compile. The deployment does not have to compile, since a tag may still be missing. If no service
+// uses x-jaco-update, problems in the files are ignored.
 func ImageUpdates(fsys fs.FS, name, prefix string) ([]ImageUpdate, error) {
 	c := newCompilation(fsys, name, prefix)
 	_, file, tree, err := c.read()
-	if !c.updating {
+	if !c.hasImageUpdates {
 		return nil, nil
 	}
 	if err != nil {
@@ -61,7 +62,7 @@ func ImageUpdates(fsys fs.FS, name, prefix string) ([]ImageUpdate, error) {
 
 // imageUpdates reads x-jaco-update of all services.
 func (c *compilation) imageUpdates(tree *value, rep *report) (updates []ImageUpdate) {
-	for _, e := range sorted(tree.child("services")) {
+	for _, e := range sortedEntries(tree.child("services")) {
 		wish := e.value.get("x-jaco-update")
 		if wish == nil {
 			continue
@@ -77,7 +78,7 @@ func (c *compilation) imageUpdates(tree *value, rep *report) (updates []ImageUpd
 			continue
 		}
 		u := ImageUpdate{Service: e.key, Variable: image.variable}
-		last := strings.LastIndexByte(image.text, '/') + 1 // a host may have a port
+		last := strings.LastIndexByte(image.text, '/') + 1 // skip the registry host, which may have a port
 		name, value, _ := strings.Cut(image.text[last:], ":")
 		u.Image, u.Value = image.text[:last]+name, value
 		if tag.text != updateDigest {
@@ -92,7 +93,7 @@ func (c *compilation) imageUpdates(tree *value, rep *report) (updates []ImageUpd
 	return updates
 }
 
-// versionRange reads "semver:^1.4".
+// versionRange parses a range such as "semver:^1.4".
 func versionRange(text string) (*semver.Constraints, error) {
 	wanted, found := strings.CutPrefix(text, updateVersion)
 	if !found || strings.TrimSpace(wanted) == "" {
@@ -108,12 +109,12 @@ func versionRange(text string) (*semver.Constraints, error) {
 	return versions, nil
 }
 
-// chosenTag puts the tag that ImagesFile has into an image whose tag is to be updated.
-func (c *compilation) chosenTag(service *value) {
+// applyImageTag substitutes the tag from ImagesFile into the image of a service with x-jaco-update.
+func (c *compilation) applyImageTag(service *value) {
 	if service.get("x-jaco-update") == nil {
 		return
 	}
-	c.updating = true
+	c.hasImageUpdates = true
 	image := service.child("image")
 	if image == nil {
 		return
@@ -121,16 +122,16 @@ func (c *compilation) chosenTag(service *value) {
 	written, isText := image.scalar.(string)
 	parts := imageWithVariable.FindStringSubmatch(written)
 	if !isText || parts == nil {
-		return // as imageUpdates says, if the service is deployed
+		return // imageUpdates reports this if the service is deployed
 	}
 	image.variable = parts[2] + parts[3]
-	if tag, found := c.chosenTags()[image.variable]; found {
+	if tag, found := c.imageTags()[image.variable]; found {
 		image.scalar = parts[1] + ":" + tag
 	}
 }
 
-// chosenTags reads ImagesFile, once.
-func (c *compilation) chosenTags() map[string]string {
+// imageTags returns the tags in ImagesFile by variable. It reads the file only once.
+func (c *compilation) imageTags() map[string]string {
 	if c.tags != nil {
 		return c.tags
 	}
@@ -161,7 +162,8 @@ func (c *compilation) chosenTags() map[string]string {
 	return c.tags
 }
 
-// parseImageLine reads one line of ImagesFile. An empty one and a comment have no variable.
+// parseImageLine parses one line of ImagesFile. It returns an empty variable for a blank line or a
+// comment.
 func parseImageLine(line string) (variable, tag string, err error) {
 	line = strings.TrimSpace(line)
 	if line == "" || strings.HasPrefix(line, "#") {
@@ -174,8 +176,8 @@ func parseImageLine(line string) (variable, tag string, err error) {
 	return parts[1], parts[2], nil
 }
 
-// SetImageTags changes tags in the text of ImagesFile, and adds those that it does not have
-// yet, sorted by name. All other lines stay as they are.
+// SetImageTags updates the given variables in the text of an ImagesFile. Missing variables are
+// appended in sorted order, and all other lines are preserved.
 func SetImageTags(text string, tags map[string]string) string {
 	var out strings.Builder
 	done := map[string]bool{}

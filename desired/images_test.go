@@ -25,7 +25,7 @@ func updateFolder(files map[string]string) fstest.MapFS {
 	return fsys
 }
 
-func TestImagesFileGivesTagsAlone(t *testing.T) {
+func TestImagesFileSetsOnlyTags(t *testing.T) {
 	const digest = "@sha256:0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef"
 	files := map[string]string{
 		"compose.yaml": updatedWeb, ".env": "REGISTRY=registry.example.com:5000\nWEB_TAG=1.4.1\n",
@@ -56,8 +56,8 @@ func TestImagesFileGivesTagsAlone(t *testing.T) {
 	}
 }
 
-// The tag is a variable in every way that compose has.
-func TestWaysToNameTheVariable(t *testing.T) {
+// TestImageVariableSyntax covers each way in which Compose can write the tag's variable.
+func TestImageVariableSyntax(t *testing.T) {
 	for _, variable := range []string{"$TAG", "${TAG}", "${TAG-1}", "${TAG:-1@sha256:00}", "${TAG:?set it, please}", "${TAG?}"} {
 		d, err := Compile(updateFolder(map[string]string{
 			"compose.yaml": "services: {web: {image: \"shop/web:" + variable + "\", x-jaco-update: {tag: digest}}}\n", ImagesFile: "TAG=2\n",
@@ -70,10 +70,10 @@ func TestWaysToNameTheVariable(t *testing.T) {
 	}
 }
 
-func TestUpdateIsNoPartOfTheSpecHash(t *testing.T) {
+func TestUpdateIsNotInSpecHash(t *testing.T) {
 	plain := strings.Replace(updatedWeb, "    x-jaco-update: {tag: \"semver:^1.4\"}\n", "", 1)
 	with := map[string]string{"compose.yaml": updatedWeb, ".env": "REGISTRY=r\nWEB_TAG=1.4.1\n"}
-	// Without x-jaco-update the file is one like any other, whatever is in it.
+	// Without x-jaco-update, images.env is not parsed.
 	without := map[string]string{"compose.yaml": plain, ".env": with[".env"], ImagesFile: "WEB_TAG=9\nanything else"}
 	var hashes []string
 	for _, files := range []map[string]string{with, without} {
@@ -138,7 +138,8 @@ func TestImageUpdateProblems(t *testing.T) {
 	}
 }
 
-// Whatever the file holds, what is set is what is read afterwards, and the rest stays.
+// TestSetImageTags checks that the tags that were set are read back, and that other lines are
+// preserved.
 func TestSetImageTags(t *testing.T) {
 	if got, want := SetImageTags("# ours\nA=1\n\nB=2", map[string]string{"B": "3", "D": "5", "C": "4"}), "# ours\nA=1\n\nB=3\nC=4\nD=5\n"; got != want {
 		t.Errorf("the file is %q, want %q", got, want)
@@ -150,7 +151,7 @@ func TestSetImageTags(t *testing.T) {
 		set := rapid.MapOf(variable, tag).Draw(t, "set")
 		text := rapid.SampledFrom([]string{"", "# a comment\n", "\n\n"}).Draw(t, "start") + SetImageTags("", before)
 		c := newCompilation(updateFolder(map[string]string{ImagesFile: SetImageTags(text, set)}), "shop", "")
-		got := c.chosenTags()
+		got := c.imageTags()
 		if err := c.rep.err(); err != nil {
 			t.Fatal(err)
 		}
@@ -185,7 +186,7 @@ func FuzzImagesFile(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, text string) {
 		c := newCompilation(updateFolder(map[string]string{ImagesFile: text}), "shop", "")
-		before := c.chosenTags()
+		before := c.imageTags()
 		if c.rep.err() != nil {
 			return
 		}
@@ -195,7 +196,7 @@ func FuzzImagesFile(f *testing.F) {
 			}
 		}
 		c = newCompilation(updateFolder(map[string]string{ImagesFile: SetImageTags(text, map[string]string{"NEW": "1"})}), "shop", "")
-		if after := c.chosenTags(); c.rep.err() != nil || after["NEW"] != "1" {
+		if after := c.imageTags(); c.rep.err() != nil || after["NEW"] != "1" {
 			t.Errorf("set in %q: %v, %v", text, after, c.rep.err())
 		}
 	})

@@ -8,44 +8,44 @@ import (
 	"unicode"
 )
 
-// Ingress is what cluster.yaml says of the ingress. The JSON is part of
-// cluster.EdgeState: fields are added, never renamed.
+// Ingress holds the ingress settings of cluster.yaml. Its JSON encoding is part of
+// cluster.EdgeState, so fields may be added but never renamed.
 type Ingress struct {
 	ACME ACME `json:"acme,omitzero"`
-	// WebhookDomain is the domain at which every ingress node hands pushes of the git
-	// host to the cluster; "": none. In the form of Route.Domain, and no wildcard.
+	// WebhookDomain, if set, is the domain on which ingress nodes forward the git host's push
+	// webhooks to the cluster. It has the form of Route.Domain, but cannot be a wildcard.
 	WebhookDomain string `json:"webhook_domain,omitempty"`
-	// TrustedProxies are the addresses of proxies in front of the ingress nodes, whose
-	// word is taken on who the client is; sorted.
+	// TrustedProxies lists the proxies in front of the ingress that are trusted to report the
+	// client's address. It is sorted.
 	TrustedProxies []netip.Prefix `json:"trusted_proxies,omitempty"`
-	// Dashboard is how the dashboard is reached from outside; nil: not at all. It stands in
-	// cluster.yaml by itself.
+	// Dashboard is nil if the ingress does not serve the dashboard. In cluster.yaml it is a
+	// top-level section.
 	Dashboard *Dashboard `json:"dashboard,omitempty"`
 }
 
-// ACME is where the certificates of `tls: auto` come from.
+// ACME configures the CA that issues certificates for `tls: auto`.
 type ACME struct {
-	// Email is whom the authority tells of trouble with the account; "": nobody.
+	// Email is the optional contact address of the ACME account.
 	Email string `json:"email,omitempty"`
-	// CA is the directory of the authority, an https URL; "": Let's Encrypt.
+	// CA is the https URL of the ACME directory. "" selects Let's Encrypt.
 	CA string `json:"ca,omitempty"`
-	// Disabled orders nothing (enabled: false): routes with `tls: auto` keep the
-	// certificates that are there.
+	// Disabled stops certificate orders (enabled: false). Routes with `tls: auto` keep their
+	// existing certificates.
 	Disabled bool `json:"disabled,omitempty"`
-	// StagingFirst says whether a name has to get a certificate of the authority's
-	// staging directory before one is ordered that counts; nil: where that directory is
-	// known, which is Let's Encrypt's.
+	// StagingFirst requires a name to obtain a staging certificate before a production certificate
+	// is ordered. If it is nil, this applies only to Let's Encrypt, whose staging directory is
+	// known.
 	StagingFirst *bool `json:"staging_first,omitempty"`
-	// Staging is that directory, an https URL; "": the one that is known.
+	// Staging is the https URL of the staging directory. It may be empty for Let's Encrypt.
 	Staging string `json:"staging,omitempty"`
-	// EAB is the account at the authority that this one belongs to; nil: none.
+	// EAB, if set, binds the ACME account to an existing account at the CA.
 	EAB *EAB `json:"eab,omitempty"`
 }
 
 // EAB is an external account binding (RFC 8555, 7.3.4).
 type EAB struct {
 	KeyID string `json:"key_id"`
-	// MACKey is a secret (IsEncrypted, or a name): the key in base64url.
+	// MACKey is a secret that holds the base64url-encoded key. See IsEncrypted for its two forms.
 	MACKey string `json:"mac_key"`
 }
 
@@ -55,7 +55,8 @@ const (
 	letsEncryptStaging = "https://acme-staging-v02.api.letsencrypt.org/directory"
 )
 
-// StagingCA is the directory that must issue for a new name first; "" for none.
+// StagingCA returns the ACME directory that must issue a certificate for a new name first, or "" if
+// there is none.
 func (a *ACME) StagingCA() string {
 	switch {
 	case a.StagingFirst != nil && !*a.StagingFirst:
@@ -66,9 +67,8 @@ func (a *ACME) StagingCA() string {
 	return a.Staging
 }
 
-// IngressNode reports whether routes are served on the node: where cluster.yaml
-// says so, or, if it says so of no node, on all but those of which it says the
-// opposite.
+// IngressNode reports whether a node serves routes. The node's own setting decides. A node without
+// a setting serves routes unless another node has ingress: true.
 func (c *Cluster) IngressNode(name string) bool {
 	if wish := c.Nodes[name].Ingress; wish != nil {
 		return *wish
@@ -81,8 +81,8 @@ func (c *Cluster) IngressNode(name string) bool {
 	return true
 }
 
-// someIngress reports whether cluster.yaml keeps the ingress off some nodes.
-func (c *Cluster) someIngress() bool {
+// selectsIngressNodes reports whether any node has an explicit ingress setting.
+func (c *Cluster) selectsIngressNodes() bool {
 	for _, node := range c.Nodes {
 		if node.Ingress != nil {
 			return true

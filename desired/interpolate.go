@@ -5,20 +5,19 @@ import (
 	"strings"
 )
 
-// lookup finds a variable; false says that it is not set.
+// lookup returns the value of a variable and reports whether it is set.
 type lookup func(name string) (string, bool)
 
-// expander replaces $VAR and ${VAR…} as compose does. compose-go's own
-// function takes seconds for nested defaults of a few kilobytes and grows
-// without bound when variables refer to variables; this one is linear in its
-// input and shares one budget of output bytes between all calls, so that the
-// work of a deployment is bounded however its variables refer to each other.
+// expander expands $VAR and ${VAR…} as Compose does. It replaces compose-go's implementation,
+// which takes seconds on a few kilobytes of nested defaults and has no bound on its output. An
+// expander takes linear time, and all its calls share one output budget, which bounds the work for
+// a deployment.
 type expander struct {
 	spent int // bytes of output so far, at most MaxExpandedBytes
 }
 
-// expand returns s with every reference replaced, and the names that were
-// used without being set and without a default; those are empty, as in compose.
+// expand returns s with all references expanded. It also returns the unset variables that have no
+// default. They expand to "", as in Compose.
 func (x *expander) expand(s string, find lookup) (out string, unset []string, err error) {
 	if !strings.Contains(s, "$") {
 		return s, nil, x.spend(len(s))
@@ -74,7 +73,7 @@ func (e *expansion) run(s string, depth int) error {
 	}
 }
 
-// reference expands what follows a "$" and returns the rest of the value.
+// reference expands the reference after a "$" and returns the remaining input.
 func (e *expansion) reference(s string, depth int) (rest string, err error) {
 	switch {
 	case strings.HasPrefix(s, "$"):
@@ -128,7 +127,7 @@ func (e *expansion) braced(body string, depth int) error {
 		v = ""
 	case '?':
 		if !set {
-			message := fmt.Sprintf("required variable %s is missing a value", cut(name, maxQuoted))
+			message := fmt.Sprintf("required variable %s is missing a value", truncate(name, maxQuoted))
 			if word != "" {
 				message += ": " + quoted(word)
 			}
@@ -166,7 +165,7 @@ func cutOperator(s string) (operator, word string) {
 	return "", s
 }
 
-// nameLength is the length of the variable name that s starts with.
+// nameLength returns the length of the variable name at the start of s.
 func nameLength(s string) int {
 	for i := range len(s) {
 		c := s[i]

@@ -11,7 +11,7 @@ import (
 	"pgregory.net/rapid"
 )
 
-// someVariables is what the tests of this file look up.
+// someVariables is the lookup function for the tests in this file.
 func someVariables(name string) (string, bool) {
 	v, ok := map[string]string{"A": "alpha", "B": "", "LONG_1": "x y", "D": "$A"}[name]
 	return v, ok
@@ -54,8 +54,8 @@ func TestExpand(t *testing.T) {
 	}
 }
 
-// expression draws texts with references, of the forms that compose defines.
-// A bare brace is left out: compose-go skips the character behind it.
+// expression generates strings with variable references in all of Compose's forms. It omits bare
+// braces, because compose-go skips the character after one.
 func expression(depth int) *rapid.Generator[string] {
 	name := rapid.SampledFrom([]string{"A", "B", "C", "LONG_1", "D", "_x"})
 	return rapid.Custom(func(t *rapid.T) string {
@@ -81,8 +81,8 @@ func expression(depth int) *rapid.Generator[string] {
 	})
 }
 
-// TestExpandIsComposes holds expand to compose-go's own function.
-func TestExpandIsComposes(t *testing.T) {
+// TestExpandMatchesCompose compares expand with compose-go's implementation.
+func TestExpandMatchesCompose(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		in := expression(3).Draw(t, "in")
 		want, wantErr := template.SubstituteWithOptions(in, someVariables, template.WithoutLogging)
@@ -141,17 +141,17 @@ func TestParseEnv(t *testing.T) {
 	}
 }
 
-// sameAsDotenv compares with compose-go's parser. Where the two may differ on
-// purpose it says so and nothing is compared.
+// sameAsDotenv compares parseEnv with compose-go's parser. It skips the inputs on which they differ
+// on purpose.
 func sameAsDotenv(text string) error {
 	want, wantErr := dotenv.UnmarshalWithLookup(text, someVariables)
 	got, err := readEnvText(text)
 	_, hasEmptyKey := want[""]
 	switch {
 	case hasEmptyKey:
-		return nil // compose-go takes a name at the end of the file for a value
+		return nil // compose-go treats a name at the end of the file as a value
 	case err != nil && (strings.Contains(err.Error(), "a variable name is missing") || strings.Contains(err.Error(), "cannot contain a space")):
-		return nil // compose-go takes lines without a name for nothing, and tabs in one
+		return nil // compose-go accepts lines without a name, and tabs in a name
 	case wantErr != nil && err == nil:
 		return wantErr
 	case wantErr == nil && err != nil:
@@ -162,9 +162,8 @@ func sameAsDotenv(text string) error {
 	return nil
 }
 
-// TestParseEnvIsComposes holds parseEnv to compose-go's parser on files that
-// are made of the pieces both define.
-func TestParseEnvIsComposes(t *testing.T) {
+// TestParseEnvMatchesCompose compares parseEnv with compose-go's parser on random files.
+func TestParseEnvMatchesCompose(t *testing.T) {
 	piece := rapid.SampledFrom([]string{
 		"A", "B", "X", "Y.Z", "=", "=", ":", "\n", "\n", " ", "\t", "#", " #", "'", `"`, `\`, `\"`, `\'`, `\n`, `\t`, `\$`, `\\`, `\0101`, `\q`,
 		"$A", "${B:-x}", "$X", "$$", "export ", "word", "1", "-", "ä", ".", "=1\n", "='q'\n", "=\"q $A\"\n",

@@ -9,15 +9,15 @@ import (
 	"github.com/compose-spec/compose-go/v2/types"
 )
 
-// The values of deploy.mode that docker swarm has for jobs.
+// Docker Swarm's deploy.mode values for jobs.
 const (
 	replicatedJob = "replicated-job"
 	globalJob     = "global-job"
 )
 
-// ends has a job end for good when it succeeded: it is started again only after a failure. All
-// its replicas run at once unless the file says otherwise.
-func (b *builder) ends(s *Service, svc types.ServiceConfig) {
+// applyJobDefaults makes a job restart only after a failure, and run all its replicas at once
+// unless the file sets a parallelism.
+func (b *builder) applyJobDefaults(s *Service, svc types.ServiceConfig) {
 	if !s.Job {
 		return
 	}
@@ -40,10 +40,10 @@ func (b *builder) ends(s *Service, svc types.ServiceConfig) {
 	}
 }
 
-// The jobs of a compose file are services with `triggers`, and are read as such from the first
-// file on: they are merged, extended, built and approved by the same rules.
+// Entries of the jobs section are converted to services with a `triggers` field as soon as a file
+// is read. They are then merged, extended, built and approved like any other service.
 
-// anyJob is the path of a job in the table of fields.
+// anyJob is the path of a job in the field table.
 const anyJob = "jobs.*"
 
 func jobFields() []field {
@@ -62,14 +62,14 @@ func jobFields() []field {
 	}
 }
 
-// adoptJobs has the jobs of a file read on as services.
+// adoptJobs moves a file's jobs into its services section.
 func (m *composer) adoptJobs(tree *value, rep *report) {
 	jobs, services := tree.get("jobs"), tree.get("services")
 	if jobs == nil || jobs.value.shape != mapping || services != nil && services.value.shape != mapping {
-		return // as the schema will say
+		return // schema validation reports this
 	}
 	all, line := jobs.value.entries, jobs.line
-	tree.take("jobs")
+	tree.remove("jobs")
 	if services == nil {
 		tree.entries = append(tree.entries, entry{"services", line, &value{shape: mapping, line: line}})
 	}
@@ -84,7 +84,7 @@ func (m *composer) adoptJobs(tree *value, rep *report) {
 			rep.addf(e.line, "jobs."+e.key, "a service has the same name")
 			m.check.broken = true
 			continue
-		case e.value.get("triggers") == nil: // a file before this one may have them
+		case e.value.get("triggers") == nil: // an earlier file may define the triggers
 			e.value.entries = append(e.value.entries, entry{"triggers", e.line, &value{shape: mapping, line: e.line}})
 		}
 		rep.jobs[e.key] = true
@@ -92,8 +92,8 @@ func (m *composer) adoptJobs(tree *value, rep *report) {
 	}
 }
 
-// validateWithJobs validates a tree with its jobs where compose has them, and returns their
-// triggers, of which the services know nothing.
+// validateWithJobs validates the tree with the jobs temporarily moved back to the jobs section, as
+// the schema expects. It then removes their triggers from the tree and returns them by job name.
 func validateWithJobs(tree *value, rep *report) map[string]*value {
 	services := tree.get("services")
 	all := services.value.entries
@@ -105,23 +105,24 @@ func validateWithJobs(tree *value, rep *report) map[string]*value {
 	}
 	services.value.entries = slices.DeleteFunc(slices.Clone(all), isJob)
 	for _, e := range jobs.entries {
-		if t := e.value.child("triggers"); t.shape == mapping && len(t.entries) == 0 { // what is missing is said better later
+		if t := e.value.child("triggers"); t.shape == mapping && len(t.entries) == 0 { // applyTriggers has a clearer message for this
 			t.entries = []entry{{"manual", t.line, &value{line: t.line, scalar: true}}}
 		}
 	}
 	tree.entries = append(tree.entries, entry{"jobs", services.line, jobs})
 	validate(tree, plainMapping(tree), rep)
-	tree.take("jobs")
+	tree.remove("jobs")
 	tree.get("services").value.entries = all
 	triggers := map[string]*value{}
 	for _, e := range jobs.entries {
-		triggers[e.key] = e.value.take("triggers").value
+		triggers[e.key] = e.value.remove("triggers").value
 	}
 	return triggers
 }
 
-// asWritten is the name of a field where the file has it.
-func (r *report) asWritten(field string) string {
+// originalField returns a field's name as written in the file. It replaces "services." with "jobs."
+// for fields of a job.
+func (r *report) originalField(field string) string {
 	rest, found := strings.CutPrefix(field, "services.")
 	for job := range r.jobs {
 		if below, is := strings.CutPrefix(rest, job); found && is && (below == "" || below[0] == '.') {
@@ -131,11 +132,11 @@ func (r *report) asWritten(field string) string {
 	return field
 }
 
-// maxSchedules is how many schedules a job may have.
+// maxSchedules bounds the schedules of one job.
 const maxSchedules = 32
 
-// trigger makes a service a job that runs by the schedules of triggers, and on demand.
-func (b *builder) trigger(s *Service, triggers *value, over *overlayService) {
+// applyTriggers turns a service into a job that runs on a schedule, on request, or both.
+func (b *builder) applyTriggers(s *Service, triggers *value, over *overlayService) {
 	at := "jobs." + s.Name + ".triggers"
 	var schedules []*value
 	if list := triggers.child("schedule"); list != nil {
@@ -169,7 +170,8 @@ func (b *builder) trigger(s *Service, triggers *value, over *overlayService) {
 	s.Job, s.Restart, s.Update.Order = true, Restart{Condition: RestartNone}, StopFirst
 }
 
-// readSchedule reads "0 2 * * *", or a mapping with more to it, which the schema has checked.
+// readSchedule reads a cron expression such as "0 2 * * *", or its mapping form. The caller must
+// have validated the mapping's keys.
 func readSchedule(item *value, at string, rep *report) (Schedule, bool) {
 	s, cron, zone := Schedule{Timezone: "UTC"}, item, item
 	if item.shape == mapping {
@@ -193,8 +195,9 @@ func readSchedule(item *value, at string, rep *report) (Schedule, bool) {
 	return s, true
 }
 
-// jobsApart refuses services that wait for a job with triggers: it may run next year.
-func (b *builder) jobsApart(d *Deployment) {
+// checkJobDependencies refuses dependencies on a job with triggers, because the job may not run for
+// a long time.
+func (b *builder) checkJobDependencies(d *Deployment) {
 	for i := range d.Services {
 		for _, on := range d.Services[i].DependsOn {
 			if b.triggers[on.Service] != nil {

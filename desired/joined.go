@@ -5,8 +5,8 @@ import (
 	"strings"
 )
 
-// joinedNetwork reads "service:NAME", and "container:NAME" where that is the container_name of
-// a service.
+// joinedNetwork parses the network mode "service:NAME". It converts "container:NAME" to that form
+// if NAME is the container_name of a service.
 func (b *builder) joinedNetwork(text string) NetworkMode {
 	if name, found := strings.CutPrefix(text, "container:"); found && name != "" {
 		for _, service := range sortedKeys(b.project.Services) {
@@ -18,8 +18,9 @@ func (b *builder) joinedNetwork(text string) NetworkMode {
 	return NetworkMode(text)
 }
 
-// joins has services that have the network of another one run beside it.
-func (b *builder) joins(d *Deployment) {
+// shareNetworks validates and configures the services that share another service's network
+// namespace.
+func (b *builder) shareNetworks(d *Deployment) {
 	for i := range d.Services {
 		s := &d.Services[i]
 		name := s.Container.Isolation.Network.Service()
@@ -40,13 +41,14 @@ func (b *builder) joins(d *Deployment) {
 		case owner.Mode != Global && owner.Replicas > 1:
 			b.failf(at, "service %s has %d replicas, and one network belongs to one; give each a deployment of its own, or run both with deploy.mode: global", quoted(name), owner.Replicas)
 		default:
-			b.join(s, owner)
+			b.shareNetwork(s, owner)
 		}
 	}
 }
 
-// join gives a service what it has of the owner of its network.
-func (b *builder) join(s, owner *Service) {
+// shareNetwork makes s follow the service that owns its network namespace. s inherits the owner's
+// placement and replica count, and depends on the owner.
+func (b *builder) shareNetwork(s, owner *Service) {
 	c, at := &s.Container, []string{"services", s.Name}
 	if len(c.Ports) > 0 {
 		b.failf(append(at, "ports"), "publish them in service %s, whose network it has", quoted(owner.Name))
@@ -58,7 +60,7 @@ func (b *builder) join(s, owner *Service) {
 	}
 	c.Hostname, c.DomainName, c.ExtraHosts, c.DNS, c.DNSSearch, c.DNSOptions = "", "", nil, nil, nil, nil
 	s.Mode, s.Replicas, s.Placement = owner.Mode, owner.Replicas, owner.Placement
-	s.Update.Order = StopFirst // two at a time would want the same ports
+	s.Update.Order = StopFirst // two replicas in one namespace would need the same ports
 	if s.Rollback != nil {
 		s.Rollback.Order = StopFirst
 	}

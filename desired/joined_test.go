@@ -4,7 +4,7 @@ import (
 	"testing"
 )
 
-// TestJoinedNetwork reads network_mode: service:….
+// TestJoinedNetwork covers network_mode: service:NAME.
 func TestJoinedNetwork(t *testing.T) {
 	const vpn = "  vpn: {image: 'vpn:1', deploy: {placement: {constraints: [node.labels.a == b]}}}\n"
 	d, err := compose("services:\n  app: {image: 'app:1', network_mode: 'service:vpn', hostname: x, depends_on: {vpn: {condition: service_healthy}}}\n" + vpn)

@@ -8,42 +8,42 @@ import (
 	"strings"
 )
 
-// The limits of what is read. Each is checked before the work it bounds, and
-// exceeding it is a Problem, never a slow or large run. They are generous:
-// the largest of 50 public compose files has 2 % of MaxNodes.
+// Limits on the input. Each is checked before the work that it bounds, so exceeding it yields a
+// Problem rather than excessive time or memory use. They are generous: the largest of 50 public
+// compose files uses 2% of MaxNodes.
 const (
-	// MaxFileBytes bounds one file.
+	// MaxFileBytes bounds the size of one file.
 	MaxFileBytes = 1 << 20
-	// MaxTotalBytes bounds all files below deployments/ together.
+	// MaxTotalBytes bounds the total size of the files below deployments/.
 	MaxTotalBytes = 16 << 20
 	// MaxFiles bounds the number of files below deployments/.
 	MaxFiles = 10_000
-	// MaxFolders bounds how deep folders nest below a deployment's.
+	// MaxFolders bounds the directory depth inside a deployment's folder.
 	MaxFolders = 32
-	// MaxDepth bounds how deep a YAML document nests, aliases followed.
+	// MaxDepth bounds the nesting depth of a YAML document, with aliases resolved.
 	MaxDepth = 32
-	// MaxNodes bounds the YAML nodes of a file, where what an alias stands
-	// for counts each time it is used.
+	// MaxNodes bounds the YAML nodes of a file. The nodes behind an alias count each time it is
+	// used.
 	MaxNodes = 100_000
 	// MaxEntries bounds the entries of one YAML mapping or list.
 	MaxEntries = 4_096
-	// MaxKey bounds, in bytes, a key of a YAML mapping.
+	// MaxKey bounds the length of a YAML mapping key in bytes.
 	MaxKey = 256
-	// MaxReferences bounds the `${` of one scalar or one variable's value.
+	// MaxReferences bounds the number of `${` references in one value.
 	MaxReferences = 256
-	// MaxReferenceDepth bounds how deep ${A:-${B:-…}} nests.
+	// MaxReferenceDepth bounds the nesting depth of ${A:-${B:-…}}.
 	MaxReferenceDepth = 8
-	// MaxExpandedBytes bounds all values of a deployment after expanding variables,
-	// where an env file or an encrypted file counts each time a service names it.
+	// MaxExpandedBytes bounds the total size of a deployment's values after variable expansion. An
+	// env file or encrypted file counts each time a service uses it.
 	MaxExpandedBytes = 16 << 20
-	// MaxSecretBytes bounds the encrypted files of one service, where a file
-	// counts each time the service names it.
+	// MaxSecretBytes bounds the total size of one service's encrypted files. A file counts each
+	// time the service uses it.
 	MaxSecretBytes = 4 << 20
-	// MaxMountedBytes bounds the files of the repository that a deployment mounts, where
-	// a file counts each time a service does.
+	// MaxMountedBytes bounds the total size of the repository files that a deployment mounts. A
+	// file counts each time it is mounted.
 	MaxMountedBytes = 64 << 20
-	// MaxComposeFiles bounds how many compose files are read for a deployment, where one
-	// counts each time it is included.
+	// MaxComposeFiles bounds the number of compose files in a deployment. A file counts each time
+	// it is included.
 	MaxComposeFiles = 100
 	// MaxServices bounds the services of a deployment.
 	MaxServices = 1_000
@@ -51,28 +51,27 @@ const (
 	MaxPorts = 4_096
 	// MaxReplicas bounds the replicas of one service.
 	MaxReplicas = 10_000
-	// MaxName bounds, in bytes, the names of deployments, services, networks,
-	// volumes and nodes: the length of a DNS label.
+	// MaxName bounds the names of deployments, services, networks, volumes and nodes in bytes. It
+	// is the maximum length of a DNS label.
 	MaxName = 63
 )
 
-// maxNumber bounds, in bytes, a scalar that is read as a number.
+// maxNumber bounds the length of a numeric scalar in bytes.
 const maxNumber = 64
 
-// CheckFiles counts the files below dir against MaxFileBytes, MaxTotalBytes,
-// MaxFiles and MaxFolders, and refuses what is neither a folder nor a plain file. It
-// reads no contents. prefix stands for dir in messages. Compile calls it for its own
-// folder.
+// CheckFiles checks the files below dir against MaxFileBytes, MaxTotalBytes, MaxFiles and
+// MaxFolders, and refuses anything other than directories and regular files. It does not read file
+// contents. Messages show prefix in place of dir. Compile calls it for the deployment's folder.
 func CheckFiles(fsys fs.FS, dir, prefix string) error {
 	rep := newReport(prefix)
-	if _, err := count(fsys, dir, rep); err != nil {
+	if _, err := countFiles(fsys, dir, rep); err != nil {
 		rep.addf(0, "", "%s", readError(err))
 	}
 	return rep.err()
 }
 
-// count walks the files below dir, and reports what is refused of them.
-func count(fsys fs.FS, dir string, rep *report) (fileCount, error) {
+// countFiles counts the files below dir and adds any problems to rep.
+func countFiles(fsys fs.FS, dir string, rep *report) (fileCount, error) {
 	c := fileCount{rep: rep}
 	err := fs.WalkDir(fsys, dir, func(name string, entry fs.DirEntry, err error) error {
 		if err != nil {
@@ -86,13 +85,13 @@ func count(fsys fs.FS, dir string, rep *report) (fileCount, error) {
 		if entry.IsDir() {
 			return nil
 		}
-		return c.add(rep.in(path.Join(rep.file, below)), entry)
+		return c.add(rep.forFile(path.Join(rep.file, below)), entry)
 	})
 	return c, err
 }
 
-// CheckFolders holds the folders below dir together against MaxTotalBytes and
-// MaxFiles. One that CheckFiles refuses by itself does not count.
+// CheckFolders checks the combined content of the folders in dir against MaxTotalBytes and
+// MaxFiles. Folders that CheckFiles refuses individually are not counted.
 func CheckFolders(fsys fs.FS, dir string) error {
 	rep := newReport(dir)
 	entries, err := fs.ReadDir(fsys, dir)
@@ -105,26 +104,26 @@ func CheckFolders(fsys fs.FS, dir string) error {
 			continue
 		}
 		alone := newReport(dir)
-		if c, err := count(fsys, path.Join(dir, entry.Name()), alone); err == nil && !alone.failed() {
+		if c, err := countFiles(fsys, path.Join(dir, entry.Name()), alone); err == nil && !alone.failed() {
 			all.files += c.files
 			all.bytes += c.bytes
 		}
-		if all.tooMuch() {
+		if all.exceedsLimit() {
 			break
 		}
 	}
 	return rep.err()
 }
 
-// fileCount is how much was seen of some files.
+// fileCount accumulates the number and total size of files.
 type fileCount struct {
-	rep   *report // of the folder
+	rep   *report // for the folder as a whole
 	files int
 	bytes int64
 }
 
-// add counts one file. It ends the walk where there is too much: how much more there
-// is need not be known, and may be a lot to read.
+// add counts one file. It stops the walk once a limit is exceeded, because the remainder may be
+// expensive to read.
 func (c *fileCount) add(file *report, entry fs.DirEntry) error {
 	switch mode := entry.Type(); {
 	case mode&fs.ModeSymlink != 0:
@@ -146,14 +145,14 @@ func (c *fileCount) add(file *report, entry fs.DirEntry) error {
 	}
 	c.files++
 	c.bytes += info.Size()
-	if c.tooMuch() {
+	if c.exceedsLimit() {
 		return fs.SkipAll
 	}
 	return nil
 }
 
-// tooMuch reports files that are beyond a bound.
-func (c *fileCount) tooMuch() bool {
+// exceedsLimit reports whether a limit is exceeded, and adds a problem if so.
+func (c *fileCount) exceedsLimit() bool {
 	switch {
 	case c.files > MaxFiles:
 		c.rep.addf(0, "", "more than the limit of %d files", MaxFiles)
@@ -165,7 +164,7 @@ func (c *fileCount) tooMuch() bool {
 	return true
 }
 
-// relative is name below dir, both as fs.WalkDir knows them.
+// relative returns name relative to dir. Both are paths from fs.WalkDir.
 func relative(dir, name string) string {
 	if dir == "." || name == dir {
 		return name
@@ -192,8 +191,8 @@ func readFile(fsys fs.FS, name string) ([]byte, error) {
 	return data, nil
 }
 
-// readError is an error of an fs.FS without the path, which belongs to the
-// problem's place and may differ between hosts.
+// readError returns the text of an fs.FS error without the path. The Problem has its own position,
+// and the path may differ between hosts.
 func readError(err error) string {
 	if errors.Is(err, fs.ErrNotExist) {
 		return "no such file"
@@ -205,8 +204,8 @@ func readError(err error) string {
 	return err.Error()
 }
 
-// tooManyItems says whether a document has so many line ends and commas that
-// it must exceed MaxNodes, so that the parser need not build it first.
+// tooManyItems estimates from the number of newlines and commas whether a document exceeds
+// MaxNodes, so that it can be refused without parsing.
 func tooManyItems(data []byte) bool {
 	return bytes.Count(data, []byte{'\n'})+bytes.Count(data, []byte{','}) > 3*MaxNodes
 }

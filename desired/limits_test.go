@@ -13,8 +13,8 @@ import (
 	"time"
 )
 
-// The budget of one hostile compile. An input that gets past its limit costs
-// seconds and gigabytes, so the bounds may be generous on a busy machine.
+// The budget for compiling one hostile input. An input that bypasses its limit costs far more, so
+// the budget can be generous enough for a busy machine.
 const (
 	hostileTime  = 5 * time.Second
 	hostileAlloc = 512 << 20
@@ -28,7 +28,7 @@ func repeat(n int, format string) string {
 	return b.String()
 }
 
-// bomb is n anchors that each stand for ten of the one before.
+// bomb returns n YAML anchors, each of which refers ten times to the previous anchor.
 func bomb(n int) string {
 	var b strings.Builder
 	b.WriteString("x-0: &a0 [" + strings.Repeat("x, ", 9) + "x]\n")
@@ -38,12 +38,11 @@ func bomb(n int) string {
 	return b.String()
 }
 
-// service is a compose file with one service and these fields.
+// service returns a compose file with one service that has the given fields.
 func service(fields string) string { return "services:\n  web:\n    image: nginx\n" + fields }
 
-// TestHostileInput tries what takes compose-go or a YAML parser seconds or
-// gigabytes, and what is merely too much: each is refused by its own limit,
-// quickly.
+// TestHostileInput checks that oversized inputs, and inputs that would cost compose-go or a YAML
+// parser seconds or gigabytes, are refused quickly by the right limit.
 func TestHostileInput(t *testing.T) {
 	tests := []struct{ name, text, want string }{
 		{"10 KB nested 5,000 deep", service("    labels: " + strings.Repeat("[", 5000) + strings.Repeat("]", 5000)), "nested deeper than the limit of 32"},
@@ -79,7 +78,7 @@ func TestHostileInput(t *testing.T) {
 	}
 	for _, test := range tests {
 		t.Run(test.name, func(t *testing.T) {
-			quickly(t, func() error {
+			wantCheapRefusal(t, func() error {
 				_, err := compose(test.text)
 				return err
 			}, test.want)
@@ -87,8 +86,8 @@ func TestHostileInput(t *testing.T) {
 	}
 }
 
-// quickly runs a compile, expects its error, and holds it to the budget.
-func quickly(t *testing.T, compile func() error, want string) {
+// wantCheapRefusal checks that compile fails with the wanted problem, within the budget.
+func wantCheapRefusal(t *testing.T, compile func() error, want string) {
 	t.Helper()
 	var before, after runtime.MemStats
 	runtime.ReadMemStats(&before)
@@ -105,8 +104,8 @@ func quickly(t *testing.T, compile func() error, want string) {
 	}
 }
 
-// processorTime is what the process has taken so far. Unlike the time of day it
-// does not grow when others keep the machine busy.
+// processorTime returns the CPU time that the process has used. Unlike elapsed time, it does not
+// depend on the machine's load.
 func processorTime(t *testing.T) time.Duration {
 	t.Helper()
 	var usage syscall.Rusage
@@ -116,7 +115,7 @@ func processorTime(t *testing.T) time.Duration {
 	return time.Duration(usage.Utime.Nano() + usage.Stime.Nano())
 }
 
-// TestHostileEnvFiles tries env files that explode or recurse.
+// TestHostileEnvFiles covers env files that expand exponentially or nest deeply.
 func TestHostileEnvFiles(t *testing.T) {
 	doubling := "V0=" + strings.Repeat("x", 1000) + "\n"
 	for i := range 40 {
@@ -130,11 +129,11 @@ func TestHostileEnvFiles(t *testing.T) {
 	}
 	for _, test := range tests {
 		t.Run(test.name, func(t *testing.T) {
-			quickly(t, func() error {
+			wantCheapRefusal(t, func() error {
 				_, err := Compile(files("compose.yaml", service("    user: $A"), ".env", test.env), "shop", "deployments/shop")
 				return err
 			}, "deployments/shop/.env")
-			quickly(t, func() error {
+			wantCheapRefusal(t, func() error {
 				_, err := Compile(files("compose.yaml", service("    env_file: web.env"), "web.env", test.env), "shop", "deployments/shop")
 				return err
 			}, test.want)
@@ -146,7 +145,7 @@ func TestHostileEnvFiles(t *testing.T) {
 		}
 	})
 	t.Run("1,000 services with one large file", func(t *testing.T) {
-		quickly(t, func() error {
+		wantCheapRefusal(t, func() error {
 			_, err := Compile(files("compose.yaml", "services:\n"+repeat(1000, "  s%d: {image: a, env_file: big.env}\n"),
 				"big.env", "A="+strings.Repeat("x", 1<<19)), "shop", "deployments/shop")
 			return err
@@ -154,7 +153,7 @@ func TestHostileEnvFiles(t *testing.T) {
 	})
 }
 
-// TestAtTheLimits compiles what is just allowed.
+// TestAtTheLimits checks that input exactly at each limit compiles.
 func TestAtTheLimits(t *testing.T) {
 	tests := []struct{ name, text string }{
 		{"ports", service(`    ports: ["10001-14096:1-4096"]`)},
@@ -174,7 +173,7 @@ func TestAtTheLimits(t *testing.T) {
 	}
 }
 
-// sizes is a file system of files that only have a size.
+// sizes returns a file system with count files that have a size but no content.
 func sizes(bytes int64, count int) fs.FS {
 	return sizedFS{fstest.MapFS{}, bytes, count}
 }
@@ -214,7 +213,7 @@ func TestCheckFiles(t *testing.T) {
 	tests := []struct {
 		name string
 		fsys fs.FS
-		want string // "" for fine
+		want string // "" if no problem is expected
 	}{
 		{"nothing", fstest.MapFS{}, ""},
 		{"as large as can be", sizes(MaxFileBytes, 16), ""},
@@ -249,9 +248,9 @@ func TestCheckFiles(t *testing.T) {
 	}
 }
 
-// TestNothingOfTheHostIsRead names a file of the host in every field that can
-// name one, in every way, and looks for its contents.
-func TestNothingOfTheHostIsRead(t *testing.T) {
+// TestHostIsNeverRead refers to a host file from every field that takes a path, and checks that its
+// content does not appear in the result.
+func TestHostIsNeverRead(t *testing.T) {
 	const secret = "CANARY=the-host-s-secret"
 	dir := t.TempDir()
 	folder := filepath.Join(dir, "deployments", "shop")

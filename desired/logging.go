@@ -9,9 +9,9 @@ import (
 	"github.com/compose-spec/compose-go/v2/types"
 )
 
-// logging reads where a service's output goes. The engine sends it from the node's own
-// network, past the firewall that keeps containers from the node and from each other,
-// and with what the node may do: so what is the node's needs a privilege.
+// logging reads a service's log configuration. Log drivers run in the engine, with the node's
+// network access and credentials, so they bypass the container firewall. Options that reach the
+// node or the mesh therefore need a privilege.
 func (b *builder) logging(svc types.ServiceConfig) Logging {
 	if svc.Logging == nil {
 		return Logging{}
@@ -56,28 +56,28 @@ func logReach(option, value string) string {
 	if strings.HasPrefix(scheme, "unix") && hasScheme || strings.HasPrefix(rest, "/") {
 		return quoted(value) + " is a socket of the node"
 	}
-	if host := hostOf(rest); isNode(host) {
+	if host := hostOf(rest); isNodeAddress(host) {
 		return quoted(value) + " leads to the node itself or into the mesh"
 	}
 	return ""
 }
 
-// hostOf is the host of "[user@]host[:port][/path]".
+// hostOf returns the host of "[user@]host[:port][/path]".
 func hostOf(text string) string {
 	parsed, err := url.Parse("//" + text)
 	if err != nil {
-		return "" // which the engine would take for itself
+		return "" // isNodeAddress treats an empty host as the node
 	}
 	return parsed.Hostname()
 }
 
-// meshPool is where the addresses of containers come from, unless the cluster was made
-// with another pool.
-var meshPool = netip.MustParsePrefix("10.64.0.0/10") // never changed
+// meshPool is the default pool for container addresses. A cluster may be created with a different
+// pool.
+var meshPool = netip.MustParsePrefix("10.64.0.0/10") // never modified
 
-// isNode says whether a host leads to the node that asks for it, or to what only that
-// may reach. Numbers that are no plain address are ones to some resolvers.
-func isNode(host string) bool {
+// isNodeAddress reports whether host refers to the local node, or to an address that only the node
+// may reach. This includes numeric names such as 0x7f.1, which some resolvers treat as addresses.
+func isNodeAddress(host string) bool {
 	host = strings.ToLower(strings.TrimSuffix(host, "."))
 	switch host {
 	case "", "localhost", "localhost.localdomain", "ip6-localhost", "ip6-loopback", "host.docker.internal", "gateway.docker.internal":

@@ -10,24 +10,24 @@ import (
 	"github.com/compose-spec/compose-go/v2/types"
 )
 
-// Compose files are merged by docker compose's rules, which compose-go has for plain maps
-// alone: those forget in which file and line a value stands.
+// This file implements Docker Compose's merge rules. compose-go's implementation works only on
+// plain maps, which would lose the file and line of each value.
 
-// mergeRule is how a field is merged, where it is not by its shape: mappings by key, lists
-// one after the other, and of anything else the later one.
+// mergeRule selects how a field is merged. By default mappings are merged by key, lists are
+// concatenated, and the later scalar wins.
 type mergeRule int
 
 const (
 	mergeByShape    mergeRule = iota
-	mergeNever                // the later one alone
-	mergeKeyValues            // lists of KEY=VALUE, also written as mappings: by key
-	mergeLists                // lists, also written as one text
-	mergeNames                // mappings, also written as a list of their keys
-	mergeSameDriver           // mappings, if both have the same driver
-	mergeMappings             // mappings; a plain value replaces one, and the other way round
+	mergeNever                // the later value replaces the earlier
+	mergeKeyValues            // KEY=VALUE lists or mappings, merged by key
+	mergeLists                // lists that may be written as a single string
+	mergeNames                // mappings that may be written as a list of keys
+	mergeSameDriver           // mappings that are merged only if their drivers match
+	mergeMappings             // mappings are merged; if the shapes differ, the later value wins
 )
 
-// ruleOf is the rule of a field, by the notation of field.path.
+// ruleOf returns the merge rule for a path in the notation of field.path.
 func ruleOf(path string) mergeRule {
 	switch path {
 	case "services.*.command", "services.*.entrypoint", "services.*.healthcheck.test", "services.*.build":
@@ -48,16 +48,16 @@ func ruleOf(path string) mergeRule {
 	return mergeByShape
 }
 
-// merger merges trees of which the checker has taken out what is not honoured.
+// merger merges trees that the checker has already processed.
 type merger struct {
 	table *fieldTable
 	rep   *report
-	// directory is where the relative paths of a line begin.
+	// directory returns the base directory for relative paths on a line.
 	directory func(line int) string
 }
 
-// merge is what two values of one field are together. What later says wins. Both may become
-// part of the result.
+// merge merges two values of one field. later takes precedence. The result may share nodes with
+// both arguments.
 func (m *merger) merge(earlier, later *value, path, name string) *value {
 	switch {
 	case later.tag == overrideTag || later.tag == resetTag:
@@ -65,9 +65,9 @@ func (m *merger) merge(earlier, later *value, path, name string) *value {
 	case ruleOf(path) == mergeNever, ruleOf(path) == mergeMappings && earlier.shape != later.shape:
 		return later
 	case ruleOf(path) == mergeKeyValues:
-		return unique(together(keyValues(earlier), keyValues(later)), variableOf)
+		return unique(concatLists(keyValues(earlier), keyValues(later)), variableOf)
 	case ruleOf(path) == mergeLists:
-		return unique(together(listOf(earlier), listOf(later)), m.itemKey(path))
+		return unique(concatLists(listOf(earlier), listOf(later)), m.itemKey(path))
 	case ruleOf(path) == mergeNames:
 		earlier, later = byName(earlier, path), byName(later, path)
 	case later.isNull():
@@ -87,7 +87,7 @@ func (m *merger) merge(earlier, later *value, path, name string) *value {
 	case later.shape == scalar:
 		return later
 	case later.shape == list:
-		return unique(together(earlier, later), m.itemKey(path))
+		return unique(concatLists(earlier, later), m.itemKey(path))
 	}
 	for _, e := range later.entries {
 		next, _ := m.table.child(path, e.key)
@@ -100,25 +100,25 @@ func (m *merger) merge(earlier, later *value, path, name string) *value {
 	return earlier
 }
 
-// together is a list with the items of two.
-func together(earlier, later *value) *value {
+// concatLists returns a list with the items of both lists.
+func concatLists(earlier, later *value) *value {
 	return &value{shape: list, line: later.line, items: slices.Concat(earlier.items, later.items)}
 }
 
-// listOf is a value that may be one text as a list.
+// listOf converts a null, scalar or mapping to a list.
 func listOf(v *value) *value {
 	switch {
 	case v.isNull():
 		return &value{shape: list, line: v.line}
 	case v.shape == scalar:
 		return &value{shape: list, line: v.line, items: []*value{v}}
-	case v.shape == mapping: // of extra_hosts
+	case v.shape == mapping: // extra_hosts may be a mapping
 		return keyValues(v)
 	}
 	return v
 }
 
-// keyValues is a mapping as a list of KEY=VALUE, as compose has it.
+// keyValues converts a mapping to a list of KEY=VALUE strings, as Compose does.
 func keyValues(v *value) *value {
 	if v.shape != mapping {
 		return listOf(v)
@@ -131,7 +131,7 @@ func keyValues(v *value) *value {
 		switch {
 		case e.value.isNull():
 			add(e.line, e.key)
-		case e.value.shape == list: // addresses of one name
+		case e.value.shape == list: // extra_hosts with several addresses for one name
 			for _, item := range e.value.items {
 				add(item.line, fmt.Sprintf("%s=%v", e.key, item.scalar))
 			}
@@ -142,7 +142,7 @@ func keyValues(v *value) *value {
 	return out
 }
 
-// byName is a list of names as the mapping that it is short for.
+// byName expands a list of names to the equivalent mapping.
 func byName(v *value, path string) *value {
 	if v.shape == mapping {
 		return v
@@ -161,7 +161,8 @@ func byName(v *value, path string) *value {
 	return out
 }
 
-// unique keeps one item of each key: the last one, in the place of the first.
+// unique removes items with duplicate keys. The last item with a key is kept, at the position of
+// the first.
 func unique(v *value, key func(*value) string) *value {
 	at := make(map[string]int, len(v.items))
 	kept := make([]*value, 0, len(v.items))
@@ -178,15 +179,15 @@ func unique(v *value, key func(*value) string) *value {
 	return v
 }
 
-// onceEach are the lists of a service in which docker compose keeps one item of each key.
-var onceEach = []string{
+// deduplicatedLists are the service fields in which Docker Compose keeps only one item per key.
+var deduplicatedLists = []string{
 	"annotations", "cap_add", "cap_drop", "configs", "devices", "dns", "dns_opt", "dns_search", "env_file", "environment", "expose",
 	"labels", "links", "ports", "profiles", "secrets", "sysctls", "tmpfs", "volumes",
 }
 
-// withoutRedefined takes out of a service what a later item of the same list says anew.
-func (m *merger) withoutRedefined(service *value, name string) {
-	for _, field := range onceEach {
+// removeRedefined removes the list items of a service that a later item in the same list redefines.
+func (m *merger) removeRedefined(service *value, name string) {
+	for _, field := range deduplicatedLists {
 		v := service.child(field)
 		if v == nil || v.shape != list {
 			continue
@@ -202,22 +203,22 @@ func (m *merger) withoutRedefined(service *value, name string) {
 		}
 		unique(v, key)
 		for i, item := range all {
-			if kept := last[key(item)]; field != "ports" && spelling(kept) != spelling(item) {
+			if kept := last[key(item)]; field != "ports" && contentKey(kept) != contentKey(item) {
 				m.rep.notef(item.line, fmt.Sprintf("%s.%s[%d]", name, field, i), "ignored: line %d says otherwise, and docker compose takes the later one", kept.line&lineMask)
 			}
 		}
 	}
 }
 
-// variableOf is the name in KEY=VALUE.
+// variableOf returns the KEY of KEY=VALUE.
 func variableOf(v *value) string {
 	name, _, _ := strings.Cut(v.text, "=")
 	return name
 }
 
-// itemKey says by what two items of a list are the same thing, so that the later one
-// replaces the earlier: a mount is known by where it is mounted. Others are the same when they
-// say the same.
+// itemKey returns the function that identifies the items of the list at path. A later item replaces
+// an earlier item with the same key. For example, mounts are identified by their target. By
+// default, items are identified by their content.
 func (m *merger) itemKey(path string) func(*value) string {
 	target := func(short func(text string) string) func(*value) string {
 		return func(v *value) string {
@@ -225,7 +226,7 @@ func (m *merger) itemKey(path string) func(*value) string {
 				if t := v.child("target"); t != nil {
 					return t.text
 				}
-				return spelling(v)
+				return contentKey(v)
 			}
 			return short(v.text)
 		}
@@ -260,7 +261,7 @@ func (m *merger) itemKey(path string) func(*value) string {
 			return v.text
 		}
 	case "services.*.ports":
-		return publishedAs
+		return publishedPortKey
 	case "services.*.env_file", "services.*.label_file":
 		return func(v *value) string {
 			name := v.text
@@ -270,11 +271,11 @@ func (m *merger) itemKey(path string) func(*value) string {
 			return filepath.Join(m.directory(v.line), name)
 		}
 	}
-	return spelling
+	return contentKey
 }
 
-// publishedAs is what a published port is known by, however it is written.
-func publishedAs(v *value) string {
+// publishedPortKey identifies a published port, in either the short or the long syntax.
+func publishedPortKey(v *value) string {
 	if v.shape != mapping {
 		ports, err := types.ParsePortConfig(v.text)
 		if err != nil || len(ports) != 1 {
@@ -292,10 +293,10 @@ func publishedAs(v *value) string {
 	return fmt.Sprintf("%s:%s:%s/%s", field("host_ip", ""), field("published", ""), field("target", ""), field("protocol", "tcp"))
 }
 
-// spelling is all that a value says, for comparison.
-func spelling(v *value) string {
+// contentKey returns a string that represents the content of v, for comparisons.
+func contentKey(v *value) string {
 	if v.shape == scalar {
 		return fmt.Sprintf("%T %v", v.scalar, v.scalar)
 	}
-	return fmt.Sprint(v.plain()) // maps are printed by sorted keys
+	return fmt.Sprint(v.plain()) // fmt prints maps in key order
 }

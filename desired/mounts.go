@@ -86,17 +86,18 @@ func (b *builder) volumeMount(v types.ServiceVolumeConfig, place []string) (Moun
 	return m, fmt.Errorf("%s", refused(notPlanned, quoted(v.Type)+" is none of volume, tmpfs, bind"))
 }
 
-// harmlessPaths of the node may be read by everybody: they say what time it is there.
+// harmlessPaths are the host paths that can be mounted read-only without a privilege. They hold the
+// node's time zone.
 var harmlessPaths = []string{"/etc/localtime", "/etc/timezone"}
 
-// propagations are what mounts below a bind mount can do.
+// propagations are the valid propagation modes of a bind mount.
 var propagations = []string{"", "private", "rprivate", "shared", "rshared", "slave", "rslave"}
 
-// bindMount reads a mount of a path of the node.
+// bindMount reads a bind mount of an absolute host path.
 func (b *builder) bindMount(m Mount, v types.ServiceVolumeConfig, place []string) (Mount, error) {
 	m.Kind, m.Source = BindMount, v.Source
 	if !slices.Contains(strings.Split(m.Source, "/"), "..") {
-		m.Source = path.Clean(m.Source) // which is what the privilege names
+		m.Source = path.Clean(m.Source) // the privilege names the cleaned path
 	}
 	if !cleanAbsolute(m.Source) {
 		return m, fmt.Errorf("%s is not written plainly, without `..`", quoted(v.Source))
@@ -120,8 +121,8 @@ func propagationError(wish string) error {
 	return fmt.Errorf("propagation %s is none of private, shared, slave and their recursive forms", quoted(wish))
 }
 
-// createHostPath is what a mount says of it; nil: nothing, which compose-go cannot tell
-// from its own default.
+// createHostPath returns a mount's create_host_path setting, or nil if it is not set. It reads the
+// YAML tree, because compose-go's model does not distinguish an explicit value from the default.
 func (b *builder) createHostPath(place []string) *bool {
 	v := b.tree
 	for _, step := range place {
@@ -139,13 +140,13 @@ func (b *builder) createHostPath(place []string) *bool {
 	return nil
 }
 
-// cleanAbsolute says whether a path of the node is absolute and written in the
-// one way that an allow names it.
+// cleanAbsolute reports whether p is an absolute, clean path. Privileges name host paths only in
+// that form.
 func cleanAbsolute(p string) bool {
 	return path.IsAbs(p) && path.Clean(p) == p && !strings.ContainsRune(p, 0)
 }
 
-// parseTmpfs reads compose's "target[:size=64m,mode=1770]".
+// parseTmpfs parses the Compose syntax "target[:size=64m,mode=1770]".
 func parseTmpfs(text string) (Mount, error) {
 	target, options, _ := strings.Cut(text, ":")
 	m := Mount{Kind: TmpfsMount, Target: target}
@@ -184,9 +185,9 @@ func parseTmpfs(text string) (Mount, error) {
 	return m, nil
 }
 
-// beyond reads name: and external: of a volume or network: its name on the
-// engine, "" for one of the deployment's own.
-func (b *builder) beyond(section, key, name string, external bool, privilege string) (engine string, isExternal bool) {
+// explicitEngineName reads the name and external fields of a volume or network, and records the
+// privilege that they need. It returns the engine name, or "" if JACO generates the name.
+func (b *builder) explicitEngineName(section, key, name string, external bool, privilege string) (engine string, isExternal bool) {
 	at := []string{section, key, "name"}
 	if !b.has(at) {
 		at = []string{section, key, "external"}
@@ -203,17 +204,17 @@ func (b *builder) beyond(section, key, name string, external bool, privilege str
 		b.failf(at, "%s is no name that the engine takes: letters, digits, . _ and -, at most %d", quoted(engine), maxEngineName)
 		return "", false
 	}
-	if !external && strings.HasPrefix(engine, ownNames) {
-		b.failf(at, "names that begin with %s are given by JACO; choose another", ownNames)
+	if !external && strings.HasPrefix(engine, enginePrefix) {
+		b.failf(at, "names that begin with %s are given by JACO; choose another", enginePrefix)
 	}
 	for _, field := range []string{"driver", "labels", "internal"} {
 		if external && b.has([]string{section, key, field}) {
 			b.failf([]string{section, key, field}, "means nothing for an external one, which is there already")
 		}
 	}
-	b.need(privilege+engine, reaches, at...)
+	b.need(privilege+engine, whyReachesOutside, at...)
 	return engine, external
 }
 
-// maxEngineName bounds, in bytes, a name: of a volume or network.
+// maxEngineName bounds the name field of a volume or network in bytes.
 const maxEngineName = 200

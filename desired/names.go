@@ -7,9 +7,9 @@ import (
 	"github.com/compose-spec/compose-go/v2/types"
 )
 
-// names gives services the names that container_name and links ask for, as aliases in
-// their networks, and keeps a hostname from hiding another service.
-func (b *builder) names(d *Deployment) {
+// addAliases adds the network aliases that container_name and links define, and drops any hostname
+// that would hide another service.
+func (b *builder) addAliases(d *Deployment) {
 	for i := range d.Services {
 		s := &d.Services[i]
 		b.containerName(d, s)
@@ -21,37 +21,38 @@ func (b *builder) names(d *Deployment) {
 		}
 	}
 	for i := range d.Services {
-		b.hostname(d, &d.Services[i])
+		b.checkHostname(d, &d.Services[i])
 	}
 }
 
-// containerName makes a container_name a name of the service. Replicas have names of
-// their own, so that there may be several.
+// containerName adds a service's container_name as a network alias. The containers themselves get
+// generated names, so that a service can have several replicas.
 func (b *builder) containerName(d *Deployment, s *Service) {
 	name := b.project.Services[s.Name].ContainerName
 	if name == "" || strings.EqualFold(name, s.Name) {
 		return
 	}
 	at := []string{"services", s.Name, "container_name"}
-	switch other := d.named(name); {
+	switch other := d.serviceFold(name); {
 	case !isDomain(name):
 		b.notef(at, "ignored: %s is no name that can be looked up", quoted(name))
 	case other != nil:
 		b.notef(at, "ignored: %s is a service of its own", quoted(name))
 	default:
-		s.Container.alias(name, nil)
+		s.Container.addAlias(name, nil)
 	}
 }
 
-// link makes the alias of "service:alias" a name of that service, in the networks that
-// both have. For compose the asker alone knows it, so two services cannot share one.
+// link adds the alias in "service:alias" to that service, on the networks that it shares with from.
+// In Compose only the linking service sees the alias. Here the whole network does, so one alias
+// cannot refer to two services.
 func (b *builder) link(d *Deployment, from *Service, link string, at []string, linked map[string]string) {
 	name, alias, _ := strings.Cut(link, ":")
 	if alias == "" || strings.EqualFold(alias, name) {
 		return
 	}
 	to, key := d.Service(name), strings.ToLower(alias)
-	switch other := d.named(alias); {
+	switch other := d.serviceFold(alias); {
 	case to == nil:
 		b.notef(at, "ignored: there is no service %s", quoted(name))
 	case !isDomain(alias):
@@ -62,16 +63,16 @@ func (b *builder) link(d *Deployment, from *Service, link string, at []string, l
 		b.notef(at, "ignored: %s is a name of service %s already", quoted(alias), quoted(linked[key]))
 	default:
 		linked[key] = name
-		to.Container.alias(alias, from.Container.Networks)
+		to.Container.addAlias(alias, from.Container.Networks)
 	}
 }
 
-// hostname takes away a hostname by which another service is found: the container
-// would find itself under it.
-func (b *builder) hostname(d *Deployment, s *Service) {
+// checkHostname drops a hostname that is also a name of another service, because the container
+// would resolve that name to itself.
+func (b *builder) checkHostname(d *Deployment, s *Service) {
 	first, _, _ := strings.Cut(s.Container.Hostname, ".")
 	for _, name := range []string{strings.TrimSuffix(s.Container.Hostname, "."+d.Name), first} {
-		if other := d.known(name, s); other != "" {
+		if other := d.resolveService(name, s); other != "" {
 			b.notef([]string{"services", s.Name, "hostname"}, "ignored: %s leads to service %s, and this container would find itself under it", quoted(name), quoted(other))
 			s.Container.Hostname = ""
 			return
@@ -79,8 +80,8 @@ func (b *builder) hostname(d *Deployment, s *Service) {
 	}
 }
 
-// named returns the service of a name, without regard to case as names are looked up.
-func (d *Deployment) named(name string) *Service {
+// serviceFold returns the service with the given name, ignoring case as DNS does.
+func (d *Deployment) serviceFold(name string) *Service {
 	for i := range d.Services {
 		if strings.EqualFold(d.Services[i].Name, name) {
 			return &d.Services[i]
@@ -89,9 +90,9 @@ func (d *Deployment) named(name string) *Service {
 	return nil
 }
 
-// known is the service that a name leads to for another one; "" when it leads to
-// none, or to that one too.
-func (d *Deployment) known(name string, asker *Service) string {
+// resolveService returns the service that name resolves to on asker's networks. It returns "" if
+// there is none, or if name also resolves to asker.
+func (d *Deployment) resolveService(name string, asker *Service) string {
 	if name == "" || strings.EqualFold(name, asker.Name) {
 		return ""
 	}
@@ -113,9 +114,9 @@ func (d *Deployment) known(name string, asker *Service) string {
 	return found
 }
 
-// alias gives a container a further name in its networks; among, when it is not nil,
-// says in which.
-func (c *Container) alias(name string, among []Attachment) {
+// addAlias adds an alias on each of the container's networks. If among is not nil, only networks
+// listed in among are affected.
+func (c *Container) addAlias(name string, among []Attachment) {
 	for i := range c.Networks {
 		at := &c.Networks[i]
 		if among != nil && !slices.ContainsFunc(among, func(a Attachment) bool { return a.Network == at.Network }) {
@@ -127,22 +128,22 @@ func (c *Container) alias(name string, among []Attachment) {
 	}
 }
 
-// notef notes something about a place of the compose file.
+// notef adds a note at the field of the compose file that steps lead to.
 func (b *builder) notef(steps []string, format string, args ...any) {
 	at := locate(b.tree, steps)
 	b.rep.notef(at.line, at.name, format, args...)
 }
 
-// hostGateway is the address that the engine replaces by the node's own.
+// hostGateway is the extra_hosts value that the engine replaces with the node's address.
 const hostGateway = "host-gateway"
 
-// noteHostGateway says that the node does not answer every container.
+// noteHostGateway warns that connecting to the node needs a privilege.
 func (b *builder) noteHostGateway(svc types.ServiceConfig, name string) {
 	b.notef([]string{"services", svc.Name, "extra_hosts", name}, "%s is the node itself, and connections to it time out unless root allows it with this entry of `allow` in trust.yaml: %s",
 		quoted(name), allowEntry(b.name, []string{PrivilegeHostGateway}))
 }
 
-// WantsNode reports whether the container has a name for the node that it runs on.
+// WantsNode reports whether extra_hosts maps a name to the container's node.
 func (c *Container) WantsNode() bool {
 	return slices.ContainsFunc(c.ExtraHosts, func(host string) bool { return strings.HasSuffix(host, ":"+hostGateway) })
 }

@@ -8,7 +8,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// aliases are the further names of each service, by network.
+// aliases returns the aliases of each service, keyed by "service@network".
 func aliases(d *Deployment) map[string]string {
 	out := map[string]string{}
 	for i := range d.Services {
@@ -21,14 +21,14 @@ func aliases(d *Deployment) map[string]string {
 	return out
 }
 
-// noted says whether a note of a deployment has the text.
+// noted reports whether any note of the deployment contains text.
 func noted(d *Deployment, text string) bool {
 	return slices.ContainsFunc(d.Ignored, func(n Note) bool { return strings.Contains(n.Field+": "+n.Message, text) })
 }
 
-// TestNames has container_name and links give names to services, and only such as lead
-// to one of them.
-func TestNames(t *testing.T) {
+// TestAliases checks that container_name and links add aliases, unless an alias would be invalid or
+// ambiguous.
+func TestAliases(t *testing.T) {
 	for _, test := range []struct {
 		name, text string
 		want       map[string]string
@@ -66,11 +66,11 @@ func TestNames(t *testing.T) {
 	}
 }
 
-// TestHostnames keeps a hostname that is nobody else's name.
+// TestHostnames checks that a hostname is kept unless it is a name of another service.
 func TestHostnames(t *testing.T) {
 	const rest = "}, db: {image: d, container_name: store, networks: [a]}, far: {image: f, networks: [b]}}\nnetworks: {a: {}, b: {}}\n"
 	for hostname, kept := range map[string]bool{
-		"app": true, "me": true, "app.example.com": true, "far": true, // which it does not see
+		"app": true, "me": true, "app.example.com": true, "far": true, // "far" is on another network
 		"db": false, "DB": false, "db.example.com": false, "store": false, "db.shop": false,
 	} {
 		d, err := compose("services: {app: {image: a, networks: [a], hostname: " + hostname + rest)
@@ -83,9 +83,9 @@ func TestHostnames(t *testing.T) {
 	}
 }
 
-// TestNewMeanings has the same spec with fields that had no effect once: an upgrade of
-// jacod replaces no replica for them.
-func TestNewMeanings(t *testing.T) {
+// TestFormerlyIgnoredFieldsKeepHash checks that fields which earlier versions ignored do not change
+// the spec hash, so that an upgrade replaces no replica.
+func TestFormerlyIgnoredFieldsKeepHash(t *testing.T) {
 	hash := func(lines string) (web, db string) {
 		d, err := compose("services: {web: {image: w" + lines + "}, db: {image: d}}\n")
 		if err != nil {

@@ -10,24 +10,23 @@ import (
 	"strings"
 )
 
-// Notifications is the part of cluster.yaml that says whom the cluster tells
-// what happens.
+// Notifications is the notifications section of cluster.yaml.
 type Notifications struct {
-	// Statuses has commit statuses written to the forge; nil: none.
+	// Statuses is nil if no commit statuses are sent to the forge.
 	Statuses *CommitStatuses
 	Channels []Channel // sorted by name
 }
 
-// CommitStatuses is where and how commit statuses are written.
+// CommitStatuses configures the commit statuses that are sent to the forge.
 type CommitStatuses struct {
 	Forge Forge
-	// API is the base URL of the forge's API; the default of the public forges is
-	// filled in.
+	// API is the base URL of the forge's API. For GitHub and GitLab it defaults to the public
+	// service.
 	API        string
-	Repository string // "owner/name"; with GitLab also deeper
-	Token      string // a secret (IsEncrypted, or a name) that may write statuses
-	Link       string // what a status links to; "" for nothing
-	Insecure   bool   // API may be http
+	Repository string // "owner/name"; GitLab also allows subgroups
+	Token      string // a secret with permission to write statuses; see IsEncrypted
+	Link       string // the optional URL that a status links to
+	Insecure   bool   // allow an http API URL
 }
 
 // Forge is a kind of git host with an API for commit statuses.
@@ -45,44 +44,44 @@ const (
 type Channel struct {
 	Name string
 	Type ChannelType
-	// URL is where to post; "" when the secret URLSecret holds it.
+	// URL is the endpoint to post to. It is empty if the secret URLSecret holds the URL.
 	URL       string
 	URLSecret string
-	Secret    string       // the secret that signs; WebhookChannel only
+	Secret    string       // the signing secret; WebhookChannel only
 	Events    []NoticeKind // sorted; never empty
-	Insecure  bool         // the URL may be http
+	Insecure  bool         // allow an http URL
 }
 
-// ChannelType is the form of what a channel is sent.
+// ChannelType selects the payload format of a channel.
 type ChannelType string
 
 // The types of channels.
 const (
-	WebhookChannel ChannelType = "webhook" // JSON, signed as Standard Webhooks says
-	SlackChannel   ChannelType = "slack"   // an incoming webhook of Slack, or one that is compatible
+	WebhookChannel ChannelType = "webhook" // JSON, signed according to Standard Webhooks
+	SlackChannel   ChannelType = "slack"   // a Slack-compatible incoming webhook
 )
 
-// NoticeKind is what a notification is about.
+// NoticeKind is the type of event that a notification reports.
 type NoticeKind string
 
 // The kinds of notifications.
 const (
-	NoticeRefused   NoticeKind = "refused"           // a commit, or content that does not compile
+	NoticeRefused   NoticeKind = "refused"           // a commit was refused, or its content does not compile
 	NoticeAwaiting  NoticeKind = "awaiting-approval" // a change waits for a signature
-	NoticeConverged NoticeKind = "converged"         // a deployment runs its accepted revision, whole and healthy
-	NoticeDegraded  NoticeKind = "degraded"          // a deployment does not
-	NoticeDrift     NoticeKind = "drift"             // a container was changed by hand, and corrected
+	NoticeConverged NoticeKind = "converged"         // a deployment runs its accepted revision and is healthy
+	NoticeDegraded  NoticeKind = "degraded"          // a deployment is incomplete or unhealthy
+	NoticeDrift     NoticeKind = "drift"             // a manual change to a container was corrected
 	NoticeNodeDown  NoticeKind = "node-down"
-	NoticeDrained   NoticeKind = "drained" // a node has nothing left to move, or takes replicas again
-	// NoticeCertificate: a certificate cannot be had, or expires soon.
+	NoticeDrained   NoticeKind = "drained" // a node finished draining, or accepts replicas again
+	// NoticeCertificate reports a certificate that cannot be obtained or expires soon.
 	NoticeCertificate NoticeKind = "certificate"
-	NoticeJobFailed   NoticeKind = "job-failed" // a run of a job with a schedule failed
-	NoticeBackup      NoticeKind = "backup"     // one failed, is overdue, or could not be restored; or data goes on from one
-	// NoticeUpgradeFailed: a node cannot run the version of jacod that a commit names.
+	NoticeJobFailed   NoticeKind = "job-failed" // a scheduled job run failed
+	NoticeBackup      NoticeKind = "backup"     // a backup failed, is overdue or could not be restored, or a volume was restored
+	// NoticeUpgradeFailed reports a node that cannot run the jacod version set in cluster.yaml.
 	NoticeUpgradeFailed NoticeKind = "upgrade-failed"
 )
 
-// NoticeKinds are all of them, sorted.
+// NoticeKinds returns all kinds, sorted.
 func NoticeKinds() []NoticeKind {
 	return []NoticeKind{NoticeAwaiting, NoticeBackup, NoticeCertificate, NoticeConverged, NoticeDegraded, NoticeDrained, NoticeDrift, NoticeJobFailed, NoticeNodeDown, NoticeRefused, NoticeUpgradeFailed}
 }
@@ -188,7 +187,7 @@ func readChannel(of entry, name string, rep *report) Channel {
 
 func readKinds(v *value, name string, rep *report) []NoticeKind {
 	if v.shape != list || len(v.items) == 0 {
-		rep.addf(v.line, name, "must be a list of some of %s", listed(NoticeKinds()))
+		rep.addf(v.line, name, "must be a list of some of %s", joinWords(NoticeKinds()))
 		return nil
 	}
 	var kinds []NoticeKind
@@ -199,18 +198,17 @@ func readKinds(v *value, name string, rep *report) []NoticeKind {
 	return slices.Compact(kinds)
 }
 
-// IsEncrypted reports whether a secret of cluster.yaml is an age file in armor,
-// encrypted to the cluster's recipient; otherwise it is the name of one that lies
-// on the nodes.
+// IsEncrypted reports whether a secret in cluster.yaml is an armored age file. Otherwise the value
+// is the name of a secret file on the nodes.
 func IsEncrypted(secret string) bool {
 	return strings.HasPrefix(strings.TrimSpace(secret), "-----BEGIN AGE ENCRYPTED FILE-----")
 }
 
-// maxEncrypted bounds, in bytes, an encrypted secret of notifications.
+// maxEncrypted bounds the size of a value that readSecret accepts, in bytes.
 const maxEncrypted = 16 << 10
 
-// readSecret reads a secret that is encrypted, or the name of one. What else
-// stands there may be the secret itself, so that no message repeats it.
+// readSecret reads an encrypted secret or the name of a secret file. An invalid value may be the
+// plaintext secret, so the problem does not quote it.
 func readSecret(v *value, name string, rep *report) string {
 	if v.shape == scalar && len(v.text) <= maxEncrypted && (IsEncrypted(v.text) || secretName.MatchString(v.text)) {
 		if _, text := v.scalar.(string); text {
@@ -234,7 +232,7 @@ func readForgePath(v *value, name string, rep *report) string {
 	return text
 }
 
-// required reports the keys that a mapping lacks.
+// required adds a problem for each of keys that the mapping lacks.
 func (r *report) required(v *value, name string, keys ...string) {
 	for _, key := range keys {
 		if v.child(key) == nil {
@@ -252,7 +250,7 @@ func (r *report) truth(v *value, name string) bool {
 	return b
 }
 
-// endpoint checks the URL that a key holds, if it holds one.
+// endpoint validates the URL under key, if it is set.
 func (r *report) endpoint(v *value, name, key, text string, insecure bool) {
 	at := v.child(key)
 	if at == nil || text == "" {
@@ -263,10 +261,9 @@ func (r *report) endpoint(v *value, name, key, text string, insecure bool) {
 	}
 }
 
-// CheckEndpoint says why nothing may be sent to a URL, nil when it may: it is
-// https, or http to this machine, or to anywhere where insecure says so, and
-// holds no user and password. The error does not repeat the URL, which may be a
-// secret.
+// CheckEndpoint returns an error unless text is a URL that is safe to send data to. The URL must
+// not contain credentials or a fragment. It must use https, unless the host is a loopback address
+// or insecure is true. The error does not quote the URL, which may be a secret.
 func CheckEndpoint(text string, insecure bool) error {
 	u, err := url.Parse(text)
 	switch {
@@ -288,17 +285,17 @@ func loopback(host string) bool {
 	return host == "localhost" || err == nil && address.IsLoopback()
 }
 
-// oneOf reads one of several words.
+// oneOf reads a string that must be one of words.
 func oneOf[T ~string](rep *report, v *value, name string, words []T) T {
 	text, ok := rep.text(v, name)
 	if ok && !slices.Contains(words, T(text)) {
-		rep.addf(v.line, name, "%s is none of %s", quoted(text), listed(words))
+		rep.addf(v.line, name, "%s is none of %s", quoted(text), joinWords(words))
 		return ""
 	}
 	return T(text)
 }
 
-func listed[T ~string](words []T) string {
+func joinWords[T ~string](words []T) string {
 	texts := make([]string, len(words))
 	for i, w := range words {
 		texts[i] = string(w)

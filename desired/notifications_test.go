@@ -8,7 +8,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// noSecret is the answer to what is no secret.
+// noSecret is the problem for a value that is neither encrypted nor the name of a secret file.
 const noSecret = `must be an age file in armor, printf %s "$SECRET" | age -a -r "$(jaco status recipient cluster)", or the name of a file of secret_files in jacod.yaml: lower-case letters, digits and dashes; what stood here in clear is in the history: change it`
 
 const (
@@ -109,7 +109,7 @@ cluster.yaml:8: notifications.channels.e.url_secret: ` + noSecret,
 	{name: "too many channels", text: "notifications:\n  channels:\n" + manyChannels(), problems: "cluster.yaml:3: notifications.channels: 17 channels, more than the limit of 16"},
 }
 
-// manyChannels is one channel too many.
+// manyChannels returns one channel more than the limit.
 func manyChannels() string {
 	var text strings.Builder
 	for n := range maxChannels + 1 {

@@ -7,25 +7,24 @@ import (
 	"github.com/compose-spec/compose-go/v2/types"
 )
 
-// overlay is a jaco.yaml. Where it says something it beats compose.
+// overlay is a parsed jaco.yaml. Its settings override the compose file.
 type overlay struct {
-	files       *value // nil: the first one of composeFiles
-	environment *value // nil: the default
-	profiles    *value // nil: those of the environment file
+	files       *value // nil selects the first existing name in composeFiles
+	environment *value // nil selects defaultEnvironment
+	profiles    *value // nil selects the profiles in the environment file
 	services    []*overlayService
 	routes      []*overlayRoute
 }
 
-// overlayService holds what jaco.yaml says of one service; what it leaves out
-// is nil.
+// overlayService holds the settings for one service in jaco.yaml. Omitted fields are nil.
 type overlayService struct {
-	name      string
-	at        *value // the name
-	replicas  *value
-	placement *value
-	hosts     *value
-	networks  *value
-	stays     bool // rebalance: false
+	name        string
+	at          *value // the name field, for its line
+	replicas    *value
+	placement   *value
+	hosts       *value
+	networks    *value
+	noRebalance bool // rebalance: false
 }
 
 func (o *overlay) service(name string) *overlayService {
@@ -116,7 +115,7 @@ func (o *overlay) readServices(v *value, name string, rep *report) {
 					s.networks = e.value
 				}
 			},
-			"rebalance": func(e entry, name string) { s.stays = !rep.boolean(e.value, name) },
+			"rebalance": func(e entry, name string) { s.noRebalance = !rep.boolean(e.value, name) },
 		})
 		switch {
 		case !ok:
@@ -141,7 +140,7 @@ func (s *overlayService) setPlacement(v *value, text string) error {
 	return errValue
 }
 
-// check holds the fields of one service against each other.
+// check reports contradictory fields of one service.
 func (s *overlayService) check(name string, rep *report) {
 	placement := ""
 	if s.placement != nil {
@@ -169,8 +168,8 @@ func (o *overlay) checkServices(project *types.Project, rep *report) {
 	}
 }
 
-// words are the texts of a list that was checked when it was read.
-func words(v *value) []string {
+// sortedTexts returns the items of a validated list of strings, sorted and without duplicates.
+func sortedTexts(v *value) []string {
 	out := make([]string, 0, len(v.items))
 	for _, item := range v.items {
 		out = append(out, item.text)

@@ -11,15 +11,15 @@ import (
 	"github.com/compose-spec/compose-go/v2/types"
 )
 
-// defaultMonitor is how long a new replica is watched before it counts as
-// good, as in docker stack.
+// defaultMonitor is how long a new replica is monitored before its update counts as successful, as
+// in docker stack.
 const defaultMonitor = 5 * time.Second
 
-// place fills in mode, replicas and placement: compose's, then what jaco.yaml
-// says instead.
-func (b *builder) place(s *Service, svc types.ServiceConfig, over *overlayService) {
+// applyPlacement sets the mode, replica count and placement of s. Settings in jaco.yaml override
+// the compose file.
+func (b *builder) applyPlacement(s *Service, svc types.ServiceConfig, over *overlayService) {
 	at := []string{"services", svc.Name, "deploy"}
-	s.Mode, s.Replicas, s.Placement.Strategy, s.NoRebalance = Replicated, 1, Spread, over.stays
+	s.Mode, s.Replicas, s.Placement.Strategy, s.NoRebalance = Replicated, 1, Spread, over.noRebalance
 	if svc.Scale != nil {
 		if s.Replicas = *svc.Scale; s.Replicas < 0 || s.Replicas > MaxReplicas {
 			b.failf([]string{"services", svc.Name, "scale"}, "must be a whole number from 0 to %d", MaxReplicas)
@@ -29,20 +29,20 @@ func (b *builder) place(s *Service, svc types.ServiceConfig, over *overlayServic
 		b.composePlacement(s, deploy, at)
 	}
 	if over.placement != nil {
-		b.noteBeaten(append(at, "mode"), over.placement.line)
+		b.noteOverridden(append(at, "mode"), over.placement.line)
 		s.Mode = Replicated
 		if strategy := Strategy(over.placement.text); strategy == Strategy(Global) {
 			s.Mode = Global
-			b.noteBeaten(append(at, "replicas"), over.placement.line)
+			b.noteOverridden(append(at, "replicas"), over.placement.line)
 		} else {
 			s.Placement.Strategy = strategy
 		}
 	}
 	if over.hosts != nil {
-		s.Placement.Hosts = words(over.hosts)
+		s.Placement.Hosts = sortedTexts(over.hosts)
 	}
 	if over.replicas != nil {
-		b.noteBeaten(append(at, "replicas"), over.replicas.line)
+		b.noteOverridden(append(at, "replicas"), over.replicas.line)
 		s.Replicas, _ = over.replicas.scalar.(int)
 		if s.Mode == Global {
 			b.fileReport(OverlayFile).addf(over.replicas.line, "services",
@@ -56,7 +56,7 @@ func (b *builder) place(s *Service, svc types.ServiceConfig, over *overlayServic
 			s.Placement.Preferences = nil
 		}
 	}
-	if s.Container.fixedPort() {
+	if s.Container.hasFixedPort() {
 		s.Placement.MaxReplicasPerNode = 1
 	}
 }
@@ -112,8 +112,8 @@ func (b *builder) composePlacement(s *Service, deploy *types.DeployConfig, at []
 
 var constraintForm = regexp.MustCompile(`^\s*([A-Za-z0-9._/-]+)\s*(==|!=)\s*(\S+)\s*$`)
 
-// parseConstraint reads "node.labels.zone == eu". Problem is "" when it is
-// good.
+// parseConstraint parses a constraint such as "node.labels.zone == eu". problem is "" if the
+// constraint is valid.
 func parseConstraint(text string) (c Constraint, problem string) {
 	m := constraintForm.FindStringSubmatch(text)
 	if m == nil {
@@ -134,13 +134,13 @@ func parseConstraint(text string) (c Constraint, problem string) {
 	return c, "unknown constraint " + quoted(c.Key) + ": use node.hostname or node.labels.NAME"
 }
 
-// has says whether a field stands in the compose file.
+// has reports whether the compose file sets a field.
 func (b *builder) has(steps []string) bool {
 	return locate(b.tree, steps).found
 }
 
-// restart reads deploy.restart_policy, else restart, else compose's swarm
-// default, any: a replica that ends is replaced.
+// restart returns the restart policy from deploy.restart_policy, or else from restart. The default
+// is Swarm's "any", which replaces every replica that exits.
 func (b *builder) restart(svc types.ServiceConfig) Restart {
 	r := b.plainRestart(svc)
 	if svc.Deploy == nil || svc.Deploy.RestartPolicy == nil {
@@ -153,7 +153,7 @@ func (b *builder) restart(svc types.ServiceConfig) Restart {
 	case "":
 	case RestartAny, RestartOnFailure, RestartNone:
 		r.Condition = condition
-	case types.RestartPolicyAlways, types.RestartPolicyUnlessStopped: // docker compose knows them here too
+	case types.RestartPolicyAlways, types.RestartPolicyUnlessStopped: // Docker Compose also accepts these here
 	default:
 		b.failf(append(at, "condition"), "%s is none of any, on-failure, none", quoted(policy.Condition))
 	}
@@ -173,8 +173,7 @@ func (b *builder) restart(svc types.ServiceConfig) Restart {
 	return r
 }
 
-// plainRestart reads compose's restart: no, always, unless-stopped or
-// on-failure[:max].
+// plainRestart reads the restart field: no, always, unless-stopped or on-failure[:max].
 func (b *builder) plainRestart(svc types.ServiceConfig) Restart {
 	policy, maximum, hasMaximum := strings.Cut(svc.Restart, ":")
 	r := Restart{Condition: RestartAny}

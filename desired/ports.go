@@ -11,17 +11,17 @@ import (
 	"github.com/compose-spec/compose-go/v2/types"
 )
 
-// publishedPort is a fixed host port and the service that has it.
+// publishedPort is a fixed host port and the service that publishes it.
 type publishedPort struct {
 	Port
 	service string
 }
 
-// ports are the published ports of a service, sorted, each once.
+// ports returns the published ports of a service, sorted and without duplicates.
 func (b *builder) ports(svc types.ServiceConfig) []Port {
 	place := []string{"services", svc.Name, "ports"}
 	if svc.NetworkMode == string(HostNetwork) {
-		return nil // see isolation
+		return nil // builder.isolation adds a note
 	}
 	var out []Port
 	for _, p := range svc.Ports {
@@ -40,17 +40,17 @@ func (b *builder) ports(svc types.ServiceConfig) []Port {
 	})
 	for _, port := range out {
 		b.publish(port, svc.Name)
-		if holder := nodePort(port.Host, port.Protocol); holder != "" {
+		if holder := nodePortOwner(port.Host, port.Protocol); holder != "" {
 			b.need(forbidden, fmt.Sprintf("host port %d/%s belongs to %s, on every node; publish another one", port.Host, port.Protocol, holder), place...)
 		}
 	}
 	return out
 }
 
-// nodePort says what of the node has a port that no container can have; "" when
-// nothing does. A published port takes what is sent to any address of the node, also
-// to those at which containers ask for names.
-func nodePort(port uint16, protocol string) string {
+// nodePortOwner names the JACO component that uses a host port, or returns "" if the port is free
+// to publish. A published port captures traffic to all of the node's addresses, including the DNS
+// address that containers use.
+func nodePortOwner(port uint16, protocol string) string {
 	switch {
 	case port == 53:
 		return "the names of the cluster"
@@ -64,8 +64,8 @@ func nodePort(port uint16, protocol string) string {
 	return ""
 }
 
-// publish remembers a fixed host port and reports a second holder: the two
-// could never run on one node, and under docker compose not at all.
+// publish records a fixed host port, and reports a problem if the deployment already publishes it.
+// The two listeners could never share a node, and Docker Compose could not run them at all.
 func (b *builder) publish(port Port, service string) {
 	if port.Host == 0 {
 		return
@@ -80,7 +80,7 @@ func (b *builder) publish(port Port, service string) {
 	b.published = append(b.published, publishedPort{port, service})
 }
 
-// sameAddress says whether two listeners on these addresses collide.
+// sameAddress reports whether listeners on the two addresses would conflict.
 func sameAddress(a, b string) bool {
 	return a == b || anyAddress(a) || anyAddress(b)
 }
@@ -125,13 +125,12 @@ func readPort(p types.ServicePortConfig) (Port, error) {
 	return port, nil
 }
 
-// fixedPort says whether a container has a host port that no other one on its
-// node can have.
-func (c *Container) fixedPort() bool {
+// hasFixedPort reports whether the container publishes a fixed host port.
+func (c *Container) hasFixedPort() bool {
 	return slices.ContainsFunc(c.Ports, func(p Port) bool { return p.Host != 0 })
 }
 
-// namedVolume says whether a container holds data that outlives it.
-func (c *Container) namedVolume() bool {
+// hasPersistentData reports whether the container has a named volume or a writable bind mount.
+func (c *Container) hasPersistentData() bool {
 	return slices.ContainsFunc(c.Mounts, func(m Mount) bool { return m.Volume != "" || m.Kind == BindMount && !m.ReadOnly })
 }

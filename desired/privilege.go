@@ -11,121 +11,119 @@ import (
 	"github.com/distribution/reference"
 )
 
-// Options are what the trust policy says about one deployment. The zero value
-// allows nothing beyond what is harmless.
+// Options are the trust policy's settings for one deployment. The zero value grants no privileges.
 type Options struct {
-	// Privileges are the entries of `allow` in trust.yaml for this deployment,
-	// by the names that Need.Privilege has.
+	// Privileges are the deployment's entries under `allow` in trust.yaml, in the form of
+	// Need.Privilege.
 	Privileges []string
-	// ImagesPinned is `images: pinned`: no image without a digest.
+	// ImagesPinned requires a digest for every image (`images: pinned`).
 	ImagesPinned bool
-	// Ungated compiles whatever privileges the deployment needs. It is for
-	// content that was accepted under an earlier policy, which runs on
-	// (Deployment.Gate says whether the present one would take it), and for
-	// nothing else.
+	// Ungated skips the privilege check. Use it only for content that was accepted under an earlier
+	// policy and must keep running. Deployment.Gate checks such content against the current policy.
 	Ungated bool
-	// TakeOver judges a need that has a From and is not among Privileges: "" allows it,
-	// any other text says what is missing, and what to do. Nil allows none.
+	// TakeOver decides on a need that has From set and is not in Privileges. It returns "" to allow
+	// the need, or else a text that explains which approval is missing. If TakeOver is nil, such
+	// needs are refused.
 	TakeOver func(Need) string
 }
 
-// The privileges without a value, and the beginnings of those with one, as
-// `allow` in trust.yaml names them.
+// Privilege names as written under `allow` in trust.yaml. Names that end in a colon are prefixes,
+// followed by a value.
 const (
-	PrivilegePrivileged  = "privileged"        // every capability and device
-	PrivilegeHostNetwork = "network_mode:host" // the node's own network
-	PrivilegeHostPID     = "pid:host"          // sees and signals every process of the node
+	PrivilegePrivileged  = "privileged"        // all capabilities and devices
+	PrivilegeHostNetwork = "network_mode:host" // the node's network namespace
+	PrivilegeHostPID     = "pid:host"          // see and signal all processes on the node
 	PrivilegeHostIPC     = "ipc:host"
 	PrivilegeHostUTS     = "uts:host"
 	PrivilegeHostUsers   = "userns_mode:host"
 	PrivilegeDevices     = "devices"
 	PrivilegeSecurityOpt = "security_opt"
-	PrivilegeEnvSecrets  = "env-secrets" // secrets as environment, which the engine stores in clear
-	// PrivilegeClearSecrets lets secrets be files that are not encrypted.
+	PrivilegeEnvSecrets  = "env-secrets" // secrets as variables, which the engine stores in plaintext
+	// PrivilegeClearSecrets allows secrets from unencrypted files.
 	PrivilegeClearSecrets = "clear-secrets"
-	// PrivilegeHostGateway opens the way to the node itself. What asks for it is taken without
-	// it too, as many files name the node and need not reach it.
+	// PrivilegeHostGateway allows connections to the node. A deployment that uses host-gateway is
+	// accepted without it, because many compose files define that name but never connect to it.
 	PrivilegeHostGateway = "host-gateway"
 
-	privilegeCapability = "cap:"     // and the name, without CAP_
-	privilegeBind       = "bind:"    // and the path, or a folder and everythingBelow
-	privilegeVolume     = "volume:"  // and the engine's name
-	privilegeNetwork    = "network:" // and the engine's name
-	privilegeDomain     = "domain:"  // and the domain, as Route.Domain has it
-	privilegeLogging    = "logging:" // and the log driver
-	privilegeRuntime    = "runtime:" // and the engine's name of it
+	privilegeCapability = "cap:"     // + capability name without CAP_
+	privilegeBind       = "bind:"    // + host path, or directory and everythingBelow
+	privilegeVolume     = "volume:"  // + engine name
+	privilegeNetwork    = "network:" // + engine name
+	privilegeDomain     = "domain:"  // + domain in the form of Route.Domain
+	privilegeLogging    = "logging:" // + log driver
+	privilegeRuntime    = "runtime:" // + runtime name
 
-	privilegeVolumeDriver = "volume-driver:" // and the driver
-	privilegeAnnotation   = "annotation:"    // and the key
-	privilegeOOMScore     = "oom_score_adj"  // a negative value
+	privilegeVolumeDriver = "volume-driver:" // + volume driver
+	privilegeAnnotation   = "annotation:"    // + annotation key
+	privilegeOOMScore     = "oom_score_adj"  // allows a negative value
 )
 
-// Needs that no entry of `allow` gives: one that `images: pinned` alone refuses, and
-// one that is always refused. The latter is no problem of compiling, because what was
-// accepted by an earlier build runs on.
+// Pseudo-privileges that `allow` cannot grant. unpinnedImage is refused only under `images:
+// pinned`. forbidden is always refused. It is a need rather than a compile error so that revisions
+// accepted by an earlier version still compile and keep running.
 const (
 	unpinnedImage = "unpinned-image"
 	forbidden     = "forbidden"
 )
 
-// Need is one privilege that a deployment asks for, and where.
+// Need is a privilege that a deployment requires, with the position of the field that requires it.
 type Need struct {
 	// Privilege is its exact name in `allow` of trust.yaml. It may contain control characters.
 	Privilege string
 	File      string // path inside the repository
 	Line      int
 	Field     string
-	Why       string // what it gives away, as a sentence's end
-	// From is the deployment whose volume is taken over (x-jaco-from) or whose backup is
-	// restored (x-jaco-restore); else "".
+	Why       string // the reason, as a clause for messages
+	// From is the deployment whose volume is taken over (x-jaco-from) or whose backup is restored
+	// (x-jaco-restore). It is empty for other needs.
 	From string `json:",omitempty"`
-	// Into is the engine's name of the volume that such a backup is restored into.
+	// Into is the engine name of the volume that the backup is restored into.
 	Into string `json:",omitempty"`
-	// Below says that a privilege for everything below a folder gives it too.
+	// Below is true if a bind: pattern for a parent directory also grants this need.
 	Below bool `json:",omitempty"`
 }
 
 const (
-	weakens  = "it weakens isolation"
-	reaches  = "it reaches beyond the deployment"
-	isStored = "the engine stores environment in clear"
+	whyWeakensIsolation  = "it weakens isolation"
+	whyReachesOutside    = "it reaches beyond the deployment"
+	whyStoredInPlaintext = "the engine stores environment in clear"
 )
 
-// Gate says what of a deployment the policy does not allow; nil when it allows
-// all. The error is of type Problems.
+// Gate returns an error if the deployment needs anything that the options do not allow. The error
+// is of type Problems.
 func (d *Deployment) Gate(o Options) error {
 	rep := newReport("deployments/" + d.Name)
 	d.gate(o, rep)
 	return rep.err()
 }
 
-// gate reports what is not allowed.
+// gate adds a problem for each need that the options do not allow.
 func (d *Deployment) gate(o Options, rep *report) {
 	if o.Ungated {
 		return
 	}
-	said := false // the entry that allows all stands in the first problem alone
+	said := false // only the first problem shows the suggested `allow` entry
 	for _, n := range d.Needs {
 		switch {
 		case n.Privilege == unpinnedImage && o.ImagesPinned:
-			rep.in(n.File).addf(n.Line, n.Field, "refused: trust.yaml says `images: pinned`, and %s has no digest; write it as NAME:TAG@sha256:…", n.Why)
+			rep.forFile(n.File).addf(n.Line, n.Field, "refused: trust.yaml says `images: pinned`, and %s has no digest; write it as NAME:TAG@sha256:…", n.Why)
 		case n.Privilege == forbidden:
-			rep.in(n.File).addf(n.Line, n.Field, "%s", refused(notPlanned, n.Why))
-		case n.Privilege == unpinnedImage, o.gives(n):
+			rep.forFile(n.File).addf(n.Line, n.Field, "%s", refused(notPlanned, n.Why))
+		case n.Privilege == unpinnedImage, o.grants(n):
 		case n.From != "":
 			d.gateTakeOver(n, o, rep)
 		case said:
-			rep.in(n.File).addf(n.Line, n.Field, "refused: %s and needs the privilege %s, which the same entry of `allow` gives", n.Why, n.Privilege)
+			rep.forFile(n.File).addf(n.Line, n.Field, "refused: %s and needs the privilege %s, which the same entry of `allow` gives", n.Why, n.Privilege)
 		default:
-			rep.in(n.File).addf(n.Line, n.Field, "refused: %s and needs the privilege %s; root allows it with this entry of `allow` in trust.yaml: %s",
+			rep.forFile(n.File).addf(n.Line, n.Field, "refused: %s and needs the privilege %s; root allows it with this entry of `allow` in trust.yaml: %s",
 				n.Why, n.Privilege, d.allowEntry(o))
 			said = true
 		}
 	}
 }
 
-// gateTakeOver reports a volume of another deployment that the policy does not let
-// this one take over.
+// gateTakeOver adds a problem unless o.TakeOver allows the deployment to use another deployment's
+// volume.
 func (d *Deployment) gateTakeOver(n Need, o Options, rep *report) {
 	who := ""
 	if o.TakeOver != nil {
@@ -135,12 +133,12 @@ func (d *Deployment) gateTakeOver(n Need, o Options, rep *report) {
 		}
 		who = ": " + missing
 	}
-	rep.in(n.File).addf(n.Line, n.Field, "refused: %s, and who approves that must be one who may approve that deployment too%s; "+
+	rep.forFile(n.File).addf(n.Line, n.Field, "refused: %s, and who approves that must be one who may approve that deployment too%s; "+
 		"or root allows it with this entry of `allow` in trust.yaml: %s", n.Why, who, d.allowEntry(o))
 }
 
-// allowEntry is the entry of `allow` in trust.yaml that gives the deployment all
-// that it has and needs; there is one entry a deployment.
+// allowEntry returns the `allow` entry for trust.yaml that grants everything the deployment needs.
+// It includes the privileges already granted, because a deployment can have only one entry.
 func (d *Deployment) allowEntry(o Options) string {
 	privileges := slices.Clone(o.Privileges)
 	for _, n := range d.Needs {
@@ -151,7 +149,7 @@ func (d *Deployment) allowEntry(o Options) string {
 	return allowEntry(d.Name, privileges)
 }
 
-// allowEntry is the entry of `allow` with these privileges.
+// allowEntry formats an `allow` entry for trust.yaml.
 func allowEntry(deployment string, privileges []string) string {
 	words := make([]string, len(privileges))
 	for i, privilege := range privileges {
@@ -161,7 +159,7 @@ func allowEntry(deployment string, privileges []string) string {
 	return "- {deployment: " + deployment + ", privileges: [" + strings.Join(slices.Compact(words), ", ") + "]}"
 }
 
-// yamlWord quotes a text that a flow sequence would not take for itself.
+// yamlWord quotes text unless it is safe as a plain scalar in a YAML flow sequence.
 func yamlWord(text string) string {
 	for i := range len(text) {
 		c := text[i]
@@ -180,15 +178,16 @@ func (b *builder) need(privilege, why string, steps ...string) {
 
 // needAt records a privilege unchanged, because the gate compares it. The other fields are only displayed.
 func (b *builder) needAt(file, privilege, why string, at place) {
-	if line := at.line; line > lineMask { // of another compose file
-		file, at.line = b.rep.place(line)
+	if line := at.line; line > lineMask { // the line is in another compose file
+		file, at.line = b.rep.splitLine(line)
 	}
-	b.needs = append(b.needs, Need{Privilege: privilege, File: clean(file), Line: at.line, Field: clean(b.rep.asWritten(at.name)), Why: clean(why)})
+	b.needs = append(b.needs, Need{Privilege: privilege, File: sanitize(file), Line: at.line, Field: sanitize(b.rep.originalField(at.name)), Why: sanitize(why)})
 }
 
 var deviceRule = regexp.MustCompile(`^[acb] ([0-9]+|\*):([0-9]+|\*) [rwm]{1,3}$`)
 
-// isolation reads what a service gives up of its isolation.
+// isolation reads the settings that weaken a service's isolation, and records the privileges that
+// they need.
 func (b *builder) isolation(svc types.ServiceConfig) Isolation {
 	at := []string{"services", svc.Name}
 	field := func(name string) []string { return append(slices.Clone(at), name) }
@@ -200,10 +199,10 @@ func (b *builder) isolation(svc types.ServiceConfig) Isolation {
 		if !deviceRule.MatchString(rule) {
 			b.failf(append(field("device_cgroup_rules"), strconv.Itoa(n)), `%s is not of the form "c 1:3 rwm"`, quoted(rule))
 		}
-		b.need(PrivilegeDevices, weakens, field("device_cgroup_rules")...)
+		b.need(PrivilegeDevices, whyWeakensIsolation, field("device_cgroup_rules")...)
 	}
 	if i.Privileged {
-		b.need(PrivilegePrivileged, weakens, field("privileged")...)
+		b.need(PrivilegePrivileged, whyWeakensIsolation, field("privileged")...)
 	}
 	switch svc.NetworkMode {
 	case "":
@@ -211,7 +210,7 @@ func (b *builder) isolation(svc types.ServiceConfig) Isolation {
 		i.Network = NoNetwork
 	case "host":
 		i.Network = HostNetwork
-		b.need(PrivilegeHostNetwork, weakens, field("network_mode")...)
+		b.need(PrivilegeHostNetwork, whyWeakensIsolation, field("network_mode")...)
 		if len(svc.Ports) > 0 {
 			b.notef(field("ports"), "ignored: a service with network_mode: host listens on the node itself")
 		}
@@ -242,7 +241,7 @@ func (b *builder) isolation(svc types.ServiceConfig) Isolation {
 			b.notef(field("ipc"), "ignored: no service can join that of another")
 		case "host":
 			*namespace.set = true
-			b.need(namespace.privilege, weakens, field(namespace.name)...)
+			b.need(namespace.privilege, whyWeakensIsolation, field(namespace.name)...)
 		default:
 			b.failf(field(namespace.name), "%s", refused(notPlanned, quoted(namespace.value)+" is not host; remove it"))
 		}
@@ -250,14 +249,14 @@ func (b *builder) isolation(svc types.ServiceConfig) Isolation {
 	return i
 }
 
-// dockerCapabilities are what a container has without asking.
+// dockerCapabilities are the capabilities that Docker grants by default.
 var dockerCapabilities = []string{
 	"AUDIT_WRITE", "CHOWN", "DAC_OVERRIDE", "FOWNER", "FSETID", "KILL", "MKNOD",
 	"NET_BIND_SERVICE", "NET_RAW", "SETFCAP", "SETGID", "SETPCAP", "SETUID", "SYS_CHROOT",
 }
 
-// capAdd are the capabilities that a service adds, by their plain names. Those
-// of docker's own set need no privilege: they only undo a cap_drop.
+// capAdd returns the capabilities that a service adds, without the CAP_ prefix. Docker's default
+// capabilities need no privilege, because adding them only undoes cap_drop.
 func (b *builder) capAdd(svc types.ServiceConfig) []string {
 	var out []string
 	for n, text := range svc.CapAdd {
@@ -268,7 +267,7 @@ func (b *builder) capAdd(svc types.ServiceConfig) []string {
 			continue
 		}
 		if !slices.Contains(dockerCapabilities, name) {
-			b.need(privilegeCapability+name, weakens, at...)
+			b.need(privilegeCapability+name, whyWeakensIsolation, at...)
 		}
 		out = append(out, name)
 	}
@@ -276,7 +275,7 @@ func (b *builder) capAdd(svc types.ServiceConfig) []string {
 	return slices.Compact(out)
 }
 
-// securityOpt are the security options as the engine reads them, "name=value".
+// securityOpt returns a service's security options in the engine's "name=value" form.
 func (b *builder) securityOpt(svc types.ServiceConfig) []string {
 	var out []string
 	for n, text := range svc.SecurityOpt {
@@ -284,12 +283,12 @@ func (b *builder) securityOpt(svc types.ServiceConfig) []string {
 		name, value, _ := strings.Cut(strings.Replace(text, ":", "=", 1), "=")
 		switch {
 		case name == "no-new-privileges" && (value == "" || value == "true"):
-			out = append(out, "no-new-privileges=true") // it takes privileges away
+			out = append(out, "no-new-privileges=true") // only restricts the container
 		case name == "no-new-privileges" && value == "false":
 		case name == "seccomp" && value != "unconfined":
 			b.failf(at, "%s", refused(planned, "a seccomp profile of your own is not read; use the engine's or seccomp=unconfined"))
 		case value != "" && (name == "seccomp" || name == "apparmor" || name == "label"):
-			b.need(PrivilegeSecurityOpt, weakens, at...)
+			b.need(PrivilegeSecurityOpt, whyWeakensIsolation, at...)
 			out = append(out, name+"="+value)
 		default:
 			b.failf(at, "%s", refused(notPlanned, quoted(text)+" is none of no-new-privileges, seccomp, apparmor, label"))
@@ -299,7 +298,7 @@ func (b *builder) securityOpt(svc types.ServiceConfig) []string {
 	return slices.Compact(out)
 }
 
-// devices are the devices of the node that a service uses.
+// devices returns the host devices that a service uses.
 func (b *builder) devices(svc types.ServiceConfig) []Device {
 	var out []Device
 	for n, d := range svc.Devices {
@@ -317,7 +316,7 @@ func (b *builder) devices(svc types.ServiceConfig) []Device {
 		case strings.Trim(device.Permissions, "rwm") != "":
 			b.failf(at, "permissions %s are not of the letters r, w and m", quoted(d.Permissions))
 		default:
-			b.need(PrivilegeDevices, weakens, at...)
+			b.need(PrivilegeDevices, whyWeakensIsolation, at...)
 			out = append(out, device)
 		}
 	}
@@ -325,7 +324,7 @@ func (b *builder) devices(svc types.ServiceConfig) []Device {
 	return out
 }
 
-// accelerators are the devices that a service asks for by what they can do.
+// accelerators returns a service's device requests, such as GPUs.
 func (b *builder) accelerators(svc types.ServiceConfig) []Accelerator {
 	var out []Accelerator
 	add := func(requests []types.DeviceRequest, steps ...string) {
@@ -337,7 +336,7 @@ func (b *builder) accelerators(svc types.ServiceConfig) []Accelerator {
 			if a.Count == 0 && len(a.IDs) == 0 {
 				a.Count = -1
 			}
-			b.need(PrivilegeDevices, weakens, append(slices.Clone(steps), strconv.Itoa(n))...)
+			b.need(PrivilegeDevices, whyWeakensIsolation, append(slices.Clone(steps), strconv.Itoa(n))...)
 			out = append(out, a)
 		}
 	}
@@ -348,8 +347,8 @@ func (b *builder) accelerators(svc types.ServiceConfig) []Accelerator {
 	return out
 }
 
-// pinned notes an image without a digest.
-func (b *builder) pinned(svc types.ServiceConfig) {
+// checkPinned records an unpinnedImage need if the service's image has no digest.
+func (b *builder) checkPinned(svc types.ServiceConfig) {
 	ref, err := reference.ParseNormalizedNamed(svc.Image)
 	if err != nil {
 		return // reported already
@@ -359,7 +358,7 @@ func (b *builder) pinned(svc types.ServiceConfig) {
 	}
 }
 
-// sortedNeeds puts needs in the order of problems, each once.
+// sortedNeeds sorts needs by position, like problems, and removes duplicates.
 func sortedNeeds(needs []Need) []Need {
 	slices.SortFunc(needs, func(a, b Need) int {
 		return cmp.Or(cmp.Compare(a.File, b.File), cmp.Compare(a.Line, b.Line), cmp.Compare(a.Field, b.Field), cmp.Compare(a.Privilege, b.Privilege))

@@ -10,13 +10,13 @@ import (
 	"github.com/google/go-cmp/cmp/cmpopts"
 )
 
-// service is a compose file whose only service has these lines.
+// privileged returns a compose file with one service that has the given lines, followed by rest.
 func privileged(lines, rest string) string {
 	return "services:\n  web:\n    image: web:1\n" + lines + rest
 }
 
-// TestPrivileges holds each privilege: without it the deployment is refused with
-// its line and the entry that allows it, with it the container says what it got.
+// TestPrivileges covers each privilege. Without it, the deployment is refused with the line and a
+// suggested `allow` entry. With it, the container gets the setting.
 func TestPrivileges(t *testing.T) {
 	for _, test := range []struct {
 		lines     string
@@ -93,7 +93,7 @@ func mounted(want Mount) func(*Deployment) bool {
 	return func(d *Deployment) bool { return cmp.Equal(d.Services[0].Container.Mounts, []Mount{want}) }
 }
 
-// TestHarmless needs no privilege.
+// TestHarmless covers the isolation settings that need no privilege.
 func TestHarmless(t *testing.T) {
 	for _, lines := range []string{
 		"    privileged: false\n", "    cap_add: [CHOWN, CAP_NET_BIND_SERVICE]\n    cap_drop: [ALL]\n",
@@ -110,7 +110,7 @@ func TestHarmless(t *testing.T) {
 	}
 }
 
-// TestRefusedIsolation is refused whatever is allowed.
+// TestRefusedIsolation covers the settings that no privilege allows.
 func TestRefusedIsolation(t *testing.T) {
 	for lines, want := range map[string]string{
 		"    network_mode: container:db\n":                                                  "is none of host, none, bridge and service:NAME",
@@ -140,7 +140,7 @@ func TestRefusedIsolation(t *testing.T) {
 	}
 }
 
-// TestPinnedImages needs a digest where the policy says so.
+// TestPinnedImages checks that `images: pinned` requires a digest.
 func TestPinnedImages(t *testing.T) {
 	digest := "@sha256:" + strings.Repeat("a", 64)
 	text := "services:\n  a: {image: \"a:1\"}\n  b: {image: \"b:1" + digest + "\"}\n"
@@ -154,9 +154,9 @@ func TestPinnedImages(t *testing.T) {
 	}
 }
 
-// TestOneEntry names everything that the deployment has and needs in the one
-// entry that it can have.
-func TestOneEntry(t *testing.T) {
+// TestAllowEntryIsComplete checks that the suggested `allow` entry includes the privileges that are
+// already granted.
+func TestAllowEntryIsComplete(t *testing.T) {
 	text := privileged("    pid: host\n    cap_add: [SYS_TIME]\n", "")
 	_, err := CompileWith(files("compose.yaml", text), "shop", "deployments/shop", Options{Privileges: []string{"pid:host"}})
 	wantProblem(t, err, `- {deployment: shop, privileges: ["cap:SYS_TIME", "pid:host"]}`)
@@ -165,7 +165,7 @@ func TestOneEntry(t *testing.T) {
 	}
 }
 
-// named is a deployment that gives a volume a name of the engine's.
+// named returns a deployment whose volume has an explicit engine name.
 func named(deployment, volume string) *Deployment {
 	d := &Deployment{Name: deployment}
 	if volume != "" {
@@ -188,7 +188,7 @@ func TestConflicts(t *testing.T) {
 	for _, test := range []struct {
 		name         string
 		active, next map[string]*Deployment
-		want         map[string]string // refused, and for whom
+		want         map[string]string // the resource's owner, by refused deployment
 	}{
 		{"alone", set(), set(named("a", "x")), nil},
 		{"the later is refused", set(named("b", "x")), set(named("a", "x")), map[string]string{"a": "b"}},

@@ -9,28 +9,28 @@ import (
 	"unicode/utf8"
 )
 
-// maxProblems bounds how many problems one answer lists. Problems are copied
-// into status and the audit log, so their number must not follow the input.
+// maxProblems bounds the problems in one error. Problems are copied into the status and the audit
+// log, so their number must not grow with the input.
 const maxProblems = 100
 
 // maxNotes bounds the notes of a deployment for the same reason.
 const maxNotes = 1_000
 
-// The bounds, in bytes, of a message and of a user's value within it.
+// The maximum length in bytes of a message, and of a user's value quoted in a message.
 const (
 	maxMessage = 512
 	maxQuoted  = 80
 )
 
-// Problem is one reason why files cannot become desired state.
+// Problem is one reason why a file was refused.
 type Problem struct {
 	File    string // path inside the repository
-	Line    int    // from 1; 0 when the place is the whole file
+	Line    int    // 1-based; 0 if the problem concerns the whole file
 	Field   string // "services.web.privileged"; "" for the whole file
 	Message string
 }
 
-// String prints the problem as "file:line: field: message".
+// String formats the problem as "file:line: field: message".
 func (p Problem) String() string {
 	var b strings.Builder
 	b.WriteString(p.File)
@@ -46,11 +46,11 @@ func (p Problem) String() string {
 	return b.String()
 }
 
-// Problems are all the reasons found in one go, sorted by file, line and
-// field. Compile and ParseCluster return them as their error.
+// Problems is a list of problems, sorted by file, line and field. Compile and ParseCluster return
+// it as their error.
 type Problems []Problem //nolint:errname // a list of problems that is handed around as a value too
 
-// Error prints one problem a line.
+// Error returns one problem per line.
 func (ps Problems) Error() string {
 	lines := make([]string, len(ps))
 	for i, p := range ps {
@@ -59,44 +59,43 @@ func (ps Problems) Error() string {
 	return strings.Join(lines, "\n")
 }
 
-// report collects what is found in one file: problems, and notes about
-// fields without effect.
+// report collects the problems and notes for one file.
 type report struct {
-	file     string // path inside the repository
-	problems *Problems
-	notes    *[]Note
-	sources  *[]source       // the compose files, which lines may name
-	jobs     map[string]bool // that are read as services
-	clear    bool            // secrets are not encrypted: the file is none of a repository
+	file             string // path inside the repository
+	problems         *Problems
+	notes            *[]Note
+	sources          *[]source       // the compose files, indexed by the upper bits of a line number
+	jobs             map[string]bool // names of the services that were written as jobs
+	plaintextSecrets bool            // expect plaintext secrets, because the file is not from a repository
 }
 
 func newReport(file string) *report {
 	return &report{file: file, problems: &Problems{}, notes: &[]Note{}, sources: &[]source{}, jobs: map[string]bool{}}
 }
 
-// in is a report about another file that collects into the same lists.
-func (r *report) in(file string) *report {
+// forFile returns a report for another file that shares r's lists.
+func (r *report) forFile(file string) *report {
 	return &report{file: file, problems: r.problems, notes: r.notes, sources: r.sources, jobs: r.jobs}
 }
 
-// into is a report about the same file that collects into other lists.
-func (r *report) into(problems *Problems, notes *[]Note) *report {
+// withLists returns a report for the same file that collects into the given lists.
+func (r *report) withLists(problems *Problems, notes *[]Note) *report {
 	return &report{file: r.file, problems: problems, notes: notes, sources: r.sources, jobs: r.jobs}
 }
 
 func (r *report) addf(line int, field, format string, args ...any) {
-	file, line := r.place(line)
-	*r.problems = append(*r.problems, Problem{clean(file), line, clean(r.asWritten(field)), clean(fmt.Sprintf(format, args...))})
+	file, line := r.splitLine(line)
+	*r.problems = append(*r.problems, Problem{sanitize(file), line, sanitize(r.originalField(field)), sanitize(fmt.Sprintf(format, args...))})
 }
 
 func (r *report) notef(line int, field, format string, args ...any) {
-	file, line := r.place(line)
-	*r.notes = append(*r.notes, Note{clean(file), line, clean(r.asWritten(field)), clean(fmt.Sprintf(format, args...))})
+	file, line := r.splitLine(line)
+	*r.notes = append(*r.notes, Note{sanitize(file), line, sanitize(r.originalField(field)), sanitize(fmt.Sprintf(format, args...))})
 }
 
 func (r *report) failed() bool { return len(*r.problems) > 0 }
 
-// err returns the problems, sorted and bounded, or nil.
+// err returns the problems, sorted and truncated to maxProblems, or nil if there are none.
 func (r *report) err() error {
 	if !r.failed() {
 		return nil
@@ -113,7 +112,7 @@ func (r *report) err() error {
 	return ps
 }
 
-// sortedNotes returns the notes by file, line and field.
+// sortedNotes returns the notes sorted by file, line and field, and truncated to maxNotes.
 func (r *report) sortedNotes() []Note {
 	if len(*r.notes) == 0 {
 		return nil
@@ -130,19 +129,20 @@ func (r *report) sortedNotes() []Note {
 	return notes
 }
 
-// clean bounds a text and takes control characters out of it: it ends up in
-// logs and on terminals, one problem a line.
-func clean(s string) string {
+// sanitize truncates s and replaces its control characters, so that it is safe to print as one line
+// in logs and terminals.
+func sanitize(s string) string {
 	return strings.Map(func(r rune) rune {
 		if unicode.IsControl(r) {
 			return '\uFFFD'
 		}
 		return r
-	}, cut(s, maxMessage))
+	}, truncate(s, maxMessage))
 }
 
-// cut shortens a text to about that many bytes, at the border of a character.
-func cut(s string, most int) string {
+// truncate shortens s to at most the given number of bytes, at a rune boundary, and appends an
+// ellipsis if it did.
+func truncate(s string, most int) string {
 	if len(s) <= most {
 		return s
 	}
@@ -152,8 +152,7 @@ func cut(s string, most int) string {
 	return s[:most] + "…"
 }
 
-// quoted is a user's value for a message: cut to a bounded length and printed
-// without control characters.
+// quoted truncates and quotes a user's value for use in a message.
 func quoted(s string) string {
-	return fmt.Sprintf("%q", cut(s, maxQuoted))
+	return fmt.Sprintf("%q", truncate(s, maxQuoted))
 }

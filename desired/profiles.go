@@ -5,14 +5,14 @@ import (
 	"strings"
 )
 
-// profilesVariable is the variable of the environment file that names active profiles.
+// profilesVariable is the variable in the environment file that lists the active profiles.
 const profilesVariable = "COMPOSE_PROFILES"
 
-// dropInactive takes the services out that have profiles, none of which is active.
+// dropInactive removes the services that have profiles, none of which is active.
 func (c *compilation) dropInactive(services *value, over *overlay, rep *report) {
 	var active []string
 	if over.profiles != nil {
-		active = words(over.profiles)
+		active = sortedTexts(over.profiles)
 	} else {
 		for name := range strings.SplitSeq(c.variables[profilesVariable], ",") {
 			active = append(active, strings.TrimSpace(name))
@@ -24,7 +24,7 @@ func (c *compilation) dropInactive(services *value, over *overlay, rep *report) 
 			return false
 		}
 		if slices.ContainsFunc(profiles.items, func(p *value) bool { return slices.Contains(active, p.text) || slices.Contains(active, "*") }) {
-			profiles.items = nil // compose-go would look at them again
+			profiles.items = nil // keep compose-go from filtering by profile again
 			return false
 		}
 		rep.notef(e.line, "services."+e.key, "not deployed: none of its profiles is active; name one in %s of the environment file or in profiles of %s",

@@ -10,7 +10,7 @@ import (
 	"github.com/compose-spec/compose-go/v2/types"
 )
 
-// casts are compose's conversions of text to numbers and booleans, by the
+// casts returns Compose's conversions from strings to numbers and booleans, keyed by path in the
 // notation of field.path.
 func casts() map[string]func(string) (any, error) {
 	options := loader.ToOptions(&types.ConfigDetails{}, nil)
@@ -24,8 +24,8 @@ func casts() map[string]func(string) (any, error) {
 	return out
 }
 
-// castBool takes the words that compose-go takes, which writes a warning to
-// the process's standard error for some of them.
+// castBool accepts the same words as compose-go's conversion, which cannot be used because it
+// prints a warning to standard error for some of them.
 func castBool(text string) (any, error) {
 	switch strings.ToLower(text) {
 	case "true", "y", "yes", "on":
@@ -36,15 +36,13 @@ func castBool(text string) (any, error) {
 	return nil, errValue
 }
 
-// loadProject lets compose-go turn a checked tree into its model. The tree was
-// parsed, interpolated and validated here, so compose-go only does what it
-// alone knows: short syntaxes and defaults. Its loader, which resolves
-// include, extends and env_file on the host's disk and reads the host's
-// environment, is not called at all.
+// loadProject converts a checked tree to compose-go's model. The tree is already parsed,
+// interpolated and validated, so compose-go only expands short syntaxes and fills in defaults. Its
+// file loader is never called, because that reads the host's disk and environment.
 func loadProject(deployment string, plain map[string]any) (project *types.Project, err error) {
 	defer func() {
-		// compose-go asserts types that its schema promises. Should the two
-		// disagree, the file is refused instead of the process ended.
+		// compose-go makes unchecked type assertions that rely on its schema. If one fails, refuse
+		// the file instead of crashing.
 		if r := recover(); r != nil {
 			project, err = nil, fmt.Errorf("compose-go cannot read it: %v", r)
 		}
@@ -57,7 +55,7 @@ func loadProject(deployment string, plain map[string]any) (project *types.Projec
 		return nil, err
 	}
 	options := &loader.Options{
-		SkipConsistencyCheck:   true, // Compile checks with lines
+		SkipConsistencyCheck:   true, // Compile does these checks, with line numbers
 		SkipResolveEnvironment: true,
 		SkipResolveLabels:      true,
 	}
@@ -65,10 +63,9 @@ func loadProject(deployment string, plain map[string]any) (project *types.Projec
 	return loader.ModelToProject(model, options, types.ConfigDetails{Environment: types.Mapping{}})
 }
 
-// load is loadProject with the problem put in its place: compose-go's errors
-// name neither lines nor, often, fields, and which of several it finds first
-// changes from run to run. So every service, and in a bad one every field, is
-// tried alone.
+// load calls loadProject and reports any error with its position. compose-go's errors have no line
+// and often no field, and which error it finds first varies between runs. After a failure, load
+// therefore retries each definition separately, and then each field of the failing definitions.
 func load(deployment string, tree *value, rep *report) *types.Project {
 	project, err := loadProject(deployment, plainMapping(tree))
 	if err == nil {
@@ -76,7 +73,7 @@ func load(deployment string, tree *value, rep *report) *types.Project {
 	}
 	found := false
 	for _, section := range []string{"networks", "volumes", "secrets", "configs", "services"} {
-		for _, e := range sorted(tree.child(section)) {
+		for _, e := range sortedEntries(tree.child(section)) {
 			alone := nest(section, nest(e.key, e.value))
 			if _, err := loadProject(deployment, plainMapping(alone)); err == nil {
 				continue
@@ -91,12 +88,11 @@ func load(deployment string, tree *value, rep *report) *types.Project {
 	return nil
 }
 
-// loadFields reports which fields of a service, network, volume or secret compose-go
-// cannot read.
+// loadFields reports the fields of one definition that compose-go cannot load.
 func loadFields(deployment, section string, e entry, rep *report) {
 	name := section + "." + e.key
 	found := false
-	for _, f := range sorted(e.value) {
+	for _, f := range sortedEntries(e.value) {
 		alone := nest(section, nest(e.key, nest(f.key, f.value)))
 		if _, err := loadProject(deployment, plainMapping(alone)); err != nil {
 			found = true
@@ -108,7 +104,7 @@ func loadFields(deployment, section string, e entry, rep *report) {
 	}
 }
 
-// nest is a mapping with one entry.
+// nest returns a mapping with a single entry.
 func nest(key string, v *value) *value {
 	return &value{shape: mapping, line: v.line, entries: []entry{{key, v.line, v}}}
 }
@@ -118,8 +114,8 @@ func plainMapping(v *value) map[string]any {
 	return m
 }
 
-// sorted are the entries of a mapping by key; none of anything else.
-func sorted(v *value) []entry {
+// sortedEntries returns the entries of a mapping sorted by key. It returns nil for other values.
+func sortedEntries(v *value) []entry {
 	if v == nil {
 		return nil
 	}
@@ -128,8 +124,8 @@ func sorted(v *value) []entry {
 	return entries
 }
 
-// firstLine is the part of compose-go's error that names what is wrong: the first line, or
-// that after a heading.
+// firstLine returns the first line of a compose-go error, or the second if the first is only a
+// heading.
 func firstLine(err error) string {
 	line, rest, _ := strings.Cut(err.Error(), "\n")
 	if strings.HasSuffix(line, ":") && strings.TrimSpace(rest) != "" {

@@ -8,11 +8,11 @@ import (
 	"testing"
 )
 
-// reaching finds the fields that name a port, a path, an address, a driver or a name.
+// reaching matches the fields that name a port, path, address, driver or other outside resource.
 var reaching = regexp.MustCompile(`port|publish|host|path|file|source|target|driver|address|dns|device|network|volume|domain|listen|external|name|link|alias|home|from|from|options|tmpfs|secret|image|pid|ipc|uts|service`)
 
-// within says of such fields why nothing that is not the deployment's is reached by
-// them.
+// within lists the fields that match reaching but cannot reach outside the deployment, with the
+// reason.
 var within = map[string]string{
 	"services": "the section", "services.*": "a name in the deployment", "networks": "the section", "volumes": "the section", "secrets": "the section",
 	"networks.*": "see EngineNetwork", "volumes.*": "see EngineVolume", "secrets.*": "see its file",
@@ -51,8 +51,8 @@ var within = map[string]string{
 	"services.*.blkio_config.device_write_iops": "likewise", "services.*.blkio_config.device_write_iops.[].path": "likewise",
 }
 
-// attempts are, by field, ways to what is not the deployment's own, and a part of why
-// each is refused without a privilege.
+// attempts lists, by field, settings that would reach outside the deployment. Each is paired with a
+// part of the problem that refuses it without a privilege.
 var attempts = map[string][][2]string{
 	"services.*.network_mode":                 {{"network_mode: host", "network_mode:host"}, {"network_mode: 'container:x'", "is none of host"}, {"network_mode: 'service:db'", "there is no service"}},
 	"services.*.volumes.[].volume.subpath":    {{"volumes: [{type: volume, source: v, target: /x, volume: {subpath: ../../etc}}]\nvolumes: {v: }", "leads out of the volume"}},
@@ -62,7 +62,7 @@ var attempts = map[string][][2]string{
 	"services.*.uts":                          {{"uts: host", "uts:host"}},
 	"services.*.userns_mode":                  {{"userns_mode: host", "userns_mode:host"}},
 	"services.*.devices.[].source":            {{"devices: ['/dev/sda:/dev/x']", "devices"}},
-	"services.*.dns":                          {{"dns: 0.0.0.0", "not the address"}}, // loopback: see TestCareless
+	"services.*.dns":                          {{"dns: 0.0.0.0", "not the address"}}, // for loopback, see TestToleratedFields
 	"services.*.env_file.[].path":             {{"env_file: ../blog/x.env", "outside of the deployment's folder"}, {"env_file: /etc/passwd", "outside of the deployment's folder"}},
 	"services.*.volumes.[]":                   {{"volumes: ['/:/host']", "bind:/"}, {"volumes: ['/var/run/docker.sock:/s']", "bind:/var/run/docker.sock"}, {"volumes: ['./x/../../blog:/x']", "not written plainly"}, {"volumes: ['blog_data:/x']", "not declared"}},
 	"services.*.volumes.[].source":            {{"volumes: [{type: bind, source: /srv/../etc, target: /x}]", "not written plainly"}, {"volumes: [{type: bind, source: /etc, target: /x}]", "bind:/etc"}},
@@ -87,12 +87,12 @@ var attempts = map[string][][2]string{
 	"volumes.*.x-jaco-restore.volume":         {{"volumes: ['v:/v']\nvolumes: {v: {x-jaco-restore: {backup: latest, volume: blog/data}}}", "who approves that"}},
 	"volumes.*.x-jaco-from":                   {{"volumes: ['v:/v']\nvolumes: {v: {x-jaco-from: blog/data}}", "who approves that"}},
 	"secrets.*.file":                          {{"secrets: [s]\nsecrets: {s: {file: /etc/shadow}}", "outside of the deployment's folder"}, {"secrets: [s]\nsecrets: {s: {file: ../blog/x.sops.txt}}", "outside of the deployment's folder"}},
-	"routes: domain":                          nil, // another deployment's: TestConflicts
+	"routes: domain":                          nil, // for another deployment's domain, see TestRouteConflicts
 	"routes: listen: 53/tcp":                  {{"53/tcp", "the names of the cluster"}},
 	"routes: listen: 7000/tcp":                {{"7000/tcp", "jacod"}},
 	"routes: listen: 80/tcp":                  {{"80/tcp", "the ingress"}},
-	"routes: service: blog":                   nil, // readers take services of the file alone: TestRoutes
-	"services.*.depends_on.*":                 nil, // services of the file alone
+	"routes: service: blog":                   nil, // only the file's own services are accepted; see TestWrongRoutes
+	"services.*.depends_on.*":                 nil, // only the file's own services
 	"services.*.x-jaco-drain":                 nil,
 	"services.*.deploy.placement.constraints": nil,
 }
@@ -107,7 +107,7 @@ func ports(all ...string) (out [][2]string) {
 	return out
 }
 
-// addresses are the ways by which a log driver would reach the node or the mesh.
+// addresses returns log configurations that would reach the node or the mesh.
 func addresses() (out [][2]string) {
 	for driver, option := range map[string]string{"syslog": "syslog-address", "gelf": "gelf-address", "fluentd": "fluentd-address", "splunk": "splunk-url", "loki": "loki-url"} {
 		for _, to := range []string{
@@ -127,9 +127,8 @@ func addresses() (out [][2]string) {
 	return out
 }
 
-// TestReach tries, by every field that names a port, a path, an address, a driver or a
-// domain, to reach what is not the deployment's own. A field that is new in the table
-// has to be thought of here.
+// TestReach checks that no field reaches outside the deployment without a privilege. A new field
+// that matches reaching must be added to attempts or within.
 func TestReach(t *testing.T) {
 	for path, row := range newFieldTable().rows {
 		_, tried := attempts[path]
@@ -154,7 +153,7 @@ func TestReach(t *testing.T) {
 	}
 }
 
-// TestInReach takes what others log to, and ports that are nobody's.
+// TestInReach checks that external log servers and unreserved ports need no privilege.
 func TestInReach(t *testing.T) {
 	for _, lines := range []string{
 		"logging: {driver: syslog}", "logging: {driver: journald, options: {tag: '/x'}}", "logging: {driver: gelf, options: {gelf-address: 'udp://logs.example.com:12201'}}",
@@ -168,8 +167,9 @@ func TestInReach(t *testing.T) {
 	}
 }
 
-// TestForbiddenRunsOn compiles what an earlier build accepted and this one refuses.
-func TestForbiddenRunsOn(t *testing.T) {
+// TestForbiddenStillCompiles checks that a revision which an earlier version accepted compiles
+// ungated, although Gate always refuses it.
+func TestForbiddenStillCompiles(t *testing.T) {
 	fsys := files("compose.yaml", "services: {web: {image: web, ports: ['53:53/udp']}}\n", OverlayFile, "routes: [{listen: 53/tcp, service: web, port: 1}]\n")
 	d, err := CompileWith(fsys, "shop", "deployments/shop", Options{Ungated: true})
 	if err != nil {
@@ -180,7 +180,7 @@ func TestForbiddenRunsOn(t *testing.T) {
 	}
 }
 
-// TestIngressPorts decides who has 80 and 443, and the port of a route.
+// TestIngressPorts covers conflicts between published ports and the ingress, and reserved domains.
 func TestIngressPorts(t *testing.T) {
 	of := func(name, ports, routes string) *Deployment {
 		d, err := Compile(files("compose.yaml", "services: {web: {image: web, ports: ["+ports+"]}}\n", OverlayFile, "routes: ["+routes+"]\n"), name, "deployments/"+name)
@@ -196,7 +196,7 @@ func TestIngressPorts(t *testing.T) {
 		name         string
 		active, next map[string]*Deployment
 		terms        Terms
-		refused      string // the deployment, and a part of why
+		refused      string // the refused deployment; why is a part of its problem
 		why          string
 	}{
 		{"a route while 80 is published", setOf(publishes), setOf(serves), Terms{}, "serves", "publishes publishes it (services.web.ports)"},

@@ -9,18 +9,18 @@ import (
 	"github.com/distribution/reference"
 )
 
-// Registry is the account with which images below a prefix are pulled.
+// Registry holds the credentials for pulling images whose name starts with Prefix.
 type Registry struct {
 	Prefix   string // "registry.example.com/team"
 	Username string
-	// Password is an age file in armor, encrypted to the cluster's recipient.
+	// Password is an armored age file, encrypted to the cluster's recipient.
 	Password string
 }
 
-// armorHeader starts an age file in armor.
+// armorHeader is the first line of an armored age file.
 const armorHeader = "-----BEGIN AGE ENCRYPTED FILE-----"
 
-// The bounds, in bytes, of what one registry has.
+// The maximum length of a registry's fields, in bytes.
 const (
 	maxPrefix   = 255
 	maxUsername = 255
@@ -28,15 +28,15 @@ const (
 )
 
 var (
-	// registryPrefix is a host with a dot, a port or the name localhost, and path
-	// segments: without one of the three the engine takes it for Docker Hub's.
+	// registryPrefix matches a host and optional path segments. The host must contain a dot or a
+	// port, or be localhost. Otherwise the engine would treat it as a Docker Hub namespace.
 	registryPrefix = regexp.MustCompile(`^(localhost|[a-zA-Z0-9-]+(\.[a-zA-Z0-9-]+)+|[a-zA-Z0-9.-]+:[0-9]{1,5}|localhost:[0-9]{1,5})(/[a-z0-9]+([._-]+[a-z0-9]+)*)*$`)
 	registryUser   = regexp.MustCompile(`^[^\s:[:cntrl:]]+$`)
 )
 
-// Registry returns the account for an image: that of the longest prefix, at the
-// border of a segment. Nil: it is pulled without one. Docker Hub's images are
-// below docker.io.
+// Registry returns the credentials with the longest prefix that matches whole path segments of
+// image. It returns nil if the image is pulled anonymously. Docker Hub images have the prefix
+// docker.io.
 func (c *Cluster) Registry(image string) *Registry {
 	named, err := reference.ParseNormalizedNamed(image)
 	if err != nil {
@@ -91,9 +91,10 @@ func readUsername(v *value, name string, rep *report) string {
 	return text
 }
 
-// readPassword never repeats what it read: it may be a password in clear.
+// readPassword reads an encrypted password, or a plaintext password if rep.plaintextSecrets is set.
+// Its problems never quote the value.
 func readPassword(v *value, name string, rep *report) string {
-	if rep.clear {
+	if rep.plaintextSecrets {
 		if v.shape != scalar || v.text == "" || strings.HasPrefix(strings.TrimSpace(v.text), armorHeader) {
 			rep.addf(v.line, name, "must be the secret in clear, not encrypted")
 		}

@@ -9,15 +9,16 @@ import (
 	"github.com/compose-spec/compose-go/v2/types"
 )
 
-// The longest domain name and label that DNS carries, in bytes (RFC 1035,
-// section 2.3.4; the name without the length of its root).
+// The maximum length in bytes of a domain name in text form, and of one label (RFC 1035, section
+// 2.3.4).
 const (
 	maxDomain = 253
 	maxLabel  = 63
 )
 
-// resolvers are the addresses of dns, in their order: the first is asked first.
-// The node asks them, so one that means the asker itself cannot be.
+// resolvers returns the addresses in a service's dns field, in order of preference. Loopback
+// addresses are ignored, because the node sends the queries and cannot reach the container's
+// loopback interface.
 func (b *builder) resolvers(svc types.ServiceConfig) []netip.Addr {
 	var out []netip.Addr
 	for i, text := range svc.DNS {
@@ -37,7 +38,7 @@ func (b *builder) resolvers(svc types.ServiceConfig) []netip.Addr {
 	return out
 }
 
-// searchDomains are the domains of dns_search, in their order.
+// searchDomains returns the domains in dns_search, in order.
 func (b *builder) searchDomains(svc types.ServiceConfig) []string {
 	var out []string
 	for i, domain := range svc.DNSSearch {
@@ -54,7 +55,8 @@ func (b *builder) searchDomains(svc types.ServiceConfig) []string {
 	return out
 }
 
-// itemSteps lead to an item of a field that is a list or a single value.
+// itemSteps returns the steps to item i of a service's field, or to the field itself if it is
+// written as a single value.
 func (b *builder) itemSteps(service, field string, i int) []string {
 	steps := []string{"services", service, field, strconv.Itoa(i)}
 	if locate(b.tree, steps[:3]).found && !locate(b.tree, steps).found {
@@ -63,8 +65,8 @@ func (b *builder) itemSteps(service, field string, i int) []string {
 	return steps
 }
 
-// isDomain says whether a resolver can append the name: labels of letters,
-// digits, - and _, which services of directories begin with.
+// isDomain reports whether name is a valid DNS name. Underscores are allowed, because directory
+// services use them in labels such as _ldap.
 func isDomain(name string) bool {
 	name = strings.TrimSuffix(name, ".")
 	if name == "" || len(name) > maxDomain {

@@ -46,7 +46,8 @@ func (b *builder) resources(svc types.ServiceConfig) Resources {
 	return r
 }
 
-// deployResources adds what deploy.resources says. What both places say must be the same.
+// deployResources merges deploy.resources into r. A value that is also set directly on the service
+// must be the same in both places.
 func (b *builder) deployResources(r *Resources, svc types.ServiceConfig) {
 	one := func(field string, to *int64, value int64) {
 		if *to != 0 && value != 0 && *to != value {
@@ -65,7 +66,7 @@ func (b *builder) deployResources(r *Resources, svc types.ServiceConfig) {
 	}
 }
 
-// disks are the bounds of blkio_config for devices of the node, by path.
+// disks returns the per-device limits of blkio_config, sorted by path.
 func (b *builder) disks(config *types.BlkioConfig) []Disk {
 	if config == nil {
 		return nil
@@ -99,14 +100,14 @@ func (b *builder) disks(config *types.BlkioConfig) []Disk {
 	return out
 }
 
-// billionths turns compose-go's 32-bit cores into billionths of a core by way
-// of the decimal text, so that 0.1 is 100,000,000 and not 100,000,001.
+// billionths converts compose-go's float32 CPU count to billionths of a core. It goes through the
+// decimal text, so that 0.1 yields 100,000,000 rather than 100,000,001.
 func billionths(cores types.NanoCPUs) int64 {
-	return int64(math.Round(exact(float32(cores)) * 1e9))
+	return int64(math.Round(widenFloat(float32(cores)) * 1e9))
 }
 
-// exact is the 64-bit number with the shortest decimal text of a 32-bit one.
-func exact(f float32) float64 {
+// widenFloat converts f to the float64 that has the same shortest decimal representation.
+func widenFloat(f float32) float64 {
 	wide, err := strconv.ParseFloat(strconv.FormatFloat(float64(f), 'g', -1, 32), 64)
 	if err != nil {
 		return float64(f)
@@ -133,7 +134,7 @@ func (b *builder) ulimits(svc types.ServiceConfig) []Ulimit {
 	return out
 }
 
-// runtime is the engine's program for containers, when it is not its own.
+// runtime returns a service's container runtime, or "" for the default runtime.
 func (b *builder) runtime(svc types.ServiceConfig) string {
 	if svc.Runtime == "" || svc.Runtime == "runc" {
 		return ""
@@ -141,6 +142,6 @@ func (b *builder) runtime(svc types.ServiceConfig) string {
 	if !objectName.MatchString(svc.Runtime) {
 		b.failf([]string{"services", svc.Name, "runtime"}, "%s is no name of a runtime", quoted(svc.Runtime))
 	}
-	b.need(privilegeRuntime+svc.Runtime, weakens, "services", svc.Name, "runtime")
+	b.need(privilegeRuntime+svc.Runtime, whyWeakensIsolation, "services", svc.Name, "runtime")
 	return svc.Runtime
 }

@@ -7,54 +7,51 @@ import (
 	"time"
 )
 
-// Route is one way from outside to a service: HTTP by the name of a domain, or
-// TCP by a port of every ingress node. The JSON is part of cluster.EdgeState:
-// fields are added, never renamed.
+// Route sends external traffic to a service. It matches either HTTP requests by domain, or TCP
+// connections by port on every ingress node. Its JSON encoding is part of cluster.EdgeState, so
+// fields may be added but never renamed.
 type Route struct {
-	// Domain is in lower case and in ASCII (A-labels, RFC 5890); its first label
-	// may be "*", which stands for exactly one. "" for a route of a port.
+	// Domain is in lower-case ASCII (A-labels, RFC 5890). Its first label may be "*", which matches
+	// exactly one label. It is empty for a TCP route.
 	Domain string `json:"domain,omitempty"`
-	// Path is what the request's path begins with, by whole segments: "/api" is for
-	// "/api" and "/api/x", not for "/apis". It begins with "/" and does not end with
-	// it, except "/" itself, which is for all and the default. The longest one of a
-	// domain that fits decides. "" for a route of a port.
+	// Path is a prefix that matches whole segments: "/api" matches "/api" and "/api/x", but not
+	// "/apis". It starts with "/" and has no trailing slash, except for the default "/", which
+	// matches all paths. The longest matching path of a domain wins. It is empty for a TCP route.
 	Path string `json:"path,omitempty"`
-	// StripPath takes Path off before the service sees the request.
+	// StripPath removes Path from a request before it is forwarded.
 	StripPath bool     `json:"strip_path,omitempty"`
 	TLS       RouteTLS `json:"tls,omitzero"`
-	// Listen is the TCP port of a route without a domain, else 0.
+	// Listen is the port of a TCP route, and 0 for an HTTP route.
 	Listen  uint16 `json:"listen,omitempty"`
 	Service string `json:"service"`
-	Port    uint16 `json:"port"` // of the service's containers
-	// Timeout bounds the wait for the header of the service's answer; 0: none. With
-	// a domain only.
+	Port    uint16 `json:"port"` // the container port
+	// Timeout bounds the wait for the service's response header. 0 means no limit. HTTP only.
 	Timeout time.Duration `json:"timeout,omitempty"`
-	// IdleTimeout ends a connection on which nothing was sent in either direction
-	// for that long; 0: the ingress's default. With Listen only.
+	// IdleTimeout closes a connection that has been idle in both directions for this long. 0
+	// selects the ingress's default. TCP only.
 	IdleTimeout time.Duration `json:"idle_timeout,omitempty"`
-	// MaxBody bounds a request's body in bytes; 0: no bound. With a domain only.
+	// MaxBody bounds a request body in bytes. 0 means no limit. HTTP only.
 	MaxBody int64 `json:"max_body,omitempty"`
-	// Allow are the addresses of clients that are served, sorted; nil: everybody.
+	// Allow lists the permitted client addresses, sorted. Nil permits all clients.
 	Allow []netip.Prefix `json:"allow,omitempty"`
-	// ProxyProtocol tells the service the client's address by a header of the PROXY
-	// protocol, version 2. With Listen only.
+	// ProxyProtocol sends the client's address to the service in a PROXY protocol v2 header. TCP
+	// only.
 	ProxyProtocol bool `json:"proxy_protocol,omitempty"`
-	// LocalFirst prefers the replicas of the ingress node itself while one is ready.
+	// LocalFirst prefers replicas on the ingress node itself, as long as one is ready.
 	LocalFirst bool `json:"local_first,omitempty"`
-	// File and Line are where it is written.
+	// File and Line are the position of the route's definition.
 	File string `json:"file"`
 	Line int    `json:"line"`
 }
 
-// RouteTLS is where the certificate of a route's domain comes from.
+// RouteTLS selects the source of a route's certificate.
 type RouteTLS struct {
-	Mode RouteTLSMode `json:"mode,omitempty"` // "" for a route of a port
-	// Secret is the name below secrets: of the deployment's compose file, with
-	// TLSSecret.
+	Mode RouteTLSMode `json:"mode,omitempty"` // empty for a TCP route
+	// Secret names an entry under secrets in the compose file. It is set only with TLSSecret.
 	Secret string `json:"secret,omitempty"`
 }
 
-// String is the value of tls in jaco.yaml.
+// String returns the value of tls as written in jaco.yaml.
 func (t RouteTLS) String() string {
 	if t.Mode == TLSSecret {
 		return t.Secret
@@ -62,19 +59,19 @@ func (t RouteTLS) String() string {
 	return string(t.Mode)
 }
 
-// RouteTLSMode says who issues a certificate.
+// RouteTLSMode selects the issuer of a certificate.
 type RouteTLSMode string
 
 // The modes of tls.
 const (
-	TLSAuto     RouteTLSMode = "auto"     // an ACME authority; the default
-	TLSInternal RouteTLSMode = "internal" // the cluster's own authority
+	TLSAuto     RouteTLSMode = "auto"     // an ACME CA; the default
+	TLSInternal RouteTLSMode = "internal" // the cluster's own CA
 	TLSOff      RouteTLSMode = "off"      // plain HTTP
-	TLSSecret   RouteTLSMode = "secret"   // the file names it, see RouteSecret
+	TLSSecret   RouteTLSMode = "secret"   // a user-supplied certificate; see RouteSecret
 )
 
-// Key is what no two routes of a cluster share: "shop.example.com/api" for a
-// domain with a path, "5432/tcp" for a port.
+// Key identifies a route and is unique within a cluster. It is "shop.example.com/api" for an HTTP
+// route and "5432/tcp" for a TCP route.
 func (r *Route) Key() string {
 	if r.Listen != 0 {
 		return strconv.Itoa(int(r.Listen)) + "/tcp"
@@ -82,21 +79,20 @@ func (r *Route) Key() string {
 	return r.Domain + r.Path
 }
 
-// The keys of the encrypted file that holds a certificate of one's own, each in
-// PEM.
+// The keys in the encrypted file of a user-supplied certificate. Both values are PEM.
 const (
 	SecretCertificate = "certificate" // the leaf first, then the chain
 	SecretKey         = "key"
 )
 
-// RouteSecret is a certificate of one's own with its key, encrypted: a YAML or
-// JSON file with the keys SecretCertificate and SecretKey.
+// RouteSecret is a user-supplied certificate and its private key. It is an encrypted YAML or JSON
+// file with the keys SecretCertificate and SecretKey.
 type RouteSecret struct {
-	Name string // below secrets:
+	Name string // its key under secrets in the compose file
 	File EncryptedFile
 }
 
-// RouteSecret returns what a route's TLS.Secret names, or nil.
+// RouteSecret returns the secret that a route's TLS.Secret names, or nil.
 func (d *Deployment) RouteSecret(name string) *RouteSecret {
 	for i := range d.RouteSecrets {
 		if d.RouteSecrets[i].Name == name {
@@ -106,8 +102,8 @@ func (d *Deployment) RouteSecret(name string) *RouteSecret {
 	return nil
 }
 
-// Equal reports whether two routes are the same, also in where they are written. It
-// is for lists of thousands, where reflection takes too long.
+// Equal reports whether two routes are identical, including File and Line. It avoids reflection,
+// which is too slow for thousands of routes.
 func (r *Route) Equal(o *Route) bool {
 	return r.Domain == o.Domain && r.Path == o.Path && r.StripPath == o.StripPath && r.TLS == o.TLS &&
 		r.Listen == o.Listen && r.Service == o.Service && r.Port == o.Port &&

@@ -9,15 +9,15 @@ import (
 	"github.com/jaco-sh/jaco/desired/sops"
 )
 
-// routes are the deployment's routes, by key, once they are held against its
-// services, its secrets, its published ports and each other.
+// routes checks the routes in jaco.yaml against each other and against the deployment's services,
+// secrets and published ports. It returns them sorted by domain, path and port.
 func (b *builder) routes(d *Deployment) []Route {
 	rep := b.fileReport(OverlayFile)
 	var out []Route
 	held := map[string]*overlayRoute{}    // by key
-	domains := map[string]*overlayRoute{} // the first of each
+	domains := map[string]*overlayRoute{} // the first route of each domain
 	for _, r := range b.overlay.routes {
-		if !r.sound {
+		if !r.valid {
 			continue
 		}
 		b.checkRouteService(d, r, rep)
@@ -42,7 +42,8 @@ func (b *builder) routes(d *Deployment) []Route {
 	return out
 }
 
-// checkRouteService refuses routes to what no ingress node could reach.
+// checkRouteService refuses a route to a service that does not exist or that the ingress cannot
+// reach.
 func (b *builder) checkRouteService(d *Deployment, r *overlayRoute, rep *report) {
 	at, line := join(r.name, "service"), r.lines["service"]
 	s := d.Service(r.Service)
@@ -62,10 +63,10 @@ func (b *builder) checkRouteService(d *Deployment, r *overlayRoute, rep *report)
 	}
 }
 
-// checkRoutePort refuses a port that a service of the deployment publishes: on an
-// ingress node both would want it.
+// checkRoutePort refuses a TCP route on a port that the node itself uses, or that a service of the
+// deployment publishes. Both would need the port on an ingress node.
 func (b *builder) checkRoutePort(r *overlayRoute, rep *report) {
-	if holder := nodePort(r.Listen, "tcp"); holder != "" {
+	if holder := nodePortOwner(r.Listen, "tcp"); holder != "" {
 		b.needAt(rep.file, forbidden, fmt.Sprintf("port %d belongs to %s; listen on another one", r.Listen, holder),
 			place{line: r.lines["listen"], name: join(r.name, "listen")})
 	}
@@ -78,7 +79,7 @@ func (b *builder) checkRoutePort(r *overlayRoute, rep *report) {
 	}
 }
 
-// routeSecret looks up the certificate of one's own that a route names.
+// routeSecret validates the certificate secret that a route names, and adds it to d.RouteSecrets.
 func (b *builder) routeSecret(d *Deployment, r *overlayRoute, rep *report) {
 	if r.TLS.Mode != TLSSecret || d.RouteSecret(r.TLS.Secret) != nil {
 		return

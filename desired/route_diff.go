@@ -5,7 +5,7 @@ import (
 	"slices"
 )
 
-// routeChanges names, by service, the routes that come to it, change, or go away.
+// routeChanges returns the routes that are added, changed or removed, by service.
 func routeChanges(old, new *Deployment) map[string][]string {
 	before, out := map[string]*Route{}, map[string][]string{}
 	changed := func(r *Route) {
@@ -34,7 +34,7 @@ func routeChanges(old, new *Deployment) map[string][]string {
 	return out
 }
 
-// sameRoute compares two routes wherever they are written.
+// sameRoute reports whether two routes are equal, ignoring File and Line.
 func sameRoute(a, b Route) bool {
 	a.File, a.Line, b.File, b.Line = "", 0, "", 0
 	return a.Equal(&b)

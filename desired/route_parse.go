@@ -20,8 +20,9 @@ const (
 	maxRouteBody    = 1 << 40
 )
 
-// reservedPort says what has a port that no route can have.
-func reservedPort(port int) string {
+// reservedPortOwner names the component that uses a port which routes cannot listen on. It returns
+// "" for other ports.
+func reservedPortOwner(port int) string {
 	switch port {
 	case 80, 443:
 		return "the ingress itself, which serves routes with a domain there"
@@ -35,15 +36,15 @@ func reservedPort(port int) string {
 	return ""
 }
 
-// overlayRoute is one route as jaco.yaml has it.
+// overlayRoute is a route as parsed from jaco.yaml.
 type overlayRoute struct {
 	Route
 	name  string         // "routes[0]"
-	lines map[string]int // of the fields that are there
-	sound bool           // nothing is wrong with it by itself
+	lines map[string]int // the line of each field that is set
+	valid bool           // the route passed the checks of its own fields
 }
 
-// readRoutes reads the list below routes.
+// readRoutes reads the routes section of jaco.yaml.
 func (o *overlay) readRoutes(v *value, name string, rep *report) {
 	if v.shape != list {
 		rep.addf(v.line, name, "must be a list")
@@ -56,12 +57,12 @@ func (o *overlay) readRoutes(v *value, name string, rep *report) {
 		if rep.fields(item, r.name, r.readers(rep)) {
 			r.checkFields(rep)
 		}
-		r.sound = len(*rep.problems) == before
+		r.valid = len(*rep.problems) == before
 		o.routes = append(o.routes, r)
 	}
 }
 
-// readers are the fields of a route.
+// readers returns the reader of each route field.
 func (r *overlayRoute) readers(rep *report) map[string]func(entry, string) {
 	readers := map[string]func(entry, string){
 		"domain":  func(e entry, name string) { r.Domain = readDomain(e.value, name, rep) },
@@ -90,8 +91,7 @@ func (r *overlayRoute) readers(rep *report) map[string]func(entry, string) {
 	return readers
 }
 
-// checkFields holds the fields of one route against each other, and fills in
-// defaults.
+// checkFields reports missing and contradictory fields of one route, and fills in defaults.
 func (r *overlayRoute) checkFields(rep *report) {
 	domain, listen := r.has("domain"), r.has("listen")
 	switch {
@@ -112,7 +112,7 @@ func (r *overlayRoute) checkFields(rep *report) {
 		if r.StripPath && r.Path == "/" {
 			rep.addf(r.lines["strip_path"], join(r.name, "strip_path"), "there is nothing to strip: the route has no path")
 		}
-		r.checkAutomatic(rep)
+		r.checkACMEDomain(rep)
 	}
 	for _, name := range []string{"service", "port"} {
 		if !r.has(name) {
@@ -131,8 +131,9 @@ func (r *overlayRoute) refuseFields(rep *report, why string, names ...string) {
 	}
 }
 
-// checkAutomatic refuses domains that no ACME authority gives a certificate for.
-func (r *overlayRoute) checkAutomatic(rep *report) {
+// checkACMEDomain refuses `tls: auto` for wildcard and non-public domains, for which the ingress
+// cannot obtain a certificate.
+func (r *overlayRoute) checkACMEDomain(rep *report) {
 	if r.TLS.Mode != TLSAuto || r.Domain == "" {
 		return
 	}
@@ -146,7 +147,7 @@ func (r *overlayRoute) checkAutomatic(rep *report) {
 	}
 }
 
-// readDomain reads a domain and brings it into the form of Route.Domain.
+// readDomain reads a domain and normalizes it to the form of Route.Domain.
 func readDomain(v *value, name string, rep *report) string {
 	text, ok := rep.text(v, name)
 	if !ok {
@@ -159,7 +160,7 @@ func readDomain(v *value, name string, rep *report) string {
 	return domain
 }
 
-// parseDomain returns a domain in the form of Route.Domain, or what is wrong.
+// parseDomain returns text in the form of Route.Domain, or the reason why it is invalid.
 func parseDomain(text string) (domain, problem string) {
 	switch {
 	case strings.Contains(text, "://"):
@@ -201,7 +202,7 @@ func parseDomain(text string) (domain, problem string) {
 	return domain, ""
 }
 
-// labelProblem says why a text is no label of a domain; "" when it is one.
+// labelProblem returns the reason why a DNS label is invalid, or "" if it is valid.
 func labelProblem(label string) string {
 	switch {
 	case label == "":
@@ -218,11 +219,11 @@ func labelProblem(label string) string {
 	return ""
 }
 
-// routePathCharacters may stand in a path as they are (RFC 3986, section 3.3);
-// "*" is left out, as it would be taken for a wildcard.
+// routePathCharacters are the characters that need no escaping in a path (RFC 3986, section 3.3).
+// "*" is excluded because it would be mistaken for a wildcard.
 const routePathCharacters = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-._~!$&'()+,;=:@/"
 
-// readPath reads a path and brings it into the form of Route.Path.
+// readPath reads a path and normalizes it to the form of Route.Path.
 func readPath(v *value, name string, rep *report) string {
 	text, ok := rep.text(v, name)
 	if !ok {
@@ -256,8 +257,7 @@ func readPath(v *value, name string, rep *report) string {
 	return cmp.Or(path, "/")
 }
 
-// readTLS reads where a certificate comes from. Whether there is such a secret is
-// looked up later.
+// readTLS reads a route's tls field. routeSecret later checks that a named secret exists.
 func readTLS(v *value, name string, rep *report) RouteTLS {
 	if _, isBool := v.scalar.(bool); isBool {
 		rep.addf(v.line, name, "is none of auto, internal, off and the name of a secret")
@@ -271,7 +271,7 @@ func readTLS(v *value, name string, rep *report) RouteTLS {
 	return RouteTLS{Mode: TLSSecret, Secret: text}
 }
 
-// readListen reads "5432/tcp".
+// readListen reads a port such as "5432/tcp".
 func readListen(v *value, name string, rep *report) uint16 {
 	if n, isNumber := v.scalar.(int); isNumber {
 		rep.addf(v.line, name, "write it with its protocol: %d/tcp", n)
@@ -288,8 +288,8 @@ func readListen(v *value, name string, rep *report) uint16 {
 		rep.addf(v.line, name, "%s", refused(notPlanned, quoted(text)+" is not TCP; publish the port with `ports` instead"))
 	case protocol != "tcp" || err != nil || port == 0 || strconv.FormatUint(port, 10) != number:
 		rep.addf(v.line, name, "%s is not of the form PORT/tcp, with a port from 1 to 65535", quoted(text))
-	case reservedPort(int(port)) != "":
-		rep.addf(v.line, name, "port %d is reserved for %s; choose another", port, reservedPort(int(port)))
+	case reservedPortOwner(int(port)) != "":
+		rep.addf(v.line, name, "port %d is reserved for %s; choose another", port, reservedPortOwner(int(port)))
 	default:
 		return uint16(port)
 	}
@@ -313,7 +313,7 @@ func readTimeout(v *value, name string, rep *report) time.Duration {
 	return 0
 }
 
-// readMaxBody reads a size as compose writes it: 10m, or a number of bytes.
+// readMaxBody reads a size in Compose's notation, such as 10m, or a number of bytes.
 func readMaxBody(v *value, name string, rep *report) int64 {
 	var size types.UnitBytes
 	if v.shape != scalar || v.scalar == nil || size.DecodeMapstructure(v.scalar) != nil || size < 1 || size > maxRouteBody {
@@ -323,7 +323,7 @@ func readMaxBody(v *value, name string, rep *report) int64 {
 	return int64(size)
 }
 
-// readAllow reads addresses and prefixes.
+// readAllow reads a route's allow list, which must not be empty.
 func readAllow(v *value, name string, rep *report) []netip.Prefix {
 	if v.shape == list && len(v.items) == 0 {
 		rep.addf(v.line, name, "an empty list lets nobody in; leave it away to let everybody in")

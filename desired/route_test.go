@@ -10,7 +10,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// routeCompose is the compose file below the routes of the tests.
+// routeCompose is the compose file for the route tests.
 const routeCompose = `
 services:
   web: {image: "web:1", networks: [front]}
@@ -27,7 +27,7 @@ secrets:
   gone: {file: gone.sops.yaml}
 `
 
-// sealedPair is what an encrypted certificate looks like before its key is known.
+// sealedPair returns a SOPS file with the given keys. It can be parsed but not decrypted.
 func sealedPair(t *testing.T, names ...string) string {
 	t.Helper()
 	_, meta, found := strings.Cut(sealedFile(t, "good/yaml/all.sops.yaml"), "\nsops:")
@@ -42,7 +42,7 @@ func sealedPair(t *testing.T, names ...string) string {
 	return out.String() + "sops:" + meta
 }
 
-// compileRoutes compiles an overlay as a build does that serves routes.
+// compileRoutes compiles routeCompose with the given jaco.yaml.
 func compileRoutes(t *testing.T, overlay string) (*Deployment, error) {
 	t.Helper()
 	c := &compilation{
@@ -108,7 +108,7 @@ routes:
 	}
 }
 
-// keysOf are the first routes with a domain, with their certificates.
+// keysOf returns the key and TLS setting of the first HTTP routes.
 func keysOf(d *Deployment, most int) []string {
 	var out []string
 	for i := range d.Routes {
@@ -119,8 +119,8 @@ func keysOf(d *Deployment, most int) []string {
 	return out
 }
 
-// wrongRoutes are routes that are refused, each alone below `routes:`. What they
-// are told is in testdata/routes-wrong.golden.
+// wrongRoutes returns invalid values for `routes:`. The expected problems are in
+// testdata/routes-wrong.golden.
 func wrongRoutes() []string {
 	const end = ", service: web, port: 80}"
 	var out []string
@@ -206,7 +206,7 @@ func FuzzRoutes(f *testing.F) {
 	})
 }
 
-// checkRoutes holds routes to what route.go says of them.
+// checkRoutes checks the invariants documented in route.go.
 func checkRoutes(t *testing.T, d *Deployment) {
 	t.Helper()
 	keys := map[string]bool{}
@@ -220,7 +220,7 @@ func checkRoutes(t *testing.T, d *Deployment) {
 			t.Errorf("a route without its place or target: %+v", r)
 		case r.Domain != "" && (problem != "" || domain != r.Domain || !strings.HasPrefix(r.Path, "/") || r.TLS.Mode == ""):
 			t.Errorf("a route that is not in its form: %+v", r)
-		case r.Listen != 0 && (r.Path != "" || r.TLS != RouteTLS{} || reservedPort(int(r.Listen)) != ""):
+		case r.Listen != 0 && (r.Path != "" || r.TLS != RouteTLS{} || reservedPortOwner(int(r.Listen)) != ""):
 			t.Errorf("a route of a port with what only domains have: %+v", r)
 		case r.TLS.Mode == TLSSecret && d.RouteSecret(r.TLS.Secret) == nil:
 			t.Errorf("the certificate of %s is not there", r.Key())
@@ -274,7 +274,7 @@ func TestDiffRoutes(t *testing.T) {
 	}
 }
 
-// TestRouteEqual finds a field that Equal forgets.
+// TestRouteEqual checks that Equal compares every field.
 func TestRouteEqual(t *testing.T) {
 	kind := reflect.TypeFor[Route]()
 	for i := range kind.NumField() {

@@ -9,33 +9,33 @@ import (
 	"github.com/robfig/cron/v3"
 )
 
-// Schedule is when a job is due.
+// Schedule is a cron schedule for a job or a backup.
 type Schedule struct {
 	Cron     string // the five fields of crontab(5)
-	Timezone string // a name of the IANA database
-	// Queue has a run that is due while another one is in progress follow that; else it is
-	// left out.
+	Timezone string // an IANA time zone name
+	// Queue delays a run that is due while another run is in progress. If it is false, that run is
+	// skipped.
 	Queue bool `json:",omitempty"`
-	// SkipMissed leaves out what was due while nobody could start it; else one run makes up
-	// for all of it.
+	// SkipMissed skips runs that were due while the cluster could not start them. If it is false, a
+	// single run makes up for all missed runs.
 	SkipMissed bool `json:",omitempty"`
 
 	times *timetable // filled in by Compile
 }
 
-// String is the schedule as status shows it.
+// String returns the schedule as shown in the status.
 func (s Schedule) String() string { return s.Cron + " " + s.Timezone }
 
-// Equal reports whether two schedules say the same.
+// Equal reports whether two schedules have the same settings.
 func (s Schedule) Equal(o Schedule) bool {
 	s.times, o.times = nil, nil
 	return s == o
 }
 
-// Next is the first time after another one at which a run is due; zero: there is none.
+// Next returns the first due time after the given time, or the zero time if there is none.
 func (s *Schedule) Next(after time.Time) time.Time {
 	times := s.times
-	if times == nil { // it was not made by Compile
+	if times == nil { // the Schedule did not come from Compile
 		zone, err := zoneOf(s.Timezone)
 		if err != nil {
 			return time.Time{}
@@ -47,11 +47,11 @@ func (s *Schedule) Next(after time.Time) time.Time {
 	return times.next(after)
 }
 
-// Last is the last time after one and not after another at which a run is due; zero: there is
+// Last returns the latest due time in the interval (after, until], or the zero time if there is
 // none.
 func (s *Schedule) Last(after, until time.Time) time.Time {
 	const wider = 8
-	for window := time.Hour; ; window *= wider { // so that long ago is looked at only where nothing is newer
+	for window := time.Hour; ; window *= wider { // search recent times first, to avoid scanning a long interval
 		from := until.Add(-window)
 		all := !from.After(after)
 		if all {
@@ -67,22 +67,22 @@ func (s *Schedule) Last(after, until time.Time) time.Time {
 	}
 }
 
-// timetable is a schedule that was read.
+// timetable is a parsed schedule.
 type timetable struct {
-	wall *cron.SpecSchedule // by a clock that is never set
+	wall *cron.SpecSchedule // in wall clock time, ignoring changes of the UTC offset
 	zone *time.Location
-	// hourly says that hours do not matter.
+	// hourly is true if the schedule matches every hour.
 	hourly bool
 }
 
 const (
 	hoursOfDay = 1<<24 - 1
 	daysOfWeek = 1<<7 - 1
-	// anyValue is the parser's mark of a field that restricts nothing.
+	// anyValue is the bit with which the cron parser marks a wildcard field.
 	anyValue = 1 << 63
 )
 
-// zoneOf finds a time zone. That of the node is none: it may be another one on each.
+// zoneOf loads a time zone. It refuses "Local", which may differ between nodes.
 func zoneOf(name string) (*time.Location, error) {
 	zone, err := time.LoadLocation(name)
 	if err != nil || name == "" || name == "Local" {
@@ -91,7 +91,7 @@ func zoneOf(name string) (*time.Location, error) {
 	return zone, nil
 }
 
-// newTimetable reads a schedule.
+// newTimetable parses a five-field cron expression.
 func newTimetable(text string, zone *time.Location) (*timetable, error) {
 	fields := strings.Fields(text)
 	if len(fields) != 5 || strings.Contains(text, "=") {
@@ -106,7 +106,7 @@ func newTimetable(text string, zone *time.Location) (*timetable, error) {
 		return nil, err
 	}
 	wall.Dow = days
-	if strings.HasPrefix(fields[2], "*") { // "*/2" restricts nothing either, says crontab(5)
+	if strings.HasPrefix(fields[2], "*") { // per crontab(5), "*/2" also counts as unrestricted
 		wall.Dom |= anyValue
 	}
 	wall.Location = time.UTC
@@ -124,8 +124,8 @@ func parseFields(text string) (*cron.SpecSchedule, error) {
 	return schedule.(*cron.SpecSchedule), nil //nolint:forcetypeassert // of five fields the parser makes no other
 }
 
-// weekdays reads the last field. Sunday is 0 and 7, which the parser does not know there: the
-// field for hours takes both.
+// weekdays parses the day-of-week field into a bit set. Sunday is 0 or 7, but the cron parser
+// refuses 7 in that field, so the text is parsed as an hour field instead.
 func weekdays(field string) (uint64, error) {
 	numbers := strings.NewReplacer("sun", "0", "mon", "1", "tue", "2", "wed", "3", "thu", "4", "fri", "5", "sat", "6")
 	read, err := parseFields("0 " + numbers.Replace(strings.ToLower(field)) + " * * *")
@@ -142,14 +142,14 @@ func weekdays(field string) (uint64, error) {
 	return days&daysOfWeek | days>>7, nil
 }
 
-// next goes by crontab(5) where a clock is set: of a schedule that names hours, what is skipped
-// runs once after the gap, and what comes twice runs the first time. One of every hour goes on
-// as if nothing had happened.
+// next returns the first due time after the given time. It handles daylight saving changes as
+// crontab(5) describes. If the schedule names specific hours, a skipped time runs once after the
+// gap, and a repeated time runs only at its first occurrence. An hourly schedule is unaffected.
 func (t *timetable) next(after time.Time) time.Time {
 	if t.hourly {
 		return t.nextHourly(after.In(t.zone))
 	}
-	wall := shownAt(after.In(t.zone))
+	wall := wallClock(after.In(t.zone))
 	for {
 		wall = t.wall.Next(wall)
 		if wall.IsZero() {
@@ -161,9 +161,10 @@ func (t *timetable) next(after time.Time) time.Time {
 	}
 }
 
-// nextHourly is next for a schedule of every hour: from one setting of the clock to the next.
+// nextHourly implements next for an hourly schedule. It searches one period of constant UTC offset
+// at a time.
 func (t *timetable) nextHourly(after time.Time) time.Time {
-	wall := shownAt(after)
+	wall := wallClock(after)
 	for {
 		_, offset := after.Zone()
 		_, end := after.ZoneBounds()
@@ -174,20 +175,20 @@ func (t *timetable) nextHourly(after time.Time) time.Time {
 		if at := next.Add(-time.Duration(offset) * time.Second); end.IsZero() || at.Before(end) {
 			return at.UTC()
 		}
-		after, wall = end, shownAt(end).Add(-time.Nanosecond)
+		after, wall = end, wallClock(end).Add(-time.Nanosecond)
 	}
 }
 
-// shownAt is what a clock on the wall shows, as if in UTC.
-func shownAt(t time.Time) time.Time {
+// wallClock returns the local date and time of t, relabelled as UTC.
+func wallClock(t time.Time) time.Time {
 	return time.Date(t.Year(), t.Month(), t.Day(), t.Hour(), t.Minute(), t.Second(), t.Nanosecond(), time.UTC)
 }
 
-// instant is when a clock on the wall shows a time first, or passes over it.
+// instant returns the first moment at which the local clock shows wall, or jumps past it.
 func (t *timetable) instant(wall time.Time) time.Time {
 	at := time.Date(wall.Year(), wall.Month(), wall.Day(), wall.Hour(), wall.Minute(), 0, 0, t.zone)
 	begin, end := at.ZoneBounds()
-	switch shown := shownAt(at); {
+	switch shown := wallClock(at); {
 	case shown.After(wall):
 		return begin
 	case shown.Before(wall):

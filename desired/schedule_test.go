@@ -12,7 +12,7 @@ import (
 	"pgregory.net/rapid"
 )
 
-// matches reads one field of crontab(5) value by value, as the page describes it.
+// matches is a naive implementation of one crontab(5) field.
 func matches(field string, value, low, high int, names ...string) bool {
 	number := func(text string) int {
 		if i := slices.Index(names, strings.ToLower(text)); i >= 0 {
@@ -47,7 +47,7 @@ var (
 	dayNames   = []string{"sun", "mon", "tue", "wed", "thu", "fri", "sat"}
 )
 
-// isDue reports whether a schedule names what a clock on the wall shows.
+// isDue reports whether a schedule matches a wall clock time.
 func isDue(fields []string, wall time.Time) bool {
 	day := matches(fields[2], wall.Day(), 1, 31)
 	weekday := matches(fields[4], int(wall.Weekday()), 0, 7, dayNames...) ||
@@ -60,7 +60,7 @@ func isDue(fields []string, wall time.Time) bool {
 		matches(fields[3], int(wall.Month()), 1, 12, monthNames...)
 }
 
-// fires watches a clock on the wall, minute by minute, and writes down when a run is due.
+// fires returns the due times of a schedule by checking every minute. It is the reference for Next.
 func fires(fields []string, zone *time.Location, from, until time.Time) (due []time.Time) {
 	hourly := true
 	for hour := range 24 {
@@ -69,7 +69,7 @@ func fires(fields []string, zone *time.Location, from, until time.Time) (due []t
 	seen := map[time.Time]bool{}
 	before := time.Time{}
 	for at := from.Add(-26 * time.Hour).Truncate(time.Minute); !at.After(until); at = at.Add(time.Minute) {
-		wall := shownAt(at.In(zone))
+		wall := wallClock(at.In(zone))
 		now := isDue(fields, wall) && (hourly || !seen[wall])
 		for skipped := before.Add(time.Minute); !hourly && !before.IsZero() && skipped.Before(wall); skipped = skipped.Add(time.Minute) {
 			now = now || isDue(fields, skipped)
@@ -82,7 +82,7 @@ func fires(fields []string, zone *time.Location, from, until time.Time) (due []t
 	return due
 }
 
-// drawField draws one field with steps, ranges, lists and names.
+// drawField generates one cron field with steps, ranges, lists and names.
 func drawField(t *rapid.T, low, high int, names ...string) string {
 	name := func(n int) string {
 		if i := n - low; i < len(names) && rapid.Bool().Draw(t, "name") {
@@ -112,8 +112,7 @@ func drawField(t *rapid.T, low, high int, names ...string) string {
 	return strings.Join(parts, ",")
 }
 
-// TestScheduleByTheClock compares schedules with somebody who watches a clock on the wall, also
-// while it is set.
+// TestScheduleByTheClock compares Next and Last with fires, around daylight saving changes.
 func TestScheduleByTheClock(t *testing.T) {
 	changes := map[string][]time.Time{
 		"UTC":                 {time.Date(2026, 2, 28, 12, 0, 0, 0, time.UTC)},
@@ -162,7 +161,7 @@ func TestScheduleByTheClock(t *testing.T) {
 	})
 }
 
-func TestScheduleWrong(t *testing.T) {
+func TestInvalidSchedules(t *testing.T) {
 	for text, want := range map[string]string{
 		"": "five fields", "@daily": "five fields", "* * * *": "five fields", "0 * * * * *": "five fields", "TZ=UTC * * * *": "five fields",
 		"60 * * * *": "above maximum", "* 24 * * *": "above maximum", "* * 0 * *": "below minimum", "* * * 13 *": "above maximum",

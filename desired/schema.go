@@ -16,9 +16,9 @@ import (
 	"golang.org/x/text/message"
 )
 
-// composeSchema compiles compose-go's schema once: 10 to 40 ms that do not depend
-// on any input. compose-go's own Validate answers with one error, chosen by
-// map order and without a place, so its schema is used without it.
+// composeSchema compiles compose-go's JSON schema once, which takes 10 to 40 ms. The schema is used
+// directly because compose-go's Validate returns only one error, which depends on map order and has
+// no position.
 var composeSchema = sync.OnceValues(func() (*jsonschema.Schema, error) {
 	parsed, err := jsonschema.UnmarshalJSON(strings.NewReader(schema.Schema))
 	if err != nil {
@@ -31,8 +31,8 @@ var composeSchema = sync.OnceValues(func() (*jsonschema.Schema, error) {
 	return compiler.Compile("compose-spec.json")
 })
 
-// Prepare does the work that the first compose file of a process would have to wait for.
-// Nobody has to call it.
+// Prepare compiles the Compose schema in advance, so that the first Compile in a process is not
+// delayed. Calling it is optional.
 func Prepare() {
 	_, _ = composeSchema() // validate reports its error
 }
@@ -53,8 +53,8 @@ func validate(tree *value, plain map[string]any, rep *report) {
 		return
 	}
 	all := leaves(invalid)
-	// A field of a wrong type also fails "unevaluated properties must not
-	// exist" for itself and its neighbours, which explains nothing.
+	// A field of the wrong type also causes "unevaluated properties" errors for itself and its
+	// siblings. Drop them, because they are misleading.
 	specific := slices.DeleteFunc(slices.Clone(all), func(e *jsonschema.ValidationError) bool {
 		_, noise := e.ErrorKind.(*kind.FalseSchema)
 		return noise
@@ -69,8 +69,8 @@ func validate(tree *value, plain map[string]any, rep *report) {
 	}
 }
 
-// leaves are the mismatches that explain an error: all of them where several
-// things must hold, the one that got furthest where one of several would do.
+// leaves returns the specific errors that explain e. For oneOf and anyOf it returns only the error
+// of the closest alternative.
 func leaves(e *jsonschema.ValidationError) []*jsonschema.ValidationError {
 	if len(e.Causes) == 0 {
 		return []*jsonschema.ValidationError{e}
@@ -81,15 +81,15 @@ func leaves(e *jsonschema.ValidationError) []*jsonschema.ValidationError {
 	}
 	switch e.ErrorKind.(type) {
 	case *kind.OneOf, *kind.AnyOf:
-		return []*jsonschema.ValidationError{alternatives(all)}
+		return []*jsonschema.ValidationError{closestAlternative(all)}
 	}
 	return all
 }
 
-// alternatives explains why none of several forms fits: the mismatch that got
-// furthest or, where the forms only differ in type, all types that would do.
-func alternatives(all []*jsonschema.ValidationError) *jsonschema.ValidationError {
-	best := slices.MinFunc(all, furthest)
+// closestAlternative picks the error that best explains why no alternative matched, which is the
+// most deeply nested error. If that is a type mismatch, the result lists all acceptable types.
+func closestAlternative(all []*jsonschema.ValidationError) *jsonschema.ValidationError {
+	best := slices.MinFunc(all, deepestFirst)
 	if _, ok := best.ErrorKind.(*kind.Type); !ok {
 		return best
 	}
@@ -105,9 +105,9 @@ func alternatives(all []*jsonschema.ValidationError) *jsonschema.ValidationError
 	return &merged
 }
 
-// furthest orders mismatches by depth, then by text, so that the choice does
-// not depend on the order in which the schema was walked.
-func furthest(a, b *jsonschema.ValidationError) int {
+// deepestFirst orders errors by descending depth, then by location, so that the choice does not
+// depend on the order in which the schema was walked.
+func deepestFirst(a, b *jsonschema.ValidationError) int {
 	return cmp.Or(
 		cmp.Compare(len(b.InstanceLocation), len(a.InstanceLocation)),
 		slices.Compare(a.InstanceLocation, b.InstanceLocation),
@@ -132,16 +132,16 @@ func schemaMessage(e *jsonschema.ValidationError, printer *message.Printer) stri
 	return e.ErrorKind.LocalizedString(printer)
 }
 
-// place is where something stands in a document.
+// place is the position of a field in a document.
 type place struct {
 	line  int
 	name  string // "services.web.ports[0]"
-	found bool   // false: the rest of the name is not written there
+	found bool   // false if the document lacks the field
 }
 
-// locate finds a place in a tree by its keys and indexes. What is not there
-// has the line of the deepest part that is. In a list that compose also lets
-// one write as a mapping, a key finds its item.
+// locate follows a sequence of keys and list indexes through a tree. If the field is missing, the
+// result has the line of its closest existing ancestor. A key also matches a list item such as
+// KEY=VALUE, because Compose allows both forms.
 func locate(tree *value, steps []string) place {
 	at := place{line: tree.line, found: true}
 	for _, step := range steps {
@@ -157,8 +157,8 @@ func locate(tree *value, steps []string) place {
 	return at
 }
 
-// step is the value one key or index below, its line and how it is written in
-// the name of a place.
+// step returns the child with the given key or index, its line, and the text to append to the field
+// name.
 func (v *value) step(step string) (next *value, line int, name string) {
 	switch v.shape {
 	case mapping:

@@ -16,17 +16,17 @@ import (
 	"github.com/jaco-sh/jaco/desired/sops"
 )
 
-// variableName is what an encrypted env file may set.
+// variableName matches the variable names that an encrypted env file may set.
 var variableName = regexp.MustCompile(`^[A-Za-z_][A-Za-z0-9_.-]*$`)
 
-// What compose gives a secret that says nothing else.
+// Compose's default directory and file mode for secrets.
 const (
 	secretsDirectory  = "/run/secrets"
 	defaultSecretMode = 0o444
 )
 
-// secrets are the encrypted files that a service mounts, sorted by target. Those in clear
-// become mounts.
+// secrets returns a service's encrypted secrets, sorted by target. Plaintext secrets are added to
+// mounts instead.
 func (b *builder) secrets(svc types.ServiceConfig, mounts *[]Mount) []Secret {
 	var out []Secret
 	for i, config := range svc.Secrets {
@@ -35,12 +35,12 @@ func (b *builder) secrets(svc types.ServiceConfig, mounts *[]Mount) []Secret {
 		if slices.ContainsFunc(out, func(s Secret) bool { return s.Target == target }) {
 			b.failf(append(steps, "target"), "something is already mounted at %s", quoted(target))
 		}
-		if clear, source, ok := b.clearSecret(config.Source); ok {
+		if clear, source, ok := b.plaintextSecret(config.Source); ok {
 			file.Data = clear
 			b.mountFile(mounts, source, target, file, steps)
 			continue
 		}
-		b.checkFree(*mounts, target, steps)
+		b.checkTargetUnused(*mounts, target, steps)
 		if encrypted, _, ok := b.secretSource(config.Source, steps); ok {
 			out = append(out, Secret{Name: config.Source, File: encrypted, Target: target, UID: file.UID, GID: file.GID, Mode: file.Mode})
 		}
@@ -49,8 +49,9 @@ func (b *builder) secrets(svc types.ServiceConfig, mounts *[]Mount) []Secret {
 	return out
 }
 
-// clearSecret is the content of a secret that is not encrypted, and where it stands.
-func (b *builder) clearSecret(name string) (data, source string, ok bool) {
+// plaintextSecret returns the content and source of an unencrypted secret. ok is false if the
+// secret is encrypted or has no source.
+func (b *builder) plaintextSecret(name string) (data, source string, ok bool) {
 	declared, known := b.project.Secrets[name]
 	if !known || declared.Environment == "" && (declared.File == "" || isEncrypted(declared.File)) {
 		return "", "", false
@@ -62,13 +63,13 @@ func (b *builder) clearSecret(name string) (data, source string, ok bool) {
 	if data, ok = b.referencedFile(declared.File, steps); !ok {
 		return "", "", true
 	}
-	source = b.besideStep(declared.File, steps)
+	source = b.resolvePathAt(declared.File, steps)
 	b.need(PrivilegeClearSecrets, "everybody who reads the repository reads it (to encrypt it, rename it to *.sops.env, *.sops.yaml, "+
 		"*.sops.json or *.sops.txt: "+b.encryptCommand(path.Join(b.prefix, source))+")", steps...)
 	return data, source, true
 }
 
-// ownerID reads a numeric user or group.
+// ownerID parses a numeric user or group ID.
 func (b *builder) ownerID(text string, steps []string) uint32 {
 	if text == "" {
 		return 0
@@ -80,7 +81,7 @@ func (b *builder) ownerID(text string, steps []string) uint32 {
 	return uint32(id)
 }
 
-// secretSource finds what a service's secret names.
+// secretSource reads the encrypted file of a declared secret.
 func (b *builder) secretSource(name string, steps []string) (EncryptedFile, *sops.File, bool) {
 	declared, ok := b.project.Secrets[name]
 	if !ok {
@@ -93,20 +94,20 @@ func (b *builder) secretSource(name string, steps []string) (EncryptedFile, *sop
 		b.rep.addf(at.line, at.name, "a file is missing")
 		return EncryptedFile{}, nil, false
 	}
-	return b.encrypted(b.beside(at.line, declared.File), at)
+	return b.readEncrypted(b.resolvePath(at.line, declared.File), at)
 }
 
-// isEncrypted says whether a file has the name of an encrypted one.
+// isEncrypted reports whether name has the form *.sops.*.
 func isEncrypted(name string) bool {
 	_, ok := sops.FormatOf(path.Clean(filepath.ToSlash(name)))
 	return ok
 }
 
-// encrypted reads an encrypted file of the folder, named at a place of the
-// compose file. What stands in it in clear is never used.
-func (b *builder) encrypted(name string, at place) (EncryptedFile, *sops.File, bool) {
+// readEncrypted reads and parses a SOPS file in the folder. at is the field that refers to the
+// file. A file that is not actually encrypted is refused.
+func (b *builder) readEncrypted(name string, at place) (EncryptedFile, *sops.File, bool) {
 	none := EncryptedFile{}
-	if !b.local(name, at.line, at.name, b.rep) {
+	if !b.checkInsideFolder(name, at.line, at.name, b.rep) {
 		return none, nil, false
 	}
 	name = path.Clean(filepath.ToSlash(name))
@@ -125,7 +126,7 @@ func (b *builder) encrypted(name string, at place) (EncryptedFile, *sops.File, b
 		}
 		b.envFiles[name] = data
 	}
-	if err := b.expander.spend(len(data)); err != nil { // it counts each time it is named
+	if err := b.expander.spend(len(data)); err != nil { // the file counts each time it is used
 		b.fileReport(name).addf(0, "", "%s", err)
 		return none, nil, false
 	}
@@ -143,23 +144,23 @@ func (b *builder) encrypted(name string, at place) (EncryptedFile, *sops.File, b
 	return file, parsed, true
 }
 
-// encryptCommand is how a file is encrypted for this deployment.
+// encryptCommand returns the command that encrypts a file for this deployment.
 func (b *builder) encryptCommand(file string) string {
 	return fmt.Sprintf(`sops encrypt --in-place --age "$(jaco status recipient %s)" %s`, b.name, file)
 }
 
-// envSecret reads an encrypted env file as far as that goes without a key.
+// envSecret reads an encrypted env file and returns its variable names, which need no key.
 func (b *builder) envSecret(service string, i int, config types.EnvFile) SecretEnvironment {
 	steps := b.itemSteps(service, "env_file", i)
 	at := locate(b.tree, steps)
 	var secret SecretEnvironment
-	config.Path = b.beside(at.line, config.Path)
+	config.Path = b.resolvePath(at.line, config.Path)
 	name := path.Clean(filepath.ToSlash(config.Path))
 	if filepath.IsLocal(config.Path) && !bool(config.Required) && !b.exists(name) {
 		return secret
 	}
-	b.need(PrivilegeEnvSecrets, isStored, steps...)
-	file, parsed, ok := b.encrypted(config.Path, at)
+	b.need(PrivilegeEnvSecrets, whyStoredInPlaintext, steps...)
+	file, parsed, ok := b.readEncrypted(config.Path, at)
 	if !ok {
 		return secret
 	}
@@ -181,10 +182,11 @@ func (b *builder) envSecret(service string, i int, config types.EnvFile) SecretE
 	return SecretEnvironment{File: file, Names: names}
 }
 
-// secretNames keeps which variable comes from which encrypted file.
+// secretNames tracks which encrypted file supplies each variable.
 type secretNames struct{ files []SecretEnvironment }
 
-// add takes the variables of a file away from those before, and returns them.
+// add appends a file, whose variables override those of earlier files. It returns the file's
+// variable names.
 func (s *secretNames) add(file SecretEnvironment) []string {
 	names := file.Names
 	for _, name := range names {
@@ -196,8 +198,7 @@ func (s *secretNames) add(file SecretEnvironment) []string {
 	return names
 }
 
-// drop forgets a variable that something else sets. A file without any that is
-// left goes too.
+// drop removes a variable that is overridden, and any file that then supplies no variables.
 func (s *secretNames) drop(name string) {
 	if len(s.files) == 0 {
 		return
@@ -210,7 +211,7 @@ func (s *secretNames) drop(name string) {
 	s.files = slices.DeleteFunc(s.files, func(f SecretEnvironment) bool { return len(f.Names) == 0 })
 }
 
-// limitSecrets bounds what a node decrypts for one replica.
+// limitSecrets enforces MaxSecretBytes, which bounds how much a node decrypts for one replica.
 func (b *builder) limitSecrets(service string, c *Container) {
 	total := 0
 	for _, s := range c.Secrets {
@@ -224,8 +225,8 @@ func (b *builder) limitSecrets(service string, c *Container) {
 	}
 }
 
-// The canonical content of secrets is the ciphertext: a hash of what it says
-// would tell whether two secrets are the same.
+// secretFieldsOf returns the canonical fields of a secret. It hashes the ciphertext, because a hash
+// of the plaintext would reveal whether two secrets are equal.
 
 func secretFieldsOf(s *Secret) (f encodedFields) {
 	f.text("name", s.Name)
@@ -250,7 +251,7 @@ func encryptedFields(e *EncryptedFile) (f encodedFields) {
 	return f
 }
 
-// secretsByName is what the secrets of a container are, for comparison.
+// secretsByName returns the canonical encoding of each of the container's secrets, for comparisons.
 func secretsByName(c *Container) map[string]string {
 	out := map[string]string{}
 	for i := range c.Secrets {

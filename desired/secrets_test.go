@@ -10,7 +10,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// sealedFile is an encrypted file that SOPS itself wrote.
+// sealedFile returns a fixture that SOPS itself encrypted.
 func sealedFile(t *testing.T, fixture string) string {
 	t.Helper()
 	data, err := os.ReadFile("sops/testdata/" + fixture)
@@ -20,7 +20,7 @@ func sealedFile(t *testing.T, fixture string) string {
 	return string(data)
 }
 
-// secretFolder is a deployment's folder with encrypted files of each kind.
+// secretFolder returns a deployment folder with encrypted files of each kind.
 func secretFolder(t *testing.T, text string, more ...string) fstest.MapFS {
 	t.Helper()
 	return files(append([]string{
@@ -69,8 +69,8 @@ secrets:
 	}
 }
 
-// TestSecretEnvironment has encrypted env files between plain ones: who wins is
-// settled by name, and nothing of an encrypted file is in the environment.
+// TestSecretEnvironment mixes encrypted and plain env files. It checks the precedence of each
+// variable, and that no encrypted value appears in Container.Environment.
 func TestSecretEnvironment(t *testing.T) {
 	allowed := Options{Privileges: []string{PrivilegeEnvSecrets}}
 	compile := func(service string) Container {
@@ -111,8 +111,8 @@ func TestSecretEnvironment(t *testing.T) {
 	}
 }
 
-// TestSecretsRoll holds that a service is replaced when an encrypted file is
-// another, though it may say the same.
+// TestSecretsRoll checks that a change of ciphertext replaces the service, even if the plaintext is
+// the same.
 func TestSecretsRoll(t *testing.T) {
 	const text = "services:\n  web:\n    image: web:1\n    secrets: [db]\n  other:\n    image: web:1\nsecrets:\n  db: {file: db.sops.env}\n"
 	compile := func(fixture string) *Deployment {
@@ -132,7 +132,7 @@ func TestSecretsRoll(t *testing.T) {
 	}
 }
 
-// TestSecretsAreRefused holds each mistake, with its place and what to do.
+// TestSecretsAreRefused checks the position and advice of each problem with secrets.
 func TestSecretsAreRefused(t *testing.T) {
 	const head = "services:\n  web:\n    image: web:1\n"
 	for name, test := range map[string]struct {
@@ -185,7 +185,7 @@ func TestSecretsAreRefused(t *testing.T) {
 	}
 }
 
-// manySecrets mounts one secret many times.
+// manySecrets returns a secrets list that mounts one secret n times.
 func manySecrets(n int) string {
 	var b strings.Builder
 	b.WriteString("\n")
@@ -195,7 +195,7 @@ func manySecrets(n int) string {
 	return b.String()
 }
 
-// manyServices are services with as many secrets as one may have.
+// manyServices returns n services, each with nearly the maximum size of secrets.
 func manyServices(n int) string {
 	var b strings.Builder
 	for i := range n {

@@ -6,10 +6,10 @@ import (
 	"strings"
 )
 
-// engineNetworks are the networks that every engine has.
+// engineNetworks are Docker's predefined networks.
 var engineNetworks = []string{"bridge", "host", "none"}
 
-// readSharedNetworks reads the networks of the cluster, by the name that deployments give
+// readSharedNetworks reads the networks section of cluster.yaml. Deployments join these networks
 // with external: true.
 func readSharedNetworks(v *value, name string, rep *report) []SharedNetwork {
 	if v.shape != mapping {
@@ -22,7 +22,7 @@ func readSharedNetworks(v *value, name string, rep *report) []SharedNetwork {
 		switch {
 		case len(e.key) > maxEngineName || !objectName.MatchString(e.key):
 			rep.addf(e.line, here, "not a network name: letters, digits, . _ and -, at most %d", maxEngineName)
-		case slices.Contains(engineNetworks, e.key) || strings.HasPrefix(e.key, ownNames) || strings.Contains(e.key, bridgeMark):
+		case slices.Contains(engineNetworks, e.key) || strings.HasPrefix(e.key, enginePrefix) || strings.Contains(e.key, bridgeMark):
 			rep.addf(e.line, here, "the name is the engine's or JACO's own; choose another")
 		}
 		n := SharedNetwork{Name: e.key}

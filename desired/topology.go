@@ -8,15 +8,15 @@ import (
 	"github.com/compose-spec/compose-go/v2/types"
 )
 
-// defaultNetwork is what a service joins that names no network.
+// defaultNetwork is the network of services that list no networks.
 const defaultNetwork = "default"
 
-// bridgeMark stands in the names of the further bridges that the engine has of a
-// network (cluster.SliceNetwork). A network of such a name would be one of them.
+// bridgeMark appears in the names of the additional bridges that JACO creates for a network (see
+// cluster.SliceNetwork). Users' network names must not contain it, or they could collide.
 const bridgeMark = ".jaco-"
 
-// attachments are the networks of a service, sorted by name: those of
-// jaco.yaml where it names some, else compose's.
+// attachments returns the networks of a service, sorted by name. A list in jaco.yaml overrides the
+// compose file.
 func (b *builder) attachments(svc types.ServiceConfig, over *overlayService) []Attachment {
 	names := sortedKeys(svc.Networks)
 	if svc.NetworkMode != "" {
@@ -29,8 +29,8 @@ func (b *builder) attachments(svc types.ServiceConfig, over *overlayService) []A
 		names = []string{defaultNetwork}
 	}
 	if over.networks != nil {
-		names = words(over.networks)
-		b.noteBeaten([]string{"services", svc.Name, "networks"}, over.networks.line)
+		names = sortedTexts(over.networks)
+		b.noteOverridden([]string{"services", svc.Name, "networks"}, over.networks.line)
 	}
 	out := make([]Attachment, 0, len(names))
 	for _, name := range names {
@@ -51,18 +51,18 @@ func (b *builder) attachments(svc types.ServiceConfig, over *overlayService) []A
 	return out
 }
 
-// noteBeaten notes a field of compose that jaco.yaml overrides.
-func (b *builder) noteBeaten(steps []string, line int) {
+// noteOverridden adds a note to a compose field that the given line of jaco.yaml overrides.
+func (b *builder) noteOverridden(steps []string, line int) {
 	if at := locate(b.tree, steps); at.found {
 		b.rep.notef(at.line, at.name, "overridden by %s:%d", OverlayFile, line)
 	}
 }
 
-// separating are options of network drivers on which the safety of what they connect may
-// depend.
-var separating = []string{"com.docker.network.bridge.enable_icc", "com.docker.network.bridge.inhibit_ipv4", "encrypted"}
+// isolatingDriverOptions are network driver options that users may rely on for security. They are
+// refused rather than ignored.
+var isolatingDriverOptions = []string{"com.docker.network.bridge.enable_icc", "com.docker.network.bridge.inhibit_ipv4", "encrypted"}
 
-// networks are the definitions of the networks that services use.
+// networks validates all declared networks and returns those that services use.
 func (b *builder) networks(d *Deployment) []Network {
 	used := map[string]bool{}
 	for _, s := range d.Services {
@@ -85,14 +85,14 @@ func (b *builder) networks(d *Deployment) []Network {
 		}
 		for _, option := range sortedKeys(config.DriverOpts) {
 			at := append(slices.Clone(place), "driver_opts", option)
-			if slices.Contains(separating, option) {
+			if slices.Contains(isolatingDriverOptions, option) {
 				b.failf(at, "%s", refused(notPlanned, "JACO makes the bridges, and does not know it; give services that must not reach each other networks of their own"))
 				continue
 			}
 			b.notef(at, "ignored: JACO makes the bridges")
 		}
 		n := Network{Name: name, Internal: config.Internal, Labels: b.labels(config.Labels, append(place, "labels"))}
-		n.Engine, n.External = b.beyond("networks", name, config.Name, bool(config.External), privilegeNetwork)
+		n.Engine, n.External = b.explicitEngineName("networks", name, config.Name, bool(config.External), privilegeNetwork)
 		if strings.Contains(cmp.Or(n.Engine, name), bridgeMark) {
 			b.failf(place, "names with %s in them are given by JACO; choose another", bridgeMark)
 		}
@@ -127,9 +127,10 @@ func (b *builder) dependencies(svc types.ServiceConfig) []Dependency {
 	return out
 }
 
-// endings has services end for good on whose completion others wait: without a word of its
-// own such a service is not started again.
-func (b *builder) endings(d *Deployment) {
+// markAwaitedJobs turns each service that another awaits with service_completed_successfully into a
+// job. Such a service is not restarted by default, and at most after a failure if it has a restart
+// policy.
+func (b *builder) markAwaitedJobs(d *Deployment) {
 	for i := range d.Services {
 		for _, on := range d.Services[i].DependsOn {
 			s, svc := d.Service(on.Service), b.project.Services[on.Service]
@@ -153,8 +154,8 @@ func (b *builder) endings(d *Deployment) {
 	}
 }
 
-// checkCycles reports services that wait for each other, each cycle once, at
-// its first service by name.
+// checkCycles reports cycles in depends_on. Each cycle is reported once, at the dependency that
+// closes it.
 func (b *builder) checkCycles(d *Deployment) {
 	state := map[string]int{} // 0 unseen, 1 on the path, 2 done
 	var way []string

@@ -12,19 +12,19 @@ type Deployment struct {
 	Services []Service // sorted by name
 	Networks []Network // sorted by name; only those that a service uses
 	Volumes  []Volume  // sorted by name; only those that a service uses
-	// Routes are the ways in from outside, by domain, path and port.
+	// Routes are the ingress routes, sorted by domain, path and port.
 	Routes []Route `json:",omitempty"`
-	// RouteSecrets are the certificates that routes name, sorted by name.
+	// RouteSecrets are the user-supplied certificates of the routes, sorted by name.
 	RouteSecrets []RouteSecret `json:",omitempty"`
-	// Needs lists the privileges that it asks for, by file and line. What they
-	// are for is in the services all the same: Gate decides.
+	// Needs lists the privileges that the deployment requires, sorted by file and line. The
+	// services contain the privileged settings whether or not they are granted. Gate checks them.
 	Needs []Need `json:",omitempty"`
-	// Ignored lists the fields that were read and have no effect here, with
-	// the reason of docs/compose.md.
+	// Ignored lists the fields that have no effect, or a different effect than in Docker Compose,
+	// with the reasons.
 	Ignored []Note
 }
 
-// Service returns the service of that name, or nil.
+// Service returns the service with the given name, or nil.
 func (d *Deployment) Service(name string) *Service {
 	for i := range d.Services {
 		if d.Services[i].Name == name {
@@ -34,78 +34,78 @@ func (d *Deployment) Service(name string) *Service {
 	return nil
 }
 
-// Note is a remark about one place in a file.
+// Note is a warning about a position in a file. It does not prevent compilation.
 type Note struct {
 	File    string // path inside the repository
-	Line    int    // from 1; 0 when the place is the whole file
+	Line    int    // 1-based; 0 if the note concerns the whole file
 	Field   string // "services.web.tty"
 	Message string
 }
 
-// Mode says how the number of replicas of a service is found.
+// Mode selects how a service's replica count is determined.
 type Mode string
 
 // The modes of a service.
 const (
-	Replicated Mode = "replicated" // as many as Replicas says
-	Global     Mode = "global"     // one on each node that passes the filters
+	Replicated Mode = "replicated" // the count is Service.Replicas
+	Global     Mode = "global"     // one replica on each eligible node
 )
 
-// Strategy says how replicas are laid out over nodes.
+// Strategy selects how replicas are distributed over nodes.
 type Strategy string
 
 // The placement strategies of jaco.yaml.
 const (
-	Spread Strategy = "spread" // as evenly over the nodes as can be
-	Pack   Strategy = "pack"   // fill a node before the next
-	Hosts  Strategy = "hosts"  // only on the named nodes, spread over them
+	Spread Strategy = "spread" // as evenly as possible
+	Pack   Strategy = "pack"   // fill one node before using the next
+	Hosts  Strategy = "hosts"  // spread over the listed nodes only
 )
 
 // Service is one service of a deployment with every default made explicit.
 type Service struct {
 	Name     string
 	Mode     Mode
-	Replicas int // with Replicated
-	// Job says that each replica runs to its end, once for each version: with deploy.mode
-	// replicated-job and global-job, and where another service waits for that end.
+	Replicas int // only for Replicated
+	// Job is true if replicas run to completion. This applies to deploy.mode replicated-job and
+	// global-job, and to a service whose completion another service awaits. These run once per
+	// version of the service. It also applies to jobs with triggers; see Triggered.
 	Job bool `json:",omitempty"`
-	// Schedules are those of a job that runs one container whenever one of them is due.
+	// Schedules are the schedules of a job. One container runs each time a schedule is due.
 	Schedules []Schedule `json:",omitempty"`
-	// OnDemand says that one container of a job runs for each signed tag that asks for it.
+	// OnDemand is true if a signed tag can request a run of the job.
 	OnDemand  bool `json:",omitempty"`
 	Placement Placement
-	// NoRebalance keeps the replicas that run where they are: rebalance: false in jaco.yaml.
+	// NoRebalance excludes the service from rebalancing (rebalance: false in jaco.yaml).
 	NoRebalance bool `json:",omitempty"`
-	// Container is what runs. SpecHash covers it and the definitions of the
-	// networks and volumes it uses, and nothing else, so that scaling or
-	// moving a service replaces no replica.
+	// Container is the definition of each replica. SpecHash covers only Container and the networks
+	// and volumes that it uses, so scaling or moving a service does not change the hash.
 	Container Container
 	SpecHash  string // 64 hexadecimal digits; filled in by Compile
 	Update    Update
-	// Rollback is deploy.rollback_config, which counts in the place of Update while a later
-	// revision is taken back; nil: Update does then too.
+	// Rollback is deploy.rollback_config. It replaces Update when the deployment is rolled back to
+	// this revision. If it is nil, Update applies.
 	Rollback  *Update `json:",omitempty"`
 	Restart   Restart
 	DependsOn []Dependency // sorted by service
-	// Drain is how long a replica serves on once nobody is sent to it any more; nil:
-	// for as long as a client may still know its address, DefaultDrain at most.
+	// Drain is how long a replica keeps serving after it stops receiving new clients. If it is nil,
+	// the replica serves while clients may have cached its address, up to DefaultDrain.
 	Drain *time.Duration
 }
 
-// Triggered reports whether the service is a job that runs when it is due or asked for, and
-// not with each version.
+// Triggered reports whether the service is a job that runs on a schedule or on request, rather than
+// once per version.
 func (s *Service) Triggered() bool { return len(s.Schedules) > 0 || s.OnDemand }
 
-// Placement is where replicas may go.
+// Placement controls which nodes a service's replicas run on.
 type Placement struct {
 	Strategy    Strategy
-	Hosts       []string // with Hosts, sorted
+	Hosts       []string // only for the Hosts strategy; sorted
 	Constraints []Constraint
-	// Preferences are the labels of nodes over whose values replicas are spread, each
-	// within the one before, and before zones and nodes. No label is there twice.
+	// Preferences lists distinct node labels over whose values replicas are spread. Each label
+	// subdivides the groups of the previous label. They take priority over spreading by zone and by
+	// node.
 	Preferences []string `json:",omitempty"`
-	// MaxReplicasPerNode is 0 for no bound. A service that publishes a fixed
-	// host port has 1 here, as no node can hold two of it.
+	// MaxReplicasPerNode is 0 for no limit. It is 1 for a service that publishes a fixed host port.
 	MaxReplicasPerNode int
 }
 
@@ -113,27 +113,27 @@ type Placement struct {
 type Constraint struct {
 	// Key is "node.hostname" or "node.labels.<label>".
 	Key   string
-	Equal bool // == or !=
+	Equal bool // true for ==, false for !=
 	Value string
 }
 
-// Container is what the engine is asked to run. Its canonical encoding is
-// hashed: add fields at the end, with the zero value meaning "as before".
+// Container describes the container that the engine runs for a replica. Its canonical encoding is
+// hashed (see specFields), so the zero value of a new field must keep the previous behaviour.
 type Container struct {
 	Image       string
-	Command     []string // nil: the image's
-	Entrypoint  []string // nil: the image's
+	Command     []string // nil uses the image's command
+	Entrypoint  []string // nil uses the image's entrypoint
 	Environment map[string]string
-	Labels      map[string]string // the user's; sh.jaco.* is refused
+	Labels      map[string]string // user labels; sh.jaco.* is refused
 	User        string
 	WorkingDir  string
 	Hostname    string
 	Ports       []Port
-	Networks    []Attachment // sorted by network; at least one without Isolation.Network
+	Networks    []Attachment // sorted by network; non-empty unless Isolation.Network is set
 	Mounts      []Mount      // sorted by target
-	Healthcheck *Healthcheck // nil: the image's own
+	Healthcheck *Healthcheck // nil uses the image's healthcheck
 	Resources   Resources
-	StopSignal  string        // "": the image's, else SIGTERM
+	StopSignal  string        // "" uses the image's signal, or SIGTERM
 	StopGrace   time.Duration // default 10 s
 	Init        bool
 	ReadOnly    bool
@@ -143,44 +143,44 @@ type Container struct {
 	ExtraHosts  []string // "name:address"
 	Logging     Logging
 	PullPolicy  PullPolicy
-	ShmSize     int64     // bytes; 0: the engine's default
+	ShmSize     int64     // bytes; 0 uses the engine's default
 	Isolation   Isolation `json:",omitzero"`
-	// Secrets are files that the node decrypts when it makes the container.
+	// Secrets are files that the node decrypts when it creates the container.
 	Secrets []Secret `json:",omitempty"` // sorted by target
-	// SecretEnvironment are encrypted env files. Their variables are known by
-	// name alone; the node adds them when it makes the container.
+	// SecretEnvironment lists encrypted env files. Only their variable names are known here. The
+	// node decrypts the values when it creates the container.
 	SecretEnvironment []SecretEnvironment `json:",omitempty"`
-	// DNS are the resolvers that are asked for names that are not the mesh's,
-	// instead of the node's own, in the file's order.
+	// DNS lists the resolvers for names outside the mesh, in order. They replace the node's
+	// resolvers.
 	DNS []netip.Addr `json:",omitempty"`
-	// DNSSearch are the domains that the container's resolver tries after a name,
-	// in the file's order; nil: the node's own. "." alone is none.
+	// DNSSearch lists the search domains, in order. Nil uses the node's search domains, and a
+	// single "." disables them.
 	DNSSearch  []string `json:",omitempty"`
-	DNSOptions []string `json:",omitempty"` // for the container's resolver, after the node's own
-	GroupAdd   []string `json:",omitempty"` // further groups of its process
+	DNSOptions []string `json:",omitempty"` // resolver options, appended to the node's options
+	GroupAdd   []string `json:",omitempty"` // supplementary groups
 	DomainName string   `json:",omitempty"`
-	// Annotations are for the program that runs the container, StorageOpt for the
-	// engine's storage driver.
+	// Annotations are passed to the container runtime, and StorageOpt to the engine's storage
+	// driver.
 	Annotations map[string]string `json:",omitempty"`
 	StorageOpt  map[string]string `json:",omitempty"`
-	Runtime     string            `json:",omitempty"` // "": the engine's own
-	// PostStart are run when it has started, PreStop before it is stopped.
+	Runtime     string            `json:",omitempty"` // "" uses the engine's default
+	// PostStart hooks run after the container starts, and PreStop hooks before it is stopped.
 	PostStart []Hook `json:",omitempty"`
 	PreStop   []Hook `json:",omitempty"`
-	TTY       bool   `json:",omitempty"` // its process has a terminal
-	StdinOpen bool   `json:",omitempty"` // its input stays open, though nobody writes to it
+	TTY       bool   `json:",omitempty"` // allocate a terminal
+	StdinOpen bool   `json:",omitempty"` // keep standard input open, although nothing writes to it
 }
 
-// Isolation is what a container gives up of its isolation. Each field but
-// NoNetwork and no-new-privileges needs a privilege.
+// Isolation holds the settings that change a container's isolation from the node. Settings that
+// weaken it need a privilege.
 type Isolation struct {
 	Privileged  bool
 	CapAdd      []string // without CAP_, sorted
 	SecurityOpt []string // "name=value", sorted
 	Devices     []Device // sorted by target
-	// DeviceRules are those of the devices cgroup, "c 1:3 rwm", sorted.
+	// DeviceRules are device cgroup rules such as "c 1:3 rwm", sorted.
 	DeviceRules []string `json:",omitempty"`
-	// Accelerators are asked for by what they can do.
+	// Accelerators are devices that are requested by capability, such as GPUs.
 	Accelerators []Accelerator `json:",omitempty"`
 	Network      NetworkMode
 	HostPID      bool
@@ -189,14 +189,14 @@ type Isolation struct {
 	HostUsers    bool
 }
 
-// NetworkMode says what stands in the place of networks: HostNetwork, NoNetwork, or
-// "service:NAME" for the network of another service.
+// NetworkMode is a service's network_mode: HostNetwork, NoNetwork, or "service:NAME" to share
+// another service's network namespace.
 type NetworkMode string
 
-// serviceNetwork begins a NetworkMode that names a service.
+// serviceNetwork is the prefix of a NetworkMode that names a service.
 const serviceNetwork = "service:"
 
-// Service is the service whose network it is; "" for none.
+// Service returns the service whose network namespace is shared, or "" for other modes.
 func (m NetworkMode) Service() string {
 	name, found := strings.CutPrefix(string(m), serviceNetwork)
 	if !found {
@@ -205,37 +205,37 @@ func (m NetworkMode) Service() string {
 	return name
 }
 
-// The network modes; "" is a container with networks.
+// The network modes. With the empty mode, a container joins the networks in Container.Networks.
 const (
-	HostNetwork NetworkMode = "host" // the node's own
-	NoNetwork   NetworkMode = "none" // the loopback alone
+	HostNetwork NetworkMode = "host" // the node's network namespace
+	NoNetwork   NetworkMode = "none" // loopback only
 )
 
-// Device is a device of the node.
+// Device is a host device that is mapped into a container.
 type Device struct {
 	Source      string // path on the node
 	Target      string // path in the container
-	Permissions string // of the letters r, w and m
+	Permissions string // a combination of r, w and m
 }
 
 // Accelerator is a request for devices such as GPUs.
 type Accelerator struct {
 	Driver       string
-	Count        int64 // -1: all
+	Count        int64 // -1 means all
 	IDs          []string
 	Capabilities []string
 	Options      map[string]string
 }
 
-// EncryptedFile is a file of the deployment's folder, encrypted with SOPS.
+// EncryptedFile is a SOPS file in the deployment's folder.
 type EncryptedFile struct {
-	Path string // inside the repository
-	Data string // encrypted
+	Path string // path inside the repository
+	Data string // the encrypted content
 }
 
-// Secret is one encrypted file as it is mounted.
+// Secret is an encrypted file that is decrypted and mounted in a container.
 type Secret struct {
-	Name   string // below secrets:
+	Name   string // its key under secrets in the compose file
 	File   EncryptedFile
 	Target string // absolute
 	UID    uint32
@@ -243,16 +243,16 @@ type Secret struct {
 	Mode   uint32 // default 0444
 }
 
-// SecretEnvironment are the variables that come from one encrypted env file.
+// SecretEnvironment lists the variables that one encrypted env file supplies.
 type SecretEnvironment struct {
 	File  EncryptedFile
-	Names []string // sorted; those of the file that nothing overrides
+	Names []string // sorted; excludes overridden variables
 }
 
 // Port is one published port.
 type Port struct {
-	HostIP    string // "": every address
-	Host      uint16 // 0: chosen by the engine
+	HostIP    string // "" means all addresses
+	Host      uint16 // 0 lets the engine choose
 	Container uint16
 	Protocol  string // "tcp" or "udp"
 }
@@ -271,34 +271,33 @@ const (
 	VolumeMount MountKind = "volume"
 	TmpfsMount  MountKind = "tmpfs"
 	BindMount   MountKind = "bind"
-	FilesMount  MountKind = "files" // of the deployment's folder
+	FilesMount  MountKind = "files" // files from the deployment's folder
 )
 
-// Mount is a volume, a tmpfs, a path of the node or files of the repository inside the
-// container.
+// Mount mounts a volume, a tmpfs, a host path or repository files in a container.
 type Mount struct {
 	Kind     MountKind
-	Volume   string // the deployment's volume; "" for an anonymous one
+	Volume   string // name in the compose file; "" for an anonymous volume
 	Target   string
 	ReadOnly bool
 	NoCopy   bool
-	Size     int64  // tmpfs, bytes; 0: unlimited
-	FileMode uint32 // tmpfs; 0: 1777
-	// Options are further mount options of a tmpfs ("noexec", "uid=1000"), sorted.
+	Size     int64  // tmpfs size in bytes; 0 means unlimited
+	FileMode uint32 // tmpfs mode; 0 means 1777
+	// Options are additional tmpfs options such as "noexec" or "uid=1000", sorted.
 	Options []string `json:",omitempty"`
-	// Source is the path on the node of a bind mount, Propagation how mounts
-	// below it are passed on ("" as the engine does: rprivate). Of files it is the path
-	// in the deployment's folder.
+	// Source is the host path of a bind mount, or the path in the deployment's folder for a
+	// FilesMount. Propagation is a bind mount's propagation mode. "" selects the engine's default,
+	// rprivate.
 	Source      string `json:",omitempty"`
 	Propagation string `json:",omitempty"`
-	// MustExist says that the engine is not to make the path of a bind mount.
+	// MustExist prevents the engine from creating a missing bind mount source.
 	MustExist bool   `json:",omitempty"`
-	Files     []File `json:",omitempty"` // in the order of their paths
-	// Subpath is what is mounted of a volume; "": all.
+	Files     []File `json:",omitempty"` // ordered by path
+	// Subpath is the path inside the volume to mount. "" mounts the whole volume.
 	Subpath string `json:",omitempty"`
 }
 
-// Healthcheck is compose's, with times resolved.
+// Healthcheck is a Compose healthcheck with parsed durations.
 type Healthcheck struct {
 	Disable     bool
 	Test        []string // ["CMD", …] or ["CMD-SHELL", line]
@@ -310,28 +309,28 @@ type Healthcheck struct {
 
 // Resources are limits and reservations.
 type Resources struct {
-	CPULimit          int64 // billionths of a core; 0: none
-	MemoryLimit       int64 // bytes; 0: none
-	PidsLimit         int64 // 0: none
+	CPULimit          int64 // billionths of a core; 0 means no limit
+	MemoryLimit       int64 // bytes; 0 means no limit
+	PidsLimit         int64 // 0 means no limit
 	CPUReservation    int64 // billionths of a core
 	MemoryReservation int64 // bytes
 
-	MemorySwap  int64  `json:",omitempty"` // bytes, with MemoryLimit in it; -1: no bound
-	CPUShares   int64  `json:",omitempty"` // 1024 is usual
+	MemorySwap  int64  `json:",omitempty"` // bytes, including MemoryLimit; -1 means no limit
+	CPUShares   int64  `json:",omitempty"` // relative weight, normally 1024
 	CPUPeriod   int64  `json:",omitempty"` // microseconds
-	CPUQuota    int64  `json:",omitempty"` // microseconds of a period
+	CPUQuota    int64  `json:",omitempty"` // microseconds per period
 	CPUSet      string `json:",omitempty"` // "0-2,4"
 	OOMScoreAdj int64  `json:",omitempty"`
 	DiskWeight  uint16 `json:",omitempty"` // from 10 to 1000
 	Disks       []Disk `json:",omitempty"` // sorted by path
 }
 
-// Disk bounds what a container does with a device of the node; 0: no bound.
+// Disk limits a container's I/O on one block device. Zero values mean no limit.
 type Disk struct {
 	Path                  string
 	Weight                uint16
-	ReadBytes, WriteBytes int64 // a second
-	Reads, Writes         int64 // a second
+	ReadBytes, WriteBytes int64 // per second
+	Reads, Writes         int64 // operations per second
 }
 
 // Ulimit is one resource limit of the process.
@@ -340,24 +339,24 @@ type Ulimit struct {
 	Soft, Hard int64
 }
 
-// Logging is the engine's log driver; an empty driver means json-file with
-// JACO's bounds (10 MiB, 3 files).
+// Logging configures the engine's log driver. An empty Driver selects json-file with JACO's limits
+// of 3 files of 10 MiB.
 type Logging struct {
 	Driver  string
 	Options map[string]string
 }
 
-// PullPolicy says when an image is pulled.
+// PullPolicy selects when an image is pulled.
 type PullPolicy string
 
-// The pull policies. A missing one is PullMissing.
+// The pull policies. The default is PullMissing.
 const (
 	PullAlways  PullPolicy = "always"
 	PullMissing PullPolicy = "missing"
 	PullNever   PullPolicy = "never"
 )
 
-// RestartCondition says when a replica that ended is replaced.
+// RestartCondition selects when a replica that has exited is replaced.
 type RestartCondition string
 
 // The restart conditions.
@@ -367,22 +366,22 @@ const (
 	RestartNone      RestartCondition = "none"
 )
 
-// Restart is deploy.restart_policy, or restart: as compose maps it.
+// Restart is a service's restart policy, from deploy.restart_policy or restart.
 type Restart struct {
 	Condition   RestartCondition // default any
-	Delay       time.Duration    // 0: the scheduler's back-off, 1 s doubling to 1 min
-	MaxAttempts int              // 0: no bound
-	Window      time.Duration    // 0: decide at once
+	Delay       time.Duration    // 0 uses the scheduler's backoff, from 1 s doubling to 1 min
+	MaxAttempts int              // 0 means no limit
+	Window      time.Duration    // 0 decides immediately
 }
 
-// Condition is what a dependency must have reached.
+// Condition is the state that a dependency must reach.
 type Condition string
 
 // The conditions of depends_on.
 const (
 	Started Condition = "service_started"
 	Healthy Condition = "service_healthy"
-	// Completed services have ended without an error, and are not started again.
+	// Completed requires the dependency to have exited successfully. It is then not restarted.
 	Completed Condition = "service_completed_successfully"
 )
 
@@ -398,44 +397,42 @@ type Network struct {
 	Name     string
 	Internal bool
 	Labels   map[string]string
-	// Engine is its name on the engine when the file gives one (name:,
-	// external:); "" for one of the deployment's own.
+	// Engine is the name on the engine if the file sets name or external. It is empty if JACO
+	// generates the name.
 	Engine string `json:",omitempty"`
-	// External says that it is there already and is neither made nor removed.
+	// External marks an existing network, which this deployment neither creates nor removes.
 	External bool `json:",omitempty"`
 }
 
 // Volume is one named volume of a deployment.
 type Volume struct {
 	Name   string
-	Driver string // "": local
-	// Options are the driver's: of local they are what a file system is mounted with.
+	Driver string // "" means local
+	// Options are the driver options. For the local driver they describe a file system to mount.
 	Options map[string]string `json:",omitempty"`
 	Labels  map[string]string
-	// Engine is its name on the engine when the file gives one (name:,
-	// external:, x-jaco-from); "" for one of the deployment's own.
+	// Engine is the name on the engine if the file sets name, external, x-jaco-from or
+	// x-jaco-restore. It is empty for the default name.
 	Engine string `json:",omitempty"`
-	// External says that it is there already and is neither made nor removed.
+	// External marks an existing volume, which this deployment neither creates nor removes.
 	External bool `json:",omitempty"`
-	// Prune allows the volume to be removed once no accepted revision declares
-	// it any more (x-jaco-prune: true). Without it a volume is never removed.
+	// Prune allows the volume to be removed once no accepted revision declares it (x-jaco-prune:
+	// true). Otherwise the volume is never removed.
 	Prune bool
-	// From is the volume whose data this one goes on with, as "shop/data"
-	// (x-jaco-from): deployment and volume by the names that they had. FromNothing:
-	// it begins empty.
+	// From is the volume whose data this volume takes over (x-jaco-from), as the former deployment
+	// and volume names, such as "shop/data". FromNothing means that the volume starts empty.
 	From string `json:",omitempty"`
-	// Shared lets several replicas of one service write to it on one node
-	// (x-jaco-shared). Without it each has data of its own, on a node of its own.
+	// Shared lets several replicas of a service write to the volume on one node (x-jaco-shared).
+	// Otherwise each replica runs on a separate node with its own data.
 	Shared bool `json:",omitempty"`
-	// Home is the node whose data is the one to use, when several have a volume of
-	// that name (x-jaco-home); "": no wish.
+	// Home, if set, is the node whose copy is used when several nodes have one (x-jaco-home).
 	Home string `json:",omitempty"`
-	// Node is where its data is to be, and is moved to (x-jaco-node); "": no wish.
+	// Node, if set, is the node that the data is moved to (x-jaco-node).
 	Node string `json:",omitempty"`
 	// Backup is nil for a volume that is not backed up.
 	Backup *VolumeBackup `json:",omitempty"`
-	// Restore is the backup that it begins from; nil: none.
+	// Restore is nil unless the volume has x-jaco-restore.
 	Restore *VolumeRestore `json:",omitempty"`
-	// Failover is nil for a volume that waits for its node.
+	// Failover is nil if the volume's services wait for a lost node to return.
 	Failover *VolumeFailover `json:",omitempty"`
 }

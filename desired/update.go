@@ -6,7 +6,7 @@ import (
 	"github.com/compose-spec/compose-go/v2/types"
 )
 
-// Order says whether the new replica starts before the old one stops.
+// Order selects whether a new replica starts before the old replica stops.
 type Order string
 
 // The orders of a rolling update.
@@ -15,7 +15,7 @@ const (
 	StopFirst  Order = "stop-first"
 )
 
-// GoingBack is the service as it is rolled back to.
+// GoingBack returns the service with the update settings that apply during a rollback to it.
 func (s *Service) GoingBack() *Service {
 	if s.Rollback == nil {
 		return s
@@ -25,21 +25,22 @@ func (s *Service) GoingBack() *Service {
 	return &back
 }
 
-// Update is deploy.update_config with defaults: start-first (stop-first where
-// a host port or a named volume forbids two), 1 at a time, no delay, monitor
-// 5 s, max failure ratio 0, failure action rollback.
+// Update is deploy.update_config with the defaults filled in: start-first, one replica at a time,
+// no delay, a monitor period of 5 s, a failure ratio of 0, and rollback on failure. The default
+// order is stop-first for a service with a fixed host port, a named volume or a writable bind
+// mount.
 type Update struct {
 	Order           Order
-	OrderGiven      bool `json:",omitempty"` // the file names the order
-	Parallelism     int  // 0: all at once
+	OrderGiven      bool `json:",omitempty"` // the file sets order explicitly
+	Parallelism     int  // 0 means all at once
 	Delay           time.Duration
 	Monitor         time.Duration
-	MonitorGiven    bool `json:",omitempty"` // the file names it: it counts with a healthcheck too
+	MonitorGiven    bool `json:",omitempty"` // the file sets monitor, so it applies even with a healthcheck
 	MaxFailureRatio float64
 	FailureAction   FailureAction
 }
 
-// FailureAction is what a rollout does when its gate fails.
+// FailureAction selects how a rollout reacts when new replicas fail.
 type FailureAction string
 
 // The failure actions of a rollout.
@@ -49,8 +50,9 @@ const (
 	Continue FailureAction = "continue"
 )
 
-// updates reads deploy.update_config, and deploy.rollback_config where there is one.
-func (b *builder) updates(s *Service, svc types.ServiceConfig) {
+// applyUpdateConfig sets s.Update and s.Rollback from deploy.update_config and
+// deploy.rollback_config.
+func (b *builder) applyUpdateConfig(s *Service, svc types.ServiceConfig) {
 	var forth, back *types.UpdateConfig
 	if svc.Deploy != nil {
 		forth, back = svc.Deploy.UpdateConfig, svc.Deploy.RollbackConfig
@@ -73,7 +75,7 @@ func (b *builder) updates(s *Service, svc types.ServiceConfig) {
 
 func (b *builder) update(s *Service, at []string, config *types.UpdateConfig) Update {
 	u := Update{Order: StartFirst, Parallelism: 1, Monitor: defaultMonitor, FailureAction: Rollback}
-	if s.Container.fixedPort() || s.Container.namedVolume() {
+	if s.Container.hasFixedPort() || s.Container.hasPersistentData() {
 		u.Order = StopFirst
 	}
 	if config == nil {
@@ -81,7 +83,7 @@ func (b *builder) update(s *Service, at []string, config *types.UpdateConfig) Up
 	}
 	if config.Order != "" {
 		u.Order, u.OrderGiven = Order(config.Order), true
-		if u.Order == StartFirst && s.Container.fixedPort() {
+		if u.Order == StartFirst && s.Container.hasFixedPort() {
 			u.Order = StopFirst
 			b.notef(append(at, "order"), "stop-first here: the old replica holds the host port until it ends")
 		}
@@ -97,7 +99,7 @@ func (b *builder) update(s *Service, at []string, config *types.UpdateConfig) Up
 	if b.has(append(at, "monitor")) {
 		u.Monitor, u.MonitorGiven = time.Duration(config.Monitor), true
 	}
-	u.MaxFailureRatio = exact(config.MaxFailureRatio)
+	u.MaxFailureRatio = widenFloat(config.MaxFailureRatio)
 	if u.MaxFailureRatio < 0 || u.MaxFailureRatio > 1 {
 		b.failf(append(at, "max_failure_ratio"), "must be from 0 to 1")
 	}

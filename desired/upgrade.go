@@ -2,21 +2,21 @@ package desired
 
 import "maps"
 
-// Upgrade is the version of jacod that every node is to run, and where it is.
+// Upgrade is the jacod version that all nodes should run, and its download location.
 type Upgrade struct {
 	Version string
-	// URL is that of the program; ArchMark in it stands for the node's architecture.
+	// URL locates the binary. ArchMark in it is replaced with the node's architecture.
 	URL string
-	// SHA256 is the program's, in hex, by architecture ("amd64").
+	// SHA256 maps an architecture such as "amd64" to the binary's hex-encoded checksum.
 	SHA256 map[string]string
 	// Insecure allows http.
 	Insecure bool `json:",omitempty"`
 }
 
-// ArchMark stands for the architecture in Upgrade.URL.
+// ArchMark is the placeholder for the architecture in Upgrade.URL.
 const ArchMark = "{arch}"
 
-// Equal reports whether two say the same; nil is none.
+// Equal reports whether two upgrades are the same. Either may be nil.
 func (u *Upgrade) Equal(other *Upgrade) bool {
 	if u == nil || other == nil {
 		return u == other

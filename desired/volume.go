@@ -8,11 +8,11 @@ import (
 	"github.com/compose-spec/compose-go/v2/types"
 )
 
-// FromNothing is the value of x-jaco-from that takes no data over: the volume is a
-// new one, whatever went with the commit that brought it.
+// FromNothing is the x-jaco-from value that takes over no data. It confirms that a volume is new,
+// even if the same commit removes other volumes.
 const FromNothing = "none"
 
-// volumes are the definitions of the named volumes that services use.
+// volumes validates all declared volumes and returns those that services use.
 func (b *builder) volumes(d *Deployment) []Volume {
 	used := map[string]bool{}
 	for _, s := range d.Services {
@@ -23,7 +23,7 @@ func (b *builder) volumes(d *Deployment) []Volume {
 		}
 	}
 	var out []Volume
-	for name := range b.folders { // the file may say more of it, as of any volume
+	for name := range b.folders { // these volumes are implicit, unless the file also declares them
 		if _, declared := b.project.Volumes[name]; !declared {
 			out = append(out, Volume{Name: name})
 		}
@@ -36,7 +36,7 @@ func (b *builder) volumes(d *Deployment) []Volume {
 		}
 	}
 	slices.SortFunc(out, func(a, b Volume) int { return strings.Compare(a.Name, b.Name) })
-	b.checkTwice(out)
+	b.checkDuplicateVolumes(out)
 	d.Volumes = out
 	for i := range out {
 		b.checkNode(d, &out[i])
@@ -46,7 +46,7 @@ func (b *builder) volumes(d *Deployment) []Volume {
 	return out
 }
 
-// volume reads one definition.
+// volume reads one volume definition.
 func (b *builder) volume(name string, config types.VolumeConfig) Volume {
 	place := []string{"volumes", name}
 	b.checkObjectName("volumes", name)
@@ -54,8 +54,8 @@ func (b *builder) volume(name string, config types.VolumeConfig) Volume {
 	b.volumeDriver(&v, config)
 	v.Prune = b.volumeFlag(name, config, "x-jaco-prune")
 	v.Shared = b.volumeFlag(name, config, "x-jaco-shared")
-	v.Home = b.volumeHome(name, config, "x-jaco-home")
-	v.Engine, v.External = b.beyond("volumes", name, config.Name, bool(config.External), privilegeVolume)
+	v.Home = b.volumeNodeName(name, config, "x-jaco-home")
+	v.Engine, v.External = b.explicitEngineName("volumes", name, config.Name, bool(config.External), privilegeVolume)
 	if v.External && v.Prune {
 		b.failf(append(place, "x-jaco-prune"), "an external volume is never removed; take one of the two away")
 	}
@@ -85,10 +85,10 @@ func (b *builder) volumeDriver(v *Volume, config types.VolumeConfig) {
 	if driver == "" {
 		field, driver = "driver_opts", "local"
 	}
-	b.need(privilegeVolumeDriver+driver, reaches, append(place, field)...)
+	b.need(privilegeVolumeDriver+driver, whyReachesOutside, append(place, field)...)
 }
 
-// volumeFlag reads an extension of a volume that is true or false.
+// volumeFlag reads a boolean extension of a volume.
 func (b *builder) volumeFlag(name string, config types.VolumeConfig, extension string) bool {
 	wish, ok := config.Extensions[extension]
 	flag, isBool := wish.(bool)
@@ -98,8 +98,8 @@ func (b *builder) volumeFlag(name string, config types.VolumeConfig, extension s
 	return flag
 }
 
-// volumeHome reads an extension that names a node.
-func (b *builder) volumeHome(name string, config types.VolumeConfig, extension string) string {
+// volumeNodeName reads a volume extension whose value is a node name.
+func (b *builder) volumeNodeName(name string, config types.VolumeConfig, extension string) string {
 	wish, ok := config.Extensions[extension]
 	if !ok {
 		return ""
@@ -112,7 +112,7 @@ func (b *builder) volumeHome(name string, config types.VolumeConfig, extension s
 	return node
 }
 
-// checkHome refuses a home for a volume that is not one set of data.
+// checkHome refuses x-jaco-home on a volume that is mounted by a service with several replicas.
 func (b *builder) checkHome(d *Deployment, v Volume) {
 	if v.Home == "" {
 		return
@@ -131,8 +131,8 @@ func (b *builder) checkHome(d *Deployment, v Volume) {
 	}
 }
 
-// volumeFrom reads x-jaco-from, which gives a volume the data and the engine's name
-// of one that another deployment had, or this one under another name.
+// volumeFrom reads x-jaco-from. The volume takes over the engine name, and thus the data, of a
+// volume that belonged to another deployment or had another name.
 func (b *builder) volumeFrom(v *Volume, config types.VolumeConfig) {
 	wish, ok := config.Extensions["x-jaco-from"]
 	if !ok {
@@ -160,7 +160,7 @@ func (b *builder) volumeFrom(v *Volume, config types.VolumeConfig) {
 	if text == FromNothing {
 		return
 	}
-	v.Engine = ownVolume(deployment, volume)
+	v.Engine = defaultVolumeName(deployment, volume)
 	if deployment != b.name {
 		b.need(privilegeVolume+v.Engine, "it takes over the volume "+quoted(text), place...)
 		b.needs[len(b.needs)-1].From = deployment
@@ -186,18 +186,18 @@ func (v *Volume) FromEngine() string {
 		return ""
 	}
 	deployment, volume, _ := strings.Cut(v.From, "/")
-	return ownVolume(deployment, volume)
+	return defaultVolumeName(deployment, volume)
 }
 
-// checkTwice refuses a volume of the deployment under two names, of which one is
-// given by x-jaco-from.
-func (b *builder) checkTwice(volumes []Volume) {
-	names := map[string]string{} // by the engine's
+// checkDuplicateVolumes refuses an x-jaco-from that makes two of the deployment's volumes refer to
+// the same engine volume.
+func (b *builder) checkDuplicateVolumes(volumes []Volume) {
+	names := map[string]string{} // by engine name
 	for _, v := range volumes {
 		if !v.takesOver() {
 			engine := v.Engine
 			if engine == "" {
-				engine = ownVolume(b.name, v.Name)
+				engine = defaultVolumeName(b.name, v.Name)
 			}
 			names[engine] = v.Name
 		}
@@ -213,14 +213,17 @@ func (b *builder) checkTwice(volumes []Volume) {
 	}
 }
 
-// ownVolume is the engine's name of a volume to which the file gives none.
-func ownVolume(deployment, volume string) string { return ownNames + deployment + "_" + volume }
+// defaultVolumeName returns the engine name that JACO generates for a volume.
+func defaultVolumeName(deployment, volume string) string {
+	return enginePrefix + deployment + "_" + volume
+}
 
-// VolumeFrom is what x-jaco-from has to say for the volume that has this name on the
-// engine; "" when a file gave it that name, which name: takes over.
+// VolumeFrom returns the x-jaco-from value that refers to the volume with the given engine name. It
+// returns "" if JACO did not generate the name. Such a volume is taken over with the name field
+// instead.
 func VolumeFrom(engine string) string {
-	rest, own := strings.CutPrefix(engine, ownNames)
-	// A deployment's name has no underscore.
+	rest, own := strings.CutPrefix(engine, enginePrefix)
+	// Deployment names cannot contain an underscore.
 	deployment, volume, found := strings.Cut(rest, "_")
 	if !own || !found || CheckName(deployment) != nil || !objectName.MatchString(volume) {
 		return ""

@@ -9,28 +9,30 @@ import (
 	"time"
 )
 
-// VolumeBackup is how a volume is backed up (x-jaco-backup).
+// VolumeBackup configures the backups of a volume (x-jaco-backup).
 type VolumeBackup struct {
-	Target   string `json:",omitempty"` // of cluster.yaml; "": the only one there
+	Target   string `json:",omitempty"` // a target in cluster.yaml; "" selects the only target
 	Schedule Schedule
-	// Jitter is how much later than due a run begins at most; how much, is the same each time.
+	// Jitter is the maximum delay of a backup after its due time. The actual delay is the same for
+	// every run.
 	Jitter time.Duration `json:",omitempty"`
-	// Dump is the command whose output is kept; nil: the files are.
+	// Dump is a command whose output is backed up. If it is nil, the volume's files are backed up.
 	Dump []string `json:",omitempty"`
-	// Pause freezes who may write to the volume while its files are read.
+	// Pause pauses the containers that can write to the volume while its files are read.
 	Pause bool `json:",omitempty"`
 	Keep  BackupKeep
-	// Service is the one whose container runs Dump, Restore and Check; "" where there is none of
-	// them.
+	// Service is the service whose container runs Dump, Restore and Check. It may be empty if there
+	// are no such commands.
 	Service string `json:",omitempty"`
-	// Restore reads a dump again, from its standard input.
+	// Restore is the command that loads a dump from its standard input.
 	Restore []string `json:",omitempty"`
-	// Check ends with status 0 when what was restored is right; nil: files are compared, and a
-	// dump has to be read without an error.
+	// Check is a command that exits with status 0 if the restored data is valid. If it is nil,
+	// restored files are compared with the backup, and a dump must load without an error.
 	Check []string `json:",omitempty"`
-	// Every is after how many backups one is restored to prove it.
+	// Every selects how often backups are verified by restoring them: one in Every backups.
 	Every int `json:",omitempty"`
-	// BeforeUpdate holds a revision that could change the volume's data until it is backed up.
+	// BeforeUpdate holds a revision that could change the volume's data until the volume is backed
+	// up.
 	BeforeUpdate bool `json:",omitempty"`
 	// KeepOnDemand overrides the default of OnDemandRetention if it is not zero.
 	KeepOnDemand time.Duration `json:",omitempty"`
@@ -42,16 +44,17 @@ func (p *VolumeBackup) OnDemandRetention() time.Duration {
 	return cmp.Or(p.KeepOnDemand, defaultKeepOnDemand)
 }
 
-// BackupKeep is how many backups stay: the newest ones, and the newest of each of so many hours,
-// days and so on that have one.
+// BackupKeep is a retention policy. It keeps the Last newest backups, and the newest backup of each
+// of the given number of hours, days, weeks, months and years. Periods without a backup do not
+// count.
 type BackupKeep struct {
 	Last, Hourly, Daily, Weekly, Monthly, Yearly int `json:",omitempty"`
 }
 
 const (
-	maxKeep      = 10_000
-	maxProveEach = 1000
-	maxJitter    = 24 * time.Hour
+	maxKeep        = 10_000
+	maxVerifyEvery = 1000
+	maxJitter      = 24 * time.Hour
 
 	defaultKeepOnDemand = 14 * 24 * time.Hour
 	maxKeepOnDemandDays = 3650
@@ -84,7 +87,7 @@ func backupFields() []field {
 	return append(rows, restoreFields()...)
 }
 
-// extension is what the file says of a volume under an extension; nil: nothing.
+// extension returns the entry of a volume's extension field, or nil if it is not set.
 func (b *builder) extension(volume, name string) *entry {
 	return b.tree.child("volumes").child(volume).get(name)
 }
@@ -121,7 +124,7 @@ func (b *builder) volumeBackup(v *Volume) {
 				},
 				"restore": func(e entry, name string) { plan.Restore = readCommand(e.value, name, rep) },
 				"check":   func(e entry, name string) { plan.Check = readCommand(e.value, name, rep) },
-				"every":   func(e entry, name string) { plan.Every, _ = rep.integer(e.value, name, 1, maxProveEach) },
+				"every":   func(e entry, name string) { plan.Every, _ = rep.integer(e.value, name, 1, maxVerifyEvery) },
 			})
 		},
 	})
@@ -141,12 +144,12 @@ func (b *builder) volumeBackup(v *Volume) {
 	v.Backup = plan
 }
 
-// newVolumeBackup has the defaults.
+// newVolumeBackup returns a VolumeBackup with the default settings.
 func newVolumeBackup() *VolumeBackup {
 	return &VolumeBackup{Keep: BackupKeep{Last: 5, Daily: 7, Weekly: 4, Monthly: 6}, Every: 1}
 }
 
-// fields read what all backups have, those of the cluster's own state too.
+// fields returns the readers of the fields that volume backups and cluster state backups share.
 func (p *VolumeBackup) fields(rep *report) map[string]func(entry, string) {
 	return map[string]func(entry, string){
 		"to":       func(e entry, name string) { p.Target, _ = rep.text(e.value, name) },
@@ -156,7 +159,7 @@ func (p *VolumeBackup) fields(rep *report) map[string]func(entry, string) {
 	}
 }
 
-// readBackupSchedule reads "15 3 * * *", or a mapping with more to it.
+// readBackupSchedule reads a cron expression such as "15 3 * * *", or its mapping form.
 func readBackupSchedule(v *value, at string, rep *report) Schedule {
 	if v.shape == mapping {
 		ok := rep.fields(v, at, map[string]func(entry, string){
@@ -220,7 +223,8 @@ func readKeep(v *value, name string, rep *report) BackupKeep {
 	return k
 }
 
-// readCommand reads a command: a list as it is run, or a text for the container's shell.
+// readCommand reads a command, which is either a list of arguments or a string to run with /bin/sh
+// -c.
 func readCommand(v *value, name string, rep *report) []string {
 	if v.shape == scalar {
 		if text, ok := rep.text(v, name); ok {
@@ -241,7 +245,8 @@ func readCommand(v *value, name string, rep *report) []string {
 	return out
 }
 
-// checkBackups finds the service of each backup, and refuses what is not one set of data.
+// checkBackups refuses to back up or restore a volume of which each replica has its own data. It
+// also determines the service that runs each backup's commands.
 func (b *builder) checkBackups(d *Deployment) {
 	for i := range d.Volumes {
 		v := &d.Volumes[i]
@@ -281,7 +286,7 @@ func (b *builder) checkBackups(d *Deployment) {
 	}
 }
 
-// backupsOf are the backups of the volumes that a container mounts, for a comparison.
+// backupsOf returns the backup settings of the volumes that a container mounts, for comparisons.
 func backupsOf(d *Deployment, c *Container) map[string]VolumeBackup {
 	found := map[string]VolumeBackup{}
 	for _, v := range d.Volumes {

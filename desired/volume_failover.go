@@ -5,32 +5,32 @@ import (
 	"time"
 )
 
-// VolumeFailover has a volume begin on another node from its newest backup when its own node is
-// lost (x-jaco-failover).
+// VolumeFailover configures the automatic restore of a volume's newest backup on another node after
+// its own node is lost (x-jaco-failover).
 type VolumeFailover struct {
-	// MaxAge is how much older than the loss that backup may be.
+	// MaxAge is the maximum age of that backup at the time the node was lost.
 	MaxAge time.Duration
-	// After is how long nobody must have heard the node; 0: for no longer than is safe.
+	// After is how long the node must be unreachable. 0 selects the shortest safe time.
 	After time.Duration `json:",omitempty"`
 }
 
 const (
-	// FenceAfter is how long a node without the cluster lets containers run that write to such a
-	// volume. Every node counts by it, so that it is no setting.
+	// FenceAfter is how long a node that has lost the cluster keeps running containers that write
+	// to volumes with failover. It is not configurable, because all nodes must agree on it.
 	FenceAfter = time.Minute
-	// fenceSlack is what a node may need beyond that and the grace period of its containers: for an
-	// engine that is slow, timers that are late, and clocks that run at different speeds.
+	// fenceSlack is the safety margin in addition to FenceAfter and the containers' stop grace
+	// period. It covers a slow engine, late timers and clock drift.
 	fenceSlack = 30 * time.Second
-	// defaultMaxAge lets a backup that is made once a day always be young enough.
+	// defaultMaxAge is long enough for daily backups.
 	defaultMaxAge = 25 * time.Hour
 	maxMaxAge     = 366 * 24 * time.Hour
 	maxAfter      = 24 * time.Hour
-	// failoverRestore is the value of x-jaco-failover that leaves all else at its default.
+	// failoverRestore is the x-jaco-failover value that enables failover with the default settings.
 	failoverRestore = "restore"
 )
 
-// FencedAfter is how long after a node was heard last nothing of the deployment writes to a volume
-// there any more, as the node stops it by itself.
+// FencedAfter returns the time after the last contact with a node by which that node has stopped
+// all of the deployment's containers that write to the volume.
 func (d *Deployment) FencedAfter(volume string) time.Duration {
 	var grace time.Duration
 	for i := range d.Services {
@@ -58,12 +58,12 @@ func (b *builder) volumeFailover(v *Volume) {
 	}
 	at, rep := "volumes."+v.Name+".x-jaco-failover", b.rep
 	f := &VolumeFailover{MaxAge: defaultMaxAge}
-	v.Failover = f // also where it is wrong, so that others are not told to have it
+	v.Failover = f // set even if invalid, so that checkFailover does not report it as missing
 	switch {
 	case e.value.shape == mapping:
 		ok := rep.fields(e.value, at, map[string]func(entry, string){
-			"max_age": func(e entry, name string) { f.MaxAge = readSpan(e.value, name, maxMaxAge, rep) },
-			"after":   func(e entry, name string) { f.After = readSpan(e.value, name, maxAfter, rep) },
+			"max_age": func(e entry, name string) { f.MaxAge = readPositiveDuration(e.value, name, maxMaxAge, rep) },
+			"after":   func(e entry, name string) { f.After = readPositiveDuration(e.value, name, maxAfter, rep) },
 		})
 		if !ok {
 			return
@@ -84,8 +84,8 @@ func (b *builder) volumeFailover(v *Volume) {
 	}
 }
 
-// readSpan reads a duration that is more than none.
-func readSpan(v *value, name string, most time.Duration, rep *report) time.Duration {
+// readPositiveDuration reads a duration in the range (0, most].
+func readPositiveDuration(v *value, name string, most time.Duration, rep *report) time.Duration {
 	d, err := time.ParseDuration(v.text)
 	if v.shape != scalar || err != nil || d <= 0 || d > most {
 		rep.addf(v.line, name, "must be a duration such as 2h, at most %s", most)
@@ -94,8 +94,8 @@ func readSpan(v *value, name string, most time.Duration, rep *report) time.Durat
 	return d
 }
 
-// checkFailover refuses what would leave something behind that its services need, or begin before
-// the lost node has certainly stopped them.
+// checkFailover refuses a failover that would leave other data of the volume's services behind, or
+// that could start before the lost node has stopped those services.
 func (b *builder) checkFailover(d *Deployment, v *Volume) {
 	if v.Failover == nil {
 		return

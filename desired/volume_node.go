@@ -9,7 +9,7 @@ import (
 
 // volumeNode reads x-jaco-node, which moves the volume's data to a node.
 func (b *builder) volumeNode(v *Volume, config types.VolumeConfig) {
-	if v.Node = b.volumeHome(v.Name, config, "x-jaco-node"); v.Node == "" {
+	if v.Node = b.volumeNodeName(v.Name, config, "x-jaco-node"); v.Node == "" {
 		return
 	}
 	place := []string{"volumes", v.Name, "x-jaco-node"}
@@ -23,8 +23,8 @@ func (b *builder) volumeNode(v *Volume, config types.VolumeConfig) {
 	}
 }
 
-// checkNode refuses to move a volume that is not one set of data, or that would leave behind
-// what else its services have.
+// checkNode refuses to move a volume of which each replica has its own data, or whose services have
+// other data that would stay behind.
 func (b *builder) checkNode(d *Deployment, v *Volume) {
 	if v.Node == "" {
 		return

@@ -15,11 +15,11 @@ import (
 type VolumeRestore struct {
 	// At is the minute as of which the data is restored; zero selects the newest backup.
 	At time.Time
-	// Started is the time as it was written, if it has seconds. A backup that started then is
-	// preferred to the others of that minute.
+	// Started is the time as written, if it includes seconds. A backup that started at that second
+	// is preferred to other backups of the same minute.
 	Started time.Time `json:",omitzero"`
-	// Exact permits no other backup than the one of Started, and makes that time part of the
-	// volume's name. Without it, all times of one minute share a volume.
+	// Exact accepts only the backup that started at Started, and makes that time part of the
+	// volume's name. Otherwise all times within one minute share a volume.
 	Exact  bool   `json:",omitempty"`
 	Target string `json:",omitempty"` // as VolumeBackup.Target
 	// Abandoned is set by "none": the volume returns to the data from before any restore.
@@ -144,13 +144,13 @@ func (b *builder) volumeRestore(v *Volume, config types.VolumeConfig) {
 		rep.addf(text.line, join(at, "exact"), `needs a time with seconds in backup, such as "2026-12-19T03:15:02"; copy the line from jaco status backups`)
 		return
 	}
-	base := ownVolume(b.name, v.Name)
+	base := defaultVolumeName(b.name, v.Name)
 	if v.takesOver() {
 		base = BaseVolume(v.Engine)
 	}
 	v.Restore, v.Engine = r, base+r.suffix()
 	if source, volume, _ := strings.Cut(r.Volume, "/"); source != "" && source != b.name {
-		b.need(privilegeVolume+ownVolume(source, volume), "it restores a backup of the volume "+quoted(r.Volume), "volumes", v.Name, "x-jaco-restore", "volume")
+		b.need(privilegeVolume+defaultVolumeName(source, volume), "it restores a backup of the volume "+quoted(r.Volume), "volumes", v.Name, "x-jaco-restore", "volume")
 		need := &b.needs[len(b.needs)-1]
 		need.From, need.Into = source, v.Engine
 	}
@@ -218,7 +218,7 @@ func unsafeRestores(was, is *Deployment) Problems {
 		}
 		if was == nil || !slices.ContainsFunc(was.Volumes, func(o Volume) bool { return o.Name == v.Name && o.Engine == v.Engine }) {
 			problems = append(problems, Problem{
-				File: "deployments/" + is.Name, Field: clean("volumes." + v.Name),
+				File: "deployments/" + is.Name, Field: sanitize("volumes." + v.Name),
 				Message: "refused: x-jaco-restore creates a new volume, and these driver_opts would point it at the existing data; remove driver_opts to restore into a volume on the node",
 			})
 		}

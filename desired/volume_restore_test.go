@@ -120,7 +120,7 @@ func TestRenameAfterRestore(t *testing.T) {
 	}
 }
 
-// TestRestoreTarget has a volume come back from where its backups go.
+// TestRestoreTarget checks that a restore defaults to the volume's backup target.
 func TestRestoreTarget(t *testing.T) {
 	to := &VolumeBackup{Target: "nas"}
 	for name, test := range map[string]struct {

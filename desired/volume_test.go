@@ -9,15 +9,15 @@ import (
 	"pgregory.net/rapid"
 )
 
-// holding is a deployment with volumes: "data", or "data<old/data" for one that it
-// takes over.
+// holding returns a deployment with the given volumes. "data<old/data" is a volume named data that
+// takes over old/data.
 func holding(name string, volumes ...string) *Deployment {
 	d := &Deployment{Name: name}
 	for i, text := range volumes {
 		volume, from, taken := strings.Cut(text, "<")
 		v := Volume{Name: volume, From: from}
 		if deployment, old, _ := strings.Cut(from, "/"); taken && from != FromNothing {
-			v.Engine = ownVolume(deployment, old)
+			v.Engine = defaultVolumeName(deployment, old)
 			d.Needs = append(d.Needs, Need{
 				Privilege: privilegeVolume + v.Engine, File: "deployments/" + name + "/compose.yaml", Line: 5 + i, From: deployment,
 			})
@@ -27,8 +27,8 @@ func holding(name string, volumes ...string) *Deployment {
 	return d
 }
 
-// TestVolumeConflicts: one deployment alone has a volume, and a wrong name for it is
-// answered with the right one.
+// TestVolumeConflicts checks that a volume belongs to only one deployment, and that the problem for
+// a wrong x-jaco-from suggests the right value.
 func TestVolumeConflicts(t *testing.T) {
 	named := holding("b", "data")
 	named.Volumes[0].Engine = "pg"
@@ -85,8 +85,8 @@ func TestVolumeConflicts(t *testing.T) {
 	}
 }
 
-// TestVolumeConflictsProperty: whatever is taken over, no two deployments that then
-// run have one volume, and what is refused was new.
+// TestVolumeConflictsProperty checks that two running deployments never share a volume, and that
+// only new revisions are refused.
 func TestVolumeConflictsProperty(t *testing.T) {
 	names := []string{"p", "q", "r"}
 	volumes := []string{"x", "y", "x<p/x", "x<q/x", "y<r/y", "y<p/x", "x<none"}
@@ -98,17 +98,17 @@ func TestVolumeConflictsProperty(t *testing.T) {
 					continue
 				}
 				some := rapid.SliceOfNDistinct(rapid.SampledFrom(volumes), 0, 2, func(v string) string { return v[:1] }).Draw(t, label+name+" has")
-				if d := holding(name, some...); len(engines(d)) == len(d.Volumes) { // Compile refuses others
+				if d := holding(name, some...); len(engines(d)) == len(d.Volumes) { // Compile refuses duplicates
 					set[name] = d
 				}
 			}
 			return set
 		}
 		first, second := draw("active "), draw("next ")
-		active := after(nil, first, Conflicts(nil, first, Terms{}))
+		active := runningAfter(nil, first, Conflicts(nil, first, Terms{}))
 		refused := Conflicts(active, second, Terms{})
 		holders := map[string]string{}
-		for name, d := range after(active, second, refused) {
+		for name, d := range runningAfter(active, second, refused) {
 			for engine := range engines(d) {
 				if other := holders[engine]; other != "" {
 					t.Fatalf("%s and %s both have %s", name, other, engine)
@@ -132,7 +132,7 @@ func engines(d *Deployment) map[string]bool {
 	return set
 }
 
-// TestVolumeFrom: what is written for a volume leads to that volume again.
+// TestVolumeFrom checks that VolumeFrom is the inverse of defaultVolumeName.
 func TestVolumeFrom(t *testing.T) {
 	for engine, want := range map[string]string{
 		"jaco_shop_data": "shop/data", "jaco_shop_my_data": "shop/my_data", "jaco_a-b_c.d": "a-b/c.d",
@@ -145,14 +145,14 @@ func TestVolumeFrom(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		from := rapid.StringMatching(`[a-z0-9][a-z0-9-]{0,8}/[a-zA-Z0-9][a-zA-Z0-9._-]{0,8}`).Draw(t, "from")
 		deployment, volume, _ := strings.Cut(from, "/")
-		if want := ownVolume(deployment, volume); CheckName(deployment) == nil && VolumeFrom(want) != from {
+		if want := defaultVolumeName(deployment, volume); CheckName(deployment) == nil && VolumeFrom(want) != from {
 			t.Fatalf("%s is written as %q", want, VolumeFrom(want))
 		}
 	})
 }
 
-// TestTakeOverGate: the data of another deployment comes by a privilege, or by the word
-// of who judges it; and what is asked for is the volume that the engine mounts.
+// TestTakeOverGate checks that taking over another deployment's volume needs a privilege or the
+// consent of Options.TakeOver, and that the need names the volume that is mounted.
 func TestTakeOverGate(t *testing.T) {
 	const text = "services: {db: {image: \"db:1\", volumes: [\"data:/data\"]}}\nvolumes: {data: {x-jaco-from: old/data}}\n"
 	compile := func(o Options) (*Deployment, error) {
@@ -179,8 +179,8 @@ func TestTakeOverGate(t *testing.T) {
 	}
 }
 
-// TestVolumeHash: a replica is replaced when the engine is asked for another volume,
-// and for nothing else that is said of one.
+// TestVolumeHash checks that the spec hash changes with the engine volume, but not with the
+// volume's other extensions.
 func TestVolumeHash(t *testing.T) {
 	hash := func(options string) string {
 		d, err := CompileWith(files("compose.yaml", fmt.Sprintf(

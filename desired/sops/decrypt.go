@@ -15,14 +15,14 @@ import (
 	"time"
 )
 
-// keyBytes is the size of a data key: AES-256.
+// keyBytes is the size of an AES-256 data key.
 const keyBytes = 32
 
-// onlyEncryptedSalt starts the MAC of a file with mac_only_encrypted, so that it
-// is no MAC of one without: SHA-256 of "sops".
+// onlyEncryptedSalt is the SHA-256 of "sops". It is hashed first if mac_only_encrypted is set, so
+// that the MAC differs from the MAC of a file without that setting.
 const onlyEncryptedSalt = "\x8a\x3f\xd2\xad\x54\xce\x66\x52\x7b\x10\x34\xf3\xd1\x47\xbe\x0b\x0b\x97\x5b\x3b\xf4\x4f\x72\xc6\xfd\xad\xec\x81\x76\xf2\x7d\x69"
 
-// decrypter goes through one file.
+// decrypter decrypts the values of one file and accumulates their MAC.
 type decrypter struct {
 	meta  *metadata
 	block cipher.Block
@@ -56,7 +56,7 @@ func (d *decrypter) branch(b branch, path []string) (branch, error) {
 	return out, nil
 }
 
-// value decrypts what stands at a path. Items of a list share the list's.
+// value decrypts the value at path. List items have the same path as their list.
 func (d *decrypter) value(v any, path []string) (any, error) {
 	switch v := v.(type) {
 	case nil:
@@ -97,15 +97,16 @@ func (d *decrypter) value(v any, path []string) (any, error) {
 	return v, nil
 }
 
-// comment is a comment that SOPS kept as an item of a list.
+// comment represents an encrypted comment that SOPS stored as a list item.
 type comment struct{}
 
 var sealedForm = regexp.MustCompile(`^ENC\[AES256_GCM,data:([A-Za-z0-9+/=]+),iv:([A-Za-z0-9+/=]+),tag:([A-Za-z0-9+/=]+),type:([a-z]+)\]$`)
 
-// open decrypts one value, which is bound to its place.
+// open decrypts one value. place is the additional authenticated data, which binds the value to its
+// position in the file.
 func (d *decrypter) open(sealed, place string) (any, error) {
 	if sealed == "" {
-		return "", nil // SOPS leaves what is empty as it is
+		return "", nil // SOPS does not encrypt empty strings
 	}
 	m := sealedForm.FindStringSubmatch(sealed)
 	if m == nil {
@@ -130,15 +131,15 @@ func (d *decrypter) open(sealed, place string) (any, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%w: a value does not belong where it stands, or is damaged", ErrTampered)
 	}
-	v, err := typed(plain, m[4])
+	v, err := parseTyped(plain, m[4])
 	if err != nil {
 		return nil, fmt.Errorf("%w: a value is not of the type that it says", ErrMalformed)
 	}
 	return v, nil
 }
 
-// typed is a decrypted value as the type that was written with it.
-func typed(plain []byte, kind string) (any, error) {
+// parseTyped converts a decrypted value to the type that SOPS recorded for it.
+func parseTyped(plain []byte, kind string) (any, error) {
 	s := string(plain)
 	switch kind {
 	case "str", "bytes":
@@ -159,7 +160,7 @@ func typed(plain []byte, kind string) (any, error) {
 	return nil, ErrMalformed
 }
 
-// scalarBytes is a value as the MAC takes it.
+// scalarBytes returns the bytes that a value contributes to the MAC.
 func scalarBytes(v any) ([]byte, error) {
 	switch v := v.(type) {
 	case string:
@@ -183,7 +184,7 @@ func scalarBytes(v any) ([]byte, error) {
 	return nil, fmt.Errorf("%w: a value of a type that SOPS does not take", ErrMalformed)
 }
 
-// checkMAC compares what was decrypted with what SOPS signed for.
+// checkMAC compares the accumulated MAC with the MAC stored in the file.
 func (d *decrypter) checkMAC() error {
 	wrong := fmt.Errorf("%w: its MAC does not match: a value or key was changed, added or removed", ErrTampered)
 	sealed, err := d.open(d.meta.mac, d.meta.lastModified.Format(time.RFC3339))

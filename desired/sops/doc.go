@@ -1,19 +1,18 @@
-// Package sops reads files that SOPS encrypted: it finds out what is in one
-// without a key, and with the data key decrypts it and checks its MAC.
+// Package sops reads files encrypted with SOPS. It lists a file's keys and recipients without a
+// decryption key. Given the data key, it decrypts the file and verifies its MAC.
 //
-// Its rules:
+// The package follows these rules:
 //
-//   - It is bytes in, value out. Nothing of the file is ever followed: no key
-//     service, no key file, no environment variable, no command. How a data key
-//     is unwrapped is the caller's business; only the entries for age are shown.
-//   - The whole file is authentic or there is nothing: a value that was changed,
-//     moved, added or removed without SOPS is ErrTampered.
-//   - The metadata is closed. A field that this package does not know might say
-//     that a value is to be read differently.
-//   - No error and no String holds a value of the file, encrypted or not.
-//   - Input is hostile until it was counted, as in package desired.
+//   - It does no I/O. A file cannot make it contact a key service, read a key file or environment
+//     variable, or run a command. The caller unwraps the data key, and only age recipients are
+//     exposed.
+//   - It returns plaintext only if the whole file is authentic. A value that was changed, moved,
+//     added or removed without SOPS causes ErrTampered.
+//   - Unknown metadata fields are refused, because they might change how values must be read.
+//   - Errors and String methods never include a value from the file, encrypted or not.
+//   - Input is untrusted, and its size and depth are bounded, as in package desired.
 //
-// SOPS' own packages are not used: they bring the clients of every cloud's key
-// service along, and look for keys in the environment and in home directories.
-// testdata holds files that SOPS itself made, and what it decrypts them to.
+// The official SOPS packages are not used, because they link the clients of all cloud key services
+// and search the environment and home directories for keys. testdata contains files created by
+// SOPS, and their expected plaintext.
 package sops

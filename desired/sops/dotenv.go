@@ -10,8 +10,8 @@ import (
 	"strings"
 )
 
-// readDotenv reads NAME=value lines as SOPS does: no quotes, and \n for a line
-// end within a value. The metadata are lines too.
+// readDotenv parses NAME=value lines as SOPS does. Quotes have no meaning, and \n in a value is a
+// newline. Lines with the prefix sops_ hold the metadata.
 func readDotenv(data []byte) (values, meta branch, err error) {
 	c := &counter{}
 	seen := map[string]bool{}
@@ -45,10 +45,10 @@ func readDotenv(data []byte) (values, meta branch, err error) {
 	return values, meta, err
 }
 
-// flatAge is the name of one field of one entry for age.
+// flatAge matches the flattened name of a field of an age entry.
 var flatAge = regexp.MustCompile(`^age__list_([0-9]{1,4})__map_([a-z]+)$`)
 
-// unflatten brings the metadata of a dotenv file into the shape of the others.
+// unflatten converts the flat metadata of a dotenv file to the nested form of the other formats.
 func unflatten(flat map[string]string) (branch, error) {
 	var meta branch
 	entries := map[int]branch{}
@@ -64,7 +64,7 @@ func unflatten(flat map[string]string) (branch, error) {
 		section, _, nested := strings.Cut(name, "__")
 		var value any = flat[name]
 		if nested {
-			value = sequence{value} // of no interest but for its name
+			value = sequence{value} // only the section's name matters
 		}
 		if meta.get(section) == nil {
 			meta = append(meta, item{section, value})
@@ -77,7 +77,7 @@ func unflatten(flat map[string]string) (branch, error) {
 	return append(meta, item{"age", age}), nil
 }
 
-// writeDotenv is readDotenv's other direction.
+// writeDotenv is the inverse of readDotenv.
 func writeDotenv(root branch) ([]byte, error) {
 	var b strings.Builder
 	for _, it := range root {

@@ -7,31 +7,31 @@ import (
 	"strings"
 )
 
-// The limits of one file, and the ways in which reading one fails.
+// Limits for one file.
 const (
-	// MaxBytes bounds an encrypted file.
+	// MaxBytes bounds the size of an encrypted file.
 	MaxBytes = 1 << 20
 	maxNodes = 100_000
 	maxDepth = 32
-	maxRule  = 1 << 10 // bytes of a suffix or regular expression
+	maxRule  = 1 << 10 // length of a suffix or regular expression, in bytes
 )
 
 var (
-	// ErrNotEncrypted is returned for a file without SOPS metadata: whatever it
-	// holds stands in it in clear.
+	// ErrNotEncrypted is returned for a file without SOPS metadata, whose content is therefore
+	// plaintext.
 	ErrNotEncrypted = errors.New("it is not encrypted with SOPS")
-	// ErrMalformed is returned for what SOPS did not write.
+	// ErrMalformed is returned for a file that is not valid SOPS output.
 	ErrMalformed = errors.New("not readable as a SOPS file")
-	// ErrUnsupported is returned for what SOPS can and this package cannot.
+	// ErrUnsupported is returned for SOPS features that this package does not implement.
 	ErrUnsupported = errors.New("not supported")
-	// ErrTampered is returned when the file is not as SOPS wrote it last.
+	// ErrTampered is returned if the file was modified after SOPS wrote it.
 	ErrTampered = errors.New("it was changed without SOPS")
 )
 
-// Format is how the values of a file are laid out.
+// Format is the syntax of an encrypted file.
 type Format string
 
-// The formats, which SOPS tells apart by the file's name too.
+// The formats. As in SOPS, the file name determines the format.
 const (
 	Dotenv Format = "dotenv" // *.sops.env
 	YAML   Format = "yaml"   // *.sops.yaml, *.sops.yml
@@ -39,8 +39,8 @@ const (
 	Binary Format = "binary" // any other *.sops.*: a single value, in a JSON document
 )
 
-// FormatOf returns the format of an encrypted file by its name, and whether the
-// name is that of one: *.sops.*. INI is refused by Parse.
+// FormatOf returns the format that a file name implies, and reports whether the name has the form
+// *.sops.*. INI files count as Binary here, and Parse refuses them.
 func FormatOf(name string) (Format, bool) {
 	base := path.Base(name)
 	extension := path.Ext(base)
@@ -59,7 +59,7 @@ func FormatOf(name string) (Format, bool) {
 	return Binary, true
 }
 
-// File is one encrypted file as it stands in a repository.
+// File is a parsed SOPS file whose values are still encrypted.
 type File struct {
 	format Format
 	root   branch
@@ -101,7 +101,7 @@ func Parse(name string, data []byte) (*File, error) {
 	return f, nil
 }
 
-// splitMetadata takes the key "sops" off a document.
+// splitMetadata separates the top-level key "sops" from a document's values.
 func splitMetadata(root branch, err error) (values, meta branch, _ error) {
 	if err != nil {
 		return nil, nil, err
@@ -122,11 +122,10 @@ func splitMetadata(root branch, err error) (values, meta branch, _ error) {
 	return values, meta, nil
 }
 
-// Format returns how the file is laid out.
+// Format returns the file's format.
 func (f *File) Format() Format { return f.format }
 
-// Keys are the names at the top level of the file, in its order. SOPS does not
-// encrypt them.
+// Keys returns the file's top-level keys in order. SOPS does not encrypt keys.
 func (f *File) Keys() []string {
 	keys := make([]string, len(f.root))
 	for i, it := range f.root {
@@ -137,12 +136,11 @@ func (f *File) Keys() []string {
 
 // WrappedKey is the data key, encrypted to one age recipient.
 type WrappedKey struct {
-	Recipient string // "age1…"; what the file claims
-	Armored   string // the age file, in armor
+	Recipient string // "age1…", as stated in the file and not verified
+	Armored   string // an armored age file
 }
 
-// WrappedKeys are the file's entries for age. Those for other kinds of keys,
-// which it may have as well, are left out.
+// WrappedKeys returns the file's age entries. Entries for other key types are omitted.
 func (f *File) WrappedKeys() []WrappedKey { return f.meta.age }
 
 // Decrypt decrypts every value and checks the MAC over all of them. Errors wrap

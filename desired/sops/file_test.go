@@ -16,7 +16,7 @@ import (
 	yaml "go.yaml.in/yaml/v3"
 )
 
-// testIdentity is the key of the fixtures.
+// testIdentity returns the age identity that decrypts the fixtures.
 func testIdentity(t testing.TB) *age.X25519Identity {
 	t.Helper()
 	text, err := os.ReadFile("testdata/identity.txt")
@@ -76,7 +76,7 @@ func decryptAll(t testing.TB, name string, data []byte) (*Plaintext, error) {
 	return f.Decrypt(dataKey(t, f))
 }
 
-// TestReadsWhatSOPSWrote holds every fixture against what SOPS decrypts it to.
+// TestReadsWhatSOPSWrote compares each decrypted fixture with the output of SOPS itself.
 func TestReadsWhatSOPSWrote(t *testing.T) {
 	dirs, err := filepath.Glob("testdata/good/*")
 	if err != nil || len(dirs) < 10 {
@@ -97,15 +97,15 @@ func TestReadsWhatSOPSWrote(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if diff := cmp.Diff(meaning(t, name, want), meaning(t, name, got)); diff != "" {
+			if diff := cmp.Diff(normalize(t, name, want), normalize(t, name, got)); diff != "" {
 				t.Errorf("(-SOPS +got):\n%s", diff)
 			}
 		})
 	}
 }
 
-// meaning is a plain file without its layout and comments.
-func meaning(t *testing.T, name string, data []byte) any {
+// normalize parses a plaintext file, which discards its layout and comments.
+func normalize(t *testing.T, name string, data []byte) any {
 	t.Helper()
 	var v any
 	var err error
@@ -174,7 +174,7 @@ func fixture(t testing.TB, dir string) []byte {
 	return data
 }
 
-// TestTampered changes files without SOPS.
+// TestTampered checks that changes made without SOPS are detected.
 func TestTampered(t *testing.T) {
 	env, doc := string(fixture(t, "good/dotenv")), string(fixture(t, "good/yaml"))
 	line := func(text, prefix string) string {
@@ -234,7 +234,7 @@ func TestTampered(t *testing.T) {
 	}
 }
 
-// noSecretIn holds an error against what the fixtures hold.
+// noSecretIn checks that err contains no value from the fixtures.
 func noSecretIn(t *testing.T, err error) {
 	t.Helper()
 	for _, part := range []string{"horse", "ENC[", "5432", "postgres"} {
@@ -307,8 +307,7 @@ func TestFormatOf(t *testing.T) {
 	}
 }
 
-// FuzzParse holds that no file makes the reader panic, and that none decrypts
-// with a key that it was not encrypted with.
+// FuzzParse checks that no input causes a panic or decrypts with a wrong key.
 func FuzzParse(f *testing.F) {
 	for _, pattern := range []string{"testdata/good/*", "testdata/refused/*"} {
 		dirs, err := filepath.Glob(pattern)

@@ -8,7 +8,7 @@ import (
 	"io"
 )
 
-// readJSON reads one document, whose top is an object.
+// readJSON parses a single JSON document, which must be an object.
 func readJSON(data []byte) (branch, error) {
 	r := jsonReader{decoder: json.NewDecoder(bytes.NewReader(data))}
 	r.decoder.UseNumber()
@@ -31,8 +31,7 @@ type jsonReader struct {
 	counter counter
 }
 
-// token returns the next token. The decoder's own words may hold parts of the
-// file and are left out.
+// token returns the next token. It discards the decoder's error, which may quote the file.
 func (r *jsonReader) token() (json.Token, error) {
 	t, err := r.decoder.Token()
 	if err != nil {
@@ -104,7 +103,7 @@ func (r *jsonReader) list(depth int) (any, error) {
 	return out, err
 }
 
-// writeJSON is readJSON's other direction, indented as SOPS does it.
+// writeJSON is the inverse of readJSON. It indents as SOPS does.
 func writeJSON(root branch) ([]byte, error) {
 	var compact, out bytes.Buffer
 	if err := appendJSON(&compact, root); err != nil {

@@ -18,18 +18,17 @@ const (
 	unsupportedGroups = "key groups"
 )
 
-// metadata is what SOPS writes beside the values.
+// metadata is the parsed SOPS metadata of a file.
 type metadata struct {
 	age          []WrappedKey
 	mac          string
 	lastModified time.Time
-	// onlyEncrypted leaves what stands in clear out of the MAC.
+	// onlyEncrypted excludes unencrypted values from the MAC.
 	onlyEncrypted bool
 	encrypts      func(path []string) bool
 }
 
-// readMetadata reads the metadata of any format; those of a dotenv file were
-// brought into the shape of the others.
+// readMetadata parses the metadata of any format. Dotenv metadata must be unflattened first.
 func readMetadata(raw branch) (metadata, error) {
 	var m metadata
 	rules := map[string]string{}
@@ -57,7 +56,7 @@ func readMetadata(raw branch) (metadata, error) {
 				err = fmt.Errorf("%w: %s: encrypt the file to single recipients", ErrUnsupported, unsupportedGroups)
 			}
 		case "version", "kms", "gcp_kms", "hckms", "azure_kv", "hc_vault", "pgp":
-			// Whoever else can decrypt the file is of no interest here.
+			// The version and other kinds of recipients are irrelevant here.
 		default:
 			err = fmt.Errorf("%w: metadata %q", ErrUnsupported, it.key[:min(len(it.key), maxName)])
 		}
@@ -76,7 +75,7 @@ func readMetadata(raw branch) (metadata, error) {
 	return m, err
 }
 
-// maxName bounds what of a name in the file an error repeats.
+// maxName bounds the length of a metadata key that is quoted in an error.
 const maxName = 40
 
 func text(it item) (string, error) {
@@ -102,7 +101,7 @@ func readFlag(it item) (bool, error) {
 	return false, fmt.Errorf("%w: metadata %s is neither true nor false", ErrMalformed, it.key)
 }
 
-// readTime reads when the file was changed: the MAC is bound to it.
+// readTime parses lastmodified, to which the MAC is bound.
 func readTime(it item) (time.Time, error) {
 	if t, ok := it.value.(time.Time); ok {
 		return t, nil
@@ -149,7 +148,7 @@ func empty(v any) bool {
 	return false
 }
 
-// readRule returns which values are encrypted, by the names on the way to them.
+// readRule returns a function that reports whether the value at a path of keys must be encrypted.
 func readRule(rules map[string]string) (func(path []string) bool, error) {
 	for name, rule := range rules {
 		if rule == "" {

@@ -13,13 +13,13 @@ type Plaintext struct {
 	root   branch
 }
 
-// String implements fmt.Stringer, so that no log gets to see a secret.
+// String returns a placeholder, so that secrets are never logged.
 func (*Plaintext) String() string { return "(secret)" }
 
-// GoString implements fmt.GoStringer, for the same reason.
+// GoString returns a placeholder, like String.
 func (*Plaintext) GoString() string { return "(secret)" }
 
-// Bytes is the file as it was before it was encrypted, without its comments.
+// Bytes returns the decrypted file in its original format, without comments.
 func (p *Plaintext) Bytes() ([]byte, error) {
 	switch p.format {
 	case Dotenv:
@@ -37,8 +37,8 @@ func (p *Plaintext) Bytes() ([]byte, error) {
 	return []byte(value), nil
 }
 
-// Variables are the values of a dotenv file by name. A pair of quotes around a
-// whole value is taken off; nothing else is interpreted.
+// Variables returns the values of a dotenv file by name. It strips a pair of quotes that encloses a
+// whole value, and interprets nothing else.
 func (p *Plaintext) Variables() (map[string]string, error) {
 	if p.format != Dotenv {
 		return nil, fmt.Errorf("%w: only *.sops.env holds variables", ErrUnsupported)
@@ -60,7 +60,7 @@ func (p *Plaintext) Variables() (map[string]string, error) {
 	return out, nil
 }
 
-// plainText is a scalar as a line of a dotenv file has it.
+// plainText formats a scalar for a dotenv file.
 func plainText(v any) (string, error) {
 	switch v := v.(type) {
 	case nil:

@@ -2,9 +2,9 @@ package sops
 
 import "fmt"
 
-// A document is a branch: SOPS computes its MAC in the order of the file. A value
-// is a branch, a sequence, or a scalar: string, int, float64, bool, time.Time,
-// or nil. Comments are no part of it; they are in no MAC either.
+// The document tree. A branch is a mapping that keeps its order, because SOPS computes the MAC in
+// file order. A value is a branch, a sequence or a scalar (string, int, float64, bool, time.Time or
+// nil). Comments are dropped, since the MAC does not cover them.
 type (
 	branch   []item
 	sequence []any
@@ -24,7 +24,7 @@ func (b branch) get(key string) any {
 	return nil
 }
 
-// counter bounds a document before anything is made of it.
+// counter enforces maxNodes and maxDepth while a document is parsed.
 type counter struct{ nodes int }
 
 func (c *counter) enter(depth int) error {

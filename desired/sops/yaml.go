@@ -10,7 +10,7 @@ import (
 	yaml "go.yaml.in/yaml/v3"
 )
 
-// yamlIndent is SOPS' own.
+// yamlIndent is the indentation that SOPS uses.
 const yamlIndent = 4
 
 // readYAML reads one document.
@@ -33,8 +33,8 @@ func readYAML(data []byte) (root branch, err error) {
 	return root, nil
 }
 
-// yamlNode returns the only document, nil for none. The parser's own words may
-// hold parts of the file and are left out.
+// yamlNode returns the file's only document, or nil if the file is empty. It discards the parser's
+// errors, which may quote the file.
 func yamlNode(data []byte) (node *yaml.Node, err error) {
 	unreadable := fmt.Errorf("%w: it is not readable as YAML", ErrMalformed)
 	defer func() {
@@ -59,8 +59,7 @@ func yamlNode(data []byte) (node *yaml.Node, err error) {
 	return document.Content[0], nil
 }
 
-// yamlValue makes a tree of a node, as SOPS does: aliases stand for what they
-// name, each time.
+// yamlValue converts a node to a tree. Like SOPS, it expands each use of an alias.
 func yamlValue(n *yaml.Node, c *counter, depth int) (any, error) {
 	if err := c.enter(depth); err != nil {
 		return nil, err
@@ -120,7 +119,7 @@ func yamlScalar(n *yaml.Node) (any, error) {
 	return nil, fmt.Errorf("%w: line %d: a value of a type that SOPS does not take", ErrUnsupported, n.Line)
 }
 
-// writeYAML is readYAML's other direction.
+// writeYAML is the inverse of readYAML.
 func writeYAML(root branch) ([]byte, error) {
 	node, err := yamlTree(root)
 	if err != nil {
