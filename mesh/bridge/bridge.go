@@ -1,27 +1,27 @@
-// Package bridge keeps the engine's networks: one bridge for each slice of a
-// network that this node has, and the engine's own rules out of their way.
+// Package bridge manages the engine's networks. It creates one bridge network for each slice on
+// this node, and adds iptables rules so that the engine's own rules do not block mesh traffic.
 //
-// Its rules:
-//   - It owns the engine's networks that carry the cluster's label
-//     (sh.jaco.cluster), the interfaces that Interface names for them, and the
-//     rules of the packet filter that carry its comment. It touches nothing else:
-//     a foreign network in the way is named, and left.
-//   - A network that exists otherwise than asked for is made anew, but never under
-//     a container that runs: then the reason says so, and it is left as it is.
-//   - What is lost of an interface (the link, its address, that it is up) is put
-//     back under the containers, which notice nothing but the gap.
-//   - It isolates nothing. The engine's networks are all open to each other here;
-//     what may pass is for mesh/firewall to say.
-//   - Inside containers of the cluster that are on several networks it keeps
-//     routes, and rules of routing, to the other subnets of each; they carry its
-//     protocol and priority, and no other interface than those of its networks.
-//     That a container lacks them is no reason to hold others back.
-//   - It works in the network namespace of the process, which is the engine's.
+//   - The package owns the engine networks that have the cluster's label (sh.jaco.cluster), their
+//     interfaces (see Interface), and the iptables rules that carry its comment. If a foreign
+//     network conflicts with one of them, it is reported and left alone.
+//   - A network that differs from its configuration is recreated, but never while a running
+//     container uses it. Until then it is reported as not ready, unless the difference is harmless.
+//   - If a bridge is deleted, loses its address or goes down, it is repaired without restarting its
+//     containers.
+//   - The package does not isolate networks. Its rules accept all traffic between them, and
+//     mesh/firewall decides what may pass.
+//   - Inside containers that are on several networks, it maintains routes and policy routing rules
+//     to the other subnets of each network. These are marked with its own protocol number and
+//     priorities, and use only the interfaces of its own networks. A failure in one container does
+//     not hold up the others.
+//   - It operates in the network namespace of the process, which must also be the engine's.
 package bridge
 
 import (
 	"cmp"
 	"context"
+	"crypto/sha256"
+	"encoding/hex"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -33,47 +33,48 @@ import (
 	"github.com/moby/moby/client"
 )
 
-// LabelCluster is the label of everything that JACO makes on an engine; its
-// value is the cluster's id. It is how a network is found again; never rename it.
+// LabelCluster is the label on every object that JACO creates in an engine. Its value is the
+// cluster ID. Existing networks are found by it, so it must never be renamed.
 const LabelCluster = "sh.jaco.cluster"
 
-// Config is all the networks of one cluster on this node.
+// Config describes all networks of one cluster on this node.
 type Config struct {
-	Cluster string // networks with another cluster's label are not touched
-	Mesh    string // the WireGuard interface
-	MTU     int    // of containers, bytes
-	// Networks are by engine name.
+	Cluster string // cluster ID; networks of other clusters are left alone
+	Mesh    string // name of the WireGuard interface
+	MTU     int    // MTU of containers, in bytes
+	// Networks are identified by their names in the engine.
 	Networks []Network
 }
 
 // Network is one engine network.
 type Network struct {
-	Name    string // cluster.SliceNetwork
-	Bridge  string // the interface, at most 15 bytes: Interface(Name)
+	Name    string // from cluster.SliceNetwork
+	Bridge  string // interface name, at most 15 bytes: Interface(Name)
 	Subnet  netip.Prefix
 	Gateway netip.Addr
-	Labels  map[string]string // sh.jaco.* among them
-	// Members are all subnets of the network, on whatever node; those that are not
-	// Subnet get a route inside containers that are on other networks too.
+	Labels  map[string]string // includes the sh.jaco.* labels
+	// Members are the network's subnets on all nodes. Containers that are on several networks get a
+	// route to each member other than Subnet.
 	Members []netip.Prefix
-	// Internal says that nothing gets outside by this network: it is no way there
-	// for a container that has another one.
+	// Internal reports that the network has no access to the outside. A container that also has a
+	// non-internal network uses that network for outbound traffic.
 	Internal bool
 }
 
-// interfacePrefix begins the names that Interface makes; rules name bridges by it.
+// interfacePrefix is the prefix of the names that Interface returns. iptables rules match bridges
+// by it.
 const interfacePrefix = "jb"
 
-// maxName is the longest name of an interface, bytes.
+// maxName is the maximum length of an interface name in bytes.
 const maxName = 15
 
-// The least MTU of IPv4 (RFC 791) and the most that an IPv4 packet has.
+// The minimum MTU (RFC 791) and the maximum packet size of IPv4.
 const (
 	minMTU = 68
 	maxMTU = 65535
 )
 
-// validate says what is wrong with a Config before anything is changed.
+// validate checks c. Set calls it before changing anything.
 func (c *Config) validate() error {
 	switch {
 	case c.Cluster == "":
@@ -119,90 +120,89 @@ func (n *Network) validate() error {
 	return nil
 }
 
-// address is the bridge's own: the gateway with the subnet's length.
+// address returns the bridge's address: the gateway with the subnet's prefix length.
 func (n *Network) address() netip.Prefix { return netip.PrefixFrom(n.Gateway, n.Subnet.Bits()) }
 
-// Result is what Set came to.
+// Result is the outcome of Set.
 type Result struct {
-	// Ready has each network of the Config by its engine name: "" when it is as it
-	// should be, else why it is not.
+	// Ready has an entry for each network in the Config, by name. The value is "" if the network is
+	// ready, and otherwise the reason why it is not.
 	Ready   map[string]string
-	Changed bool // something was made, mended or removed
-	// Repaired is what somebody else had changed since the last Set, a line each.
+	Changed bool // something was created, repaired or removed
+	// Repaired has one line for each external change since the previous Set.
 	Repaired []string
 }
 
-// Options are what Bridges work with.
+// Options configures Bridges.
 type Options struct {
-	Host string // the engine: "unix:///path" or "tcp://address:port"
-	Mesh string // the WireGuard interface, which CleanUp takes out of firewalld's zones
-	// Stopping returns nil when the engine begins to stop, so that it need not wait for
-	// the end of a stream of events; it returns when ctx ends. nil: it has to wait.
+	Host string // address of the engine: "unix:///path" or "tcp://address:port"
+	Mesh string // name of the WireGuard interface, which CleanUp removes from firewalld's trusted zone
+	// Stopping blocks until the engine starts to shut down, and then returns nil. It must also
+	// return when ctx is done. Bridges then closes its event stream, which would delay the
+	// shutdown. If Stopping is nil, the stream stays open.
 	Stopping func(ctx context.Context, api *client.Client) error
-	// WatchRules calls changed when rules of the host's packet filter in one of the chains
-	// were changed, until ctx ends. nil: a change is found by the next Set.
+	// WatchRules calls changed when the host's iptables rules in one of the chains change, until
+	// ctx is done. If WatchRules is nil, changes are detected by the next Set.
 	WatchRules func(ctx context.Context, chains []string, changed func()) error
 	Logger     *slog.Logger
 }
 
-// Bridges are the engine's networks on this node. Its methods are safe for
-// concurrent use.
+// Bridges manages the engine's networks on this node. Its methods are safe for concurrent use.
 type Bridges struct {
 	host   string
 	logger *slog.Logger
 	mesh   string
 	zones  zones
-	// stopping is that of the Options.
+	// stopping is Options.Stopping.
 	stopping func(ctx context.Context, api *client.Client) error
-	// watchRules is that of the Options.
+	// watchRules is Options.WatchRules.
 	watchRules func(ctx context.Context, chains []string, changed func()) error
 	tables     tables
-	// programs lists those of the iptables family to look with.
+	// programs returns the iptables variants whose rules are managed.
 	programs func() []string
 	routes   *router
-	// listening is the number of the stream of the engine's events that is being
-	// read, 0: none is. heard says that it told of something that calls for a look.
+	// listening is the sequence number of the open stream of engine events, or 0 if none is open.
+	// dirty is set when the next Set must query the engine, usually because of an event.
 	listening atomic.Uint64
-	heard     atomic.Bool
-	streams   uint64 // how many there were; Watch's own
+	dirty     atomic.Bool
+	streams   uint64 // number of event streams opened so far; used only by Watch
 
-	mu   sync.Mutex     // guards what follows and makes one Set of several at a time
-	api  *client.Client // renewed when the engine has been away
-	last memory
-	mute bool // it was said that the packet filter cannot be looked at
+	mu             sync.Mutex     // guards the fields below and serializes Set
+	api            *client.Client // replaced after the engine was unreachable
+	last           appliedState
+	warnedNoTables bool // the warning that iptables is unavailable has been logged
 }
 
-// memory is what the last Set left.
-type memory struct {
-	set    bool // there was one
+// appliedState is the state that a Set left behind.
+type appliedState struct {
+	set    bool // false until a Set has completed
 	config Config
-	// ids are the engine's ids of the networks that were ready, by name.
+	// ids holds the engine's ID of each ready network, by name.
 	ids map[string]string
-	// ports are the bridges as they were, by interface.
-	ports map[string]port
-	ruled bool // the rules were there
-	// unsettled says that a network is not as it should be, or waits to be
-	// removed, so that what happens to others may matter.
+	// ports identifies the bridge of each ready network, by interface name.
+	ports    map[string]port
+	hadRules bool // the iptables rules were in place
+	// unsettled reports that a network is not ready or is waiting to be removed. Any event about
+	// any network may then unblock it.
 	unsettled bool
-	// outdated says that a network is as it should be but for what is mended when
-	// nobody uses it.
+	// outdated reports that a network has a harmless difference, and will be recreated once no
+	// container uses it.
 	outdated bool
-	// stream is the one of the engine's events that was read when the engine was
-	// asked, 0: none was.
+	// stream is the event stream that was open when the engine was queried, or 0 if none was.
 	stream  uint64
-	version version // of that engine
+	version version // version of the engine
 }
 
-// port is a bridge as containers know it. When the link is another than before,
-// they may be attached to none; its hardware address is in their neighbour
+// port identifies one incarnation of a bridge. If the index changes, the bridge was recreated and
+// running containers may be detached. The hardware address is cached in the containers' neighbour
 // tables.
 type port struct {
 	index    int
 	hardware net.HardwareAddr
 }
 
-// New returns the bridges of the engine at Host. It does not connect: the engine
-// may come up later.
+// New returns a Bridges for the engine at o.Host. It does not connect, so the engine may start
+// later.
 func New(o Options) (*Bridges, error) {
 	api, err := newClient(o.Host)
 	if err != nil {
@@ -221,9 +221,9 @@ func New(o Options) (*Bridges, error) {
 	}, nil
 }
 
-// newClient makes a client that agrees with the engine on a version of the API
-// at its first call. No version is right for all: Engine 20.10 speaks up to 1.41,
-// and Engine 29.0 wants at least 1.44 (its release notes).
+// newClient returns a client that negotiates the API version on its first call. No fixed version
+// works with every engine: Engine 20.10 supports up to 1.41, and Engine 29.0 requires at least 1.44
+// according to its release notes.
 func newClient(host string) (*client.Client, error) {
 	api, err := client.New(client.WithHost(host))
 	if err != nil {
@@ -232,7 +232,7 @@ func newClient(host string) (*client.Client, error) {
 	return api, nil
 }
 
-// Close drops idle connections. The networks stay.
+// Close closes idle connections to the engine. It leaves the networks in place.
 func (b *Bridges) Close() error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -242,15 +242,23 @@ func (b *Bridges) Close() error {
 	return nil
 }
 
-// renew forgets the version that was agreed on: the engine may be another one
-// when it is back.
-func (b *Bridges) renew() {
+// resetClient replaces the client, so that the API version is negotiated again. The engine may have
+// been upgraded while it was unreachable.
+func (b *Bridges) resetClient() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	api, err := newClient(b.host)
 	if err != nil {
-		return // New has made one from the same host
+		return // cannot happen: New succeeded with the same host
 	}
-	_ = b.api.Close() // idle connections to what is gone
+	_ = b.api.Close() // closes idle connections to the old engine
 	b.api = api
+}
+
+// Interface returns the name of the bridge interface for an engine network. The name is "jb"
+// followed by 13 hex digits of a hash of the network's name, the longest that the kernel allows
+// (IFNAMSIZ). With 52 bits, collisions are unlikely even among thousands of networks.
+func Interface(network string) string {
+	sum := sha256.Sum256([]byte(network))
+	return "jb" + hex.EncodeToString(sum[:])[:13]
 }

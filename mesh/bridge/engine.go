@@ -12,11 +12,11 @@ import (
 	"github.com/moby/moby/client"
 )
 
-// version is the engine's own, as far as it matters.
+// version is the major and minor version of the engine.
 type version struct{ major, minor int }
 
-// parseVersion reads "20.10.24+dfsg1". What it cannot read is 0.0, which is
-// older than all.
+// parseVersion parses a version such as "20.10.24+dfsg1". It returns 0.0, the oldest version, if
+// text is malformed.
 func parseVersion(text string) version {
 	var numbers [2]int
 	for i, part := range strings.SplitN(text, ".", 3)[:min(2, strings.Count(text, ".")+1)] {
@@ -33,7 +33,7 @@ func (v version) atLeast(major, minor int) bool {
 	return v.major > major || v.major == major && v.minor >= minor
 }
 
-// The options of the engine's bridge driver that are set.
+// Options of the engine's bridge driver.
 const (
 	optionBridge      = "com.docker.network.bridge.name"
 	optionMasquerade  = "com.docker.network.bridge.enable_ip_masquerade"
@@ -41,25 +41,22 @@ const (
 	optionMTU         = "com.docker.network.driver.mtu"
 )
 
-// hardOptions are those of a network on an engine without which traffic of the
-// mesh does not pass, or passes under a wrong address.
+// hardOptions returns the driver options without which mesh traffic would be dropped or would get
+// the wrong source address. They work around these engine rules:
 //
-// Engine rules that this answers:
-//   - All versions: POSTROUTING masquerades what leaves a bridge by another
-//     interface, the mesh's and other bridges among them, unless
-//     enable_ip_masquerade is false. mesh/firewall masquerades what leaves the
-//     pool instead.
-//   - From 28.0 (release notes, "packets addressed directly to containers"): the
-//     chain PREROUTING of table raw drops what comes from another interface than
-//     the bridge and is for a container's address, and FORWARD what is for ports
-//     that are not published, in the default gateway mode "nat". In the mode
-//     "nat-unprotected", new with it, published ports work as ever and neither is
-//     dropped, with iptables and with the nftables backend of 29.0 alike.
-//     trusted_host_interfaces (28.2) would open published ports only, and
-//     "routed" (27.0) publishes none on the node's own addresses.
+//   - All versions masquerade traffic that leaves a bridge by another interface, including the mesh
+//     and other bridges, unless enable_ip_masquerade is false. Instead, mesh/firewall masquerades
+//     only traffic that leaves the pool.
+//   - From 28.0 (see "packets addressed directly to containers" in the release notes), the default
+//     gateway mode "nat" drops two kinds of packets. The raw PREROUTING chain drops packets for a
+//     container's address that arrive on another interface, and FORWARD drops packets for
+//     unpublished ports. The mode "nat-unprotected", also new in 28.0, drops neither and still
+//     publishes ports, both with iptables and with the nftables backend of 29.0. The alternatives
+//     do not work: trusted_host_interfaces (28.2) opens only published ports, and the mode "routed"
+//     (27.0) does not publish ports on the node's addresses.
 //
-// Up to 27 no option is needed: nothing but the policy of FORWARD and the
-// isolation of networks is in the way, which the rules of wantedRules go ahead of.
+// Up to version 27 no gateway mode is needed. Only the FORWARD policy and the isolation between
+// networks block mesh traffic, and the rules from wantedRules take precedence over both.
 func hardOptions(v version, n *Network) map[string]string {
 	options := map[string]string{optionBridge: n.Bridge, optionMasquerade: "false"}
 	if v.atLeast(28, 0) {
@@ -68,11 +65,10 @@ func hardOptions(v version, n *Network) map[string]string {
 	return options
 }
 
-// createOptions are those that a network is made with. It is never internal in
-// the engine's sense: the engine would give its containers no default route, and
-// other nodes would be out of their reach. mesh/firewall keeps internal networks
-// in. IPv6 is off in so many words, as from 27.0 daemon.json may switch it on for
-// all new networks (default-network-opts).
+// createOptions returns the options for creating a network. The engine's internal flag is never
+// set, because containers would get no default route and could not reach other nodes. mesh/firewall
+// confines internal networks instead. IPv6 is disabled explicitly, because from 27.0 daemon.json
+// can enable it for all new networks (default-network-opts).
 func createOptions(v version, mtu int, n *Network) client.NetworkCreateOptions {
 	options := hardOptions(v, n)
 	options[optionMTU] = strconv.Itoa(mtu)
@@ -86,23 +82,23 @@ func createOptions(v version, mtu int, n *Network) client.NetworkCreateOptions {
 	}
 }
 
-// differences are what keeps a network from being the one that is asked for. soft
-// are those that do no harm: they are mended when nobody uses the network, and
-// new containers need not wait for that.
+// differences describes how got differs from the desired network n. Hard differences make the
+// network unusable. Soft differences are harmless: containers may still start on the network, and
+// it is recreated once it is unused.
 func differences(v version, mtu int, n *Network, got *network.Network) (hard, soft []string) {
-	say := func(what, want, have string) {
+	compare := func(what, want, have string) {
 		if want != have {
 			hard = append(hard, fmt.Sprintf("%s %s instead of %s", what, orNone(have), orNone(want)))
 		}
 	}
-	say("driver", "bridge", got.Driver)
-	say("subnet", n.Subnet.String(), subnetsText(got))
-	say("gateway", n.Gateway.String(), gatewaysText(got))
-	say("internal", "false", strconv.FormatBool(got.Internal))
-	say("ipv6", "false", strconv.FormatBool(got.EnableIPv6))
+	compare("driver", "bridge", got.Driver)
+	compare("subnet", n.Subnet.String(), subnetsText(got))
+	compare("gateway", n.Gateway.String(), gatewaysText(got))
+	compare("internal", "false", strconv.FormatBool(got.Internal))
+	compare("ipv6", "false", strconv.FormatBool(got.EnableIPv6))
 	options := hardOptions(v, n)
 	for _, key := range slices.Sorted(maps.Keys(options)) {
-		say(shortOption(key), options[key], got.Options[key])
+		compare(shortOption(key), options[key], got.Options[key])
 	}
 	if want := strconv.Itoa(mtu); got.Options[optionMTU] != want {
 		soft = append(soft, fmt.Sprintf("%s %s instead of %s", shortOption(optionMTU), orNone(got.Options[optionMTU]), want))
@@ -120,10 +116,10 @@ func orNone(s string) string {
 	return s
 }
 
-// shortOption is an option as people call it.
+// shortOption returns the last component of an option's name, for messages.
 func shortOption(key string) string { return key[strings.LastIndexByte(key, '.')+1:] }
 
-// subnets are all that a network has.
+// subnets returns all subnets of a network.
 func subnets(got *network.Network) (out []netip.Prefix) {
 	for _, c := range got.IPAM.Config {
 		if c.Subnet.IsValid() {
@@ -151,8 +147,8 @@ func gatewaysText(got *network.Network) string {
 	return strings.Join(parts, " and ")
 }
 
-// bridgeOf is the interface of a network of the bridge driver; the engine names
-// those that it is told no name for by the first 12 digits of the id.
+// bridgeOf returns the interface name of a network, or "" if it does not use the bridge driver. By
+// default the engine derives the name from the first 12 characters of the network's ID.
 func bridgeOf(got *network.Network) string {
 	switch name := got.Options[optionBridge]; {
 	case got.Driver != "bridge":
@@ -164,10 +160,10 @@ func bridgeOf(got *network.Network) string {
 	}
 }
 
-// clash says what of the engine is in the way of a network; "" when nothing is.
-// The engine itself would name no network ("Pool overlaps with other one on this
-// address space").
-func clash(n *Network, present []network.Network) string {
+// findConflict describes an existing engine network that conflicts with n, or returns "" if there
+// is none. The engine's own error ("Pool overlaps with other one on this address space") does not
+// name the network.
+func findConflict(n *Network, present []network.Network) string {
 	for i := range present {
 		other := &present[i]
 		for _, p := range subnets(other) {

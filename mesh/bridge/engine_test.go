@@ -38,7 +38,7 @@ func TestParseVersion(t *testing.T) {
 	}
 }
 
-// TestOptionsByVersion is the table of what engines are told, by their version.
+// TestOptionsByVersion checks the network options for each engine version.
 func TestOptionsByVersion(t *testing.T) {
 	n := sample()
 	common := map[string]string{
@@ -107,7 +107,7 @@ func TestDifferences(t *testing.T) {
 	}
 }
 
-func TestClash(t *testing.T) {
+func TestFindConflict(t *testing.T) {
 	n := sample()
 	other := func(subnet, bridge string) network.Network {
 		return network.Network{Name: "lan", ID: "0123456789abcdef", Driver: "bridge", Options: map[string]string{optionBridge: bridge},
@@ -127,7 +127,7 @@ func TestClash(t *testing.T) {
 		"another's IP6": {other("fd00::/64", ""), ""},
 	} {
 		t.Run(name, func(t *testing.T) {
-			got := clash(&n, []network.Network{c.present})
+			got := findConflict(&n, []network.Network{c.present})
 			if c.want == "" && got != "" || !strings.Contains(got, c.want) {
 				t.Errorf("%q, want %q", got, c.want)
 			}
@@ -177,7 +177,7 @@ func TestValidate(t *testing.T) {
 }
 
 func TestInterface(t *testing.T) {
-	// It is on hosts: a change would make every network anew.
+	// These names exist on hosts. Changing them would recreate every network.
 	if got := Interface("jaco_shop_back"); got != "jbd11ac98e6fb70" || len(got) != maxName || !strings.HasPrefix(got, interfacePrefix) {
 		t.Errorf("interface %s", got)
 	}

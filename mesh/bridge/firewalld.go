@@ -11,32 +11,32 @@ import (
 	"github.com/godbus/dbus/v5"
 )
 
-// firewalld drops and rejects in a table of its own, where no accept of another table
-// counts: only the zone of an interface does. The engine has its bridges in the zone
-// "docker" when it was started after firewalld, and the mesh's interface is in none, which
-// means the default zone: what comes by it for containers is rejected. So interfaces of
-// ours that are in no zone go to "trusted", which accepts all. What really may pass,
-// mesh/firewall decides.
+// firewalld drops and rejects packets in its own nftables table, so an accept in another table has
+// no effect. Only the zone of an interface matters. The engine puts its bridges in the zone
+// "docker" if it started after firewalld. The mesh interface is in no zone, so the default zone
+// applies and rejects traffic for containers. This file therefore adds JACO's interfaces to the
+// zone "trusted" unless they already have a zone. mesh/firewall decides what may really pass.
 
-// trustedZone accepts everything; each firewalld has it.
+// trustedZone is a built-in firewalld zone that accepts all traffic.
 const trustedZone = "trusted"
 
-// errNoZones is returned where no firewalld runs.
+// errNoZones is returned when firewalld is not running.
 var errNoZones = errors.New("firewalld does not run")
 
-// zones are firewalld's, as they are now; a reload forgets what was added.
+// zones accesses the runtime configuration of firewalld's zones. Changes are lost when firewalld
+// reloads.
 type zones interface {
 	// list returns the zone of each interface that has one.
 	list(ctx context.Context) (map[string]string, error)
 	add(ctx context.Context, zone, name string) error
 	remove(ctx context.Context, zone, name string) error
-	// watch calls changed whenever firewalld came, went or was reloaded, until ctx ends.
+	// watch calls changed whenever firewalld starts, stops or reloads, until ctx is done.
 	watch(ctx context.Context, changed func()) error
 }
 
-// trust has firewalld let pass what comes by our interfaces. It returns those that it had
-// to add, a line each.
-func (p *pass) trust(ctx context.Context) (missing []string, err error) {
+// addToTrustedZone adds JACO's interfaces to the trusted zone if they are in no zone. It returns a
+// line for each interface that it added.
+func (p *pass) addToTrustedZone(ctx context.Context) (missing []string, err error) {
 	zoned, err := p.zones.list(ctx)
 	if errors.Is(err, errNoZones) {
 		return nil, nil
@@ -50,7 +50,7 @@ func (p *pass) trust(ctx context.Context) (missing []string, err error) {
 	}
 	for _, name := range names {
 		if zoned[name] != "" {
-			continue // by us, by the engine or by somebody who wants it so
+			continue // keep a zone chosen by JACO, the engine or the operator
 		}
 		if err := p.zones.add(ctx, trustedZone, name); err != nil {
 			return missing, err
@@ -60,8 +60,8 @@ func (p *pass) trust(ctx context.Context) (missing []string, err error) {
 	return missing, nil
 }
 
-// distrust takes interfaces of ours out of the zone that trust put them into.
-func (b *Bridges) distrust(ctx context.Context) error {
+// removeFromTrustedZone removes JACO's interfaces from the trusted zone.
+func (b *Bridges) removeFromTrustedZone(ctx context.Context) error {
 	zoned, err := b.zones.list(ctx)
 	if errors.Is(err, errNoZones) {
 		return nil
@@ -74,7 +74,7 @@ func (b *Bridges) distrust(ctx context.Context) error {
 	return err
 }
 
-// firewalldBus is firewalld on the system's message bus.
+// firewalldBus implements zones over the system D-Bus.
 type firewalldBus struct{}
 
 const (
@@ -84,10 +84,10 @@ const (
 	busName        = "org.freedesktop.DBus"
 )
 
-// busLimit bounds one question: firewalld answers nobody while it reloads.
-const busLimit = 10 * time.Second
+// busTimeout limits one call. firewalld does not respond while it reloads.
+const busTimeout = 10 * time.Second
 
-// connect returns errNoZones where there is no bus.
+// connect connects to the system bus. It returns errNoZones if that fails.
 func (firewalldBus) connect(ctx context.Context) (*dbus.Conn, error) {
 	conn, err := dbus.ConnectSystemBus(dbus.WithContext(ctx))
 	if err != nil {
@@ -96,9 +96,9 @@ func (firewalldBus) connect(ctx context.Context) (*dbus.Conn, error) {
 	return conn, nil
 }
 
-// call asks firewalld, and never has the bus start it.
+// call calls a method of firewalld. It never starts firewalld through D-Bus activation.
 func (f firewalldBus) call(ctx context.Context, method string, result any, args ...any) error {
-	ctx, cancel := context.WithTimeout(ctx, busLimit)
+	ctx, cancel := context.WithTimeout(ctx, busTimeout)
 	defer cancel()
 	conn, err := f.connect(ctx)
 	if err != nil {
@@ -120,7 +120,7 @@ func (f firewalldBus) call(ctx context.Context, method string, result any, args 
 }
 
 func (f firewalldBus) list(ctx context.Context) (map[string]string, error) {
-	var active map[string]map[string][]string // by zone: its interfaces and sources
+	var active map[string]map[string][]string // interfaces and sources, by zone
 	if err := f.call(ctx, "getActiveZones", &active); err != nil {
 		return nil, err
 	}
@@ -157,7 +157,7 @@ func (f firewalldBus) watch(ctx context.Context, changed func()) error {
 			return fmt.Errorf("listen to firewalld: %w", err)
 		}
 	}
-	changed() // what happened before is not told
+	changed() // earlier changes are not signaled
 	for {
 		select {
 		case <-ctx.Done():

@@ -11,7 +11,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// fakeZones is a firewalld in memory.
+// fakeZones is an in-memory firewalld.
 type fakeZones struct {
 	zoned map[string]string
 	err   error
@@ -36,8 +36,9 @@ func (f *fakeZones) remove(_ context.Context, zone, name string) error {
 
 func (*fakeZones) watch(context.Context, func()) error { return errNoZones }
 
-// TestTrust: interfaces of ours that are in no zone of firewalld get the one that accepts,
-// others stay where somebody has put them, a reload is mended and told, and all of it goes.
+// TestTrust checks that JACO's interfaces are added to the trusted zone unless they already have a
+// zone. An interface that loses its zone is restored and reported, and removeRules undoes all
+// additions.
 func TestTrust(t *testing.T) {
 	f := &fakeZones{zoned: map[string]string{"eth0": "public", "jb2": "docker"}}
 	b := &Bridges{mesh: "jaco0", tables: &fakeTables{}, zones: f, programs: func() []string { return nil }, logger: slog.New(slog.DiscardHandler)}
@@ -45,7 +46,7 @@ func TestTrust(t *testing.T) {
 		t.Helper()
 		p := newPass(b)
 		p.config.Networks = []Network{{Bridge: "jb1"}, {Bridge: "jb2"}}
-		if err := p.letPass(t.Context()); err != nil {
+		if err := p.openHostFirewall(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 		b.last = p.next
@@ -69,7 +70,7 @@ func TestTrust(t *testing.T) {
 		t.Errorf("left behind (-want +got):\n%s", diff)
 	}
 	f.err = errors.New("no answer")
-	if err := newPass(b).letPass(t.Context()); !errors.Is(err, f.err) {
+	if err := newPass(b).openHostFirewall(t.Context()); !errors.Is(err, f.err) {
 		t.Errorf("an error of firewalld: %v", err)
 	}
 }

@@ -28,29 +28,28 @@ import (
 	"github.com/vishvananda/netns"
 )
 
-// The live tests run against the engine that JACO_TEST_ENGINE names
-// ("unix:///path"), in that engine's own network namespace: the suite engine
-// starts one, with its FORWARD policy DROP, and runs them in there. They make and
-// remove only what carries the label of a cluster of their own.
+// The live tests run against the engine at JACO_TEST_ENGINE ("unix:///path"), inside that engine's
+// network namespace. The "engine" test suite starts such an engine with the FORWARD policy DROP.
+// Each test uses its own cluster label, and removes only the objects that it created.
 
 const testImage = "jaco-bridge-test:1"
 
-// pool is where the networks of the tests are: not that of the suite's engine,
-// which names networks' subnets itself from 10.192.0.0/10.
+// pool contains the subnets of the test networks. It avoids 10.192.0.0/10, from which the suite's
+// engine assigns subnets automatically.
 var pool = netip.MustParsePrefix("10.64.0.0/10")
 
-// host is a node: an engine with bridges, and a mesh with one other node, which
-// is a network namespace at the other end of a pair of interfaces.
+// host is a test node with a real engine. A network namespace at the other end of a veth pair
+// stands in for a second node on the mesh.
 type host struct {
 	*Bridges
 	t      *testing.T
-	id     string // of the cluster
+	id     string // cluster ID
 	mesh   string
 	remote netns.NsHandle
 	log    *slog.Logger
 }
 
-// remoteAddress is the other node's in the mesh.
+// remoteAddress is the mesh address of the other node.
 var remoteAddress = netip.MustParseAddr("10.127.0.1")
 
 func live(t *testing.T) *host {
@@ -70,7 +69,7 @@ func live(t *testing.T) *host {
 	return h
 }
 
-// another is what a new process has.
+// another returns a fresh Bridges, as a restarted process would have.
 func (h *host) another() *Bridges {
 	b, err := New(Options{Host: os.Getenv("JACO_TEST_ENGINE"), Mesh: h.mesh, Logger: h.log})
 	if err != nil {
@@ -118,7 +117,7 @@ func (h *host) importImage() {
 	}
 }
 
-// addRemote makes the other node.
+// addRemote creates the other node.
 func (h *host) addRemote() {
 	h.t.Helper()
 	runtime.LockOSThread()
@@ -165,7 +164,7 @@ func (h *host) must(err error) {
 	}
 }
 
-// cleanUp removes everything of this cluster, whatever the test has left.
+// cleanUp removes all objects of this cluster that the test left behind.
 func (h *host) cleanUp() {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
@@ -188,8 +187,7 @@ func (h *host) cleanUp() {
 	_ = h.Close()
 }
 
-// network is one of the tests' networks: the n-th /28 of a part of the pool that
-// is this cluster's.
+// network returns a test network with the nth /28 of this cluster's part of the pool.
 func (h *host) network(name string, n int) Network {
 	var seed [1]byte
 	_, _ = hex.Decode(seed[:], []byte(h.id[:2]))
@@ -205,7 +203,7 @@ func (h *host) config(networks ...Network) Config {
 	return Config{Cluster: h.id, Mesh: h.mesh, MTU: 1420, Networks: networks}
 }
 
-// set wants every network ready.
+// set calls Set and fails the test unless every network is ready.
 func (h *host) set(c Config) Result {
 	h.t.Helper()
 	result, err := h.Set(h.t.Context(), c)
@@ -221,7 +219,8 @@ func (h *host) set(c Config) Result {
 	return result
 }
 
-// refused wants a reason for one network.
+// refused calls Set and checks that the named network is not ready, for a reason that contains
+// words.
 func (h *host) refused(c Config, name string, words ...string) {
 	h.t.Helper()
 	result, err := h.Set(h.t.Context(), c)
@@ -268,7 +267,7 @@ func (b *box) stop() {
 	b.must(err)
 }
 
-// in runs f in a network namespace. f must make its sockets itself.
+// in runs f in a network namespace. f must open its sockets on the calling goroutine.
 func in(space netns.NsHandle, f func() error) error {
 	runtime.LockOSThread()
 	own, err := netns.Get()
@@ -281,13 +280,13 @@ func in(space netns.NsHandle, f func() error) error {
 	}
 	failed := f()
 	if err := netns.Set(own); err != nil {
-		return errors.Join(failed, err) // the thread stays locked, and ends with its goroutine
+		return errors.Join(failed, err) // the thread stays locked, so it exits with its goroutine
 	}
 	runtime.UnlockOSThread()
 	return failed
 }
 
-// tablesRun runs the engine's iptables.
+// tablesRun runs the iptables program that the engine uses.
 func (h *host) tablesRun(args ...string) string {
 	h.t.Helper()
 	out, err := exec.CommandContext(h.t.Context(), "iptables", append([]string{"-w", "10"}, args...)...).CombinedOutput()
@@ -304,7 +303,7 @@ func (h *host) ip(args ...string) {
 	}
 }
 
-// find is the engine's network of a name; nil when there is none.
+// find returns the engine's network with the given name, or nil.
 func (h *host) find(name string) *network.Network {
 	h.t.Helper()
 	listed, err := h.api.NetworkList(h.t.Context(), client.NetworkListOptions{})
@@ -316,7 +315,7 @@ func (h *host) find(name string) *network.Network {
 	return &listed.Items[at].Network
 }
 
-// make makes a network as somebody else does.
+// make creates a network directly through the engine, as another program would.
 func (h *host) make(name string, options client.NetworkCreateOptions) string {
 	h.t.Helper()
 	made, err := h.api.NetworkCreate(h.t.Context(), name, options)
@@ -329,7 +328,7 @@ func (h *host) make(name string, options client.NetworkCreateOptions) string {
 	return made.ID
 }
 
-// watch runs Watch and returns what it calls.
+// watch runs Watch and returns a channel that is signaled on each call to changed.
 func (h *host) watch() <-chan struct{} {
 	h.t.Helper()
 	changed := make(chan struct{}, 64)
@@ -349,7 +348,7 @@ func (h *host) watch() <-chan struct{} {
 			h.t.Error(err)
 		}
 	})
-	h.await(changed) // that the engine answers
+	h.await(changed) // the first call means that the event stream is open
 	return changed
 }
 

@@ -13,18 +13,18 @@ import (
 	"github.com/vishvananda/netns"
 )
 
-// linkState is a network's bridge as the kernel has it.
+// linkState is the state of a network's bridge in the kernel.
 type linkState struct {
 	port
-	there     bool
+	exists    bool
 	up        bool
-	addressed bool // it has the gateway's address
+	addressed bool // the bridge has the gateway address
 }
 
-// wrong says what is, "" when nothing is.
-func (s *linkState) wrong() string {
+// problem describes what is wrong with the bridge, or returns "" if it is healthy.
+func (s *linkState) problem() string {
 	switch {
-	case !s.there:
+	case !s.exists:
 		return "gone"
 	case !s.addressed:
 		return "without its address"
@@ -34,8 +34,8 @@ func (s *linkState) wrong() string {
 	return ""
 }
 
-// readLink looks at a network's bridge. An interface of that name that is no
-// bridge is an error.
+// readLink reads the state of a network's bridge. It fails if the interface exists but is not a
+// bridge.
 func readLink(n *Network) (linkState, error) {
 	link, err := linkByName(n.Bridge)
 	if link == nil || err != nil {
@@ -46,8 +46,8 @@ func readLink(n *Network) (linkState, error) {
 	}
 	attrs := link.Attrs()
 	state := linkState{
-		port:  port{index: attrs.Index, hardware: attrs.HardwareAddr},
-		there: true, up: attrs.Flags&net.FlagUp != 0,
+		port:   port{index: attrs.Index, hardware: attrs.HardwareAddr},
+		exists: true, up: attrs.Flags&net.FlagUp != 0,
 	}
 	addresses, err := netlink.AddrList(link, netlink.FAMILY_V4)
 	if err != nil {
@@ -59,7 +59,7 @@ func readLink(n *Network) (linkState, error) {
 	return state, nil
 }
 
-// linkByName returns nil when there is none.
+// linkByName returns the named interface, or nil if it does not exist.
 func linkByName(name string) (netlink.Link, error) {
 	link, err := netlink.LinkByName(name)
 	var missing netlink.LinkNotFoundError
@@ -85,9 +85,9 @@ func netOf(p netip.Prefix) *net.IPNet {
 	return &net.IPNet{IP: p.Addr().AsSlice(), Mask: net.CIDRMask(p.Bits(), p.Addr().BitLen())}
 }
 
-// clearLink removes a bridge that no network of this engine has. One with
-// something attached is another engine's, and stays.
-func clearLink(name string) error {
+// removeOrphanBridge deletes a bridge that none of this engine's networks uses. It fails if
+// interfaces are attached to the bridge, because it then belongs to another engine.
+func removeOrphanBridge(name string) error {
 	link, err := linkByName(name)
 	if link == nil || err != nil {
 		return err
@@ -108,22 +108,22 @@ func clearLink(name string) error {
 	return nil
 }
 
-// mend puts back what the bridge of a network that exists has lost, under its
-// containers. reason says why that was not possible.
-func (p *pass) mend(ctx context.Context, n *Network, id string) (reason string) {
+// repairBridge repairs the bridge of an existing network without restarting its containers. It
+// returns the reason if that fails, and "" otherwise.
+func (p *pass) repairBridge(ctx context.Context, n *Network, id string) (reason string) {
 	link, err := readLink(n)
 	if err != nil {
 		return err.Error()
 	}
 	before, known := p.last.ports[n.Bridge]
-	if what := link.wrong(); what != "" {
+	if what := link.problem(); what != "" {
 		if err := restore(n, &link, before.hardware); err != nil {
 			return fmt.Sprintf("its bridge %s is %s, and is not mended: %v", n.Bridge, what, err)
 		}
 		p.repaired(fmt.Sprintf("bridge %s of network %s was %s", n.Bridge, n.Name, what))
 	}
-	// A bridge that was made anew, here or by an engine that found it gone, has
-	// none of the containers that run.
+	// A bridge that was recreated, by this function or by the engine, is not connected to the
+	// running containers.
 	if !known || before.index != link.index {
 		back, err := p.attach(ctx, id, link.index)
 		if err != nil {
@@ -143,10 +143,10 @@ func (p *pass) repaired(line string) {
 	p.logger.Warn("repaired", "what", line)
 }
 
-// restore makes a bridge what it was: with the hardware address that containers
-// know, so that they need not ask for it, where that is remembered.
+// restore creates the bridge if it is missing, assigns its address and brings it up. It reuses the
+// previous hardware address if that is known, so that the containers' ARP caches stay valid.
 func restore(n *Network, state *linkState, hardware net.HardwareAddr) error {
-	if !state.there {
+	if !state.exists {
 		attrs := netlink.NewLinkAttrs()
 		attrs.Name, attrs.HardwareAddr = n.Bridge, hardware
 		if err := netlink.LinkAdd(&netlink.Bridge{LinkAttrs: attrs}); err != nil {
@@ -167,7 +167,7 @@ func restore(n *Network, state *linkState, hardware net.HardwareAddr) error {
 	return nil
 }
 
-// broadcast is the last address of a prefix, as the engine gives it to a bridge.
+// broadcast returns the last address of p, which the engine uses as a bridge's broadcast address.
 func broadcast(p netip.Prefix) net.IP {
 	b := p.Masked().Addr().As4()
 	for i := range b {
@@ -176,8 +176,8 @@ func broadcast(p netip.Prefix) net.IP {
 	return b[:]
 }
 
-// attach makes the running containers of a network ports of its bridge, those
-// that are ports of none, and counts them.
+// attach connects the network's running containers to the bridge, unless they are already connected
+// to a bridge. It returns the number of containers that it connected.
 func (p *pass) attach(ctx context.Context, id string, bridge int) (back int, err error) {
 	seen, err := p.api.NetworkInspect(ctx, id, client.NetworkInspectOptions{})
 	if err != nil {
@@ -198,8 +198,8 @@ func (p *pass) attach(ctx context.Context, id string, bridge int) (back int, err
 	return back, errors.Join(errs...)
 }
 
-// peerOf is the host's end of the pair that a container has in a network, which
-// is found by its hardware address. nil: the container has ended.
+// peerOf returns the host's end of the container's veth pair that has the given hardware address.
+// It returns nil if the container has exited.
 func (p *pass) peerOf(ctx context.Context, container string, hardware net.HardwareAddr) (netlink.Link, error) {
 	seen, err := p.api.ContainerInspect(ctx, container, client.ContainerInspectOptions{})
 	if err != nil {

@@ -13,7 +13,7 @@ import (
 	"time"
 )
 
-// busConfig is that of a message bus for the test alone.
+// busConfig configures a private D-Bus for the test.
 const busConfig = `<!DOCTYPE busconfig PUBLIC "-//freedesktop//DTD D-Bus Bus Configuration 1.0//EN"
  "http://www.freedesktop.org/standards/dbus/1.0/busconfig.dtd">
 <busconfig>
@@ -34,10 +34,10 @@ const busConfig = `<!DOCTYPE busconfig PUBLIC "-//freedesktop//DTD D-Bus Bus Con
 </busconfig>
 `
 
-// firewalld starts the real one in this network namespace, with a message bus of its own.
+// firewalld starts a real firewalld in this network namespace, on a private D-Bus.
 func (h *host) firewalld() {
 	h.t.Helper()
-	dir, err := os.MkdirTemp("", "bus") // the path of a socket must be short
+	dir, err := os.MkdirTemp("", "bus") // socket paths have a length limit
 	h.must(err)
 	h.t.Cleanup(func() { _ = os.RemoveAll(dir) })
 	socket, config, rules := filepath.Join(dir, "s"), filepath.Join(dir, "bus.conf"), filepath.Join(dir, "firewalld")
@@ -59,8 +59,8 @@ func (h *host) firewalld() {
 	})
 }
 
-// keepTables has the engine's rules put back when the test ends: firewalld flushes them as
-// it starts, and Engine 20.10 makes them anew only when it starts itself.
+// keepTables restores the engine's iptables rules when the test ends. firewalld flushes them at
+// startup, and Engine 20.10 recreates them only when it restarts.
 func (h *host) keepTables() {
 	h.t.Helper()
 	saved, err := exec.Command("iptables-save").Output()
@@ -82,7 +82,7 @@ func (h *host) daemon(name string, args ...string) {
 	command.Stdout, command.Stderr = &said, &said
 	h.must(command.Start())
 	h.t.Cleanup(func() {
-		// firewalld takes its table away when it is asked to end.
+		// SIGTERM lets firewalld remove its table.
 		h.must(command.Process.Signal(syscall.SIGTERM))
 		_ = command.Wait()
 		if h.t.Failed() {
@@ -91,7 +91,7 @@ func (h *host) daemon(name string, args ...string) {
 	})
 }
 
-// until waits for a daemon that starts.
+// until waits for a daemon to become ready.
 func (h *host) until(what string, ready func() error) {
 	h.t.Helper()
 	deadline := time.Now().Add(time.Minute)
@@ -108,8 +108,8 @@ func (h *host) until(what string, ready func() error) {
 	}
 }
 
-// TestLiveFirewalld: a firewalld that comes, and one that is reloaded, holds nothing back
-// between nodes once a Set was made, which both call for.
+// TestLiveFirewalld checks that Set restores traffic between nodes after firewalld starts or
+// reloads, and that Watch reports the reload.
 func TestLiveFirewalld(t *testing.T) {
 	h := live(t)
 	h.keepTables()
@@ -136,7 +136,7 @@ func TestLiveFirewalld(t *testing.T) {
 		}
 		h.reaches(h.remote, remoteAddress, one.space, one.address)
 	}
-	h.must(h.distrust(t.Context()))
+	h.must(h.removeFromTrustedZone(t.Context()))
 	zoned, err := firewalldBus{}.list(t.Context())
 	if err != nil && !errors.Is(err, errNoZones) || zoned[a.Bridge] == trustedZone || zoned[h.mesh] != "" {
 		t.Errorf("left in zones: %v, %v", zoned, err)

@@ -17,8 +17,8 @@ import (
 	"github.com/vishvananda/netns"
 )
 
-// runOn starts a container on several networks, as the agent does: made on the
-// first, and joined to the others before its start.
+// runOn starts a container on several networks, as the agent does. It creates the container on the
+// first network, and connects the others before starting it.
 func (h *host) runOn(name string, labels map[string]string, networks ...string) *box {
 	h.t.Helper()
 	full := "jaco_" + h.id + "_" + name
@@ -41,7 +41,7 @@ func (h *host) runOn(name string, labels map[string]string, networks ...string) 
 	return h.seen(made.ID, full)
 }
 
-// seen opens the namespace of a container that runs.
+// seen returns a running container with its namespace opened.
 func (h *host) seen(id, name string) *box {
 	h.t.Helper()
 	b := &box{host: h, id: id, name: name}
@@ -53,7 +53,7 @@ func (h *host) seen(id, name string) *box {
 	return b
 }
 
-// on is the address of a container in a network.
+// on returns the container's address on a network.
 func (b *box) on(network string) netip.Addr {
 	b.t.Helper()
 	seen, err := b.api.ContainerInspect(b.t.Context(), b.id, client.ContainerInspectOptions{})
@@ -61,26 +61,25 @@ func (b *box) on(network string) netip.Addr {
 	return seen.Container.NetworkSettings.Networks[network].IPAddress
 }
 
-// ways are those of ours in a container.
-func (b *box) ways() ways {
+// routing returns JACO's routes and rules in the container.
+func (b *box) routing() routing {
 	b.t.Helper()
 	handle, err := netlink.NewHandleAt(b.space)
 	b.must(err)
 	defer handle.Close()
-	in, err := lookInside(handle, nil)
+	in, err := readNamespace(handle, nil)
 	b.must(err)
 	return in.have
 }
 
-// until waits until what a container has is as it should be, and returns how long
-// that took.
-func (b *box) until(what string, is func(w ways) bool) time.Duration {
+// until waits until the container's routing satisfies is, and returns how long that took.
+func (b *box) until(what string, is func(w routing) bool) time.Duration {
 	b.t.Helper()
 	began := time.Now()
 	poll := time.NewTicker(time.Millisecond)
 	defer poll.Stop()
 	for range poll.C {
-		w := b.ways()
+		w := b.routing()
 		if is(w) {
 			break
 		}
@@ -91,17 +90,17 @@ func (b *box) until(what string, is func(w ways) bool) time.Duration {
 	return time.Since(began)
 }
 
-// has waits until a container has a route to a prefix, or has none.
+// has waits until the container has a route to the prefix, or has none if want is false.
 func (b *box) has(to netip.Prefix, want bool) time.Duration {
 	b.t.Helper()
-	return b.until(fmt.Sprintf("a route to %s: %t", to, want), func(w ways) bool { return (lookup(w.routes, to.Addr()) != nil) == want })
+	return b.until(fmt.Sprintf("a route to %s: %t", to, want), func(w routing) bool { return (lookup(w.routes, to.Addr()) != nil) == want })
 }
 
-// outward waits until the way to the outside is by a network.
+// outward waits until the container's outbound traffic uses the named network.
 func (b *box) outward(network string) {
 	b.t.Helper()
 	address := b.on(network)
-	b.until("outward by "+network, func(w ways) bool {
+	b.until("outward by "+network, func(w routing) bool {
 		answer := slices.IndexFunc(w.rules, func(r lookupRule) bool { return r.source == address })
 		return answer >= 0 && slices.ContainsFunc(w.rules, func(r lookupRule) bool {
 			return r.priority == priorityOutward && r.table == w.rules[answer].table
@@ -109,8 +108,8 @@ func (b *box) outward(network string) {
 	})
 }
 
-// member gives the other node a subnet of a network, and the way there, and
-// returns it with an address in it.
+// member assigns a subnet to the other node and adds a route to it. It returns the subnet and an
+// address in it.
 func (h *host) member(n int) (netip.Prefix, netip.Addr) {
 	h.t.Helper()
 	prefix := h.network("remote", n).Subnet
@@ -127,8 +126,8 @@ func (h *host) member(n int) (netip.Prefix, netip.Addr) {
 	return prefix, address
 }
 
-// strict has the kernel drop what comes from a bridge with an address that is not
-// of it, as the firewall does.
+// strict enables reverse path filtering on the bridges. Like the firewall, that drops packets whose
+// source is not on the bridge.
 func (h *host) strict(networks ...Network) {
 	h.t.Helper()
 	for _, n := range networks {
@@ -136,8 +135,8 @@ func (h *host) strict(networks ...Network) {
 	}
 }
 
-// asks wants a connection by the address that the kernel chooses, and that to be
-// source.
+// asks checks that b can connect to target, and that the kernel chooses source as the source
+// address.
 func (h *host) asks(b *box, source, target netip.Addr, to *box) {
 	h.t.Helper()
 	space := h.remote
@@ -147,7 +146,7 @@ func (h *host) asks(b *box, source, target netip.Addr, to *box) {
 	at, callers := h.serve(space, target)
 	c, err := dial(b.space, netip.IPv4Unspecified(), at, 3*time.Second)
 	if err != nil {
-		h.t.Fatalf("%s does not reach %s: %v\n%s", b.name, target, err, func() string { w := b.ways(); return w.lines() }())
+		h.t.Fatalf("%s does not reach %s: %v\n%s", b.name, target, err, func() string { w := b.routing(); return w.lines() }())
 	}
 	defer c.Close()
 	h.echo(c)
@@ -156,8 +155,8 @@ func (h *host) asks(b *box, source, target netip.Addr, to *box) {
 	}
 }
 
-// TestLiveRoutes has a container on two networks, each with a member on another
-// node, and one with another bridge here.
+// TestLiveRoutes covers a container on two networks. Both have a member on another node, and one
+// also has a second bridge on this node.
 func TestLiveRoutes(t *testing.T) {
 	h := live(t)
 	a, b, b2 := h.network("a", 1), h.network("b", 2), h.network("b_2", 3)
@@ -185,18 +184,18 @@ func TestLiveRoutes(t *testing.T) {
 		h.reaches(h.remote, remoteA, both.space, onA)
 		h.reaches(h.remote, remoteB, both.space, onB)
 		h.reaches(sibling.space, sibling.on(b2.Name), both.space, onB)
-		// An ingress node asks from its own address.
+		// An ingress node connects from its mesh address.
 		h.reaches(h.remote, remoteAddress, both.space, onA)
 		h.reaches(h.remote, remoteAddress, both.space, onB)
 	}
 	everywhere()
 	for _, box := range []*box{single, stranger, sibling} {
-		if w := box.ways(); len(w.routes)+len(w.rules) > 0 {
+		if w := box.routing(); len(w.routes)+len(w.rules) > 0 {
 			t.Errorf("%s needs nothing, and has\n%s", box.name, w.lines())
 		}
 	}
 
-	// Members come and go.
+	// Members are added and removed.
 	b.Members = []netip.Prefix{b.Subnet, b2.Subnet, laterB}
 	if result := h.set(h.config(a, b, b2)); result.Changed || len(result.Repaired) > 0 {
 		t.Errorf("after members changed: %+v", result)
@@ -207,14 +206,14 @@ func TestLiveRoutes(t *testing.T) {
 	h.set(h.config(a, b, b2))
 	everywhere()
 
-	// Somebody takes them away.
+	// A route is deleted externally.
 	for len(changed) > 0 {
 		<-changed
 	}
 	handle, err := netlink.NewHandleAt(both.space)
 	h.must(err)
 	defer handle.Close()
-	w := both.ways()
+	w := both.routing()
 	h.must(handle.RouteDel(lookup(w.routes, memberB.Addr()).netlink()))
 	if result := h.set(h.config(a, b, b2)); len(result.Repaired) != 1 || !strings.Contains(result.Repaired[0], both.name+" had lost its ways to "+memberB.String()) {
 		t.Errorf("repaired %q", result.Repaired)
@@ -225,9 +224,9 @@ func TestLiveRoutes(t *testing.T) {
 	}
 }
 
-// TestLiveRoutesAnew: whatever begins anew, the routes are there: the container,
-// its connection, the process that keeps them.
-func TestLiveRoutesAnew(t *testing.T) {
+// TestLiveRoutesAfterRestart checks that routes are present after the container restarts, after it
+// reconnects to a network, and after the managing process restarts.
+func TestLiveRoutesAfterRestart(t *testing.T) {
 	h := live(t)
 	a, b := h.network("a", 1), h.network("b", 2)
 	memberB, remoteB := h.member(9)
@@ -235,7 +234,7 @@ func TestLiveRoutesAnew(t *testing.T) {
 	h.set(h.config(a, b))
 	h.strict(a, b)
 	labels := map[string]string{LabelCluster: h.id}
-	// Nobody watches: Set alone finds it.
+	// Without Watch, Set finds the container.
 	both := h.runOn("both", labels, a.Name, b.Name)
 	h.set(h.config(a, b))
 	h.asks(both, both.on(b.Name), remoteB, nil)
@@ -259,12 +258,12 @@ func TestLiveRoutesAnew(t *testing.T) {
 	both.has(memberB, true)
 	h.asks(both, both.on(b.Name), remoteB, nil)
 
-	// Another process finds what it would put there, and calls it no repair.
+	// A new process finds the routes in place and reports no repair.
 	process := h.another()
 	if result, err := process.Set(t.Context(), h.config(a, b)); err != nil || result.Changed || len(result.Repaired) > 0 {
 		t.Errorf("the next process: %+v, %v", result, err)
 	}
-	// Its container began anew while it did not look.
+	// The container restarts while that process is not watching.
 	_, err = h.api.ContainerRestart(t.Context(), both.id, client.ContainerRestartOptions{Timeout: &quick})
 	h.must(err)
 	both = h.seen(both.id, both.name)
@@ -274,8 +273,8 @@ func TestLiveRoutesAnew(t *testing.T) {
 	both.has(memberB, true)
 }
 
-// TestLiveInternal has a container on an internal network that the engine would
-// send everything by, and another one.
+// TestLiveInternal covers a container on two networks whose default route from the engine uses the
+// internal one.
 func TestLiveInternal(t *testing.T) {
 	h := live(t)
 	a, b := h.network("a", 1), h.network("b", 2)
@@ -289,11 +288,11 @@ func TestLiveInternal(t *testing.T) {
 	inner := h.runOn("inner", labels, a.Name)
 	both := h.runOn("both", labels, a.Name, b.Name)
 	both.has(memberA, true)
-	// The address of the other node stands for the outside.
+	// The other node's address stands in for an external address.
 	h.asks(both, both.on(b.Name), remoteAddress, nil)
 	h.asks(both, both.on(a.Name), remoteA, nil)
 	h.asks(both, both.on(a.Name), inner.on(a.Name), inner)
-	// The engine still takes a container off a network, and on again.
+	// The engine can still disconnect and reconnect the container.
 	for _, network := range []string{a.Name, b.Name} {
 		_, err := h.api.NetworkDisconnect(t.Context(), network, client.NetworkDisconnectOptions{Container: both.id})
 		h.must(err)

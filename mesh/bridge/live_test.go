@@ -11,8 +11,8 @@ import (
 	"github.com/vishvananda/netlink"
 )
 
-// TestLiveSet makes networks, twice, and looks at what passes: between networks,
-// from and to another node, always under the sender's own address.
+// TestLiveSet creates networks and checks that Set is idempotent. Traffic between networks and to
+// and from another node must pass with its original source address.
 func TestLiveSet(t *testing.T) {
 	h := live(t)
 	a, b := h.network("a", 1), h.network("b", 2)
@@ -48,7 +48,7 @@ func TestLiveSet(t *testing.T) {
 		}
 		return err
 	}))
-	// The rules are what lets it pass.
+	// Without JACO's iptables rules, the traffic is blocked.
 	h.must(h.removeRules(t.Context(), h.id))
 	h.cut(h.remote, remoteAddress, one.space, one.address)
 	h.cut(one.space, one.address, other.space, other.address)
@@ -59,8 +59,8 @@ func TestLiveSet(t *testing.T) {
 	h.reaches(h.remote, remoteAddress, one.space, one.address)
 }
 
-// TestLiveDamage does to bridges under a running container what hands do. The
-// container keeps its connection through each.
+// TestLiveDamage damages the bridge of a running container in several ways. The container's
+// connection must survive each repair.
 func TestLiveDamage(t *testing.T) {
 	h := live(t)
 	a := h.network("a", 1)
@@ -110,7 +110,7 @@ func TestLiveDamage(t *testing.T) {
 	if after := hardware(); after != before {
 		t.Errorf("hardware address %s became %s: containers would look for the old one", before, after)
 	}
-	// A process that remembers nothing finds containers that are attached to none.
+	// A new process detects detached containers too.
 	h.ip("link", "del", a.Bridge)
 	next := h.another()
 	result, err := next.Set(t.Context(), config)
@@ -118,7 +118,8 @@ func TestLiveDamage(t *testing.T) {
 		t.Errorf("the next process: %+v, %v", result, err)
 	}
 	h.reaches(h.remote, remoteAddress, one.space, one.address)
-	// The engine does not know the link that was made in the place of its own.
+	// The recreated bridge must be removed with its network, although the engine does not recognize
+	// it.
 	one.stop()
 	h.set(h.config())
 	if link, err := netlink.LinkByName(a.Bridge); err == nil {
@@ -126,7 +127,7 @@ func TestLiveDamage(t *testing.T) {
 	}
 }
 
-// TestLiveNetworkRemoved: a network that somebody removed is made again, and told.
+// TestLiveNetworkRemoved checks that an externally removed network is recreated and reported.
 func TestLiveNetworkRemoved(t *testing.T) {
 	h := live(t)
 	a := h.network("a", 1)
@@ -146,8 +147,8 @@ func TestLiveNetworkRemoved(t *testing.T) {
 	}
 }
 
-// TestLiveFlush: after everything of the packet filter is gone, the engine's
-// tables too, the mesh's traffic passes and Set is content.
+// TestLiveFlush checks that mesh traffic passes and Set succeeds after all iptables rules are
+// flushed, including the engine's.
 func TestLiveFlush(t *testing.T) {
 	h := live(t)
 	a := h.network("a", 1)
@@ -162,8 +163,7 @@ func TestLiveFlush(t *testing.T) {
 		t.Errorf("repaired %q where nothing is to be gone ahead of", result.Repaired)
 	}
 	h.reaches(h.remote, remoteAddress, one.space, one.address)
-	// With a policy that drops and no chain of the engine's, the rules go into
-	// FORWARD itself.
+	// With the policy DROP and no engine chains, the rules go directly into FORWARD.
 	h.tablesRun("-P", "FORWARD", "DROP")
 	h.cut(h.remote, remoteAddress, one.space, one.address)
 	h.set(h.config(a))
@@ -175,22 +175,22 @@ func TestLiveFlush(t *testing.T) {
 	if left := h.tablesRun("-S", "FORWARD"); strings.Contains(left, h.id) {
 		t.Errorf("left in FORWARD:\n%s", left)
 	}
-	// Behind a rule that leaves the chain ours are worth nothing.
+	// JACO's rules have no effect after a rule that ends the chain.
 	h.tablesRun("-I", "DOCKER-USER", "1", "-j", "RETURN")
 	h.cut(h.remote, remoteAddress, one.space, one.address)
 	h.set(h.config(a))
 	h.reaches(h.remote, remoteAddress, one.space, one.address)
 }
 
-// TestLiveMove: the engine calls its chains in another order when it comes back to
-// running containers, and again when it makes a network. Every packet passes while
-// the rules follow, also the first of a connection.
+// TestLiveMove reorders the jumps in FORWARD, as the engine does when it restarts with running
+// containers and when it creates a network. No packet may be lost while the rules adapt, not even
+// the first packet of a connection.
 func TestLiveMove(t *testing.T) {
 	h := live(t)
 	a := h.network("a", 1)
 	h.set(h.config(a))
 	one := h.run("one", a.Name)
-	sent, received := h.strangers(h.remote, remoteAddress, one.space, one.address)
+	sent, received := h.sendNewFlows(h.remote, remoteAddress, one.space, one.address)
 	for range 5 {
 		for _, chain := range []string{"DOCKER-ISOLATION-STAGE-1", "DOCKER-USER"} {
 			h.tablesRun("-D", "FORWARD", "-j", chain)
@@ -204,7 +204,7 @@ func TestLiveMove(t *testing.T) {
 	}
 }
 
-// restore puts chains and rules back as they were listed.
+// restore restores the chains and rules in listing.
 func (h *host) restore(listing string) {
 	h.t.Helper()
 	for _, args := range [][]string{{"-F"}, {"-X"}} {
@@ -217,7 +217,8 @@ func (h *host) restore(listing string) {
 	}
 }
 
-// TestLiveReplace: what exists otherwise is made anew, when nobody uses it.
+// TestLiveReplace checks that a network that differs from its configuration is recreated once it is
+// unused.
 func TestLiveReplace(t *testing.T) {
 	h := live(t)
 	a := h.network("a", 1)
@@ -238,7 +239,8 @@ func TestLiveReplace(t *testing.T) {
 	one.stop()
 	h.await(changed)
 	h.set(h.config(a))
-	// Another MTU harms nobody: it comes with the next time that nobody is there.
+	// A different MTU is harmless, so the network stays ready and is recreated when it is next
+	// unused.
 	two := h.run("two", a.Name)
 	other := h.config(a)
 	other.MTU = 1280
@@ -256,7 +258,8 @@ func TestLiveReplace(t *testing.T) {
 	}
 }
 
-// TestLiveForeign: what is somebody else's is named and left.
+// TestLiveForeign checks that conflicting foreign networks and interfaces are reported and left
+// alone.
 func TestLiveForeign(t *testing.T) {
 	h := live(t)
 	a, b, d, e := h.network("a", 1), h.network("b", 2), h.network("d", 3), h.network("e", 4)
@@ -266,7 +269,7 @@ func TestLiveForeign(t *testing.T) {
 			Config: []network.IPAMConfig{{Subnet: netip.PrefixFrom(b.Subnet.Addr(), 29)}}}}),
 	}
 	h.ip("link", "add", d.Bridge, "type", "veth", "peer", "name", "jp"+h.id)
-	h.ip("link", "add", e.Bridge, "type", "bridge") // left behind by an engine that died
+	h.ip("link", "add", e.Bridge, "type", "bridge") // as if left behind by a crashed engine
 	defer h.ip("link", "del", d.Bridge)
 	config := h.config(a, b, d, e)
 	h.refused(config, a.Name, "not this cluster's")
@@ -289,8 +292,8 @@ func TestLiveForeign(t *testing.T) {
 	}
 }
 
-// TestLiveRetire: what is no longer wanted goes when nobody uses it, and CleanUp
-// leaves nothing.
+// TestLiveRetire checks that an unwanted network is removed once it is unused, and that CleanUp
+// leaves nothing behind.
 func TestLiveRetire(t *testing.T) {
 	h := live(t)
 	rules := h.tablesRun("-S")
@@ -327,5 +330,5 @@ func TestLiveRetire(t *testing.T) {
 	if after := h.tablesRun("-S"); after != rules {
 		t.Errorf("rules before:\n%s\nand after:\n%s", rules, after)
 	}
-	h.must(h.CleanUp(t.Context(), h.id)) // of nothing
+	h.must(h.CleanUp(t.Context(), h.id)) // nothing is left to remove
 }

@@ -12,59 +12,59 @@ import (
 	"github.com/moby/moby/client"
 )
 
-// The pause before a container's routes are tried again, doubling.
+// The delay before retrying a container's routes doubles from minRoutesBackoff to maxRoutesBackoff.
 const (
-	routesFirst = 50 * time.Millisecond
-	routesMax   = 30 * time.Second
+	minRoutesBackoff = 50 * time.Millisecond
+	maxRoutesBackoff = 30 * time.Second
 )
 
-// routesLimit is how long the engine has to answer about one container.
-const routesLimit = 10 * time.Second
+// inspectTimeout limits one request to the engine to inspect a container.
+const inspectTimeout = 10 * time.Second
 
-// router keeps the routes inside containers that are on several networks.
+// router maintains the routes inside containers that are on several networks.
 //
-// The engine's events tell who is on what, so that containers with one network
-// cost nothing but the reading of them. Each Set lists the containers once more,
-// and looks into those that matter. A changed member set goes to the containers
-// that are known without asking the engine.
+// It learns each container's networks from engine events, so containers with one network need no
+// further requests. A Set that queries the engine also lists the containers and checks those that
+// need routes. When a network's members change, known containers are updated without querying the
+// engine.
 type router struct {
 	logger *slog.Logger
-	bell   chan struct{} // rings for follow
+	wakeup chan struct{} // wakes run
 
-	mu      sync.Mutex // guards what follows; never held while the engine is asked
-	cluster string
-	wanted  map[string]*Network // by engine name
-	guests  map[string]*guest   // those known to run, on several networks, by id
-	stays   map[string]*stay    // of containers that run or are about to, by id
-	due     map[string]*retry   // to be looked at, by id
-	events  uint64              // how many were taken in, to tell an old listing by
-	lost    []string            // lines for the next Result's Repaired
+	mu          sync.Mutex // guards the fields below; never held during a request to the engine
+	cluster     string
+	wanted      map[string]*Network    // configured networks, by name
+	guests      map[string]*guest      // running containers on several networks, by ID
+	memberships map[string]*membership // networks of running and starting containers, by ID
+	due         map[string]*retry      // containers that are scheduled for a check, by ID
+	events      uint64                 // number of events received; shows whether a listing is stale
+	lost        []string               // lines for the next Result.Repaired
 }
 
-// retry is when to look at a container again.
+// retry schedules the next check of a container.
 type retry struct {
-	at    time.Time
-	pause time.Duration
-	said  string // the last failure that was logged
+	at        time.Time
+	pause     time.Duration
+	loggedErr string // the last error that was logged
 }
 
 func newRouter(logger *slog.Logger) *router {
 	return &router{
-		logger: logger, bell: make(chan struct{}, 1),
-		guests: map[string]*guest{}, stays: map[string]*stay{}, due: map[string]*retry{},
+		logger: logger, wakeup: make(chan struct{}, 1),
+		guests: map[string]*guest{}, memberships: map[string]*membership{}, due: map[string]*retry{},
 	}
 }
 
-func (r *router) ring() {
+func (r *router) wake() {
 	select {
-	case r.bell <- struct{}{}:
+	case r.wakeup <- struct{}{}:
 	default:
 	}
 }
 
-// want takes in the networks, and gives the containers that are known what has
-// changed.
-func (r *router) want(config *Config) {
+// setNetworks records the configured networks. If they changed, it updates the routes of all known
+// containers.
+func (r *router) setNetworks(config *Config) {
 	wanted := make(map[string]*Network, len(config.Networks))
 	for i := range config.Networks {
 		n := config.Networks[i]
@@ -73,16 +73,16 @@ func (r *router) want(config *Config) {
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	same := r.cluster == config.Cluster && sameWays(r.wanted, wanted)
+	same := r.cluster == config.Cluster && sameRouting(r.wanted, wanted)
 	r.cluster, r.wanted = config.Cluster, wanted
 	if same {
 		return
 	}
-	r.againLocked()
+	r.syncKnownLocked()
 }
 
-// sameWays reports whether both lead to the same routes.
-func sameWays(a, b map[string]*Network) bool {
+// sameRouting reports whether both sets of networks result in the same routes.
+func sameRouting(a, b map[string]*Network) bool {
 	if len(a) != len(b) {
 		return false
 	}
@@ -96,14 +96,13 @@ func sameWays(a, b map[string]*Network) bool {
 	return true
 }
 
-// attendLocked looks into a container that is known, and settles when to do so
-// again.
-func (r *router) attendLocked(id string) {
+// syncContainerLocked updates the routes of a known container, and schedules a retry if that fails.
+func (r *router) syncContainerLocked(id string) {
 	g := r.guests[id]
 	if g == nil {
 		return
 	}
-	lost, err := g.settle(r.wanted)
+	lost, err := g.syncRoutes(r.wanted)
 	if len(lost.routes)+len(lost.rules) > 0 {
 		line := fmt.Sprintf("container %s had lost its ways to %s", g.name, lost.text())
 		r.lost = append(r.lost, line)
@@ -112,54 +111,55 @@ func (r *router) attendLocked(id string) {
 	switch {
 	case err == nil:
 		delete(r.due, id)
-	case errors.Is(err, errGone): // it ended, or began anew: its next start is told
+	case errors.Is(err, errGone): // the container exited or restarted; a start event follows a restart
 		delete(r.guests, id)
 		delete(r.due, id)
 	default:
-		r.failedLocked(id, g.name, err)
+		r.scheduleRetryLocked(id, g.name, err)
 	}
 }
 
-// failedLocked has a container looked at again after a while.
-func (r *router) failedLocked(id, name string, err error) {
+// scheduleRetryLocked schedules another check of a container with backoff, and logs err if it is
+// new.
+func (r *router) scheduleRetryLocked(id, name string, err error) {
 	again := r.due[id]
 	if again == nil {
 		again = &retry{}
 		r.due[id] = again
 	}
-	again.pause = min(max(2*again.pause, routesFirst), routesMax)
+	again.pause = min(max(2*again.pause, minRoutesBackoff), maxRoutesBackoff)
 	again.at = time.Now().Add(again.pause)
-	if said := err.Error(); said != again.said {
-		again.said = said
+	if text := err.Error(); text != again.loggedErr {
+		again.loggedErr = text
 		r.logger.Warn("a container cannot be given its routes; trying again", "container", name, "error", err)
 	}
-	r.ring()
+	r.wake()
 }
 
-// follow looks at containers when it is time, until ctx ends. tell is called when
-// there is something to say in a Result.
-func (r *router) follow(ctx context.Context, api *client.Client, tell func()) {
+// run checks containers when they are due, until ctx is done. It calls changed when there are
+// repairs for the next Result.
+func (r *router) run(ctx context.Context, api *client.Client, changed func()) {
 	timer := time.NewTimer(0)
 	defer timer.Stop()
 	for {
 		select {
 		case <-ctx.Done():
 			return
-		case <-r.bell:
+		case <-r.wakeup:
 		case <-timer.C:
 		}
 		now := time.Now()
 		for _, id := range r.dueAt(now) {
-			r.attend(ctx, api, id)
+			r.syncContainer(ctx, api, id)
 		}
-		if r.tellable() {
-			tell()
+		if r.hasLost() {
+			changed()
 		}
-		timer.Reset(r.next(time.Now()))
+		timer.Reset(r.untilNextDue(time.Now()))
 	}
 }
 
-// dueAt are the containers whose time has come.
+// dueAt returns the containers that are due for a check at now.
 func (r *router) dueAt(now time.Time) (ids []string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -172,24 +172,24 @@ func (r *router) dueAt(now time.Time) (ids []string) {
 	return ids
 }
 
-// next is how long there is nothing to do.
-func (r *router) next(now time.Time) time.Duration {
+// untilNextDue returns the time until the next check is due, at most maxRoutesBackoff.
+func (r *router) untilNextDue(now time.Time) time.Duration {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	wait := routesMax
+	wait := maxRoutesBackoff
 	for _, again := range r.due {
 		wait = min(wait, max(0, again.at.Sub(now)))
 	}
 	return wait
 }
 
-func (r *router) tellable() bool {
+func (r *router) hasLost() bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return len(r.lost) > 0
 }
 
-// takeLost are the lines for a Result.
+// takeLost returns and clears the lines for Result.Repaired.
 func (r *router) takeLost() []string {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -198,9 +198,9 @@ func (r *router) takeLost() []string {
 	return lost
 }
 
-// attend looks into a container, of which the engine is asked when it is not
-// known.
-func (r *router) attend(ctx context.Context, api *client.Client, id string) {
+// syncContainer updates the routes of a container. If the container is not known yet, it inspects
+// the container first.
+func (r *router) syncContainer(ctx context.Context, api *client.Client, id string) {
 	r.mu.Lock()
 	known, asked := r.guests[id] != nil, r.due[id]
 	r.mu.Unlock()
@@ -215,35 +215,35 @@ func (r *router) attend(ctx context.Context, api *client.Client, id string) {
 	defer r.mu.Unlock()
 	switch {
 	case r.due[id] != asked && r.due[id] != nil:
-		return // it began anew meanwhile, and is looked at once more
+		return // a newer event has scheduled another check
 	case err != nil:
-		r.failedLocked(id, id[:min(12, len(id))], err)
+		r.scheduleRetryLocked(id, id[:min(12, len(id))], err)
 		return
-	case !known && (g == nil || r.stays[id] == nil):
-		delete(r.due, id) // it has ended, or has no need
+	case !known && (g == nil || r.memberships[id] == nil):
+		delete(r.due, id) // the container has exited or needs no routes
 		return
 	case !known:
 		r.guests[id] = g
 	}
-	r.attendLocked(id)
+	r.syncContainerLocked(id)
 }
 
-// again looks into the containers that are known.
-func (r *router) again() {
+// syncKnown updates the routes of all known containers.
+func (r *router) syncKnown() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.againLocked()
+	r.syncKnownLocked()
 }
 
-func (r *router) againLocked() {
+func (r *router) syncKnownLocked() {
 	for id := range r.guests {
-		r.attendLocked(id)
+		r.syncContainerLocked(id)
 	}
 }
 
-// check lists the containers and looks into all that are on several networks. It
-// is how those are found of which no event was read.
-func (r *router) check(ctx context.Context, api *client.Client) error {
+// syncAll lists the cluster's containers and updates the routes of those on several networks. This
+// finds containers whose events were missed.
+func (r *router) syncAll(ctx context.Context, api *client.Client) error {
 	r.mu.Lock()
 	began, cluster, none := r.events, r.cluster, len(r.wanted) == 0 && len(r.guests) == 0
 	r.mu.Unlock()
@@ -263,13 +263,13 @@ func (r *router) check(ctx context.Context, api *client.Client) error {
 			continue
 		}
 		there[c.ID] = true
-		if !r.listed(c.ID, c.NetworkSettings.Networks, began) {
+		if !r.recordListed(c.ID, c.NetworkSettings.Networks, began) {
 			continue
 		}
-		if r.attend(ctx, api, c.ID); r.missed(c.ID) {
-			r.attend(ctx, api, c.ID)
+		if r.syncContainer(ctx, api, c.ID); r.missedRestart(c.ID) {
+			r.syncContainer(ctx, api, c.ID)
 		}
 	}
-	r.forget(there, began)
+	r.forgetUnlisted(there, began)
 	return nil
 }

@@ -20,8 +20,7 @@ import (
 	"github.com/vishvananda/netlink"
 )
 
-// containers is an engine that has nothing but containers, and counts what it is
-// asked.
+// containers is a fake engine that serves only container requests, and records them.
 type containers struct {
 	t   *testing.T
 	api *client.Client
@@ -29,8 +28,8 @@ type containers struct {
 	mu    sync.Mutex // guards the fields below
 	run   []*cell
 	asked []string
-	fail  bool // the next question about a container is not answered
-	// during runs before the next question about a container is answered.
+	fail  bool // the next inspect request fails
+	// during runs before the next inspect request is answered.
 	during func()
 }
 
@@ -55,7 +54,7 @@ func newContainers(t *testing.T) *containers {
 
 type object map[string]any
 
-// networks is what the engine tells of a container's.
+// networks returns the cell's networks in the format of the engine's API.
 func (c *cell) networks() object {
 	out := object{}
 	for _, a := range c.guest.attachments {
@@ -104,7 +103,7 @@ func (e *containers) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	_ = json.NewEncoder(w).Encode(answer)
 }
 
-// wants compares what the engine was asked since the last call.
+// wants checks the requests that the engine has received since the last call.
 func (e *containers) wants(asked ...string) {
 	e.t.Helper()
 	e.mu.Lock()
@@ -115,7 +114,7 @@ func (e *containers) wants(asked ...string) {
 	e.asked = nil
 }
 
-// starts has a container run from now on.
+// starts adds a running container, replacing any container with the same ID.
 func (e *containers) starts(id string, networks ...*Network) *cell {
 	e.t.Helper()
 	c := newCell(e.t, networks...)
@@ -137,7 +136,7 @@ func wantConfig(networks ...*Network) *Config {
 	return config
 }
 
-// joins, leaves and start are events of the engine.
+// joins, leaves and start return engine events.
 func joins(id, network string) *events.Message {
 	return &events.Message{Type: events.NetworkEventType, Action: events.ActionConnect,
 		Actor: events.Actor{ID: "id-" + network, Attributes: map[string]string{"container": id, "name": network}}}
@@ -154,8 +153,8 @@ func start(id, cluster string) *events.Message {
 		Actor: events.Actor{ID: id, Attributes: map[string]string{LabelCluster: cluster}}}
 }
 
-// TestTold: which events have a container looked at.
-func TestTold(t *testing.T) {
+// TestHandleEvent checks which sequences of events schedule a check of a container.
+func TestHandleEvent(t *testing.T) {
 	back, front := testNetwork("back", 1), testNetwork("front", 2)
 	for _, c := range []struct {
 		name   string
@@ -176,9 +175,9 @@ func TestTold(t *testing.T) {
 		{"an earlier run's network", []*events.Message{joins("1", "back"), leaves("1", "back"), joins("1", "front"), start("1", "c1")}, false},
 	} {
 		r := quietRouter()
-		r.want(wantConfig(back, front))
+		r.setNetworks(wantConfig(back, front))
 		for _, m := range c.events {
-			r.told(m)
+			r.handleEvent(m)
 		}
 		if got := slices.Contains(r.dueAt(time.Now()), "1"); got != c.want {
 			t.Errorf("%s: %t", c.name, got)
@@ -186,22 +185,22 @@ func TestTold(t *testing.T) {
 	}
 }
 
-// TestCheck: a listing finds those of which no event was read, and the engine is
-// not asked twice about the same one, nor about those with one network.
-func TestCheck(t *testing.T) {
+// TestSyncAll checks that a listing finds containers whose events were missed. The engine must not
+// be asked to inspect a container twice, or to inspect a container with one network.
+func TestSyncAll(t *testing.T) {
 	e := newContainers(t)
 	back, front := testNetwork("back", 1, "10.64.16.0/28"), testNetwork("front", 2, "10.64.17.0/28")
 	r := quietRouter()
-	if err := r.check(t.Context(), e.api); err != nil {
+	if err := r.syncAll(t.Context(), e.api); err != nil {
 		t.Fatal(err)
 	}
-	e.wants() // there is no network
+	e.wants() // no requests while there are no networks
 	both, one := e.starts("both", back, front), e.starts("one", back)
-	r.want(wantConfig(back, front))
+	r.setNetworks(wantConfig(back, front))
 	e.wants()
 	check := func(lost ...string) {
 		t.Helper()
-		if err := r.check(t.Context(), e.api); err != nil {
+		if err := r.syncAll(t.Context(), e.api); err != nil {
 			t.Fatal(err)
 		}
 		if got := r.takeLost(); !slices.Equal(got, lost) {
@@ -218,71 +217,70 @@ func TestCheck(t *testing.T) {
 	both.goes("10.64.17.2", netip.Addr{}, "eth1", front.Gateway.Next())
 	e.wants("containers/json")
 
-	// New members, without the engine.
+	// New members are applied without querying the engine.
 	front = testNetwork("front", 2, "10.64.33.0/28")
-	r.want(wantConfig(back, front))
+	r.setNetworks(wantConfig(back, front))
 	both.goes("10.64.33.2", netip.Addr{}, "eth1", front.Gateway.Next())
 	both.goes("10.64.17.2", netip.Addr{}, "eth0", back.Gateway.Next())
 	e.wants()
 
-	// It begins anew, with the same addresses, unheard.
+	// The container restarts with the same addresses, and its events are missed.
 	both.must(both.LinkDel(both.link("eth0")))
 	both.must(both.LinkDel(both.link("eth1")))
 	both = e.starts("both", back, front)
 	check()
 	both.goes("10.64.33.2", netip.Addr{}, "eth1", front.Gateway.Next())
 	e.wants("containers/json", "containers/both/json")
-	if in, err := lookInside(one.Handle, one.guest.attachments); err != nil || len(in.have.routes) > 0 {
+	if in, err := readNamespace(one.Handle, one.guest.attachments); err != nil || len(in.have.routes) > 0 {
 		t.Errorf("the one with one network has\n%s%v", in.have.lines(), err)
 	}
 
-	// It ends, and is forgotten.
+	// The container exits and is forgotten.
 	e.mu.Lock()
 	e.run = e.run[:0]
 	e.mu.Unlock()
 	check()
-	if len(r.guests)+len(r.stays)+len(r.due) > 0 {
-		t.Errorf("remembered: %v %v %v", r.guests, r.stays, r.due)
+	if len(r.guests)+len(r.memberships)+len(r.due) > 0 {
+		t.Errorf("remembered: %v %v %v", r.guests, r.memberships, r.due)
 	}
 }
 
-// TestListedLate: what a listing did not have yet is not forgotten for it, and
-// what it still has is not believed.
+// TestListedLate checks that events take precedence over a listing that started before them.
 func TestListedLate(t *testing.T) {
 	back, front := testNetwork("back", 1), testNetwork("front", 2)
 	r := quietRouter()
-	r.want(wantConfig(back, front))
+	r.setNetworks(wantConfig(back, front))
 	began := r.events
 	for _, m := range []*events.Message{joins("1", "back"), joins("1", "front"), start("1", "c1")} {
-		r.told(m)
+		r.handleEvent(m)
 	}
-	r.forget(map[string]bool{}, began)
-	if len(r.stays) != 1 || len(r.due) != 1 {
+	r.forgetUnlisted(map[string]bool{}, began)
+	if len(r.memberships) != 1 || len(r.due) != 1 {
 		t.Error("a container that came after the listing is forgotten")
 	}
-	r.told(leaves("1", "front"))
-	if r.listed("1", map[string]*network.EndpointSettings{"back": {NetworkID: "id-back"}, "front": {NetworkID: "id-front"}}, began) || len(r.stays["1"].networks) != 1 {
-		t.Errorf("an old listing is believed: %v", r.stays["1"])
+	r.handleEvent(leaves("1", "front"))
+	if r.recordListed("1", map[string]*network.EndpointSettings{"back": {NetworkID: "id-back"}, "front": {NetworkID: "id-front"}}, began) || len(r.memberships["1"].networks) != 1 {
+		t.Errorf("an old listing is believed: %v", r.memberships["1"])
 	}
-	r.forget(map[string]bool{}, r.events)
-	if len(r.stays)+len(r.due) > 0 {
+	r.forgetUnlisted(map[string]bool{}, r.events)
+	if len(r.memberships)+len(r.due) > 0 {
 		t.Error("a container that ended before the listing is remembered")
 	}
 }
 
-// TestFollow: a container that starts gets its routes with one question to the
-// engine, and one that cannot be looked at gets them later.
-func TestFollow(t *testing.T) {
+// TestRouterRun checks that a starting container gets its routes after one inspect request, and
+// that a failed request is retried.
+func TestRouterRun(t *testing.T) {
 	for _, failing := range []bool{false, true} {
 		t.Run(fmt.Sprint("failing ", failing), func(t *testing.T) {
 			e := newContainers(t)
 			back, front := testNetwork("back", 1, "10.64.16.0/28"), testNetwork("front", 2, "10.64.17.0/28")
 			r := quietRouter()
-			r.want(wantConfig(back, front))
+			r.setNetworks(wantConfig(back, front))
 			ended := make(chan struct{})
 			go func() {
 				defer close(ended)
-				r.follow(t.Context(), e.api, func() {})
+				r.run(t.Context(), e.api, func() {})
 			}()
 			t.Cleanup(func() { <-ended })
 			both := e.starts("both", back, front)
@@ -290,7 +288,7 @@ func TestFollow(t *testing.T) {
 			e.fail = failing
 			e.mu.Unlock()
 			for _, m := range []*events.Message{joins("both", "back"), joins("both", "front"), start("both", "c1")} {
-				r.told(m)
+				r.handleEvent(m)
 			}
 			settled := func() bool {
 				r.mu.Lock()
@@ -313,45 +311,45 @@ func TestFollow(t *testing.T) {
 	}
 }
 
-// TestAttendAnew: a container that begins anew while the engine answers about it
-// is asked about once more, as the answer may be about what it was.
-func TestAttendAnew(t *testing.T) {
+// TestRestartDuringInspect checks that a container is inspected again if it restarts during an
+// inspect request, because the response may be stale.
+func TestRestartDuringInspect(t *testing.T) {
 	e := newContainers(t)
 	back, front := testNetwork("back", 1), testNetwork("front", 2)
 	r := quietRouter()
-	r.want(wantConfig(back, front))
+	r.setNetworks(wantConfig(back, front))
 	e.starts("both", back, front)
 	begins := func() {
 		for _, m := range []*events.Message{
 			leaves("both", "back"), leaves("both", "front"), joins("both", "back"), joins("both", "front"), start("both", "c1"),
 		} {
-			r.told(m)
+			r.handleEvent(m)
 		}
 	}
 	begins()
 	e.mu.Lock()
 	e.during = begins
 	e.mu.Unlock()
-	r.attend(t.Context(), e.api, "both")
+	r.syncContainer(t.Context(), e.api, "both")
 	if r.guests["both"] != nil || r.due["both"] == nil {
 		t.Error("an answer of before it began anew is believed")
 	}
-	r.attend(t.Context(), e.api, "both")
+	r.syncContainer(t.Context(), e.api, "both")
 	if r.guests["both"] == nil || r.due["both"] != nil {
 		t.Error("it is not known")
 	}
 	e.wants("containers/both/json", "containers/both/json")
 }
 
-// TestFailedPauses: the pause grows, and has an end.
-func TestFailedPauses(t *testing.T) {
+// TestRetryBackoff checks that the retry delay doubles up to its limit.
+func TestRetryBackoff(t *testing.T) {
 	r := quietRouter()
 	var pauses []time.Duration
 	for range 12 {
-		r.failedLocked("1", "shop.api.1", errIncomplete)
+		r.scheduleRetryLocked("1", "shop.api.1", errIncomplete)
 		pauses = append(pauses, r.due["1"].pause)
 	}
-	if pauses[0] != routesFirst || pauses[1] != 2*routesFirst || pauses[11] != routesMax {
+	if pauses[0] != minRoutesBackoff || pauses[1] != 2*minRoutesBackoff || pauses[11] != maxRoutesBackoff {
 		t.Errorf("pauses %v", pauses)
 	}
 }

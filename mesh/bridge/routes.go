@@ -9,28 +9,30 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Why containers on several networks need routes of ours: the engine gives a
-// container one default route, by one of its networks. Members of its other
-// networks that are on other nodes, or on another bridge of this node, are
-// outside all of its subnets, so what is for them would leave by that one route,
-// under the address of the wrong network, and the firewall drops it as forged.
+// Containers on several networks need additional routes. The engine gives a container one default
+// route, through one of its networks. Members of the container's other networks may be on another
+// node or another bridge, and so outside all of its subnets. Packets for them would take the
+// default route with the source address of the wrong network, and the firewall would drop them as
+// spoofed.
 
-// routeProtocol marks routes and rules that are ours inside a container. It is
-// the number that mesh/wireguard marks its routes with on the host
-// (rtm_protocol, linux/rtnetlink.h); never renumber it.
+// routeProtocol marks JACO's routes inside a container (rtm_protocol in linux/rtnetlink.h).
+// mesh/wireguard uses the same number on the host. It must never change.
 const routeProtocol = 74
 
-// Answers must leave by the network that their question came from, wherever that
-// came from: a rule for each of a container's addresses looks into a table of its
-// own, tableBase and the interface's index. When the engine's default route leads
-// nowhere, two more rules go ahead of it: one looks into the main table for
-// anything but a default route, the other into the table of a better network.
-// The engine's own route stays: it takes away what it believes to have made, and
-// fails when that is not there; and it refuses to add an interface whose subnet
-// any other route of the main table covers (libnetwork, checkRouteConflict).
+// Table numbers and rule priorities for policy routing inside containers. They identify JACO's
+// entries, and the engine does not use them.
 //
-// The numbers say whose tables and rules are, and are free in the engine's
-// namespaces.
+// A reply must leave through the network on which the request arrived, whatever its source. Each
+// address of the container therefore has a rule (priorityAnswer) that selects its own table,
+// numbered tableBase plus the interface index.
+//
+// If the engine's default route uses an internal network, two more rules override it. One
+// (priorityMain) consults the main table but ignores its default route. The other (priorityOutward)
+// selects the table of a non-internal network.
+//
+// The engine's default route itself is left in place, for two reasons. The engine fails if a route
+// that it wants to delete is missing. It also refuses to add an interface whose subnet is covered
+// by another route in the main table (checkRouteConflict in libnetwork).
 const (
 	tableBase       = 7400
 	priorityAnswer  = 7400
@@ -38,49 +40,48 @@ const (
 	priorityOutward = 7402
 )
 
-// attachment is what a container has in one of the engine's networks.
+// attachment is a container's connection to one engine network.
 type attachment struct {
-	network  string // the engine's name
-	hardware string // the address of the container's interface, as text
+	network  string // name of the engine network
+	hardware string // MAC address of the container's interface
 	address  netip.Addr
 }
 
-// ready reports whether an attachment says where it is: one of a container that
-// does not run has no address.
+// ready reports whether the attachment has its addresses. It has none while the container is not
+// running.
 func (a *attachment) ready() bool { return a.hardware != "" && a.address.Is4() }
 
 // route is a route inside a container.
 type route struct {
 	table       int
 	destination netip.Prefix
-	gateway     netip.Addr // invalid: on the link itself
+	gateway     netip.Addr // the zero value means a directly connected route
 	source      netip.Addr
-	link        int // the interface's index
+	link        int // interface index
 }
 
-// lookupRule is a rule of routing: what to look up in a table.
+// lookupRule is a policy routing rule that selects a table.
 type lookupRule struct {
 	priority int
-	source   netip.Addr // of what already has one; invalid: everything
-	table    int        // the main one: without its default route
+	source   netip.Addr // source address to match; the zero value matches all packets
+	table    int        // for the main table, the rule ignores the default route
 }
 
-// ways are the routes and rules that are ours inside a container.
-type ways struct {
+// routing holds JACO's routes and rules inside a container.
+type routing struct {
 	routes []route
 	rules  []lookupRule
 }
 
-// home is an attachment to a network of the Config.
-type home struct {
+// managedAttachment is an attachment to a network in the Config.
+type managedAttachment struct {
 	*Network
 	address netip.Addr
 	link    int
 }
 
-// multihomed reports whether a container may need routes: it has several
-// networks, and one at least is of the Config. The others may be anybody's; the
-// default route may go by theirs.
+// multihomed reports whether a container may need routes: it has several networks, and at least one
+// is in the Config. Foreign networks count, because the default route may use one of them.
 func multihomed(wanted map[string]*Network, networks []string) bool {
 	return len(networks) > 1 && slices.ContainsFunc(networks, func(name string) bool { return wanted[name] != nil })
 }
@@ -88,20 +89,20 @@ func multihomed(wanted map[string]*Network, networks []string) bool {
 // everywhere is the destination of a default route.
 var everywhere = netip.PrefixFrom(netip.IPv4Unspecified(), 0)
 
-// planWays computes what a container needs. links are the interfaces of its
-// attachments by network, and gate is the one of its default route, 0 when it
-// has none. Nothing is of another interface than those of wanted networks.
-func planWays(wanted map[string]*Network, attachments []attachment, links map[string]int, gate int) ways {
-	homes := homesOf(wanted, attachments, links)
-	if len(homes) == 0 || len(attachments) < 2 {
-		return ways{}
+// planRouting computes the routes and rules that a container needs. links holds the interface index
+// of each attachment by network name. defaultLink is the interface index of the default route, or 0 if
+// there is none. The result uses only interfaces on wanted networks.
+func planRouting(wanted map[string]*Network, attachments []attachment, links map[string]int, defaultLink int) routing {
+	managed := managedAttachments(wanted, attachments, links)
+	if len(managed) == 0 || len(attachments) < 2 {
+		return routing{}
 	}
-	taken := map[netip.Prefix]bool{} // the container's own subnets are on its links
-	for _, h := range homes {
+	taken := map[netip.Prefix]bool{} // the container's own subnets are directly connected
+	for _, h := range managed {
 		taken[h.Subnet] = true
 	}
-	var w ways
-	for _, h := range homes {
+	var w routing
+	for _, h := range managed {
 		for _, member := range h.Members {
 			if taken[member] {
 				continue
@@ -110,56 +111,56 @@ func planWays(wanted map[string]*Network, attachments []attachment, links map[st
 			w.routes = append(w.routes, route{unix.RT_TABLE_MAIN, member, h.Gateway, h.address, h.link})
 		}
 	}
-	for _, h := range homes {
+	for _, h := range managed {
 		table := tableBase + h.link
 		w.routes = append(w.routes,
 			route{table: table, destination: h.Subnet, source: h.address, link: h.link},
 			route{table, everywhere, h.Gateway, h.address, h.link})
 		w.rules = append(w.rules, lookupRule{priorityAnswer, h.address, table})
 	}
-	if out := outward(homes, gate); out != nil {
+	if out := outward(managed, defaultLink); out != nil {
 		w.rules = append(w.rules, lookupRule{priority: priorityMain, table: unix.RT_TABLE_MAIN},
 			lookupRule{priority: priorityOutward, table: tableBase + out.link})
 	}
 	return w
 }
 
-// homesOf are the attachments to wanted networks, by the networks' names. One
-// with an address that is not its network's belongs to what had that name before.
-func homesOf(wanted map[string]*Network, attachments []attachment, links map[string]int) []home {
-	var homes []home
+// managedAttachments returns the attachments to wanted networks, sorted by network name. It skips
+// an attachment whose address is outside the subnet, because that belongs to an earlier network of
+// the same name.
+func managedAttachments(wanted map[string]*Network, attachments []attachment, links map[string]int) []managedAttachment {
+	var managed []managedAttachment
 	for _, a := range attachments {
 		n, link := wanted[a.network], links[a.network]
 		if n != nil && link != 0 && n.Subnet.Contains(a.address) {
-			homes = append(homes, home{n, a.address, link})
+			managed = append(managed, managedAttachment{n, a.address, link})
 		}
 	}
-	slices.SortFunc(homes, func(a, b home) int { return strings.Compare(a.Name, b.Name) })
-	return homes
+	slices.SortFunc(managed, func(a, b managedAttachment) int { return strings.Compare(a.Name, b.Name) })
+	return managed
 }
 
-// outward is the way to the outside when the engine's is none: its default route
-// goes by an internal network, out of which nothing gets, and another network is
-// not internal. nil: the engine's choice stands.
-func outward(homes []home, gate int) *home {
-	at := slices.IndexFunc(homes, func(h home) bool { return h.link == gate })
-	if at < 0 || !homes[at].Internal {
+// outward returns a non-internal attachment to use for outbound traffic if the default route uses
+// an internal network. It returns nil if the default route is fine or there is no alternative.
+func outward(managed []managedAttachment, defaultLink int) *managedAttachment {
+	at := slices.IndexFunc(managed, func(h managedAttachment) bool { return h.link == defaultLink })
+	if at < 0 || !managed[at].Internal {
 		return nil
 	}
-	if out := slices.IndexFunc(homes, func(h home) bool { return !h.Internal }); out >= 0 {
-		return &homes[out]
+	if out := slices.IndexFunc(managed, func(h managedAttachment) bool { return !h.Internal }); out >= 0 {
+		return &managed[out]
 	}
 	return nil
 }
 
-// less is what of a is not in b.
-func less[T comparable](a, b []T) []T {
+// subtract returns the elements of a that are not in b.
+func subtract[T comparable](a, b []T) []T {
 	in := setOf(b)
 	return slices.DeleteFunc(slices.Clone(a), func(v T) bool { return in[v] })
 }
 
-// common is what is in both.
-func common[T comparable](a, b []T) []T {
+// intersect returns the elements of a that are also in b.
+func intersect[T comparable](a, b []T) []T {
 	in := setOf(b)
 	return slices.DeleteFunc(slices.Clone(a), func(v T) bool { return !in[v] })
 }
@@ -172,8 +173,8 @@ func setOf[T comparable](values []T) map[T]bool {
 	return set
 }
 
-// text names what is lost: "10.64.16.0/28, answers from 10.64.0.36 and 2 more".
-func (w *ways) text() string {
+// text summarizes w for a message, such as "10.64.16.0/28, replies from 10.64.0.36".
+func (w *routing) text() string {
 	var parts []string
 	add := func(part string) {
 		if !slices.Contains(parts, part) {

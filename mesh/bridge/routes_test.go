@@ -11,7 +11,8 @@ import (
 	"pgregory.net/rapid"
 )
 
-// testNetwork is 10.64.<n>.0/28 of n1, with members elsewhere.
+// testNetwork returns a network with the local subnet 10.64.<n>.0/28 and the given additional
+// members.
 func testNetwork(name string, n byte, members ...string) *Network {
 	subnet := netip.PrefixFrom(netip.AddrFrom4([4]byte{10, 64, n, 0}), 28)
 	out := &Network{Name: name, Bridge: Interface(name), Subnet: subnet, Gateway: subnet.Addr().Next(), Members: []netip.Prefix{subnet}}
@@ -31,8 +32,8 @@ func at(network, address string) attachment {
 	return attachment{network: network, hardware: "02:42:" + network, address: netip.MustParseAddr(address)}
 }
 
-// text has a line for each route and rule.
-func (w *ways) lines() string {
+// lines formats w with one line per route and rule.
+func (w *routing) lines() string {
 	var out strings.Builder
 	for _, r := range w.routes {
 		table := ""
@@ -47,10 +48,10 @@ func (w *ways) lines() string {
 	return out.String()
 }
 
-func TestPlanWays(t *testing.T) {
+func TestPlanRouting(t *testing.T) {
 	back := testNetwork("back", 1, "10.64.16.0/28", "10.64.32.0/28")
 	front := testNetwork("front", 2, "10.64.17.0/28")
-	second := testNetwork("front_2", 3, "10.64.2.0/28", "10.64.17.0/28") // of the same network as front
+	second := testNetwork("front_2", 3, "10.64.2.0/28", "10.64.17.0/28") // a second slice of front
 	front.Members = append(front.Members, second.Subnet)
 	inner := testInternal("inner", 4, "10.64.18.0/28")
 	deep := testInternal("deep", 5)
@@ -91,15 +92,15 @@ func TestPlanWays(t *testing.T) {
 		for _, n := range []*Network{back, front, second, inner, deep, late} {
 			wanted[n.Name] = n
 		}
-		w := planWays(wanted, c.attachments, links, c.gate)
+		w := planRouting(wanted, c.attachments, links, c.gate)
 		if got := w.lines(); got != c.want {
 			t.Errorf("%s:\n%swant:\n%s", c.name, got, c.want)
 		}
 	}
 }
 
-// TestOutward: what is for the outside does not go by an internal network when
-// there is another one, and is left alone in all other cases.
+// TestOutward checks that the default route is overridden only if it uses an internal network and a
+// non-internal network is available.
 func TestOutward(t *testing.T) {
 	wanted := map[string]*Network{}
 	for _, n := range []*Network{testInternal("back", 1), testInternal("deep", 2), testNetwork("front", 3), testNetwork("outer", 4)} {
@@ -112,7 +113,7 @@ func TestOutward(t *testing.T) {
 		name        string
 		attachments []attachment
 		gate        int
-		want        int // the interface of the other way out; 0: none
+		want        int // interface index for outbound traffic, or 0 if there is no override
 	}{
 		{"internal, and one that is not", []attachment{back, front}, 11, 13},
 		{"the first of two by name", []attachment{outer, back, front}, 11, 13},
@@ -121,7 +122,7 @@ func TestOutward(t *testing.T) {
 		{"no default route", []attachment{back, front}, 0, 0},
 		{"by the node's own network", []attachment{back, front, lan}, 15, 0},
 	} {
-		w := planWays(wanted, c.attachments, links, c.gate)
+		w := planRouting(wanted, c.attachments, links, c.gate)
 		got := 0
 		for _, r := range w.rules {
 			if r.priority == priorityOutward {
@@ -134,10 +135,9 @@ func TestOutward(t *testing.T) {
 	}
 }
 
-// TestWaysProperty: every member of every network of a container, whatever they
-// are, is reached by that network's own interface, under the address there; and
-// no route is there twice.
-func TestWaysProperty(t *testing.T) {
+// TestRoutingProperty checks for random networks that every member is routed through its network's
+// interface with the container's address on that network, and that no route is duplicated.
+func TestRoutingProperty(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		wanted, links := map[string]*Network{}, map[string]int{}
 		var attachments []attachment
@@ -154,7 +154,7 @@ func TestWaysProperty(t *testing.T) {
 				links[name] = 2 + 2*i
 			}
 		}
-		w := planWays(wanted, attachments, links, rapid.IntRange(0, 12).Draw(t, "gate"))
+		w := planRouting(wanted, attachments, links, rapid.IntRange(0, 12).Draw(t, "gate"))
 		if len(attachments) < 2 && len(w.routes)+len(w.rules) > 0 {
 			t.Fatalf("a container with one network gets\n%s", w.lines())
 		}
@@ -180,7 +180,7 @@ func TestWaysProperty(t *testing.T) {
 	})
 }
 
-// lookup is the main table's most specific route to an address.
+// lookup returns the most specific route to an address in the main table.
 func lookup(routes []route, to netip.Addr) (best *route) {
 	for i, r := range routes {
 		if r.table == unix.RT_TABLE_MAIN && r.destination.Contains(to) && (best == nil || r.destination.Bits() > best.destination.Bits()) {
@@ -190,9 +190,9 @@ func lookup(routes []route, to netip.Addr) (best *route) {
 	return best
 }
 
-func TestWaysText(t *testing.T) {
+func TestRoutingText(t *testing.T) {
 	home := netip.MustParseAddr("10.64.1.2")
-	w := ways{
+	w := routing{
 		routes: []route{
 			{table: unix.RT_TABLE_MAIN, destination: netip.MustParsePrefix("10.64.16.0/28")},
 			{table: 7410, destination: everywhere, source: home}, {table: 7410, source: home},
@@ -209,12 +209,12 @@ func TestWaysText(t *testing.T) {
 	}
 }
 
-func TestLessAndCommon(t *testing.T) {
+func TestSubtractAndIntersect(t *testing.T) {
 	a, b := []int{1, 2, 3}, []int{2, 4}
-	if got := less(a, b); !slices.Equal(got, []int{1, 3}) {
+	if got := subtract(a, b); !slices.Equal(got, []int{1, 3}) {
 		t.Errorf("less: %v", got)
 	}
-	if got := common(a, b); !slices.Equal(got, []int{2}) {
+	if got := intersect(a, b); !slices.Equal(got, []int{2}) {
 		t.Errorf("common: %v", got)
 	}
 }

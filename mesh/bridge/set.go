@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"reflect"
 	"slices"
 	"strings"
 
@@ -13,35 +14,36 @@ import (
 	"github.com/moby/moby/client"
 )
 
-// Set makes, mends and removes networks as the Config says, and the rules that
-// let their traffic pass, and looks after the routes inside containers on several
-// networks. It is idempotent and looks at everything each time; the engine is asked
-// when it may have something new. An error means that nothing is known of any
-// network, as the engine does not answer; trouble with single ones is in the
-// Result.
+// Set creates, repairs and removes networks to match config. It also maintains the host firewall
+// rules for their traffic, and the routes inside containers that are on several networks. It is
+// idempotent. It checks everything on each call, but queries the engine only if something may have
+// changed.
+//
+// An error means that config is invalid or the engine did not respond, so the state of all networks
+// is unknown. Problems with individual networks are reported in the Result.
 func (b *Bridges) Set(ctx context.Context, config Config) (Result, error) {
 	if err := config.validate(); err != nil {
 		return Result{}, err
 	}
-	// Containers learn of new members before the engine is asked for anything.
-	b.routes.want(&config)
+	// Update the routes of known containers first, without waiting for the engine.
+	b.routes.setNetworks(&config)
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	p := &pass{
 		Bridges: b, config: &config,
 		result: Result{Ready: make(map[string]string, len(config.Networks))},
-		next:   memory{set: true, config: config, ids: map[string]string{}, ports: map[string]port{}},
+		next:   appliedState{set: true, config: config, ids: map[string]string{}, ports: map[string]port{}},
 	}
 	asked, err := p.run(ctx)
 	switch {
 	case err != nil:
 	case !asked:
 		b.last = p.next
-		b.routes.again()
+		b.routes.syncKnown()
 	default:
 		b.last = p.next
-		if err := b.routes.check(ctx, b.api); err != nil {
-			b.heard.Store(true) // the next Set asks again
+		if err := b.routes.syncAll(ctx, b.api); err != nil {
+			b.dirty.Store(true) // makes the next Set query the engine again
 			b.logger.Warn("not all containers are known to have their routes", "error", err)
 		}
 	}
@@ -52,21 +54,21 @@ func (b *Bridges) Set(ctx context.Context, config Config) (Result, error) {
 	return p.result, nil
 }
 
-// pass is one Set.
+// pass holds the state of one call to Set.
 type pass struct {
 	*Bridges
 	config  *Config
-	present []network.Network // of the engine, whoever made them
+	present []network.Network // all networks in the engine, including foreign ones
 	result  Result
-	next    memory
+	next    appliedState
 }
 
-// run reports whether the engine was asked.
+// run updates the networks and the host firewall. It reports whether it queried the engine.
 func (p *pass) run(ctx context.Context) (asked bool, err error) {
-	if asked, err = p.look(ctx); err != nil {
+	if asked, err = p.syncNetworks(ctx); err != nil {
 		return asked, err
 	}
-	if err := p.letPass(ctx); err != nil {
+	if err := p.openHostFirewall(ctx); err != nil {
 		if ctx.Err() != nil {
 			return asked, err
 		}
@@ -80,10 +82,11 @@ func (p *pass) run(ctx context.Context) (asked bool, err error) {
 	return asked, nil
 }
 
-// observe asks the engine what there is.
+// observe reads the engine's version and networks.
 func (p *pass) observe(ctx context.Context) error {
-	// To tell its version an engine runs two other programs, while containers wait for their
-	// network. It is the same engine for as long as its stream of events lasts.
+	// Reuse the version while the event stream stays open, because the engine cannot have changed.
+	// The request is slow: the engine runs two other programs to answer it, while containers wait
+	// for their network.
 	p.next.version = p.last.version
 	if p.next.stream == 0 || p.next.stream != p.last.stream {
 		said, err := p.api.ServerVersion(ctx, client.ServerVersionOptions{})
@@ -102,12 +105,12 @@ func (p *pass) observe(ctx context.Context) error {
 	return nil
 }
 
-// ours reports whether a network is this cluster's.
+// ours reports whether a network belongs to this cluster.
 func (p *pass) ours(n *network.Network) bool { return n.Labels[LabelCluster] == p.config.Cluster }
 
-// retire removes this cluster's networks that are no longer wanted, before their
-// addresses are given to others. One that is in use stays for later.
-func (p *pass) retire(ctx context.Context) error {
+// removeUnwanted removes this cluster's networks that are no longer configured. It runs first,
+// because their addresses may be reused. A network that is in use is left for a later pass.
+func (p *pass) removeUnwanted(ctx context.Context) error {
 	wanted := map[string]bool{}
 	for i := range p.config.Networks {
 		wanted[p.config.Networks[i].Name] = true
@@ -131,7 +134,7 @@ func (p *pass) retire(ctx context.Context) error {
 	return nil
 }
 
-// remove takes a network away, or says which containers use it.
+// remove removes a network. If containers still use it, remove returns their names instead.
 func (p *pass) remove(ctx context.Context, n *network.Network) (users string, err error) {
 	_, err = p.api.NetworkRemove(ctx, n.ID, client.NetworkRemoveOptions{})
 	switch {
@@ -139,10 +142,10 @@ func (p *pass) remove(ctx context.Context, n *network.Network) (users string, er
 		p.present = slices.DeleteFunc(p.present, func(other network.Network) bool { return other.ID == n.ID })
 		p.result.Changed = true
 		p.logger.Info("network removed", "network", n.Name, "subnet", subnetsText(n))
-		// The engine (20.10) finds its bridge by the link's index, and leaves one that
-		// was made in the place of its own.
+		// Engine 20.10 finds its bridge by interface index, so it does not delete a bridge that was
+		// recreated.
 		if bridge := bridgeOf(n); strings.HasPrefix(bridge, interfacePrefix) {
-			if err := clearLink(bridge); err != nil {
+			if err := removeOrphanBridge(bridge); err != nil {
 				p.logger.Warn("the bridge of a network that was removed stays", "network", n.Name, "error", err)
 			}
 		}
@@ -153,7 +156,7 @@ func (p *pass) remove(ctx context.Context, n *network.Network) (users string, er
 	return "", err
 }
 
-// users names the containers that run on a network.
+// users returns the names of the containers on a network, for a message.
 func (p *pass) users(ctx context.Context, n *network.Network) string {
 	seen, err := p.api.NetworkInspect(ctx, n.ID, client.NetworkInspectOptions{})
 	if err != nil || len(seen.Network.Containers) == 0 {
@@ -174,14 +177,14 @@ func (p *pass) users(ctx context.Context, n *network.Network) string {
 	return strings.Join(names, ", ")
 }
 
-// fatal reports whether an error says that the engine is out of reach, or that
-// there is no time left.
+// fatal reports whether err means that the engine is unreachable or the context is done.
 func fatal(ctx context.Context, err error) bool {
 	return err != nil && (ctx.Err() != nil || client.IsErrConnectionFailed(err) || errors.Is(err, context.DeadlineExceeded))
 }
 
-// settle brings one network to what it should be. reason says why it is not.
-func (p *pass) settle(ctx context.Context, n *Network) (reason string, err error) {
+// syncNetwork creates or repairs one network. If the network is not ready afterwards, reason
+// explains why.
+func (p *pass) syncNetwork(ctx context.Context, n *Network) (reason string, err error) {
 	found, reason, err := p.find(ctx, n)
 	if reason != "" || err != nil {
 		return reason, err
@@ -189,10 +192,12 @@ func (p *pass) settle(ctx context.Context, n *Network) (reason string, err error
 	if found == nil {
 		return p.create(ctx, n)
 	}
-	return p.mend(ctx, n, found.ID), nil
+	return p.repairBridge(ctx, n, found.ID), nil
 }
 
-// find looks for the network, and removes what has its name and is otherwise.
+// find returns the existing engine network for n, or nil if it must be created. It removes networks
+// of this cluster that have n's name but differ from n. A non-empty reason explains why n can be
+// neither used nor created.
 func (p *pass) find(ctx context.Context, n *Network) (found *network.Network, reason string, err error) {
 	var named []network.Network
 	for _, other := range p.present {
@@ -210,7 +215,7 @@ func (p *pass) find(ctx context.Context, n *Network) (found *network.Network, re
 			found = other
 			continue
 		}
-		if found != nil { // the engines before 25 allow a name twice
+		if found != nil { // engines before 25 allow duplicate names
 			hard = append(hard, "the name of another one")
 		}
 		users, err := p.remove(ctx, other)
@@ -223,7 +228,7 @@ func (p *pass) find(ctx context.Context, n *Network) (found *network.Network, re
 			found = other
 			p.next.outdated = true
 		case err != nil:
-			return nil, fmt.Sprintf("it has %s, and the engine does not remove it: %v", strings.Join(hard, ", "), plain(err)), nil
+			return nil, fmt.Sprintf("it has %s, and the engine does not remove it: %v", strings.Join(hard, ", "), engineMessage(err)), nil
 		default:
 			return nil, fmt.Sprintf("it has %s, and is in use by %s: it is made anew when that ends", strings.Join(hard, ", "), users), nil
 		}
@@ -231,14 +236,14 @@ func (p *pass) find(ctx context.Context, n *Network) (found *network.Network, re
 	return found, "", nil
 }
 
-// create makes a network.
+// create creates a network. If that fails, reason explains why.
 func (p *pass) create(ctx context.Context, n *Network) (reason string, err error) {
-	if reason := clash(n, p.present); reason != "" {
+	if reason := findConflict(n, p.present); reason != "" {
 		return reason, nil
 	}
-	// What an engine that died has left would be taken over by the next one, and
-	// outlive the network.
-	if err := clearLink(n.Bridge); err != nil {
+	// A crashed engine may have left the bridge behind. The engine would adopt it, and then not
+	// delete it with the network.
+	if err := removeOrphanBridge(n.Bridge); err != nil {
 		return err.Error(), nil
 	}
 	options := createOptions(p.next.version, p.config.MTU, n)
@@ -247,10 +252,10 @@ func (p *pass) create(ctx context.Context, n *Network) (reason string, err error
 		return "", fmt.Errorf("make network %s: %w", n.Name, err)
 	}
 	if err != nil {
-		return "the engine does not make it: " + plain(err), nil
+		return "the engine does not make it: " + engineMessage(err), nil
 	}
 	p.result.Changed = true
-	if p.last.ids[n.Name] != "" && p.last.knows(n) {
+	if p.last.ids[n.Name] != "" && p.last.hasNetwork(n) {
 		p.result.Repaired = append(p.result.Repaired, fmt.Sprintf("network %s was gone", n.Name))
 	}
 	p.logger.Info("network made", "network", n.Name, "bridge", n.Bridge, "subnet", n.Subnet.String())
@@ -258,8 +263,8 @@ func (p *pass) create(ctx context.Context, n *Network) (reason string, err error
 		ID: made.ID, Name: n.Name, Driver: options.Driver, Labels: maps.Clone(n.Labels), Options: options.Options, IPAM: *options.IPAM,
 	})
 	link, err := readLink(n)
-	if err == nil && link.wrong() != "" {
-		err = fmt.Errorf("its bridge %s is %s right after it was made", n.Bridge, link.wrong())
+	if err == nil && link.problem() != "" {
+		err = fmt.Errorf("its bridge %s is %s right after it was made", n.Bridge, link.problem())
 	}
 	if err != nil {
 		return err.Error(), nil
@@ -268,8 +273,8 @@ func (p *pass) create(ctx context.Context, n *Network) (reason string, err error
 	return "", nil
 }
 
-// knows reports whether the last Set was asked for the same network.
-func (m *memory) knows(n *Network) bool {
+// hasNetwork reports whether the configuration of the last Set contained the same network.
+func (m *appliedState) hasNetwork(n *Network) bool {
 	return slices.ContainsFunc(m.config.Networks, func(other Network) bool {
 		return other.Name == n.Name && other.Bridge == n.Bridge && other.Subnet == n.Subnet && other.Gateway == n.Gateway
 	})
@@ -279,14 +284,14 @@ func (p *pass) ready(n *Network, id string, at port) {
 	p.next.ids[n.Name], p.next.ports[n.Bridge] = id, at
 }
 
-// plain is the engine's answer without the client's words around it.
-func plain(err error) string {
+// engineMessage returns the engine's error message without the client's prefix.
+func engineMessage(err error) string {
 	return strings.TrimPrefix(err.Error(), "Error response from daemon: ")
 }
 
-// CleanUp removes all networks of a cluster and the rules that were made for
-// them. Those that containers use stay, and so do the rules then; the error names
-// them. An engine that does not answer is an error: what it has cannot be known.
+// CleanUp removes all networks of a cluster, and then its host firewall rules. If containers still
+// use a network, that network and the rules stay, and the error names the containers. CleanUp fails
+// if the engine does not respond.
 func (b *Bridges) CleanUp(ctx context.Context, cluster string) error {
 	if cluster == "" {
 		return errors.New("clean up the engine's networks: no cluster id")
@@ -313,6 +318,61 @@ func (b *Bridges) CleanUp(ctx context.Context, cluster string) error {
 	if err := errors.Join(errs...); err != nil {
 		return err
 	}
-	b.last = memory{}
+	b.last = appliedState{}
 	return b.removeRules(ctx, cluster)
+}
+
+// syncNetworks makes the engine's networks match the configuration, and records the readiness of
+// each. It reports whether it queried the engine. It skips the engine if nothing can have changed
+// (see nothingNew), which keeps an idle node idle.
+func (p *pass) syncNetworks(ctx context.Context) (asked bool, err error) {
+	if p.nothingNew() {
+		p.next = p.last
+		for i := range p.config.Networks {
+			p.result.Ready[p.config.Networks[i].Name] = ""
+		}
+		return false, nil
+	}
+	// Clear the flag first. An event that arrives from now on may be too late for this pass.
+	p.next.stream = p.listening.Load()
+	p.dirty.Store(false)
+	if err := p.observe(ctx); err != nil {
+		return true, err
+	}
+	if err := p.removeUnwanted(ctx); err != nil {
+		return true, err
+	}
+	for i := range p.config.Networks {
+		n := &p.config.Networks[i]
+		reason, err := p.syncNetwork(ctx, n)
+		if err != nil {
+			return true, err
+		}
+		p.result.Ready[n.Name] = reason
+		p.next.unsettled = p.next.unsettled || reason != ""
+	}
+	return true, nil
+}
+
+// nothingNew reports whether querying the engine can be skipped. That requires an unchanged
+// configuration, intact bridges, and an uninterrupted event stream without relevant events since
+// the last query.
+func (p *pass) nothingNew() bool {
+	last := &p.last
+	switch {
+	case !last.set, last.unsettled, last.outdated: // work is pending
+		return false
+	case last.stream == 0, last.stream != p.listening.Load(), p.dirty.Load():
+		return false
+	case !reflect.DeepEqual(&last.config, p.config):
+		return false
+	}
+	for i := range p.config.Networks {
+		n := &p.config.Networks[i]
+		link, err := readLink(n)
+		if err != nil || link.problem() != "" || link.index != last.ports[n.Bridge].index {
+			return false
+		}
+	}
+	return true
 }

@@ -10,8 +10,8 @@ import (
 	"testing"
 )
 
-// TestVersionIsAskedOnce: an engine is asked for its version once for each stream of its events,
-// and each time while there is none, as it may be another one then.
+// TestVersionIsAskedOnce checks that the engine's version is requested once per event stream.
+// Without a stream it is requested every time, because the engine may have been replaced.
 func TestVersionIsAskedOnce(t *testing.T) {
 	socket := filepath.Join(t.TempDir(), "docker.sock")
 	l, err := net.Listen("unix", socket)
@@ -35,10 +35,10 @@ func TestVersionIsAskedOnce(t *testing.T) {
 	b.programs, b.zones = func() []string { return nil }, &fakeZones{err: errNoZones}
 	for i, step := range []struct {
 		stream uint64
-		want   int // the number of the answer that counts
+		want   int // sequence number of the version response in use
 	}{{0, 1}, {0, 2}, {1, 3}, {1, 3}, {1, 3}, {2, 4}, {2, 4}, {0, 5}} {
 		b.listening.Store(step.stream)
-		// Another MTU each time makes Set look at the engine.
+		// A different MTU each time forces Set to query the engine.
 		if _, err := b.Set(t.Context(), Config{Cluster: "c0ffee", Mesh: "jaco0", MTU: 1400 + i}); err != nil {
 			t.Fatal(err)
 		}

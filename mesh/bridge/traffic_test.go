@@ -10,8 +10,8 @@ import (
 	"github.com/vishvananda/netns"
 )
 
-// serve echoes what comes to a new port in a namespace, and tells the callers'
-// addresses.
+// serve starts an echo server on a new port in a namespace. It returns the server's address and a
+// channel of client addresses.
 func (h *host) serve(space netns.NsHandle, address netip.Addr) (netip.AddrPort, <-chan netip.Addr) {
 	h.t.Helper()
 	var l net.Listener
@@ -56,7 +56,7 @@ func dial(space netns.NsHandle, from netip.Addr, to netip.AddrPort, within time.
 	return c, err
 }
 
-// reaches wants a connection, from the sender's own address.
+// reaches checks that a connection succeeds and keeps its source address.
 func (h *host) reaches(from netns.NsHandle, source netip.Addr, to netns.NsHandle, target netip.Addr) {
 	h.t.Helper()
 	at, callers := h.serve(to, target)
@@ -71,7 +71,7 @@ func (h *host) reaches(from netns.NsHandle, source netip.Addr, to netns.NsHandle
 	}
 }
 
-// cut wants no connection.
+// cut checks that a connection fails.
 func (h *host) cut(from netns.NsHandle, source netip.Addr, to netns.NsHandle, target netip.Addr) {
 	h.t.Helper()
 	at, _ := h.serve(to, target)
@@ -81,9 +81,9 @@ func (h *host) cut(from netns.NsHandle, source netip.Addr, to netns.NsHandle, ta
 	}
 }
 
-// strangers sends datagrams, each from another port. sent ends it and says how many
-// there were; received waits a while for so many, and says how many came.
-func (h *host) strangers(from netns.NsHandle, source netip.Addr, to netns.NsHandle, target netip.Addr) (sent func() int, received func(int) int) {
+// sendNewFlows keeps sending datagrams, each from a new port. sent stops it and returns the number
+// sent. received waits briefly for the given number of datagrams, and returns how many arrived.
+func (h *host) sendNewFlows(from netns.NsHandle, source netip.Addr, to netns.NsHandle, target netip.Addr) (sent func() int, received func(int) int) {
 	h.t.Helper()
 	var l *net.UDPConn
 	h.must(in(to, func() (err error) {
@@ -114,7 +114,7 @@ func (h *host) strangers(from netns.NsHandle, source netip.Addr, to netns.NsHand
 		})
 	}()
 	came := make(chan struct{}, 1<<16)
-	go func() { // ends with the socket
+	go func() { // exits when the socket is closed
 		for {
 			if _, err := l.Read(make([]byte, 16)); err != nil {
 				return

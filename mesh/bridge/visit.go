@@ -12,9 +12,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Visit runs do in the network namespace of the container that has an address in one of the
-// engine's networks: sockets that do opens are the container's. What it starts in other
-// goroutines is not there.
+// Visit runs do in the network namespace of the container that has address on the named engine
+// network. Sockets that do opens belong to that namespace. Goroutines that do starts run outside
+// it.
 func (b *Bridges) Visit(ctx context.Context, network string, address netip.Addr, do func() error) error {
 	b.mu.Lock()
 	api := b.api
@@ -29,12 +29,13 @@ func (b *Bridges) Visit(ctx context.Context, network string, address netip.Addr,
 	}
 	defer func() { _ = space.Close() }()
 	defer h.Close()
-	if in, err := lookInside(h, g.attachments); err != nil || in.links[network] == 0 {
+	if in, err := readNamespace(h, g.attachments); err != nil || in.links[network] == 0 {
 		return fmt.Errorf("look into the container's network: %w", errGone)
 	}
 	done := make(chan error)
 	go func() {
-		// Never unlocked: the thread ends with the goroutine, and nobody else gets it.
+		// The thread is never unlocked, so it exits with the goroutine and is not reused in the
+		// wrong namespace.
 		runtime.LockOSThread()
 		if err := netns.Set(space); err != nil {
 			done <- fmt.Errorf("enter the container's network: %w", err)
@@ -45,7 +46,7 @@ func (b *Bridges) Visit(ctx context.Context, network string, address netip.Addr,
 	return <-done
 }
 
-// guestAt asks the engine for the container that has an address.
+// guestAt returns the running container that has address on the named network.
 func guestAt(ctx context.Context, api *client.Client, network string, address netip.Addr) (*guest, error) {
 	listed, err := api.ContainerList(ctx, client.ContainerListOptions{Filters: client.Filters{}.Add("network", network)})
 	if err != nil {
@@ -67,14 +68,14 @@ func guestAt(ctx context.Context, api *client.Client, network string, address ne
 	return nil, errGone
 }
 
-// open opens the container's network namespace, and a way to look into it.
+// open opens the container's network namespace and a netlink handle in it.
 func (g *guest) open() (netns.NsHandle, *netlink.Handle, error) {
-	space, err := openSpace(g.sandbox, g.pid)
+	space, err := openNamespace(g.sandbox, g.pid)
 	if err != nil {
 		return netns.None(), nil, err
 	}
 	var h *netlink.Handle
-	if err = foreign(space); err == nil {
+	if err = checkNotHostNamespace(space); err == nil {
 		h, err = netlink.NewHandleAt(space, unix.NETLINK_ROUTE)
 	}
 	if err != nil {

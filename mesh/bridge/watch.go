@@ -16,22 +16,28 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// The pause before an engine that went away is asked again, doubling.
+// The delay before reconnecting to the engine doubles from minReconnectBackoff to
+// maxReconnectBackoff.
 const (
-	reconnectFirst = 100 * time.Millisecond
-	reconnectMax   = 2 * time.Second
+	minReconnectBackoff = 100 * time.Millisecond
+	maxReconnectBackoff = 2 * time.Second
 )
 
-// hearAgain is the pause before a watch that ended is begun again.
-const hearAgain = 30 * time.Second
+// watchRetryDelay is the time before a watch of the host firewall is restarted.
+const watchRetryDelay = 30 * time.Second
 
-// Watch calls changed when something of the last Set's networks is no longer as
-// Set left it (a network was removed, a bridge lost its address, is down or gone),
-// when what happens to other networks may help one that waits, and whenever the
-// engine answers anew, until ctx ends. An engine that is away is waited for.
-// changed must not block, and may be called by several goroutines at once. The rules of
-// iptables-legacy send no events: they are looked at by each Set. Containers on several networks get their routes from Watch as
-// they start, whatever a Set that is at work waits for.
+// Watch calls changed whenever another Set may be needed, until ctx is done. That is the case when:
+//
+//   - a network of the last Set was removed, or its bridge was deleted, went down or lost its
+//     address;
+//   - an event may unblock a network that is not ready;
+//   - the engine becomes reachable, which Watch waits for;
+//   - the host firewall changed. iptables-legacy sends no events, so only Set checks its rules.
+//
+// changed must not block, and may be called concurrently.
+//
+// Watch also installs the routes of containers on several networks as they start, without waiting
+// for a running Set.
 func (b *Bridges) Watch(ctx context.Context, changed func()) error {
 	socket, err := nl.Subscribe(unix.NETLINK_ROUTE, unix.RTNLGRP_LINK, unix.RTNLGRP_IPV4_IFADDR)
 	if err != nil {
@@ -40,20 +46,20 @@ func (b *Bridges) Watch(ctx context.Context, changed func()) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer context.AfterFunc(ctx, socket.Close)()
 	defer socket.Close()
-	touched := make(chan touch, 1)
+	touched := make(chan linkEvents, 1)
 	failed := make(chan error, 1)
 	var tasks sync.WaitGroup
 	defer tasks.Wait()
 	defer socket.Close()
 	defer cancel()
 	tasks.Go(func() { failed <- receive(socket, touched) })
-	tasks.Go(func() { b.follow(ctx, changed) })
-	tasks.Go(func() { b.hear(ctx, "firewalld", b.zones.watch, changed) })
+	tasks.Go(func() { b.watchEngine(ctx, changed) })
+	tasks.Go(func() { b.watchHostFirewall(ctx, "firewalld", b.zones.watch, changed) })
 	if b.watchRules != nil {
 		ours := func(ctx context.Context, changed func()) error {
 			return b.watchRules(ctx, []string{chainInput, chainForward, chainUser}, changed)
 		}
-		tasks.Go(func() { b.hear(ctx, "iptables", ours, changed) })
+		tasks.Go(func() { b.watchHostFirewall(ctx, "iptables", ours, changed) })
 	}
 	for {
 		select {
@@ -72,21 +78,21 @@ func (b *Bridges) Watch(ctx context.Context, changed func()) error {
 	}
 }
 
-// touch is what events of the kernel were about.
-type touch struct {
-	all   bool            // some were lost
-	links map[int]bool    // by index
-	names map[string]bool // of bridges
+// linkEvents summarizes which interfaces netlink events referred to.
+type linkEvents struct {
+	all   bool            // events were lost, so any interface may have changed
+	links map[int]bool    // interfaces that lost an address, by index
+	names map[string]bool // bridges that changed, by name
 }
 
-func (t touch) none() bool { return !t.all && len(t.links)+len(t.names) == 0 }
+func (t linkEvents) none() bool { return !t.all && len(t.links)+len(t.names) == 0 }
 
-// receive turns messages into touches until the socket is closed. Those that
-// nobody took yet are merged.
-func receive(socket *nl.NetlinkSocket, touched chan touch) error {
+// receive sends a summary of relevant netlink messages to touched, until the socket is closed.
+// Summaries that have not been received yet are merged.
+func receive(socket *nl.NetlinkSocket, touched chan linkEvents) error {
 	for {
 		messages, from, err := socket.Receive()
-		t := touch{links: map[int]bool{}, names: map[string]bool{}}
+		t := linkEvents{links: map[int]bool{}, names: map[string]bool{}}
 		switch {
 		case errors.Is(err, unix.ENOBUFS):
 			t.all = true
@@ -109,11 +115,11 @@ func receive(socket *nl.NetlinkSocket, touched chan touch) error {
 			t.merge(earlier)
 		default:
 		}
-		touched <- t // this goroutine alone sends: there is room
+		touched <- t // cannot block, because this goroutine is the only sender
 	}
 }
 
-func (t *touch) merge(other touch) {
+func (t *linkEvents) merge(other linkEvents) {
 	t.all = t.all || other.all
 	for index := range other.links {
 		t.links[index] = true
@@ -123,15 +129,15 @@ func (t *touch) merge(other touch) {
 	}
 }
 
-// add takes a message in: links by their name, as other interfaces come and go
-// with every container, and addresses by the link's index.
-func (t *touch) add(m *syscall.NetlinkMessage) {
+// add records a netlink message. Link messages are filtered by name, because every container
+// creates and deletes interfaces. Address messages are recorded by interface index.
+func (t *linkEvents) add(m *syscall.NetlinkMessage) {
 	switch m.Header.Type {
 	case unix.RTM_NEWLINK, unix.RTM_DELLINK:
 		if len(m.Data) < unix.SizeofIfInfomsg {
 			return
 		}
-		// Ports of a bridge send messages of the family AF_BRIDGE too.
+		// Ignore the AF_BRIDGE messages that bridge ports send.
 		if nl.DeserializeIfInfomsg(m.Data).Family != unix.AF_UNSPEC {
 			return
 		}
@@ -145,7 +151,7 @@ func (t *touch) add(m *syscall.NetlinkMessage) {
 	}
 }
 
-// attribute finds a netlink attribute; "" when there is none.
+// attribute returns the value of a netlink attribute, or "" if it is missing.
 func attribute(data []byte, kind uint16) string {
 	attributes, err := nl.ParseRouteAttr(data)
 	if err != nil {
@@ -159,9 +165,9 @@ func attribute(data []byte, kind uint16) string {
 	return ""
 }
 
-// damaged looks whether a bridge that was ready no longer is. It waits for a Set
-// that is at work, whose own doing is then found to be right.
-func (b *Bridges) damaged(t touch) bool {
+// damaged reports whether a ready bridge that t refers to is now broken. It waits for a running Set
+// to finish, so changes made by Set do not count as damage.
+func (b *Bridges) damaged(t linkEvents) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for i := range b.last.config.Networks {
@@ -171,39 +177,39 @@ func (b *Bridges) damaged(t touch) bool {
 			continue
 		}
 		link, err := readLink(n)
-		if err != nil || link.wrong() != "" || link.index != before.index {
+		if err != nil || link.problem() != "" || link.index != before.index {
 			return true
 		}
 	}
 	return false
 }
 
-// follow reads the engine's events until ctx ends.
-func (b *Bridges) follow(ctx context.Context, changed func()) {
+// watchEngine reads the engine's events until ctx is done. It reconnects with backoff.
+func (b *Bridges) watchEngine(ctx context.Context, changed func()) {
 	wait := time.Duration(0)
 	for ctx.Err() == nil {
 		if b.stream(ctx, changed) {
 			wait = 0
 		}
-		wait = min(max(2*wait, reconnectFirst), reconnectMax)
+		wait = min(max(2*wait, minReconnectBackoff), maxReconnectBackoff)
 		timer := time.NewTimer(wait)
 		select {
 		case <-ctx.Done():
 		case <-timer.C:
 		}
 		timer.Stop()
-		b.renew()
+		b.resetClient()
 	}
 }
 
-// hear runs a watch of the host's firewall again and again until ctx ends. A machine may get
-// what is watched later.
-func (b *Bridges) hear(ctx context.Context, of string, watch func(ctx context.Context, changed func()) error, changed func()) {
+// watchHostFirewall runs watch until ctx is done, and restarts it whenever it returns. The watched
+// firewall may be installed or started later.
+func (b *Bridges) watchHostFirewall(ctx context.Context, of string, watch func(ctx context.Context, changed func()) error, changed func()) {
 	for ctx.Err() == nil {
 		if err := watch(ctx, changed); err != nil && !errors.Is(err, errNoZones) && ctx.Err() == nil {
-			b.logger.Warn("cannot hear of changes; trying again", "of", of, "error", err, "after", hearAgain)
+			b.logger.Warn("cannot hear of changes; trying again", "of", of, "error", err, "after", watchRetryDelay)
 		}
-		timer := time.NewTimer(hearAgain)
+		timer := time.NewTimer(watchRetryDelay)
 		select {
 		case <-ctx.Done():
 		case <-timer.C:
@@ -212,20 +218,20 @@ func (b *Bridges) hear(ctx context.Context, of string, watch func(ctx context.Co
 	}
 }
 
-// eventFilters are what of the engine's events is read. Connections of containers
-// matter to networks that wait for their end, and to containers' routes.
+// eventFilters selects the engine events to read. Connects and disconnects are needed for the
+// routes in containers, and for networks that wait to become unused.
 func eventFilters() client.Filters {
 	return client.Filters{}.
 		Add("type", string(events.NetworkEventType), string(events.ContainerEventType)).
 		Add("event", string(events.ActionDestroy), string(events.ActionConnect), string(events.ActionDisconnect), string(events.ActionStart))
 }
 
-// backlog is how many events may wait for a Set that is at work, before those that
-// follow count as a reason for another one whatever they say.
+// backlog is the number of network events that can queue up while a Set is running. Any further
+// event triggers another Set without being examined.
 const backlog = 256
 
-// stream reads events until the engine ends them, and reports whether it had
-// answered.
+// stream reads engine events until the stream ends. It reports whether the stream was opened
+// successfully.
 func (b *Bridges) stream(ctx context.Context, changed func()) (answered bool) {
 	ctx, cancel := context.WithCancel(ctx)
 	var tasks sync.WaitGroup
@@ -244,13 +250,13 @@ func (b *Bridges) stream(ctx context.Context, changed func()) (answered bool) {
 		return false
 	default:
 	}
-	b.streams++ // by this goroutine alone
+	b.streams++ // only this goroutine uses streams
 	b.listening.Store(b.streams)
 	defer b.listening.Store(0)
-	changed() // what happened before is not told
+	changed() // events before the stream was opened are lost
 	ofNetworks := make(chan events.Message, backlog)
-	tasks.Go(func() { b.weigh(ctx, ofNetworks, changed) })
-	tasks.Go(func() { b.routes.follow(ctx, api, changed) })
+	tasks.Go(func() { b.filterNetworkEvents(ctx, ofNetworks, changed) })
+	tasks.Go(func() { b.routes.run(ctx, api, changed) })
 	tasks.Go(func() {
 		if err := b.stopping(ctx, api); err == nil {
 			cancel()
@@ -264,40 +270,39 @@ func (b *Bridges) stream(ctx context.Context, changed func()) (answered bool) {
 			b.logger.Debug("the engine's events ended", "error", err)
 			return true
 		case m := <-stream.Messages:
-			b.routes.told(&m)
+			b.routes.handleEvent(&m)
 			if m.Type != events.NetworkEventType || m.Action == events.ActionConnect {
 				continue
 			}
 			select {
 			case ofNetworks <- m:
 			default:
-				b.heard.Store(true)
+				b.dirty.Store(true)
 				changed()
 			}
 		}
 	}
 }
 
-// weigh calls changed for the events that matter to networks. It waits for a Set
-// that is at work, which containers' routes must not.
-func (b *Bridges) weigh(ctx context.Context, ofNetworks <-chan events.Message, changed func()) {
+// filterNetworkEvents calls changed for the network events that need a Set. It has its own
+// goroutine because it waits for a running Set, which must not delay the routes of containers.
+func (b *Bridges) filterNetworkEvents(ctx context.Context, ofNetworks <-chan events.Message, changed func()) {
 	for {
 		select {
 		case <-ctx.Done():
 			return
 		case m := <-ofNetworks:
-			if b.concerned(m) {
-				b.heard.Store(true)
+			if b.needsSet(m) {
+				b.dirty.Store(true)
 				changed()
 			}
 		}
 	}
 }
 
-// concerned reports whether an event may call for a Set: the end of a network
-// that was ready, or anything that may help one that is not. It waits for a Set
-// that is at work.
-func (b *Bridges) concerned(m events.Message) bool {
+// needsSet reports whether an event calls for a Set. That is the case if a ready network was
+// destroyed, and for any event while a network is unsettled. It waits for a running Set to finish.
+func (b *Bridges) needsSet(m events.Message) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.last.unsettled {

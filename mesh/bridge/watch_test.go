@@ -24,7 +24,7 @@ func newTest(t *testing.T, socket string) *Bridges {
 	return b
 }
 
-// watching runs Watch until the function that it returns is called.
+// watching runs Watch until stop is called.
 func watching(t *testing.T, b *Bridges) (changed <-chan struct{}, stop func()) {
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
@@ -45,7 +45,8 @@ func watching(t *testing.T, b *Bridges) (changed <-chan struct{}, stop func()) {
 	}
 }
 
-// TestEngineAway: Set says so, and Watch waits.
+// TestEngineAway checks that Set and CleanUp fail while the engine is unreachable, and that Watch
+// waits for it.
 func TestEngineAway(t *testing.T) {
 	b := newTest(t, filepath.Join(t.TempDir(), "none.sock"))
 	if _, err := b.Set(t.Context(), Config{Cluster: "c0ffee", Mesh: "jaco0", MTU: 1420}); err == nil || !strings.Contains(err.Error(), "the engine does not answer") {
@@ -66,7 +67,7 @@ func TestEngineAway(t *testing.T) {
 	stop()
 }
 
-// engine is one that has nothing but a stream of events.
+// engine starts a fake engine that serves only an empty event stream.
 func engine(t *testing.T, socket string) *http.Server {
 	t.Helper()
 	l, err := net.Listen("unix", socket)
@@ -86,7 +87,8 @@ func engine(t *testing.T, socket string) *http.Server {
 	return server
 }
 
-// TestWatchRules: a change of the host's firewall calls for a Set, whatever the engine does.
+// TestWatchRules checks that a change of the host firewall is reported even while the engine is
+// unreachable.
 func TestWatchRules(t *testing.T) {
 	flushed := make(chan struct{})
 	b, err := New(Options{
@@ -115,8 +117,7 @@ func TestWatchRules(t *testing.T) {
 	<-changed
 }
 
-// TestWatchReconnects: an engine that comes, and one that comes back, is a reason
-// to look.
+// TestWatchReconnects checks that Watch calls changed each time the engine becomes reachable.
 func TestWatchReconnects(t *testing.T) {
 	socket := filepath.Join(t.TempDir(), "docker.sock")
 	b := newTest(t, socket)
@@ -135,12 +136,12 @@ func TestWatchReconnects(t *testing.T) {
 	}
 }
 
-func TestConcerned(t *testing.T) {
+func TestNeedsSet(t *testing.T) {
 	b := newTest(t, "/none")
 	event := func(action events.Action, id string) events.Message {
 		return events.Message{Action: action, Actor: events.Actor{ID: id}}
 	}
-	b.last = memory{ids: map[string]string{"a": "1"}}
+	b.last = appliedState{ids: map[string]string{"a": "1"}}
 	for _, c := range []struct {
 		name      string
 		unsettled bool
@@ -154,7 +155,7 @@ func TestConcerned(t *testing.T) {
 		{"a container leaves what is to go", true, event(events.ActionDisconnect, "1"), true},
 	} {
 		b.last.unsettled = c.unsettled
-		if got := b.concerned(c.message); got != c.want {
+		if got := b.needsSet(c.message); got != c.want {
 			t.Errorf("%s: %t", c.name, got)
 		}
 	}

@@ -1,5 +1,5 @@
-// Idle is the only program of the test image: it does nothing until it is told to
-// stop. Traffic is made in its network by the tests.
+// Idle is the only program in the test image. It waits for SIGTERM. The tests generate traffic by
+// entering its network namespace.
 package main
 
 import (

@@ -12,27 +12,26 @@ import (
 )
 
 var (
-	// errGone is returned when a container's network namespace is no longer there,
-	// or is not that container's any more.
+	// errGone is returned when a container's network namespace no longer exists, or no longer
+	// belongs to that container.
 	errGone = errors.New("the container's network is gone")
-	// errIncomplete is returned when an interface of a network of the Config is not
-	// there, or is down.
+	// errIncomplete is returned when a container's interface on a configured network is missing or
+	// down.
 	errIncomplete = errors.New("not all of the container's interfaces are there and up")
 )
 
-// openSpace opens the network namespace of a container: by the file that the
-// engine keeps for it, which is nobody else's while it is there, or where that
-// cannot be seen, as the engine has mounts of its own, by its first process.
-// What was opened must still be compared with what the container has: a number of
-// a process is soon another's.
-func openSpace(sandbox string, pid int) (netns.NsHandle, error) {
+// openNamespace opens the network namespace of a container. It prefers the engine's sandbox file,
+// which always refers to that container. If the engine runs in its own mount namespace, the file is
+// unusable and the container's PID is used instead. PIDs are reused, so the caller must verify that
+// the namespace has the container's interfaces.
+func openNamespace(sandbox string, pid int) (netns.NsHandle, error) {
 	if sandbox != "" {
 		space, err := netns.GetFromPath(sandbox)
 		if err == nil && isNamespace(space) {
 			return space, nil
 		}
 		if err == nil {
-			_ = space.Close() // the file without the engine's mount on it
+			_ = space.Close() // only the mount point is visible, not the engine's mount on it
 		}
 	}
 	if pid == 0 {
@@ -48,26 +47,27 @@ func openSpace(sandbox string, pid int) (netns.NsHandle, error) {
 	return space, nil
 }
 
-// isNamespace reports whether a file is one of the kernel's for namespaces.
+// isNamespace reports whether the file refers to a namespace.
 func isNamespace(space netns.NsHandle) bool {
 	var about unix.Statfs_t
 	return unix.Fstatfs(int(space), &about) == nil && about.Type == unix.NSFS_MAGIC
 }
 
-// inside is what a container's network namespace has, as far as it matters.
-type inside struct {
-	links map[string]int // the interfaces of attachments, by network
-	gate  int            // the interface of the default route, 0: there is none
-	have  ways           // ours
-	// ruleless says that the kernel has no rules of routing: then answers take the
-	// way of everything else.
-	ruleless bool
+// namespaceState is the relevant state of a container's network namespace.
+type namespaceState struct {
+	links       map[string]int // interface index of each attachment, by network name
+	defaultLink int            // interface index of the default route, or 0 if there is none
+	have        routing        // routes and rules that JACO added
+	// noPolicyRouting reports that the kernel does not support routing rules. Replies then follow
+	// the main table like all other packets.
+	noPolicyRouting bool
 }
 
-// lookInside reads a namespace. That it is the container's own is known by the
-// attachments: pairs with their hardware address and their own one.
-func lookInside(h *netlink.Handle, attachments []attachment) (inside, error) {
-	in := inside{links: map[string]int{}}
+// readNamespace reads the state of a namespace. An attachment is found only if a veth interface is
+// up and has its hardware address and IP address. That also proves that the namespace belongs to
+// the container.
+func readNamespace(h *netlink.Handle, attachments []attachment) (namespaceState, error) {
+	in := namespaceState{links: map[string]int{}}
 	links, err := h.LinkList()
 	if err != nil {
 		return in, fmt.Errorf("list the container's interfaces: %w", err)
@@ -98,8 +98,8 @@ func lookInside(h *netlink.Handle, attachments []attachment) (inside, error) {
 	return in, in.readRules(h)
 }
 
-// readRoutes finds the default route and the routes that are ours.
-func (in *inside) readRoutes(h *netlink.Handle) error {
+// readRoutes reads the default route and JACO's routes.
+func (in *namespaceState) readRoutes(h *netlink.Handle) error {
 	filter := &netlink.Route{Table: unix.RT_TABLE_UNSPEC} // all tables
 	routes, err := h.RouteListFiltered(netlink.FAMILY_V4, filter, netlink.RT_FILTER_TABLE)
 	if err != nil {
@@ -116,18 +116,18 @@ func (in *inside) readRoutes(h *netlink.Handle) error {
 			in.have.routes = append(in.have.routes, route{r.Table, destination, gateway.Unmap(), source.Unmap(), r.LinkIndex})
 			continue
 		}
-		if in.gate == 0 && r.Table == unix.RT_TABLE_MAIN && destination == everywhere {
-			in.gate = r.LinkIndex // the first one listed is the one in use
+		if in.defaultLink == 0 && r.Table == unix.RT_TABLE_MAIN && destination == everywhere {
+			in.defaultLink = r.LinkIndex // the kernel uses the first default route in the list
 		}
 	}
 	return nil
 }
 
-// readRules finds the rules that are ours.
-func (in *inside) readRules(h *netlink.Handle) error {
+// readRules reads JACO's routing rules.
+func (in *namespaceState) readRules(h *netlink.Handle) error {
 	rules, err := h.RuleList(netlink.FAMILY_V4)
 	if errors.Is(err, unix.EOPNOTSUPP) || errors.Is(err, unix.EAFNOSUPPORT) {
-		in.ruleless = true // without CONFIG_FIB_RULES, or CONFIG_IP_MULTIPLE_TABLES
+		in.noPolicyRouting = true // kernel without CONFIG_FIB_RULES or CONFIG_IP_MULTIPLE_TABLES
 		return nil
 	}
 	if err != nil {
@@ -141,29 +141,29 @@ func (in *inside) readRules(h *netlink.Handle) error {
 	return nil
 }
 
-// change makes have what is wanted: what is missing first, then what is too much.
-// It goes on after an error, and returns the first.
-func (w *ways) change(h *netlink.Handle, have *ways) (first error) {
+// apply changes a namespace's routing from have to w. It adds missing entries before it removes
+// unwanted ones. It continues after an error and returns the first error.
+func (w *routing) apply(h *netlink.Handle, have *routing) (first error) {
 	failed := func(doing string, what any, err error) {
 		if first == nil && err != nil {
 			first = fmt.Errorf("%s %v: %w", doing, what, err)
 		}
 	}
-	for _, r := range less(w.routes, have.routes) {
+	for _, r := range subtract(w.routes, have.routes) {
 		failed("set the route to", r.destination, h.RouteReplace(r.netlink()))
 	}
-	for _, r := range less(w.rules, have.rules) {
+	for _, r := range subtract(w.rules, have.rules) {
 		if err := h.RuleAdd(r.netlink()); !errors.Is(err, unix.EEXIST) {
 			failed("add the rule", *r.netlink(), err)
 		}
 	}
-	for _, r := range less(have.rules, w.rules) {
+	for _, r := range subtract(have.rules, w.rules) {
 		if err := h.RuleDel(r.netlink()); !errors.Is(err, unix.ENOENT) {
 			failed("remove the rule", *r.netlink(), err)
 		}
 	}
-	for _, r := range less(have.routes, w.routes) {
-		// One that another took the place of is no longer there.
+	for _, r := range subtract(have.routes, w.routes) {
+		// ESRCH is expected if RouteReplace has replaced the route.
 		if err := h.RouteDel(r.netlink()); !errors.Is(err, unix.ESRCH) {
 			failed("remove the route to", r.destination, err)
 		}
@@ -195,42 +195,42 @@ func (r *lookupRule) netlink() *netlink.Rule {
 	return out
 }
 
-// guest is a container that may need ways.
+// guest is a running container that may need additional routes.
 type guest struct {
 	id, name    string
 	attachments []attachment
-	sandbox     string // the engine's file for its network namespace
+	sandbox     string // path of the engine's file for the network namespace
 	pid         int
-	put         ways // what was put there, and not lost since
+	installed   routing // routes and rules that were in place after the last syncRoutes
 }
 
-// settle gives a container its ways. lost is what was put there before and was no
-// longer there: somebody else has taken it away.
-func (g *guest) settle(wanted map[string]*Network) (lost ways, err error) {
+// syncRoutes installs the routes and rules that the container needs. lost holds the entries that
+// were installed earlier and have since been removed externally.
+func (g *guest) syncRoutes(wanted map[string]*Network) (lost routing, err error) {
 	space, h, err := g.open()
 	if err != nil {
-		return ways{}, err
+		return routing{}, err
 	}
 	defer func() { _ = space.Close() }()
 	defer h.Close()
-	in, err := lookInside(h, g.attachments)
+	in, err := readNamespace(h, g.attachments)
 	switch {
 	case err != nil:
-		return ways{}, err
+		return routing{}, err
 	case len(in.links) == 0:
-		return ways{}, errGone
+		return routing{}, errGone
 	}
-	now := planWays(wanted, g.attachments, in.links, in.gate)
-	if in.ruleless {
+	now := planRouting(wanted, g.attachments, in.links, in.defaultLink)
+	if in.noPolicyRouting {
 		now.rules = nil
 	}
-	lost.routes = less(common(g.put.routes, now.routes), in.have.routes)
-	lost.rules = less(common(g.put.rules, now.rules), in.have.rules)
-	g.put = in.have
-	if err := now.change(h, &in.have); err != nil {
+	lost.routes = subtract(intersect(g.installed.routes, now.routes), in.have.routes)
+	lost.rules = subtract(intersect(g.installed.rules, now.rules), in.have.rules)
+	g.installed = in.have
+	if err := now.apply(h, &in.have); err != nil {
 		return lost, err
 	}
-	g.put = now
+	g.installed = now
 	for _, a := range g.attachments {
 		if wanted[a.network] != nil && in.links[a.network] == 0 {
 			return lost, errIncomplete
@@ -239,8 +239,8 @@ func (g *guest) settle(wanted map[string]*Network) (lost ways, err error) {
 	return lost, nil
 }
 
-// foreign makes sure that a namespace is not the process's own.
-func foreign(space netns.NsHandle) error {
+// checkNotHostNamespace returns errGone if space is this process's own network namespace.
+func checkNotHostNamespace(space netns.NsHandle) error {
 	own, err := netns.Get()
 	if err != nil {
 		return fmt.Errorf("open the own network: %w", err)

@@ -15,7 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// cell is a network namespace of the test's own that looks like a container's.
+// cell is a network namespace that is set up like a container's.
 type cell struct {
 	*netlink.Handle
 	t     *testing.T
@@ -23,8 +23,8 @@ type cell struct {
 	guest guest
 }
 
-// newCell has one interface for each network, eth0, eth1 and so on with the
-// second address of its subnet, and its default route by the first.
+// newCell creates a cell with one interface per network, named eth0, eth1 and so on. Each has the
+// address after its gateway. The default route uses eth0.
 func newCell(t *testing.T, networks ...*Network) *cell {
 	t.Helper()
 	if os.Geteuid() != 0 {
@@ -55,8 +55,8 @@ func newCell(t *testing.T, networks ...*Network) *cell {
 	return c
 }
 
-// unshare makes the namespace on a thread that ends with it. The program's first
-// thread is left as it is: it stands for the process in /proc/self.
+// unshare creates the namespace on a thread that exits afterwards. It avoids the main thread,
+// because /proc/self reflects that thread's namespace.
 func (c *cell) unshare(made chan<- error) {
 	runtime.LockOSThread()
 	if unix.Gettid() == os.Getpid() {
@@ -85,10 +85,10 @@ func (c *cell) link(name string) netlink.Link {
 	return l
 }
 
-// settle wants it to work, and wants lost to be lost.
-func (c *cell) settle(lost string, networks ...*Network) {
+// syncRoutes calls guest.syncRoutes, and checks that it succeeds and reports lost as lost.
+func (c *cell) syncRoutes(lost string, networks ...*Network) {
 	c.t.Helper()
-	got, err := c.guest.settle(byName(networks))
+	got, err := c.guest.syncRoutes(byName(networks))
 	c.must(err)
 	if text := got.text(); text != lost {
 		c.t.Errorf("lost %q, want %q", text, lost)
@@ -103,42 +103,42 @@ func byName(networks []*Network) map[string]*Network {
 	return out
 }
 
-// goes wants packets for an address to take an interface, the i-th, and a source.
-// from is the source that they have already; invalid: none.
+// goes checks that packets to an address leave by the named interface with the given source. from
+// is the address that the sender is bound to, or the zero value.
 func (c *cell) goes(to string, from netip.Addr, by string, source netip.Addr) {
 	c.t.Helper()
 	routes, err := c.RouteGetWithOptions(net.ParseIP(to), &netlink.RouteGetOptions{SrcAddr: from.AsSlice()})
 	c.must(err)
 	got, told := netip.AddrFromSlice(routes[0].Src)
 	if !told {
-		got = from // the kernel does not repeat it
+		got = from // the kernel omits the source if the query had one
 	}
 	if want := c.link(by).Attrs().Index; routes[0].LinkIndex != want || got.Unmap() != source {
 		c.t.Errorf("%s from %s goes by %d from %s, want %d from %s", to, from, routes[0].LinkIndex, got, want, source)
 	}
 }
 
-// TestSettleInside has the kernel say where packets go: at first, after hands
-// have been at it, with other members, and with none.
-func TestSettleInside(t *testing.T) {
+// TestSyncRoutes checks the kernel's routing decisions initially, after manual changes, after the
+// members change, and after all networks are removed.
+func TestSyncRoutes(t *testing.T) {
 	back, front := testNetwork("back", 1, "10.64.16.0/28"), testNetwork("front", 2, "10.64.17.0/28", "10.64.33.0/28")
 	c := newCell(t, back, front)
 	here, there := back.Gateway.Next(), front.Gateway.Next()
 	c.goes("10.64.17.2", netip.Addr{}, "eth0", here)
-	c.settle("", back, front)
+	c.syncRoutes("", back, front)
 	all := func() {
 		t.Helper()
 		c.goes("10.64.16.2", netip.Addr{}, "eth0", here)
 		c.goes("10.64.17.2", netip.Addr{}, "eth1", there)
 		c.goes("10.64.33.2", netip.Addr{}, "eth1", there)
 		c.goes("192.0.2.9", netip.Addr{}, "eth0", here)
-		// Answers, wherever the question came from, and to the own subnet.
+		// Replies to any address, including one in the container's own subnet.
 		c.goes("10.96.0.1", there, "eth1", there)
 		c.goes("10.96.0.1", here, "eth0", here)
 		c.goes(front.Gateway.Next().Next().String(), there, "eth1", there)
 	}
 	all()
-	c.settle("", back, front)
+	c.syncRoutes("", back, front)
 	before, err := c.RouteListFiltered(netlink.FAMILY_V4, &netlink.Route{Table: unix.RT_TABLE_UNSPEC}, netlink.RT_FILTER_TABLE)
 	c.must(err)
 
@@ -150,38 +150,38 @@ func TestSettleInside(t *testing.T) {
 			c.must(c.RuleDel(&rules[i]))
 		}
 	}
-	c.settle("10.64.17.0/28, answers from "+here.String(), back, front)
+	c.syncRoutes("10.64.17.0/28, answers from "+here.String(), back, front)
 	all()
 	after, err := c.RouteListFiltered(netlink.FAMILY_V4, &netlink.Route{Table: unix.RT_TABLE_UNSPEC}, netlink.RT_FILTER_TABLE)
 	c.must(err)
 	if len(before) != len(after) {
 		t.Errorf("%d routes became %d", len(before), len(after))
 	}
-	// Whoever changes a route has taken ours away as well.
+	// Replacing one of our routes counts as removing it.
 	c.must(c.RouteReplace(&netlink.Route{LinkIndex: c.link("eth0").Attrs().Index, Dst: netOf(front.Members[1]), Gw: back.Gateway.AsSlice()}))
-	c.settle("10.64.17.0/28", back, front)
+	c.syncRoutes("10.64.17.0/28", back, front)
 	all()
 
 	front = testNetwork("front", 2, "10.64.33.0/28", "10.64.48.0/28")
-	c.settle("", back, front)
+	c.syncRoutes("", back, front)
 	c.goes("10.64.48.2", netip.Addr{}, "eth1", there)
 	c.goes("10.64.17.2", netip.Addr{}, "eth0", here)
 
-	c.settle("")
+	c.syncRoutes("")
 	c.goes("10.64.48.2", netip.Addr{}, "eth0", here)
-	in, err := lookInside(c.Handle, c.guest.attachments)
+	in, err := readNamespace(c.Handle, c.guest.attachments)
 	c.must(err)
-	if len(in.have.routes)+len(in.have.rules) > 0 || in.gate != c.link("eth0").Attrs().Index {
-		t.Errorf("left are\n%sand the default route by %d", in.have.lines(), in.gate)
+	if len(in.have.routes)+len(in.have.rules) > 0 || in.defaultLink != c.link("eth0").Attrs().Index {
+		t.Errorf("left are\n%sand the default route by %d", in.have.lines(), in.defaultLink)
 	}
 }
 
-// TestSettleOutward: the way to the outside is not by an internal network, and
-// the engine's default route is still there.
-func TestSettleOutward(t *testing.T) {
+// TestSyncRoutesOutward checks that outbound traffic avoids an internal network, and that the
+// engine's default route stays in place.
+func TestSyncRoutesOutward(t *testing.T) {
 	back, front := testInternal("back", 1), testNetwork("front", 2)
 	c := newCell(t, back, front)
-	c.settle("", back, front)
+	c.syncRoutes("", back, front)
 	c.goes("192.0.2.9", netip.Addr{}, "eth1", front.Gateway.Next())
 	c.goes("10.64.1.3", netip.Addr{}, "eth0", back.Gateway.Next())
 	c.goes("192.0.2.9", back.Gateway.Next(), "eth0", back.Gateway.Next())
@@ -192,20 +192,21 @@ func TestSettleOutward(t *testing.T) {
 			c.must(c.RuleDel(&rules[i]))
 		}
 	}
-	c.settle("the outside", back, front)
+	c.syncRoutes("the outside", back, front)
 	c.goes("192.0.2.9", netip.Addr{}, "eth1", front.Gateway.Next())
-	in, err := lookInside(c.Handle, c.guest.attachments)
+	in, err := readNamespace(c.Handle, c.guest.attachments)
 	c.must(err)
-	if in.gate != c.link("eth0").Attrs().Index {
+	if in.defaultLink != c.link("eth0").Attrs().Index {
 		t.Error("the engine's default route was touched")
 	}
 	// The network is no longer internal.
-	c.settle("", testNetwork("back", 1), front)
+	c.syncRoutes("", testNetwork("back", 1), front)
 	c.goes("192.0.2.9", netip.Addr{}, "eth0", back.Gateway.Next())
 }
 
-// TestSettleElsewhere: what is not the container's network is never touched.
-func TestSettleElsewhere(t *testing.T) {
+// TestSyncRoutesWrongNamespace checks that a namespace that does not belong to the container is
+// never modified.
+func TestSyncRoutesWrongNamespace(t *testing.T) {
 	back, front := testNetwork("back", 1, "10.64.16.0/28"), testNetwork("front", 2, "10.64.17.0/28")
 	networks := byName([]*Network{back, front})
 	c := newCell(t, back, front)
@@ -227,18 +228,18 @@ func TestSettleElsewhere(t *testing.T) {
 		"one with other hardware":        changed,
 		"one with nothing to know it by": {sandbox: c.guest.sandbox},
 	} {
-		if _, err := g.settle(networks); !errors.Is(err, errGone) {
+		if _, err := g.syncRoutes(networks); !errors.Is(err, errGone) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
 	own, err := netns.Get()
 	c.must(err)
 	defer own.Close()
-	if err := foreign(own); !errors.Is(err, errGone) {
+	if err := checkNotHostNamespace(own); !errors.Is(err, errGone) {
 		t.Errorf("the own namespace is foreign: %v", err)
 	}
 	for _, c := range []*cell{c, other} {
-		in, err := lookInside(c.Handle, c.guest.attachments)
+		in, err := readNamespace(c.Handle, c.guest.attachments)
 		c.must(err)
 		if len(in.have.routes)+len(in.have.rules) > 0 {
 			t.Errorf("it was touched:\n%s", in.have.lines())
@@ -246,18 +247,18 @@ func TestSettleElsewhere(t *testing.T) {
 	}
 }
 
-// TestSettleIncomplete: an interface that is down is waited for, and the others
-// are not.
-func TestSettleIncomplete(t *testing.T) {
+// TestSyncRoutesIncomplete checks that an interface that is down yields errIncomplete, but does not
+// delay the routes of other interfaces.
+func TestSyncRoutesIncomplete(t *testing.T) {
 	back, front := testNetwork("back", 1, "10.64.16.0/28"), testNetwork("front", 2, "10.64.17.0/28")
 	networks := byName([]*Network{back, front})
 	c := newCell(t, back, front)
 	c.must(c.LinkSetDown(c.link("eth0")))
-	if _, err := c.guest.settle(networks); !errors.Is(err, errIncomplete) {
+	if _, err := c.guest.syncRoutes(networks); !errors.Is(err, errIncomplete) {
 		t.Errorf("with an interface down: %v", err)
 	}
 	c.goes("10.64.17.2", netip.Addr{}, "eth1", front.Gateway.Next())
 	c.must(c.LinkSetUp(c.link("eth0")))
-	c.settle("", back, front)
+	c.syncRoutes("", back, front)
 	c.goes("10.64.16.2", netip.Addr{}, "eth0", back.Gateway.Next())
 }

@@ -25,7 +25,7 @@ const (
 	ruleNamesT  = `-i jb+ -p tcp -m tcp --dport 53 -m comment --comment "jaco c0ffee" -j ACCEPT`
 )
 
-// engineRules are what Engine 20.10 leaves in FORWARD and DOCKER-USER.
+// engineRules is a template of the rules that Engine 20.10 creates in FORWARD and DOCKER-USER.
 const engineRules = `-P INPUT ACCEPT
 -P FORWARD DROP
 -P OUTPUT ACCEPT
@@ -45,13 +45,13 @@ func user(rules ...string) string {
 	return fmt.Sprintf(engineRules, b.String())
 }
 
-// late has the engine call DOCKER-USER after what isolates networks.
+// late reorders a listing so that FORWARD calls DOCKER-USER after the isolation chain.
 func late(listing string) string {
 	const first, second = "-A FORWARD -j DOCKER-USER\n", "-A FORWARD -j DOCKER-ISOLATION-STAGE-1\n"
 	return strings.Replace(listing, first+second, second+first, 1)
 }
 
-// front puts rules first in FORWARD.
+// front inserts rules at the start of FORWARD.
 func front(listing string, rules ...string) string {
 	return strings.Replace(listing, "-A FORWARD", "-A FORWARD "+strings.Join(rules, "\n-A FORWARD ")+"\n-A FORWARD", 1)
 }
@@ -138,9 +138,9 @@ func TestSplitWords(t *testing.T) {
 	}
 }
 
-// fakeTables is a packet filter in memory: it takes the lines that are given.
+// fakeTables is an in-memory iptables that applies the lines passed to restore.
 type fakeTables struct {
-	lines []string // of a listing
+	lines []string // the current listing
 	err   error
 	calls int
 }
@@ -173,16 +173,16 @@ func (f *fakeTables) restore(_ context.Context, _ string, lines []string) error 
 	return f.err
 }
 
-// TestLetPass: the second pass finds what the first has made, what is lost is
-// told, and all of it goes again.
-func TestLetPass(t *testing.T) {
+// TestOpenHostFirewall checks that adding the rules is idempotent, that a lost rule is reported,
+// and that removeRules removes all of them.
+func TestOpenHostFirewall(t *testing.T) {
 	f := &fakeTables{lines: strings.Split(strings.TrimSpace(user()), "\n")}
 	before := slices.Clone(f.lines)
 	b := &Bridges{tables: f, zones: &fakeZones{err: errNoZones}, programs: func() []string { return []string{programTables} }, logger: slog.New(slog.DiscardHandler)}
 	pass := func() *pass {
 		t.Helper()
 		p := newPass(b)
-		if err := p.letPass(t.Context()); err != nil {
+		if err := p.openHostFirewall(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 		b.last = p.next
@@ -213,19 +213,18 @@ func TestLetPass(t *testing.T) {
 	}
 	f.err = errors.New("another app is currently holding the lock")
 	p := newPass(b)
-	if err := p.letPass(t.Context()); err == nil || !strings.Contains(err.Error(), "holding the lock") {
+	if err := p.openHostFirewall(t.Context()); err == nil || !strings.Contains(err.Error(), "holding the lock") {
 		t.Errorf("an error of the tables: %v", err)
 	}
 }
 
-// newPass is a Set of cluster c0ffee that has come to the rules.
+// newPass returns a pass for cluster c0ffee.
 func newPass(b *Bridges) *pass {
 	return &pass{Bridges: b, config: &Config{Cluster: "c0ffee", Mesh: "jaco0"}}
 }
 
-// TestCommands: a program that is not there, or that cannot read what others have
-// written, is told apart from one that fails; and what is to change goes to
-// another program in one piece.
+// TestCommands checks that a missing iptables, or one that cannot read the table, is distinguished
+// from other failures. It also checks that all changes go to iptables-restore in one call.
 func TestCommands(t *testing.T) {
 	dir := t.TempDir()
 	t.Setenv("PATH", dir)

@@ -15,54 +15,55 @@ import (
 	"github.com/moby/moby/client"
 )
 
-// stay is what events have told of a container.
-type stay struct {
-	networks map[string]string // names by the engine's id
-	ours     bool              // it runs, and has the cluster's label
-	event    uint64            // the last one
+// membership records the networks of a container, as learned from events and listings.
+type membership struct {
+	networks map[string]string // network names by ID
+	ours     bool              // the container is running and has the cluster's label
+	event    uint64            // value of router.events at the last update
 }
 
-func (s *stay) names() []string { return slices.Collect(maps.Values(s.networks)) }
+func (s *membership) names() []string { return slices.Collect(maps.Values(s.networks)) }
 
-// told takes an event of the engine in.
-func (r *router) told(m *events.Message) {
+// handleEvent processes an engine event.
+func (r *router) handleEvent(m *events.Message) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.events++
-	id := m.Actor.Attributes["container"] // of what happens to a network
+	id := m.Actor.Attributes["container"] // set in network events
 	switch {
 	case m.Type == events.ContainerEventType:
 		if m.Action == events.ActionStart && m.Actor.Attributes[LabelCluster] == r.cluster {
-			s := r.stayLocked(m.Actor.ID)
+			s := r.membershipLocked(m.Actor.ID)
 			s.ours = true
-			delete(r.guests, m.Actor.ID) // of an earlier run
-			r.considerLocked(m.Actor.ID, s)
+			delete(r.guests, m.Actor.ID) // left over from an earlier run
+			r.scheduleIfMultihomedLocked(m.Actor.ID, s)
 		}
 	case m.Type != events.NetworkEventType || id == "":
 	case m.Action == events.ActionConnect:
-		s := r.stayLocked(id)
+		s := r.membershipLocked(id)
 		s.networks[m.Actor.ID] = m.Actor.Attributes["name"]
 		if s.ours {
-			r.considerLocked(id, s)
+			r.scheduleIfMultihomedLocked(id, s)
 		}
 	case m.Action == events.ActionDisconnect:
-		r.leftLocked(id, m.Actor.ID)
+		r.disconnectLocked(id, m.Actor.ID)
 	}
 }
 
-func (r *router) stayLocked(id string) *stay {
-	s := r.stays[id]
+func (r *router) membershipLocked(id string) *membership {
+	s := r.memberships[id]
 	if s == nil {
-		s = &stay{networks: map[string]string{}}
-		r.stays[id] = s
+		s = &membership{networks: map[string]string{}}
+		r.memberships[id] = s
 	}
 	s.event = r.events
 	return s
 }
 
-// leftLocked takes a container off a network; off its last one when it ends.
-func (r *router) leftLocked(id, network string) {
-	s := r.stays[id]
+// disconnectLocked records that a container left a network. A container that exits leaves all its
+// networks, and is then forgotten.
+func (r *router) disconnectLocked(id, network string) {
+	s := r.memberships[id]
 	if s == nil {
 		return
 	}
@@ -70,33 +71,34 @@ func (r *router) leftLocked(id, network string) {
 	delete(s.networks, network)
 	switch {
 	case len(s.networks) == 0:
-		delete(r.stays, id)
+		delete(r.memberships, id)
 		delete(r.guests, id)
 		delete(r.due, id)
 	case s.ours && r.guests[id] != nil:
-		r.lookLocked(id)
+		r.scheduleLocked(id)
 	}
 }
 
-// considerLocked has a container looked at when it is on several networks.
-func (r *router) considerLocked(id string, s *stay) {
-	// Of one that was about to start when the reading of events began, nothing was
-	// told.
+// scheduleIfMultihomedLocked schedules a check of a container that is, or may be, on several
+// networks.
+func (r *router) scheduleIfMultihomedLocked(id string, s *membership) {
+	// No networks are known if the container's connect events came before the event stream was
+	// opened.
 	if len(s.networks) == 0 || multihomed(r.wanted, s.names()) {
-		r.lookLocked(id)
+		r.scheduleLocked(id)
 	}
 }
 
-// lookLocked has the engine asked about a container at once.
-func (r *router) lookLocked(id string) {
+// scheduleLocked schedules an immediate inspection of a container.
+func (r *router) scheduleLocked(id string) {
 	delete(r.guests, id)
 	r.due[id] = &retry{at: time.Now()}
-	r.ring()
+	r.wake()
 }
 
-// inspect asks the engine about a container. nil: it needs nothing from us.
+// inspect queries the engine for a container. It returns nil if the container needs no routes.
 func (r *router) inspect(ctx context.Context, api *client.Client, id string) (*guest, error) {
-	ctx, cancel := context.WithTimeout(ctx, routesLimit)
+	ctx, cancel := context.WithTimeout(ctx, inspectTimeout)
 	defer cancel()
 	seen, err := api.ContainerInspect(ctx, id, client.ContainerInspectOptions{})
 	switch {
@@ -118,7 +120,7 @@ func (r *router) inspect(ctx context.Context, api *client.Client, id string) (*g
 	return g, nil
 }
 
-// guestOf is a container that runs; nil where it does not.
+// guestOf converts c to a guest. It returns nil if the container is not running.
 func guestOf(c *container.InspectResponse) *guest {
 	if c.State == nil || !c.State.Running || c.NetworkSettings == nil || c.Config == nil {
 		return nil
@@ -136,7 +138,7 @@ func (g *guest) networks() (names []string) {
 	return names
 }
 
-// attachmentsOf are those of a container that runs, by the networks' names.
+// attachmentsOf returns the attachments that have addresses, sorted by network name.
 func attachmentsOf(networks map[string]*network.EndpointSettings) (out []attachment) {
 	for name, at := range networks {
 		if at == nil {
@@ -151,16 +153,17 @@ func attachmentsOf(networks map[string]*network.EndpointSettings) (out []attachm
 	return out
 }
 
-// listed takes in what a listing says of a container that runs, unless events say
-// more, and reports whether it is to be looked into.
-func (r *router) listed(id string, networks map[string]*network.EndpointSettings, began uint64) bool {
+// recordListed records the networks of a container from a listing, unless a newer event has
+// arrived. began is the value of r.events before the listing. It reports whether the container's
+// routes need a check.
+func (r *router) recordListed(id string, networks map[string]*network.EndpointSettings, began uint64) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if s := r.stays[id]; s != nil && s.event > began {
+	if s := r.memberships[id]; s != nil && s.event > began {
 		return r.guests[id] != nil
 	}
-	s := &stay{networks: map[string]string{}, ours: true, event: began}
-	r.stays[id] = s
+	s := &membership{networks: map[string]string{}, ours: true, event: began}
+	r.memberships[id] = s
 	for name, at := range networks {
 		if at != nil && at.NetworkID != "" {
 			s.networks[at.NetworkID] = name
@@ -172,22 +175,23 @@ func (r *router) listed(id string, networks map[string]*network.EndpointSettings
 	return multihomed(r.wanted, s.names())
 }
 
-// missed reports whether a container that was looked into turned out to have
-// another network namespace than the one that is known: it began anew, unheard.
-func (r *router) missed(id string) bool {
+// missedRestart reports whether the last check dropped a container that still needs routes. That
+// happens if the container restarted with a new network namespace and its events were missed.
+func (r *router) missedRestart(id string) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	s := r.stays[id]
+	s := r.memberships[id]
 	return s != nil && r.guests[id] == nil && r.due[id] == nil && multihomed(r.wanted, s.names())
 }
 
-// forget drops what was not listed, and did not come since.
-func (r *router) forget(there map[string]bool, began uint64) {
+// forgetUnlisted drops the containers that are not in the listing and have had no event since it
+// began.
+func (r *router) forgetUnlisted(there map[string]bool, began uint64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	for id, s := range r.stays {
+	for id, s := range r.memberships {
 		if !there[id] && s.event <= began {
-			delete(r.stays, id)
+			delete(r.memberships, id)
 			delete(r.guests, id)
 			delete(r.due, id)
 		}
