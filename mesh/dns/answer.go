@@ -12,57 +12,58 @@ import (
 )
 
 const (
-	// ttl is how long a client may keep an answer, in seconds. The scheduler
-	// waits as long before it stops a replica.
+	// ttl is the time to live of answers, in seconds. The scheduler waits this long before it stops
+	// a replica.
 	ttl = 2
-	// maxAnswers bounds the endpoints in an answer: eight fit into 512 bytes.
+	// maxAnswers limits the endpoints in an answer, so that it fits in 512 bytes.
 	maxAnswers = 8
-	// maxUDP bounds an answer over UDP, bytes: what passes every path unfragmented
+	// maxUDP is the maximum size of a UDP reply in bytes. It avoids fragmentation on common paths
 	// (dnsflagday.net/2020).
 	maxUDP = 1232
-	// unknownWait is how long a name waits for a client to become known: a
-	// container asks before its address has been through the cluster's state.
-	unknownWait = time.Second
+	// unknownClientTimeout is how long a query waits for its client to appear in the configuration.
+	// A new container may send queries before its address has propagated through the cluster state.
+	unknownClientTimeout = time.Second
 )
 
-// asked is a query with where it came from.
-type asked struct {
+// incomingQuery is a DNS request with its source and the address on which it arrived.
+type incomingQuery struct {
 	request  *dns.Msg
 	source   netip.Addr
 	listener netip.Addr
 }
 
-// respond answers one message. Those that cannot be parsed do not come here:
-// the library has answered them with FORMERR. What is forwarded ends with ctx.
+// respond answers one request. Malformed requests never get here, because the library answers them
+// with FORMERR. ctx cancels a forwarded query.
 func (s *Server) respond(ctx context.Context, w dns.ResponseWriter, request *dns.Msg, listener netip.Addr) {
-	reply := s.answer(ctx, asked{request, sourceOf(w.RemoteAddr()), listener})
+	reply := s.answer(ctx, incomingQuery{request, sourceOf(w.RemoteAddr()), listener})
 	limit := dns.MaxMsgSize
 	if _, ok := w.RemoteAddr().(*net.UDPAddr); ok {
 		limit = udpLimit(request)
 	}
 	finish(reply, request, limit)
-	// An error is the client's that has gone.
+	// An error means that the client has gone away.
 	_ = w.WriteMsg(reply)
 }
 
-// answer is the reply to a query, without EDNS and of any size.
-func (s *Server) answer(ctx context.Context, a asked) *dns.Msg {
+// answer builds the reply to a query. The reply has no EDNS record and is not truncated yet.
+func (s *Server) answer(ctx context.Context, a incomingQuery) *dns.Msg {
 	reply := new(dns.Msg)
 	reply.SetReply(a.request)
 	reply.RecursionAvailable = true
-	if rcode := refusal(a.request); rcode != dns.RcodeSuccess {
+	if rcode := validateRequest(a.request); rcode != dns.RcodeSuccess {
 		reply.Rcode = rcode
 		return reply
 	}
 	name := strings.ToLower(strings.TrimSuffix(a.request.Question[0].Name, "."))
 	t := s.table.Load()
 	c := t.client(a.source, a.listener)
-	answered := s.own(reply, c, name, a.source)
-	// A container that asks for itself is in the table as soon as it is known.
+	answered := s.answerLocally(reply, c, name, a.source)
+	// The answer may change once the client is known. For example, a new container that looks up
+	// its own service enters the table as a client and as an endpoint at the same time.
 	if (!answered || len(reply.Answer) == 0) && a.source != a.listener && c.mayBecomeKnown(name) {
-		t, c = s.known(ctx, t, c, a)
+		t, c = s.waitForClient(ctx, t, c, a)
 		reply.Rcode = dns.RcodeSuccess
-		answered = s.own(reply, c, name, a.source)
+		answered = s.answerLocally(reply, c, name, a.source)
 	}
 	if !answered {
 		s.forward(ctx, reply, t, c, a)
@@ -70,8 +71,8 @@ func (s *Server) answer(ctx context.Context, a asked) *dns.Msg {
 	return reply
 }
 
-// refusal is the code for what is not answered at all.
-func refusal(request *dns.Msg) int {
+// validateRequest returns the error code for an unsupported request, or RcodeSuccess.
+func validateRequest(request *dns.Msg) int {
 	switch {
 	case request.Opcode != dns.OpcodeQuery:
 		return dns.RcodeNotImplemented
@@ -90,8 +91,9 @@ func refusal(request *dns.Msg) int {
 	return dns.RcodeSuccess
 }
 
-// own answers a name of the mesh and says whether it is one. Source is who asks.
-func (s *Server) own(reply *dns.Msg, c *client, name string, source netip.Addr) bool {
+// answerLocally fills in reply if name belongs to the mesh, and reports whether it does. source is
+// the client's address.
+func (s *Server) answerLocally(reply *dns.Msg, c *client, name string, source netip.Addr) bool {
 	q := reply.Question[0]
 	if address, ok := cutReverse(name); ok {
 		full, ok := c.owner(address)
@@ -106,12 +108,12 @@ func (s *Server) own(reply *dns.Msg, c *client, name string, source netip.Addr) 
 	}
 	f := c.lookup(name)
 	port, service, isPort := cutPort(name)
-	if isPort = isPort && !f.known && !f.unsure; isPort {
+	if isPort = isPort && !f.known && !f.ambiguous; isPort {
 		f = c.lookup(service)
 	}
 	switch {
-	case f.unsure:
-		reply.Rcode = dns.RcodeServerFailure // to be asked again
+	case f.ambiguous:
+		reply.Rcode = dns.RcodeServerFailure // makes the client retry
 	case !f.known:
 		return false
 	case f.group == nil:
@@ -120,18 +122,19 @@ func (s *Server) own(reply *dns.Msg, c *client, name string, source netip.Addr) 
 	case !isPort && q.Qtype == dns.TypeA:
 		s.addAddresses(reply, s.choose(f.group, source))
 	}
-	reply.Authoritative = !f.unsure
+	reply.Authoritative = !f.ambiguous
 	return true
 }
 
-// choose gives away at most maxAnswers endpoints that are ready, local ones first,
-// each part from a random place on; where none is ready, those that run. Who asks for a
-// group that it is in itself is always among them, and first until it is ready: a
-// healthcheck by name is to find the replica that it checks.
+// choose returns up to maxAnswers ready endpoints. Local endpoints come before remote ones, and
+// each list is rotated randomly. If no endpoint is ready, it returns running endpoints instead.
+//
+// If the client is itself in the group, the result always includes it, and lists it first until it
+// is ready. A health check that uses the service name then reaches the replica that it is checking.
 func (s *Server) choose(g *group, source netip.Addr) []endpoint {
 	out, now := make([]endpoint, 0, maxAnswers), s.options.Clock()
 	give := func(e endpoint) {
-		e.given.set(now)
+		e.lastAnswered.set(now)
 		out = append(out, e)
 	}
 	self, inside := g.find(source)
@@ -158,7 +161,7 @@ func (s *Server) choose(g *group, source netip.Addr) []endpoint {
 		}
 	}
 	if inside && !slices.Contains(out, self) {
-		self.given.set(now)
+		self.lastAnswered.set(now)
 		out[len(out)-1] = self
 	}
 	return out
@@ -174,8 +177,8 @@ func (s *Server) addAddresses(reply *dns.Msg, chosen []endpoint) {
 	}
 }
 
-// addServices adds one SRV record for each slot, and the addresses beside them.
-// All have one priority: clients spread over them.
+// addServices adds one SRV record per slot, with the A records in the additional section. All
+// records have the same priority, so that clients spread their load.
 func (s *Server) addServices(reply *dns.Msg, chosen []endpoint, port uint16) {
 	name := reply.Question[0].Name
 	seen := map[string]bool{}
@@ -192,15 +195,15 @@ func header(name string, rrtype uint16) dns.RR_Header {
 	return dns.RR_Header{Name: name, Rrtype: rrtype, Class: dns.ClassINET, Ttl: ttl}
 }
 
-// known waits until the client is known, for unknownWait at most, and returns
-// the newest table with what it says of the client.
-func (s *Server) known(ctx context.Context, t *table, c *client, a asked) (*table, *client) {
-	release, ok := s.waiting.take(a.source)
+// waitForClient waits up to unknownClientTimeout for the client to become known. It returns the
+// latest table and the client's entry in it.
+func (s *Server) waitForClient(ctx context.Context, t *table, c *client, a incomingQuery) (*table, *client) {
+	release, ok := s.waiting.acquire(a.source)
 	if !ok {
 		return t, c
 	}
 	defer release()
-	timer := time.NewTimer(unknownWait)
+	timer := time.NewTimer(unknownClientTimeout)
 	defer timer.Stop()
 	for !c.known {
 		select {
@@ -216,8 +219,8 @@ func (s *Server) known(ctx context.Context, t *table, c *client, a asked) (*tabl
 	return t, c
 }
 
-// forward fills the reply with what an upstream says.
-func (s *Server) forward(ctx context.Context, reply *dns.Msg, t *table, c *client, a asked) {
+// forward fills in reply with the answer of an upstream resolver.
+func (s *Server) forward(ctx context.Context, reply *dns.Msg, t *table, c *client, a incomingQuery) {
 	if c.confined {
 		reply.Rcode = dns.RcodeRefused
 		return
@@ -230,7 +233,7 @@ func (s *Server) forward(ctx context.Context, reply *dns.Msg, t *table, c *clien
 	if len(upstreams) == 0 && c.upstreams == nil {
 		upstreams = s.resolvConf.upstreams()
 	}
-	upstreams = s.withoutCircles(t, upstreams, a.source)
+	upstreams = s.withoutLoops(t, upstreams, a.source)
 	if len(upstreams) == 0 {
 		return
 	}
@@ -242,7 +245,7 @@ func (s *Server) forward(ctx context.Context, reply *dns.Msg, t *table, c *clien
 	reply.Answer, reply.Ns, reply.Extra = answer.Answer, answer.Ns, answer.Extra
 }
 
-// udpLimit is what the client takes over UDP, in bytes.
+// udpLimit returns the maximum size in bytes of a UDP reply to request.
 func udpLimit(request *dns.Msg) int {
 	if opt := request.IsEdns0(); opt != nil {
 		return min(max(int(opt.UDPSize()), dns.MinMsgSize), maxUDP)
@@ -250,8 +253,8 @@ func udpLimit(request *dns.Msg) int {
 	return dns.MinMsgSize
 }
 
-// finish adds EDNS where the client has it, and cuts the reply to size: what
-// does not fit is asked for over TCP.
+// finish adds an EDNS record if the request had one, and truncates the reply to limit. The client
+// retries a truncated reply over TCP.
 func finish(reply, request *dns.Msg, limit int) {
 	if opt := request.IsEdns0(); opt != nil {
 		own := &dns.OPT{Hdr: dns.RR_Header{Name: ".", Rrtype: dns.TypeOPT}}

@@ -19,10 +19,10 @@ var update = flag.Bool("update", false, "rewrite the golden files")
 
 func address(text string) netip.Addr { return netip.MustParseAddr(text) }
 
-// first is an Options.Random under which nothing is rotated.
+// first is an Options.Random that disables rotation.
 func first(int) int { return 0 }
 
-// on are an endpoint's addresses: "front=10.64.0.18 back=10.64.0.34".
+// on parses an endpoint's addresses, such as "front=10.64.0.18 back=10.64.0.34".
 func on(text string) map[string]netip.Addr {
 	out := map[string]netip.Addr{}
 	for pair := range strings.FieldsSeq(text) {
@@ -32,8 +32,8 @@ func on(text string) map[string]netip.Addr {
 	return out
 }
 
-// sample is a shop with a front, a back and an internal network, another
-// deployment with services of the same names, and a network that both share.
+// sample returns a Config with two deployments. shop has a front, a back and an internal network.
+// blog has services with the same names, and shares one network with shop.
 func sample() Config {
 	return Config{
 		Listeners: []Listener{
@@ -49,7 +49,7 @@ func sample() Config {
 					{Slot: 1, Ready: true, Addresses: on("front=10.64.16.18 back=10.64.16.34")},
 					{Slot: 2, Ready: true, Local: true, Addresses: on("front=10.64.0.18 back=10.64.0.34")},
 					{Slot: 3, Addresses: on("front=10.64.0.19 back=10.64.0.35")},
-					{Slot: 2, Ready: true, Addresses: on("front=10.64.16.19")}, // its replacement is here, before it goes
+					{Slot: 2, Ready: true, Addresses: on("front=10.64.16.19")}, // a replacement that overlaps with the old replica
 				},
 			},
 			{
@@ -78,7 +78,7 @@ func sample() Config {
 	}
 }
 
-// many are twelve endpoints, three of them local.
+// many returns twelve endpoints, three of them local.
 func many() []Endpoint {
 	var out []Endpoint
 	for i := 1; i <= 12; i++ {
@@ -88,7 +88,8 @@ func many() []Endpoint {
 	return out
 }
 
-// forwarded is an exchange that says so: a record that no test has otherwise.
+// forwarded is a fake exchange. It answers with a TXT record that names the upstream, so tests can
+// recognize forwarded queries.
 func forwarded(_ context.Context, _ string, m *dns.Msg, upstream netip.AddrPort) (*dns.Msg, error) {
 	reply := new(dns.Msg)
 	reply.SetReply(m)
@@ -96,15 +97,15 @@ func forwarded(_ context.Context, _ string, m *dns.Msg, upstream netip.AddrPort)
 	return reply, nil
 }
 
-// newTestServer is one whose upstreams are in testdata/resolv.conf.
+// newTestServer returns a server that reads its upstreams from testdata/resolv.conf.
 func newTestServer(c Config, ask exchange) *Server {
 	s := newServer(Options{Random: first, ResolvConf: "testdata/resolv.conf"}, ask)
 	s.Set(c)
 	return s
 }
 
-// TestAnswers holds what each client gets for each name: testdata/answers has a
-// question a line, "source listener name type", and its golden file the answers.
+// TestAnswers runs the queries in testdata/answers and compares the answers with a golden file.
+// Each line has the form "source listener name type".
 func TestAnswers(t *testing.T) {
 	s := newTestServer(sample(), forwarded)
 	questions, err := os.ReadFile("testdata/answers")
@@ -120,20 +121,20 @@ func TestAnswers(t *testing.T) {
 		}
 		request := new(dns.Msg)
 		request.SetQuestion(dns.Fqdn(fields[2]), dns.StringToType[fields[3]])
-		// A client that may become known is waited for; the golden file is about
-		// what is known.
+		// Cancel the context for lines that end in "gone", so that the server does not wait for an
+		// unknown client.
 		ctx, cancel := context.WithCancel(t.Context())
 		if strings.HasSuffix(line, "gone\n") {
 			cancel()
 		}
-		reply := s.answer(ctx, asked{request, address(fields[0]), address(fields[1])})
+		reply := s.answer(ctx, incomingQuery{request, address(fields[0]), address(fields[1])})
 		cancel()
 		fmt.Fprintf(&got, "%s -> %s\n", strings.Join(fields, " "), strings.Join(printed(reply), "\n     "))
 	}
 	golden(t, "testdata/answers.golden", got.String())
 }
 
-// printed is a reply a line a record.
+// printed formats a reply with one line per record.
 func printed(m *dns.Msg) []string {
 	flags := ""
 	if m.Authoritative {
@@ -162,8 +163,8 @@ func golden(t *testing.T, file, got string) {
 	}
 }
 
-// TestRotation holds that every endpoint is the first one of its part sooner or
-// later, that local ones come before, and that at most eight are answered.
+// TestRotation checks that local endpoints come first, that every endpoint eventually leads its
+// list, and that an answer has at most eight endpoints.
 func TestRotation(t *testing.T) {
 	next := 0
 	s := newServer(Options{Random: func(n int) int { next++; return next % n }}, forwarded)
@@ -172,7 +173,7 @@ func TestRotation(t *testing.T) {
 	for range 90 {
 		request := new(dns.Msg)
 		request.SetQuestion("many.", dns.TypeA)
-		reply := s.answer(t.Context(), asked{request, address("10.64.0.18"), address("10.64.0.17")})
+		reply := s.answer(t.Context(), incomingQuery{request, address("10.64.0.18"), address("10.64.0.17")})
 		if len(reply.Answer) != maxAnswers {
 			t.Fatalf("%d answers", len(reply.Answer))
 		}
@@ -192,9 +193,8 @@ func TestRotation(t *testing.T) {
 	}
 }
 
-// TestNoneReady has services whose replicas wait for each other, or for themselves:
-// they are found all the same, and a replica that is ready comes before others that
-// are not.
+// TestNoneReady covers replicas that need to resolve each other, or themselves, to become ready.
+// They must be found while none is ready, but ready replicas take precedence.
 func TestNoneReady(t *testing.T) {
 	const listener, one, two, three, outside = "10.64.0.17", "10.64.0.18", "10.64.0.19", "10.64.16.18", "10.64.0.30"
 	endpoint := func(slot int, at, state string) Endpoint {
@@ -205,7 +205,7 @@ func TestNoneReady(t *testing.T) {
 	}
 	for _, test := range []struct {
 		name   string
-		states [3]string // of the slots
+		states [3]string // state of each slot
 		asks   string
 		query  string
 		want   []string
@@ -231,7 +231,7 @@ func TestNoneReady(t *testing.T) {
 				c.Clients = append(c.Clients, Client{Address: address(a), Deployment: "shop", Networks: []string{"front"}})
 			}
 			s := newTestServer(c, forwarded)
-			reply := s.answer(t.Context(), asked{question4(test.query + "."), address(test.asks), address(listener)})
+			reply := s.answer(t.Context(), incomingQuery{question4(test.query + "."), address(test.asks), address(listener)})
 			var got []string
 			for _, rr := range reply.Answer {
 				got = append(got, rr.(*dns.A).A.String())
@@ -248,21 +248,22 @@ func TestNoneReady(t *testing.T) {
 	}
 }
 
-// TestItselfAmongMany is always told of itself, however many there are.
+// TestItselfAmongMany checks that a replica gets its own address even if its service has more than
+// maxAnswers endpoints.
 func TestItselfAmongMany(t *testing.T) {
 	c := sample()
-	self := c.Services[5].Endpoints[11].Addresses["front"] // the last of many
+	self := c.Services[5].Endpoints[11].Addresses["front"] // the last endpoint of the service "many"
 	c.Clients = append(c.Clients, Client{Address: self, Deployment: "shop", Networks: []string{"front"}})
 	s := newTestServer(c, forwarded)
-	reply := s.answer(t.Context(), asked{question4("many."), self, address("10.64.0.17")})
+	reply := s.answer(t.Context(), incomingQuery{question4("many."), self, address("10.64.0.17")})
 	if len(reply.Answer) != maxAnswers || !slices.ContainsFunc(reply.Answer, func(rr dns.RR) bool { return rr.(*dns.A).A.String() == self.String() }) {
 		t.Errorf("%s got %v", self, reply.Answer)
 	}
 }
 
-// TestPolicy holds, for whatever there is: a client gets addresses of running
-// endpoints on its own networks only, the name of a service on one of its
-// networks is never passed on, and that of any other always is.
+// TestPolicy checks for random configurations that a client gets only addresses of running
+// endpoints on its own networks. Services on those networks are never forwarded, and all other
+// names always are.
 func TestPolicy(t *testing.T) {
 	networks := []string{"a", "b", "c"}
 	services, deployments := []string{"web", "db", "1.web"}, []string{"shop", "blog"}
@@ -272,8 +273,8 @@ func TestPolicy(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		c := Config{Upstreams: []netip.AddrPort{netip.MustParseAddrPort("192.0.2.1:53")}}
 		last := 0
-		allowed := map[string]map[string]bool{} // network to ready addresses
-		names := map[string]map[string]bool{}   // deployment/service to networks
+		allowed := map[string]map[string]bool{} // addresses of running endpoints, by network
+		names := map[string]map[string]bool{}   // networks, by "deployment/service"
 		for _, n := range networks {
 			allowed[n] = map[string]bool{}
 		}
@@ -312,12 +313,12 @@ func TestPolicy(t *testing.T) {
 			for _, name := range services {
 				request := new(dns.Msg)
 				request.SetQuestion(name+"."+d+".", dns.TypeA)
-				reply := server.answer(context.Background(), asked{request, client.Address, address("10.127.0.2")})
+				reply := server.answer(context.Background(), incomingQuery{request, client.Address, address("10.127.0.2")})
 				shares := false
 				for _, n := range client.Networks {
 					shares = shares || names[d+"/"+name][n]
 				}
-				// "1.web.shop" is slot 1 of web too.
+				// "1.web.shop" can also mean slot 1 of web.
 				if base, ok := strings.CutPrefix(name, "1."); ok {
 					for _, n := range client.Networks {
 						shares = shares || names[d+"/"+base][n]
@@ -329,7 +330,7 @@ func TestPolicy(t *testing.T) {
 				for _, rr := range reply.Answer {
 					a, ok := rr.(*dns.A)
 					if !ok {
-						continue // what was forwarded
+						continue // a forwarded answer
 					}
 					if !slices.ContainsFunc(client.Networks, func(n string) bool { return allowed[n][a.A.String()] }) {
 						t.Fatalf("%s.%s: %s is not the client's to know", name, d, a.A)

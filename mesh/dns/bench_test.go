@@ -13,10 +13,9 @@ import (
 	"github.com/miekg/dns"
 )
 
-// The figures dns-qps hold this server against the smallest one that the same
-// library makes: a map under a handler. Both have benchNames names of
-// benchReplicas addresses, and are asked the same over the loopback, by one
-// client and by several.
+// The dns-qps performance figures compare this server with a minimal server on the same library,
+// which only looks names up in a map. Both have benchNames names with benchReplicas addresses each.
+// They get the same queries over loopback, from one client and from several.
 const (
 	benchNames    = 10_000
 	benchReplicas = 3
@@ -30,7 +29,7 @@ func benchAddress(i, replica int) netip.Addr {
 	return netip.AddrFrom4([4]byte{10, 64 + byte(replica), byte(i >> 8), byte(i)})
 }
 
-// startOurs is this server, with a client in a deployment of its own.
+// startOurs starts this package's server with one known client.
 func startOurs(b *testing.B) netip.AddrPort {
 	at := benchPort(b)
 	s := New(Options{Port: at.Port()})
@@ -60,7 +59,7 @@ func startOurs(b *testing.B) netip.AddrPort {
 	return at
 }
 
-// startBare is a map from names to addresses, and nothing else.
+// startBare starts the minimal server, which only maps names to addresses.
 func startBare(b *testing.B) netip.AddrPort {
 	at := benchPort(b)
 	names := map[string][]net.IP{}
@@ -100,8 +99,8 @@ func benchPort(b *testing.B) netip.AddrPort {
 	return packets.LocalAddr().(*net.UDPAddr).AddrPort()
 }
 
-// asker is a client with as little of its own as can be: packets are made
-// before, and of answers only the count is read.
+// asker is a DNS client with minimal overhead. It packs its queries in advance, and reads only the
+// answer count of each reply.
 type asker struct {
 	conn    *net.UDPConn
 	packets [][]byte
@@ -141,9 +140,8 @@ func (a *asker) ask(i int) error {
 	return nil
 }
 
-// compare asks both servers in turns, each time benchRound queries by so many
-// clients, so that what else the machine does meets both alike. It reports what
-// a query takes of each.
+// compare reports the time per query of both servers. It alternates between them in rounds of
+// benchRound queries, so that other load on the machine affects both equally.
 func compare(b *testing.B, clients int) {
 	ours, bare := newAskers(b, startOurs(b), clients), newAskers(b, startBare(b), clients)
 	var took, tookBare time.Duration
@@ -172,7 +170,7 @@ func newAskers(b *testing.B, at netip.AddrPort, count int) []*asker {
 	return out
 }
 
-// round is how long benchRound queries take.
+// round returns how long benchRound queries take.
 func round(b *testing.B, clients []*asker) time.Duration {
 	b.Helper()
 	begin := time.Now()
@@ -191,7 +189,7 @@ func round(b *testing.B, clients []*asker) time.Duration {
 	return time.Since(begin)
 }
 
-// awaitServer asks until there is an answer.
+// awaitServer sends queries until the server answers.
 func awaitServer(b *testing.B, a *asker) {
 	b.Helper()
 	var err error

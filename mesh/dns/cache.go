@@ -9,17 +9,17 @@ import (
 )
 
 const (
-	// cacheEntries and cacheEntrySize bound the cache: at most 2 MiB of answers.
+	// cacheEntries and cacheEntrySize limit the cache to 2 MiB of answers.
 	cacheEntries   = 512
 	cacheEntrySize = 4096 // bytes on the wire
-	// maxPositive and maxNegative bound how long an answer is kept, whatever its
-	// own time to live is. A name that came into being is found within maxNegative.
-	maxPositive = 5 * time.Minute
-	maxNegative = 30 * time.Second
+	// maxPositiveTTL and maxNegativeTTL cap how long an answer is cached. A newly created name
+	// therefore resolves within maxNegativeTTL.
+	maxPositiveTTL = 5 * time.Minute
+	maxNegativeTTL = 30 * time.Second
 )
 
-// cache keeps the latest answers of upstreams. It is safe for concurrent use;
-// names of the mesh never come here.
+// cache is an LRU cache of upstream answers. It never holds mesh names. It is safe for concurrent
+// use.
 type cache struct {
 	clock func() time.Time
 
@@ -28,7 +28,7 @@ type cache struct {
 	recent  *list.List // of *cached, most recently used first
 }
 
-// cached is one answer.
+// cached is a cache entry.
 type cached struct {
 	question question
 	answer   *dns.Msg
@@ -40,7 +40,8 @@ func newCache(clock func() time.Time) *cache {
 	return &cache{clock: clock, entries: map[question]*list.Element{}, recent: list.New()}
 }
 
-// get returns a copy with what is left of its time to live, or nil.
+// get returns a copy of the cached answer with its TTLs reduced by its age. It returns nil if the
+// entry is missing or expired.
 func (c *cache) get(q question) *dns.Msg {
 	now := c.clock()
 	c.mu.Lock()
@@ -84,33 +85,32 @@ func (c *cache) put(q question, answer *dns.Msg) {
 	c.entries[q] = c.recent.PushFront(&cached{q, answer, now, now.Add(life)})
 }
 
-// remove takes an entry out; c.mu is held.
+// remove deletes an entry. The caller must hold c.mu.
 func (c *cache) remove(element *list.Element) {
 	delete(c.entries, element.Value.(*cached).question)
 	c.recent.Remove(element)
 }
 
-// lifetime is how long an answer may be kept; 0: not at all. That a name or
-// type does not exist is kept as RFC 2308, section 5, says: by its SOA record,
-// and not without one.
+// lifetime returns how long an answer may be cached, or 0 if it may not. Negative answers are
+// cached only if they have an SOA record, which limits their lifetime (RFC 2308, section 5).
 func lifetime(answer *dns.Msg) time.Duration {
 	if answer.Truncated || !isAnswer(answer) {
 		return 0
 	}
 	if answer.Rcode == dns.RcodeSuccess && len(answer.Answer) > 0 {
-		return min(shortest(answer), maxPositive)
+		return min(minTTL(answer), maxPositiveTTL)
 	}
 	for _, rr := range answer.Ns {
 		if soa, ok := rr.(*dns.SOA); ok {
-			return min(shortest(answer), time.Duration(soa.Minttl)*time.Second, maxNegative)
+			return min(minTTL(answer), time.Duration(soa.Minttl)*time.Second, maxNegativeTTL)
 		}
 	}
 	return 0
 }
 
-// shortest is the shortest time to live in an answer.
-func shortest(answer *dns.Msg) time.Duration {
-	least := uint32(maxPositive / time.Second)
+// minTTL returns the smallest TTL in an answer, capped at maxPositiveTTL.
+func minTTL(answer *dns.Msg) time.Duration {
+	least := uint32(maxPositiveTTL / time.Second)
 	for _, section := range [][]dns.RR{answer.Answer, answer.Ns, answer.Extra} {
 		for _, rr := range section {
 			least = min(least, rr.Header().Ttl)

@@ -9,7 +9,7 @@ import (
 	"github.com/miekg/dns"
 )
 
-// TestCache holds how long answers are kept.
+// TestCache checks how long answers are cached.
 func TestCache(t *testing.T) {
 	const one = "192.0.2.1:53"
 	for _, test := range []struct {
@@ -17,9 +17,9 @@ func TestCache(t *testing.T) {
 		play play
 		kept time.Duration
 	}{
-		{"as it says", says("198.51.100.1", 5), 5 * time.Second},
-		{"not for long", says("198.51.100.1", 86400), maxPositive},
-		{"not at all", says("198.51.100.1", 0), 0},
+		{"as it says", answerWith("198.51.100.1", 5), 5 * time.Second},
+		{"not for long", answerWith("198.51.100.1", 86400), maxPositiveTTL},
+		{"not at all", answerWith("198.51.100.1", 0), 0},
 		{"what does not exist", fails(dns.RcodeNameError), 7 * time.Second},
 		{"a failure is not kept", fails(dns.RcodeServerFailure), 0},
 		{"nothing, without a word on how long", fails(dns.RcodeSuccess), 0},
@@ -52,11 +52,11 @@ func TestCache(t *testing.T) {
 	}
 }
 
-// TestCacheIsBounded holds that the least recently used answer goes first, and
-// that clients with other upstreams have their own.
+// TestCacheIsBounded checks that the least recently used answer is evicted first, and that clients
+// with different upstreams do not share answers.
 func TestCacheIsBounded(t *testing.T) {
 	inBubble(t, 1, func(w *world) {
-		w.set("192.0.2.1:53", says("198.51.100.1", 60))
+		w.set("192.0.2.1:53", answerWith("198.51.100.1", 60))
 		w.ask("kept.example.")
 		for i := range 2 * cacheEntries {
 			w.ask(fmt.Sprintf("n%d.example.", i))
@@ -68,7 +68,7 @@ func TestCacheIsBounded(t *testing.T) {
 		if n := w.count("kept.example."); n != 1 {
 			w.Errorf("the one that is always used was asked for %d times", n)
 		}
-		w.set("192.0.2.9:53", says("198.51.100.9", 60))
+		w.set("192.0.2.9:53", answerWith("198.51.100.9", 60))
 		w.server.Set(Config{Listeners: []Listener{{address("10.64.0.17"), "front"}}, Clients: []Client{
 			{Address: address("10.64.0.18"), Networks: []string{"front"}, Upstreams: []netip.AddrPort{netip.MustParseAddrPort("192.0.2.9:53")}},
 		}})

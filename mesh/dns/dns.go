@@ -1,24 +1,27 @@
-// Package dns answers the names of services on the gateway of every bridge, and
-// forwards the rest.
+// Package dns is the DNS server for containers. It listens on the gateway of every bridge, resolves
+// service names, and forwards all other queries.
 //
-// Its rules: a client only ever learns services that share one of its networks,
-// by their addresses there; a name of theirs is never NXDOMAIN, whatever runs; it
-// leads to replicas that are ready, to those that run when none is, as they may wait
-// for each other, and for a replica itself always to that one too;
-// what is answered comes from one immutable table behind an atomic pointer, so
-// that no query waits for a lock or for another client; a name that is not the
-// mesh's is forwarded like any other, also when some other network has it; and
-// a client that is only on internal networks gets nothing forwarded, as a query
-// is a way out too.
+//   - A client can resolve only services that share a network with it, and gets their addresses on
+//     that network.
+//   - Such a service never yields NXDOMAIN, even if it has no replicas.
+//   - Answers list ready replicas. If none is ready, they list running replicas, because replicas
+//     may need to find each other to become ready. A replica that looks up its own service always
+//     gets its own address too.
+//   - Answers come from an immutable table behind an atomic pointer, so they never wait for a lock
+//     or for another client.
+//   - A name that the client cannot see is forwarded like any external name, even if it exists on
+//     another network.
+//   - Nothing is forwarded for a client that is only on internal networks, because DNS queries can
+//     carry data out of the cluster.
 //
-// Names, without regard to case and without a domain after them:
+// Names are case-insensitive and have no domain suffix:
 //
-//	<service>                       of the client's own deployment
-//	<alias>                         on a network of the client, own deployment first
-//	<slot>.<service>                one slot
-//	<service>.<deployment>          of any deployment on a network of the client
-//	<slot>.<service>.<deployment>
-//	_<port>._tcp.<any of these>     SRV, _udp likewise: the slots, with that port
+//	<service>                      a service of the client's deployment
+//	<alias>                        an alias on one of the client's networks; its own deployment wins
+//	<slot>.<service>               one slot of a service
+//	<service>.<deployment>         a service of any deployment on one of the client's networks
+//	<slot>.<service>.<deployment>  one slot of such a service
+//	_<port>._tcp.<any of these>    SRV records for the slots, with that port; _udp works too
 package dns
 
 import (
@@ -28,22 +31,22 @@ import (
 	"time"
 )
 
-// Config is one immutable snapshot of what is answered.
+// Config is an immutable snapshot of the server's configuration.
 type Config struct {
-	// Listeners are the addresses that are answered on, port 53, UDP and TCP.
+	// Listeners are the addresses to serve, on UDP and TCP port 53.
 	Listeners []Listener
 	Services  []Service
-	// Clients are this node's containers. A query from another address is
-	// answered as Listener.Network's.
+	// Clients are this node's containers. A client with any other address is assumed to be on
+	// Listener.Network only.
 	Clients []Client
-	// Upstreams are asked for all other names; empty: those of the node's
-	// resolv.conf.
+	// Upstreams are the resolvers for all other names. If it is empty, the node's resolv.conf is
+	// used.
 	Upstreams []netip.AddrPort
-	// Internal are the networks without a way out of the cluster. Nothing is
-	// forwarded for a client that is on no other.
+	// Internal lists the networks that have no access to the outside. Nothing is forwarded for a
+	// client that is only on such networks.
 	Internal []string
-	// Pool is where the addresses of containers come from. No upstream in it is
-	// asked: the node may reach containers that the client may not.
+	// Pool contains all container addresses. Entries of Client.Upstreams inside it are ignored,
+	// because the node may be able to reach containers that the client may not.
 	Pool netip.Prefix
 }
 
@@ -53,16 +56,16 @@ type Listener struct {
 	Network string
 }
 
-// Client is a container that asks.
+// Client is a container that sends queries.
 type Client struct {
 	Address    netip.Addr
-	Deployment string   // its own, whose services it names by one label
-	Networks   []string // that it is attached to: only services on one of them are known to it
-	// Upstreams are asked instead of Config's when there are any.
+	Deployment string   // the client may omit this suffix from service names
+	Networks   []string // attached networks; only services on them are visible
+	// Upstreams replaces Config.Upstreams for this client if it is not empty.
 	Upstreams []netip.AddrPort
 }
 
-// Service is a service on its networks.
+// Service describes a service, its networks and its replicas.
 type Service struct {
 	Deployment string
 	Name       string
@@ -70,7 +73,7 @@ type Service struct {
 	Endpoints  []Endpoint
 }
 
-// Attachment is a service on a network, with further names that it has there.
+// Attachment names a network of a service, and the service's aliases on it.
 type Attachment struct {
 	Network string
 	Aliases []string
@@ -80,29 +83,29 @@ type Attachment struct {
 type Endpoint struct {
 	Slot      int
 	Addresses map[string]netip.Addr // by network
-	Ready     bool                  // takes traffic
-	Running   bool                  // its container does, and is not about to end; Ready ones need not say it
-	Local     bool                  // on this node
+	Ready     bool                  // the replica accepts traffic
+	Running   bool                  // the container is running and not stopping; implied by Ready
+	Local     bool                  // the replica is on this node
 }
 
-// Options are what a server needs. The zero value works.
+// Options configures a Server. The zero value is valid.
 type Options struct {
-	// Logger gets listeners and upstreams that come and go; nil: nothing is
-	// logged.
+	// Logger receives state changes of listeners and upstreams. If it is nil, nothing is logged.
 	Logger *slog.Logger
-	// Clock tells the time by which answers of upstreams expire; nil: time.Now.
+	// Clock returns the current time, for example to expire cached answers. The default is
+	// time.Now.
 	Clock func() time.Time
-	// Random chooses which endpoint comes first, from 0 to n-1; nil: at random.
-	// It is called from several goroutines.
+	// Random returns a number from 0 to n-1 that selects the first endpoint of an answer. It must
+	// be safe for concurrent use. The default is rand.IntN.
 	Random func(n int) int
-	// ResolvConf names the upstreams of the node; "": /etc/resolv.conf. It is
-	// read again when it changes.
+	// ResolvConf is the file that lists the node's resolvers. It is reloaded when it changes. The
+	// default is /etc/resolv.conf.
 	ResolvConf string
-	// Port is listened on, UDP and TCP; 0: 53.
+	// Port is the UDP and TCP port to listen on. The default is 53.
 	Port uint16
 }
 
-// defaultPort is that of DNS, of listeners and upstreams alike.
+// defaultPort is the standard DNS port, for both listeners and upstreams.
 const defaultPort = 53
 
 func (o Options) withDefaults() Options {
@@ -124,24 +127,24 @@ func (o Options) withDefaults() Options {
 	return o
 }
 
-// Status is what the server does at the moment.
+// Status is the current state of the server.
 type Status struct {
-	Listeners []ListenerStatus // by address
-	Upstreams []UpstreamStatus // that were asked lately, by address
+	Listeners []ListenerStatus // sorted by address
+	Upstreams []UpstreamStatus // upstreams that timed out recently, sorted by address
 }
 
-// ListenerStatus is one listener's.
+// ListenerStatus is the state of one listener.
 type ListenerStatus struct {
 	Address netip.Addr
 	Network string
-	Serving bool   // UDP and TCP
-	Problem string // why not: "address in use by dnsmasq (1234)"; it is tried again
+	Serving bool   // on both UDP and TCP
+	Problem string // why it is not serving, such as "address in use by dnsmasq (1234)"; the server keeps retrying
 }
 
-// UpstreamStatus is one resolver's.
+// UpstreamStatus is the state of one upstream resolver.
 type UpstreamStatus struct {
 	Address netip.AddrPort
-	// Down says that it answers nothing at all. It is asked again by itself, and
-	// by clients only once it answers.
+	// Down reports that the upstream does not respond at all. The server probes it in the
+	// background, and sends it no client queries until it responds.
 	Down bool
 }

@@ -15,23 +15,22 @@ import (
 )
 
 const (
-	// stagger is the head start of an upstream over the next.
-	stagger = 100 * time.Millisecond
-	// firstTry and secondTry are how long one upstream is waited for: a lost
-	// packet costs one second. Together they are less than what the engine's own
-	// resolver waits for us, 4 s.
-	firstTry  = time.Second
-	secondTry = 2 * time.Second
+	// staggerDelay is how long to wait for an upstream before also querying the next one.
+	staggerDelay = 100 * time.Millisecond
+	// Timeouts of the two attempts per upstream. A lost packet costs one second. The sum is less
+	// than the 4 s that the engine's embedded resolver waits for this server.
+	firstTryTimeout  = time.Second
+	secondTryTimeout = 2 * time.Second
 )
 
-// errMismatch is an answer to something else.
+// errMismatch is returned when a reply does not match the query.
 var errMismatch = errors.New("the answer is to another question")
 
-// exchange asks one upstream once, over "udp" or "tcp". It ends with ctx.
+// exchange sends one query to one upstream, over "udp" or "tcp". It returns early if ctx is done.
 type exchange func(ctx context.Context, protocol string, m *dns.Msg, upstream netip.AddrPort) (*dns.Msg, error)
 
-// forwarder asks upstreams. A question that is being asked already is not asked
-// again, which also ends a circle that withoutCircles did not see.
+// forwarder sends queries to upstreams. It merges identical concurrent queries, which also breaks
+// forwarding loops that withoutLoops cannot detect.
 type forwarder struct {
 	exchange exchange
 	cache    *cache
@@ -42,32 +41,32 @@ type forwarder struct {
 	flights map[question]*flight
 }
 
-// question is what answers are shared by.
+// question is the key by which queries are merged and answers are cached.
 type question struct {
-	name      string // lower case, with the last dot
+	name      string // lower case, with the trailing dot
 	qtype     uint16
-	dnssec    bool   // the client wants signatures
-	unchecked bool   // the client checks them itself
-	upstreams string // in their order
+	dnssec    bool   // DO bit: the client wants DNSSEC records
+	unchecked bool   // CD bit: the client validates signatures itself
+	upstreams string // the ordered list of upstreams, as text
 }
 
-// flight is a question that is being asked.
+// flight is an upstream query in progress.
 type flight struct {
 	done   chan struct{} // closed when the fields below are set
 	answer *dns.Msg
-	// abandoned says that it ended with the listener of who asked first, which
-	// says nothing to those that wait on others.
+	// abandoned reports that the query was canceled because the first caller's listener closed.
+	// Callers on other listeners must then retry.
 	abandoned bool
 }
 
-// ask returns the answer of the first upstream that has one; the last refusal
-// when none has; nil without any. Answers are shared: they are not changed.
+// ask returns the first conclusive answer from any upstream. If there is none, it returns the last
+// error reply, or nil if no upstream replied. The result is shared and must not be modified.
 func (f *forwarder) ask(ctx context.Context, request *dns.Msg, upstreams []netip.AddrPort, source netip.Addr) *dns.Msg {
 	q := questionOf(request, upstreams)
 	if answer := f.cache.get(q); answer != nil {
 		return answer
 	}
-	release, ok := f.waiting.take(source)
+	release, ok := f.waiting.acquire(source)
 	if !ok {
 		return nil
 	}
@@ -75,7 +74,7 @@ func (f *forwarder) ask(ctx context.Context, request *dns.Msg, upstreams []netip
 	for ctx.Err() == nil {
 		own, running := f.join(q)
 		if own {
-			return f.fly(ctx, q, running, upstreams)
+			return f.runFlight(ctx, q, running, upstreams)
 		}
 		select {
 		case <-running.done:
@@ -88,7 +87,8 @@ func (f *forwarder) ask(ctx context.Context, request *dns.Msg, upstreams []netip
 	return nil
 }
 
-// join finds the flight of a question, or begins one that is the caller's own.
+// join returns the flight for q, and creates it if there is none. If own is true, the caller
+// created the flight and must run it.
 func (f *forwarder) join(q question) (own bool, running *flight) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -100,8 +100,8 @@ func (f *forwarder) join(q question) (own bool, running *flight) {
 	return true, running
 }
 
-// fly asks for all that joined.
-func (f *forwarder) fly(ctx context.Context, q question, own *flight, upstreams []netip.AddrPort) *dns.Msg {
+// runFlight queries the upstreams and shares the result with all callers that joined the flight.
+func (f *forwarder) runFlight(ctx context.Context, q question, own *flight, upstreams []netip.AddrPort) *dns.Msg {
 	own.answer = f.race(ctx, q, upstreams)
 	own.abandoned = own.answer == nil && ctx.Err() != nil
 	if own.answer != nil {
@@ -130,7 +130,7 @@ func questionOf(request *dns.Msg, upstreams []netip.AddrPort) question {
 	return q
 }
 
-// message is the question as upstreams get it, whatever else the client sent.
+// message builds the query for upstreams. Nothing else from the client's request is forwarded.
 func (q question) message(edns bool) *dns.Msg {
 	m := new(dns.Msg)
 	m.SetQuestion(q.name, q.qtype)
@@ -141,8 +141,8 @@ func (q question) message(edns bool) *dns.Msg {
 	return m
 }
 
-// race asks one upstream after the other, each with a head start of stagger,
-// the next at once when one fails.
+// race queries the upstreams in order and returns the first conclusive answer. It starts the next
+// query after staggerDelay, or immediately when one fails.
 func (f *forwarder) race(ctx context.Context, q question, upstreams []netip.AddrPort) *dns.Msg {
 	upstreams = f.health.up(upstreams)
 	if len(upstreams) == 0 {
@@ -158,10 +158,10 @@ func (f *forwarder) race(ctx context.Context, q question, upstreams []netip.Addr
 		upstream := upstreams[next]
 		next++
 		running++
-		asking.Go(func() { results <- f.try(ctx, q, upstream) })
+		asking.Go(func() { results <- f.queryUpstream(ctx, q, upstream) })
 	}
 	start()
-	head := time.NewTimer(stagger)
+	head := time.NewTimer(staggerDelay)
 	defer head.Stop()
 	var refusal *dns.Msg
 	for running > 0 {
@@ -180,31 +180,32 @@ func (f *forwarder) race(ctx context.Context, q question, upstreams []netip.Addr
 		case <-head.C:
 			if next < len(upstreams) {
 				start()
-				head.Reset(stagger)
+				head.Reset(staggerDelay)
 			}
 		}
 	}
 	return refusal
 }
 
-// isAnswer says whether the upstream knows: another may where it does not.
+// isAnswer reports whether m is conclusive, that is, NOERROR or NXDOMAIN. After any other code,
+// another upstream may still succeed.
 func isAnswer(m *dns.Msg) bool {
 	return m.Rcode == dns.RcodeSuccess || m.Rcode == dns.RcodeNameError
 }
 
-// try asks one upstream, again when nothing comes back, over TCP when the
-// answer is too long for UDP, and without EDNS when it does not know that.
-func (f *forwarder) try(ctx context.Context, q question, upstream netip.AddrPort) *dns.Msg {
+// queryUpstream queries one upstream. It retries once after a timeout, over TCP if the answer is
+// truncated, and without EDNS if the upstream does not support EDNS.
+func (f *forwarder) queryUpstream(ctx context.Context, q question, upstream netip.AddrPort) *dns.Msg {
 	edns := true
-	for _, limit := range []time.Duration{firstTry, secondTry} {
-		answer, err := f.once(ctx, "udp", q.message(edns), upstream, limit)
+	for _, limit := range []time.Duration{firstTryTimeout, secondTryTimeout} {
+		answer, err := f.exchangeOnce(ctx, "udp", q.message(edns), upstream, limit)
 		if err == nil && edns && (answer.Rcode == dns.RcodeFormatError || answer.Rcode == dns.RcodeNotImplemented) {
 			edns = false
-			answer, err = f.once(ctx, "udp", q.message(edns), upstream, limit)
+			answer, err = f.exchangeOnce(ctx, "udp", q.message(edns), upstream, limit)
 		}
 		switch {
 		case err == nil && answer.Truncated:
-			if whole, err := f.once(ctx, "tcp", q.message(edns), upstream, secondTry); err == nil {
+			if whole, err := f.exchangeOnce(ctx, "tcp", q.message(edns), upstream, secondTryTimeout); err == nil {
 				return whole
 			}
 			return answer
@@ -218,14 +219,14 @@ func (f *forwarder) try(ctx context.Context, q question, upstream netip.AddrPort
 	return nil
 }
 
-func (f *forwarder) once(ctx context.Context, protocol string, m *dns.Msg, upstream netip.AddrPort, limit time.Duration) (*dns.Msg, error) {
+func (f *forwarder) exchangeOnce(ctx context.Context, protocol string, m *dns.Msg, upstream netip.AddrPort, limit time.Duration) (*dns.Msg, error) {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	answer, err := f.exchange(ctx, protocol, m, upstream)
 	if err != nil {
 		return nil, err
 	}
-	// What EDNS said is between us and the upstream.
+	// EDNS is hop-by-hop, so remove the upstream's OPT record.
 	answer.Extra = slices.DeleteFunc(answer.Extra, func(rr dns.RR) bool { return rr.Header().Rrtype == dns.TypeOPT })
 	return answer, nil
 }
@@ -235,8 +236,8 @@ func isTimeout(err error) bool {
 	return errors.Is(err, context.DeadlineExceeded) || errors.As(err, &timeout) && timeout.Timeout()
 }
 
-// exchangeSockets is the exchange over real sockets, a new one for each
-// question, so that its port cannot be foretold.
+// exchangeSockets implements exchange with real sockets. It uses a new socket for each query, so
+// that the source port is unpredictable.
 func exchangeSockets(ctx context.Context, protocol string, m *dns.Msg, upstream netip.AddrPort) (*dns.Msg, error) {
 	raw, err := new(net.Dialer).DialContext(ctx, protocol, upstream.String())
 	if err != nil {
@@ -251,7 +252,7 @@ func exchangeSockets(ctx context.Context, protocol string, m *dns.Msg, upstream 
 	}
 	for {
 		answer, err := conn.ReadMsg()
-		if err == nil && answers(answer, m) {
+		if err == nil && isReplyTo(answer, m) {
 			return answer, nil
 		}
 		var network net.Error
@@ -261,12 +262,12 @@ func exchangeSockets(ctx context.Context, protocol string, m *dns.Msg, upstream 
 		case err != nil && (protocol == "tcp" || errors.As(err, &network)):
 			return nil, fmt.Errorf("ask %s: %w", upstream, err)
 		}
-		// A stray or forged packet: the answer may still come.
+		// Ignore a stray or forged packet. The real answer may still arrive.
 	}
 }
 
-// answers says whether a is an answer to m.
-func answers(a, m *dns.Msg) bool {
+// isReplyTo reports whether a is a reply to m.
+func isReplyTo(a, m *dns.Msg) bool {
 	if !a.Response || a.Id != m.Id {
 		return false
 	}

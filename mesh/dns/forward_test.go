@@ -17,7 +17,7 @@ import (
 	"github.com/jaco-sh/jaco/tests/rig/bubble"
 )
 
-// resolver is an upstream that a test plays. It is asked under a lock.
+// resolver is a set of fake upstreams that records their queries. It is safe for concurrent use.
 type resolver struct {
 	mu    sync.Mutex
 	asked []string // "udp 192.0.2.1:53 example.com. edns"
@@ -45,7 +45,7 @@ func (r *resolver) set(upstream string, play func(context.Context, string, *dns.
 	r.play[upstream] = play
 }
 
-// count is how often something was asked, and forgets it.
+// count returns the number of recorded queries that contain part, and clears the record.
 func (r *resolver) count(part string) int {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -67,11 +67,11 @@ func silence(ctx context.Context, _ string, _ *dns.Msg) (*dns.Msg, error) {
 	return nil, ctx.Err()
 }
 
-// refuse is a closed port.
+// refuse simulates a closed port.
 func refuse(context.Context, string, *dns.Msg) (*dns.Msg, error) { return nil, unix.ECONNREFUSED }
 
-// says answers with an address and a time to live.
-func says(a string, ttl uint32) play {
+// answerWith returns an upstream that answers with the given address and TTL.
+func answerWith(a string, ttl uint32) play {
 	return func(_ context.Context, _ string, m *dns.Msg) (*dns.Msg, error) {
 		reply := new(dns.Msg)
 		reply.SetReply(m)
@@ -81,7 +81,7 @@ func says(a string, ttl uint32) play {
 	}
 }
 
-// fails answers with a code, and an SOA record when the name does not exist.
+// fails returns an upstream that answers with rcode. For NXDOMAIN it adds an SOA record.
 func fails(rcode int) play {
 	return func(_ context.Context, _ string, m *dns.Msg) (*dns.Msg, error) {
 		reply := new(dns.Msg)
@@ -93,7 +93,7 @@ func fails(rcode int) play {
 	}
 }
 
-// after answers late.
+// after delays an upstream's answer by d.
 func after(d time.Duration, then play) play {
 	return func(ctx context.Context, protocol string, m *dns.Msg) (*dns.Msg, error) {
 		select {
@@ -105,15 +105,14 @@ func after(d time.Duration, then play) play {
 	}
 }
 
-// world is a server in a bubble with upstreams that a test plays.
+// world is a server with fake upstreams, inside a synctest bubble.
 type world struct {
 	*testing.T
 	*resolver
 	server *Server
 }
 
-// inBubble runs a test with a server whose upstreams are 192.0.2.1 and, with
-// two, 192.0.2.2.
+// inBubble runs test against a server with the given number of upstreams, starting at 192.0.2.1.
 func inBubble(t *testing.T, upstreams int, test func(w *world)) {
 	bubble.Test(t, func(t *testing.T) {
 		r := &resolver{}
@@ -132,17 +131,17 @@ func inBubble(t *testing.T, upstreams int, test func(w *world)) {
 	})
 }
 
-// ask asks as an unknown client of the listener.
+// ask sends a query from an unknown client.
 func (w *world) ask(name string, edit ...func(*dns.Msg)) *dns.Msg {
 	request := new(dns.Msg)
 	request.SetQuestion(name, dns.TypeA)
 	for _, e := range edit {
 		e(request)
 	}
-	return w.server.answer(w.Context(), asked{request, address("10.64.0.18"), address("10.64.0.17")})
+	return w.server.answer(w.Context(), incomingQuery{request, address("10.64.0.18"), address("10.64.0.17")})
 }
 
-// want asks and compares "NOERROR 192.0.2.80", and how long it took.
+// want sends a query and checks its result, such as "NOERROR 192.0.2.80", and its duration.
 func (w *world) want(name, want string, took time.Duration) {
 	w.Helper()
 	start := time.Now()
@@ -165,16 +164,16 @@ func TestForwardRaces(t *testing.T) {
 		took     time.Duration
 		asked    int
 	}{
-		{"the first has it", says("198.51.100.1", 60), says("198.51.100.2", 60), "NOERROR 198.51.100.1", 0, 1},
-		{"the first is slow", after(time.Second/2, says("198.51.100.1", 60)), says("198.51.100.2", 60), "NOERROR 198.51.100.2", stagger, 2},
-		{"both are, the first is faster", after(time.Second/2, says("198.51.100.1", 60)), after(time.Second/2, says("198.51.100.2", 60)), "NOERROR 198.51.100.1", time.Second / 2, 2},
-		{"the first is not there", refuse, says("198.51.100.2", 60), "NOERROR 198.51.100.2", 0, 2},
-		{"the first fails", fails(dns.RcodeServerFailure), says("198.51.100.2", 60), "NOERROR 198.51.100.2", 0, 2},
-		{"the first knows that there is none", fails(dns.RcodeNameError), says("198.51.100.2", 60), "NXDOMAIN", 0, 1},
+		{"the first has it", answerWith("198.51.100.1", 60), answerWith("198.51.100.2", 60), "NOERROR 198.51.100.1", 0, 1},
+		{"the first is slow", after(time.Second/2, answerWith("198.51.100.1", 60)), answerWith("198.51.100.2", 60), "NOERROR 198.51.100.2", staggerDelay, 2},
+		{"both are, the first is faster", after(time.Second/2, answerWith("198.51.100.1", 60)), after(time.Second/2, answerWith("198.51.100.2", 60)), "NOERROR 198.51.100.1", time.Second / 2, 2},
+		{"the first is not there", refuse, answerWith("198.51.100.2", 60), "NOERROR 198.51.100.2", 0, 2},
+		{"the first fails", fails(dns.RcodeServerFailure), answerWith("198.51.100.2", 60), "NOERROR 198.51.100.2", 0, 2},
+		{"the first knows that there is none", fails(dns.RcodeNameError), answerWith("198.51.100.2", 60), "NXDOMAIN", 0, 1},
 		{"none is there", refuse, refuse, "SERVFAIL", 0, 2},
 		{"one refuses", refuse, fails(dns.RcodeRefused), "REFUSED", 0, 2},
-		{"none answers", silence, silence, "SERVFAIL", firstTry + secondTry + stagger, 6}, // with a probe each
-		{"a packet is lost", lost(says("198.51.100.1", 60)), silence, "NOERROR 198.51.100.1", firstTry, 3},
+		{"none answers", silence, silence, "SERVFAIL", firstTryTimeout + secondTryTimeout + staggerDelay, 6}, // includes one probe per upstream
+		{"a packet is lost", lost(answerWith("198.51.100.1", 60)), silence, "NOERROR 198.51.100.1", firstTryTimeout, 3},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			inBubble(t, 2, func(w *world) {
@@ -189,7 +188,7 @@ func TestForwardRaces(t *testing.T) {
 	}
 }
 
-// lost loses the first question.
+// lost returns an upstream that drops the first query.
 func lost(then play) play {
 	var once sync.Once
 	return func(ctx context.Context, protocol string, m *dns.Msg) (*dns.Msg, error) {
@@ -202,18 +201,18 @@ func lost(then play) play {
 	}
 }
 
-// TestForwardWithoutUpstreams holds that nobody waits where nobody can be asked.
+// TestForwardWithoutUpstreams checks that a query fails immediately if there are no upstreams.
 func TestForwardWithoutUpstreams(t *testing.T) {
 	inBubble(t, 0, func(w *world) { w.want("example.com.", "SERVFAIL", 0) })
 }
 
-// TestUpstreamDown holds that an upstream which answers nothing costs a wait
-// once, then nobody, and that it is used again soon after it is back.
+// TestUpstreamDown checks that an unresponsive upstream delays only the first query, and is used
+// again soon after it recovers.
 func TestUpstreamDown(t *testing.T) {
 	const one = "192.0.2.1:53"
 	inBubble(t, 1, func(w *world) {
 		w.set(one, silence)
-		w.want("a.example.", "SERVFAIL", firstTry+secondTry)
+		w.want("a.example.", "SERVFAIL", firstTryTimeout+secondTryTimeout)
 		w.want("b.example.", "SERVFAIL", 0)
 		if got := w.server.Status().Upstreams; len(got) != 1 || !got[0].Down {
 			w.Errorf("status %v", got)
@@ -223,8 +222,8 @@ func TestUpstreamDown(t *testing.T) {
 		if n := w.count("c.example."); n != 0 {
 			w.Errorf("one that is down was asked %d times", n)
 		}
-		w.set(one, says("198.51.100.1", 60))
-		<-time.After(probeInterval + probeLimit)
+		w.set(one, answerWith("198.51.100.1", 60))
+		<-time.After(probeInterval + probeTimeout)
 		synctest.Wait()
 		w.want("d.example.", "NOERROR 198.51.100.1", 0)
 		if got := w.server.Status().Upstreams; len(got) != 0 {
@@ -233,41 +232,40 @@ func TestUpstreamDown(t *testing.T) {
 	})
 }
 
-// TestOneNameDoesNotTakeTheUpstream holds that a name whose servers are silent
-// leaves the resolver to everybody else.
+// TestOneNameDoesNotTakeTheUpstream checks that timeouts for one name do not mark the upstream as
+// down.
 func TestOneNameDoesNotTakeTheUpstream(t *testing.T) {
 	inBubble(t, 1, func(w *world) {
 		w.set("192.0.2.1:53", func(ctx context.Context, protocol string, m *dns.Msg) (*dns.Msg, error) {
 			if strings.HasPrefix(m.Question[0].Name, "broken") {
 				return silence(ctx, protocol, m)
 			}
-			return says("198.51.100.1", 0)(ctx, protocol, m)
+			return answerWith("198.51.100.1", 0)(ctx, protocol, m)
 		})
-		w.want("broken.example.", "SERVFAIL", firstTry+secondTry)
+		w.want("broken.example.", "SERVFAIL", firstTryTimeout+secondTryTimeout)
 		w.want("fine.example.", "NOERROR 198.51.100.1", 0)
-		w.want("broken.example.", "SERVFAIL", firstTry+secondTry)
+		w.want("broken.example.", "SERVFAIL", firstTryTimeout+secondTryTimeout)
 	})
 }
 
-// TestProbesEnd holds that an upstream which nobody asks for is not probed on.
+// TestProbesEnd checks that probing stops when no query needs the upstream any more.
 func TestProbesEnd(t *testing.T) {
 	inBubble(t, 1, func(w *world) {
 		w.set("192.0.2.1:53", silence)
 		w.ask("a.example.")
-		<-time.After(2 * probeFor)
+		<-time.After(2 * probeIdleTimeout)
 		w.count("")
-		<-time.After(2 * probeFor)
+		<-time.After(2 * probeIdleTimeout)
 		if n := w.count(""); n != 0 {
 			w.Errorf("%d probes of what nobody asks", n)
 		}
 	})
 }
 
-// TestSameQuestionOnce holds that a question under way is not asked again: not
-// for another client, and not in a circle.
+// TestSameQuestionOnce checks that identical concurrent queries are sent upstream only once.
 func TestSameQuestionOnce(t *testing.T) {
 	inBubble(t, 1, func(w *world) {
-		w.set("192.0.2.1:53", after(time.Second/2, says("198.51.100.1", 60)))
+		w.set("192.0.2.1:53", after(time.Second/2, answerWith("198.51.100.1", 60)))
 		var clients sync.WaitGroup
 		for range 20 {
 			clients.Go(func() { w.want("Example.com.", "NOERROR 198.51.100.1", time.Second/2) })
@@ -279,17 +277,17 @@ func TestSameQuestionOnce(t *testing.T) {
 	})
 }
 
-// TestAbandonedFlight holds that a listener which goes takes no answer from
-// clients of another.
+// TestAbandonedFlight checks that a merged query still gets an answer when the listener of the
+// first caller closes.
 func TestAbandonedFlight(t *testing.T) {
 	inBubble(t, 1, func(w *world) {
-		w.set("192.0.2.1:53", after(time.Second/2, says("198.51.100.1", 60)))
+		w.set("192.0.2.1:53", after(time.Second/2, answerWith("198.51.100.1", 60)))
 		request := new(dns.Msg)
 		request.SetQuestion("example.com.", dns.TypeA)
 		ctx, cancel := context.WithCancel(w.Context())
 		var clients sync.WaitGroup
 		clients.Go(func() {
-			w.server.answer(ctx, asked{request, address("10.64.0.20"), address("10.64.0.17")})
+			w.server.answer(ctx, incomingQuery{request, address("10.64.0.20"), address("10.64.0.17")})
 		})
 		synctest.Wait()
 		clients.Go(func() { w.want("example.com.", "NOERROR 198.51.100.1", time.Second/2+time.Second/4) })
@@ -299,11 +297,11 @@ func TestAbandonedFlight(t *testing.T) {
 	})
 }
 
-// TestUpstreamsOfClients holds that no deployment has the node ask what its
-// container could not: other containers, and the node itself.
+// TestUpstreamsOfClients checks that a deployment cannot make the node query addresses that its
+// containers may not reach: other containers and the node's loopback.
 func TestUpstreamsOfClients(t *testing.T) {
 	inBubble(t, 1, func(w *world) {
-		w.set("192.0.2.1:53", says("198.51.100.1", 60))
+		w.set("192.0.2.1:53", answerWith("198.51.100.1", 60))
 		w.server.Set(Config{
 			Listeners: []Listener{{address("10.64.0.17"), "front"}}, Pool: netip.MustParsePrefix("10.64.0.0/10"),
 			Upstreams: []netip.AddrPort{netip.MustParseAddrPort("192.0.2.1:53")},
@@ -318,8 +316,8 @@ func TestUpstreamsOfClients(t *testing.T) {
 	})
 }
 
-// TestCircles holds that the server is not its own upstream.
-func TestCircles(t *testing.T) {
+// TestForwardingLoop checks that the server does not forward to itself.
+func TestForwardingLoop(t *testing.T) {
 	inBubble(t, 0, func(w *world) {
 		w.server.Set(Config{
 			Listeners: []Listener{{address("10.64.0.17"), "front"}, {address("10.64.0.33"), "back"}},
@@ -332,15 +330,15 @@ func TestCircles(t *testing.T) {
 	})
 }
 
-// TestTruncatedUpstream holds that what UDP cut is fetched over TCP, and that an
-// upstream which does not know EDNS is asked without.
+// TestTruncatedUpstream checks that a truncated answer is retried over TCP, and that an upstream
+// without EDNS support is queried without it.
 func TestTruncatedUpstream(t *testing.T) {
 	inBubble(t, 1, func(w *world) {
 		w.set("192.0.2.1:53", func(ctx context.Context, protocol string, m *dns.Msg) (*dns.Msg, error) {
 			if m.IsEdns0() != nil {
 				return fails(dns.RcodeFormatError)(ctx, protocol, m)
 			}
-			reply, err := says("198.51.100.1", 60)(ctx, protocol, m)
+			reply, err := answerWith("198.51.100.1", 60)(ctx, protocol, m)
 			reply.Truncated = protocol == "udp"
 			return reply, err
 		})
@@ -355,7 +353,7 @@ func TestTruncatedUpstream(t *testing.T) {
 			if protocol == "tcp" {
 				return nil, unix.ECONNREFUSED
 			}
-			reply, err := says("198.51.100.1", 60)(ctx, protocol, m)
+			reply, err := answerWith("198.51.100.1", 60)(ctx, protocol, m)
 			reply.Truncated = true
 			return reply, err
 		})
@@ -365,19 +363,19 @@ func TestTruncatedUpstream(t *testing.T) {
 	})
 }
 
-// TestLimits holds that waiting queries are bounded, for one client first.
+// TestLimits checks the limits on waiting queries, per client and in total.
 func TestLimits(t *testing.T) {
 	inBubble(t, 1, func(w *world) {
-		w.set("192.0.2.1:53", after(time.Second/2, says("198.51.100.1", 60)))
+		w.set("192.0.2.1:53", after(time.Second/2, answerWith("198.51.100.1", 60)))
 		var clients sync.WaitGroup
-		for i := range maxWaitingOf {
+		for i := range maxWaitingPerClient {
 			clients.Go(func() { w.want(fmt.Sprintf("n%d.example.", i), "NOERROR 198.51.100.1", time.Second/2) })
 		}
 		synctest.Wait()
 		w.want("over.example.", "SERVFAIL", 0)
 		request := new(dns.Msg)
 		request.SetQuestion("n0.example.", dns.TypeA)
-		if reply := w.server.answer(w.Context(), asked{request, address("10.64.0.99"), address("10.64.0.17")}); reply.Rcode != dns.RcodeSuccess {
+		if reply := w.server.answer(w.Context(), incomingQuery{request, address("10.64.0.99"), address("10.64.0.17")}); reply.Rcode != dns.RcodeSuccess {
 			w.Errorf("another client gets %v", reply)
 		}
 		clients.Wait()
@@ -389,30 +387,30 @@ func TestLimits(t *testing.T) {
 	})
 	l := &limiter{by: map[netip.Addr]int{}}
 	for i := range maxWaiting {
-		if _, ok := l.take(netip.AddrFrom4([4]byte{10, 64, byte(i >> 8), byte(i)})); !ok {
+		if _, ok := l.acquire(netip.AddrFrom4([4]byte{10, 64, byte(i >> 8), byte(i)})); !ok {
 			t.Fatalf("%d are too many", i)
 		}
 	}
-	if _, ok := l.take(address("10.127.0.1")); ok {
+	if _, ok := l.acquire(address("10.127.0.1")); ok {
 		t.Error("there is no end to them")
 	}
 }
 
-// TestUnknownClientWaits holds that a name asked before its client is known is
-// answered once it is, and in any case after a second.
+// TestUnknownClientWaits checks that a query from an unknown client is answered as soon as the
+// client is known, or after one second at most.
 func TestUnknownClientWaits(t *testing.T) {
 	inBubble(t, 1, func(w *world) {
 		w.set("192.0.2.1:53", fails(dns.RcodeNameError))
 		c := sample()
 		c.Clients, c.Upstreams = nil, []netip.AddrPort{netip.MustParseAddrPort("192.0.2.1:53")}
 		w.server.Set(c)
-		w.want("db.", "NXDOMAIN", unknownWait)
-		w.want("db.shop.", "NXDOMAIN", unknownWait)
-		w.want("_80._tcp.1.db.shop.", "NXDOMAIN", unknownWait)
-		w.want("db.blog.", "NXDOMAIN", 0) // no deployment of its network
+		w.want("db.", "NXDOMAIN", unknownClientTimeout)
+		w.want("db.shop.", "NXDOMAIN", unknownClientTimeout)
+		w.want("_80._tcp.1.db.shop.", "NXDOMAIN", unknownClientTimeout)
+		w.want("db.blog.", "NXDOMAIN", 0) // blog is not on the client's network
 		go func() {
 			<-time.After(time.Second / 4)
-			w.server.Set(c) // something else changed
+			w.server.Set(c) // an update that does not add the client
 			<-time.After(time.Second / 4)
 			c.Clients = []Client{{Address: address("10.64.0.18"), Deployment: "shop", Networks: []string{"front", "back"}}}
 			w.server.Set(c)
@@ -422,15 +420,14 @@ func TestUnknownClientWaits(t *testing.T) {
 	})
 }
 
-// TestQuestionIsPassedOn holds what an upstream is told of the client: that it
-// wants signatures, or checks them itself, and nothing else. Clients that differ
-// in it share no answer.
+// TestQuestionIsPassedOn checks that only the DO and CD bits of a request reach the upstream, and
+// that queries with different bits do not share answers.
 func TestQuestionIsPassedOn(t *testing.T) {
 	inBubble(t, 1, func(w *world) {
 		var got []string
 		w.set("192.0.2.1:53", func(ctx context.Context, protocol string, m *dns.Msg) (*dns.Msg, error) {
 			got = append(got, fmt.Sprintf("do=%v cd=%v rd=%v options=%d", m.IsEdns0().Do(), m.CheckingDisabled, m.RecursionDesired, len(m.IsEdns0().Option)))
-			reply, err := says("198.51.100.1", 60)(ctx, protocol, m)
+			reply, err := answerWith("198.51.100.1", 60)(ctx, protocol, m)
 			reply.AuthenticatedData = true
 			return reply, err
 		})

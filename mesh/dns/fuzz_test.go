@@ -8,7 +8,7 @@ import (
 	"github.com/miekg/dns"
 )
 
-// recorder is a client that keeps the answer.
+// recorder is a ResponseWriter that stores the reply.
 type recorder struct {
 	dns.ResponseWriter
 	source net.Addr
@@ -21,8 +21,8 @@ func (r *recorder) WriteMsg(m *dns.Msg) error {
 	return nil
 }
 
-// FuzzQuery holds for every packet that parses: an answer to that question, that
-// packs, and over UDP is no larger than the client takes.
+// FuzzQuery checks that every parsable packet gets a matching reply that can be packed. Over UDP
+// the reply must fit the client's limit.
 func FuzzQuery(f *testing.F) {
 	seed := func(name string, qtype uint16, edns uint16) {
 		m := new(dns.Msg)
@@ -47,7 +47,7 @@ func FuzzQuery(f *testing.F) {
 	f.Fuzz(func(t *testing.T, packet []byte, udp bool) {
 		request := new(dns.Msg)
 		if request.Unpack(packet) != nil {
-			return // answered by the library
+			return // the library answers these
 		}
 		at := netip.MustParseAddrPort("10.64.0.18:5353")
 		r := &recorder{source: net.Addr(net.TCPAddrFromAddrPort(at))}

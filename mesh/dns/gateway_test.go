@@ -13,8 +13,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// inNamespace runs the test again in a process with a network namespace of its
-// own, and says whether this is that one.
+// inNamespace reports whether the test is running in its own network namespace. If it is not,
+// inNamespace first re-runs the test in a child process that has one.
 func inNamespace(t *testing.T) bool {
 	t.Helper()
 	if os.Getenv("JACO_DNS_NAMESPACE") == t.Name() {
@@ -45,9 +45,9 @@ func run(t *testing.T, name string, arguments ...string) string {
 	return string(output)
 }
 
-// TestGateway listens on port 53 of an address that is not there yet, and asks
-// with dig once it is, while it is made anew, and by another name server's
-// habits: over TCP, for SRV, with EDNS.
+// TestGateway listens on port 53 of an address that does not exist yet. It then queries the server
+// with dig after the address is added, and again after it is removed and re-added. The queries
+// cover TCP, SRV and EDNS.
 func TestGateway(t *testing.T) {
 	if !inNamespace(t) {
 		return
@@ -65,7 +65,7 @@ func TestGateway(t *testing.T) {
 	run(t, "ip", "link", "add", "jbtest", "type", "bridge")
 	run(t, "ip", "link", "set", "jbtest", "up")
 	run(t, "ip", "address", "add", "10.64.0.18/28", "dev", "jbtest")
-	for range 2 { // the second time after the address was gone
+	for range 2 { // the second iteration re-adds the address
 		run(t, "ip", "address", "add", "10.64.0.17/28", "dev", "jbtest")
 		dig := func(arguments ...string) string {
 			return run(t, "dig", append([]string{"-b", "10.64.0.18", "@10.64.0.17", "+time=2", "+tries=1"}, arguments...)...)
@@ -79,7 +79,7 @@ func TestGateway(t *testing.T) {
 			"+short idle A":                    "",
 			"+noall +comments idle A":          "status: NOERROR",
 			"+noall +comments web AAAA":        "status: NOERROR",
-			"+noall +comments example.com A":   "status: SERVFAIL", // it is its own upstream
+			"+noall +comments example.com A":   "status: SERVFAIL", // the only upstream is the server itself
 			"+noall +comments +dnssec many A":  "flags: do; udp: 1232",
 			"+noall +comments +noedns WEB ANY": "flags: qr aa rd ra;",
 		} {
@@ -92,8 +92,8 @@ func TestGateway(t *testing.T) {
 	}
 }
 
-// TestFirstAddress holds that the answer comes from the address that was asked,
-// on a machine with several.
+// TestFirstAddress checks that a reply comes from the address that was queried, on a machine with
+// several addresses.
 func TestFirstAddress(t *testing.T) {
 	if !inNamespace(t) {
 		return

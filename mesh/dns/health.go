@@ -13,25 +13,24 @@ import (
 )
 
 const (
-	// probeLimit is how long an upstream has for the one question that every
-	// resolver can answer from memory.
-	probeLimit = time.Second
-	// probeInterval is the time between two probes of one that is down.
+	// probeTimeout is the timeout of a probe. Probes ask for the root's NS records, which every
+	// resolver has cached.
+	probeTimeout = time.Second
+	// probeInterval is the time between probes of an upstream that is down.
 	probeInterval = time.Second
-	// probeFor ends the probing of an upstream that nobody asked for so long.
-	probeFor = time.Minute
+	// probeIdleTimeout stops the probing of an upstream that no query has needed for this long.
+	probeIdleTimeout = time.Minute
 )
 
-// health knows the upstreams that answer nothing, so that nobody waits for them.
-// Whether one is down is never concluded from the names that clients ask for: a
-// client must not be able to take a resolver from the others by asking for a
-// name whose servers do not answer.
+// health tracks unresponsive upstreams, so that queries do not wait for them. Only a failed probe
+// marks an upstream as down, never a failed client query. Otherwise one client could disable a
+// resolver for all others by querying a name whose servers do not respond.
 type health struct {
 	exchange exchange
 	clock    func() time.Time
 	logger   *slog.Logger
 
-	suspects chan netip.AddrPort // to run
+	suspects chan netip.AddrPort // passes upstreams to run for probing
 
 	mu        sync.Mutex // guards suspected
 	suspected map[netip.AddrPort]*suspicion
@@ -44,13 +43,13 @@ func newHealth(ask exchange, o Options) *health {
 	}
 }
 
-// suspicion is an upstream that left a question without an answer.
+// suspicion is the state of an upstream on which a query timed out.
 type suspicion struct {
 	down  bool
-	asked time.Time // last
+	asked time.Time // when a query last needed the upstream
 }
 
-// run probes what is suspected until ctx ends.
+// run probes suspected upstreams until ctx is done.
 func (h *health) run(ctx context.Context) {
 	var probing sync.WaitGroup
 	defer probing.Wait()
@@ -64,7 +63,7 @@ func (h *health) run(ctx context.Context) {
 	}
 }
 
-// up are those that are not down, in their order.
+// up returns the upstreams that are not down, in order.
 func (h *health) up(upstreams []netip.AddrPort) []netip.AddrPort {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -84,7 +83,7 @@ func (h *health) up(upstreams []netip.AddrPort) []netip.AddrPort {
 	return out
 }
 
-// suspect has an upstream that did not answer in time probed, until it does.
+// suspect starts probing an upstream on which a query timed out, unless it is already being probed.
 func (h *health) suspect(ctx context.Context, upstream netip.AddrPort) {
 	h.mu.Lock()
 	if h.suspected[upstream] != nil {
@@ -104,11 +103,11 @@ func (h *health) suspect(ctx context.Context, upstream netip.AddrPort) {
 
 func (h *health) probe(ctx context.Context, upstream netip.AddrPort) {
 	for {
-		attempt, cancel := context.WithTimeout(ctx, probeLimit)
+		attempt, cancel := context.WithTimeout(ctx, probeTimeout)
 		_, err := h.exchange(attempt, "udp", question{name: ".", qtype: dns.TypeNS}.message(true), upstream)
 		cancel()
-		// One that refuses at once makes nobody wait.
-		if done := h.conclude(upstream, err != nil && isTimeout(err)); done || ctx.Err() != nil {
+		// Only a timeout counts as down. An upstream that fails immediately delays no query.
+		if done := h.recordProbe(upstream, err != nil && isTimeout(err)); done || ctx.Err() != nil {
 			return
 		}
 		timer := time.NewTimer(probeInterval)
@@ -121,9 +120,8 @@ func (h *health) probe(ctx context.Context, upstream netip.AddrPort) {
 	}
 }
 
-// conclude notes what a probe found and says whether there is nothing more to
-// find out.
-func (h *health) conclude(upstream netip.AddrPort, silent bool) bool {
+// recordProbe records the result of a probe and reports whether probing can stop.
+func (h *health) recordProbe(upstream netip.AddrPort, silent bool) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	s := h.suspected[upstream]
@@ -132,7 +130,7 @@ func (h *health) conclude(upstream netip.AddrPort, silent bool) bool {
 		if s.down {
 			h.logger.Info("upstream answers again", "upstream", upstream)
 		}
-	case h.clock().Sub(s.asked) > probeFor:
+	case h.clock().Sub(s.asked) > probeIdleTimeout:
 	default:
 		if !s.down {
 			h.logger.Warn("upstream does not answer", "upstream", upstream)
@@ -144,7 +142,7 @@ func (h *health) conclude(upstream netip.AddrPort, silent bool) bool {
 	return true
 }
 
-// status are the suspected upstreams, by address.
+// status returns the suspected upstreams, sorted by address.
 func (h *health) status() []UpstreamStatus {
 	h.mu.Lock()
 	defer h.mu.Unlock()

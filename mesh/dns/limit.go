@@ -6,25 +6,28 @@ import (
 )
 
 const (
-	// maxWaiting bounds the queries that wait for something, of all clients.
+	// maxWaiting limits the total number of queries that wait for an upstream or for their client
+	// to become known.
 	maxWaiting = 1024
-	// maxWaitingOf bounds those of one, so that it leaves room for others.
-	maxWaitingOf = 128
+	// maxWaitingPerClient limits the waiting queries of one client, so that it cannot starve the
+	// others.
+	maxWaitingPerClient = 128
 )
 
-// limiter counts the queries that wait. Whoever comes when it is full is told
-// SERVFAIL at once.
+// limiter limits the number of waiting queries. A query beyond the limit does not wait; if it needs
+// an upstream, it gets SERVFAIL.
 type limiter struct {
 	mu    sync.Mutex // guards the fields below
 	total int
 	by    map[netip.Addr]int
 }
 
-// take counts a query in, unless there are too many; release counts it out.
-func (l *limiter) take(source netip.Addr) (release func(), ok bool) {
+// acquire reserves room for a query from source. If ok is true, the caller must call release when
+// the query stops waiting.
+func (l *limiter) acquire(source netip.Addr) (release func(), ok bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.total >= maxWaiting || l.by[source] >= maxWaitingOf {
+	if l.total >= maxWaiting || l.by[source] >= maxWaitingPerClient {
 		return nil, false
 	}
 	l.total++

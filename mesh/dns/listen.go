@@ -16,44 +16,43 @@ import (
 )
 
 const (
-	// bindRetry and bindRetryMax are the pauses before another attempt to bind,
-	// doubling from the first to the last.
-	bindRetry    = 20 * time.Millisecond
-	bindRetryMax = time.Second
-	// maxConnections bounds the TCP connections of one listener. Idle ones end
-	// after 8 s (the library's).
+	// The delay between attempts to bind doubles from minBindBackoff to maxBindBackoff.
+	minBindBackoff = 20 * time.Millisecond
+	maxBindBackoff = time.Second
+	// maxConnections limits the TCP connections of one listener. The DNS library closes idle
+	// connections after 8 s.
 	maxConnections = 128
-	// shutdownLimit bounds the wait for queries that are being answered.
-	shutdownLimit = 2 * time.Second
+	// shutdownTimeout limits how long a listener waits for running queries when it shuts down.
+	shutdownTimeout = 2 * time.Second
 )
 
-// keep serves one address until ctx ends, and tries again when it cannot.
-func (s *Server) keep(ctx context.Context, address netip.Addr) {
-	pause := bindRetry
+// runListener serves one address until ctx is done. It retries with backoff after a failure.
+func (s *Server) runListener(ctx context.Context, address netip.Addr) {
+	pause := minBindBackoff
 	for {
 		err := s.serve(ctx, address, func() {
-			pause = bindRetry
-			s.note(address, ListenerStatus{Serving: true})
+			pause = minBindBackoff
+			s.setListenerStatus(address, ListenerStatus{Serving: true})
 		})
 		if ctx.Err() != nil {
-			s.forget(address)
+			s.deleteListenerStatus(address)
 			return
 		}
-		s.note(address, ListenerStatus{Problem: err.Error()})
+		s.setListenerStatus(address, ListenerStatus{Problem: err.Error()})
 		timer := time.NewTimer(pause)
 		select {
 		case <-timer.C:
 		case <-ctx.Done():
 			timer.Stop()
-			s.forget(address)
+			s.deleteListenerStatus(address)
 			return
 		}
-		pause = min(2*pause, bindRetryMax)
+		pause = min(2*pause, maxBindBackoff)
 	}
 }
 
-// note remembers how a listener is, and says so in the log when that is news.
-func (s *Server) note(address netip.Addr, l ListenerStatus) {
+// setListenerStatus records the status of a listener, and logs it if it changed.
+func (s *Server) setListenerStatus(address netip.Addr, l ListenerStatus) {
 	s.mu.Lock()
 	news := s.status[address] != l
 	s.status[address] = l
@@ -67,14 +66,14 @@ func (s *Server) note(address netip.Addr, l ListenerStatus) {
 	}
 }
 
-func (s *Server) forget(address netip.Addr) {
+func (s *Server) deleteListenerStatus(address netip.Addr) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	delete(s.status, address)
 }
 
-// serve listens on both protocols, calls started once it does, and returns when
-// one fails or ctx ends.
+// serve listens on UDP and TCP, and calls started once both are up. It returns when either fails or
+// ctx is done.
 func (s *Server) serve(ctx context.Context, address netip.Addr, started func()) error {
 	packets, stream, err := s.bind(ctx, address)
 	if err != nil {
@@ -110,13 +109,13 @@ func (s *Server) serve(ctx context.Context, address netip.Addr, started func()) 
 		}
 	}
 	cancel()
-	limit, done := context.WithTimeout(context.WithoutCancel(ctx), shutdownLimit)
+	limit, done := context.WithTimeout(context.WithoutCancel(ctx), shutdownTimeout)
 	defer done()
 	for _, server := range servers {
-		// One that has ended says that it was not started.
+		// A server that has already stopped returns a "not started" error.
 		_ = server.ShutdownContext(limit)
 	}
-	// Those that ended have closed their sockets themselves.
+	// A server that stopped has already closed its socket, so ignore the errors.
 	_, _ = packets.Close(), stream.Close()
 	for range running {
 		err = cmp.Or(err, <-ended)
@@ -125,8 +124,8 @@ func (s *Server) serve(ctx context.Context, address netip.Addr, started func()) 
 	return fmt.Errorf("serve %s: %w", address, err)
 }
 
-// bind opens both sockets. IP_FREEBIND lets it happen before the bridge has the
-// address (ip(7)), and lets them stay while it is made anew.
+// bind opens the UDP and TCP sockets. With IP_FREEBIND (see ip(7)) they can be bound before the
+// bridge has the address, and they stay valid when the bridge is recreated.
 func (s *Server) bind(ctx context.Context, address netip.Addr) (net.PacketConn, net.Listener, error) {
 	config := net.ListenConfig{Control: func(_, _ string, raw syscall.RawConn) error {
 		var set error
@@ -150,10 +149,10 @@ func (s *Server) bind(ctx context.Context, address netip.Addr) (net.PacketConn, 
 	return packets, stream, nil
 }
 
-// bindProblem names who has the address, where that can be seen.
+// bindProblem wraps a bind error. If the address is in use, it adds the program that uses it.
 func bindProblem(protocol string, at netip.AddrPort, err error) error {
 	if errors.Is(err, unix.EADDRINUSE) {
-		return fmt.Errorf("%s %s: address in use by %s: %w", protocol, at, holder("/proc", protocol, at), err)
+		return fmt.Errorf("%s %s: address in use by %s: %w", protocol, at, portOwner("/proc", protocol, at), err)
 	}
 	return fmt.Errorf("listen on %s %s: %w", protocol, at, err)
 }

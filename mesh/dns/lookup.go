@@ -6,25 +6,25 @@ import (
 	"strings"
 )
 
-// found is what a name means to a client.
+// found is the result of looking up a name for a client.
 type found struct {
-	known bool // the name is the mesh's: never NXDOMAIN
-	// unsure says that it may be one of several, and which is not known before
-	// the client is.
-	unsure bool
-	group  *group // nil without endpoints
+	known bool // the name belongs to the mesh, so it is never NXDOMAIN
+	// ambiguous reports that several deployments have this name and the client's deployment is not
+	// known yet.
+	ambiguous bool
+	group     *group // nil if there are no endpoints
 }
 
-// lookup finds a name in lower case and without its last dot. Own names come
-// before those that another deployment on the same network chose, so that it
-// cannot take them.
+// lookup resolves a name, which must be in lower case and have no trailing dot. Names in the
+// client's deployment take precedence, so that another deployment on the same network cannot hijack
+// them.
 func (c *client) lookup(name string) found {
-	if f := c.service(name); f.known || f.unsure {
+	if f := c.service(name); f.known || f.ambiguous {
 		return f
 	}
 	slot, rest, isSlot := cutSlot(name)
 	if isSlot {
-		if f := c.service(rest); f.known || f.unsure {
+		if f := c.service(rest); f.known || f.ambiguous {
 			return f.only(slot)
 		}
 	}
@@ -39,10 +39,10 @@ func (c *client) lookup(name string) found {
 	return c.first(func(n *network) *group { return n.aliases[key{"", name}] })
 }
 
-// service finds a service or an alias of the client's own deployment.
+// service looks up a service or an alias in the client's own deployment.
 func (c *client) service(name string) found {
 	if !c.known {
-		return c.anyones(name)
+		return c.serviceInAnyDeployment(name)
 	}
 	if f := c.first(func(n *network) *group { return n.services[key{c.deployment, name}] }); f.known {
 		return f
@@ -50,18 +50,18 @@ func (c *client) service(name string) found {
 	return c.first(func(n *network) *group { return n.aliases[key{c.deployment, name}] })
 }
 
-// anyones finds a service for a client whose deployment is not known: the only
-// one of that name.
-func (c *client) anyones(name string) found {
+// serviceInAnyDeployment looks up a service for a client whose deployment is unknown. It succeeds
+// only if exactly one deployment has a service of that name.
+func (c *client) serviceInAnyDeployment(name string) found {
 	for _, n := range c.networks {
 		if s := n.byName[name]; s != nil {
-			return found{known: !s.ambiguous, unsure: s.ambiguous, group: s.group}
+			return found{known: !s.ambiguous, ambiguous: s.ambiguous, group: s.group}
 		}
 	}
 	return found{}
 }
 
-// qualified finds "<service>.<deployment>". Names of deployments have no dots.
+// qualified looks up "<service>.<deployment>". Deployment names contain no dots.
 func (c *client) qualified(name string) found {
 	i := strings.LastIndexByte(name, '.')
 	if i < 0 {
@@ -71,8 +71,8 @@ func (c *client) qualified(name string) found {
 	return c.first(func(n *network) *group { return n.services[k] })
 }
 
-// first is the answer of the first network that has a ready endpoint, in the
-// client's own order; where none has, of the first with one that runs.
+// first calls find for each of the client's networks in order, and returns the first group that has
+// a ready endpoint. If there is none, it returns the first group that has a running endpoint.
 func (c *client) first(find func(*network) *group) found {
 	var f found
 	for _, n := range c.networks {
@@ -92,7 +92,7 @@ func (c *client) first(find func(*network) *group) found {
 	return f
 }
 
-// only narrows an answer to one slot.
+// only restricts the result to one slot.
 func (f found) only(slot int) found {
 	if f.group != nil {
 		f.group = f.group.slot(slot)
@@ -113,8 +113,8 @@ func cutSlot(name string) (slot int, rest string, ok bool) {
 	return slot, rest, true
 }
 
-// cutPort splits "_8080._tcp.web" into 8080 and "web". There are no names of
-// ports: compose has none that its containers would know.
+// cutPort splits "_8080._tcp.web" into 8080 and "web". The port must be numeric, because Compose
+// has no port names that containers could know.
 func cutPort(name string) (port uint16, rest string, ok bool) {
 	number, rest, ok := strings.Cut(name, ".")
 	if !ok || !strings.HasPrefix(number, "_") {
@@ -131,10 +131,10 @@ func cutPort(name string) (port uint16, rest string, ok bool) {
 	return uint16(n), rest, true
 }
 
-// reverseZone is where PTR records of IPv4 are (RFC 1035, section 3.5).
+// reverseZone is the zone of IPv4 PTR records (RFC 1035, section 3.5).
 const reverseZone = ".in-addr.arpa"
 
-// cutReverse reads the address of "5.0.64.10.in-addr.arpa".
+// cutReverse parses the address in a name such as "5.0.64.10.in-addr.arpa".
 func cutReverse(name string) (netip.Addr, bool) {
 	digits, ok := strings.CutSuffix(name, reverseZone)
 	if !ok {
@@ -148,8 +148,7 @@ func cutReverse(name string) (netip.Addr, bool) {
 	return address, err == nil
 }
 
-// owner is the name of the replica that has an address on one of the client's
-// networks.
+// owner returns the name of the replica that has address on one of the client's networks.
 func (c *client) owner(address netip.Addr) (string, bool) {
 	for _, n := range c.networks {
 		if o, ok := n.owners[address]; ok {
@@ -159,9 +158,9 @@ func (c *client) owner(address netip.Addr) (string, bool) {
 	return "", false
 }
 
-// mayBecomeKnown says whether a name that means nothing to an unknown client
-// may mean something once the state knows it: then it is on further networks,
-// and has a deployment. Other names are nobody's here.
+// mayBecomeKnown reports whether name might resolve once this unknown client's deployment and other
+// networks are known. That is the case for a single label, and for a name that ends in a deployment
+// on the listener's network. Other names are treated as external.
 func (c *client) mayBecomeKnown(name string) bool {
 	if c.known || name == "" || len(c.networks) == 0 {
 		return false

@@ -9,47 +9,47 @@ import (
 )
 
 const (
-	// resolvConfInterval is how often the file is looked at, while it is needed.
+	// resolvConfInterval is the minimum time between two checks of the file for changes.
 	resolvConfInterval = time.Second
-	// maxNameservers is the C library's MAXNS: it ignores further ones too.
+	// maxNameservers is MAXNS in the C library, which also ignores further entries.
 	maxNameservers = 3
 )
 
-// resolvConf are the resolvers of the node itself.
+// resolvConf caches the resolvers in the node's resolv.conf.
 type resolvConf struct {
 	path  string
 	clock func() time.Time
 
-	mu      sync.Mutex // guards the fields below
-	looked  time.Time  // zero: never
-	seen    os.FileInfo
-	servers []netip.AddrPort
+	mu        sync.Mutex // guards the fields below
+	checkedAt time.Time  // time of the last check; zero before the first
+	info      os.FileInfo
+	servers   []netip.AddrPort
 }
 
-// upstreams are those of the file as it is now, within resolvConfInterval. A
-// file that cannot be read names none.
+// upstreams returns the resolvers in the file. The result is at most resolvConfInterval old. It is
+// nil if the file cannot be read.
 func (r *resolvConf) upstreams() []netip.AddrPort {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	now := r.clock()
-	if !r.looked.IsZero() && now.Sub(r.looked) < resolvConfInterval {
+	if !r.checkedAt.IsZero() && now.Sub(r.checkedAt) < resolvConfInterval {
 		return r.servers
 	}
-	r.looked = now
+	r.checkedAt = now
 	info, err := os.Stat(r.path)
 	if err != nil {
-		r.seen, r.servers = nil, nil
+		r.info, r.servers = nil, nil
 		return nil
 	}
-	if r.seen != nil && os.SameFile(r.seen, info) && r.seen.ModTime().Equal(info.ModTime()) && r.seen.Size() == info.Size() {
+	if r.info != nil && os.SameFile(r.info, info) && r.info.ModTime().Equal(info.ModTime()) && r.info.Size() == info.Size() {
 		return r.servers
 	}
 	data, err := os.ReadFile(r.path)
 	if err != nil {
-		r.seen, r.servers = nil, nil
+		r.info, r.servers = nil, nil
 		return nil
 	}
-	r.seen, r.servers = info, parseResolvConf(string(data))
+	r.info, r.servers = info, parseResolvConf(string(data))
 	return r.servers
 }
 

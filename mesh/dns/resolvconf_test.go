@@ -27,8 +27,8 @@ func TestParseResolvConf(t *testing.T) {
 	}
 }
 
-// TestResolvConfFollows holds that the file is read again when it changed, also
-// by another one in its place, but not for every query.
+// TestResolvConfFollows checks that the file is reloaded after it is created, replaced or removed,
+// but is not checked on every query.
 func TestResolvConfFollows(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "resolv.conf")
 	now := time.Unix(1_800_000_000, 0)
@@ -47,7 +47,7 @@ func TestResolvConfFollows(t *testing.T) {
 	}
 	want("[]")
 	write(path, "nameserver 192.0.2.1\n")
-	want("[]") // looked at a moment ago
+	want("[]") // still cached
 	now = now.Add(resolvConfInterval)
 	want("[192.0.2.1:53]")
 	write(path+".new", "nameserver 192.0.2.2\n")
@@ -70,9 +70,9 @@ func TestSocketOf(t *testing.T) {
 	at := netip.MustParseAddrPort("10.64.0.17:53")
 	for line, want := range map[string]bool{
 		"  sl  local_address rem_address   st tx_queue rx_queue tr tm->when retrnsmt   uid  timeout inode":                            false,
-		"  1: 11004010:0035 00000000:0000 0A 00000000:00000000 00:00000000 00000000     0        0 4711 1":                            false, // the other way round
+		"  1: 11004010:0035 00000000:0000 0A 00000000:00000000 00:00000000 00000000     0        0 4711 1":                            false, // a different address
 		"  1: 1100400A:0035 00000000:0000 0A 00000000:00000000 00:00000000 00000000     0        0 4711 1":                            true,
-		"  1: 1100400A:0035 00000000:0000 01 00000000:00000000 00:00000000 00000000     0        0 4711 1":                            false, // a connection
+		"  1: 1100400A:0035 00000000:0000 01 00000000:00000000 00:00000000 00000000     0        0 4711 1":                            false, // an established connection, not a listener
 		"  1: 1100400A:0036 00000000:0000 0A 00000000:00000000 00:00000000 00000000     0        0 4711 1":                            false,
 		"  1: 00000000:0035 00000000:0000 0A 00000000:00000000 00:00000000 00000000     0        0 4711 1":                            true,
 		"  1: 00000000000000000000000000000000:0035 00000000000000000000000000000000:0000 0A 0:0 00:0 00000000     0        0 4711 1": true,

@@ -9,7 +9,7 @@ import (
 	"sync/atomic"
 )
 
-// Server answers as the last Config says. All methods are safe for concurrent
+// Server answers DNS queries according to the latest Config. Its methods are safe for concurrent
 // use.
 type Server struct {
 	options    Options
@@ -17,13 +17,13 @@ type Server struct {
 	resolvConf *resolvConf
 	forwarder  *forwarder
 	waiting    *limiter
-	changed    chan struct{} // a table with other listeners, perhaps
+	changed    chan struct{} // wakes Run after Set, because the listeners may have changed
 
-	mu     sync.Mutex // guards status, and lets one Set at a time
+	mu     sync.Mutex // guards status and serializes Set
 	status map[netip.Addr]ListenerStatus
 }
 
-// New makes a server that knows nothing yet.
+// New returns a Server with an empty configuration.
 func New(o Options) *Server { return newServer(o, exchangeSockets) }
 
 func newServer(o Options, ask exchange) *Server {
@@ -43,8 +43,8 @@ func newServer(o Options, ask exchange) *Server {
 	return s
 }
 
-// Set makes c what is answered, from the next query on. Listeners follow as
-// soon as they can; those that stay are not disturbed. It keeps nothing of c.
+// Set replaces the configuration, starting with the next query. Listeners are started and stopped
+// asynchronously, and unchanged listeners are not interrupted. Set does not retain c.
 func (s *Server) Set(c Config) {
 	s.mu.Lock()
 	t := newTable(c, s.table.Load().marks, s.options.Clock())
@@ -57,14 +57,15 @@ func (s *Server) Set(c Config) {
 	}
 }
 
-// Run listens until ctx ends, which is no error. It is run once.
+// Run serves until ctx is done, and then returns nil. It must be called only once.
 func (s *Server) Run(ctx context.Context) error {
 	var running sync.WaitGroup
 	defer running.Wait()
 	running.Go(func() { s.forwarder.health.run(ctx) })
 	stops := map[netip.Addr]context.CancelFunc{}
-	// ends are closed when who served an address last is done with it. Whoever comes next waits,
-	// or the one that goes would take the status of the new one along.
+	// ends holds a channel per address that is closed when the latest listener on that address has
+	// exited. A new listener waits for it, because the old listener would otherwise delete the new
+	// listener's status.
 	ends := map[netip.Addr]chan struct{}{}
 	for {
 		wanted := s.table.Load().listeners
@@ -85,7 +86,7 @@ func (s *Server) Run(ctx context.Context) error {
 					if before != nil {
 						<-before
 					}
-					s.keep(own, address)
+					s.runListener(own, address)
 				})
 			}
 		}
@@ -109,8 +110,8 @@ func closed(c <-chan struct{}) bool {
 	}
 }
 
-// Status is the state of every listener that the last Config names, and of the
-// upstreams that were slow lately.
+// Status returns the state of every configured listener, and of the upstreams that timed out
+// recently.
 func (s *Server) Status() Status {
 	var out Status
 	s.mu.Lock()
@@ -128,10 +129,10 @@ func (s *Server) Status() Status {
 	return out
 }
 
-// withoutCircles are the upstreams that may be asked for a client at source:
-// never this server, and never on behalf of the upstream itself or of the node,
-// whose resolver may have been told to ask here.
-func (s *Server) withoutCircles(t *table, upstreams []netip.AddrPort, source netip.Addr) []netip.AddrPort {
+// withoutLoops removes the upstreams that could cause a forwarding loop: this server, and the
+// client at source. It returns nil if the query comes from the node itself, because the node's
+// resolver may be configured to forward here.
+func (s *Server) withoutLoops(t *table, upstreams []netip.AddrPort, source netip.Addr) []netip.AddrPort {
 	if _, ours := t.listeners[source]; ours {
 		return nil
 	}

@@ -59,7 +59,7 @@ func serving(s *Server, addresses ...string) func() bool {
 	}
 }
 
-// query asks a server from an address of the loopback.
+// query sends m to a server from the given loopback address.
 func query(protocol, from string, at netip.AddrPort, m *dns.Msg) (*dns.Msg, error) {
 	var local net.Addr = &net.UDPAddr{IP: net.ParseIP(from)}
 	if protocol == "tcp" {
@@ -77,7 +77,7 @@ func question4(name string) *dns.Msg {
 	return new(dns.Msg).SetQuestion(name, dns.TypeA)
 }
 
-// local is a config of two networks on the loopback.
+// local returns a Config with two networks that listen on loopback addresses.
 func local() Config {
 	return Config{
 		Listeners: []Listener{{address("127.5.0.1"), "front"}, {address("127.5.1.1"), "back"}},
@@ -88,7 +88,7 @@ func local() Config {
 	}
 }
 
-// TestServer asks real sockets, over both protocols, on every listener.
+// TestServer queries every listener through real sockets, over UDP and TCP.
 func TestServer(t *testing.T) {
 	port := rig.LoopbackPort(t)
 	s := newServer(Options{Port: port}, forwarded)
@@ -105,7 +105,7 @@ func TestServer(t *testing.T) {
 	}
 }
 
-// TestMalformed sends what is no query, and asks a good one after each.
+// TestMalformed sends malformed packets, each followed by a valid query.
 func TestMalformed(t *testing.T) {
 	port := rig.LoopbackPort(t)
 	s := newServer(Options{Port: port}, forwarded)
@@ -116,7 +116,7 @@ func TestMalformed(t *testing.T) {
 	for _, test := range []struct {
 		name   string
 		packet string
-		rcode  int // -1: no answer
+		rcode  int // -1 if no reply is expected
 	}{
 		{"nothing", "", -1},
 		{"short", "\x00\x01", -1},
@@ -133,7 +133,8 @@ func TestMalformed(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		// A good one behind it says that the first is not answered any more.
+		// Follow up with a valid query, so that there is a reply to wait for even if the packet is
+		// ignored.
 		good, err := question4("web.").Pack()
 		if err != nil {
 			t.Fatal(err)
@@ -173,9 +174,9 @@ func TestMalformed(t *testing.T) {
 	}
 }
 
-// TestListenersFollow holds that listeners come and go with the config, that
-// those which stay lose nothing meanwhile, and that one whose address is taken
-// says by whom and gets it as soon as it is free.
+// TestListenersFollow checks that listeners start and stop with the Config, without disturbing the
+// others. A listener whose address is in use must name the program that uses it, and must bind once
+// the address is free.
 func TestListenersFollow(t *testing.T) {
 	port := rig.LoopbackPort(t)
 	taken := netip.AddrPortFrom(address("127.5.2.1"), port)
@@ -214,15 +215,15 @@ func TestListenersFollow(t *testing.T) {
 		third := s.Status().Listeners[2]
 		return strings.Contains(third.Problem, fmt.Sprintf("address in use by %s (%d)", comm(t), os.Getpid())) && third.Network == "third"
 	})
-	<-time.After(20 * bindRetry) // several attempts
+	<-time.After(20 * minBindBackoff) // several attempts
 	other.Close()
 	until(t, "all listen", serving(s, "127.5.0.1", "127.5.1.1", "127.5.2.1"))
 	close(stop)
 	asking.Wait()
 }
 
-// TestListenerComesBackAtOnce holds that who wanted an address before, and still looks who has
-// it, has no say in how it is now.
+// TestListenerComesBackAtOnce removes and immediately re-adds a listener. The old listener, which
+// may still be searching for the owner of the port, must not overwrite the status of the new one.
 func TestListenerComesBackAtOnce(t *testing.T) {
 	port := rig.LoopbackPort(t)
 	s := newServer(Options{Port: port}, forwarded)
@@ -237,7 +238,7 @@ func TestListenerComesBackAtOnce(t *testing.T) {
 		}
 		s.Set(both)
 		until(t, "the second is refused", func() bool { return strings.Contains(s.Status().Listeners[1].Problem, "in use") })
-		<-time.After(bindRetry + time.Duration(i)*200*time.Microsecond) // it looks again
+		<-time.After(minBindBackoff + time.Duration(i)*200*time.Microsecond) // aim at the next attempt to bind
 		s.Set(one)
 		for len(s.changed) > 0 {
 			runtime.Gosched()
@@ -245,7 +246,7 @@ func TestListenerComesBackAtOnce(t *testing.T) {
 		other.Close()
 		s.Set(both)
 		until(t, "both listen", serving(s, "127.5.0.1", "127.5.1.1"))
-		<-time.After(bindRetry) // whoever looked has seen enough
+		<-time.After(minBindBackoff) // let the old listener finish
 		if !serving(s, "127.5.0.1", "127.5.1.1")() {
 			t.Fatalf("it listens, and its status is %+v", s.Status().Listeners[1])
 		}
@@ -257,7 +258,7 @@ func TestListenerComesBackAtOnce(t *testing.T) {
 	}
 }
 
-// comm is how the kernel calls this process.
+// comm returns the kernel's name for this process.
 func comm(t *testing.T) string {
 	t.Helper()
 	data, err := os.ReadFile("/proc/self/comm")
@@ -267,8 +268,8 @@ func comm(t *testing.T) string {
 	return strings.TrimSpace(string(data))
 }
 
-// TestSetDuringQueries holds, under the race detector, that a query sees one
-// config or the other and never a mixture.
+// TestSetDuringQueries checks that a query sees either the old or the new Config, never a mixture.
+// It is most useful under the race detector.
 func TestSetDuringQueries(t *testing.T) {
 	port := rig.LoopbackPort(t)
 	s := newServer(Options{Port: port}, forwarded)

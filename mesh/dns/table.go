@@ -8,67 +8,65 @@ import (
 	"time"
 )
 
-// table is a Config in the form in which it is asked. It never changes once it
-// is built; names in it are in lower case.
+// table is a Config indexed for lookups, with all names in lower case. It is immutable.
 type table struct {
-	listeners map[netip.Addr]string // to the network
+	listeners map[netip.Addr]string // network name by listener address
 	clients   map[netip.Addr]*client
 	networks  map[string]*network
 	upstreams []netip.AddrPort
 	pool      netip.Prefix
 	marks     marks
-	// replaced is closed when there is a newer table.
+	// replaced is closed when a newer table replaces this one.
 	replaced chan struct{}
 }
 
-// client is a Client, or what stands in for an unknown one.
+// client is a configured Client, or a placeholder for an unknown source address.
 type client struct {
 	known      bool
 	deployment string
-	networks   []*network // at least one unless the listener's is unknown too
+	networks   []*network // for an unknown client, the listener's network if there is one
 	upstreams  []netip.AddrPort
-	confined   bool // on internal networks only
+	confined   bool // the client is only on internal networks
 }
 
-// network is one network with the names on it.
+// network holds the names that exist on one network.
 type network struct {
 	internal bool
 	services map[key]*group
-	aliases  map[key]*group // those with deployment "" are all deployments' together
-	// byName finds services without their deployment, for clients whose own is
-	// not known.
+	aliases  map[key]*group // a key with an empty deployment combines all deployments
+	// byName indexes services by name only, for clients whose deployment is unknown.
 	byName      map[string]*candidates
 	deployments map[string]bool
-	owners      map[netip.Addr]string // names of replicas, ready or not, for PTR
+	owners      map[netip.Addr]string // replica names for PTR records, including replicas that are not ready
 }
 
-// key is a name in a deployment.
+// key is a name within a deployment.
 type key struct{ deployment, name string }
 
-// candidates are the services of one name on a network.
+// candidates describes the services that have the same name on a network.
 type candidates struct {
 	group     *group
-	ambiguous bool // several deployments have it
+	ambiguous bool // several deployments have a service of this name
 }
 
-// group are the endpoints of a service, or of several with one alias, that can
-// be asked for on one network.
+// group holds the endpoints behind one name on one network. They belong to one service, or to all
+// services that share an alias.
 type group struct {
-	service, deployment string     // "" for several
-	local, remote       []endpoint // ready
-	waiting             []endpoint // that run and are not ready, local ones first
+	service, deployment string     // empty for an alias
+	local, remote       []endpoint // ready endpoints
+	waiting             []endpoint // running but not ready, local endpoints first
 }
 
 // endpoint is a replica on one network.
 type endpoint struct {
-	address netip.Addr
-	slot    int
-	name    string // "<slot>.<service>.<deployment>.", for SRV and PTR
-	given   *mark
+	address      netip.Addr
+	slot         int
+	name         string // "<slot>.<service>.<deployment>.", for SRV and PTR
+	lastAnswered *mark
 }
 
-// newTable indexes a Config, of which it keeps nothing. Earlier are the marks of the
-// table before; nil: there was none in this process.
+// newTable builds the table for c, without retaining c. earlier holds the marks of the previous
+// table, and is nil for the first table of the process.
 func newTable(c Config, earlier marks, now time.Time) *table {
 	t := &table{
 		listeners: make(map[netip.Addr]string, len(c.Listeners)),
@@ -116,14 +114,14 @@ func (t *table) addClient(c *Client) {
 		out.confined = out.confined && n.internal
 	}
 	for _, u := range c.Upstreams {
-		// The node reaches what the container may not: its own loopback and,
-		// where it serves ingress, every container.
+		// Ignore upstreams that the node can reach but the container may not: the node's loopback
+		// and, on an ingress node, any container.
 		if !t.pool.Contains(u.Addr().Unmap()) && !u.Addr().IsLoopback() {
 			out.upstreams = append(out.upstreams, u)
 		}
 	}
 	if len(c.Upstreams) > 0 && out.upstreams == nil {
-		out.upstreams = []netip.AddrPort{} // none of them: not the node's instead
+		out.upstreams = []netip.AddrPort{} // empty but not nil, so that forward does not fall back to the node's resolvers
 	}
 	t.clients[c.Address.Unmap()] = out
 }
@@ -152,7 +150,7 @@ func (t *table) addService(s *Service, marking *marker) {
 	}
 }
 
-// addAlias gives endpoints a further name, which other services may have too.
+// addAlias adds endpoints under an alias, which other services may share.
 func (n *network) addAlias(deployment, alias string, endpoints *group) {
 	for _, k := range []key{{deployment, alias}, {"", alias}} {
 		g := n.aliases[k]
@@ -164,14 +162,14 @@ func (n *network) addAlias(deployment, alias string, endpoints *group) {
 	}
 }
 
-// endpoints are those of a service on a network. The owners of all addresses,
-// whether they are in an answer or not, are noted.
+// endpoints returns the endpoints of a service on the named network. It also records every address
+// in n.owners, even if it will not appear in answers.
 func (n *network) endpoints(s *Service, name string, marking *marker) *group {
 	g := &group{}
 	for _, e := range s.Endpoints {
 		address := e.Addresses[name].Unmap()
 		if !address.Is4() {
-			continue // there is no IPv6 in the mesh
+			continue // the mesh is IPv4 only
 		}
 		full := strconv.Itoa(e.Slot) + "." + s.Name + "." + s.Deployment + "."
 		n.owners[address] = full
@@ -196,10 +194,10 @@ func (g *group) add(other *group) {
 	g.waiting = append(g.waiting, other.waiting...)
 }
 
-// ready says whether a replica of the group takes traffic.
+// ready reports whether the group has a ready endpoint.
 func (g *group) ready() bool { return len(g.local)+len(g.remote) > 0 }
 
-// slot is the part of a group that is one slot.
+// slot returns the subset of the group that belongs to one slot.
 func (g *group) slot(slot int) *group {
 	of := func(all []endpoint) []endpoint {
 		return slices.DeleteFunc(slices.Clone(all), func(e endpoint) bool { return e.slot != slot })
@@ -207,7 +205,7 @@ func (g *group) slot(slot int) *group {
 	return &group{service: g.service, deployment: g.deployment, local: of(g.local), remote: of(g.remote), waiting: of(g.waiting)}
 }
 
-// find returns the group's endpoint at an address.
+// find returns the group's endpoint with the given address.
 func (g *group) find(address netip.Addr) (endpoint, bool) {
 	for _, part := range [3][]endpoint{g.waiting, g.local, g.remote} {
 		if i := slices.IndexFunc(part, func(e endpoint) bool { return e.address == address }); i >= 0 {
@@ -217,14 +215,14 @@ func (g *group) find(address netip.Addr) (endpoint, bool) {
 	return endpoint{}, false
 }
 
-// client is who asks from source on listener. An unknown one may be a container
-// that the state does not have yet, or one that somebody made by hand: it is on
-// the listener's network, where the bridge has let it in.
+// client returns the client that sent a query from source to listener. An unknown source may be a
+// container that is not in the state yet, or a manually created container. It is assumed to be on
+// the listener's network, because its query arrived on that bridge.
 func (t *table) client(source, listener netip.Addr) *client {
 	if c := t.clients[source]; c != nil {
 		return c
 	}
-	c := &client{confined: true} // on a listener that is just going
+	c := &client{confined: true} // stays confined if the listener is being removed
 	if n := t.networks[t.listeners[listener]]; n != nil {
 		c.networks, c.confined = []*network{n}, n.internal
 	}

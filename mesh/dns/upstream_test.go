@@ -16,9 +16,8 @@ import (
 	"github.com/jaco-sh/jaco/tests/rig"
 )
 
-// startUpstream is a resolver on the loopback that answers everything with a
-// TXT record of the size that the name begins with, and cuts it over UDP as
-// resolvers do.
+// startUpstream starts a resolver on loopback. It answers a name that starts with "n<size>." with
+// that many bytes of TXT records, and truncates UDP replies as real resolvers do.
 func startUpstream(t *testing.T, at netip.AddrPort) (stop func()) {
 	t.Helper()
 	packets, err := net.ListenPacket("udp", at.String())
@@ -68,8 +67,8 @@ func startUpstream(t *testing.T, at netip.AddrPort) (stop func()) {
 	return stop
 }
 
-// TestForwardOverSockets asks a real resolver through the server: short and long
-// answers, over both protocols, with and without EDNS, and while it is down.
+// TestForwardOverSockets forwards queries to a resolver through real sockets. It covers short and
+// long answers, UDP and TCP, EDNS, and an outage of the resolver.
 func TestForwardOverSockets(t *testing.T) {
 	port := rig.LoopbackPort(t)
 	upstream := netip.AddrPortFrom(address("127.5.8.1"), rig.LoopbackPort(t))
@@ -103,7 +102,7 @@ func TestForwardOverSockets(t *testing.T) {
 		{"udp", 1000, 512, true},
 		{"udp", 800, 1232, false},
 		{"udp", 2000, 4096, true},
-		{"udp", 20000, 4096, true}, // more than we send over UDP, whatever the client says
+		{"udp", 20000, 4096, true}, // exceeds maxUDP, whatever size the client offers
 		{"tcp", 1000, 0, false},
 		{"tcp", 20000, 0, false},
 		{"tcp", 20000, 1232, false},
@@ -119,7 +118,7 @@ func TestForwardOverSockets(t *testing.T) {
 	}
 	stop()
 	begin := time.Now()
-	if reply := ask("udp", 11, 0); reply.Rcode != dns.RcodeServerFailure || time.Since(begin) > firstTry/2 {
+	if reply := ask("udp", 11, 0); reply.Rcode != dns.RcodeServerFailure || time.Since(begin) > firstTryTimeout/2 {
 		t.Errorf("with a closed port %v after %s", reply, time.Since(begin))
 	}
 	startUpstream(t, upstream)
@@ -128,8 +127,8 @@ func TestForwardOverSockets(t *testing.T) {
 	}
 }
 
-// TestForgedAnswers holds that what is no answer to the question is passed over,
-// and that the right one still counts.
+// TestForgedAnswers checks that replies that do not match the query are ignored, and that the real
+// reply is still accepted.
 func TestForgedAnswers(t *testing.T) {
 	upstream, err := net.ListenPacket("udp", "127.5.8.2:0")
 	if err != nil {
@@ -175,7 +174,7 @@ func TestForgedAnswers(t *testing.T) {
 		t.Errorf("%v, %v", reply, err)
 	}
 	answering.Wait()
-	// One that never answers is given up with the context.
+	// If the upstream never replies, the exchange ends with the context.
 	soon, stop := context.WithTimeout(t.Context(), 20*time.Millisecond)
 	defer stop()
 	if _, err := exchangeSockets(soon, "udp", question4("silent.example."), upstream.LocalAddr().(*net.UDPAddr).AddrPort()); err == nil || !isTimeout(err) {

@@ -8,8 +8,8 @@ import (
 	"github.com/miekg/dns"
 )
 
-// TestNamed: the server knows when it gave an address away last, over all tables that
-// have it.
+// TestNamed checks that the server records when an address last appeared in an answer, and keeps
+// that across calls to Set.
 func TestNamed(t *testing.T) {
 	now := time.Date(2026, 12, 1, 12, 0, 0, 0, time.UTC)
 	s := New(Options{Clock: func() time.Time { return now }})
@@ -32,7 +32,7 @@ func TestNamed(t *testing.T) {
 		t.Helper()
 		m := new(dns.Msg)
 		m.SetQuestion(name, kind)
-		reply := s.answer(t.Context(), asked{m, netip.MustParseAddr("10.64.0.9"), netip.MustParseAddr("10.64.0.1")})
+		reply := s.answer(t.Context(), incomingQuery{m, netip.MustParseAddr("10.64.0.9"), netip.MustParseAddr("10.64.0.1")})
 		if len(reply.Answer) == 0 {
 			t.Fatalf("no answer to %s", name)
 		}
@@ -46,28 +46,28 @@ func TestNamed(t *testing.T) {
 			}
 			return
 		}
-		// It may be taken for later than it was, never for earlier.
-		if d := now.Sub(at); d > ago || d < ago-markEvery {
+		// The recorded time may be too late, but never too early.
+		if d := now.Sub(at); d > ago || d < ago-markResolution {
 			t.Errorf("%s was named %s ago, want %s", address, d, ago)
 		}
 	}
 	want(one, -1)
 	set(one, two)
-	want(one, 0) // the process before may have answered
+	want(one, 0) // a previous process may have answered
 	now = now.Add(time.Minute)
 	want(one, time.Minute)
 	ask("1.web.", dns.TypeA)
 	want(one, 0)
 	want(two, time.Minute)
-	now = now.Add(markEvery / 2)
+	now = now.Add(markResolution / 2)
 	ask("1.web.", dns.TypeA)
 	want(one, 0)
 
-	set(two) // the first is stopping
+	set(two) // the first replica is stopping
 	now = now.Add(time.Second)
 	ask("web.", dns.TypeA)
 	ask("_80._tcp.web.", dns.TypeSRV)
-	want(one, time.Second+markEvery/2)
+	want(one, time.Second+markResolution/2)
 	want(two, 0)
 
 	set(one, two, late)

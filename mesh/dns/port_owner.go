@@ -11,12 +11,12 @@ import (
 	"strings"
 )
 
-// nobody is what holder says when it cannot see who it is.
-const nobody = "an unknown program"
+// unknownProgram is returned when the owner of a port cannot be determined.
+const unknownProgram = "an unknown program"
 
-// holder names the program that has an IPv4 address and port, or all addresses,
-// as "dnsmasq (1234)", from the tables below proc.
-func holder(proc, protocol string, at netip.AddrPort) string {
+// portOwner returns the program that is bound to at, or to the same port on all addresses, in the
+// form "dnsmasq (1234)". proc is the mount point of procfs.
+func portOwner(proc, protocol string, at netip.AddrPort) string {
 	for _, table := range []string{protocol, protocol + "6"} {
 		data, err := os.ReadFile(filepath.Join(proc, "self/net", table))
 		if err != nil {
@@ -28,17 +28,17 @@ func holder(proc, protocol string, at netip.AddrPort) string {
 			}
 		}
 	}
-	return nobody
+	return unknownProgram
 }
 
-// listening is TCP_LISTEN as proc_net_tcp prints it.
-const listening = "0A"
+// tcpListenState is TCP_LISTEN as it appears in /proc/net/tcp.
+const tcpListenState = "0A"
 
-// socketOf is the inode of a line of /proc/net/udp or tcp whose socket keeps
-// others from the address.
+// socketOf parses a line of /proc/net/udp or /proc/net/tcp. It returns the socket's inode if the
+// socket prevents others from binding to at.
 func socketOf(line, protocol string, at netip.AddrPort) (inode string, ok bool) {
 	fields := strings.Fields(line)
-	if len(fields) < 10 || protocol == "tcp" && fields[3] != listening {
+	if len(fields) < 10 || protocol == "tcp" && fields[3] != tcpListenState {
 		return "", false
 	}
 	address, port, ok := strings.Cut(fields[1], ":")
@@ -49,8 +49,8 @@ func socketOf(line, protocol string, at netip.AddrPort) (inode string, ok bool) 
 	if err != nil {
 		return "", false
 	}
-	// Addresses are words of the machine, of 32 bits each, little endian on all
-	// that we are built for.
+	// Addresses are printed as 32-bit words in host byte order, which is little-endian on all
+	// supported platforms.
 	for i := 0; i+4 <= len(raw); i += 4 {
 		slices.Reverse(raw[i : i+4])
 	}
@@ -58,11 +58,11 @@ func socketOf(line, protocol string, at netip.AddrPort) (inode string, ok bool) 
 	return fields[9], ok && (found.IsUnspecified() || found.Unmap() == at.Addr())
 }
 
-// programOf finds the process that has a socket open.
+// programOf describes the process that has the socket with the given inode open.
 func programOf(proc, inode string) string {
 	links, err := filepath.Glob(filepath.Join(proc, "[0-9]*/fd/*"))
 	if err != nil {
-		return nobody
+		return unknownProgram
 	}
 	for _, link := range links {
 		if target, err := os.Readlink(link); err != nil || target != "socket:["+inode+"]" {
@@ -71,9 +71,9 @@ func programOf(proc, inode string) string {
 		process := filepath.Dir(filepath.Dir(link))
 		name, err := os.ReadFile(filepath.Join(process, "comm"))
 		if err != nil {
-			return nobody
+			return unknownProgram
 		}
 		return fmt.Sprintf("%s (%s)", strings.TrimSpace(string(name)), filepath.Base(process))
 	}
-	return nobody
+	return unknownProgram
 }

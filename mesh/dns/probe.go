@@ -10,15 +10,15 @@ import (
 	"github.com/miekg/dns"
 )
 
-// Times of Answers.
+// Timeout per attempt, and number of attempts, of Answers.
 const (
 	askTimeout  = 500 * time.Millisecond
 	askAttempts = 3
 )
 
-// Answers reports whether a server of the mesh answers over UDP at all, asked from the
-// network namespace of the calling thread. Its question has no class that is served, so that
-// it is refused at once and nobody else is asked.
+// Answers reports whether the mesh's DNS server at the given address responds over UDP. It uses the
+// network namespace of the calling thread. The query has an unsupported class, so the server
+// refuses it immediately without contacting an upstream.
 func Answers(ctx context.Context, server netip.Addr) (bool, error) {
 	socket, err := net.DialUDP("udp4", nil, net.UDPAddrFromAddrPort(netip.AddrPortFrom(server, defaultPort)))
 	if err != nil {
@@ -36,7 +36,7 @@ func Answers(ctx context.Context, server netip.Addr) (bool, error) {
 			return false, fmt.Errorf("ask %s: %w", server, err)
 		}
 		if conn.WriteMsg(request) != nil {
-			continue // an error that an earlier packet has left
+			continue // an ICMP error caused by an earlier packet
 		}
 		if answer, err := conn.ReadMsg(); err == nil && answer.Id == request.Id {
 			return true, nil
