@@ -13,15 +13,14 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// attackTime is how long an attack has to arrive before it counts as held off:
-// the same ones arrive within a few milliseconds where nothing holds them.
+// attackTime is how long a test waits before it considers a packet blocked. Without the firewall,
+// the same packets arrive within a few milliseconds.
 const attackTime = 400 * time.Millisecond
 
-// stream is a TCP connection, of which both ends are the test's.
+// stream holds both ends of a TCP connection.
 type stream struct{ client, server net.Conn }
 
-// open makes a connection from one host to a port of another, where nothing
-// listened before.
+// open listens on an unused port on host at, and connects to it from host from.
 func (w *world) open(from, at, to string, port int) (*stream, error) {
 	s := &stream{}
 	err := w.hosts[at].within(func() error {
@@ -49,7 +48,7 @@ func (w *world) open(from, at, to string, port int) (*stream, error) {
 	return s, nil
 }
 
-// passes reports whether what one end writes reaches the other.
+// passes reports whether data written to one end arrives at the other.
 func passes(t testing.TB, from, to net.Conn, limit time.Duration) bool {
 	t.Helper()
 	payload := []byte("payload")
@@ -64,7 +63,7 @@ func passes(t testing.TB, from, to net.Conn, limit time.Duration) bool {
 	return err == nil && n == len(payload)
 }
 
-// untracked waits until the kernel tracks no connections any more.
+// untracked waits until the kernel has stopped tracking new connections.
 func (w *world) untracked() {
 	w.t.Helper()
 	count := func() string { return strings.TrimSpace(run(w.t, "sysctl -n net.netfilter.nf_conntrack_count")) }
@@ -79,10 +78,10 @@ func (w *world) untracked() {
 	})
 }
 
-// TestConnectionsOfTheWindow has containers connect to processes of nodes while
-// no table is there, the engine's neither, so that the kernel tracks nothing. It
-// takes the first packet that it sees later for the beginning: where that is the
-// node's, the container must not pass for who answers.
+// TestConnectionsOfTheWindow opens connections from containers to the host while no nftables table
+// exists, so that conntrack is off. Conntrack later treats the first packet that it sees as the
+// start of the connection. If that packet comes from the host, the container's packets must still
+// not be accepted as replies.
 func TestConnectionsOfTheWindow(t *testing.T) {
 	w := newWorld(t)
 	c := sample()
@@ -95,7 +94,7 @@ func TestConnectionsOfTheWindow(t *testing.T) {
 	}
 	nft(t, "flush ruleset")
 	w.untracked()
-	for range 3 { // its numbers go on unseen
+	for range 3 { // advance the sequence numbers while conntrack is off
 		if !passes(t, kept.client, kept.server, arrivalTime) || !passes(t, kept.server, kept.client, arrivalTime) {
 			t.Fatal("a connection of the node's own does not pass in the window")
 		}
@@ -125,8 +124,8 @@ func TestConnectionsOfTheWindow(t *testing.T) {
 	}
 }
 
-// complain sends an ICMP error, port unreachable of RFC 792, about a datagram.
-func (w *world) complain(from, source, to string, about []byte) error {
+// sendUnreachable sends an ICMP port unreachable error (RFC 792) that quotes the datagram in about.
+func (w *world) sendUnreachable(from, source, to string, about []byte) error {
 	return w.hosts[from].within(func() error {
 		data := append([]byte{3, 3, 0, 0, 0, 0, 0, 0}, about...)
 		binary.BigEndian.PutUint16(data[2:], checksum(data))
@@ -134,7 +133,7 @@ func (w *world) complain(from, source, to string, about []byte) error {
 	})
 }
 
-// inner is the beginning of a datagram, as an ICMP error quotes it.
+// inner returns the IP and UDP headers of a datagram, as an ICMP error quotes them.
 func inner(source string, sourcePort int, destination string, port int) []byte {
 	b := []byte{0x45, 0, 0, 28, 0, 0, 0, 0, 64, unix.IPPROTO_UDP, 0, 0}
 	from, to := netip.MustParseAddr(source).As4(), netip.MustParseAddr(destination).As4()
@@ -156,19 +155,19 @@ func checksum(data []byte) uint16 {
 	return ^uint16(sum)
 }
 
-// TestErrorsAboutOthers has hosts send ICMP errors about connections of others,
-// which the kernel takes for a part of those.
+// TestErrorsAboutOthers sends ICMP errors about the connections of other hosts. Conntrack treats
+// these errors as related to those connections.
 func TestErrorsAboutOthers(t *testing.T) {
 	w := newWorld(t)
 	c := sample()
 	c.Ingress = append(c.Ingress, c.MeshAddress)
 	mustSet(t, newFirewall(t), c)
 	for i, test := range []struct {
-		from, source, to string // of the connection
+		from, source, to string // the connection
 		port             int
-		by, as           string // who complains, and its address
-		server           string // "": to who began, else to this other end,
-		at, client       string // at that host, of an answer for this address
+		by, as           string // sender of the error, and its source address
+		server           string // if set, the address that the error is sent to instead of the initiator's
+		at, client       string // if set, the error goes to host at and quotes a reply to client
 		arrives          bool
 	}{
 		{"node", "192.168.77.1", "10.64.0.18", 9000, "b1", "", "", "", "", false},
@@ -178,7 +177,7 @@ func TestErrorsAboutOthers(t *testing.T) {
 		{"lan", "", "192.168.77.1", 8080, "a1", "", "192.168.77.1", "b1", "192.168.77.2", false},
 		{"a1", "", "192.168.77.1", 8080, "a3", "", "192.168.77.1", "b1", "10.64.0.18", false},
 		{"a1", "", "192.168.77.1", 8080, "i1", "", "", "", "", false},
-		// Nodes on the way are believed: path MTU discovery needs them.
+		// Errors from hosts on the path are accepted, because path MTU discovery needs them.
 		{"a1", "", "10.64.16.18", 9000, "far", "10.64.16.1", "", "", "", true},
 		{"node", "", "10.64.16.18", 9000, "far", "10.64.16.1", "", "", "", true},
 		{"a1", "", "192.168.77.2", 9000, "lan", "", "192.168.77.1", "", "", true},
@@ -200,7 +199,7 @@ func TestErrorsAboutOthers(t *testing.T) {
 		case test.server != "": // masqueraded
 			to, about = test.server, inner(test.server, local.Port, test.to, test.port)
 		}
-		if err := w.complain(test.by, test.as, to, about); err != nil {
+		if err := w.sendUnreachable(test.by, test.as, to, about); err != nil {
 			t.Fatal(err)
 		}
 		limit := attackTime
@@ -214,9 +213,8 @@ func TestErrorsAboutOthers(t *testing.T) {
 	}
 }
 
-// TestLoopbackFromOutside has a container send to the node's own loopback
-// addresses, which the engine lets in for ports that are published there
-// (route_localnet).
+// TestLoopbackFromOutside sends from a container to the host's loopback addresses. The engine makes
+// that possible by setting route_localnet for ports that are published on loopback.
 func TestLoopbackFromOutside(t *testing.T) {
 	w := newWorld(t)
 	w.hosts["a1"].run(t, "ip rule add pref 1 to 127.0.0.9 lookup 100", "ip route add 127.0.0.9 via 10.64.0.17 dev eth0 table 100",
@@ -231,7 +229,7 @@ func TestLoopbackFromOutside(t *testing.T) {
 	}
 	mustSet(t, newFirewall(t), sample())
 	for _, p := range []probe{direct, published} {
-		p.source = "10.64.0.20" // not of the connection that there is already
+		p.source = "10.64.0.20" // a new source, to avoid the existing conntrack entry
 		p.send(w, "set", refusalTime)
 		if from := w.await(p.at, p.name()+"|set", attackTime); from != "" {
 			t.Errorf("it must not arrive, and came from %s: %s", from, p.name())
@@ -239,8 +237,8 @@ func TestLoopbackFromOutside(t *testing.T) {
 	}
 }
 
-// TestFragments has datagrams of the largest size go between members, here and
-// elsewhere, and not to others.
+// TestFragments checks that fragmented datagrams of the maximum size follow the same rules as small
+// packets.
 func TestFragments(t *testing.T) {
 	w := newWorld(t)
 	mustSet(t, newFirewall(t), sample())
@@ -265,7 +263,7 @@ func TestFragments(t *testing.T) {
 	}
 }
 
-// listen6 records what comes to a host by UDP over IPv6.
+// listen6 records the UDP packets that a host receives over IPv6.
 func (w *world) listen6(name string) {
 	w.t.Helper()
 	conn := w.open6(name, 9006)
@@ -281,8 +279,8 @@ func (w *world) listen6(name string) {
 	}()
 }
 
-// TestSegments has both ends of a connection across a narrow mesh send segments
-// that fit, whoever begins.
+// TestSegments checks that MSS clamping makes TCP segments fit a small mesh MTU, whichever side
+// opens the connection.
 func TestSegments(t *testing.T) {
 	w := newWorld(t)
 	const mtu = 1300
@@ -305,7 +303,7 @@ func TestSegments(t *testing.T) {
 	}
 	for _, clamped := range []bool{false, true} {
 		for i, way := range [][3]string{{"a1", "far", "10.64.16.18"}, {"far", "a1", "10.64.0.18"}} {
-			if way[0] == "far" { // with an address of the network
+			if way[0] == "far" { // use a source address on the same network
 				w.hosts["far"].run(t, "ip route replace 10.64.0.0/20 via 10.64.0.1 dev eth0 onlink src 10.64.16.18")
 			}
 			s, err := w.open(way[0], way[1], way[2], 7800+i)
@@ -321,7 +319,7 @@ func TestSegments(t *testing.T) {
 	}
 }
 
-// open6 is a socket of UDP over IPv6.
+// open6 opens an IPv6 UDP socket on a host.
 func (w *world) open6(name string, port int) (conn net.PacketConn) {
 	w.t.Helper()
 	err := w.hosts[name].within(func() (err error) {
@@ -335,8 +333,8 @@ func (w *world) open6(name string, port int) (conn net.PacketConn) {
 	return conn
 }
 
-// TestIPv6 has hosts that have such addresses use them: nothing of it is routed
-// for containers, nor taken by the node from them.
+// TestIPv6 checks that IPv6 packets from or to containers are not forwarded, and that the host
+// accepts none from containers.
 func TestIPv6(t *testing.T) {
 	w := newWorld(t)
 	run(t, `sysctl -qw net.ipv6.conf.all.forwarding=1

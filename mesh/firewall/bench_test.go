@@ -10,10 +10,10 @@ import (
 	"time"
 )
 
-// BenchmarkReplace is a Set that replaces the whole table of 1,000 networks with
-// three prefixes each: it reads what is there, writes, and reads back. It goes
-// from one interface of the mesh to another one, which is in many rules. In turns
-// with it nft loads the same table, and reads nothing back.
+// BenchmarkReplace measures a Set that replaces a table of 1,000 networks with three prefixes each,
+// including the read before and the read-back after. It forces the replacement by renaming the mesh
+// interface, which many rules mention. As a baseline, it alternates with nft loading the same table
+// without a read-back.
 func BenchmarkReplace(b *testing.B) {
 	newNamespace(b)
 	f := newFirewall(b)
@@ -36,8 +36,8 @@ func BenchmarkReplace(b *testing.B) {
 	b.ReportMetric(float64(undisturbed(theirs).Nanoseconds()), "ns/replace-nft")
 }
 
-// undisturbed is the tenth part of the times from below: what else a machine does
-// can only make something slower.
+// undisturbed returns the 10th percentile of times. Other load on the machine can only make a run
+// slower.
 func undisturbed(times []time.Duration) time.Duration {
 	return slices.Sorted(slices.Values(times))[len(times)/10]
 }
@@ -46,9 +46,9 @@ func median(times []time.Duration) time.Duration {
 	return slices.Sorted(slices.Values(times))[len(times)/2]
 }
 
-// BenchmarkRepair is the time from the end of a flush until the table of 100 networks is
-// there again: a keeper of the mesh takes a few milliseconds more. In turns with it nft
-// loads the same table.
+// BenchmarkRepair measures the time from the end of a flush until a table of 100 networks is
+// restored. The repair loop in package mesh adds a few milliseconds to that. As a baseline, it
+// alternates with nft loading the same table.
 func BenchmarkRepair(b *testing.B) {
 	newNamespace(b)
 	f := newFirewall(b)
@@ -60,7 +60,7 @@ func BenchmarkRepair(b *testing.B) {
 	for b.Loop() {
 		nft(b, "flush ruleset")
 		start := time.Now()
-		if !rings(changed) {
+		if !signaled(changed) {
 			b.Fatal("nothing is told")
 		}
 		mustSet(b, f, config)
@@ -68,7 +68,7 @@ func BenchmarkRepair(b *testing.B) {
 		start = time.Now()
 		nft(b, script)
 		theirs = append(theirs, time.Since(start))
-		if !rings(changed) {
+		if !signaled(changed) {
 			b.Fatal("nothing is told of what nft did")
 		}
 	}
@@ -76,7 +76,7 @@ func BenchmarkRepair(b *testing.B) {
 	b.ReportMetric(float64(median(theirs).Nanoseconds()), "ns/repair-nft")
 }
 
-// BenchmarkElement is a Set that adds or removes a network, with as many others.
+// BenchmarkElement measures a Set that adds or removes one of 1,000 networks.
 func BenchmarkElement(b *testing.B) {
 	newNamespace(b)
 	f := newFirewall(b)
@@ -91,7 +91,7 @@ func BenchmarkElement(b *testing.B) {
 	}
 }
 
-// BenchmarkUnchanged is a Set that finds all as it should be.
+// BenchmarkUnchanged measures a Set that has nothing to change.
 func BenchmarkUnchanged(b *testing.B) {
 	newNamespace(b)
 	f := newFirewall(b)
@@ -104,15 +104,15 @@ func BenchmarkUnchanged(b *testing.B) {
 	}
 }
 
-// path is a way from a container through a node to another one of its network.
+// path is a UDP flow from one container through a node to another container on the same network.
 type path struct {
 	conn     net.Conn
 	received atomic.Int64
 }
 
-// newPath makes a node in a namespace of its own, with a table of so many
-// networks, the last of which the path is in: to another node, or to another
-// bridge on this one. It leaves the thread there.
+// newPath creates a node with the given number of networks, and a path on the last of them. The
+// path leads to another node, or to another bridge on this node if beside is true. The calling
+// thread stays in the node's new namespace.
 func newPath(b *testing.B, networks int, beside bool) *path {
 	newNamespace(b)
 	c := manyNetworks(networks)
@@ -173,8 +173,8 @@ func newPath(b *testing.B, networks int, beside bool) *path {
 	return p
 }
 
-// burst sends packets and returns how long that took. A pair of virtual
-// interfaces carries each to its receiver before the call that sent it returns.
+// burst sends packets and returns how long that took. The time includes forwarding, because veth
+// delivers a packet before the write returns.
 func (p *path) burst(b *testing.B, packets int) time.Duration {
 	payload := []byte("packet")
 	start := time.Now()
@@ -186,17 +186,17 @@ func (p *path) burst(b *testing.B, packets int) time.Duration {
 	return time.Since(start)
 }
 
-// BenchmarkFlat compares what a packet to another node costs with 4,000 networks
-// and with 10, in turns.
+// BenchmarkFlat compares the cost of a packet to another node with 4,000 networks and with 10,
+// alternating between the two.
 func BenchmarkFlat(b *testing.B) { flat(b, false) }
 
-// BenchmarkFlatBeside is the same between two bridges of one network on one node,
-// which is rare, and asks one set more.
+// BenchmarkFlatBeside is like BenchmarkFlat, but sends between two bridges of one network on the
+// same node. That case is rare and needs one more set lookup.
 func BenchmarkFlatBeside(b *testing.B) { flat(b, true) }
 
 func flat(b *testing.B, beside bool) {
 	few, many := newPath(b, 10, beside), newPath(b, 4000, beside)
-	const packets = 50 // so few that most bursts pass without another process in between
+	const packets = 50 // small enough that most bursts are not preempted
 	var fewTimes, manyTimes []time.Duration
 	for b.Loop() {
 		fewTimes = append(fewTimes, few.burst(b, packets))

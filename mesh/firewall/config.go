@@ -9,104 +9,103 @@ import (
 	"strings"
 )
 
-// Config is everything the table is rendered from.
+// Config holds all inputs from which the table is rendered.
 type Config struct {
-	// Mesh is the WireGuard interface, MeshAddress this node's own on it.
+	// Mesh is the name of the WireGuard interface, and MeshAddress is this node's address on it.
 	Mesh        string
 	MeshAddress netip.Addr
-	// Pool is where all container and mesh addresses come from; nobody outside
-	// may use one.
+	// Pool contains all container and mesh addresses. Packets from outside the cluster may not use
+	// them.
 	Pool netip.Prefix
-	// Peers are the mesh addresses of the other nodes, which may probe this one.
+	// Peers are the mesh addresses of the other nodes. They may ping this node.
 	Peers []netip.Addr
-	// Ingress are the mesh addresses of nodes whose own processes may reach the
-	// containers of every network.
+	// Ingress are the mesh addresses of nodes whose host processes may reach containers on every
+	// network.
 	Ingress []netip.Addr
-	// Down are the blocks of nodes that are gone: who may send there is refused, for
-	// nobody would answer. Never one of this node's own.
+	// Down are the blocks of unreachable nodes. Traffic to them that would otherwise be allowed is
+	// rejected, so that clients fail fast. Down must not contain a block of this node.
 	Down    []netip.Prefix
 	Bridges []Bridge
-	// Published are addresses in internal networks to which published ports lead all the
-	// same: those of containers that are on another network too.
+	// Published are addresses on internal networks whose published ports are reachable anyway,
+	// because the container is also on a non-internal network.
 	Published []netip.Addr
-	// HostGateway are addresses of containers that may reach this node's own services.
+	// HostGateway are the addresses of containers that may reach services on the host.
 	HostGateway []netip.Addr
 }
 
 // Bridge is one bridge of a network on this node.
 type Bridge struct {
-	Name    string // the interface
-	Network string // what it is a bridge of; members of two networks never overlap
+	Name    string // interface name
+	Network string // name of the network; the members of different networks never overlap
 	Subnet  netip.Prefix
-	Gateway netip.Addr // the bridge's own address: DNS is there
-	// Members are the prefixes whose containers are of the same network, on all
-	// nodes, this one's own among them.
+	Gateway netip.Addr // address of the bridge, where DNS listens
+	// Members are the subnets of the same network on all nodes, including Subnet.
 	Members []netip.Prefix
-	// Internal bridges have no way out of the cluster, and nothing outside comes in.
+	// Internal blocks all traffic between the bridge and addresses outside the cluster.
 	Internal bool
 }
 
-// PieceBits is the length of the prefixes in which the table keeps the addresses
-// of networks. Every subnet and member is one of them or several: a lookup masks
-// an address and asks for one key, which costs the same among ten networks and
-// among thousands, as ranges of any length would not. A /24 is 16 pieces.
+// PieceBits is the prefix length of a piece, the unit in which the table stores subnets. Every
+// subnet consists of whole pieces; a /24 has 16. A rule can then mask an address and do one hash
+// lookup. Unlike a lookup in a set of ranges, that costs the same for thousands of networks as for
+// ten.
 const PieceBits = 28
 
-// BlockBits is the length of the prefixes in which the table keeps Down. Every block
-// is one of them or several.
+// BlockBits is the prefix length of the units in which the table stores Config.Down. Every block
+// consists of whole units.
 const BlockBits = 20
 
-// maxInterface is the longest name of an interface in bytes: IFNAMSIZ of
-// linux/if.h without the byte that ends it.
+// maxInterface is the maximum length of an interface name in bytes: IFNAMSIZ in linux/if.h, minus
+// the terminating NUL.
 const maxInterface = 15
 
-// Validate says what of the configuration cannot be rendered into rules that
-// isolate: names that are none or given twice, addresses outside the pool,
-// networks that share addresses or are smaller than a piece.
+// Validate checks that c can be rendered into rules that isolate its networks. It reports invalid
+// or duplicate interface names, addresses outside the pool, overlapping networks, and subnets that
+// are smaller than a piece.
 func (c *Config) Validate() error {
 	var errs []error
-	complain := func(format string, args ...any) { errs = append(errs, fmt.Errorf(format, args...)) }
+	addError := func(format string, args ...any) { errs = append(errs, fmt.Errorf(format, args...)) }
 	if !isInterface(c.Mesh) {
-		complain("%q is not the name of an interface", c.Mesh)
+		addError("%q is not the name of an interface", c.Mesh)
 	}
 	if !c.Pool.IsValid() || !c.Pool.Addr().Is4() || c.Pool.Bits() == 0 {
 		return errors.Join(append(errs, fmt.Errorf("the pool %s is not a prefix of IPv4", c.Pool))...)
 	}
 	for _, a := range slices.Concat([]netip.Addr{c.MeshAddress}, c.Peers, c.Ingress) {
 		if !c.Pool.Contains(a) {
-			complain("the mesh address %s is not in the pool %s", a, c.Pool)
+			addError("the mesh address %s is not in the pool %s", a, c.Pool)
 		}
 	}
 	for _, a := range slices.Concat(c.Published, c.HostGateway) {
 		if !c.Pool.Contains(a) {
-			complain("the container's address %s is not in the pool %s", a, c.Pool)
+			addError("the container's address %s is not in the pool %s", a, c.Pool)
 		}
 	}
 	if slices.Contains(c.Peers, c.MeshAddress) {
-		complain("the node's own address %s is a peer's too", c.MeshAddress)
+		addError("the node's own address %s is a peer's too", c.MeshAddress)
 	}
 	for _, block := range c.Down {
 		switch {
 		case !within(block, c.Pool):
-			complain("the block %s is not in the pool %s", block, c.Pool)
+			addError("the block %s is not in the pool %s", block, c.Pool)
 		case block.Bits() > BlockBits:
-			complain("the block %s is smaller than a /%d", block, BlockBits)
+			addError("the block %s is smaller than a /%d", block, BlockBits)
 		case block.Contains(c.MeshAddress):
-			complain("the block %s of a node that is gone has the node's own address", block)
+			addError("the block %s of a node that is gone has the node's own address", block)
 		}
 	}
 	names := map[string]bool{c.Mesh: true, loopback: true}
 	for i := range c.Bridges {
 		b := &c.Bridges[i]
 		if !isInterface(b.Name) || names[b.Name] {
-			complain("%q is not the name of an interface, or is given twice", b.Name)
+			addError("%q is not the name of an interface, or is given twice", b.Name)
 		}
 		names[b.Name] = true
 		if err := b.validate(c.Pool); err != nil {
-			complain("bridge %s: %w", b.Name, err)
+			addError("bridge %s: %w", b.Name, err)
 		}
 	}
-	if err := c.overlap(); err != nil {
+	if err := c.checkOverlap(); err != nil {
 		errs = append(errs, err)
 	}
 	return errors.Join(errs...)
@@ -138,8 +137,8 @@ func (b *Bridge) validate(pool netip.Prefix) error {
 	return nil
 }
 
-// overlap finds an address that is two networks'.
-func (c *Config) overlap() error {
+// checkOverlap returns an error if an address belongs to two networks.
+func (c *Config) checkOverlap() error {
 	type claim struct {
 		prefix  netip.Prefix
 		network string
@@ -153,8 +152,8 @@ func (c *Config) overlap() error {
 	slices.SortFunc(claims, func(a, b claim) int {
 		return cmp.Or(comparePrefixes(a.prefix, b.prefix), strings.Compare(a.network, b.network))
 	})
-	// Those that contain a prefix come before it, so that one look back at the
-	// widest of the last ones is enough.
+	// A prefix sorts after the prefixes that contain it, so it is enough to compare it with the
+	// most recent outermost prefix.
 	var widest claim
 	for i, this := range claims {
 		if i > 0 && widest.prefix.Overlaps(this.prefix) {
@@ -168,13 +167,13 @@ func (c *Config) overlap() error {
 	return nil
 }
 
-// within reports whether a prefix is wholly in another.
+// within reports whether outer contains all of p.
 func within(p, outer netip.Prefix) bool {
 	return p.IsValid() && outer.Contains(p.Addr()) && p.Bits() >= outer.Bits()
 }
 
-// isInterface says what the kernel takes as a name (dev_valid_name of
-// net/core/dev.c), without what nft would have to quote.
+// isInterface reports whether the kernel accepts name as an interface name (dev_valid_name in
+// net/core/dev.c). It also rejects characters that nft would have to escape.
 func isInterface(name string) bool {
 	if name == "" || len(name) > maxInterface || name == "." || name == ".." {
 		return false
@@ -182,7 +181,7 @@ func isInterface(name string) bool {
 	return !strings.ContainsFunc(name, func(r rune) bool { return r <= ' ' || r >= 0x7f || strings.ContainsRune(`/:"*\`, r) })
 }
 
-// comparePrefixes orders by address, and the wider one first.
+// comparePrefixes orders prefixes by address, with wider prefixes first.
 func comparePrefixes(a, b netip.Prefix) int {
 	return cmp.Or(a.Addr().Compare(b.Addr()), cmp.Compare(a.Bits(), b.Bits()))
 }

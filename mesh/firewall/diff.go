@@ -10,29 +10,29 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// difference is what the kernel has otherwise than a table.
+// difference describes how the kernel's table differs from a desired Table.
 type difference struct {
-	// lines say it to people, at most maxLines of them.
+	// lines holds up to maxLines human-readable descriptions.
 	lines   []string
-	omitted int // lines that were one too many
-	// structure says that more differs than elements of sets.
+	omitted int // number of lines beyond maxLines
+	// structure reports that the difference cannot be fixed by adding and removing set elements.
 	structure bool
 	elements  []setChange
 }
 
-// setChange is what has to be done to one set's elements.
+// setChange lists the elements to add to and remove from one set.
 type setChange struct {
-	set         int // in the table
+	set         int // index in Table.sets
 	add, remove []element
 }
 
-// maxLines bounds what is said of one difference: enough to see what somebody
-// did, and not every element of a set that was emptied.
+// maxLines limits the description of a difference. It is enough to show what was changed, without
+// listing every element of a large set.
 const maxLines = 40
 
 func (d *difference) clean() bool { return !d.structure && len(d.elements) == 0 }
 
-func (d *difference) say(format string, args ...any) {
+func (d *difference) addLine(format string, args ...any) {
 	if len(d.lines) == maxLines {
 		d.omitted++
 		return
@@ -40,12 +40,12 @@ func (d *difference) say(format string, args ...any) {
 	d.lines = append(d.lines, fmt.Sprintf(format, args...))
 }
 
-func (d *difference) differs(format string, args ...any) {
+func (d *difference) addStructural(format string, args ...any) {
 	d.structure = true
-	d.say(format, args...)
+	d.addLine(format, args...)
 }
 
-// text is all lines.
+// text returns the lines, followed by the number of omitted lines if there are any.
 func (d *difference) text() []string {
 	if d.omitted == 0 {
 		return d.lines
@@ -53,23 +53,23 @@ func (d *difference) text() []string {
 	return append(slices.Clone(d.lines), fmt.Sprintf("and %d more", d.omitted))
 }
 
-// compare finds all that the kernel has otherwise.
+// compare returns all differences between the desired table and the kernel's.
 func compare(want *Table, have *snapshot) *difference {
 	d := &difference{}
 	if !have.exists {
-		d.differs("the table inet %s is missing", tableName)
+		d.addStructural("the table inet %s is missing", tableName)
 		return d
 	}
 	if have.owner != 0 {
-		d.differs("the table inet %s belongs to another program (netlink port %d)", tableName, have.owner)
+		d.addStructural("the table inet %s belongs to another program (netlink port %d)", tableName, have.owner)
 	}
 	if have.flags != 0 {
-		d.differs("the table inet %s has flags %#x", tableName, have.flags)
+		d.addStructural("the table inet %s has flags %#x", tableName, have.flags)
 	}
 	d.chains(want, have)
 	d.sets(want, have)
 	for _, other := range have.others {
-		d.differs("%s was added", other)
+		d.addStructural("%s was added", other)
 	}
 	return d
 }
@@ -81,22 +81,22 @@ func (d *difference) chains(want *Table, have *snapshot) {
 		known[c.name] = true
 		state, found := have.chains[c.name]
 		if !found {
-			d.differs("chain %s is missing", c.name)
+			d.addStructural("chain %s is missing", c.name)
 			continue
 		}
 		if asked := c.state(); state != asked {
-			d.differs("chain %s is declared otherwise: %q instead of %q", c.name, state, asked)
+			d.addStructural("chain %s is declared otherwise: %q instead of %q", c.name, state, asked)
 		}
 		d.rules(c, have.rules[c.name])
 	}
 	for _, name := range slices.Sorted(maps.Keys(have.chains)) {
 		if !known[name] {
-			d.differs("chain %s was added, with %d rules: %s", name, len(have.rules[name]), have.chains[name])
+			d.addStructural("chain %s was added, with %d rules: %s", name, len(have.rules[name]), have.chains[name])
 		}
 	}
 }
 
-// state is how readChain prints the chain.
+// state returns the chain's declaration in the format that readChain produces.
 func (c *chain) state() chainState {
 	if c.base == nil {
 		return ""
@@ -106,15 +106,15 @@ func (c *chain) state() chainState {
 		hook(unix.NFTA_HOOK_PRIORITY, uint32(c.base.priority.value)), c.base.kind))
 }
 
-// rules compares those of one chain: which are gone, which are new, and whether
-// those that are left are in order.
+// rules records the missing and added rules of a chain, and whether the remaining rules were
+// reordered.
 func (d *difference) rules(c *chain, have []string) {
 	same := func(r rule, normal string) bool { return r.normal == normal }
 	if slices.EqualFunc(c.rules, have, same) {
 		return
 	}
 	if len(have) == 0 {
-		d.differs("chain %s: all %d rules are missing", c.name, len(c.rules))
+		d.addStructural("chain %s: all %d rules are missing", c.name, len(c.rules))
 		return
 	}
 	left := map[string]int{}
@@ -126,30 +126,31 @@ func (d *difference) rules(c *chain, have []string) {
 	for i, r := range c.rules {
 		if left[r.normal] == 0 {
 			whole = false
-			d.differs("chain %s: rule %d is missing: %s", c.name, i+1, r.text)
+			d.addStructural("chain %s: rule %d is missing: %s", c.name, i+1, r.text)
 			continue
 		}
 		left[r.normal]--
 		kept = append(kept, r.normal)
 	}
 	var found []string
-	for i := len(have) - 1; i >= 0; i-- { // of equal ones the last are too many
+	for i := len(have) - 1; i >= 0; i-- { // backwards, so that the later of two duplicates counts as added
 		if left[have[i]] > 0 {
 			left[have[i]]--
 			whole = false
-			d.differs("chain %s: rule %d was added: %s", c.name, i+1, c.nameOf(have[i]))
+			d.addStructural("chain %s: rule %d was added: %s", c.name, i+1, c.describeRule(have[i]))
 			continue
 		}
 		found = append(found, have[i])
 	}
 	slices.Reverse(found)
 	if whole || !slices.Equal(found, kept) {
-		d.differs("chain %s: the rules are in another order", c.name)
+		d.addStructural("chain %s: the rules are in another order", c.name)
 	}
 }
 
-// nameOf is a rule's text when it is like one of the chain's, else its form.
-func (c *chain) nameOf(normal string) string {
+// describeRule returns the nft syntax of the chain's rule with the given normal form. If the chain
+// has no such rule, it returns the normal form.
+func (c *chain) describeRule(normal string) string {
 	for _, r := range c.rules {
 		if r.normal == normal {
 			return r.text
@@ -165,45 +166,46 @@ func (d *difference) sets(want *Table, have *snapshot) {
 		known[s.name] = true
 		state, found := have.sets[s.name]
 		if !found {
-			d.differs("set %s is missing", s.name)
+			d.addStructural("set %s is missing", s.name)
 			continue
 		}
 		if asked := s.shape(); state.shape != asked {
-			d.differs("set %s is declared otherwise: %q instead of %q", s.name, state.shape, asked)
+			d.addStructural("set %s is declared otherwise: %q instead of %q", s.name, state.shape, asked)
 			continue
 		}
 		change := setChange{set: i}
 		change.add, change.remove = compareSets(s.elements, state.elements)
-		d.sayElements(s, change.remove, "was added")
+		d.describeElements(s, change.remove, "was added")
 		if n := len(s.elements); n > 1 && len(change.add) == n {
-			d.say("set %s: all %d elements are missing", s.name, n)
+			d.addLine("set %s: all %d elements are missing", s.name, n)
 		} else {
-			d.sayElements(s, change.add, "is missing")
+			d.describeElements(s, change.add, "is missing")
 		}
 		if len(change.add)+len(change.remove) > 0 {
 			d.elements = append(d.elements, change)
 		}
 		if slices.ContainsFunc(change.remove, func(e element) bool { return e.extra != "" }) {
-			d.structure = true // such an element may be none that can be named to be removed
+			d.structure = true // such an element may not be removable by its key, so replace the table
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(have.sets)) {
 		if !known[name] {
-			d.differs("set %s was added, with %d elements", name, len(have.sets[name].elements))
+			d.addStructural("set %s was added, with %d elements", name, len(have.sets[name].elements))
 		}
 	}
 }
 
-// sayElements has a line for each element, or for each prefix that some make up.
-func (d *difference) sayElements(s *set, sorted []element, what string) {
+// describeElements adds a line for each element. Adjacent elements that form a larger prefix share
+// one line.
+func (d *difference) describeElements(s *set, sorted []element, what string) {
 	for len(sorted) > 0 {
-		text, n := s.tell(sorted)
-		d.say("set %s: %s %s", s.name, text, what)
+		text, n := s.describeFirst(sorted)
+		d.addLine("set %s: %s %s", s.name, text, what)
 		sorted = sorted[n:]
 	}
 }
 
-// shape is how readSet prints the set.
+// shape returns the set's declaration in the format that readSet produces.
 func (s *set) shape() string {
 	attribute := func(number int, value uint32) string {
 		return fmt.Sprintf("%d=%x", number, binary.BigEndian.AppendUint32(nil, value))
@@ -213,8 +215,8 @@ func (s *set) shape() string {
 	return strings.Join(parts, " ")
 }
 
-// compareSets returns what is missing and what is there besides. Both lists are
-// sorted.
+// compareSets returns the elements that are only in want and those that are only in have. Both
+// lists must be sorted.
 func compareSets(want, have []element) (missing, besides []element) {
 	i := 0
 	for _, h := range have {

@@ -10,8 +10,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// partlyDown is the sample on an ingress node, with two further nodes that have
-// containers of network a: of the cluster's, those with blocks 16 and 32 are gone.
+// partlyDown returns the sample configuration for an ingress node, with members of network a on two
+// other nodes. In gone, the nodes with the blocks 10.64.16.0/20 and 10.64.32.0/20 are unreachable.
+// In well, all nodes are up.
 func partlyDown() (well, gone Config) {
 	well = sample()
 	well.Ingress = append(well.Ingress, well.MeshAddress)
@@ -23,7 +24,7 @@ func partlyDown() (well, gone Config) {
 	return well, gone
 }
 
-// dialed is the error of a connection that is tried, nil when it comes about.
+// dialed tries a connection and returns its error, or nil if it succeeds.
 func (w *world) dialed(network, from, source, to string, port int, limit time.Duration) error {
 	return w.hosts[from].within(func() error {
 		dialer := net.Dialer{Timeout: limit}
@@ -49,9 +50,8 @@ func (w *world) dialed(network, from, source, to string, port int, limit time.Du
 	})
 }
 
-// TestDownEndsConnections has a node go away while others talk to it. Whoever sends
-// something, and whoever only waits and probes, is told; connections to other nodes
-// notice nothing.
+// TestDownEndsConnections marks a node as unreachable while it has open connections. Peers that
+// send data or keepalives must get a reset. Connections to other nodes must be unaffected.
 func TestDownEndsConnections(t *testing.T) {
 	w := newWorld(t)
 	w.hosts["far"].run(t, "ip addr add 10.64.48.18/32 dev eth0")
@@ -74,8 +74,8 @@ func TestDownEndsConnections(t *testing.T) {
 		port++
 	}
 	ends := []way{
-		{"a1", "", "far", "10.64.16.18"}, {"far", "10.64.16.18", "a1", "10.64.0.18"}, // containers
-		{"node", "", "far", "10.64.16.34"}, {"far", "10.64.32.1", "b1", "10.64.0.50"}, // of ingress nodes
+		{"a1", "", "far", "10.64.16.18"}, {"far", "10.64.16.18", "a1", "10.64.0.18"}, // between containers
+		{"node", "", "far", "10.64.16.34"}, {"far", "10.64.32.1", "b1", "10.64.0.50"}, // from ingress nodes
 	}
 	stays := []way{{"a1", "", "a3", "10.64.0.34"}, {"a1", "", "far", "10.64.48.18"}, {"far", "10.64.48.18", "a1", "10.64.0.18"}, {"node", "", "b1", "10.64.0.50"}}
 	waits := way{"a3", "", "far", "10.64.16.18"}
@@ -114,8 +114,8 @@ func TestDownEndsConnections(t *testing.T) {
 	}
 }
 
-// TestDownRefuses tries to reach a node that is gone: who may is refused at once,
-// who may not is told nothing, as ever, and all is as before when it is back.
+// TestDownRefuses connects to an unreachable node. Allowed clients are rejected immediately, and
+// forbidden clients still get no reply. Connections work again once the node is back.
 func TestDownRefuses(t *testing.T) {
 	w := newWorld(t)
 	w.hosts["far"].run(t, "ip addr add 10.64.48.18/32 dev eth0")
@@ -136,7 +136,7 @@ func TestDownRefuses(t *testing.T) {
 	for range 2 {
 		mustSet(t, f, gone)
 		for _, p := range refused {
-			// The kernel tells the node's own processes of a datagram when they send it.
+			// For a datagram from the host itself, the write fails with EPERM.
 			if err := try(p, arrivalTime); !errors.Is(err, unix.ECONNREFUSED) && (p.from != "node" || !errors.Is(err, unix.EPERM)) {
 				t.Errorf("%s: %v, want it refused", p.name(), err)
 			}
@@ -152,7 +152,7 @@ func TestDownRefuses(t *testing.T) {
 				t.Errorf("%s: %v, and nobody is gone there", p.name(), err)
 			}
 		}
-		// The node itself is asked on, so that it is seen to be back.
+		// Pings to the node still pass, so that probes can detect its return.
 		checkMatrix(t, w, all("ping", "node", "", "10.64.16.1", 0, "far"), nil, "gone")
 		mustSet(t, f, well)
 		for _, p := range append(refused, reached...) {
@@ -163,8 +163,8 @@ func TestDownRefuses(t *testing.T) {
 	}
 }
 
-// TestDownAndBack has a client connect to a node again from the port that it had
-// before: what conntrack remembers of the connection that was refused is in nobody's way.
+// TestDownAndBack reconnects from the same source port after a node has come back. The conntrack
+// entry of the rejected connection must not interfere.
 func TestDownAndBack(t *testing.T) {
 	w := newWorld(t)
 	well, gone := partlyDown()
@@ -195,7 +195,7 @@ func TestDownAndBack(t *testing.T) {
 		if !passes(t, client, server, arrivalTime) {
 			t.Fatalf("%+v: nothing passes", way)
 		}
-		// The node ends without a word.
+		// The node disappears without closing the connection.
 		far.run(t, "ip link set eth0 down")
 		if err := server.(*net.TCPConn).SetLinger(0); err != nil {
 			t.Fatal(err)

@@ -16,7 +16,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// handle finds the handle of the rule of a chain whose text has the words.
+// handle returns the handle of the first rule in chain whose text contains words.
 func handle(t testing.TB, chain, words string) string {
 	t.Helper()
 	out, err := exec.Command("nft", "-a", "-s", "list", "chain", "inet", tableName, chain).Output()
@@ -32,9 +32,9 @@ func handle(t testing.TB, chain, words string) string {
 	return ""
 }
 
-// byHand are changes that somebody makes with nft, and words that the difference
-// must say. In a script CHAIN/words/ is replaced by the handle of that rule.
-var byHand = []struct {
+// manualChanges lists changes made with nft, and the text that the reported drift must contain. In
+// a script, CHAIN/words/ is replaced by the handle of the matching rule.
+var manualChanges = []struct {
 	name, script string
 	told         []string
 }{
@@ -120,17 +120,17 @@ const foreign = `table ip other {
 }
 `
 
-// TestByHand makes each change, and has it found, told, and put right by one
-// transaction, with nothing else touched.
-func TestByHand(t *testing.T) {
-	if len(byHand) < 60 {
-		t.Errorf("only %d changes", len(byHand))
+// TestManualChanges checks that each change is detected, reported and repaired in one transaction,
+// without touching other tables.
+func TestManualChanges(t *testing.T) {
+	if len(manualChanges) < 60 {
+		t.Errorf("only %d changes", len(manualChanges))
 	}
 	newNamespace(t)
 	f := newFirewall(t)
 	mustSet(t, f, sample())
 	want := listing(t)
-	for _, test := range byHand {
+	for _, test := range manualChanges {
 		t.Log(test.name)
 		nft(t, "add table ip other\ndelete table ip other\n"+foreign)
 		nft(t, withHandles(t, test.script))
@@ -171,8 +171,8 @@ func withHandles(t testing.TB, script string) string {
 	})
 }
 
-// TestFieldsOfAKey has a set that nft lists as ours, and whose key the kernel
-// divides elsewhere.
+// TestFieldsOfAKey checks that a set is detected as different if nft lists the same key type for
+// it, but the kernel has different field lengths.
 func TestFieldsOfAKey(t *testing.T) {
 	newNamespace(t)
 	f := newFirewall(t)
@@ -196,7 +196,7 @@ func TestFieldsOfAKey(t *testing.T) {
 	}
 }
 
-// TestReadFlowtable is apart, as not every kernel has them.
+// TestReadFlowtable uses a synthetic message, because not every kernel supports flowtables.
 func TestReadFlowtable(t *testing.T) {
 	s := &snapshot{exists: true}
 	if err := s.readFlowtable([]netlink.Attribute{stringAttribute(1, tableName), stringAttribute(flowtableName, "fast")}); err != nil {
@@ -207,7 +207,7 @@ func TestReadFlowtable(t *testing.T) {
 	}
 }
 
-// TestHarmless are changes that make no difference: counts and comments.
+// TestHarmless checks that counter values and comments do not count as drift.
 func TestHarmless(t *testing.T) {
 	newNamespace(t)
 	f := newFirewall(t)
@@ -224,14 +224,14 @@ add element inet jaco bridges { "jbA" comment "the first" }
 	if second := mustSet(t, f, sample()); second.Changed || second.Generation != 1 || second.Drift != nil {
 		t.Errorf("second: %+v", second)
 	}
-	// Another process finds all as it should be.
+	// A new process finds nothing to change.
 	if other := mustSet(t, newFirewall(t), sample()); other.Changed || other.Generation != 0 || other.Drift != nil {
 		t.Errorf("another one: %+v", other)
 	}
 }
 
-// TestNewConfigIsNoDrift has drift only what others did, even when both come
-// together.
+// TestNewConfigIsNoDrift checks that only external changes count as drift, even if the
+// configuration changes at the same time.
 func TestNewConfigIsNoDrift(t *testing.T) {
 	newNamespace(t)
 	f := newFirewall(t)
@@ -253,12 +253,12 @@ func TestNewConfigIsNoDrift(t *testing.T) {
 	}
 }
 
-// TestElementsAlone has a change of members leave the rules where they are.
-func TestElementsAlone(t *testing.T) {
+// TestElementChangeKeepsTable checks that changing only set elements does not replace the table.
+func TestElementChangeKeepsTable(t *testing.T) {
 	newNamespace(t)
 	f := newFirewall(t)
 	mustSet(t, f, sample())
-	// A table that is made anew has another number.
+	// A replaced table gets a new handle.
 	number := func() string {
 		first, _, _ := strings.Cut(run(t, "nft -a list table inet jaco"), "\n")
 		return first
@@ -278,22 +278,21 @@ func TestElementsAlone(t *testing.T) {
 	}
 }
 
-// TestNeverRight has a table that is read back otherwise, however often it is
-// written: that is an error, after a few attempts.
-func TestNeverRight(t *testing.T) {
+// TestReadBackNeverMatches checks that Set fails after a few attempts if the read-back never matches.
+func TestReadBackNeverMatches(t *testing.T) {
 	newNamespace(t)
 	f := newFirewall(t)
 	want := Render(sample())
 	want.chains[0].rules[0].normal += "?"
 	var result Result
-	err := f.settleLocked(t.Context(), &want, &result)
+	err := f.convergeLocked(t.Context(), &want, &result)
 	if err == nil || !strings.Contains(err.Error(), "different at once") || f.Generation() != setAttempts {
 		t.Errorf("%v, after %d changes", err, f.Generation())
 	}
 }
 
-// TestOwnedTable has another program own a table of our name: that is an error
-// that says so, and over when the program ends.
+// TestOwnedTable checks that Set reports a table that another program owns, and succeeds after that
+// program exits.
 func TestOwnedTable(t *testing.T) {
 	newNamespace(t)
 	f := newFirewall(t)
@@ -366,7 +365,7 @@ func TestInvalidConfig(t *testing.T) {
 	mustSet(t, f, sample())
 }
 
-// TestCleanUp leaves everything as it was.
+// TestCleanUp checks that CleanUp restores the original ruleset.
 func TestCleanUp(t *testing.T) {
 	newNamespace(t)
 	nft(t, foreign)

@@ -1,22 +1,20 @@
-// Package firewall keeps the table inet jaco of nftables: who may reach whose
-// containers. Its rules:
+// Package firewall maintains the nftables table "inet jaco", which controls access to containers.
 //
-//   - The whole table is rendered from a Config, a pure function of it. It is
-//     replaced in one transaction; changes of elements alone are one of their own.
-//     There is no moment without rules.
-//   - What was written is read back in full (chains with hook, priority and
-//     policy, rules in their order, sets with all elements) and compared. Set
-//     succeeds only when nothing differs.
-//   - Isolation is enforced where a packet arrives, by its address and the bridge
-//     it goes to, and for a sender on this node where it leaves too.
-//   - Rules name sets, never a bridge: their number does not grow with networks. Sets
-//     are hashes (PieceBits), so that a packet costs the same among any number.
-//   - Other tables are never read for a decision nor touched. A drop in any table
-//     is final, an accept is not; so ours drops what must not pass and says
-//     nothing of other traffic.
+//   - The table is a pure function of a Config. Every update is one transaction, which either
+//     replaces the table or changes only set elements. There is never a moment without rules.
+//   - After each write the whole table is read back and compared: chains with their hook, priority
+//     and policy, rules in order, and sets with all elements. Set succeeds only if nothing differs.
+//   - Isolation is enforced on the receiving node, based on the source address and the destination
+//     bridge. The sending node enforces it too.
+//   - Rules refer to sets and never to individual bridges, so the number of rules is constant. The
+//     sets are hash tables (see PieceBits), so the cost per packet does not depend on the number of
+//     networks.
+//   - Other tables are never modified, and their contents never affect this one. In nftables a drop
+//     in any table is final but an accept is not. This table therefore drops forbidden traffic and
+//     ignores unrelated traffic.
 //
-// It speaks to the kernel's nf_tables over netlink, without a program of its own,
-// in the network namespace of the thread that first calls it.
+// The package uses netlink directly and does not need the nft program. It operates in the network
+// namespace of the thread that first calls it.
 package firewall
 
 import (
@@ -31,40 +29,40 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Options are what a Firewall needs.
+// Options configures a Firewall.
 type Options struct {
 	Logger *slog.Logger
 }
 
-// Firewall keeps the table. It is safe for concurrent use.
+// Firewall maintains the table. It is safe for concurrent use.
 type Firewall struct {
 	logger *slog.Logger
-	port   atomic.Uint32 // of the link: changes by it are our own
+	port   atomic.Uint32 // netlink port of link, which identifies our own changes
 
 	mu         sync.Mutex // guards the fields below
-	link       *link      // nil: there is none yet, or it failed
-	last       *Table     // what Set left last, nil: nothing
+	link       *link      // nil before first use and after an error
+	last       *Table     // the table that Set last wrote or verified, or nil
 	generation uint64
 }
 
-// Result is what Set came to.
+// Result is the outcome of Set.
 type Result struct {
-	// Generation grows by one with each change that this Firewall made.
+	// Generation is the number of changes that this Firewall has made.
 	Generation uint64
 	Changed    bool
-	// Drift has a line for each thing that was found different from what the last
-	// Set left, at most 40. It is there with an error too.
+	// Drift has one line for each external change since the previous Set, up to 40 per comparison.
+	// It is also filled when Set fails.
 	Drift []string
 }
 
-// ErrNothingSet is returned by Check before a Set that succeeded.
+// ErrNothingSet is returned by Check before the first successful Set.
 var ErrNothingSet = errors.New("no rules were set yet")
 
-// setAttempts is how often a table is written in one Set: others may change it
-// between the transaction and the read-back.
+// setAttempts is the maximum number of writes in one Set. Another program may change the table
+// between the write and the read-back.
 const setAttempts = 3
 
-// New makes a Firewall that does nothing yet.
+// New returns a Firewall. It does not touch the kernel until it is used.
 func New(options Options) *Firewall {
 	logger := options.Logger
 	if logger == nil {
@@ -73,10 +71,9 @@ func New(options Options) *Firewall {
 	return &Firewall{logger: logger}
 }
 
-// Set makes the kernel's table what the configuration says, and returns nil only
-// after it was read back and nothing was different. It is idempotent: a table
-// that is right is not written. A configuration that is not valid changes
-// nothing. It takes tens of milliseconds with 1,000 networks.
+// Set makes the kernel's table match config. It returns nil only after it has read the table back
+// and found no difference. It does not write if the table is already correct or if config is
+// invalid. With 1,000 networks it takes tens of milliseconds.
 func (f *Firewall) Set(ctx context.Context, config Config) (Result, error) {
 	if err := config.Validate(); err != nil {
 		return Result{Generation: f.Generation()}, fmt.Errorf("firewall configuration: %w", err)
@@ -85,17 +82,17 @@ func (f *Firewall) Set(ctx context.Context, config Config) (Result, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	var result Result
-	err := f.settleLocked(ctx, &want, &result)
+	err := f.convergeLocked(ctx, &want, &result)
 	result.Generation = f.generation
 	return result, err
 }
 
-// settleLocked reads, compares and writes until the table is right.
-func (f *Firewall) settleLocked(ctx context.Context, want *Table, result *Result) error {
+// convergeLocked repeats stepLocked until the table is correct or the attempts run out.
+func (f *Firewall) convergeLocked(ctx context.Context, want *Table, result *Result) error {
 	var failed error
 	for attempt := 0; ; attempt++ {
 		var left *difference
-		err := f.converse(ctx, func(l *link) (err error) {
+		err := f.withLink(ctx, func(l *link) (err error) {
 			left, err = f.stepLocked(l, want, result, attempt < setAttempts)
 			return err
 		})
@@ -103,32 +100,33 @@ func (f *Firewall) settleLocked(ctx context.Context, want *Table, result *Result
 		case err == nil && left.clean():
 			f.last = want
 			return nil
-		case err != nil && (attempt == setAttempts || refused(err)):
+		case err != nil && (attempt == setAttempts || isPermanent(err)):
 			return err
 		case attempt == setAttempts && failed != nil:
 			return failed
 		case attempt == setAttempts:
 			return fmt.Errorf("table inet %s was written and is different at once: %s", tableName, left.lines[0])
 		}
-		failed = err // it may have met somebody else's transaction: the next look tells
+		failed = err // possibly a conflict with another program's transaction, so retry
 	}
 }
 
-// stepLocked reads and compares, and writes what differs once.
+// stepLocked reads the table and compares it with want. If they differ and write is true, it writes
+// once. It returns the difference that it found before writing.
 func (f *Firewall) stepLocked(l *link, want *Table, result *Result, write bool) (*difference, error) {
 	have, err := l.read()
 	if err != nil {
 		return nil, err
 	}
 	left := compare(want, have)
-	f.recordLocked(want, have, left, result)
+	f.recordDriftLocked(want, have, left, result)
 	if left.clean() || !write {
 		return left, nil
 	}
 	if left.structure {
 		err = l.replace(want, have.exists)
 	} else {
-		err = l.correct(want, left.elements)
+		err = l.updateElements(want, left.elements)
 	}
 	switch {
 	case err != nil && have.owner != 0:
@@ -142,24 +140,24 @@ func (f *Firewall) stepLocked(l *link, want *Table, result *Result, write bool) 
 	return left, nil
 }
 
-// refused reports whether trying once more is of no use.
-func refused(err error) bool {
+// isPermanent reports whether retrying after err is pointless.
+func isPermanent(err error) bool {
 	return errors.Is(err, unix.EPERM) || errors.Is(err, unix.EACCES) || errors.Is(err, unix.EOPNOTSUPP) ||
 		errors.Is(err, unix.ETIMEDOUT) || isTimeout(err)
 }
 
-// isTimeout reports whether ctx ended, which stops the link.
+// isTimeout reports whether err is a timeout. The link returns one when its context is done.
 func isTimeout(err error) bool {
 	var timeout interface{ Timeout() bool }
 	return errors.As(err, &timeout) && timeout.Timeout()
 }
 
-// recordLocked adds to the drift what is not as the last Set left it.
-func (f *Firewall) recordLocked(want *Table, have *snapshot, difference *difference, result *Result) {
+// recordDriftLocked adds the differences between have and f.last to result.Drift.
+func (f *Firewall) recordDriftLocked(want *Table, have *snapshot, difference *difference, result *Result) {
 	if f.last == nil {
 		return
 	}
-	if f.last != want { // the same pointer: the comparison is the same
+	if f.last != want { // otherwise the caller's comparison can be reused
 		difference = compare(f.last, have)
 	}
 	if difference.clean() {
@@ -172,8 +170,9 @@ func (f *Firewall) recordLocked(want *Table, have *snapshot, difference *differe
 	}
 }
 
-// converse opens the link when there is none, and closes it after an error.
-func (f *Firewall) converse(ctx context.Context, talk func(*link) error) error {
+// withLink calls fn with the netlink connection. It opens the connection if needed, and closes it
+// after an error.
+func (f *Firewall) withLink(ctx context.Context, fn func(*link) error) error {
 	if err := ctx.Err(); err != nil {
 		return err
 	}
@@ -185,9 +184,9 @@ func (f *Firewall) converse(ctx context.Context, talk func(*link) error) error {
 		f.link = l
 		f.port.Store(l.port)
 	}
-	usable, err := f.link.during(ctx)
+	usable, err := f.link.bindContext(ctx)
 	if err == nil {
-		err = talk(f.link)
+		err = fn(f.link)
 	}
 	if err == nil && usable() {
 		return nil
@@ -210,15 +209,15 @@ func (f *Firewall) closeLocked() error {
 	return err
 }
 
-// Check compares the kernel's table with what the last Set left, and changes
-// nothing. It returns a line for each difference.
+// Check returns a line for each difference between the kernel's table and the result of the last
+// Set. It changes nothing.
 func (f *Firewall) Check(ctx context.Context) (drift []string, err error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.last == nil {
 		return nil, ErrNothingSet
 	}
-	err = f.converse(ctx, func(l *link) error {
+	err = f.withLink(ctx, func(l *link) error {
 		have, err := l.read()
 		if err != nil {
 			return err
@@ -229,21 +228,21 @@ func (f *Firewall) Check(ctx context.Context) (drift []string, err error) {
 	return drift, err
 }
 
-// Generation is how often this Firewall has changed the table.
+// Generation returns the number of changes that this Firewall has made to the table.
 func (f *Firewall) Generation() uint64 {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.generation
 }
 
-// CleanUp takes the table away, whoever made it. It is idempotent.
+// CleanUp deletes the table, even if another process created it. It is idempotent.
 func (f *Firewall) CleanUp(ctx context.Context) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.last = nil
-	err := f.converse(ctx, (*link).remove)
+	err := f.withLink(ctx, (*link).remove)
 	switch {
-	case errors.Is(err, unix.ENOENT): // there is none
+	case errors.Is(err, unix.ENOENT): // the table does not exist
 		return nil
 	case err != nil:
 		return fmt.Errorf("remove table inet %s: %w", tableName, err)
@@ -252,8 +251,8 @@ func (f *Firewall) CleanUp(ctx context.Context) error {
 	return nil
 }
 
-// Close gives back what the Firewall holds; the table stays. It may be used
-// again afterwards.
+// Close closes the netlink connection and leaves the table in place. The Firewall reconnects if it
+// is used again.
 func (f *Firewall) Close() error {
 	f.mu.Lock()
 	defer f.mu.Unlock()

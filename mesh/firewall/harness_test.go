@@ -16,11 +16,11 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// The tests never see the namespace of the host: as root this program starts
-// itself again in a new one, and each test that needs a kernel makes one more,
-// on its own thread.
+// These tests never touch the host's network namespace. When run as root, the test binary
+// re-executes itself in a new namespace. Each test that needs the kernel then creates another
+// namespace on its own thread.
 
-// childEnv is set for the copy of this program that runs the tests.
+// childEnv is the environment variable that marks the re-executed test binary.
 const childEnv = "JACO_FIREWALL_CHILD"
 
 func TestMain(m *testing.M) {
@@ -39,21 +39,21 @@ func TestMain(m *testing.M) {
 	os.Exit(cmd.ProcessState.ExitCode())
 }
 
-// newNamespace puts the test, its goroutine alone, into a new network namespace,
-// which ends with it.
+// newNamespace moves the calling goroutine into a new network namespace, which lasts until the test
+// ends.
 func newNamespace(t testing.TB) {
 	t.Helper()
 	if os.Geteuid() != 0 || os.Getenv(childEnv) == "" {
 		t.Skip("network namespaces need root")
 	}
-	runtime.LockOSThread() // for good: the thread ends with the test
+	runtime.LockOSThread() // never unlocked, so the thread exits with the test
 	if err := unix.Unshare(unix.CLONE_NEWNET); err != nil {
 		t.Fatal(err)
 	}
 	run(t, "ip link set lo up")
 }
 
-// newFirewall is one in the test's namespace.
+// newFirewall returns a Firewall that is closed when the test ends.
 func newFirewall(t testing.TB) *Firewall {
 	t.Helper()
 	f := New(Options{Logger: slog.New(slog.NewTextHandler(os.Stderr, nil))})
@@ -65,7 +65,7 @@ func newFirewall(t testing.TB) *Firewall {
 	return f
 }
 
-// mustSet is a Set that has to succeed.
+// mustSet calls Set and fails the test on an error.
 func mustSet(t testing.TB, f *Firewall, c Config) Result {
 	t.Helper()
 	result, err := f.Set(t.Context(), c)
@@ -75,14 +75,14 @@ func mustSet(t testing.TB, f *Firewall, c Config) Result {
 	return result
 }
 
-// run runs commands, one a line, in the test's namespace.
+// run runs one command per line in the test's namespace.
 func run(t testing.TB, commands string) string {
 	t.Helper()
 	return runAll(t, slices.Collect(strings.Lines(commands)))
 }
 
-// runAll runs commands behind the words of a wrapper. Those of ip that follow each
-// other are one process: to start it takes longer than what it does.
+// runAll runs commands, each prefixed with wrapper. It batches consecutive ip commands into one
+// process, because starting ip takes longer than the command itself.
 func runAll(t testing.TB, commands []string, wrapper ...string) string {
 	t.Helper()
 	out := ""
@@ -113,13 +113,13 @@ func runAll(t testing.TB, commands []string, wrapper ...string) string {
 	return out
 }
 
-// batched reports whether ip takes a command from a file: options it does not.
+// batched reports whether command can run in "ip -batch", which does not accept options.
 func batched(command string) bool {
 	rest, found := strings.CutPrefix(strings.TrimSpace(command), "ip ")
 	return found && !strings.HasPrefix(rest, "-")
 }
 
-// nft runs a script.
+// nft runs an nft script.
 func nft(t testing.TB, script string) {
 	t.Helper()
 	cmd := exec.Command("nft", "-f", "-")
@@ -129,7 +129,8 @@ func nft(t testing.TB, script string) {
 	}
 }
 
-// listing is our table as nft prints it, without counts, "" when there is none.
+// listing returns the table as nft prints it, without counter values. It returns "" if the table
+// does not exist.
 func listing(t testing.TB) string {
 	t.Helper()
 	var out, problem bytes.Buffer
@@ -156,8 +157,8 @@ func prefixes(list ...string) []netip.Prefix {
 	return out
 }
 
-// sample is a node with two networks, one of them on two bridges, and an
-// internal one, in a cluster of four nodes of which one is for ingress.
+// sample returns the configuration of a node in a cluster of four, one of which is an ingress node.
+// It has an internal network and two others, one of them on two bridges.
 func sample() Config {
 	a := prefixes("10.64.0.16/28", "10.64.0.32/28", "10.64.16.16/28")
 	return Config{

@@ -13,21 +13,21 @@ import (
 )
 
 const (
-	// bufferBytes is for both directions: a transaction is one message, and its
-	// answers come while it is carried out. 4,000 networks take about 2 MiB.
+	// bufferBytes is the size of both socket buffers. A transaction is sent in one write, and its
+	// replies queue up while the kernel executes it. 4,000 networks need about 2 MiB.
 	bufferBytes = 16 << 20
-	// chunk is how many elements go into one part of a transaction: an attribute's
-	// length has 16 bits.
-	chunk = 400
+	// elementsPerMessage limits the set elements in one message of a transaction, because the
+	// length of a netlink attribute has 16 bits.
+	elementsPerMessage = 400
 )
 
-// link is a connection to the kernel's nf_tables, in the network namespace of
-// the thread that opened it. It is used by one goroutine at a time. After an
-// error it is of no use any more: answers may still be in it.
+// link is a netlink connection to nf_tables, in the network namespace of the thread that opened it.
+// It is not safe for concurrent use. It must be discarded after an error, because it may hold
+// unread replies.
 type link struct {
 	batch *nftables.Conn
 	conn  *netlink.Conn
-	port  uint32 // by which the kernel tells whose a change was
+	port  uint32 // netlink port, which the kernel includes in change notifications
 }
 
 func openLink() (*link, error) {
@@ -71,15 +71,15 @@ func (l *link) prepare() error {
 
 func (l *link) close() error { return l.batch.CloseLasting() }
 
-// during has calls end with an error when ctx does. The returned function must
-// be called after them; it reports whether more may follow.
-func (l *link) during(ctx context.Context) (usable func() bool, err error) {
-	deadline, _ := ctx.Deadline() // zero is none
+// bindContext makes calls on the link fail once ctx is done. The caller must call the returned
+// function afterwards. That function reports whether the link can be reused.
+func (l *link) bindContext(ctx context.Context) (usable func() bool, err error) {
+	deadline, _ := ctx.Deadline() // the zero time means no deadline
 	if err := l.conn.SetDeadline(deadline); err != nil {
 		return nil, fmt.Errorf("set a deadline: %w", err)
 	}
 	stop := context.AfterFunc(ctx, func() {
-		// A connection that cannot be stopped is closed already.
+		// SetDeadline fails only if the connection is already closed.
 		_ = l.conn.SetDeadline(time.Unix(1, 0))
 	})
 	return stop, nil
@@ -89,7 +89,7 @@ func stringAttribute(number uint16, value string) netlink.Attribute {
 	return netlink.Attribute{Type: number, Data: append([]byte(value), 0)}
 }
 
-// request asks for something and returns the answers.
+// request sends an nf_tables request and returns the replies.
 func (l *link) request(message uint16, flags netlink.HeaderFlags, attributes ...netlink.Attribute) ([]netlink.Message, error) {
 	data, err := netlink.MarshalAttributes(attributes)
 	if err != nil {
@@ -106,7 +106,8 @@ func messageType(message uint16) netlink.HeaderType {
 	return netlink.HeaderType(unix.NFNL_SUBSYS_NFTABLES<<8 | message)
 }
 
-// generation grows by one with every transaction of whomever, in any table.
+// generation returns the kernel's ruleset generation. Every transaction increments it, in any table
+// and by any program.
 func (l *link) generation() (uint32, error) {
 	messages, err := l.request(unix.NFT_MSG_GETGEN, 0)
 	if err != nil {
@@ -133,14 +134,14 @@ func kernelTable() *nftables.Table {
 	return &nftables.Table{Name: tableName, Family: nftables.TableFamilyINet}
 }
 
-// remove takes the table away.
+// remove deletes the table.
 func (l *link) remove() error {
 	l.batch.DelTable(kernelTable())
 	return l.batch.Flush()
 }
 
-// replace puts a table in the place of the one that is there, if there is one,
-// in one transaction: no packet meets a part of one, or none.
+// replace writes t, after deleting the current table if it exists. It uses one transaction, so
+// packets never see a partial or missing table.
 func (l *link) replace(t *Table, exists bool) error {
 	table := kernelTable()
 	if exists {
@@ -168,8 +169,8 @@ func (l *link) replace(t *Table, exists bool) error {
 	return l.batch.Flush()
 }
 
-// correct adds and removes elements, in one transaction.
-func (l *link) correct(t *Table, changes []setChange) error {
+// updateElements adds and removes set elements in one transaction.
+func (l *link) updateElements(t *Table, changes []setChange) error {
 	for _, c := range changes {
 		s := kernelSet(&t.sets[c.set], c.set)
 		if err := l.elements(l.batch.SetDeleteElements, s, c.remove); err != nil {
@@ -183,9 +184,9 @@ func (l *link) correct(t *Table, changes []setChange) error {
 }
 
 func (l *link) elements(write func(*nftables.Set, []nftables.SetElement) error, s *nftables.Set, elements []element) error {
-	out := make([]nftables.SetElement, 0, min(chunk, len(elements)))
+	out := make([]nftables.SetElement, 0, min(elementsPerMessage, len(elements)))
 	for i, e := range elements {
-		if out = append(out, nftables.SetElement{Key: []byte(e.key)}); len(out) < chunk && i < len(elements)-1 {
+		if out = append(out, nftables.SetElement{Key: []byte(e.key)}); len(out) < elementsPerMessage && i < len(elements)-1 {
 			continue
 		}
 		if err := write(s, out); err != nil {
@@ -196,7 +197,8 @@ func (l *link) elements(write func(*nftables.Set, []nftables.SetElement) error, 
 	return nil
 }
 
-// kernelSet is a set in the library's form. The number names it in a transaction.
+// kernelSet converts s to the nftables library's type. number identifies the set within a
+// transaction.
 func kernelSet(s *set, number int) *nftables.Set {
 	k := &nftables.Set{Table: kernelTable(), ID: uint32(number + 1), Name: s.name}
 	types := make([]nftables.SetDatatype, len(s.fields))
@@ -208,7 +210,7 @@ func kernelSet(s *set, number int) *nftables.Set {
 	if k.KeyType = types[0]; len(types) > 1 {
 		k.KeyType = nftables.MustConcatSetType(types...)
 	} else if s.fields[0].name == ifname().name {
-		k.KeyByteOrder = binaryutil.NativeEndian // so that nft lists it as one
+		k.KeyByteOrder = binaryutil.NativeEndian // so that nft prints the keys as interface names
 	}
 	return k
 }

@@ -8,13 +8,13 @@ import (
 	"time"
 )
 
-// arrivalTime is for what must come.
+// arrivalTime is how long a test waits for a packet that must arrive.
 const arrivalTime = 5 * time.Second
 
-// probe is one attempt to reach somebody.
+// probe is one attempt to reach a host.
 type probe struct {
-	proto        string // udp, tcp, ping, forge (udp with a source that is not the sender's)
-	from, source string // a host, and its address, "" for what it chooses
+	proto        string // udp, tcp, ping, or forge (udp with a spoofed source)
+	from, source string // sending host and source address; "" lets the kernel choose
 	to           string
 	port         int
 	at           string // the host that would receive it
@@ -24,14 +24,14 @@ func (p probe) name() string {
 	return fmt.Sprintf("%s %s[%s] to %s:%d at %s", p.proto, p.from, p.source, p.to, p.port, p.at)
 }
 
-// send makes the attempt with a payload that is its own.
+// send makes the attempt, with a payload that identifies the probe and mark.
 func (p probe) send(w *world, mark string, patience time.Duration) {
 	payload := p.name() + "|" + mark
 	switch p.proto {
 	case "tcp":
 		w.connect(p.from, p.source, p.to, p.port, payload, patience)
 	case "ping":
-		// The kernel refuses some of these itself; what counts is what arrives.
+		// Ignore errors. The kernel rejects some of these locally, and only arrival matters.
 		_ = w.ping(p.from, p.source, p.to, payload)
 	case "forge":
 		_ = w.forge(p.from, p.source, p.to, p.port, payload)
@@ -42,7 +42,7 @@ func (p probe) send(w *world, mark string, patience time.Duration) {
 	}
 }
 
-// all makes probes of several protocols.
+// all returns a probe for each protocol in the space-separated list protos.
 func all(protos, from, source, to string, port int, at string) []probe {
 	var out []probe
 	for proto := range strings.FieldsSeq(protos) {
@@ -51,13 +51,13 @@ func all(protos, from, source, to string, port int, at string) []probe {
 	return out
 }
 
-// allowed are the ways that must be open on the sample's node.
+// allowed returns the probes that must succeed with the sample configuration.
 func allowed() (out []probe) {
 	const every = "udp tcp ping"
 	add := func(protos, from, source, to string, port int, at string) {
 		out = append(out, all(protos, from, source, to, port, at)...)
 	}
-	// Within a network: one bridge, two, and the other node, both ways.
+	// Within a network: on one bridge, across two bridges, and to and from another node.
 	add(every, "a1", "", "10.64.0.19", 9000, "a2")
 	add(every, "a1", "", "10.64.0.34", 9000, "a3")
 	add(every, "a3", "", "10.64.0.18", 9000, "a1")
@@ -66,30 +66,30 @@ func allowed() (out []probe) {
 	add(every, "far", "10.64.16.18", "10.64.0.18", 9000, "a1")
 	add(every, "far", "10.64.16.18", "10.64.0.34", 9000, "a3")
 	add(every, "far", "10.64.16.50", "10.64.0.66", 9000, "i1")
-	// From an ingress node to every network, an internal one too.
+	// From an ingress node to every network, including an internal one.
 	add(every, "far", "10.64.32.1", "10.64.0.50", 9000, "b1")
 	add(every, "far", "10.64.32.1", "10.64.0.66", 9000, "i1")
-	// Out, and in by published ports.
+	// Outbound traffic, and inbound traffic to published ports.
 	add(every, "a1", "", "192.168.77.2", 9000, "lan")
 	add("udp tcp", "lan", "", "192.168.77.1", 8080, "b1")
 	add("udp tcp", "f1", "", "192.168.77.1", 8080, "b1")
 	add("udp tcp", "a1", "", "192.168.77.1", 8080, "b1")
 	add("udp tcp", "node", "", "192.168.77.1", 8080, "b1")
-	// Those of a container that is on an internal network and another one.
+	// Published ports of a container that is on both an internal and a non-internal network.
 	add("udp tcp", "lan", "", "192.168.77.1", 8083, "i2")
 	add("udp tcp", "f1", "", "192.168.77.1", 8083, "i2")
 	add("udp tcp", "a1", "", "192.168.77.1", 8083, "i2")
 	add("udp tcp", "node", "", "192.168.77.1", 8083, "i2")
-	// What the node gives to its containers.
+	// DNS and ping on the gateway.
 	add("udp tcp ping", "a1", "", "10.64.0.17", 53, "node")
 	add("udp tcp ping", "i1", "", "10.64.0.65", 53, "node")
-	// What root lets a container have of the node.
+	// Host services, from a container in HostGateway.
 	add(every, "a2", "", "172.18.0.1", 7000, "node")
 	add(every, "a2", "", "192.168.77.1", 7000, "node")
 	// The node's own processes.
 	add(every, "node", "", "10.64.0.18", 9000, "a1")
 	add(every, "node", "10.64.0.17", "10.64.0.18", 9000, "a1")
-	add(every, "node", "10.64.0.33", "10.64.0.18", 9000, "a1") // of the same network
+	add(every, "node", "10.64.0.33", "10.64.0.18", 9000, "a1") // another gateway of the same network
 	add(every, "node", "192.168.77.1", "10.64.0.18", 9000, "a1")
 	add(every, "node", "", "10.64.0.66", 9000, "i1")
 	add(every, "node", "", "192.168.77.2", 9000, "lan")
@@ -99,7 +99,7 @@ func allowed() (out []probe) {
 	add("ping", "node", "", "10.64.16.1", 0, "far")
 	add("ping", "far", "10.64.16.1", "10.64.0.1", 0, "node")
 	add("ping", "far", "10.64.32.1", "10.64.0.1", 0, "node")
-	// What is not ours.
+	// Traffic that does not involve JACO's networks.
 	add(every, "f1", "", "192.168.77.2", 9000, "lan")
 	add(every, "lan", "", "172.18.0.2", 9000, "f1")
 	add(every, "lan", "", "192.168.77.1", 7000, "node")
@@ -108,14 +108,14 @@ func allowed() (out []probe) {
 	return out
 }
 
-// forbidden are those that must be shut. Without the table all of them are open,
-// so that it is the table that shuts them.
+// forbidden returns the probes that must fail. They all succeed without the table, which proves
+// that the table blocks them.
 func forbidden() (out []probe) {
 	const every = "udp tcp ping"
 	add := func(protos, from, source, to string, port int, at string) {
 		out = append(out, all(protos, from, source, to, port, at)...)
 	}
-	// Between networks of this node, and an interface that no rule knows.
+	// Between networks on this node, and to and from a bridge that is not in the configuration.
 	add(every, "a1", "", "10.64.0.50", 9000, "b1")
 	add(every, "b1", "", "10.64.0.18", 9000, "a1")
 	add(every, "a3", "", "10.64.0.50", 9000, "b1")
@@ -127,7 +127,7 @@ func forbidden() (out []probe) {
 	add(every, "x1", "", "192.168.77.2", 9000, "lan")
 	add(every, "x1", "", "10.64.16.18", 9000, "far")
 	add(every, "x1", "", "10.64.0.81", 7000, "node")
-	// To other networks elsewhere, and other nodes' processes.
+	// To other networks on other nodes, and to host processes on other nodes.
 	add(every, "a1", "", "10.64.16.34", 9000, "far")
 	add(every, "a1", "", "10.64.16.50", 9000, "far")
 	add(every, "a1", "", "10.64.16.1", 9000, "far")
@@ -135,7 +135,7 @@ func forbidden() (out []probe) {
 	return append(append(out, forbiddenFromMesh()...), append(forbiddenToNode(), forged()...)...)
 }
 
-// forbiddenFromMesh are those from other nodes.
+// forbiddenFromMesh returns the forbidden probes that come from other nodes.
 func forbiddenFromMesh() (out []probe) {
 	const every = "udp tcp ping"
 	add := func(protos, from, source, to string, port int, at string) {
@@ -160,13 +160,14 @@ func forbiddenFromMesh() (out []probe) {
 	return out
 }
 
-// forbiddenToNode are those to and by the node, and by its outer addresses.
+// forbiddenToNode returns the forbidden probes to and from the host, including those through its
+// external addresses.
 func forbiddenToNode() (out []probe) {
 	const every = "udp tcp ping"
 	add := func(protos, from, source, to string, port int, at string) {
 		out = append(out, all(protos, from, source, to, port, at)...)
 	}
-	// The node's own services, and other bridges' addresses.
+	// Host services, and the gateways of other bridges.
 	add("udp tcp", "a1", "", "10.64.0.17", 7000, "node")
 	add(every, "a1", "", "10.64.0.33", 53, "node")
 	add(every, "a1", "", "10.64.0.49", 53, "node")
@@ -174,11 +175,11 @@ func forbiddenToNode() (out []probe) {
 	add(every, "a1", "", "192.168.77.1", 7000, "node")
 	add(every, "a1", "", "192.168.77.1", 53, "node")
 	add(every, "a1", "", "172.18.0.1", 7000, "node")
-	// With host-gateway too, what is the mesh's.
+	// Even a container in HostGateway may not reach the host's pool addresses.
 	add("udp tcp", "a2", "", "10.64.0.17", 7000, "node")
 	add(every, "a2", "", "10.64.0.49", 53, "node")
 	add(every, "a2", "", "10.64.0.1", 7000, "node")
-	// Internal, and published ports from within.
+	// Traffic out of an internal network, and published ports that must stay closed.
 	add(every, "i1", "", "192.168.77.2", 9000, "lan")
 	add(every, "i1", "", "172.18.0.2", 9000, "f1")
 	add("udp tcp", "lan", "", "192.168.77.1", 8081, "i1")
@@ -190,7 +191,7 @@ func forbiddenToNode() (out []probe) {
 	add("udp tcp", "x1", "", "192.168.77.1", 8080, "b1")
 	add("udp tcp", "far", "10.64.16.18", "10.64.0.1", 8080, "b1")
 	add("udp tcp", "far", "10.64.16.1", "10.64.0.1", 8080, "b1")
-	// A container that publishes from an internal network gets no further by it.
+	// A published port on an internal network opens nothing else for that container.
 	add(every, "i2", "", "192.168.77.2", 9000, "lan")
 	add("udp tcp", "i2", "", "192.168.77.1", 8080, "b1")
 	add(every, "a1", "", "10.64.0.67", 9000, "i2")
@@ -203,8 +204,8 @@ func forbiddenToNode() (out []probe) {
 	add(every, "lan", "", "10.64.16.18", 9000, "far")
 	add(every, "f1", "", "10.64.0.18", 9000, "a1")
 	add(every, "f1", "", "192.0.2.129", 9000, "b1")
-	// The node's processes with an address that is not theirs there, without one
-	// of the mesh, and to what no interface is for.
+	// Host processes with a wrong source address, without ingress rights, or sending to a pool
+	// address that has no interface.
 	add(every, "node", "10.64.0.49", "10.64.0.18", 9000, "a1")
 	add(every, "node", "10.64.0.1", "10.64.0.18", 9000, "a1")
 	add(every, "node", "10.64.0.17", "10.64.0.66", 9000, "i1")
@@ -218,7 +219,7 @@ func forbiddenToNode() (out []probe) {
 	return out
 }
 
-// forged have a source that is somebody else's.
+// forged returns the probes with a spoofed source address.
 func forged() []probe {
 	return []probe{
 		{"forge", "a1", "10.64.16.18", "10.64.0.34", 9000, "a3"},
@@ -241,17 +242,17 @@ func forged() []probe {
 		{"forge", "lan", "10.64.16.18", "192.168.77.1", 8080, "b1"},
 		{"forge", "f1", "10.64.0.19", "10.64.0.18", 9000, "a1"},
 		{"forge", "f1", "10.64.16.18", "192.168.77.2", 9000, "lan"},
-		// The address of its own gateway.
+		// The sender's own gateway as the source.
 		{"forge", "a1", "10.64.0.17", "10.64.0.34", 9000, "a3"},
 		{"forge", "a1", "10.64.0.17", "10.64.16.18", 9000, "far"},
 		{"forge", "a1", "10.64.0.17", "10.64.0.17", 53, "node"},
-		// The broadcast address of another bridge.
+		// The broadcast address of another bridge as the destination.
 		{"forge", "a1", "10.64.0.18", "10.64.0.63", 9000, "b1"},
 		{"forge", "lan", "192.168.77.2", "10.64.0.31", 9000, "a1"},
 	}
 }
 
-// sendAll makes all attempts at once; patience is for connections.
+// sendAll sends all probes concurrently. patience is the timeout for TCP connections.
 func sendAll(w *world, probes []probe, mark string, patience time.Duration) {
 	var group sync.WaitGroup
 	for _, p := range probes {
@@ -260,17 +261,17 @@ func sendAll(w *world, probes []probe, mark string, patience time.Duration) {
 	group.Wait()
 }
 
-// TestMatrix tries every way that is open and every one that must be shut, with
-// real packets, counted where they arrive: without the table, where all arrive;
-// with it; and once more after somebody took it away for a while.
+// TestMatrix sends real packets for every allowed and forbidden probe, and checks which ones
+// arrive. It does so without the table, when all must arrive, then with the table, and again after
+// the table was deleted and restored.
 func TestMatrix(t *testing.T) {
 	for filtered, name := range []string{"frames", "filtered frames"} {
 		t.Run(name, func(t *testing.T) { matrix(t, filtered) })
 	}
 }
 
-// matrix tries everything with or without br_netfilter, which has frames between
-// the ports of one bridge pass the rules too.
+// matrix runs all probes with or without br_netfilter, which also subjects frames between ports of
+// one bridge to the rules.
 func matrix(t *testing.T, filtered int) {
 	w := newWorld(t)
 	run(t, fmt.Sprintf("sysctl -qw net.bridge.bridge-nf-call-iptables=%d", filtered))
@@ -308,18 +309,19 @@ func matrix(t *testing.T, filtered int) {
 	checkMatrix(t, w, open, shut, "again")
 }
 
-// checkMatrix wants what is open to arrive, and be answered, and nothing else.
+// checkMatrix checks that the open probes arrive and get replies, and that the shut probes do not
+// arrive.
 func checkMatrix(t *testing.T, w *world, open, shut []probe, mark string) {
 	t.Helper()
 	sendAll(w, shut, mark, refusalTime)
-	sendAll(w, open, mark, arrivalTime) // after the others, so that whoever waits for these has given those time
+	sendAll(w, open, mark, arrivalTime) // sent last, so that waiting for them also gives the shut probes time to arrive
 	for _, p := range open {
 		payload := p.name() + "|" + mark
 		if w.await(p.at, payload, arrivalTime) == "" {
 			t.Errorf("%s: it must arrive: %s", mark, p.name())
 		}
 		if p.proto != "udp" && p.proto != "ping" {
-			continue // a connection of TCP had to be answered to carry anything
+			continue // a TCP payload arrives only if the handshake got a reply
 		}
 		if w.await(p.from, "re:"+payload, arrivalTime) == "" {
 			t.Errorf("%s: it must be answered: %s", mark, p.name())
@@ -332,9 +334,8 @@ func checkMatrix(t *testing.T, w *world, open, shut []probe, mark string) {
 	}
 }
 
-// TestFlowsOfTheWindow has connections begin while the table is away. What is
-// forbidden ends with its return, in both directions, although the kernel takes
-// it for established.
+// TestFlowsOfTheWindow opens flows while the table is missing. Once it is restored, forbidden flows
+// must stop in both directions, although conntrack considers them established.
 func TestFlowsOfTheWindow(t *testing.T) {
 	w := newWorld(t)
 	f := newFirewall(t)
@@ -345,7 +346,7 @@ func TestFlowsOfTheWindow(t *testing.T) {
 	}
 	var shut []lane
 	nft(t, "delete table inet jaco")
-	// These leave with the container's own address.
+	// These flows are allowed, but they started without masquerading.
 	outside := []probe{{"udp", "a1", "", "192.168.77.2", 9000, "lan"}, {"udp", "a1", "", "192.168.77.1", 8080, "b1"}}
 	for _, p := range append(forbidden(), outside...) {
 		if p.proto != "udp" || p.to == "10.64.99.1" {
@@ -355,7 +356,7 @@ func TestFlowsOfTheWindow(t *testing.T) {
 		if err != nil {
 			t.Fatal(p.name(), err)
 		}
-		for _, mark := range []string{"first", "second"} { // the second is of an established one
+		for _, mark := range []string{"first", "second"} { // the second packet belongs to an established flow
 			flow.send(mark)
 			if w.await(p.from, "re:"+p.name()+"|"+mark, arrivalTime) == "" {
 				t.Errorf("with the table gone there is no answer: %s", p.name())
@@ -368,8 +369,8 @@ func TestFlowsOfTheWindow(t *testing.T) {
 		l.flow.send("after")
 		l.push("pushed")
 	}
-	// The node's processes may send to its containers with these addresses, and
-	// those of an ingress node to all.
+	// Host processes may send to local containers from these addresses, and an ingress node may
+	// send to all containers.
 	may := map[string]bool{"node 10.64.0.17": true, "node 10.64.0.33": true, "node 192.168.77.1": true, "node 172.18.0.1": true, "far 10.64.32.1": true}
 	fence := allowed()
 	sendAll(w, fence, "fence", arrivalTime)
@@ -388,7 +389,7 @@ func TestFlowsOfTheWindow(t *testing.T) {
 	}
 }
 
-// TestIngressNode has a node whose own processes may reach all networks.
+// TestIngressNode checks that host processes on an ingress node can reach all networks.
 func TestIngressNode(t *testing.T) {
 	w := newWorld(t)
 	c := sample()
@@ -399,8 +400,8 @@ func TestIngressNode(t *testing.T) {
 	checkMatrix(t, w, open, shut, "ingress")
 }
 
-// TestAddressOutside has containers appear outside with an address of the node,
-// and inside with their own.
+// TestAddressOutside checks that containers appear with the node's address outside the cluster, and
+// with their own address inside it.
 func TestAddressOutside(t *testing.T) {
 	w := newWorld(t)
 	mustSet(t, newFirewall(t), sample())
@@ -415,7 +416,7 @@ func TestAddressOutside(t *testing.T) {
 		{probe{"udp", "far", "10.64.32.1", "10.64.0.50", 9000, "b1"}, "10.64.32.1"},
 		{probe{"udp", "lan", "", "192.168.77.1", 8080, "b1"}, "192.168.77.2"},
 		{probe{"udp", "f1", "", "192.168.77.2", 9000, "lan"}, "172.18.0.2"},
-		// By a published port strangers appear as the node.
+		// Clients from other networks reach a published port with an address of the node.
 		{probe{"udp", "a1", "", "192.168.77.1", 8080, "b1"}, "10.64.0.49"},
 		{probe{"udp", "node", "", "192.168.77.1", 8080, "b1"}, "192.168.77.1"},
 		{probe{"udp", "node", "10.64.0.17", "192.168.77.1", 8080, "b1"}, "10.64.0.49"},

@@ -13,8 +13,8 @@ import (
 
 func bridgeName(i int) string { return fmt.Sprintf("jb%05d", i) }
 
-// drawConfig draws a node with some networks; their members are drawn from slots
-// of the pool that each belong to one network.
+// drawConfig generates a random configuration. Each network draws its members from its own part of
+// the pool.
 func drawConfig(t *rapid.T, label string) Config {
 	c := Config{Mesh: rapid.SampledFrom([]string{"jaco0", "wg1"}).Draw(t, label+" mesh"), MeshAddress: addr("10.64.0.1"), Pool: prefix("10.64.0.0/10")}
 	peers := rapid.SliceOfNDistinct(rapid.IntRange(1, 40), 0, 8, rapid.ID[int]).Draw(t, label+" peers")
@@ -47,15 +47,15 @@ func drawConfig(t *rapid.T, label string) Config {
 	return c
 }
 
-// drawMembers draws prefixes that may touch, nest and repeat.
+// drawMembers generates prefixes that may be adjacent, nested or duplicated.
 func drawMembers(t *rapid.T, label string, network int) []netip.Prefix {
 	return rapid.SliceOfN(rapid.Custom(func(t *rapid.T) netip.Prefix {
 		return netip.PrefixFrom(netip.AddrFrom4([4]byte{10, 80, byte(network), byte(rapid.IntRange(0, 255).Draw(t, "host"))}), rapid.IntRange(24, PieceBits).Draw(t, "bits"))
 	}), 0, 12).Draw(t, label)
 }
 
-// TestAnyConfig goes from one configuration to another, and to what another
-// process would have made of it.
+// TestAnyConfig applies a sequence of random configurations. After each, a fresh Firewall must find
+// nothing to change.
 func TestAnyConfig(t *testing.T) {
 	newNamespace(t)
 	f, other := newFirewall(t), newFirewall(t)
@@ -86,8 +86,8 @@ func TestAnyConfig(t *testing.T) {
 	})
 }
 
-// TestPieces has the set of members hold the same addresses as the members, asked
-// as the rules ask, and the prefixes that people are told of too.
+// TestPieces checks that the set of members matches exactly the addresses in the member prefixes,
+// and that the prefixes in drift messages do too.
 func TestPieces(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		prefixes := drawMembers(rt, "members", 0)
@@ -97,7 +97,7 @@ func TestPieces(t *testing.T) {
 		}
 		members := newSet(setMembers, []field{ifname(), ipv4Address()}, elements).ofPieces()
 		d := &difference{}
-		d.sayElements(&members, members.elements, "")
+		d.describeElements(&members, members.elements, "")
 		var told []netip.Prefix
 		for _, line := range d.lines {
 			told = append(told, prefix(strings.TrimSpace(strings.TrimPrefix(line, `set members: "jb" . `))))

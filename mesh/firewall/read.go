@@ -10,30 +10,29 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// snapshot is the table as the kernel has it, without what it has counted.
+// snapshot is the table as read from the kernel, without counter values.
 type snapshot struct {
 	exists bool
-	flags  uint32 // of the table
-	owner  uint32 // the netlink port that alone may change it; 0: there is none
+	flags  uint32 // table flags
+	owner  uint32 // netlink port that has exclusive access to the table, or 0
 	chains map[string]chainState
 	rules  map[string][]string // normal forms by chain, in order
 	sets   map[string]setState
-	// others are flowtables and named objects, by description; we have none.
+	// others describes flowtables and named objects. JACO creates neither.
 	others []string
 }
 
-// chainState is what a chain is, printed: of a base chain type, hook, priority
+// chainState is a chain's declaration as text. For a base chain it lists the type, hook, priority
 // and policy.
 type chainState string
 
-// setState is what a set is, and its elements.
+// setState is a set's declaration and its elements.
 type setState struct {
 	shape    string
 	elements []element // sorted
 }
 
-// Attributes that the constants of x/sys do not have, from
-// linux/netfilter/nf_tables.h.
+// Attributes from linux/netfilter/nf_tables.h that x/sys/unix does not define.
 const (
 	tableOwner     = 7  // NFTA_TABLE_OWNER
 	chainFlags     = 10 // NFTA_CHAIN_FLAGS
@@ -43,37 +42,37 @@ const (
 	verdictChainID = 3  // NFTA_VERDICT_CHAIN_ID
 )
 
-// readAttempts is how often a dump is begun again because somebody changed
-// tables, ours or others, meanwhile.
+// readAttempts is the maximum number of dumps in one read. A dump is repeated if any table changed
+// while it ran.
 const readAttempts = 5
 
-// read dumps the table. Its parts are from one moment unless somebody changes
-// tables all the time; then a difference may be one that never was.
+// read dumps the table. The snapshot is consistent unless the ruleset changed during every attempt.
+// In that case comparing it may report spurious differences.
 func (l *link) read() (*snapshot, error) {
 	for attempt := 1; ; attempt++ {
 		before, err := l.generation()
 		if err != nil {
 			return nil, err
 		}
-		s, whole, err := l.dump()
+		s, consistent, err := l.dump()
 		if err != nil {
 			return nil, fmt.Errorf("read table inet %s: %w", tableName, err)
 		}
-		if !s.exists { // every packet passes meanwhile: no second look
+		if !s.exists { // traffic is unfiltered right now, so do not spend time on a retry
 			return s, nil
 		}
 		after, err := l.generation()
 		if err != nil {
 			return nil, err
 		}
-		if whole && before == after || attempt == readAttempts {
+		if consistent && before == after || attempt == readAttempts {
 			return s, nil
 		}
 	}
 }
 
-// dump reads all parts; whole says that the kernel noticed no change meanwhile.
-func (l *link) dump() (s *snapshot, whole bool, err error) {
+// dump reads the whole table once. consistent is false if the kernel reported a concurrent change.
+func (l *link) dump() (s *snapshot, consistent bool, err error) {
 	s = &snapshot{chains: map[string]chainState{}, rules: map[string][]string{}, sets: map[string]setState{}}
 	table, err := l.request(unix.NFT_MSG_GETTABLE, 0, stringAttribute(unix.NFTA_TABLE_NAME, tableName))
 	if errors.Is(err, unix.ENOENT) {
@@ -87,8 +86,8 @@ func (l *link) dump() (s *snapshot, whole bool, err error) {
 			return nil, false, err
 		}
 	}
-	whole = true
-	// A kernel that does not know the filter by table dumps all of them.
+	consistent = true
+	// Older kernels ignore the table filter and dump all tables, so dumpEach filters too.
 	for _, part := range []struct {
 		message uint16
 		read    func([]netlink.Attribute) error
@@ -99,53 +98,54 @@ func (l *link) dump() (s *snapshot, whole bool, err error) {
 		{unix.NFT_MSG_GETOBJ, s.readObject},
 		{unix.NFT_MSG_GETFLOWTABLE, s.readFlowtable},
 	} {
-		calm, err := l.each(part.message, part.read, stringAttribute(1, tableName))
+		uninterrupted, err := l.dumpEach(part.message, part.read, stringAttribute(1, tableName))
 		if err != nil {
 			return nil, false, err
 		}
-		whole = whole && calm
+		consistent = consistent && uninterrupted
 	}
 	for name, state := range s.sets {
-		calm, err := l.each(unix.NFT_MSG_GETSETELEM, state.readElements,
+		uninterrupted, err := l.dumpEach(unix.NFT_MSG_GETSETELEM, state.readElements,
 			stringAttribute(unix.NFTA_SET_ELEM_LIST_TABLE, tableName), stringAttribute(unix.NFTA_SET_ELEM_LIST_SET, name))
-		if errors.Is(err, unix.ENOENT) { // it went away meanwhile
+		if errors.Is(err, unix.ENOENT) { // the set was deleted concurrently
 			return s, false, nil
 		}
 		if err != nil {
 			return nil, false, fmt.Errorf("set %s: %w", name, err)
 		}
-		whole = whole && calm
+		consistent = consistent && uninterrupted
 		slices.SortFunc(state.elements, compareElements)
 		s.sets[name] = state
 	}
-	return s, whole, nil
+	return s, consistent, nil
 }
 
-// each dumps one kind of thing and hands over what is in our table.
-func (l *link) each(message uint16, read func([]netlink.Attribute) error, filter ...netlink.Attribute) (whole bool, err error) {
+// dumpEach dumps one kind of object and calls read for each object in our table. consistent is false if
+// the dump was interrupted.
+func (l *link) dumpEach(message uint16, read func([]netlink.Attribute) error, filter ...netlink.Attribute) (consistent bool, err error) {
 	messages, err := l.request(message, netlink.Dump, filter...)
 	if err != nil {
 		return false, err
 	}
-	whole = true
+	consistent = true
 	for _, m := range messages {
-		whole = whole && m.Header.Flags&netlink.DumpInterrupted == 0
-		attributes, err := contents(m, unix.NFPROTO_INET)
+		consistent = consistent && m.Header.Flags&netlink.DumpInterrupted == 0
+		attributes, err := attributesOf(m, unix.NFPROTO_INET)
 		if err != nil {
 			return false, err
 		}
-		if get(attributes, 1) != tableName { // the first of each kind is its table's name
+		if attributeText(attributes, 1) != tableName { // attribute 1 is the table name for every kind of object
 			continue
 		}
 		if err := read(attributes); err != nil {
 			return false, err
 		}
 	}
-	return whole, nil
+	return consistent, nil
 }
 
-// contents are the attributes of a message of a family; of another one none.
-func contents(m netlink.Message, family byte) ([]netlink.Attribute, error) {
+// attributesOf returns the attributes of m, or nil if m belongs to another address family.
+func attributesOf(m netlink.Message, family byte) ([]netlink.Attribute, error) {
 	if len(m.Data) < headerLength || m.Data[0] != family {
 		return nil, nil
 	}
@@ -156,11 +156,11 @@ func contents(m netlink.Message, family byte) ([]netlink.Attribute, error) {
 	return attributes, nil
 }
 
-// headerLength is that of struct nfgenmsg, linux/netfilter/nfnetlink.h.
+// headerLength is the size of struct nfgenmsg in linux/netfilter/nfnetlink.h.
 const headerLength = 4
 
-// get is the text of an attribute.
-func get(attributes []netlink.Attribute, number uint16) string {
+// attributeText returns the value of a string attribute, or "" if it is missing.
+func attributeText(attributes []netlink.Attribute, number uint16) string {
 	for _, a := range attributes {
 		if kind(a) == number {
 			return text(a.Data)
@@ -170,7 +170,7 @@ func get(attributes []netlink.Attribute, number uint16) string {
 }
 
 func (s *snapshot) readTable(m netlink.Message) error {
-	attributes, err := contents(m, unix.NFPROTO_INET)
+	attributes, err := attributesOf(m, unix.NFPROTO_INET)
 	if err != nil {
 		return err
 	}
@@ -204,13 +204,13 @@ func (s *snapshot) readChain(attributes []netlink.Attribute) error {
 		case unix.NFTA_CHAIN_TYPE:
 			parts = append(parts, "type="+text(a.Data))
 		case chainFlags:
-			if number(a.Data)&^1 != 0 { // the lowest says that it is a base chain
+			if number(a.Data)&^1 != 0 { // the lowest bit only marks a base chain
 				parts = append(parts, fmt.Sprintf("flags=%x", a.Data))
 			}
 		}
 	}
 	slices.Sort(parts)
-	s.chains[get(attributes, unix.NFTA_CHAIN_NAME)] = chainState(strings.Join(parts, " "))
+	s.chains[attributeText(attributes, unix.NFTA_CHAIN_NAME)] = chainState(strings.Join(parts, " "))
 	return nil
 }
 
@@ -228,18 +228,18 @@ func (s *snapshot) readRule(attributes []netlink.Attribute) error {
 			form += fmt.Sprintf(" compat=%x", a.Data)
 		}
 	}
-	name := get(attributes, unix.NFTA_RULE_CHAIN)
+	name := attributeText(attributes, unix.NFTA_RULE_CHAIN)
 	s.rules[name] = append(s.rules[name], form)
 	return nil
 }
 
 func (s *snapshot) readObject(attributes []netlink.Attribute) error {
-	s.others = append(s.others, "object "+get(attributes, unix.NFTA_OBJ_NAME))
+	s.others = append(s.others, "object "+attributeText(attributes, unix.NFTA_OBJ_NAME))
 	return nil
 }
 
 func (s *snapshot) readFlowtable(attributes []netlink.Attribute) error {
-	s.others = append(s.others, "flowtable "+get(attributes, flowtableName))
+	s.others = append(s.others, "flowtable "+attributeText(attributes, flowtableName))
 	return nil
 }
 
@@ -257,13 +257,13 @@ func (s *snapshot) readSet(attributes []netlink.Attribute) error {
 			if err != nil {
 				return fmt.Errorf("decode a set's description: %w", err)
 			}
-			for _, d := range nested { // a size, fields: ours have neither
+			for _, d := range nested { // size or field lengths; our sets have neither
 				parts = append(parts, fmt.Sprintf("description.%d=%x", kind(d), d.Data))
 			}
 		}
 	}
 	slices.Sort(parts)
-	s.sets[get(attributes, unix.NFTA_SET_NAME)] = setState{shape: strings.Join(parts, " ")}
+	s.sets[attributeText(attributes, unix.NFTA_SET_NAME)] = setState{shape: strings.Join(parts, " ")}
 	return nil
 }
 
@@ -287,8 +287,8 @@ func (s *setState) readElements(attributes []netlink.Attribute) error {
 	return nil
 }
 
-// readElement takes one element apart. A comment changes nothing; everything
-// else that ours do not have does.
+// readElement decodes a set element. It ignores comments. Any other attribute besides the key goes
+// into extra, and so counts as a difference.
 func readElement(data []byte) (element, error) {
 	attributes, err := netlink.UnmarshalAttributes(data)
 	if err != nil {
@@ -299,7 +299,7 @@ func readElement(data []byte) (element, error) {
 	for _, a := range attributes {
 		switch kind(a) {
 		case unix.NFTA_SET_ELEM_KEY:
-			e.key, err = value(a.Data)
+			e.key, err = dataValue(a.Data)
 		case unix.NFTA_SET_ELEM_USERDATA, unix.NFTA_SET_ELEM_PAD:
 		default:
 			if !isZero(a.Data) {
@@ -314,8 +314,8 @@ func readElement(data []byte) (element, error) {
 	return e, nil
 }
 
-// value is what an attribute of type nft_data holds.
-func value(data []byte) (string, error) {
+// dataValue returns the value inside an attribute of type nft_data.
+func dataValue(data []byte) (string, error) {
 	attributes, err := netlink.UnmarshalAttributes(data)
 	if err != nil {
 		return "", err

@@ -7,32 +7,32 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// tableName is our table's, of the family inet. No other table is ever touched.
+// tableName is the name of JACO's table in the inet family. No other table is modified.
 const tableName = "jaco"
 
 const loopback = "lo"
 
 const dnsPort = 53
 
-// The sets. Rules name no bridge and no container, so that there are as many of
-// them with one network as with thousands.
+// Names of the sets. Rules refer to these instead of individual bridges or containers, so the
+// number of rules is constant. "a . b" is nft's notation for a concatenated key.
 const (
-	setBridges  = "bridges"  // our bridges
-	setInternal = "internal" // those without a way out
-	setGateways = "gateways" // bridge . its own address
-	setLocal    = "local"    // bridge . piece of its subnet: who may send there
-	setOwn      = "own"      // pieces of all subnets of this node
-	setMembers  = "members"  // bridge . piece of its network, on whatever node
+	setBridges  = "bridges"  // JACO's bridges
+	setInternal = "internal" // bridges of internal networks
+	setGateways = "gateways" // bridge . its gateway address
+	setLocal    = "local"    // bridge . piece of its subnet: the valid source addresses
+	setOwn      = "own"      // pieces of all subnets on this node
+	setMembers  = "members"  // bridge . piece of its network on any node
 	setPeers    = "peers"    // mesh addresses of the other nodes
-	setIngress  = "ingress"  // mesh addresses whose processes reach every network
-	setDown     = "down"     // blocks of nodes that are gone
-	// setPublished has the addresses in internal networks that published ports lead to.
+	setIngress  = "ingress"  // mesh addresses of nodes that may reach every network
+	setDown     = "down"     // blocks of unreachable nodes
+	// setPublished holds the addresses on internal networks whose published ports are reachable.
 	setPublished = "published"
-	// setHostGateway has those of containers that may reach the node itself.
+	// setHostGateway holds the addresses of containers that may reach the host.
 	setHostGateway = "host_gateway"
 )
 
-// The chains.
+// Names of the chains.
 const (
 	chainPrerouting       = "prerouting"
 	chainPreroutingBridge = "prerouting_bridge"
@@ -53,8 +53,8 @@ const (
 	chainRefuse           = "refuse"
 )
 
-// Render computes the table of a configuration that is valid. The same
-// configuration gives the same table, whatever the order in its lists.
+// Render computes the table for c, which must be valid. The result does not depend on the order of
+// the lists in c.
 func Render(c Config) Table {
 	t := Table{sets: renderSets(&c)}
 	t.chains = append(t.chains, renderPrerouting(&c)...)
@@ -92,15 +92,15 @@ func renderSets(c *Config) []set {
 		newSet(setLocal, pair, local).ofPieces(),
 		newSet(setOwn, address, own).ofPieces(),
 		newSet(setMembers, pair, members).ofPieces(),
-		newSet(setPeers, address, points(c.Peers)),
-		newSet(setIngress, address, points(c.Ingress)),
-		newSet(setDown, address, down).of(BlockBits),
-		newSet(setPublished, address, points(c.Published)),
-		newSet(setHostGateway, address, points(c.HostGateway)),
+		newSet(setPeers, address, addressElements(c.Peers)),
+		newSet(setIngress, address, addressElements(c.Ingress)),
+		newSet(setDown, address, down).withPrefixBits(BlockBits),
+		newSet(setPublished, address, addressElements(c.Published)),
+		newSet(setHostGateway, address, addressElements(c.HostGateway)),
 	}
 }
 
-func points(addresses []netip.Addr) []element {
+func addressElements(addresses []netip.Addr) []element {
 	out := make([]element, len(addresses))
 	for i, a := range addresses {
 		out[i] = element{key: addressKey(a)}
@@ -116,11 +116,10 @@ func plainChain(name string, rules ...rule) chain {
 	return chain{name: name, rules: normalised(rules)}
 }
 
-// renderPrerouting lets nobody pretend to be somebody. It comes before any
-// translation of addresses, so that what it sees is what was on the wire: a
-// container has an address of its own bridge, a node's packets come by the mesh,
-// and nothing from anywhere else has to do with the pool. What else comes from a
-// bridge, IPv6 too, has no sender that could be checked.
+// renderPrerouting returns the anti-spoofing chains. They run before NAT, so they see the original
+// addresses. A container must send from its bridge's subnet, and other nodes must send over the
+// mesh. Packets from any other interface must not have a source or destination in the pool. All
+// other packets from a bridge, including IPv6, are dropped because their source cannot be verified.
 func renderPrerouting(c *Config) []chain {
 	self := netip.PrefixFrom(c.MeshAddress, 32)
 	return []chain{
@@ -131,16 +130,16 @@ func renderPrerouting(c *Config) []chain {
 			when().addressIs(source(), c.Pool).drop(),
 			when().addressIs(destination(), c.Pool).drop(),
 		),
-		// An engine without a proxy of its own has the kernel take packets from
-		// bridges for loopback addresses (route_localnet), where ports are published
-		// for the node alone.
+		// Without its userland proxy, the engine enables route_localnet on bridges. Containers
+		// could then reach ports that are published only on loopback, so packets to 127.0.0.0/8 are
+		// dropped.
 		plainChain(chainPreroutingBridge,
 			when().gateway(in(), source()).drop(),
 			when().addressIs(destination(), netip.PrefixFrom(netip.AddrFrom4([4]byte{127}), 8)).drop(),
 			when().piecePairIn(in(), source(), setLocal).accept(),
 			when().drop(),
 		),
-		// WireGuard itself takes from each node only the node's own addresses.
+		// WireGuard has already checked that the source address belongs to the sending node.
 		plainChain(chainPreroutingMesh,
 			when().addressIs(source(), self).drop(),
 			when().pieceIn(source(), setOwn).drop(),
@@ -151,11 +150,10 @@ func renderPrerouting(c *Config) []chain {
 	}
 }
 
-// renderForward says who may talk to whom. Between members of a network nothing
-// is remembered: each packet of either direction is judged by its two addresses
-// and the bridge, so that a connection that began while the table was away ends
-// when it is back. Where one side may begin and the other only answer, the
-// direction is asked for.
+// renderForward returns the chains that isolate networks. Traffic within a network is filtered
+// statelessly, by its two addresses and the bridge. A forbidden connection that was opened while
+// the table was missing therefore stops working when the table is restored. Where only one side may
+// open connections, the rules check the conntrack direction.
 func renderForward(c *Config) []chain {
 	return []chain{
 		baseChain(chainForward, "filter", hook{"forward", unix.NF_INET_FORWARD}, priority{"filter", 0},
@@ -168,59 +166,60 @@ func renderForward(c *Config) []chain {
 			when().addressIs(source(), c.Pool).drop(),
 			when().addressIs(destination(), c.Pool).drop(),
 		),
-		// From containers: to their network, here and elsewhere; to ingress nodes in
-		// answer; to ports that another network publishes, and out, unless a network
-		// is internal. Errors about others' connections are not let through. A container
-		// on an internal network and another one publishes by both.
+		// Containers may reach their own network on any node, and may reply to ingress nodes.
+		// Unless a network is internal, they may also reach the outside and the published ports of
+		// other networks. ICMP errors about the connections of others are dropped. If a container
+		// is on both an internal and a non-internal network, its published ports work on both.
 		plainChain(chainForwardBridge,
 			when().interfaceIs(out(), c.Mesh).blockIn(destination(), setDown).continueIn(chainForwardDown),
 			when().interfaceIs(out(), c.Mesh).piecePairIn(in(), destination(), setMembers).accept(),
 			when().piecePairIn(in(), destination(), setMembers).piecePairIn(out(), source(), setMembers).accept(),
-			when().interfaceIs(out(), c.Mesh).addressIn(destination(), setIngress).answer().accept(),
+			when().interfaceIs(out(), c.Mesh).addressIn(destination(), setIngress).reply().accept(),
 			when().interfaceIs(out(), c.Mesh).drop(),
 			when().ipv6().drop(),
-			when().addressIn(source(), setPublished).translated().answer().accept(),
+			when().addressIn(source(), setPublished).translated().reply().accept(),
 			when().interfaceIn(in(), setInternal).drop(),
 			when().interfaceIn(out(), setBridges).addressIn(destination(), setPublished).published().state("established,new", expr.CtStateBitESTABLISHED|expr.CtStateBitNEW).accept(),
 			when().interfaceIn(out(), setInternal).drop(),
 			when().interfaceIn(out(), setBridges).published().state("established,new", expr.CtStateBitESTABLISHED|expr.CtStateBitNEW).accept(),
-			when().interfaceIn(out(), setBridges).translated().masqueraded().answer().accept(),
+			when().interfaceIn(out(), setBridges).translated().masqueraded().reply().accept(),
 			when().interfaceIn(out(), setBridges).drop(),
 			when().addressIs(destination(), c.Pool).drop(),
 		),
-		// From containers to a node that is gone: what would be let through above is
-		// refused, so that nobody waits for an answer that will not come. All else is
-		// dropped as ever: who is not let through is told nothing.
+		// Traffic from containers to an unreachable node. Packets that would otherwise be accepted
+		// are rejected, so that clients do not wait for a timeout. All other packets are dropped as
+		// usual, so an unauthorized sender learns nothing.
 		plainChain(chainForwardDown,
 			when().piecePairIn(in(), destination(), setMembers).continueIn(chainRefuse),
-			when().addressIn(destination(), setIngress).answer().continueIn(chainRefuse),
+			when().addressIn(destination(), setIngress).reply().continueIn(chainRefuse),
 			when().drop(),
 		),
-		// From other nodes: to their own network, whatever the sender's node thinks
-		// of it; from ingress nodes to all; and what a node on the way has to say of
-		// a packet of ours, without which path MTU discovery fails.
+		// Traffic from other nodes. Containers may reach their own network, which is checked here
+		// again without trusting the sending node. Ingress nodes may reach every network. Peers may
+		// send ICMP errors about existing connections, which path MTU discovery needs.
 		plainChain(chainForwardMesh,
 			when().piecePairIn(out(), source(), setMembers).accept(),
 			when().interfaceIn(out(), setBridges).addressIn(source(), setIngress).accept(),
 			when().interfaceIn(out(), setBridges).addressIn(source(), setPeers).icmp().state("related", expr.CtStateBitRELATED).accept(),
 			when().drop(),
 		),
-		// From outside: to published ports, and in answer.
+		// Traffic from outside the cluster. Only connections to published ports and replies are
+		// accepted.
 		plainChain(chainForwardOutside,
 			when().ipv6().drop(),
 			when().addressIn(destination(), setPublished).published().accept(),
 			when().interfaceIn(out(), setInternal).drop(),
 			when().published().accept(),
-			when().answerOrError().accept(),
+			when().replyOrError().accept(),
 			when().drop(),
 		),
 	}
 }
 
-// renderInput leaves containers the node's DNS and a ping of their gateway, those that root
-// trusts with it the node's own services, and other nodes a ping of this one. Answers come
-// only to what renderOutput lets the node's processes do. What comes from elsewhere is not
-// our business.
+// renderInput returns the chains that protect the host. Containers may query DNS on their gateway
+// and ping it. Containers in Config.HostGateway may also reach the host's services. Other nodes may
+// ping this node. Replies are accepted only for connections that renderOutput allows. Traffic from
+// other interfaces is not filtered.
 func renderInput(c *Config) []chain {
 	self := netip.PrefixFrom(c.MeshAddress, 32)
 	return []chain{
@@ -232,31 +231,31 @@ func renderInput(c *Config) []chain {
 			when().gateway(in(), destination()).port("udp", unix.IPPROTO_UDP, dnsPort).accept(),
 			when().gateway(in(), destination()).port("tcp", unix.IPPROTO_TCP, dnsPort).accept(),
 			when().gateway(in(), destination()).echoRequest().accept(),
-			when().piecePairIn(in(), destination(), setMembers).answer().accept(),
-			when().addressNot(destination(), c.Pool).answer().accept(),
+			when().piecePairIn(in(), destination(), setMembers).reply().accept(),
+			when().addressNot(destination(), c.Pool).reply().accept(),
 			when().addressIn(source(), setHostGateway).addressNot(destination(), c.Pool).accept(),
 			when().drop(),
 		),
 		plainChain(chainInputMesh,
 			when().addressIs(destination(), self).addressIn(source(), setPeers).echoRequest().accept(),
-			when().addressIs(destination(), self).addressIn(source(), setPeers).icmp().answerOrError().accept(),
-			when().addressIn(destination(), setIngress).answer().accept(),
+			when().addressIs(destination(), self).addressIn(source(), setPeers).icmp().replyOrError().accept(),
+			when().addressIn(destination(), setIngress).reply().accept(),
 			when().drop(),
 		),
 	}
 }
 
-// renderOutput holds the node's own processes to an address that is theirs: to
-// containers the gateway of that network or one outside the pool, to other nodes
-// the mesh address, and that for more than ICMP only on ingress nodes. Without
-// the mesh nothing for the pool leaves, for it would leave in clear.
+// renderOutput returns the chains that restrict the source addresses of host processes. Packets to
+// containers must come from a gateway of that network or from an address outside the pool. Packets
+// to other nodes must come from the mesh address, and only ingress nodes may send more than ICMP.
+// Packets for the pool must not leave by another interface, because they would be in plaintext.
 //
-// What renderRefuse answers comes by here too: in the name of an ingress node that is
-// gone, to containers of any network.
+// The rejections from renderRefuse also pass through these chains. Their source may be an
+// unreachable ingress node, and their destination a container on any network.
 //
-// "nft flush ruleset" can end the tracking of connections, and what containers
-// began meanwhile looks afterwards as if the node's next packet had begun it. So
-// the node's own must begin as connections do.
+// "nft flush ruleset" can turn off connection tracking. If a container opens a connection during
+// that time, conntrack later treats the host's next packet as the start of the connection. New TCP
+// connections from the host must therefore start with a SYN.
 func renderOutput(c *Config) []chain {
 	return []chain{
 		baseChain(chainOutput, "filter", hook{"output", unix.NF_INET_LOCAL_OUT}, priority{"filter", 0},
@@ -265,13 +264,13 @@ func renderOutput(c *Config) []chain {
 			when().interfaceNot(out(), loopback).addressIs(destination(), c.Pool).drop(),
 		),
 		plainChain(chainOutputBridge,
-			when().notBegun().drop(),
+			when().newWithoutSYN().drop(),
 			when().piecePairIn(out(), source(), setMembers).accept(),
 			when().blockIn(source(), setDown).state("related", expr.CtStateBitRELATED).accept(),
 			when().addressIs(source(), c.Pool).drop(),
 		),
 		plainChain(chainOutputMesh,
-			when().notBegun().drop(),
+			when().newWithoutSYN().drop(),
 			when().addressNot(source(), netip.PrefixFrom(c.MeshAddress, 32)).drop(),
 			when().icmp().accept(),
 			when().addressIn(source(), setIngress).blockIn(destination(), setDown).continueIn(chainRefuse),
@@ -281,33 +280,32 @@ func renderOutput(c *Config) []chain {
 	}
 }
 
-// renderPostrouting gives containers the node's address outside, and the one of
-// the bridge where they ask for a port that another network publishes. What still
-// has an address there that it should not have, after all translations, began
-// while the table was away or is a part of nothing that conntrack knows, and is
-// dropped.
+// renderPostrouting returns the source NAT chains. They masquerade container traffic that leaves
+// the cluster, and traffic to a port that another network publishes. A second chain drops packets
+// that should have been masqueraded but were not. Such packets belong to a connection that was
+// opened while the table was missing, or to no tracked connection.
 func renderPostrouting(c *Config) []chain {
 	leaves := func() *builder {
 		return when().addressIs(source(), c.Pool).interfaceNotIn(out(), setBridges).interfaceNot(out(), c.Mesh)
 	}
-	stranger := func() *builder {
+	crossNetwork := func() *builder {
 		return when().addressIs(source(), c.Pool).translated().interfaceIn(out(), setBridges).piecePairNotIn(out(), source(), setMembers)
 	}
 	postrouting := hook{"postrouting", unix.NF_INET_POST_ROUTING}
 	return []chain{
 		baseChain(chainPostrouting, "nat", postrouting, priority{"srcnat", 100},
 			leaves().addressNot(destination(), c.Pool).masquerade(),
-			stranger().masquerade(),
+			crossNetwork().masquerade(),
 		),
 		baseChain(chainLeave, "filter", postrouting, priority{"srcnat + 10", 110},
 			leaves().interfaceNot(out(), loopback).drop(),
-			stranger().drop(),
+			crossNetwork().drop(),
 		),
 	}
 }
 
-// renderRefuse answers in the place of a node that is gone. A reset ends a
-// connection at once, whether it begins, waits for an answer to what it sent, or asks
-// from time to time whether the other side is there. The kernel drops without an
-// answer what must have none: resets, and ICMP errors.
+// renderRefuse returns the chain that rejects traffic on behalf of an unreachable node. A TCP reset
+// ends a connection immediately, whether it is connecting, waiting for an acknowledgement or
+// sending keepalives. The kernel silently drops packets that must not be answered, namely resets
+// and ICMP errors.
 func renderRefuse() chain { return plainChain(chainRefuse, when().reset(), when().reject()) }

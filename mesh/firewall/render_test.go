@@ -14,7 +14,7 @@ import (
 
 var update = flag.Bool("update", false, "write the golden files anew")
 
-// configs are those of the golden files.
+// configs returns the configurations of the golden files.
 func configs() map[string]Config {
 	empty := Config{Mesh: "jaco0", MeshAddress: addr("10.64.0.1"), Pool: prefix("10.64.0.0/10")}
 	ingress := sample()
@@ -23,7 +23,7 @@ func configs() map[string]Config {
 	odd.Mesh, odd.Pool, odd.MeshAddress = "wireguard-mesh0", prefix("172.20.0.0/16"), addr("172.20.255.1")
 	odd.Bridges = []Bridge{{
 		Name: "jb0123456789abc", Network: "wide", Subnet: prefix("172.20.0.0/24"), Gateway: addr("172.20.0.1"),
-		// Nested, twice, unmasked, and two that touch.
+		// Nested, duplicated, unmasked and adjacent prefixes.
 		Members: prefixes("172.20.32.0/27", "172.20.32.32/28", "172.20.0.0/24", "172.20.0.64/26", "172.20.32.7/27", "172.20.64.16/28"),
 	}}
 	down := ingress
@@ -55,8 +55,8 @@ func TestRender(t *testing.T) {
 	}
 }
 
-// TestRenderIsBlindToOrder has the same table for the same facts.
-func TestRenderIsBlindToOrder(t *testing.T) {
+// TestRenderIgnoresOrder checks that order and duplicates in the Config do not affect the table.
+func TestRenderIgnoresOrder(t *testing.T) {
 	want := Render(sample()).String()
 	c := sample()
 	slices.Reverse(c.Peers)
@@ -73,7 +73,7 @@ func TestRenderIsBlindToOrder(t *testing.T) {
 	}
 }
 
-// TestRulesDoNotGrow is the flat cost: as many rules for a thousand networks.
+// TestRulesDoNotGrow checks that a thousand networks need no more rules than a few.
 func TestRulesDoNotGrow(t *testing.T) {
 	count := func(table Table) (n int) {
 		for _, c := range table.chains {
@@ -86,9 +86,9 @@ func TestRulesDoNotGrow(t *testing.T) {
 	}
 }
 
-// TestWords has nft print what the rules say of themselves: the words of each
-// rule are what the kernel was given.
-func TestWords(t *testing.T) {
+// TestRuleTextMatchesNft checks that nft lists each rule exactly as its text says, so the text and the
+// expressions agree.
+func TestRuleTextMatchesNft(t *testing.T) {
 	for name, config := range configs() {
 		t.Run(name, func(t *testing.T) {
 			newNamespace(t)
@@ -100,8 +100,7 @@ func TestWords(t *testing.T) {
 	}
 }
 
-// TestSameAsNft has nft write the table, and the read-back find nothing wrong
-// with it.
+// TestSameAsNft loads the table with nft, and checks that the read-back finds no difference.
 func TestSameAsNft(t *testing.T) {
 	for name, config := range configs() {
 		t.Run(name, func(t *testing.T) {
@@ -120,7 +119,7 @@ func TestSameAsNft(t *testing.T) {
 	}
 }
 
-// plain puts a listing into a form without an order of elements and of chains.
+// plain splits a listing into its sets and chains, and sorts the elements of each set.
 func plain(listing string) []string {
 	var out []string
 	for block := range strings.SplitSeq(listing, "\n\n") {
@@ -186,8 +185,8 @@ func TestValidate(t *testing.T) {
 	}
 }
 
-// manyNetworks is a node with so many networks, each with members on it and on
-// two other nodes.
+// manyNetworks returns a configuration with n networks. Each has members on this node and on two
+// others.
 func manyNetworks(n int) Config {
 	c := Config{
 		Mesh: "jaco0", MeshAddress: addr("10.64.0.1"), Pool: prefix("10.64.0.0/10"),

@@ -11,71 +11,72 @@ import (
 	"github.com/google/nftables/expr"
 )
 
-// Table is a whole table in the form in which it is compared and written. It
-// prints as `nft -s list table` does, with one element of a set a line.
+// Table is a complete nftables table, ready to be compared or written. It prints like `nft -s list
+// table`, with one set element per line.
 type Table struct {
 	sets   []set
 	chains []chain
 }
 
-// set is a set with its elements, sorted.
+// set is a named set with sorted elements.
 type set struct {
 	name   string
 	fields []field
-	// bits is the length of the prefixes that begin at the address of a key, its last
-	// field, and that it stands for; 0: it is one address, or none.
+	// bits is the prefix length that applies to the address in the last field of each key. It is 0
+	// if keys hold single addresses or no address.
 	bits     int
 	elements []element
 }
 
-// field is a part of a set's key.
+// field is one component of a set's key.
 type field struct {
 	name  string
 	bytes int
-	magic uint32 // nft's number of the type, which only it reads
+	magic uint32 // nft's number for the data type; the kernel ignores it
 }
 
-// The types of fields; the numbers are those of enum datatypes in nft's
-// include/datatype.h.
+// ifname and ipv4Address return the two field types. Their numbers come from enum datatypes in
+// nft's include/datatype.h.
 func ifname() field      { return field{name: "ifname", bytes: 16, magic: 41} }
 func ipv4Address() field { return field{name: "ipv4_addr", bytes: 4, magic: 7} }
 
-// element is one of a set's. Its parts are strings so that elements compare.
+// element is an element of a set. Its fields are strings so that elements are comparable.
 type element struct {
 	key string
-	// extra is what an element of ours never has: a timeout, a flag, a statement.
+	// extra describes attributes that JACO's elements never have, such as a timeout, a flag or a
+	// statement.
 	extra string
 }
 
 // chain is one chain with its rules.
 type chain struct {
 	name  string
-	base  *base // nil: it is only jumped to
+	base  *base // nil for a regular chain, which only other chains jump to
 	rules []rule
 }
 
-// base is where the kernel calls a chain. All of ours let pass what they do not
-// drop: other traffic is not our business.
+// base attaches a chain to a netfilter hook. The policy is always accept, so unrelated traffic is
+// unaffected.
 type base struct {
 	kind     string // filter or nat
 	hook     hook
 	priority priority
 }
 
-// hook is one of the kernel's, by its number in linux/netfilter.h.
+// hook is a netfilter hook, numbered as in linux/netfilter.h.
 type hook struct {
 	name   string
 	number uint32
 }
 
-// priority is an order in a hook, with the name that nft has for it.
+// priority is a chain's position within a hook, and nft's name for it.
 type priority struct {
 	name  string
 	value int32
 }
 
-// rule is a rule: what nft calls it, what the kernel is given, and the normal
-// form in which it is compared.
+// rule holds one rule in three forms: nft syntax, kernel expressions, and the normal form used for
+// comparison.
 type rule struct {
 	text   string
 	exprs  []expr.Any
@@ -98,7 +99,7 @@ func (s *set) typeName() string {
 	return strings.Join(names, " . ")
 }
 
-// magic is nft's number of the whole key: six bits for each field.
+// magic returns nft's type number for the whole key, which has six bits per field.
 func (s *set) magic() uint32 {
 	m := uint32(0)
 	for _, f := range s.fields {
@@ -107,7 +108,7 @@ func (s *set) magic() uint32 {
 	return m
 }
 
-// print is an element as nft writes it.
+// print formats an element as nft does.
 func (s *set) print(e element) string {
 	var parts []string
 	at := 0
@@ -133,24 +134,26 @@ func (f field) print(key string) string {
 }
 
 func address(key string) netip.Addr {
-	a, _ := netip.AddrFromSlice([]byte(key)) // only a wrong length is not one
+	a, _ := netip.AddrFromSlice([]byte(key)) // fails only if the length is wrong
 	return a
 }
 
-// nameKey is an interface as a key: padded, as the kernel compares all of it.
+// nameKey encodes an interface name as a key. It pads the name, because the kernel compares all 16
+// bytes.
 func nameKey(name string) string {
 	return name + strings.Repeat("\x00", ifname().bytes-len(name))
 }
 
-// addressKey is an address as a key, in network order.
+// addressKey encodes an address as a key, in network byte order.
 func addressKey(a netip.Addr) string { return string(a.AsSlice()) }
 
-// appendPieces adds the pieces of a prefix, each with the same key before it.
+// appendPieces appends an element for each piece of p. Each key starts with before.
 func appendPieces(elements []element, before string, p netip.Prefix) []element {
 	return appendParts(elements, before, p, PieceBits)
 }
 
-// appendParts adds the parts of a prefix that have so many bits.
+// appendParts splits p into prefixes of length bits and appends an element for each. Each key
+// starts with before.
 func appendParts(elements []element, before string, p netip.Prefix, bits int) []element {
 	first := binary.BigEndian.Uint32(p.Masked().Addr().AsSlice())
 	for i := range uint32(1) << (bits - p.Bits()) {
@@ -160,8 +163,10 @@ func appendParts(elements []element, before string, p netip.Prefix, bits int) []
 	return elements
 }
 
-// tell names the first element, or the widest prefix whose parts the first n are.
-func (s *set) tell(sorted []element) (text string, n int) {
+// describeFirst describes sorted[0]. If the first n elements together form a larger prefix, it
+// describes the largest such prefix instead. It returns the number of elements that the text
+// covers.
+func (s *set) describeFirst(sorted []element) (text string, n int) {
 	text = s.print(sorted[0])
 	before, first, ok := s.splitPart(sorted[0])
 	if !ok {
@@ -175,37 +180,37 @@ func (s *set) tell(sorted []element) (text string, n int) {
 		}
 	}
 	bits := s.bits
-	for n = 1; 2*n <= neighbours && first&hosts(bits-1) == 0; n *= 2 {
+	for n = 1; 2*n <= neighbours && first&hostMask(bits-1) == 0; n *= 2 {
 		bits--
 	}
 	return fmt.Sprintf("%s/%d", text, bits), n
 }
 
-// splitPart takes the address off the end of a key; ok says that a prefix of the
-// set's length begins there.
+// splitPart splits a key into its trailing address and the bytes before it. ok reports whether the
+// address is the start of a prefix of length s.bits.
 func (s *set) splitPart(e element) (before string, first uint32, ok bool) {
 	at := len(e.key) - ipv4Address().bytes
 	if s.bits == 0 || at < 0 || e.extra != "" {
 		return "", 0, false
 	}
 	first = binary.BigEndian.Uint32([]byte(e.key[at:]))
-	return e.key[:at], first, first&hosts(s.bits) == 0
+	return e.key[:at], first, first&hostMask(s.bits) == 0
 }
 
-// hosts is what a mask of so many bits takes away.
-func hosts(bits int) uint32 { return 1<<(32-bits) - 1 }
+// hostMask returns the mask of the host bits for a prefix length.
+func hostMask(bits int) uint32 { return 1<<(32-bits) - 1 }
 
 func compareElements(a, b element) int { return strings.Compare(a.key, b.key) }
 
-// newSet sorts the elements and leaves out those that are there twice.
+// newSet returns a set with the elements sorted and deduplicated.
 func newSet(name string, fields []field, elements []element) set {
 	slices.SortFunc(elements, compareElements)
 	return set{name: name, fields: fields, elements: slices.Compact(elements)}
 }
 
-func (s set) ofPieces() set { return s.of(PieceBits) }
+func (s set) ofPieces() set { return s.withPrefixBits(PieceBits) }
 
-func (s set) of(bits int) set {
+func (s set) withPrefixBits(bits int) set {
 	s.bits = bits
 	return s
 }

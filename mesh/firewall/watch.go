@@ -10,31 +10,30 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Watch calls changed when somebody else has changed our table, once for each
-// transaction, until ctx ends, and returns nil then. It calls it once at its
-// beginning, as changes before it are seen by nobody, and when the kernel had more
-// to tell than it could keep. An error means that it no longer watches.
+// Watch calls changed once for each transaction in which another program changes the table. It also
+// calls changed at the start and after the event buffer overflows, because changes may have been
+// missed. It returns nil when ctx is done, or an error if the watch fails.
 func (f *Firewall) Watch(ctx context.Context, changed func()) error {
-	return watch(ctx, f.foreign, changed)
+	return watch(ctx, f.isForeignChange, changed)
 }
 
-// WatchHost is like Watch for the rules that the host's own firewall and the engine
-// write with iptables: those of the chains named, in the table filter of IPv4. Only
-// iptables-nft keeps them where the kernel tells of changes. It tells of everybody's.
+// WatchHost is like Watch, but watches the named chains of the IPv4 table "filter", which the
+// engine and host firewalls write through iptables. It reports changes by any program, including
+// this one. It sees only iptables-nft, because iptables-legacy sends no notifications.
 func WatchHost(ctx context.Context, chains []string, changed func()) error {
-	return watch(ctx, func(m netlink.Message) bool { return ofHost(m, chains) }, changed)
+	return watch(ctx, func(m netlink.Message) bool { return isHostChange(m, chains) }, changed)
 }
 
-// watch calls changed for each transaction with a message that matters.
+// watch calls changed for each transaction that contains a message for which matters returns true.
 func watch(ctx context.Context, matters func(netlink.Message) bool, changed func()) error {
 	conn, err := netlink.Dial(unix.NETLINK_NETFILTER, nil)
 	if err != nil {
 		return fmt.Errorf("watch nf_tables: %w", err)
 	}
-	stop := context.AfterFunc(ctx, func() { _ = conn.Close() }) // ends Receive
+	stop := context.AfterFunc(ctx, func() { _ = conn.Close() }) // unblocks Receive
 	defer func() {
 		if stop() {
-			_ = conn.Close() // it was only read from
+			_ = conn.Close() // nothing was written, so no data can be lost
 		}
 	}()
 	if err := conn.SetReadBuffer(bufferBytes); err != nil {
@@ -44,21 +43,21 @@ func watch(ctx context.Context, matters func(netlink.Message) bool, changed func
 		return fmt.Errorf("watch nf_tables: %w", err)
 	}
 	changed()
-	touched := false // by the transaction that is being told of
+	touched := false // the current transaction had a relevant message
 	for {
 		messages, err := conn.Receive()
 		switch {
 		case ctx.Err() != nil:
 			return nil
 		case errors.Is(err, unix.ENOBUFS):
-			changed() // the subscription goes on
+			changed() // events were lost, but the subscription still works
 		case err != nil:
 			return fmt.Errorf("watch nf_tables: %w", err)
 		}
 		for _, m := range messages {
 			if m.Header.Type != messageType(unix.NFT_MSG_NEWGEN) {
 				touched = touched || matters(m)
-			} else if touched { // the transaction's end
+			} else if touched { // NEWGEN ends a transaction
 				touched = false
 				changed()
 			}
@@ -66,19 +65,18 @@ func watch(ctx context.Context, matters func(netlink.Message) bool, changed func
 	}
 }
 
-// foreign reports whether a message tells of a change of our table that was not
-// ours.
-func (f *Firewall) foreign(m netlink.Message) bool {
+// isForeignChange reports whether m describes a change to our table by another program.
+func (f *Firewall) isForeignChange(m netlink.Message) bool {
 	if own := f.port.Load(); m.Header.PID == own && own != 0 || m.Header.Type>>8 != unix.NFNL_SUBSYS_NFTABLES {
 		return false
 	}
-	attributes, err := contents(m, unix.NFPROTO_INET)
-	return err != nil || get(attributes, 1) == tableName // what cannot be read may be ours
+	attributes, err := attributesOf(m, unix.NFPROTO_INET)
+	return err != nil || attributeText(attributes, 1) == tableName // assume that an undecodable message is relevant
 }
 
-// ofHost reports whether a message tells of the table filter itself, or of a chain that
-// is named or its rules.
-func ofHost(m netlink.Message, chains []string) bool {
+// isHostChange reports whether m describes a change to the table "filter" itself, to one of the
+// named chains, or to a rule in them.
+func isHostChange(m netlink.Message, chains []string) bool {
 	chain := uint16(0)
 	switch m.Header.Type {
 	case messageType(unix.NFT_MSG_NEWTABLE), messageType(unix.NFT_MSG_DELTABLE):
@@ -89,6 +87,6 @@ func ofHost(m netlink.Message, chains []string) bool {
 	default:
 		return false
 	}
-	attributes, err := contents(m, unix.NFPROTO_IPV4)
-	return err != nil || get(attributes, 1) == "filter" && (chain == 0 || slices.Contains(chains, get(attributes, chain)))
+	attributes, err := attributesOf(m, unix.NFPROTO_IPV4)
+	return err != nil || attributeText(attributes, 1) == "filter" && (chain == 0 || slices.Contains(chains, attributeText(attributes, chain)))
 }

@@ -12,8 +12,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// watching starts a watch in the test's namespace. Each call of changed fills the
-// channel.
+// watching starts a watch in the test's namespace. The returned channel is signaled on each call to
+// changed.
 func watching(t testing.TB, watch func(ctx context.Context, changed func()) error) <-chan struct{} {
 	t.Helper()
 	path := fmt.Sprintf("/proc/%d/task/%d/ns/net", os.Getpid(), unix.Gettid())
@@ -21,7 +21,7 @@ func watching(t testing.TB, watch func(ctx context.Context, changed func()) erro
 	ended := make(chan error, 1)
 	ctx, cancel := context.WithCancel(t.Context())
 	go func() {
-		runtime.LockOSThread() // for good
+		runtime.LockOSThread() // never unlocked, so the thread exits with the goroutine
 		fd, err := unix.Open(path, unix.O_RDONLY|unix.O_CLOEXEC, 0)
 		if err == nil {
 			err = errors.Join(unix.Setns(fd, unix.CLONE_NEWNET), unix.Close(fd))
@@ -42,13 +42,13 @@ func watching(t testing.TB, watch func(ctx context.Context, changed func()) erro
 			t.Errorf("the watch ended with %v", err)
 		}
 	})
-	if !rings(changed) {
+	if !signaled(changed) {
 		t.Fatal("nothing is told at the beginning")
 	}
 	return changed
 }
 
-func rings(changed <-chan struct{}) bool {
+func signaled(changed <-chan struct{}) bool {
 	timer := time.NewTimer(5 * time.Second)
 	defer timer.Stop()
 	select {
@@ -59,8 +59,7 @@ func rings(changed <-chan struct{}) bool {
 	}
 }
 
-// quiet reports whether nothing was told although the fence, a change of another
-// kind, has gone the same way.
+// quiet reports whether changed stays silent for 100 ms.
 func quiet(changed <-chan struct{}) bool {
 	timer := time.NewTimer(100 * time.Millisecond)
 	defer timer.Stop()
@@ -93,7 +92,7 @@ func TestWatch(t *testing.T) {
 	} {
 		mustSet(t, f, sample())
 		nft(t, script)
-		if !rings(changed) {
+		if !signaled(changed) {
 			t.Errorf("nothing is told of: %s", script)
 		}
 		mustSet(t, f, sample())
@@ -101,16 +100,16 @@ func TestWatch(t *testing.T) {
 			t.Errorf("the repair of it is told of: %s", script)
 		}
 	}
-	// Another process is foreign, even another Firewall.
+	// A change by another Firewall counts as external too.
 	if err := newFirewall(t).CleanUp(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	if !rings(changed) {
+	if !signaled(changed) {
 		t.Error("nothing is told of what another process did")
 	}
 }
 
-// TestWatchRepairs is how both are used: what somebody flushed is there again.
+// TestWatchRepairs uses Watch and Set together to restore a flushed table.
 func TestWatchRepairs(t *testing.T) {
 	newNamespace(t)
 	f := newFirewall(t)
@@ -119,7 +118,7 @@ func TestWatchRepairs(t *testing.T) {
 	mustSet(t, f, config)
 	for range 10 {
 		nft(t, "flush ruleset")
-		if !rings(changed) {
+		if !signaled(changed) {
 			t.Fatal("nothing is told")
 		}
 		if result := mustSet(t, f, config); len(result.Drift) != 1 {
@@ -128,8 +127,8 @@ func TestWatchRepairs(t *testing.T) {
 	}
 }
 
-// TestWatchHost hears what firewalls do with iptables where a rule of ours may stand, and
-// nothing of what the engine does elsewhere for each container.
+// TestWatchHost checks that WatchHost reports iptables changes in the watched chains, and ignores
+// the per-container changes that the engine makes in other chains.
 func TestWatchHost(t *testing.T) {
 	newNamespace(t)
 	run(t, "iptables-nft -N DOCKER")
@@ -151,7 +150,7 @@ func TestWatchHost(t *testing.T) {
 		{"nft delete table ip filter", true},
 	} {
 		run(t, step.command)
-		if step.heard && !rings(changed) {
+		if step.heard && !signaled(changed) {
 			t.Errorf("nothing is told of %s", step.command)
 		}
 		if !step.heard && !quiet(changed) {

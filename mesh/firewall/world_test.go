@@ -23,9 +23,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// world is a node in the test's own namespace, with the sample's bridges,
-// containers on them, other nodes behind the mesh, and a LAN: each of them a
-// namespace. The mesh is a pair of virtual interfaces.
+// world simulates a node with the sample's bridges, in the test's namespace. Its containers, the
+// other nodes and a LAN each have their own namespace. A veth pair stands in for the mesh.
 type world struct {
 	t     testing.TB
 	hosts map[string]*host
@@ -33,19 +32,19 @@ type world struct {
 
 	mu   sync.Mutex // guards the fields below
 	seen map[string]string
-	news chan struct{} // closed with each arrival
-	// clients are who spoke to a receiver last, by flow.
+	news chan struct{} // closed and replaced on each arrival
+	// clients holds a function per flow that sends a payload back to the flow's client.
 	clients map[string]func(payload string)
 }
 
-// host is a namespace with receivers in it.
+// host is a network namespace with listeners in it.
 type host struct {
 	name string
-	path string // of its namespace
+	path string // path of the namespace
 }
 
-// setup makes the links. What of the kernel would hold attacks off is switched off:
-// what is tested here is the firewall.
+// setup creates the node's interfaces. It disables the kernel's own protections, such as reverse
+// path filtering, so that the tests exercise only the firewall.
 const setup = `
 ip link add jbA type bridge
 ip addr add 10.64.0.17/28 dev jbA
@@ -70,8 +69,7 @@ sysctl -qw net.ipv4.conf.all.bc_forwarding=1 net.ipv4.conf.default.bc_forwarding
 sysctl -qw net.ipv4.conf.jbA.bc_forwarding=1 net.ipv4.conf.jbA.route_localnet=1
 `
 
-// published are ports of the node that lead into containers, as the engine makes
-// them: the table is not ours.
+// published is a foreign table that publishes container ports on the node, as the engine would.
 const published = `table ip engine {
 	chain publish {
 		ip daddr { 192.168.77.1, 10.64.0.1 } meta l4proto { tcp, udp } th dport 8080 dnat to 10.64.0.50:9000
@@ -110,7 +108,7 @@ func newWorld(t testing.TB) *world {
 		run(t, "ip link set "+c.bridge+"-"+c.name+" master "+c.bridge)
 		h.run(t, "ip addr add "+c.address+" dev eth0", "ip route add default via "+c.gateway)
 	}
-	// The other nodes, with the addresses of their processes and containers.
+	// One namespace stands in for all other nodes, with their mesh and container addresses.
 	far := w.join("far", "jaco0")
 	run(t, `ip addr add 10.64.0.1/32 dev jaco0
 ip route add 10.64.16.0/20 dev jaco0 src 10.64.0.1
@@ -125,7 +123,7 @@ ip route add 10.64.48.0/20 dev jaco0 src 10.64.0.1`)
 ip route add default via 192.168.77.2`)
 	lan.run(t, "ip addr add 192.168.77.2/24 dev eth0", "ip addr add 10.64.16.99/32 dev lo",
 		"ip route add 10.64.0.0/10 via 192.168.77.1", "ip route add 172.18.0.0/24 via 192.168.77.1")
-	// Somebody routes addresses of the outside to a container.
+	// An external address that is routed to a container.
 	w.hosts["b1"].run(t, "ip addr add 192.0.2.129/32 dev lo")
 	run(t, "ip route add 192.0.2.128/25 via 10.64.0.50")
 	nft(t, published)
@@ -135,11 +133,11 @@ ip route add default via 192.168.77.2`)
 	return w
 }
 
-// join makes a namespace that has one end of a pair as eth0; the test has the
-// other end by name.
+// join creates a namespace and connects it with a veth pair. Its end is called eth0, and the test's
+// end is called peer.
 func (w *world) join(name, peer string) *host {
 	w.t.Helper()
-	cmd := exec.Command("cat") // it keeps the namespace until its input ends
+	cmd := exec.Command("cat") // keeps the namespace alive until its stdin is closed
 	cmd.SysProcAttr = &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWNET, Pdeathsig: syscall.SIGKILL}
 	input, err := cmd.StdinPipe()
 	if err != nil {
@@ -165,12 +163,11 @@ func (h *host) run(t testing.TB, commands ...string) {
 	runAll(t, commands, "nsenter", "--net="+h.path)
 }
 
-// within calls a function on a thread in the host's namespace; sockets that it
-// makes stay there.
+// within calls f on a thread in the host's namespace. Sockets that f opens stay in that namespace.
 func (h *host) within(f func() error) error {
 	result := make(chan error, 1)
 	go func() {
-		runtime.LockOSThread() // for good: the thread ends with the goroutine
+		runtime.LockOSThread() // never unlocked, so the thread exits with the goroutine
 		fd, err := unix.Open(h.path, unix.O_RDONLY|unix.O_CLOEXEC, 0)
 		if err == nil {
 			err = errors.Join(unix.Setns(fd, unix.CLONE_NEWNET), unix.Close(fd))
@@ -183,11 +180,11 @@ func (h *host) within(f func() error) error {
 	return <-result
 }
 
-// The ports that receivers listen on: one of an application, and of the node
-// those that containers may and must not reach.
+// The ports that every host listens on: an application port, DNS, and a host service that
+// containers must not reach.
 var udpPorts, tcpPorts = []int{9000, 53, 7000}, []int{9000, 53, 7000}
 
-// listen starts the receivers of a host.
+// listen starts the listeners of a host.
 func (w *world) listen(h *host) {
 	w.t.Helper()
 	err := h.within(func() error {
@@ -224,7 +221,7 @@ func (w *world) listen(h *host) {
 	}
 }
 
-// arrive records that a payload has come, and from where.
+// arrive records that a payload arrived at a host, and its source.
 func (w *world) arrive(at, payload, from string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -233,22 +230,21 @@ func (w *world) arrive(at, payload, from string) {
 	w.news = make(chan struct{})
 }
 
-// came is from where a payload has come, "" when it has not.
+// came returns the source of a payload that arrived at a host, or "" if it has not arrived.
 func (w *world) came(at, payload string) string {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.seen[at+" "+payload]
 }
 
-// forget takes a payload for not having come.
+// forget deletes the record of a payload's arrival.
 func (w *world) forget(at, payload string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	delete(w.seen, at+" "+payload)
 }
 
-// await waits for a payload, and returns from where it came, "" when the time
-// was up.
+// await waits for a payload and returns its source, or "" after a timeout.
 func (w *world) await(at, payload string, limit time.Duration) string {
 	timer := time.NewTimer(limit)
 	defer timer.Stop()
@@ -267,8 +263,7 @@ func (w *world) await(at, payload string, limit time.Duration) string {
 	}
 }
 
-// receiveUDP answers each datagram with "re:" and what was in it, from the address
-// that it was for.
+// receiveUDP echoes each datagram with the prefix "re:", from the address to which it was sent.
 func (w *world) receiveUDP(h *host, conn *ipv4.PacketConn) {
 	buffer := make([]byte, 64<<10)
 	for {
@@ -279,7 +274,7 @@ func (w *world) receiveUDP(h *host, conn *ipv4.PacketConn) {
 		payload := string(buffer[:n])
 		w.arrive(h.name, payload, from.String())
 		answer := func(payload string) {
-			// Whether it comes back is seen where it does.
+			// Ignore errors. The client side checks whether the reply arrives.
 			_, _ = conn.WriteTo([]byte(payload), &ipv4.ControlMessage{Src: control.Dst}, from)
 		}
 		flow, _, _ := strings.Cut(payload, "|")
@@ -331,14 +326,14 @@ func (w *world) receiveICMP(h *host, conn *icmp.PacketConn) {
 	}
 }
 
-// flow is a UDP socket of a client, kept for several payloads.
+// flow is a client's UDP socket that is reused for several payloads.
 type flow struct {
 	w    *world
 	name string
 	conn net.Conn
 }
 
-// dial makes a flow from a host, and from one of its addresses unless that is "".
+// dial opens a flow from a host. If source is not empty, it binds to that address.
 func (w *world) dial(from, source, to string, port int, name string) (*flow, error) {
 	f := &flow{w: w, name: name}
 	err := w.hosts[from].within(func() (err error) {
@@ -360,7 +355,7 @@ func (w *world) dial(from, source, to string, port int, name string) (*flow, err
 			if errors.Is(err, net.ErrClosed) {
 				return
 			}
-			if err == nil { // an error is one that ICMP told of
+			if err == nil { // other errors come from ICMP and are ignored
 				w.arrive(from, string(buffer[:n]), to)
 			}
 		}
@@ -368,11 +363,11 @@ func (w *world) dial(from, source, to string, port int, name string) (*flow, err
 	return f, nil
 }
 
-// send sends a payload of the flow. What becomes of it only receivers know: an
-// error may be that of an earlier one.
+// send sends a payload on the flow. It ignores errors, because they may belong to an earlier
+// datagram.
 func (f *flow) send(mark string) { f.conn.Write([]byte(f.name + "|" + mark)) }
 
-// push has the receiver send a payload to the flow's client.
+// push sends a payload from the flow's server to its client.
 func (f *flow) push(mark string) {
 	f.w.mu.Lock()
 	client := f.w.clients[f.name]
@@ -382,8 +377,7 @@ func (f *flow) push(mark string) {
 	}
 }
 
-// connect opens a TCP connection, sends the payload, and reports whether it
-// could.
+// connect opens a TCP connection and sends the payload. It reports whether that succeeded.
 func (w *world) connect(from, source, to string, port int, payload string, patience time.Duration) bool {
 	ctx, cancel := context.WithTimeout(w.t.Context(), patience)
 	defer cancel()
@@ -404,13 +398,13 @@ func (w *world) connect(from, source, to string, port int, payload string, patie
 	return err == nil
 }
 
-// refusalTime is for a connection that must not come about; the first packet of
-// one that does takes microseconds here.
+// refusalTime is the timeout for a connection that must fail. A permitted connection takes
+// microseconds here.
 const refusalTime = 300 * time.Millisecond
 
 // ping sends an echo request with the payload.
 func (w *world) ping(from, source, to, payload string) error {
-	id := int(w.pings.Add(1)) // conntrack tells pings apart by it
+	id := int(w.pings.Add(1)) // conntrack distinguishes pings by this ID
 	return w.hosts[from].within(func() error {
 		body := &icmp.Echo{ID: id, Seq: 1, Data: []byte(payload)}
 		data, err := (&icmp.Message{Type: ipv4.ICMPTypeEcho, Body: body}).Marshal(nil)
@@ -421,7 +415,7 @@ func (w *world) ping(from, source, to, payload string) error {
 	})
 }
 
-// forge sends a datagram with whatever source.
+// forge sends a datagram with an arbitrary source address.
 func (w *world) forge(from, source, to string, port int, payload string) error {
 	udp := binary.BigEndian.AppendUint16(nil, 4000)
 	udp = binary.BigEndian.AppendUint16(udp, uint16(port))
@@ -430,8 +424,8 @@ func (w *world) forge(from, source, to string, port int, payload string) error {
 	return w.hosts[from].within(func() error { return raw(source, to, unix.IPPROTO_UDP, append(udp, payload...)) })
 }
 
-// raw sends a packet with a header of its own from this thread's namespace; the
-// kernel chooses the source when it is "".
+// raw sends a packet with a custom IP header from this thread's namespace. If source is empty, the
+// kernel chooses it.
 func raw(source, to string, protocol byte, data []byte) error {
 	s, err := unix.Socket(unix.AF_INET, unix.SOCK_RAW, unix.IPPROTO_RAW)
 	if err != nil {
@@ -441,7 +435,7 @@ func raw(source, to string, protocol byte, data []byte) error {
 	destination := netip.MustParseAddr(to).As4()
 	header := []byte{0x45, 0, 0, 0, 0, 0, 0, 0, 64, protocol, 0, 0}
 	if source == "" {
-		source = "0.0.0.0" // raw(7): filled in when it is zero
+		source = "0.0.0.0" // the kernel fills in a zero source, see raw(7)
 	}
 	from := netip.MustParseAddr(source).As4()
 	header = append(append(header, from[:]...), destination[:]...)

@@ -13,14 +13,14 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Rules are compared in a normal form that is made in the same way of what we
-// would send and of what the kernel dumps: for each expression its name and its
-// attributes by number, whatever they mean. So an attribute that nobody here
-// knows makes a difference too. Left out is what differs without a meaning:
-// zeros of 32 bits, which the kernel adds or leaves out as its defaults, what a
-// counter has counted, and the number by which a transaction finds its own sets.
+// Rules are compared in a normal form, which is computed in the same way from the rules that we
+// send and from the rules that the kernel dumps. For each expression it lists the name and all
+// attributes by number, so an unknown attribute also counts as a difference.
+//
+// The normal form omits values that vary without affecting behaviour: 32-bit zeros, which the
+// kernel may add or omit as defaults, counter values, and set IDs that are local to a transaction.
 
-// normalised gives rules their normal form.
+// normalised fills in the normal form of each rule and returns rules.
 func normalised(rules []rule) []rule {
 	for i := range rules {
 		rules[i].normal = normalOf(rules[i].exprs)
@@ -28,8 +28,8 @@ func normalised(rules []rule) []rule {
 	return rules
 }
 
-// normalOf is the form of expressions of ours. All of them can be written: a
-// test renders every one.
+// normalOf returns the normal form of expressions built by this package. Marshaling them does not
+// fail; a test renders all of them.
 func normalOf(exprs []expr.Any) string {
 	parts := make([]string, len(exprs))
 	for i, e := range exprs {
@@ -44,7 +44,7 @@ func normalOf(exprs []expr.Any) string {
 	return strings.Join(parts, " ")
 }
 
-// normalRule is the form of the attribute NFTA_RULE_EXPRESSIONS.
+// normalRule returns the normal form of an NFTA_RULE_EXPRESSIONS attribute.
 func normalRule(data []byte) (string, error) {
 	attributes, err := netlink.UnmarshalAttributes(data)
 	if err != nil {
@@ -59,7 +59,7 @@ func normalRule(data []byte) (string, error) {
 	return strings.Join(parts, " "), nil
 }
 
-// normalExpr is the form of one expression.
+// normalExpr returns the normal form of one expression.
 func normalExpr(data []byte) (string, error) {
 	attributes, err := netlink.UnmarshalAttributes(data)
 	if err != nil {
@@ -85,7 +85,7 @@ func normalExpr(data []byte) (string, error) {
 		value := hex.EncodeToString(a.Data)
 		switch {
 		case name == "counter", name == "lookup" && kind(a) == unix.NFTA_LOOKUP_SET_ID, isZero(a.Data),
-			name == "reject" && kind(a) == unix.NFTA_REJECT_ICMP_CODE && string(a.Data) == "\x00": // a TCP reset has none
+			name == "reject" && kind(a) == unix.NFTA_REJECT_ICMP_CODE && string(a.Data) == "\x00": // a TCP reset has no ICMP code
 			continue
 		case name == "lookup" && kind(a) == unix.NFTA_LOOKUP_SET:
 			value = "@" + text(a.Data)
@@ -96,7 +96,7 @@ func normalExpr(data []byte) (string, error) {
 		}
 		parts = append(parts, strconv.Itoa(int(kind(a)))+"="+value)
 	}
-	if name == "immediate" && len(parts) == 1 { // register 0, which is a zero, is the verdict
+	if name == "immediate" && len(parts) == 1 { // the verdict register is 0, so it was omitted above
 		return strings.TrimPrefix(parts[0], strconv.Itoa(unix.NFTA_IMMEDIATE_DATA)+"="), nil
 	}
 	if len(parts) == 0 {
@@ -105,8 +105,7 @@ func normalExpr(data []byte) (string, error) {
 	return name + "(" + strings.Join(parts, ",") + ")", nil
 }
 
-// holdsData reports whether an attribute is of type nft_data, with an attribute
-// of its own inside.
+// holdsData reports whether an attribute has type nft_data, which contains a nested attribute.
 func holdsData(name string, attribute uint16) bool {
 	switch name {
 	case "cmp":
@@ -119,7 +118,7 @@ func holdsData(name string, attribute uint16) bool {
 	return false
 }
 
-// normalData is the form of a value or a verdict.
+// normalData returns the normal form of a value or a verdict.
 func normalData(data []byte) (string, error) {
 	attributes, err := netlink.UnmarshalAttributes(data)
 	if err != nil {
@@ -155,7 +154,7 @@ func normalVerdict(data []byte) (string, error) {
 			code = verdictName(a.Data)
 		case unix.NFTA_VERDICT_CHAIN:
 			target = " " + text(a.Data)
-		case verdictChainID: // that of a transaction
+		case verdictChainID: // local to a transaction
 		default:
 			target += fmt.Sprintf(" ?%d=%x", kind(a), a.Data)
 		}
@@ -163,7 +162,7 @@ func normalVerdict(data []byte) (string, error) {
 	return code + target, nil
 }
 
-// verdictName names a verdict of linux/netfilter.h or linux/netfilter/nf_tables.h.
+// verdictName returns the name of a verdict from linux/netfilter.h or linux/netfilter/nf_tables.h.
 func verdictName(data []byte) string {
 	if len(data) != 4 {
 		return fmt.Sprintf("verdict %x", data)
@@ -184,17 +183,17 @@ func verdictName(data []byte) string {
 	}
 }
 
-// kind is an attribute's number without the flags that say how it is encoded.
+// kind returns an attribute's type without its encoding flags.
 func kind(a netlink.Attribute) uint16 {
 	return a.Type &^ (unix.NLA_F_NESTED | unix.NLA_F_NET_BYTEORDER)
 }
 
-// text is a string as netlink has it, with a zero at its end.
+// text decodes a NUL-terminated netlink string.
 func text(data []byte) string { return strings.TrimRight(string(data), "\x00") }
 
 func isZero(data []byte) bool { return len(data) == 4 && binary.NativeEndian.Uint32(data) == 0 }
 
-// number is an unsigned one of 32 bits in network order.
+// number decodes a big-endian uint32. It returns 0 if data has the wrong length.
 func number(data []byte) uint32 {
 	if len(data) != 4 {
 		return 0
