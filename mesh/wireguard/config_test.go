@@ -55,9 +55,9 @@ func TestValidate(t *testing.T) {
 	}
 }
 
-// play does to a tunnel what WireGuard does with a change: the configuration
-// protocol of wireguard.com/xplatform, as far as changes use it.
-func play(t *rapid.T, on tunnel, change wgtypes.Config) tunnel {
+// simulateChange applies change to a tunnel as WireGuard would. It models the parts of the
+// configuration protocol (wireguard.com/xplatform) that tunnelChange uses.
+func simulateChange(t *rapid.T, on tunnel, change wgtypes.Config) tunnel {
 	next := tunnel{key: on.key, port: on.port, peers: maps.Clone(on.peers)}
 	if change.PrivateKey != nil {
 		next.key = Key(*change.PrivateKey).Public()
@@ -81,7 +81,7 @@ func play(t *rapid.T, on tunnel, change wgtypes.Config) tunnel {
 		have.allowed = slices.Clone(have.allowed)
 		for i := range p.AllowedIPs {
 			prefix := prefixOf(&p.AllowedIPs[i])
-			for other, peer := range next.peers { // an address has one peer
+			for other, peer := range next.peers { // a prefix belongs to only one peer
 				if at := slices.Index(peer.allowed, prefix); at >= 0 && other != key {
 					peer.allowed = slices.Delete(slices.Clone(peer.allowed), at, at+1)
 					next.peers[other] = peer
@@ -118,19 +118,19 @@ func genConfig(t *rapid.T, label string) Config {
 	return c
 }
 
-// TestChangeReaches: whatever there was, the change leads to what is wanted,
-// mentions no peer that is right already, and is none when everything is.
-func TestChangeReaches(t *testing.T) {
+// TestTunnelChange checks that tunnelChange turns any state into the desired state. The change
+// must omit peers that are already correct, and be empty if nothing differs.
+func TestTunnelChange(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		before, after := genConfig(t, "before"), genConfig(t, "after")
-		_, have := wanted(&before, kindKernel, 1420)
-		_, want := wanted(&after, kindKernel, 1420)
+		_, have := desiredState(&before, kindKernel, 1420)
+		_, want := desiredState(&after, kindKernel, 1420)
 		endpoints := map[Key]netip.AddrPort{}
 		for _, p := range before.Peers {
 			endpoints[p.PublicKey] = p.Endpoint
 		}
 		change, _ := tunnelChange(&after, &want, &have, endpoints)
-		reached := play(t, have, change)
+		reached := simulateChange(t, have, change)
 		if lines := want.differences(&reached); len(lines) > 0 {
 			t.Fatalf("not reached: %v", lines)
 		}
@@ -155,9 +155,9 @@ func TestChangeReaches(t *testing.T) {
 	})
 }
 
-// TestMoreIsNoReplacement: a peer that only gets more addresses has them all at
-// every moment.
-func TestMoreIsNoReplacement(t *testing.T) {
+// TestAllowedChange checks that adding allowed IPs to a peer does not replace its existing
+// ones.
+func TestAllowedChange(t *testing.T) {
 	send, replace := allowedChange([]netip.Prefix{block(1)}, []netip.Prefix{block(1), block(2)})
 	if replace || len(send) != 1 || prefixOf(&send[0]) != block(2) {
 		t.Errorf("%v, %t", send, replace)

@@ -15,23 +15,24 @@ import (
 	"golang.zx2c4.com/wireguard/wgctrl"
 )
 
-// Options are what a Device works with.
+// Options configures a Device.
 type Options struct {
-	// Logger; nil: silent.
+	// Logger receives log messages. If it is nil, nothing is logged.
 	Logger *slog.Logger
-	// Interface is the name that CleanUp takes away when there was no Set, as in a
-	// program that only cleans up.
+	// Interface is the interface that CleanUp removes if Set was never called, as in a program that
+	// only cleans up.
 	Interface string
 }
 
-// Device keeps one interface. It is safe for concurrent use; one process has
-// one Device for an interface.
+// Device manages one WireGuard interface. It is safe for concurrent use. A process must not have
+// two Devices for the same interface.
 type Device struct {
-	logger     *slog.Logger
-	memoryTick time.Duration  // the constant, but in a test
-	tasks      sync.WaitGroup // greetings
+	logger              *slog.Logger
+	memoryCheckInterval time.Duration  // memoryCheckInterval, except in tests
+	tasks               sync.WaitGroup // running calls of startHandshakes
 
-	// watched is what Watch compares events with; nil before the first Set.
+	// watched is the filter that Watch applies to netlink events. It is nil unless the last Set
+	// succeeded.
 	watched atomic.Pointer[watched]
 
 	mu     sync.Mutex // guards the fields below
@@ -39,10 +40,10 @@ type Device struct {
 	handle *netlink.Handle
 	client *wgctrl.Client
 	user   *userspace // nil in kernel mode
-	last   *applied   // what the last Set that succeeded left
+	last   *applied   // nil unless the last Set succeeded
 }
 
-// applied is what a Set left.
+// applied is the state that a successful Set left behind.
 type applied struct {
 	config    Config
 	network   network
@@ -50,34 +51,34 @@ type applied struct {
 	endpoints map[Key]netip.AddrPort
 }
 
-// Result is what a Set came to.
+// Result is the outcome of Set.
 type Result struct {
-	Mode Mode // in use: Kernel or Userspace
-	MTU  int  // of the interface, bytes; that of container networks, too
-	// Changed says that something had to be changed.
+	Mode Mode // implementation in use: Kernel or Userspace
+	MTU  int  // in bytes; container networks use the same MTU
+	// Changed reports whether Set modified anything.
 	Changed bool
-	// Repaired says, one line each, what somebody else had changed since the last
-	// Set of this Device, and is right again. It is also filled when Set fails.
+	// Repaired has one line for each external change since the previous Set of this Device. It is
+	// also filled when Set fails, in which case the change may not have been reverted yet.
 	Repaired []string
 }
 
-// Status is what WireGuard says of itself.
+// Status is the current state of the WireGuard interface.
 type Status struct {
 	Interface string
 	Mode      Mode
 	MTU       int // bytes
 	PublicKey Key
 	Port      int
-	Peers     []PeerStatus // in the Config's order
+	Peers     []PeerStatus // in the order of Config.Peers
 }
 
-// PeerStatus is one peer as it is now.
+// PeerStatus is the current state of one peer.
 type PeerStatus struct {
 	Name      string
 	PublicKey Key
-	// Endpoint is where it was heard from last, or where it is said to be.
+	// Endpoint is the source of the peer's latest packet, or else its configured endpoint.
 	Endpoint netip.AddrPort
-	// Handshake is the time of the last one; zero: none yet.
+	// Handshake is the time of the last handshake, or the zero time if there was none.
 	Handshake     time.Time
 	ReceivedBytes int64
 	SentBytes     int64
@@ -86,32 +87,32 @@ type PeerStatus struct {
 // errNoDevice is returned by Read before the first Set.
 var errNoDevice = errors.New("the mesh interface is not set up yet")
 
-// New makes a Device that has done nothing yet.
+// New returns a Device. It does not touch the system until Set is called.
 func New(options Options) *Device {
 	logger := options.Logger
 	if logger == nil {
 		logger = slog.New(slog.DiscardHandler)
 	}
-	return &Device{logger: logger, name: options.Interface, memoryTick: memoryTick}
+	return &Device{logger: logger, name: options.Interface, memoryCheckInterval: memoryCheckInterval}
 }
 
-// Set makes the interface as config says, whatever is there now, and says what
-// it did. It can be repeated; nothing happens when nothing differs. An error
-// says what a person can do about it; what was reached stays.
+// Set makes the interface match config, whatever its current state, and reports what it changed. It
+// is idempotent. Errors include a remedy where one is known. Changes made before an error are not
+// rolled back.
 func (d *Device) Set(ctx context.Context, config Config) (Result, error) {
 	if err := config.validate(); err != nil {
 		return Result{}, fmt.Errorf("mesh interface: %w", err)
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.tasks.Wait() // a greeting has its own keepalives for a moment
+	d.tasks.Wait() // startHandshakes changes keepalives briefly, which would look like drift
 	if d.name != "" && d.last != nil && d.name != config.Interface {
 		return Result{}, fmt.Errorf("mesh interface: it is %s until this program ends, not %s", d.name, config.Interface)
 	}
 	d.name = config.Interface
 	var result Result
 	if err := d.set(ctx, &config, &result); err != nil {
-		// Half of a change is not somebody else's doing.
+		// Forget the last state, so that the next Set does not report this partial change as drift.
 		d.last = nil
 		d.watched.Store(nil)
 		return result, fmt.Errorf("mesh interface: %w", err)
@@ -151,7 +152,7 @@ func (d *Device) set(ctx context.Context, config *Config, result *Result) error 
 		kind = kindUserspace
 	}
 	next := applied{config: *config, endpoints: map[Key]netip.AddrPort{}}
-	next.network, next.tunnel = wanted(config, kind, result.MTU)
+	next.network, next.tunnel = desiredState(config, kind, result.MTU)
 	for _, p := range config.Peers {
 		next.endpoints[p.PublicKey] = p.Endpoint
 	}
@@ -163,7 +164,7 @@ func (d *Device) set(ctx context.Context, config *Config, result *Result) error 
 	d.watched.Store(newWatched(&next.network))
 	if made {
 		d.tasks.Go(func() {
-			if err := greet(next.config.Interface, next.config.Peers); err != nil {
+			if err := startHandshakes(next.config.Interface, next.config.Peers); err != nil {
 				d.logger.Warn("the mesh's peers will notice the new interface late", "error", err)
 			}
 		})
@@ -171,8 +172,8 @@ func (d *Device) set(ctx context.Context, config *Config, result *Result) error 
 	return nil
 }
 
-// apply changes what differs: WireGuard before the interface is up, and routes
-// last.
+// apply changes the settings that differ. It configures WireGuard before it brings the interface
+// up, and sets the routes last.
 func (d *Device) apply(next *applied, found *network, inside *tunnel, made bool, result *Result) error {
 	var endpoints map[Key]netip.AddrPort
 	if d.last != nil {
@@ -182,11 +183,11 @@ func (d *Device) apply(next *applied, found *network, inside *tunnel, made bool,
 		if err := configure(d.client, &next.config, change); err != nil {
 			return err
 		}
-		// On the first Set, endpoints are sent although they are right already.
+		// The first Set sends all endpoints even if they are already correct. That is not a change.
 		result.Changed = result.Changed || d.last != nil || len(next.tunnel.differences(inside)) > 0
 	}
 	if d.user != nil {
-		// This opens its port.
+		// Up opens the UDP port.
 		if err := d.user.device.Up(); err != nil {
 			if portTaken(err) {
 				return portError(next.config.Port, err)
@@ -199,7 +200,7 @@ func (d *Device) apply(next *applied, found *network, inside *tunnel, made bool,
 	return err
 }
 
-// open gets what talks to the kernel.
+// open opens the netlink handle if it is not open yet.
 func (d *Device) open() error {
 	if d.handle != nil {
 		return nil
@@ -212,7 +213,7 @@ func (d *Device) open() error {
 	return nil
 }
 
-// Read says what WireGuard has now, sessions and counters included.
+// Read returns the current state of the interface, including handshakes and traffic counters.
 func (d *Device) Read(context.Context) (Status, error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -239,7 +240,7 @@ func (d *Device) Read(context.Context) (Status, error) {
 			endpoint := have.Endpoint.AddrPort()
 			peer.Endpoint = netip.AddrPortFrom(endpoint.Addr().Unmap(), endpoint.Port())
 		}
-		// The protocol's zero is a time of 1970, not Go's zero.
+		// WireGuard reports "never" as the Unix epoch, not as Go's zero time.
 		if have.LastHandshakeTime.Unix() > 0 {
 			peer.Handshake = have.LastHandshakeTime
 		}
@@ -255,8 +256,8 @@ func (d *Device) mode() Mode {
 	return Kernel
 }
 
-// Close ends this process's part. In user-space mode the interface goes with
-// it; the kernel's stays, with its sessions, for the next Device.
+// Close releases the Device's resources. A userspace interface is deleted. A kernel interface stays
+// up with its sessions, so that the next Device can take it over.
 func (d *Device) Close() error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -266,7 +267,7 @@ func (d *Device) Close() error {
 	return d.release()
 }
 
-// release lets go of everything but what is in the kernel.
+// release stops wireguard-go and closes all handles. It leaves a kernel interface in place.
 func (d *Device) release() error {
 	var errs []error
 	if d.user != nil {

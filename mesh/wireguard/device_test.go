@@ -11,8 +11,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// modes runs a test with wireguard-go, and with the kernel's WireGuard where
-// there is one: whether there is, is the kernel's decision.
+// modes runs a test with wireguard-go, and again with kernel WireGuard if the kernel supports it.
 func modes(t *testing.T, test func(t *testing.T, mode Mode)) {
 	t.Run("userspace", func(t *testing.T) { test(t, Userspace) })
 	t.Run("kernel", func(t *testing.T) {
@@ -44,14 +43,15 @@ func TestTwoNodes(t *testing.T) {
 			t.Fatalf("%+v", s)
 		}
 		p := s.Peers[0]
-		err := until(5*time.Second, func() bool { // a packet is counted as sent after it has left: the answer may be here first
+		err := until(5*time.Second, func() bool { // the counter is updated after sending, so the reply may arrive first
 			p = m.nodes[0].must(order{Do: "read"}).Status.Peers[0]
 			return p.SentBytes >= 1420
 		})
 		if err != nil || p.Name != "n2" || p.Endpoint != m.configs[0].Peers[0].Endpoint || time.Since(p.Handshake) > time.Minute || p.ReceivedBytes < 1420 {
 			t.Errorf("%+v, %v", p, err)
 		}
-		// What is nobody's is refused and does not leave by the default way.
+		// A pool address that belongs to no peer is unreachable and does not take the default
+		// route.
 		m.hosts[0].run("ip route add default via 10.99.0.2")
 		if out, err := m.hosts[0].try("ip route get 10.65.1.1"); err == nil || !strings.Contains(out, "No route to host") {
 			t.Errorf("an address that nobody has: %s, %v", out, err)
@@ -62,8 +62,8 @@ func TestTwoNodes(t *testing.T) {
 	})
 }
 
-// TestPeersChange has a TCP connection between two nodes while a third comes,
-// grows and goes.
+// TestPeersChange checks that a TCP connection between two nodes survives while a third peer is
+// added, changed and removed.
 func TestPeersChange(t *testing.T) {
 	modes(t, func(t *testing.T, mode Mode) {
 		m := newMesh(t, 3, mode)
@@ -116,8 +116,8 @@ func TestPeersChange(t *testing.T) {
 	})
 }
 
-// TestRepair changes things by hand: Watch notices what the kernel tells, and
-// Set repairs and says it.
+// TestRepair makes external changes. Watch must notice those that generate netlink events, and Set
+// must repair and report all of them.
 func TestRepair(t *testing.T) {
 	modes(t, func(t *testing.T, mode Mode) {
 		m := newMesh(t, 2, mode)
@@ -126,7 +126,7 @@ func TestRepair(t *testing.T) {
 		m.reach(0, 1, 5*time.Second)
 		h, n, name := m.hosts[0], m.nodes[0], m.configs[0].Interface
 		n.must(order{Do: "watch"})
-		// The watch stands once a change is heard of.
+		// Wait until the watch is running, which is certain once it has reported a change.
 		if err := until(5*time.Second, func() bool {
 			h.run("ip link set " + name + " mtu 1400")
 			m.set(0)
@@ -168,7 +168,7 @@ func TestRepair(t *testing.T) {
 					n.must(order{Do: "meddle", Name: name, Meddle: change.meddle, Peer: key})
 				} else {
 					h.run(strings.ReplaceAll(change.by, "IF", name))
-					if a := n.tell(order{Do: "await", Count: before}); a.Error != "" {
+					if a := n.call(order{Do: "await", Count: before}); a.Error != "" {
 						t.Errorf("the watch did not notice: %s", a.Error)
 					}
 				}
@@ -179,8 +179,8 @@ func TestRepair(t *testing.T) {
 				if r := m.set(0); r.Changed || len(r.Repaired) > 0 {
 					t.Errorf("the second time: %+v", r)
 				}
-				// A handshake that was sent too early is repeated after 5 s at the earliest
-				// (REKEY-TIMEOUT of WireGuard's paper).
+				// A handshake that was sent too early is retried after 5 s at the earliest
+				// (REKEY-TIMEOUT in the WireGuard paper).
 				m.reach(0, 1, 15*time.Second)
 			})
 		}
@@ -213,8 +213,8 @@ func TestSettingsAreRepaired(t *testing.T) {
 	}
 }
 
-// TestRoaming changes the address of a node: the others follow it when they
-// hear from it, and a Set of theirs with the old endpoint does not undo that.
+// TestRoaming changes a node's address. Its peer must switch to the new address on the next packet,
+// and a Set with the old endpoint must not undo that.
 func TestRoaming(t *testing.T) {
 	modes(t, func(t *testing.T, mode Mode) {
 		m := newMesh(t, 2, mode)
@@ -223,8 +223,8 @@ func TestRoaming(t *testing.T) {
 		m.reach(1, 0, 5*time.Second)
 		m.hosts[1].run("ip addr add 10.99.0.102/24 dev eth0")
 		m.hosts[1].run("ip addr del 10.99.0.2/24 dev eth0")
-		// Removing the first address of a subnet takes the others along unless they
-		// are promoted.
+		// Removing the primary address of a subnet also removes the secondary ones, unless
+		// promote_secondaries is set.
 		if out := m.hosts[1].run("ip -o -4 addr show dev eth0"); !strings.Contains(out, "10.99.0.102") {
 			m.hosts[1].run("ip addr add 10.99.0.102/24 dev eth0")
 		}
@@ -243,7 +243,7 @@ func TestRoaming(t *testing.T) {
 		if e := endpoint(); e != "10.99.0.102:51820" {
 			t.Errorf("a Set moved the peer back to %s", e)
 		}
-		// A new endpoint in the configuration counts.
+		// A changed endpoint in the configuration does take effect.
 		m.configs[0].Peers[0].Endpoint = netip.MustParseAddrPort("10.99.0.103:51820")
 		if r := m.set(0); !r.Changed {
 			t.Errorf("%+v", r)
@@ -254,16 +254,15 @@ func TestRoaming(t *testing.T) {
 	})
 }
 
-// TestRestart kills a node's process. The new one is in touch with the peer
-// although only the peer sends, and thinks that it has a session.
+// TestRestart kills and restarts a node's process. The tunnel must recover quickly, even though
+// only the peer sends and the peer still has the old session.
 func TestRestart(t *testing.T) {
 	m := newMesh(t, 2, Userspace)
 	m.set(0)
 	m.set(1)
 	m.reach(0, 1, 5*time.Second)
 	m.nodes[1].kill()
-	// What the process leaves: nothing of the interface, but the mesh's addresses
-	// do not leave in clear.
+	// The interface is gone, but packets for mesh addresses must still not leave in plaintext.
 	m.hosts[1].run("ip route add default via 10.99.0.1")
 	if out, err := m.hosts[1].try("ip route get 10.64.0.1"); err == nil {
 		t.Errorf("while there is no interface, packets would go %s", out)
@@ -283,29 +282,29 @@ func TestCleanUp(t *testing.T) {
 	modes(t, func(t *testing.T, mode Mode) {
 		m := newMesh(t, 2, mode)
 		m.hosts[0].run("ip route add 10.200.0.0/16 dev eth0 proto 75")
-		before := m.hosts[0].picture()
+		before := m.hosts[0].snapshot()
 		m.set(0)
-		if m.hosts[0].picture() == before {
+		if m.hosts[0].snapshot() == before {
 			t.Fatal("the picture does not show the interface")
 		}
 		m.nodes[0].must(order{Do: "cleanup"})
-		if diff := lineDiff(before, m.hosts[0].picture()); diff != "" {
+		if diff := lineDiff(before, m.hosts[0].snapshot()); diff != "" {
 			t.Errorf("something stayed (-before +after):\n%s", diff)
 		}
-		// Cleaning up twice is no error, and another Set works.
+		// A second CleanUp succeeds, and so does a Set afterwards.
 		m.nodes[0].must(order{Do: "cleanup"})
 		m.set(0)
-		// A process that was killed is cleaned up after by another.
+		// A new process can clean up after a killed one.
 		m.nodes[0].kill()
 		m.nodes[0] = m.hosts[0].start()
 		m.nodes[0].must(order{Do: "cleanup", Name: m.configs[0].Interface})
-		if diff := lineDiff(before, m.hosts[0].picture()); diff != "" {
+		if diff := lineDiff(before, m.hosts[0].snapshot()); diff != "" {
 			t.Errorf("after a kill, something stayed (-before +after):\n%s", diff)
 		}
-		// So is an interface without a process.
+		// It also removes a TUN device that no process has open.
 		m.hosts[0].run("ip tuntap add " + m.configs[0].Interface + " mode tun")
 		m.nodes[0].must(order{Do: "cleanup", Name: m.configs[0].Interface})
-		if diff := lineDiff(before, m.hosts[0].picture()); diff != "" {
+		if diff := lineDiff(before, m.hosts[0].snapshot()); diff != "" {
 			t.Errorf("after a kill, something stayed (-before +after):\n%s", diff)
 		}
 	})
@@ -337,13 +336,13 @@ func TestMTU(t *testing.T) {
 	}
 }
 
-// TestInTheWay has others use what the interface needs; each error says who, or
-// what to do.
-func TestInTheWay(t *testing.T) {
+// TestConflicts lets other programs use resources that the interface needs. Each error must name
+// the other program or give a remedy.
+func TestConflicts(t *testing.T) {
 	m := newMesh(t, 2, Userspace)
 	expect := func(t *testing.T, n *child, c Config, parts ...string) {
 		t.Helper()
-		a := n.tell(order{Do: "set", Config: c})
+		a := n.call(order{Do: "set", Config: c})
 		for _, part := range parts {
 			if !strings.Contains(a.Error, part) {
 				t.Errorf("error %q does not say %q", a.Error, part)
@@ -372,12 +371,12 @@ func TestInTheWay(t *testing.T) {
 		c := m.configs[0]
 		c.Interface = m.configs[1].Interface
 		expect(t, m.nodes[0], c, fmt.Sprintf("process %d (", m.nodes[1].cmd.Process.Pid), "wireguard.interface")
-		a := m.hosts[0].start().tell(order{Do: "cleanup", Name: c.Interface})
+		a := m.hosts[0].start().call(order{Do: "cleanup", Name: c.Interface})
 		if !strings.Contains(a.Error, fmt.Sprintf("process %d (", m.nodes[1].cmd.Process.Pid)) {
 			t.Errorf("cleaning up: %q", a.Error)
 		}
 		m.nodes[1].kill()
-		// Now it is stale.
+		// The socket is now stale.
 		if r := m.nodes[0].set(c); !r.Changed {
 			t.Errorf("%+v", r)
 		}
@@ -386,7 +385,7 @@ func TestInTheWay(t *testing.T) {
 	t.Run("an interface of a live process", func(t *testing.T) {
 		other := m.hosts[0].start()
 		other.set(m.configs[0])
-		// Somebody removed its socket.
+		// Delete the other process's socket, so that only the interface conflicts.
 		m.hosts[0].run("rm " + socketPath(m.configs[0].Interface))
 		expect(t, m.nodes[0], m.configs[0], "another process works", "wireguard.interface")
 		if r := other.set(m.configs[0]); len(r.Repaired) > 0 || r.Mode != Userspace {
@@ -409,7 +408,7 @@ func TestInTheWay(t *testing.T) {
 	})
 }
 
-// thousandPeers adds peers that are not there to a Config.
+// thousandPeers adds a thousand nonexistent peers to c.
 func thousandPeers(t testing.TB, c Config) Config {
 	for i := 1; i <= 1000; i++ {
 		k, err := NewKey(strings.NewReader(fmt.Sprintf("%016d%016d", i, 0)))
@@ -424,7 +423,7 @@ func thousandPeers(t testing.TB, c Config) Config {
 	return c
 }
 
-// TestThousandPeers changes one of many.
+// TestThousandPeers removes one of a thousand peers.
 func TestThousandPeers(t *testing.T) {
 	m := newMesh(t, 1, Userspace)
 	c := thousandPeers(t, m.configs[0])
@@ -440,7 +439,7 @@ func TestThousandPeers(t *testing.T) {
 	}
 }
 
-// BenchmarkThousandPeers is the check that nothing has changed in a large cluster.
+// BenchmarkThousandPeers measures a Set that changes nothing in a large cluster.
 func BenchmarkThousandPeers(b *testing.B) {
 	m := newMesh(b, 1, Userspace)
 	c := thousandPeers(b, m.configs[0])

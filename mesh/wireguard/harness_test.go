@@ -21,17 +21,16 @@ import (
 	"time"
 )
 
-// The tests here work in namespaces of their own: a test starts this test
-// program again, in a new network namespace or in one made before, and tells it
-// what to do through pipes. That way all of a Device is in the namespace, as in
-// production, with all goroutines of wireguard-go.
+// These tests use their own network namespaces. A test re-executes the test binary in a namespace
+// and sends it commands through a pipe. The whole Device, including the goroutines of wireguard-go,
+// then runs in that namespace, as it does in production.
 
-// childEnv is set for a child, which obeys.
+// childEnv is the environment variable that makes the test binary run as a child.
 const childEnv = "JACO_WIREGUARD_CHILD"
 
 func TestMain(m *testing.M) {
 	if os.Getenv(childEnv) != "" {
-		if err := obey(os.Stdin, os.Stdout); err != nil {
+		if err := serveOrders(os.Stdin, os.Stdout); err != nil {
 			fmt.Fprintln(os.Stderr, "child:", err)
 			os.Exit(1)
 		}
@@ -40,7 +39,7 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// host is a network namespace, kept by a process.
+// host is a network namespace that a helper process keeps alive.
 type host struct {
 	t       testing.TB
 	name    string
@@ -53,7 +52,7 @@ func newHost(t testing.TB, name string) *host {
 	if os.Geteuid() != 0 {
 		t.Skip("network namespaces need root")
 	}
-	cmd := exec.Command("cat") // it keeps the namespace until its input ends
+	cmd := exec.Command("cat") // keeps the namespace alive until its stdin is closed
 	cmd.SysProcAttr = &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWNET, Pdeathsig: syscall.SIGKILL}
 	input, err := cmd.StdinPipe()
 	if err != nil {
@@ -71,7 +70,7 @@ func newHost(t testing.TB, name string) *host {
 	return h
 }
 
-// run runs a command in the namespace; the words are separated by blanks.
+// run runs a command in the namespace. It splits the command at spaces.
 func (h *host) run(command string) string {
 	h.t.Helper()
 	out, err := h.try(command)
@@ -86,7 +85,7 @@ func (h *host) try(command string) (string, error) {
 	return string(out), err
 }
 
-// newLAN makes hosts on one Ethernet: 10.99.0.1 and so on, at eth0.
+// newLAN creates hosts on one Ethernet segment. Their eth0 addresses start at 10.99.0.1.
 func newLAN(t testing.TB, count int) (lan *host, hosts []*host) {
 	t.Helper()
 	lan = newHost(t, "lan")
@@ -104,15 +103,15 @@ func newLAN(t testing.TB, count int) (lan *host, hosts []*host) {
 	return lan, hosts
 }
 
-// interfaceCount keeps names of interfaces apart, whose sockets the whole
-// machine shares.
+// interfaceCount makes interface names unique, because all namespaces share the directory of
+// control sockets.
 var interfaceCount atomic.Int32
 
 func interfaceName() string {
 	return fmt.Sprintf("wt%x-%x", os.Getpid(), interfaceCount.Add(1))
 }
 
-// order is what a child is told, and answer what it says.
+// order is a command for a child, and answer is the child's reply.
 type order struct {
 	Do       string
 	Config   Config
@@ -166,12 +165,12 @@ func (h *host) start() *child {
 	return c
 }
 
-// end ends the child in good order, kill without.
+// end shuts the child down cleanly, unlike kill.
 func (c *child) end() {
 	if !c.ended {
 		c.ended = true
 		c.input.Close()
-		// The race detector's findings in a child are in its status.
+		// A child reports data races through its exit status.
 		if err := c.cmd.Wait(); err != nil {
 			c.t.Errorf("a child ended badly: %v", err)
 		}
@@ -184,7 +183,7 @@ func (c *child) kill() {
 	c.cmd.Wait()
 }
 
-func (c *child) tell(o order) answer {
+func (c *child) call(o order) answer {
 	c.t.Helper()
 	var a answer
 	if err := c.in.Encode(o); err != nil {
@@ -196,10 +195,10 @@ func (c *child) tell(o order) answer {
 	return a
 }
 
-// must is tell where no error is expected.
+// must is like call, but fails the test on an error.
 func (c *child) must(o order) answer {
 	c.t.Helper()
-	a := c.tell(o)
+	a := c.call(o)
 	if a.Error != "" {
 		c.t.Fatalf("%s: %s", o.Do, a.Error)
 	}
@@ -211,15 +210,15 @@ func (c *child) set(config Config) Result {
 	return c.must(order{Do: "set", Config: config}).Result
 }
 
-// worker is what a child has.
+// worker is the state of a child process.
 type worker struct {
 	device  *Device
 	changes atomic.Int64
 	flow    flow
 }
 
-// obey does what is asked until the input ends.
-func obey(in io.Reader, out io.Writer) error {
+// serveOrders executes orders until its input ends.
+func serveOrders(in io.Reader, out io.Writer) error {
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
 	w := &worker{device: New(Options{})}
@@ -248,8 +247,8 @@ func (w *worker) do(ctx context.Context, o order) (a answer, err error) {
 	switch o.Do {
 	case "set":
 		a.Result, err = w.device.Set(ctx, o.Config)
-		// It has greeted its peers then. When two nodes greet each other at the same time, both
-		// handshakes may be lost, and the next comes after 5 s (REKEY-TIMEOUT of WireGuard's paper).
+		// Wait for startHandshakes. If two nodes start a handshake at the same time, both may be
+		// lost, and the retry takes 5 s (REKEY-TIMEOUT in the WireGuard paper).
 		w.device.tasks.Wait()
 	case "read":
 		a.Status, err = w.device.Read(ctx)
@@ -264,7 +263,7 @@ func (w *worker) do(ctx context.Context, o order) (a answer, err error) {
 		go w.device.Watch(ctx, func() { w.changes.Add(1) })
 	case "changes":
 		a.Count = int(w.changes.Load())
-	case "await": // a change after the first Count
+	case "await": // waits until there have been more than Count changes
 		err = until(10*time.Second, func() bool { return w.changes.Load() > int64(o.Count) })
 	case "probe":
 		a.Findings, err = (&Prober{Interface: o.Name}).Round(ctx, o.Targets, o.Count)
@@ -273,7 +272,7 @@ func (w *worker) do(ctx context.Context, o order) (a answer, err error) {
 	case "meddle":
 		err = meddle(o)
 	case "tick":
-		w.device.memoryTick = o.Duration
+		w.device.memoryCheckInterval = o.Duration
 	case "heap":
 		a.Count = heap()
 	case "listen":
@@ -294,7 +293,7 @@ func (w *worker) do(ctx context.Context, o order) (a answer, err error) {
 	return a, err
 }
 
-// until waits for a condition by asking often.
+// until polls condition until it is true or limit has passed.
 func until(limit time.Duration, condition func() bool) error {
 	deadline := time.NewTimer(limit)
 	defer deadline.Stop()
@@ -310,15 +309,15 @@ func until(limit time.Duration, condition func() bool) error {
 	return nil
 }
 
-// heap is the memory that the runtime holds for objects, KiB: what it gave back
-// to the kernel is not in it.
+// heap returns the size of the heap in KiB, excluding memory that was returned to the operating
+// system.
 func heap() int {
 	var m runtime.MemStats
 	runtime.ReadMemStats(&m)
 	return int((m.HeapSys - m.HeapReleased) >> 10)
 }
 
-// flow is one TCP connection that carries a byte to and fro.
+// flow is a TCP connection that continuously echoes one byte.
 type flow struct {
 	count atomic.Int64
 	err   atomic.Pointer[error]
@@ -370,7 +369,7 @@ func (f *flow) state() (int, error) {
 	return int(f.count.Load()), nil
 }
 
-// mesh is a set of hosts whose Configs know each other.
+// mesh is a set of hosts that are configured as each other's peers.
 type mesh struct {
 	hosts   []*host
 	lan     *host
@@ -378,8 +377,8 @@ type mesh struct {
 	configs []Config
 }
 
-// newMesh makes configs for hosts: host i has the address 10.64.16*i.1 and the
-// block around it.
+// newMesh creates hosts and their configurations. Host i has the address 10.64.16*i.1 and the /20
+// that contains it.
 func newMesh(t testing.TB, count int, mode Mode) *mesh {
 	t.Helper()
 	m := &mesh{}
@@ -413,7 +412,7 @@ func (m *mesh) set(i int) Result {
 	return m.nodes[i].set(m.configs[i])
 }
 
-// reach waits until host i has an answer from host j over the mesh.
+// reach waits until host i gets a reply from host j over the mesh.
 func (m *mesh) reach(i, j int, limit time.Duration) {
 	t := m.hosts[i].t
 	t.Helper()
@@ -445,11 +444,11 @@ func testKey(seed byte) Key {
 	return k
 }
 
-// picture is what a namespace has, to be compared: links, addresses, routes,
-// rules and settings.
-func (h *host) picture() string {
+// snapshot returns the namespace's links, addresses, routes, rules and sysctls as text for
+// comparison.
+func (h *host) snapshot() string {
 	h.t.Helper()
-	// A fresh IPv6 address is tentative for a second or two, without a route.
+	// A new IPv6 address is tentative for a second or two, and has no route until then.
 	if err := until(10*time.Second, func() bool { return h.run("ip -6 -o addr show tentative") == "" }); err != nil {
 		h.t.Fatalf("an address stays tentative: %v", err)
 	}
@@ -457,8 +456,8 @@ func (h *host) picture() string {
 	for _, command := range []string{"ip -o link", "ip -o addr", "ip route show table all", "ip rule"} {
 		b.WriteString(command + "\n" + h.run(command) + "\n")
 	}
-	// Some settings cannot be read, which is no matter; the count of connections
-	// is none.
+	// Ignore errors, because some sysctls are unreadable. nf_conntrack_count is a counter, not a
+	// setting.
 	settings, _ := h.try("grep -rs --exclude=nf_conntrack_count . /proc/sys/net")
 	if strings.Count(settings, "\n") < 300 {
 		h.t.Fatalf("the settings could not be read:\n%s", settings)
@@ -476,7 +475,7 @@ func (h *host) picture() string {
 	return b.String()
 }
 
-// lineDiff is the lines that are in one picture only.
+// lineDiff returns the lines that appear in only one of two snapshots.
 func lineDiff(before, after string) string {
 	have := map[string]int{}
 	for line := range strings.Lines(before) {

@@ -13,19 +13,19 @@ import (
 	"strings"
 )
 
-// Key is a Curve25519 key, private or public. Printed, it is a mark that tells
-// keys apart and gives none away.
+// Key is a private or public Curve25519 key. Formatting a Key prints only a short prefix, which
+// identifies the key without disclosing it.
 type Key [32]byte
 
-// String is the beginning of the key's base64 form.
+// String returns the first characters of the key in base64.
 func (k Key) String() string { return k.Base64()[:8] + "…" }
 
-// Base64 is the whole key as WireGuard's tools write it.
+// Base64 returns the full key in the format of wg(8).
 func (k Key) Base64() string { return base64.StdEncoding.EncodeToString(k[:]) }
 
-// Public is the public half of a private key.
+// Public returns the public key of the private key k.
 func (k Key) Public() Key {
-	// The only error of NewPrivateKey is a length that is not 32.
+	// NewPrivateKey fails only if the length is not 32.
 	private, err := ecdh.X25519().NewPrivateKey(k[:])
 	if err != nil {
 		return Key{}
@@ -33,23 +33,22 @@ func (k Key) Public() Key {
 	return Key(private.PublicKey().Bytes())
 }
 
-// NewKey makes a private key of what random gives, which is crypto/rand's
-// Reader outside of tests.
+// NewKey generates a private key from random, which should be crypto/rand.Reader outside of tests.
 func NewKey(random io.Reader) (Key, error) {
 	var k Key
 	if _, err := io.ReadFull(random, k[:]); err != nil {
 		return Key{}, fmt.Errorf("make WireGuard key: %w", err)
 	}
-	// The bits that RFC 7748, section 5, fixes in every X25519 scalar. Done here,
-	// the key reads back from the kernel as it was written.
+	// Clamp the scalar (RFC 7748, section 5). The kernel does the same, so the key reads back
+	// unchanged.
 	k[0] &= 248
 	k[31] = k[31]&127 | 64
 	return k, nil
 }
 
-// LoadKey reads the private key of a node from a file that only its owner may
-// read, and makes both when there is no such file. Two that call it at once get
-// the same key.
+// LoadKey reads a node's private key from path. The file must be accessible only to its owner. If
+// the file does not exist, LoadKey generates a key and stores it there. Concurrent callers get the
+// same key.
 func LoadKey(path string) (Key, error) {
 	k, err := readKey(path)
 	if !errors.Is(err, fs.ErrNotExist) {
@@ -91,9 +90,9 @@ func readKey(path string) (Key, error) {
 	return Key(raw), nil
 }
 
-// writeKey puts a key where none is: fs.ErrExist when another was faster.
+// writeKey creates the key file atomically. It returns fs.ErrExist if the file already exists.
 func writeKey(path string, k Key) error {
-	temporary, err := os.CreateTemp(filepath.Dir(path), ".wireguard-*") // 0600
+	temporary, err := os.CreateTemp(filepath.Dir(path), ".wireguard-*") // mode 0600
 	if err != nil {
 		return fmt.Errorf("make WireGuard key: %w", err)
 	}
@@ -105,7 +104,7 @@ func writeKey(path string, k Key) error {
 	if err := errors.Join(err, temporary.Close()); err != nil {
 		return fmt.Errorf("write WireGuard key: %w", err)
 	}
-	// A link, unlike a renaming, does not take the place of what is there.
+	// Unlike Rename, Link does not replace an existing file.
 	if err := os.Link(temporary.Name(), path); err != nil {
 		return fmt.Errorf("keep WireGuard key: %w", err)
 	}

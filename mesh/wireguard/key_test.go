@@ -35,7 +35,7 @@ func TestNewKey(t *testing.T) {
 
 func TestLoadKey(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "wireguard.key")
-	// Many at once get one key.
+	// Concurrent callers get the same key.
 	keys := make([]Key, 8)
 	var tasks sync.WaitGroup
 	for i := range keys {

@@ -12,9 +12,8 @@ import (
 	"golang.zx2c4.com/wireguard/wgctrl"
 )
 
-// ensureLink sees to an interface of the right kind and a client for it, and
-// says whether it made the interface now. found and result.Mode are brought up
-// to date.
+// ensureLink ensures that an interface of the right kind exists and that d.client can configure it.
+// It reports whether it created the interface. It updates found and result.Mode.
 func (d *Device) ensureLink(ctx context.Context, config *Config, found *network, result *Result) (made bool, err error) {
 	if made, err = d.chooseLink(ctx, config, found, result); err != nil {
 		return false, err
@@ -25,8 +24,8 @@ func (d *Device) ensureLink(ctx context.Context, config *Config, found *network,
 		}
 	}
 	result.Mode = d.mode()
-	// A client knows the kernel's WireGuard only if that was there when the client
-	// was made.
+	// A wgctrl client supports kernel WireGuard only if the module was loaded before the client was
+	// created.
 	if made && d.client != nil {
 		if err := d.client.Close(); err != nil {
 			return false, fmt.Errorf("close WireGuard: %w", err)
@@ -61,7 +60,7 @@ func (d *Device) chooseLink(ctx context.Context, config *Config, found *network,
 			return false, err
 		}
 	case found.kind == kindUserspace && config.Mode != Kernel:
-		// Somebody's tun. It can be taken over only if nobody works it.
+		// A TUN device that we did not create. Taking it over fails if another process has it open.
 		return true, d.makeUserspace(ctx, config, result)
 	default:
 		return false, fmt.Errorf("interface %s is there and of kind %q, not JACO's: delete it (ip link del %s), or set wireguard.interface", name, found.kind, name)
@@ -83,7 +82,7 @@ func (d *Device) chooseLink(ctx context.Context, config *Config, found *network,
 }
 
 func (d *Device) makeUserspace(ctx context.Context, config *Config, result *Result) (err error) {
-	// It outlives this Set: Close ends it.
+	// wireguard-go outlives this call to Set. Close stops it.
 	d.user, err = d.startUserspace(context.WithoutCancel(ctx), config.Interface, result.MTU)
 	return err
 }
@@ -103,8 +102,7 @@ func deleteLink(h *netlink.Handle, name string) error {
 	return nil
 }
 
-// setNetwork changes the interface and the routes from what is there to what is
-// wanted.
+// setNetwork changes the interface and its routes from got to want.
 func setNetwork(h *netlink.Handle, want, got *network) (changed bool, err error) {
 	link, err := h.LinkByName(want.name)
 	if err != nil {
@@ -114,8 +112,8 @@ func setNetwork(h *netlink.Handle, want, got *network) (changed bool, err error)
 		due bool
 		do  func() error
 	}{
-		{!got.forward, func() error { return switchOn(forwardingFile(want.name)) }},
-		{got.ipv6, func() error { return switchOn(noIPv6File(want.name)) }},
+		{!got.forward, func() error { return enableSetting(forwardingFile(want.name)) }},
+		{got.ipv6, func() error { return enableSetting(noIPv6File(want.name)) }},
 		{got.mtu != want.mtu, func() error { return h.LinkSetMTU(link, want.mtu) }},
 		{true, func() error {
 			addressChanged, err := setAddresses(h, link, want, got)
@@ -164,10 +162,10 @@ func setAddresses(h *netlink.Handle, link netlink.Link, want, got *network) (cha
 	return changed, nil
 }
 
-// setRoutes adds what is missing before it removes what is too much.
+// setRoutes adds missing routes first, and then removes unwanted routes.
 func setRoutes(h *netlink.Handle, index int, want, got *network) (changed bool, err error) {
-	// An address that came or went took routes along, and a route whose interface
-	// was down is not there either: what was read before is old.
+	// Read the routes again. Adding or removing an address, or a change of the link state, may have
+	// changed them.
 	if got.routes, err = readRoutes(h, index); err != nil {
 		return false, err
 	}
@@ -189,7 +187,7 @@ func setRoutes(h *netlink.Handle, index int, want, got *network) (changed bool, 
 	return changed, removeRoutes(h, index, want, &changed)
 }
 
-// removeRoutes takes away the routes of our protocol that are not wanted.
+// removeRoutes deletes the routes marked with RouteProtocol that are not in want.
 func removeRoutes(h *netlink.Handle, index int, want *network, changed *bool) error {
 	routes, err := ownRoutes(h)
 	if err != nil {
@@ -208,9 +206,8 @@ func removeRoutes(h *netlink.Handle, index int, want *network, changed *bool) er
 	return nil
 }
 
-// CleanUp takes everything away that a Device ever made for the interface, by
-// this process or one before: the interface, its routes and its socket. It is an
-// error if another process is at work on it.
+// CleanUp removes the interface, its routes and its control socket, even if an earlier process
+// created them. It fails if another process is serving the control socket.
 func (d *Device) CleanUp(ctx context.Context) (err error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -230,7 +227,7 @@ func (d *Device) CleanUp(ctx context.Context) (err error) {
 	if d.name == "" {
 		return nil
 	}
-	if err := socketFree(ctx, d.name); err != nil {
+	if err := removeStaleSocket(ctx, d.name); err != nil {
 		return fmt.Errorf("clean up mesh interface: %w", err)
 	}
 	found, err := readNetwork(d.handle, d.name)
@@ -242,7 +239,7 @@ func (d *Device) CleanUp(ctx context.Context) (err error) {
 			return fmt.Errorf("clean up mesh interface: %w", err)
 		}
 	}
-	// The directory goes with its last socket.
+	// Remove the socket directory if it is empty.
 	if err := os.Remove(socketDirectory); err != nil && !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, unix.ENOTEMPTY) {
 		return fmt.Errorf("clean up mesh interface: %w", err)
 	}

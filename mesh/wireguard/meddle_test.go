@@ -11,7 +11,7 @@ import (
 	"golang.zx2c4.com/wireguard/wgctrl/wgtypes"
 )
 
-// meddle changes WireGuard as a person with wg(8) would.
+// meddle changes the WireGuard configuration as an operator would with wg(8).
 func meddle(o order) error {
 	client, err := wgctrl.New()
 	if err != nil {
@@ -41,8 +41,8 @@ func meddle(o order) error {
 	return client.ConfigureDevice(o.Name, change)
 }
 
-// plain is wireguard-go as its own program sets it up, configured by hand: what
-// a Device's throughput is compared with.
+// plain sets up wireguard-go directly, as its own command does. It is the baseline for the
+// throughput of a Device.
 func plain(c Config) error {
 	wire, err := tun.CreateTUN(c.Interface, c.MTU)
 	if err != nil {

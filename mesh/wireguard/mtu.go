@@ -8,30 +8,27 @@ import (
 	"github.com/vishvananda/netlink"
 )
 
-// Overhead is what a packet grows by on its way: header and tag of WireGuard's
-// data message, 32 bytes (WireGuard white paper, 5.4.6), UDP's header, 8, and
-// that of IPv6, 40. IPv4 needs 20 less; they are given away, so that a peer may
-// move from one to the other, and so that all nodes of a cluster whose links are
-// alike agree.
+// Overhead is the number of bytes that encapsulation adds to a packet: 32 for WireGuard's header
+// and tag (WireGuard white paper, 5.4.6), 8 for UDP and 40 for IPv6. IPv4 needs 20 bytes less.
+// Using the IPv6 figure for both lets a peer switch address families, and gives all nodes with
+// similar links the same MTU.
 const Overhead = 80
 
-// defaultMTU is what remains of Ethernet, for a host without any route.
+// defaultMTU assumes Ethernet. It is used on a host that has no routes.
 const defaultMTU = 1500 - Overhead
 
-// pathMTU is what is left for the mesh of the smallest MTU on the ways to the
-// peers, as links and routes state it. What the kernel has learnt by path MTU
-// discovery is left out: it expires and comes again, and the interface's MTU
-// would go up and down.
+// pathMTU returns the smallest link or route MTU towards any peer, minus Overhead. It ignores the
+// results of path MTU discovery, because they expire and would make the interface's MTU flap.
 func pathMTU(h *netlink.Handle, peers []Peer, ours int) (int, error) {
-	links := map[int]int{} // MTU by index
+	links := map[int]int{} // MTU by interface index
 	smallest := 0
-	look := func(to netip.Addr) error {
+	checkRoute := func(to netip.Addr) error {
 		routes, err := h.RouteGetWithOptions(to.AsSlice(), &netlink.RouteGetOptions{FIBMatch: true})
 		if err != nil || len(routes) == 0 {
-			// A peer that is out of reach now says nothing of the MTU.
-			return nil //nolint:nilerr // see above
+			// Skip peers that are currently unreachable.
+			return nil //nolint:nilerr // an unreachable peer is not an error
 		}
-		for _, index := range exits(&routes[0]) {
+		for _, index := range outputInterfaces(&routes[0]) {
 			if index == ours {
 				continue
 			}
@@ -58,14 +55,14 @@ func pathMTU(h *netlink.Handle, peers []Peer, ours int) (int, error) {
 	for _, p := range peers {
 		if address := p.Endpoint.Addr(); address.IsValid() && !seen[address] {
 			seen[address] = true
-			if err := look(address); err != nil {
+			if err := checkRoute(address); err != nil {
 				return 0, err
 			}
 		}
 	}
 	if smallest == 0 {
-		// No peers yet: the default way. Any public address finds it.
-		if err := look(netip.AddrFrom4([4]byte{192, 0, 2, 1})); err != nil {
+		// No peer is reachable, so use the default route. Any non-local address selects it.
+		if err := checkRoute(netip.AddrFrom4([4]byte{192, 0, 2, 1})); err != nil {
 			return 0, err
 		}
 	}
@@ -75,8 +72,8 @@ func pathMTU(h *netlink.Handle, peers []Peer, ours int) (int, error) {
 	return min(max(smallest-Overhead, minMTU), maxMTU), nil
 }
 
-// exits are the interfaces that a route leaves by.
-func exits(r *netlink.Route) []int {
+// outputInterfaces returns the indexes of the route's outgoing interfaces.
+func outputInterfaces(r *netlink.Route) []int {
 	var indexes []int
 	if r.LinkIndex != 0 {
 		indexes = append(indexes, r.LinkIndex)

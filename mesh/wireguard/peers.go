@@ -15,11 +15,12 @@ import (
 	"golang.zx2c4.com/wireguard/wgctrl/wgtypes"
 )
 
-// tunnelChange is what brings WireGuard from what it has to what is wanted, and
-// whether that is anything. Peers that are right are not in it, so that nothing
-// happens to their sessions. endpoints are those of the last Set by peer: an
-// endpoint that stayed the same in the configuration is left as the peer has
-// moved it.
+// tunnelChange returns the update that turns got into want, and reports whether any update is
+// needed. The update leaves out peers that are already correct, so their sessions are not
+// disturbed.
+//
+// endpoints holds each peer's endpoint in the previous Set. An endpoint is sent only if its
+// configured value changed, so a peer that has roamed keeps its new address.
 func tunnelChange(c *Config, want, got *tunnel, endpoints map[Key]netip.AddrPort) (wgtypes.Config, bool) {
 	var change wgtypes.Config
 	if got.key != want.key {
@@ -29,7 +30,7 @@ func tunnelChange(c *Config, want, got *tunnel, endpoints map[Key]netip.AddrPort
 	if got.port != want.port {
 		change.ListenPort = &c.Port
 	}
-	// Those that go are first, so that their addresses are free.
+	// Remove peers first, to free their allowed IPs.
 	for key := range got.peers {
 		if _, stays := want.peers[key]; !stays {
 			change.Peers = append(change.Peers, wgtypes.PeerConfig{PublicKey: wgtypes.Key(key), Remove: true})
@@ -53,9 +54,9 @@ func tunnelChange(c *Config, want, got *tunnel, endpoints map[Key]netip.AddrPort
 	return change, change.PrivateKey != nil || change.ListenPort != nil || len(change.Peers) > 0
 }
 
-// allowedChange is what to send for a peer's addresses. Where it only gets more
-// of them, nothing is replaced: wireguard-go has a moment without any then, and
-// drops packets.
+// allowedChange returns the allowed IPs to send for a peer, and whether they replace the current
+// list. It avoids replacing when prefixes are only added, because wireguard-go briefly clears the
+// list during a replacement and drops packets.
 func allowedChange(have, want []netip.Prefix) (send []net.IPNet, replace bool) {
 	for _, p := range have {
 		if !slices.Contains(want, p) {
@@ -70,7 +71,7 @@ func allowedChange(have, want []netip.Prefix) (send []net.IPNet, replace bool) {
 	return send, replace
 }
 
-// configure hands a change to WireGuard.
+// configure applies change to the WireGuard device.
 func configure(client *wgctrl.Client, c *Config, change wgtypes.Config) error {
 	err := client.ConfigureDevice(c.Interface, change)
 	switch {
@@ -84,7 +85,8 @@ func configure(client *wgctrl.Client, c *Config, change wgtypes.Config) error {
 	return fmt.Errorf("configure WireGuard of %s: %w", c.Interface, err)
 }
 
-// portTaken also knows the error of wireguard-go, which comes as text.
+// portTaken reports whether err means that the UDP port is in use. Errors from wireguard-go arrive
+// as text.
 func portTaken(err error) bool {
 	return errors.Is(err, unix.EADDRINUSE) || strings.Contains(err.Error(), fmt.Sprintf("errno=-%d", int(unix.EADDRINUSE)))
 }
@@ -93,14 +95,15 @@ func portError(port int, err error) error {
 	return fmt.Errorf("listen on UDP port %d: another program has it; end it, or set wireguard.port: %w", port, err)
 }
 
-// greetInterval is any keepalive: switching one on sends a packet at once.
-const greetInterval = 25 * time.Second
+// handshakeKeepalive is an arbitrary non-zero keepalive interval. Enabling keepalives sends a
+// packet immediately.
+const handshakeKeepalive = 25 * time.Second
 
-// greet starts a handshake with every peer by switching keepalives on and off
-// again. An interface that was just made has no sessions, while its peers may
-// still have theirs with the one before, and would notice only after 15 s
-// without an answer (KEEPALIVE-TIMEOUT and REKEY-TIMEOUT of WireGuard's paper).
-func greet(name string, peers []Peer) (err error) {
+// startHandshakes starts a handshake with every peer by turning keepalives on and off again. A new
+// interface has no sessions, but its peers may still use their sessions with the previous
+// interface. They would notice only after 15 s without a reply (KEEPALIVE-TIMEOUT plus
+// REKEY-TIMEOUT in the WireGuard paper).
+func startHandshakes(name string, peers []Peer) (err error) {
 	client, err := wgctrl.New()
 	if err != nil {
 		return fmt.Errorf("open WireGuard: %w", err)
@@ -109,9 +112,9 @@ func greet(name string, peers []Peer) (err error) {
 	var on, off wgtypes.Config
 	for _, p := range peers {
 		if !p.Endpoint.IsValid() || p.Keepalive != 0 {
-			continue // those with a keepalive were greeted when the interface went up
+			continue // a configured keepalive has already started a handshake
 		}
-		interval, none := greetInterval, time.Duration(0)
+		interval, none := handshakeKeepalive, time.Duration(0)
 		on.Peers = append(on.Peers, wgtypes.PeerConfig{PublicKey: wgtypes.Key(p.PublicKey), UpdateOnly: true, PersistentKeepaliveInterval: &interval})
 		off.Peers = append(off.Peers, wgtypes.PeerConfig{PublicKey: wgtypes.Key(p.PublicKey), UpdateOnly: true, PersistentKeepaliveInterval: &none})
 	}

@@ -21,23 +21,24 @@ import (
 // Target is a peer to probe.
 type Target struct {
 	Name    string
-	Address netip.Addr // in the mesh
+	Address netip.Addr // mesh address
 }
 
-// Finding is what a round of probes found of one peer.
+// Finding is the result of a round of probes for one peer.
 type Finding struct {
 	Name    string
 	Address netip.Addr
-	// Lost says that not even small packets were answered; the rest is zero then.
+	// Lost reports that no probe got a reply, not even a small one. RTT and MTU are then zero.
 	Lost bool
-	// RTT is the round trip of a small packet.
+	// RTT is the round-trip time of a small packet.
 	RTT time.Duration
-	// MTU is the largest size, bytes with the IP header, that came back unbroken.
+	// MTU is the size of the largest unfragmented packet that got a reply, in bytes including the
+	// IP header.
 	MTU int
 }
 
-// Problem is for people: what is wrong with a peer that should take packets of
-// mtu bytes, "" when nothing is.
+// Problem describes why the peer does not receive packets of mtu bytes. It returns "" if the peer
+// does.
 func (f *Finding) Problem(mtu int) string {
 	switch {
 	case f.Lost:
@@ -48,42 +49,44 @@ func (f *Finding) Problem(mtu int) string {
 	return ""
 }
 
-// Prober asks peers for echoes over the mesh interface. It needs the right
-// CAP_NET_RAW.
+// Prober pings peers over the mesh interface. It requires CAP_NET_RAW.
 type Prober struct {
-	// Interface is the mesh interface: no probe leaves by another. "": by any.
+	// Interface is the interface that probes are sent from. If it is empty, the routing table
+	// decides.
 	Interface string
 }
 
-// Times of a round.
+// Timing of a round of probes.
 const (
-	// probeTimeout is how long an answer may take, probeRetry after what time
-	// without one a probe is repeated: one lost packet is no broken pair.
-	probeTimeout = time.Second
-	probeRetry   = 300 * time.Millisecond
-	// So many probes go at once, then none for probePause: the queue of a tun
-	// holds 500 packets.
-	probeBurst = 64
-	probePause = 2 * time.Millisecond
+	// probeTimeout is how long to wait for replies. An unanswered probe is resent after
+	// probeRetryInterval, so that one lost packet does not mark a peer as unreachable.
+	probeTimeout       = time.Second
+	probeRetryInterval = 300 * time.Millisecond
+	// The sender pauses for burstInterval after every probeBurst probes, because the queue of a TUN
+	// device holds only 500 packets.
+	probeBurst    = 64
+	burstInterval = 2 * time.Millisecond
 )
 
 const (
-	smallProbe  = 64          // bytes, with the IP header
-	echoHeaders = 20 + 8      // of IPv4 without options and of ICMP
-	cookieSize  = 8 + 4 + 1   // what tells our probes apart: cookie, index, attempt
-	icmpFilter  = 1           // ICMP_FILTER of linux/icmp.h
-	onlyReplies = ^int32(1)   // as its bits say what is kept out: all but type 0
-	echoBuffer  = 4 << 20     // bytes of answers that may wait
-	largestEcho = 1<<16 - 1   // an IPv4 packet
-	attempts    = 3           // of each probe
-	noDelay     = time.Second // of a deadline in the past
+	smallProbe         = 64          // bytes, including the IP header
+	echoHeaders        = 20 + 8      // IPv4 header without options, and ICMP header
+	cookieSize         = 8 + 4 + 1   // identifies a probe: cookie, index and attempt
+	icmpFilter         = 1           // ICMP_FILTER in linux/icmp.h
+	onlyReplies        = ^int32(1)   // ICMP_FILTER mask that blocks every type except 0, echo reply
+	echoBuffer         = 4 << 20     // size of the receive buffer in bytes
+	largestEcho        = 1<<16 - 1   // maximum size of an IPv4 packet
+	attempts           = 3           // per probe
+	pastDeadlineOffset = time.Second // subtracted from now to get an expired deadline
 )
 
-// ladder are the sizes tried with a peer that loses full ones: what remains of
-// 1500 after one more PPPoE, GRE, VXLAN, IPsec or WireGuard, the least of IPv6,
-// and coarser below. They rise, as UDP offload could send a packet and smaller
-// ones after it as one, which takes ways that the packet alone does not.
-func ladder(mtu int) []int {
+// fallbackSizes returns the packet sizes to try for a peer that loses packets of mtu bytes. They
+// cover a 1500-byte link with an additional PPPoE, GRE, VXLAN, IPsec or WireGuard layer, the IPv6
+// minimum, and a few smaller steps.
+//
+// The sizes are in ascending order. UDP offload may merge a packet with smaller ones that follow
+// it, and the merged packet can pass where the large packet alone would not.
+func fallbackSizes(mtu int) []int {
 	var sizes []int
 	for _, size := range []int{minMTU, 1000, 1200, 1280, 1340, 1370, 1380, 1396, 1412} {
 		if size < mtu {
@@ -98,14 +101,13 @@ type echo struct {
 	target *Target
 	size   int
 	sent   [attempts]time.Time
-	rtt    time.Duration // of the answer that came first
+	rtt    time.Duration // round-trip time of the first reply
 	passed bool
 }
 
-// Round probes all targets at once with small and with full-size packets that
-// must not be broken up. It takes one probeTimeout at most, two when a peer
-// loses full-size ones and smaller sizes are tried. Findings are in the order of
-// targets. mtu is that of the interface.
+// Round probes all targets concurrently, with small packets and with unfragmented packets of mtu
+// bytes. It returns one Finding per target, in order. It takes at most one probeTimeout, or two if
+// a peer loses the large packets and smaller sizes are tried.
 func (p *Prober) Round(ctx context.Context, targets []Target, mtu int) (findings []Finding, err error) {
 	if len(targets) == 0 {
 		return nil, nil
@@ -124,7 +126,7 @@ func (p *Prober) Round(ctx context.Context, targets []Target, mtu int) (findings
 	}
 	findings = make([]Finding, len(targets))
 	var more []*echo
-	var of []int // index of the finding of each of more
+	var of []int // of[j] is the index in findings for more[j]
 	for i := range targets {
 		small, full := echoes[2*i], echoes[2*i+1]
 		f := &findings[i]
@@ -137,7 +139,7 @@ func (p *Prober) Round(ctx context.Context, targets []Target, mtu int) (findings
 			}
 		case small.passed:
 			f.RTT, f.MTU = small.rtt, small.size
-			for _, size := range ladder(mtu) {
+			for _, size := range fallbackSizes(mtu) {
 				more, of = append(more, &echo{target: &targets[i], size: size}), append(of, i)
 			}
 		}
@@ -153,9 +155,8 @@ func (p *Prober) Round(ctx context.Context, targets []Target, mtu int) (findings
 	return findings, nil
 }
 
-// listen opens a raw socket that sends by the interface only and sets the
-// don't-fragment bit, whatever the kernel believes of the path
-// (IP_PMTUDISC_PROBE, ip(7)).
+// listen opens a raw ICMP socket that is bound to the interface. The socket sets the don't-fragment
+// bit and ignores the kernel's cached path MTU (IP_PMTUDISC_PROBE in ip(7)).
 func (p *Prober) listen(ctx context.Context) (net.PacketConn, error) {
 	config := net.ListenConfig{Control: func(_, _ string, c syscall.RawConn) error {
 		var errs error
@@ -179,13 +180,13 @@ func (p *Prober) listen(ctx context.Context) (net.PacketConn, error) {
 	return socket, nil
 }
 
-// exchange sends echoes, repeats those without an answer, and returns when all
-// are answered or the time is up.
+// exchange sends the echoes and resends those without a reply. It returns when all have a reply or
+// probeTimeout has passed.
 func exchange(ctx context.Context, socket net.PacketConn, echoes []*echo) error {
 	if len(echoes) == 0 {
 		return nil
 	}
-	x := &exchanged{echoes: echoes, missing: len(echoes), all: make(chan struct{})}
+	x := &exchangeState{echoes: echoes, missing: len(echoes), all: make(chan struct{})}
 	if _, err := rand.Read(x.cookie[:]); err != nil {
 		return fmt.Errorf("make probes: %w", err)
 	}
@@ -194,11 +195,11 @@ func exchange(ctx context.Context, socket net.PacketConn, echoes []*echo) error 
 	}
 	var tasks sync.WaitGroup
 	defer tasks.Wait()
-	defer socket.SetReadDeadline(time.Now().Add(-noDelay)) //nolint:errcheck // it fails only on a closed socket, which ends the reader, too
+	defer socket.SetReadDeadline(time.Now().Add(-pastDeadlineOffset)) //nolint:errcheck // fails only on a closed socket, which also stops the reader
 	tasks.Go(func() { x.receive(socket) })
 	end := time.NewTimer(probeTimeout)
 	defer end.Stop()
-	again := time.NewTicker(probeRetry)
+	again := time.NewTicker(probeRetryInterval)
 	defer again.Stop()
 	for attempt := range attempts {
 		if err := x.send(ctx, socket, attempt); err != nil {
@@ -221,20 +222,19 @@ func exchange(ctx context.Context, socket net.PacketConn, echoes []*echo) error 
 	return nil
 }
 
-// exchanged is an exchange at work.
-type exchanged struct {
+// exchangeState is the state of a running exchange.
+type exchangeState struct {
 	cookie [8]byte
-	all    chan struct{} // closed when every echo was answered
+	all    chan struct{} // closed when every echo has a reply
 
-	mu      sync.Mutex // guards the fields below and those of the echoes
+	mu      sync.Mutex // guards the fields below and the fields of each echo
 	echoes  []*echo
 	missing int
 }
 
-// send sends what is not answered yet. A packet that the interface does not
-// take counts as lost.
-func (x *exchanged) send(ctx context.Context, socket net.PacketConn, attempt int) error {
-	pause := time.NewTicker(probePause)
+// send sends the echoes that have no reply yet. A packet that the interface rejects counts as lost.
+func (x *exchangeState) send(ctx context.Context, socket net.PacketConn, attempt int) error {
+	pause := time.NewTicker(burstInterval)
 	defer pause.Stop()
 	count := 0
 	for i, e := range x.echoes {
@@ -264,7 +264,7 @@ func (x *exchanged) send(ctx context.Context, socket net.PacketConn, attempt int
 	return nil
 }
 
-func (x *exchanged) packet(index, attempt, size int) ([]byte, error) {
+func (x *exchangeState) packet(index, attempt, size int) ([]byte, error) {
 	data := make([]byte, max(size-echoHeaders, cookieSize))
 	copy(data, x.cookie[:])
 	binary.BigEndian.PutUint32(data[8:], uint32(index))
@@ -279,8 +279,8 @@ func (x *exchanged) packet(index, attempt, size int) ([]byte, error) {
 	return packet, nil
 }
 
-// receive takes answers until the socket's deadline.
-func (x *exchanged) receive(socket net.PacketConn) {
+// receive reads replies until the socket's deadline expires.
+func (x *exchangeState) receive(socket net.PacketConn) {
 	buffer := make([]byte, largestEcho)
 	for {
 		n, from, err := socket.ReadFrom(buffer)
@@ -288,7 +288,7 @@ func (x *exchanged) receive(socket net.PacketConn) {
 			return
 		}
 		if err != nil {
-			continue // an error message about a packet sent earlier
+			continue // an ICMP error caused by an earlier packet
 		}
 		now := time.Now()
 		message, err := icmp.ParseMessage(unix.IPPROTO_ICMP, buffer[:n])
@@ -297,14 +297,14 @@ func (x *exchanged) receive(socket net.PacketConn) {
 		}
 		body, ok := message.Body.(*icmp.Echo)
 		if address, isIP := from.(*net.IPAddr); ok && isIP {
-			x.take(body.Data, n+echoHeaders-8, address.IP, now)
+			x.recordReply(body.Data, n+echoHeaders-8, address.IP, now)
 		}
 	}
 }
 
-// take notes an answer of so many bytes. A raw socket hears those to all
-// programs; ours come from where they were sent to, as long as they were.
-func (x *exchanged) take(data []byte, size int, from net.IP, now time.Time) {
+// recordReply records an echo reply of size bytes. A raw socket also receives the replies to other
+// programs, so a reply counts only if its cookie, source and size match a probe.
+func (x *exchangeState) recordReply(data []byte, size int, from net.IP, now time.Time) {
 	if len(data) < cookieSize || [8]byte(data) != x.cookie {
 		return
 	}

@@ -16,8 +16,8 @@ import (
 	"github.com/jaco-sh/jaco/tests/rig/bubble"
 )
 
-// TestProbe has a path that loses large packets and tells nobody, a peer that
-// is not there, and one that is fine.
+// TestProbe probes three peers: one behind a path that silently drops large packets, one that is
+// healthy, and one that does not exist.
 func TestProbe(t *testing.T) {
 	m := newMesh(t, 3, Userspace)
 	for i := range m.nodes {
@@ -28,14 +28,15 @@ func TestProbe(t *testing.T) {
 	}
 	m.reach(0, 1, 5*time.Second)
 	m.reach(0, 2, 5*time.Second)
-	// A bridge drops what is longer than the MTU of the port, without a word.
+	// A bridge silently drops frames that exceed the MTU of a port.
 	m.lan.run("ip link set p2 mtu 1360")
 	targets := append(m.targets(1, 2), Target{Name: "n4", Address: block(3).Addr().Next()})
 	a := m.nodes[0].must(order{Do: "probe", Name: m.configs[0].Interface, Count: 1420, Targets: targets})
 	if len(a.Findings) != 3 {
 		t.Fatalf("%+v", a.Findings)
 	}
-	// 1360 less IPv4 20, UDP 8, WireGuard 32 is 1300; 1280 is the step below.
+	// 1360 minus 20 (IPv4), 8 (UDP) and 32 (WireGuard) is 1300. The next smaller probe size is
+	// 1280.
 	n2, n3, n4 := a.Findings[0], a.Findings[1], a.Findings[2]
 	if n2.Lost || n2.MTU != 1280 || n2.RTT <= 0 {
 		t.Errorf("%+v", n2)
@@ -52,14 +53,14 @@ func TestProbe(t *testing.T) {
 	if a.Took < 2*probeTimeout {
 		t.Errorf("the round took %s", a.Took)
 	}
-	// Larger than the interface takes: never sent, so lost.
+	// A probe that exceeds the interface's MTU cannot be sent, and counts as lost.
 	a = m.nodes[0].must(order{Do: "probe", Name: m.configs[0].Interface, Count: 1500, Targets: m.targets(2)})
 	if f := a.Findings[0]; f.MTU != 1412 {
 		t.Errorf("%+v", f)
 	}
 }
 
-// TestProbeMany asks a thousand peers of which none is there.
+// TestProbeMany probes a thousand peers, of which only one exists.
 func TestProbeMany(t *testing.T) {
 	m := newMesh(t, 2, Userspace)
 	m.set(0)
@@ -76,35 +77,35 @@ func TestProbeMany(t *testing.T) {
 			lost++
 		}
 	}
-	if lost != 999 || a.Findings[0].Lost || a.Took > 100*probeTimeout { // one after the other would take 999
+	if lost != 999 || a.Findings[0].Lost || a.Took > 100*probeTimeout { // sequential probes would take 999 timeouts
 		t.Errorf("%d lost in %s; the one that is there: %+v", lost, a.Took, a.Findings[0])
 	}
 }
 
-// TestTake: only the answer to a probe of this exchange counts, and only once.
-func TestTake(t *testing.T) {
+// TestRecordReply checks that only a reply to a probe of this exchange counts, and only once.
+func TestRecordReply(t *testing.T) {
 	start := time.Now()
 	target := Target{Address: netip.MustParseAddr("10.64.16.1")}
-	x := &exchanged{cookie: [8]byte{1, 2, 3}, all: make(chan struct{}), missing: 2, echoes: []*echo{{target: &target, size: 64}, {target: &target, size: 1420}}}
+	x := &exchangeState{cookie: [8]byte{1, 2, 3}, all: make(chan struct{}), missing: 2, echoes: []*echo{{target: &target, size: 64}, {target: &target, size: 1420}}}
 	x.echoes[0].sent[0], x.echoes[0].sent[1] = start, start.Add(300*time.Millisecond)
 	answer := func(cookie byte, index uint32, attempt byte) []byte {
 		data := append([]byte{cookie, 2, 3, 0, 0, 0, 0, 0}, byte(index>>24), byte(index>>16), byte(index>>8), byte(index))
 		return append(data, attempt, 0)
 	}
 	from, now := net.IPv4(10, 64, 16, 1), start.Add(320*time.Millisecond)
-	x.take(answer(9, 0, 1), 64, from, now)                    // of another exchange
-	x.take(answer(1, 0, 1)[:12], 64, from, now)               // too short
-	x.take(answer(1, 2, 1), 64, from, now)                    // of no probe
-	x.take(answer(1, 1<<31, 1), 64, from, now)                // likewise
-	x.take(answer(1, 0, attempts), 64, from, now)             // of no attempt
-	x.take(answer(1, 0, 2), 64, from, now)                    // of an attempt not made yet
-	x.take(answer(1, 0, 1), 63, from, now)                    // cut off
-	x.take(answer(1, 0, 1), 64, net.IPv4(10, 64, 32, 1), now) // by another node
+	x.recordReply(answer(9, 0, 1), 64, from, now)                    // wrong cookie
+	x.recordReply(answer(1, 0, 1)[:12], 64, from, now)               // too short
+	x.recordReply(answer(1, 2, 1), 64, from, now)                    // index out of range
+	x.recordReply(answer(1, 1<<31, 1), 64, from, now)                // likewise
+	x.recordReply(answer(1, 0, attempts), 64, from, now)             // attempt out of range
+	x.recordReply(answer(1, 0, 2), 64, from, now)                    // attempt not sent yet
+	x.recordReply(answer(1, 0, 1), 63, from, now)                    // truncated
+	x.recordReply(answer(1, 0, 1), 64, net.IPv4(10, 64, 32, 1), now) // wrong source
 	if x.missing != 2 || x.echoes[0].passed {
 		t.Fatalf("%+v", x.echoes[0])
 	}
-	x.take(answer(1, 0, 1), 64, from, now)
-	x.take(answer(1, 0, 0), 64, from, now)
+	x.recordReply(answer(1, 0, 1), 64, from, now)
+	x.recordReply(answer(1, 0, 0), 64, from, now)
 	if x.missing != 1 || !x.echoes[0].passed || x.echoes[0].rtt != 20*time.Millisecond {
 		t.Errorf("%d missing, %+v", x.missing, x.echoes[0])
 	}
@@ -114,7 +115,7 @@ func TestTake(t *testing.T) {
 	default:
 	}
 	x.echoes[1].sent[0] = start
-	x.take(answer(1, 1, 0), 1420, from, now)
+	x.recordReply(answer(1, 1, 0), 1420, from, now)
 	select {
 	case <-x.all:
 	default:
@@ -122,14 +123,14 @@ func TestTake(t *testing.T) {
 	}
 }
 
-func TestLadder(t *testing.T) {
+func TestFallbackSizes(t *testing.T) {
 	for _, mtu := range []int{minMTU, 1280, 1420, 9000} {
-		sizes := ladder(mtu)
+		sizes := fallbackSizes(mtu)
 		if !slices.IsSorted(sizes) || len(sizes) > 0 && sizes[len(sizes)-1] >= mtu {
 			t.Errorf("for %d: %v", mtu, sizes)
 		}
 	}
-	if got := ladder(1420); got[len(got)-1] != 1412 {
+	if got := fallbackSizes(1420); got[len(got)-1] != 1412 {
 		t.Errorf("%v", got)
 	}
 }
@@ -138,11 +139,11 @@ func TestRounds(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		start := time.Now()
-		var mu sync.Mutex // guards what follows
+		var mu sync.Mutex // guards the variables below
 		var begun []time.Duration
 		mtu, found := 0, 0
 		var fail error
-		held := make(chan struct{}) // a round waits for it
+		held := make(chan struct{}) // a round blocks until it is closed
 		close(held)
 		locked := func(do func()) {
 			mu.Lock()
@@ -193,7 +194,7 @@ func TestRounds(t *testing.T) {
 		locked(func() { fail = errors.New("no") })
 		<-time.After(RoundInterval)
 		expect(3, 2, 2*RoundInterval)
-		// One is taken at once, all others are one more.
+		// The first request starts a round. All requests during that round cause one more.
 		release := make(chan struct{})
 		locked(func() { fail, held = nil, release })
 		r.Ask()

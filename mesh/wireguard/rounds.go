@@ -11,19 +11,19 @@ const RoundInterval = 30 * time.Second
 
 // Rounds runs rounds of probes, regularly and on request.
 type Rounds struct {
-	// Round does one; Prober's method outside of tests.
+	// Round runs one round. Outside of tests it is Prober.Round.
 	Round func(ctx context.Context, targets []Target, mtu int) ([]Finding, error)
-	// Targets says whom to probe with what size now; mtu 0: nobody yet.
+	// Targets returns the peers to probe and the packet size. If mtu is 0, the round is skipped.
 	Targets func() (targets []Target, mtu int)
-	// Found takes what was found, and the MTU that was probed.
+	// Found receives the results of a round and the MTU that was probed.
 	Found func(findings []Finding, mtu int)
-	// Logger takes rounds that could not be done.
+	// Logger receives the errors of failed rounds.
 	Logger *slog.Logger
 
 	ask chan struct{}
 }
 
-// NewRounds gives its fields to Rounds that can be asked.
+// NewRounds returns a copy of r that is ready to use.
 func NewRounds(r Rounds) *Rounds {
 	r.ask = make(chan struct{}, 1)
 	if r.Logger == nil {
@@ -32,7 +32,7 @@ func NewRounds(r Rounds) *Rounds {
 	return &r
 }
 
-// Ask wants a round soon, as when peers have changed. It does not wait.
+// Ask requests a round soon, for example after the peers have changed. It does not block.
 func (r *Rounds) Ask() {
 	select {
 	case r.ask <- struct{}{}:
@@ -40,8 +40,8 @@ func (r *Rounds) Ask() {
 	}
 }
 
-// Run does a round at first, every RoundInterval and whenever asked, one at a
-// time, until ctx ends.
+// Run runs a round immediately, then every RoundInterval and after every Ask, until ctx is done.
+// Rounds do not overlap.
 func (r *Rounds) Run(ctx context.Context) error {
 	tick := time.NewTicker(RoundInterval)
 	defer tick.Stop()

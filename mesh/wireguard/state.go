@@ -16,49 +16,51 @@ import (
 	"golang.zx2c4.com/wireguard/wgctrl"
 )
 
-// RouteProtocol marks JACO's routes (rtm_protocol of linux/rtnetlink.h: from 5 on
-// it is for user space; 74 is in no list of iproute2's rt_protos). Never
-// renumber: routes of earlier versions would stay behind.
+// RouteProtocol is the rtm_protocol value that marks JACO's routes. Values from 5 up are for user
+// space (linux/rtnetlink.h), and iproute2's rt_protos does not assign 74. It must never change, or
+// the routes of earlier versions would be left behind.
 const RouteProtocol = 74
 
-// network is what the kernel's network stack has of the interface.
+// network is the state of the interface in the kernel's network stack.
 type network struct {
 	name    string
-	index   int // 0: there is no such interface
+	index   int // 0 if the interface does not exist
 	kind    string
 	up      bool
 	mtu     int
-	forward bool // forwarding of IPv4
+	forward bool // IPv4 forwarding is enabled
 	ipv6    bool
-	// addresses are those of IPv4.
+	// addresses are the interface's IPv4 addresses.
 	addresses []netip.Prefix
-	// routes are those of our protocol in the main table, as text that says all
-	// that matters of one: "10.64.16.0/20 via the mesh".
+	// routes describes each route in the main table that is marked with RouteProtocol, by
+	// destination. The description, such as "from 10.64.0.1" or "unreachable", covers every
+	// attribute that is compared.
 	routes map[netip.Prefix]string
 }
 
-// The texts of routes, after their prefix.
+// Descriptions of routes in network.routes.
 const (
 	routeUnreachable = "unreachable"
-	routeMesh        = "from " // and the mesh address
+	routeMesh        = "from " // followed by the mesh address
 )
 
-// tunnel is what WireGuard itself has of the interface.
+// tunnel is the WireGuard configuration of the interface.
 type tunnel struct {
-	key   Key // public
+	key   Key // public key
 	port  int
 	peers map[Key]tunnelPeer
 }
 
-// tunnelPeer is a peer without what changes by itself.
+// tunnelPeer is the configuration of a peer. It omits values that change at run time, such as the
+// endpoint.
 type tunnelPeer struct {
 	name      string // not compared
 	allowed   []netip.Prefix
 	keepalive time.Duration
 }
 
-// wanted is what a Config asks for on an interface with this MTU.
-func wanted(c *Config, kind string, mtu int) (network, tunnel) {
+// desiredState returns the state that c specifies for an interface of the given kind and MTU.
+func desiredState(c *Config, kind string, mtu int) (network, tunnel) {
 	n := network{
 		name: c.Interface, kind: kind, up: true, mtu: mtu, forward: true,
 		addresses: []netip.Prefix{netip.PrefixFrom(c.Address, c.Address.BitLen())},
@@ -80,7 +82,7 @@ func wanted(c *Config, kind string, mtu int) (network, tunnel) {
 	return n, t
 }
 
-// readNetwork reads what is there under a name.
+// readNetwork reads the state of the named interface, which need not exist.
 func readNetwork(h *netlink.Handle, name string) (network, error) {
 	n := network{name: name}
 	link, err := h.LinkByName(name)
@@ -106,7 +108,7 @@ func readNetwork(h *netlink.Handle, name string) (network, error) {
 	return n, err
 }
 
-// readRoutes reads the routes of our protocol in the form of network.routes.
+// readRoutes returns JACO's routes in the format of network.routes.
 func readRoutes(h *netlink.Handle, ours int) (map[netip.Prefix]string, error) {
 	all, err := ownRoutes(h)
 	if err != nil {
@@ -135,7 +137,7 @@ func (n *network) readAddresses(h *netlink.Handle, link netlink.Link) error {
 	return nil
 }
 
-// Kinds of interface that can carry WireGuard (IFLA_INFO_KIND).
+// Interface kinds (IFLA_INFO_KIND) of the two WireGuard implementations.
 const (
 	kindKernel    = "wireguard"
 	kindUserspace = "tun"
@@ -148,11 +150,11 @@ func kindOf(link netlink.Link) string {
 	return link.Type()
 }
 
-// ownRoutes lists the routes that carry our protocol.
+// ownRoutes lists the routes in the main table that are marked with RouteProtocol.
 func ownRoutes(h *netlink.Handle) ([]netlink.Route, error) {
 	var routes []netlink.Route
 	var err error
-	// The kernel says when the table changed under the dump.
+	// Retry if the routing table changed during the dump.
 	for range 5 {
 		routes, err = h.RouteListFiltered(netlink.FAMILY_V4, &netlink.Route{Protocol: RouteProtocol, Table: unix.RT_TABLE_MAIN},
 			netlink.RT_FILTER_PROTOCOL|netlink.RT_FILTER_TABLE)
@@ -166,7 +168,7 @@ func ownRoutes(h *netlink.Handle) ([]netlink.Route, error) {
 	return slices.DeleteFunc(routes, func(r netlink.Route) bool { return r.Protocol != RouteProtocol || r.Table != unix.RT_TABLE_MAIN }), nil
 }
 
-// routeText names a route of our protocol in the form of network.routes.
+// routeText returns the destination and the description of r in the format of network.routes.
 func routeText(r *netlink.Route, ours int) (netip.Prefix, string) {
 	prefix := netip.PrefixFrom(netip.IPv4Unspecified(), 0)
 	if r.Dst != nil {
@@ -194,7 +196,8 @@ func ipNet(p netip.Prefix) *net.IPNet {
 	return &net.IPNet{IP: p.Addr().AsSlice(), Mask: net.CIDRMask(p.Bits(), p.Addr().BitLen())}
 }
 
-// readTunnel asks WireGuard. It is empty when nobody answers for the interface.
+// readTunnel reads the WireGuard configuration of the named interface. The result is empty if there
+// is no such WireGuard device.
 func readTunnel(client *wgctrl.Client, name string) (tunnel, error) {
 	t := tunnel{peers: map[Key]tunnelPeer{}}
 	device, err := client.Device(name)
@@ -219,7 +222,7 @@ func readTunnel(client *wgctrl.Client, name string) (tunnel, error) {
 	return t, nil
 }
 
-// differences says, for people, how what is there differs from what is wanted.
+// differences returns a human-readable line for each way in which got differs from n.
 func (n *network) differences(got *network) []string {
 	if got.index == 0 {
 		return []string{"interface " + n.name + " was gone"}
@@ -272,7 +275,7 @@ func (n *network) routeDifferences(got *network) []string {
 	return lines
 }
 
-// differences says, for people, how what is there differs from what is wanted.
+// differences returns a human-readable line for each way in which got differs from t.
 func (t *tunnel) differences(got *tunnel) []string {
 	var lines []string
 	if got.key != t.key {

@@ -11,7 +11,7 @@ import (
 	"time"
 )
 
-// sink takes connections and answers each with a byte when its sender is done.
+// sink accepts connections, discards their data, and replies with one byte at EOF.
 func sink(address string) error {
 	l, err := net.Listen("tcp", address)
 	if err != nil {
@@ -33,12 +33,13 @@ func sink(address string) error {
 	return nil
 }
 
-// onlyWriter throws away without the shortcuts of io.Discard.
+// onlyWriter discards data. Unlike io.Discard it has no ReadFrom method, so io.CopyBuffer uses the
+// given buffer.
 type onlyWriter struct{}
 
 func (onlyWriter) Write(p []byte) (int, error) { return len(p), nil }
 
-// pump sends so many MiB and waits until they were taken.
+// pump sends mib MiB and waits until the receiver has read them.
 func pump(address string, mib int) error {
 	c, err := (&net.Dialer{Timeout: 10 * time.Second}).DialContext(context.Background(), "tcp", address)
 	if err != nil {
@@ -62,8 +63,8 @@ func pump(address string, mib int) error {
 	return err
 }
 
-// TestMemoryComesBack: after traffic, wireguard-go's packet buffers go back to
-// the kernel, also after some that follows a lot.
+// TestMemoryComesBack checks that wireguard-go's packet buffers are released after traffic, also
+// when a small burst follows a large one.
 func TestMemoryComesBack(t *testing.T) {
 	m := newMesh(t, 2, Userspace)
 	m.nodes[1].must(order{Do: "tick", Duration: 500 * time.Millisecond})
@@ -82,7 +83,7 @@ func TestMemoryComesBack(t *testing.T) {
 		var done sync.WaitGroup
 		for _, from := range from {
 			done.Go(func() {
-				if a := from.tell(order{Do: "pump", Address: address, Count: mib}); a.Error != "" {
+				if a := from.call(order{Do: "pump", Address: address, Count: mib}); a.Error != "" {
 					t.Error(a.Error)
 				}
 			})
@@ -99,9 +100,9 @@ func TestMemoryComesBack(t *testing.T) {
 	}
 }
 
-// BenchmarkThroughput and BenchmarkThroughputPlain are the two sides of the
-// figure mesh-throughput: TCP from one namespace to another through a Device at
-// either end, and through wireguard-go alone.
+// BenchmarkThroughput measures TCP throughput between two namespaces with a Device at each end. The
+// performance figure mesh-throughput compares it with BenchmarkThroughputPlain, which uses
+// wireguard-go directly.
 func BenchmarkThroughput(b *testing.B) {
 	m := newMesh(b, 2, Userspace)
 	m.set(0)
@@ -122,7 +123,7 @@ func BenchmarkThroughputPlain(b *testing.B) {
 	m.pump(b)
 }
 
-// burst is what goes through in one turn, MiB.
+// burst is the amount of data per iteration, in MiB.
 const burst = 256
 
 func (m *mesh) pump(b *testing.B) {

@@ -22,34 +22,33 @@ import (
 	"golang.zx2c4.com/wireguard/tun"
 )
 
-// socketDirectory is where wgctrl and wg(8) look for the sockets of WireGuard
-// in user space. It is one for the whole machine.
+// socketDirectory is where wgctrl and wg(8) look for the control sockets of userspace WireGuard.
+// All network namespaces on the machine share it.
 const socketDirectory = "/var/run/wireguard"
 
-// acceptAgain is the pause after a connection that could not be accepted.
-const acceptAgain = 100 * time.Millisecond
+// acceptRetryDelay is the pause after Accept fails.
+const acceptRetryDelay = 100 * time.Millisecond
 
 func socketPath(name string) string { return filepath.Join(socketDirectory, name+".sock") }
 
-// userspace is wireguard-go in this process, with the socket that it is
-// configured through.
+// userspace is an instance of wireguard-go in this process, together with its control socket.
 type userspace struct {
 	name   string
-	index  int // of its interface
+	index  int // interface index
 	device *device.Device
 	tasks  sync.WaitGroup
 	stop   context.CancelFunc
 
 	mu       sync.Mutex // guards the fields below
 	listener *net.UnixListener
-	inode    uint64 // of the socket's file
+	inode    uint64 // inode of the socket file
 	open     map[net.Conn]bool
 }
 
-// startUserspace makes the interface and what works it. ctx is the time of its
-// life. The caller holds the lock.
+// startUserspace creates a TUN device and starts wireguard-go on it. ctx must last as long as the
+// device. The caller must hold d.mu.
 func (d *Device) startUserspace(ctx context.Context, name string, mtu int) (*userspace, error) {
-	if err := socketFree(ctx, name); err != nil {
+	if err := removeStaleSocket(ctx, name); err != nil {
 		return nil, err
 	}
 	wire, err := tun.CreateTUN(name, mtu)
@@ -69,7 +68,7 @@ func (d *Device) startUserspace(ctx context.Context, name string, mtu int) (*use
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	u := &userspace{name: name, index: link.Attrs().Index, stop: cancel, open: map[net.Conn]bool{}}
-	ours := steady{Device: wire, events: make(chan tun.Event)}
+	ours := alwaysUpTUN{Device: wire, events: make(chan tun.Event)}
 	u.tasks.Go(ours.forward)
 	u.device = device.NewDevice(ours, conn.NewDefaultBind(), &device.Logger{
 		Verbosef: device.DiscardLogf,
@@ -81,24 +80,24 @@ func (d *Device) startUserspace(ctx context.Context, name string, mtu int) (*use
 		u.close()
 		return nil, err
 	}
-	h, every := d.handle, d.memoryTick
-	u.tasks.Go(func() { u.giveBackMemory(ctx, h, every) })
+	h, every := d.handle, d.memoryCheckInterval
+	u.tasks.Go(func() { u.releaseIdleMemory(ctx, h, every) })
 	return u, nil
 }
 
-// steady hides from wireguard-go that its interface goes up or down, so that its port is open
-// from Up to Close. By itself it would open and close the port, at times a second late, and
-// take another one without a word where the port is taken.
-type steady struct {
+// alwaysUpTUN hides link up and down events from wireguard-go, so that its UDP port stays open from
+// Up until Close. Otherwise wireguard-go would open and close the port itself, sometimes a second
+// late, and would silently pick another port if this one is in use.
+type alwaysUpTUN struct {
 	tun.Device
 	events chan tun.Event
 }
 
-// Events says when the MTU has changed.
-func (s steady) Events() <-chan tun.Event { return s.events }
+// Events returns a channel that delivers only MTU changes.
+func (s alwaysUpTUN) Events() <-chan tun.Event { return s.events }
 
-// forward passes events on until the interface is closed.
-func (s steady) forward() {
+// forward relays MTU changes to s.events until the device is closed.
+func (s alwaysUpTUN) forward() {
 	defer close(s.events)
 	for e := range s.Device.Events() {
 		if e&tun.EventMTUUpdate != 0 {
@@ -107,9 +106,9 @@ func (s steady) forward() {
 	}
 }
 
-// socketFree removes the socket of a process that is gone. One that somebody
-// answers on is an error that names him.
-func socketFree(ctx context.Context, name string) error {
+// removeStaleSocket removes a control socket that a dead process left behind. If a process still
+// listens on the socket, it returns an error that names the process.
+func removeStaleSocket(ctx context.Context, name string) error {
 	path := socketPath(name)
 	c, err := (&net.Dialer{}).DialContext(ctx, "unix", path)
 	switch {
@@ -124,11 +123,11 @@ func socketFree(ctx context.Context, name string) error {
 		return fmt.Errorf("look at socket %s: %w", path, err)
 	}
 	defer c.Close()
-	return fmt.Errorf("socket %s belongs to %s: WireGuard's sockets are one set for the whole machine, in whatever network namespace; end that process, or set wireguard.interface", path, owner(c))
+	return fmt.Errorf("socket %s belongs to %s: WireGuard's sockets are one set for the whole machine, in whatever network namespace; end that process, or set wireguard.interface", path, socketOwner(c))
 }
 
-// owner names the process at the other end of a unix socket.
-func owner(c net.Conn) string {
+// socketOwner describes the process at the other end of a Unix socket.
+func socketOwner(c net.Conn) string {
 	const unknown = "another process"
 	u, ok := c.(*net.UnixConn)
 	if !ok {
@@ -151,7 +150,8 @@ func owner(c net.Conn) string {
 	return fmt.Sprintf("process %d (%s)", credentials.Pid, strings.TrimSpace(string(name)))
 }
 
-// serve listens on the socket, anew when its file is gone or another's.
+// serve listens on the control socket. If it is already listening, it recreates the socket only if
+// the file was deleted or replaced.
 func (u *userspace) serve() error {
 	u.mu.Lock()
 	defer u.mu.Unlock()
@@ -175,13 +175,13 @@ func (u *userspace) serve() error {
 	return nil
 }
 
-// listenPrivately makes a socket that nobody but root may ever connect to: it
-// is made in a directory of its own and moved when its mode is right.
+// listenPrivately creates a Unix socket that only its owner can ever connect to. It creates the
+// socket in a private directory, and moves it to path after setting its mode.
 func listenPrivately(path string) (*net.UnixListener, error) {
 	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
 		return nil, err
 	}
-	private, err := os.MkdirTemp(filepath.Dir(path), ".new-") // 0700
+	private, err := os.MkdirTemp(filepath.Dir(path), ".new-") // mode 0700
 	if err != nil {
 		return nil, err
 	}
@@ -218,11 +218,11 @@ func (u *userspace) accept(listener *net.UnixListener) {
 		if errors.Is(err, net.ErrClosed) {
 			return
 		}
-		if err != nil { // no file descriptors, most likely
+		if err != nil { // most likely out of file descriptors
 			select {
 			case <-u.device.Wait():
 				return
-			case <-time.After(acceptAgain):
+			case <-time.After(acceptRetryDelay):
 				continue
 			}
 		}
@@ -234,7 +234,7 @@ func (u *userspace) accept(listener *net.UnixListener) {
 		}
 		u.open[c] = true
 		u.tasks.Go(func() {
-			u.device.IpcHandle(c) // closes it
+			u.device.IpcHandle(c) // closes c
 			u.mu.Lock()
 			defer u.mu.Unlock()
 			delete(u.open, c)
@@ -243,8 +243,7 @@ func (u *userspace) accept(listener *net.UnixListener) {
 	}
 }
 
-// ended reports whether wireguard-go gave up, as it does when its interface is
-// deleted.
+// ended reports whether wireguard-go has shut down, which happens when its interface is deleted.
 func (u *userspace) ended() bool {
 	select {
 	case <-u.device.Wait():
@@ -254,7 +253,7 @@ func (u *userspace) ended() bool {
 	}
 }
 
-// close ends everything that startUserspace made, the interface included.
+// close stops everything that startUserspace started, and deletes the interface.
 func (u *userspace) close() {
 	u.stop()
 	u.mu.Lock()
@@ -273,21 +272,22 @@ func (u *userspace) close() {
 	u.tasks.Wait()
 }
 
-// How wireguard-go's memory comes back.
+// Parameters of releaseIdleMemory.
 const (
-	memoryTick = 30 * time.Second
-	// memoryQuiet is the traffic within memoryTick, bytes, that counts as none.
-	memoryQuiet = 1 << 20
+	memoryCheckInterval = 30 * time.Second
+	// idleBytes is the amount of traffic per memoryCheckInterval below which the interface counts
+	// as idle.
+	idleBytes = 1 << 20
 )
 
-// giveBackMemory returns wireguard-go's packet buffers to the kernel when a
-// burst of traffic is over. They are 64 KiB each, hundreds of MiB after traffic
-// at full speed, and without a limit in its source (PreallocatedBuffersPerPool
-// is a constant, 0 on Linux); left alone, the runtime keeps most of them.
-func (u *userspace) giveBackMemory(ctx context.Context, h *netlink.Handle, every time.Duration) {
+// releaseIdleMemory returns wireguard-go's packet buffers to the operating system after a burst of
+// traffic. Each buffer is 64 KiB, and traffic at full speed allocates hundreds of MiB. The pools
+// cannot be limited (PreallocatedBuffersPerPool is a constant, 0 on Linux), and the Go runtime
+// would keep most of that memory.
+func (u *userspace) releaseIdleMemory(ctx context.Context, h *netlink.Handle, every time.Duration) {
 	tick := time.NewTicker(every)
 	defer tick.Stop()
-	quiet := uint64(memoryQuiet * every / memoryTick) //nolint:gosec // both are above 0
+	quiet := uint64(idleBytes * every / memoryCheckInterval) //nolint:gosec // both are above 0
 	var last uint64
 	busy := false
 	for {
@@ -305,8 +305,8 @@ func (u *userspace) giveBackMemory(ctx context.Context, h *netlink.Handle, every
 		case total-last >= quiet:
 			busy = true
 		case busy:
-			// What is in a sync.Pool outlives one collection: the first one here only
-			// moves the buffers aside.
+			// Two collections are needed. The first only moves the contents of a sync.Pool to its
+			// victim cache.
 			runtime.GC()
 			debug.FreeOSMemory()
 			busy = false

@@ -7,22 +7,22 @@ import (
 	"golang.zx2c4.com/wireguard/tun"
 )
 
-// told is an interface of which only events matter.
-type told struct {
+// fakeTUN is a TUN device that implements only Events.
+type fakeTUN struct {
 	tun.Device
 	events chan tun.Event
 }
 
-func (d told) Events() <-chan tun.Event { return d.events }
+func (d fakeTUN) Events() <-chan tun.Event { return d.events }
 
-// TestSteady has an interface go up and down; nobody must hear of it.
-func TestSteady(t *testing.T) {
+// TestAlwaysUpTUN checks that up and down events are hidden, and MTU changes are passed on.
+func TestAlwaysUpTUN(t *testing.T) {
 	events := make(chan tun.Event, 4)
 	for _, e := range []tun.Event{tun.EventUp, tun.EventMTUUpdate, tun.EventDown, tun.EventMTUUpdate | tun.EventDown} {
 		events <- e
 	}
 	close(events)
-	s := steady{Device: told{events: events}, events: make(chan tun.Event)}
+	s := alwaysUpTUN{Device: fakeTUN{events: events}, events: make(chan tun.Event)}
 	go s.forward()
 	var got []tun.Event
 	for e := range s.Events() {

@@ -14,8 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// watched is what an event is compared with to see whether it can matter. It is
-// never changed once it is made.
+// watched identifies the interface and routes whose netlink events are relevant. It is immutable.
 type watched struct {
 	name   string
 	index  int
@@ -30,13 +29,14 @@ func newWatched(n *network) *watched {
 	return w
 }
 
-// Room for events, bytes: a thousand routes that go at once.
+// watchBuffer is the size of the event buffer in bytes. It is enough for a thousand routes that are
+// deleted at once.
 const watchBuffer = 4 << 20
 
-// Watch calls changed when the interface, its addresses or its routes are not
-// as the last Set left them, until ctx ends. It compares before it calls: events
-// of a Set itself are no reason. changed must not block; it may be called again
-// before the repair.
+// Watch calls changed when the interface, its addresses or its routes differ from the state that
+// the last Set left, until ctx is done. It compares the state after each event, so changes made by
+// Set do not trigger a call. changed must not block, and may be called several times for the same
+// drift.
 func (d *Device) Watch(ctx context.Context, changed func()) error {
 	socket, err := nl.Subscribe(unix.NETLINK_ROUTE, unix.RTNLGRP_LINK, unix.RTNLGRP_IPV4_IFADDR, unix.RTNLGRP_IPV4_ROUTE)
 	if err != nil {
@@ -63,20 +63,20 @@ func (d *Device) Watch(ctx context.Context, changed func()) error {
 			}
 			return fmt.Errorf("watch the mesh interface: %w", err)
 		case <-events:
-			d.judge(changed)
+			d.checkDrift(changed)
 		}
 	}
 }
 
-// receive tells of events that can matter, until the socket is closed. Those
-// that come before the last was taken are told with it.
+// receive signals events when a relevant netlink message arrives, until the socket is closed.
+// Signals that have not been received yet are merged.
 func (d *Device) receive(socket *nl.NetlinkSocket, events chan<- struct{}) error {
 	for {
 		messages, from, err := socket.Receive()
 		var matters bool
 		switch {
 		case errors.Is(err, unix.ENOBUFS):
-			matters = true // something was lost
+			matters = true // events were lost
 		case errors.Is(err, os.ErrClosed):
 			return err
 		case err != nil:
@@ -99,8 +99,8 @@ func (d *Device) receive(socket *nl.NetlinkSocket, events chan<- struct{}) error
 	}
 }
 
-// concerns says whether a message is about what is watched. Before the first
-// Set nothing is.
+// concerns reports whether m is about the watched interface or routes. It returns false if w is
+// nil, as it is before the first Set.
 func (w *watched) concerns(m *syscall.NetlinkMessage) bool {
 	if w == nil {
 		return false
@@ -120,7 +120,8 @@ func (w *watched) concerns(m *syscall.NetlinkMessage) bool {
 	return false
 }
 
-// concernsRoute also sees another's route that took the place of ours.
+// concernsRoute reports whether a route message is relevant. That includes a foreign route that
+// replaces one of ours.
 func (w *watched) concernsRoute(data []byte) bool {
 	if len(data) < unix.SizeofRtMsg {
 		return false
@@ -137,7 +138,7 @@ func (w *watched) concernsRoute(data []byte) bool {
 	return ok && w.routes[netip.PrefixFrom(address, int(message.Dst_len))]
 }
 
-// attribute finds a netlink attribute; "" when there is none.
+// attribute returns the value of a netlink attribute, or "" if it is missing.
 func attribute(data []byte, kind uint16) string {
 	attributes, err := nl.ParseRouteAttr(data)
 	if err != nil {
@@ -151,8 +152,9 @@ func attribute(data []byte, kind uint16) string {
 	return ""
 }
 
-// judge looks whether something is wrong. It waits for a Set that is at work.
-func (d *Device) judge(changed func()) {
+// checkDrift calls changed if the interface has drifted or cannot be read. It waits for a running
+// Set to finish.
+func (d *Device) checkDrift(changed func()) {
 	d.mu.Lock()
 	lines, err := d.compare()
 	d.mu.Unlock()
@@ -164,7 +166,8 @@ func (d *Device) judge(changed func()) {
 	}
 }
 
-// compare holds what is there against the last Set. The caller holds the lock.
+// compare returns the differences between the interface and the result of the last Set. The caller
+// must hold d.mu.
 func (d *Device) compare() ([]string, error) {
 	if d.last == nil {
 		return nil, nil

@@ -1,16 +1,15 @@
-// Package wireguard keeps one WireGuard interface as its Config says: kernel
-// WireGuard where there is one, in-process wireguard-go otherwise, both
-// configured through wgctrl.
+// Package wireguard makes one WireGuard interface match a Config. It uses kernel WireGuard if
+// available, and otherwise runs wireguard-go in this process. Both are configured through wgctrl.
 //
-// Its rules:
-//   - Set compares the Config with what is there and changes the difference: a
-//     peer that stays keeps its session whatever happens to the others.
-//   - It owns the interface of its name, all addresses and peers on it, and the
-//     routes of the main table that carry its own protocol number. It touches no
-//     other route and no setting of the host: forwarding is switched on, and IPv6
-//     off, for its own interface only, and both go with it. Reverse path filtering
-//     can stay strict, as what a peer may send from is routed to that peer.
-//   - It works in the network namespace of the process.
+// Set changes only the settings that differ from the Config, so a peer keeps its session when other
+// peers are added or removed.
+//
+// The package owns the named interface, all of its addresses and peers, and the routes in the main
+// table that are marked with RouteProtocol. It does not touch other routes or host-wide settings.
+// It enables forwarding and disables IPv6 on its own interface only. Reverse path filtering can
+// stay strict, because every address that a peer may send from is routed to that peer.
+//
+// All operations use the network namespace of the process.
 package wireguard
 
 import (
@@ -22,62 +21,62 @@ import (
 	"time"
 )
 
-// Mode says who encrypts.
+// Mode selects the WireGuard implementation.
 type Mode string
 
-// The modes.
+// Values of Mode.
 const (
-	Auto      Mode = "auto"      // the kernel where it can, else userspace
-	Kernel    Mode = "kernel"    // the kernel or nothing
+	Auto      Mode = "auto"      // the kernel if it supports WireGuard, otherwise userspace
+	Kernel    Mode = "kernel"    // the kernel, with no fallback
 	Userspace Mode = "userspace" // wireguard-go in this process
 )
 
-// Config is the whole interface.
+// Config is the complete configuration of the interface.
 type Config struct {
-	// Interface is its name, at most 15 bytes. In userspace mode it also names a
-	// socket that the whole machine shares, whatever the network namespace.
+	// Interface is the interface name, at most 15 bytes. In userspace mode it also names the
+	// control socket, so it must be unique across all network namespaces of the machine.
 	Interface  string
-	Mode       Mode // "" is Auto
+	Mode       Mode // empty means Auto
 	PrivateKey Key
 	Port       int // UDP
-	// Address is the node's own in the mesh; the interface has it as a /32.
+	// Address is the node's mesh address. It is assigned to the interface as a /32.
 	Address netip.Addr
-	// MTU of the interface, bytes; 0: that of the way to the peers, less what
-	// WireGuard adds.
+	// MTU is the interface's MTU in bytes. If it is 0, Set uses the smallest MTU towards the peers
+	// minus Overhead.
 	MTU int
-	// Pool is where all addresses of the mesh come from. What is in it and belongs
-	// to no peer is answered with "unreachable" and never sent the default way in
-	// clear, not even while the interface is gone. Invalid: no such route.
+	// Pool contains all mesh addresses. It gets an "unreachable" route, so that packets for
+	// addresses that belong to no peer never leave in plaintext by the default route. The route
+	// remains if the interface is deleted. If Pool is the zero value, there is no such route.
 	Pool  netip.Prefix
 	Peers []Peer
 }
 
 // Peer is another node.
 type Peer struct {
-	Name      string // for people
+	Name      string // used only in messages
 	PublicKey Key
-	// Endpoint is where it is at first; a peer that is heard from elsewhere is
-	// answered there until Endpoint itself changes.
+	// Endpoint is the peer's initial address. If the peer sends from another address, WireGuard
+	// uses that address until Endpoint changes.
 	Endpoint netip.AddrPort
-	// Allowed are the prefixes that are routed to it, and the only ones that it
-	// may send from. No two peers may share an address.
+	// Allowed lists the prefixes that are routed to the peer. The peer may send only from these.
+	// The prefixes of two peers must not overlap.
 	Allowed []netip.Prefix
-	// Keepalive is the time between empty packets; 0: none, which is right unless
-	// a node is behind an address translation. Whole seconds, at most 65535.
+	// Keepalive is the interval between keepalive packets, in whole seconds up to 65535. 0 disables
+	// them. They are needed only if a node is behind NAT.
 	Keepalive time.Duration
 }
 
-// maxName is IFNAMSIZ of linux/if.h without the final zero.
+// maxName is IFNAMSIZ in linux/if.h, minus the terminating NUL.
 const maxName = 15
 
-// Bounds of a MTU: what every IPv4 host must take (RFC 791), and the largest UDP
-// payload that WireGuard can fill.
+// Limits of the MTU: the packet size that every IPv4 host must accept (RFC 791), and the largest
+// packet that still fits in a UDP datagram after encapsulation.
 const (
 	minMTU = 576
 	maxMTU = 65535 - Overhead
 )
 
-// validate says what is wrong with a Config before anything is changed.
+// validate checks c. Set calls it before changing anything.
 func (c *Config) validate() error {
 	switch {
 	case c.Interface == "" || len(c.Interface) > maxName || strings.ContainsAny(c.Interface, "/ \t\n") || c.Interface == "." || c.Interface == "..":
@@ -121,8 +120,8 @@ func (c *Config) validatePeers() error {
 			all = append(all, owned{prefix, i})
 		}
 	}
-	// Sorted by address, then the wider first, a prefix can only overlap with the
-	// widest one that began before it and has not ended.
+	// Sort by address, with wider prefixes first. Each prefix then has to be compared only with the
+	// widest earlier prefix that could contain it.
 	slices.SortFunc(all, func(a, b owned) int {
 		if order := a.prefix.Addr().Compare(b.prefix.Addr()); order != 0 {
 			return order
