@@ -15,65 +15,66 @@ import (
 	"github.com/jaco-sh/jaco/mesh/wireguard"
 )
 
-// follower is what followHost remembers between two rounds.
-type follower struct {
+// hostSync holds the state that syncHost keeps between passes.
+type hostSync struct {
 	*Mesh
-	tried   *Plan             // the last that was begun
-	done    bool              // it was carried out whole
-	present []firewall.Bridge // that were made, and not taken away since
-	ruled   bool              // the firewall's rules stood once
+	tried       *Plan             // the last plan that apply was called with
+	done        bool              // tried was applied completely
+	present     []firewall.Bridge // bridges that were created and not yet removed
+	rulesLoaded bool              // the firewall rules were loaded at least once
 }
 
-// followHost keeps the kernel and the engine as the state says: it waits, lets
-// the state come to rest, builds, and applies what differs. Every checkEvery, and
-// after a failure, it applies all of it, which mends what no event told of.
-func (m *Mesh) followHost(ctx context.Context) {
-	f := &follower{Mesh: m}
-	timer := time.NewTimer(checkEvery)
+// syncHost makes the kernel and the engine match the state. After each update it debounces, builds
+// a plan, and applies the plan if it changed. Every resyncInterval, and after a failure, it applies
+// the plan unconditionally. That repairs drift that no watch reported.
+func (m *Mesh) syncHost(ctx context.Context) {
+	f := &hostSync{Mesh: m}
+	timer := time.NewTimer(resyncInterval)
 	defer timer.Stop()
-	pause := time.Duration(0) // after the last failure; 0: there was none
+	pause := time.Duration(0) // current retry backoff; 0 if the last pass succeeded
 	for {
-		whole := false
+		force := false
 		select {
 		case <-ctx.Done():
 			return
 		case <-m.newState:
-			if f.unchanged(m.state.Load()) {
+			if f.skipUnchanged(m.state.Load()) {
 				continue
 			}
-			if !m.rest(ctx) {
+			if !m.debounce(ctx) {
 				return
 			}
-		case <-m.nudge:
-			if m.broken() {
+		case <-m.repairResult:
+			if m.anyFailed() {
 				if pause == 0 {
-					pause = retryFirst
+					pause = minRetryBackoff
 					timer.Reset(pause)
 				}
 				continue
 			}
-			whole = true
+			force = true
 		case <-timer.C:
-			whole = true
+			force = true
 		}
-		err := f.round(ctx, whole)
+		err := f.reconcile(ctx, force)
 		if ctx.Err() != nil {
 			return
 		}
 		if err == nil {
 			pause = 0
-			timer.Reset(checkEvery)
+			timer.Reset(resyncInterval)
 			continue
 		}
-		pause = min(max(2*pause, retryFirst), retryMax)
+		pause = min(max(2*pause, minRetryBackoff), maxRetryBackoff)
 		m.deps.Logger.Warn("the network is not as it should be; trying again", "error", err, "after", pause)
 		timer.Reset(pause)
 	}
 }
 
-// rest waits until no further state comes, and reports whether ctx goes on.
-func (m *Mesh) rest(ctx context.Context) bool {
-	quiet, longest := time.NewTimer(settle), time.NewTimer(settleMax)
+// debounce waits until state updates stop arriving, for at most maxDebounceDelay. It returns false
+// if ctx is done first.
+func (m *Mesh) debounce(ctx context.Context) bool {
+	quiet, longest := time.NewTimer(debounceDelay), time.NewTimer(maxDebounceDelay)
 	defer quiet.Stop()
 	defer longest.Stop()
 	for {
@@ -81,7 +82,7 @@ func (m *Mesh) rest(ctx context.Context) bool {
 		case <-ctx.Done():
 			return false
 		case <-m.newState:
-			quiet.Reset(settle)
+			quiet.Reset(debounceDelay)
 		case <-quiet.C:
 			return true
 		case <-longest.C:
@@ -90,44 +91,44 @@ func (m *Mesh) rest(ctx context.Context) bool {
 	}
 }
 
-// broken reports whether a facility is in trouble.
-func (m *Mesh) broken() bool {
+// anyFailed reports whether WireGuard, the firewall or the bridges are in an error state.
+func (m *Mesh) anyFailed() bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return m.status.tunnel != "" || m.status.isolate != "" || m.status.engine != ""
+	return m.status.wireguardErr != "" || m.status.firewallErr != "" || m.status.bridgesErr != ""
 }
 
-// unchanged takes in a state that asks nothing of kernel and engine but what was
-// tried last. After a failure the next try comes by itself.
-func (f *follower) unchanged(state *cluster.EdgeState) bool {
+// skipUnchanged reports whether state needs the same kernel and engine configuration as the last
+// plan that was tried. If so, and that plan succeeded, it marks state as applied. If that plan
+// failed, the retry timer is already running.
+func (f *hostSync) skipUnchanged(state *cluster.EdgeState) bool {
 	if f.tried == nil {
 		return false
 	}
 	plan, err := buildHost(state, f.local())
 	if err == nil {
-		f.watchDown(plan.down)
+		f.setDownNodes(plan.down)
 	}
-	if err != nil || !plan.sameHost(f.tried) || f.refused() != "" {
+	if err != nil || !plan.sameHost(f.tried) || f.refusedReason() != "" {
 		return false
 	}
 	if f.done {
-		f.update(func(s *status) { s.host = state.Index })
+		f.update(func(s *status) { s.hostIndex = state.Index })
 	}
 	return true
 }
 
-// refused is why the last state was, if it was.
-func (m *Mesh) refused() string {
+// refusedReason returns why the latest state was refused, or "" if it was not.
+func (m *Mesh) refusedReason() string {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.status.refused
 }
 
-// round carries out the last state; whole says to do so even when nothing
-// differs. An error asks for another round after a while. A state that was
-// refused is looked at again when there is another one; until then what is in
-// force is kept so.
-func (f *follower) round(ctx context.Context, whole bool) error {
+// reconcile applies the latest state. If force is true, it does so even if the plan has not
+// changed. After an error the caller retries with backoff. A refused state is not an error: the
+// current configuration stays in place and is still repaired until a valid state arrives.
+func (f *hostSync) reconcile(ctx context.Context, force bool) error {
 	state := f.state.Load()
 	if state == nil {
 		return nil
@@ -135,53 +136,60 @@ func (f *follower) round(ctx context.Context, whole bool) error {
 	plan, err := buildHost(state, f.local())
 	switch {
 	case errors.Is(err, ErrNoBlock):
-		f.update(func(s *status) { s.waiting, s.refused, s.host = err.Error(), "", state.Index })
-		return f.recheck(ctx, whole)
+		f.update(func(s *status) { s.waiting, s.refused, s.hostIndex = err.Error(), "", state.Index })
+		return f.reapplyAll(ctx, force)
 	case err != nil:
-		if f.refused() != err.Error() {
+		if f.refusedReason() != err.Error() {
 			f.deps.Logger.Error("the state is refused; the network stays as it is", "index", state.Index, "error", err)
 		}
 		f.update(func(s *status) { s.waiting, s.refused = "", err.Error() })
-		return f.recheck(ctx, whole)
+		return f.reapplyAll(ctx, force)
 	}
 	f.update(func(s *status) { s.waiting, s.refused, s.slices = "", "", plan.slices })
-	f.aim(plan) // the doctor is needed most when something fails
-	f.watchDown(plan.down)
-	if whole || !f.done || !plan.sameHost(f.tried) {
+	f.setProbeTargets(plan) // before applying, because probes matter most when that fails
+	f.setDownNodes(plan.down)
+	if force || !f.done || !plan.sameHost(f.tried) {
 		f.tried, f.done = &plan, false
 		if err := f.apply(ctx, plan); err != nil {
 			return err
 		}
 		f.done = true
 	}
-	f.update(func(s *status) { s.host = state.Index })
+	f.update(func(s *status) { s.hostIndex = state.Index })
 	return nil
 }
 
-// recheck looks at what is in force while there is no plan to go by.
-func (m *Mesh) recheck(ctx context.Context, whole bool) error {
-	if !whole {
+// reapplyAll applies the current configuration again if force is true. It is used while the latest
+// state yields no plan.
+func (m *Mesh) reapplyAll(ctx context.Context, force bool) error {
+	if !force {
 		return nil
 	}
-	_, _, tunnel := m.wireguard.again(ctx)
-	_, _, isolate := m.firewall.again(ctx)
-	_, _, engine := m.bridges.again(ctx)
+	_, _, tunnel := m.wireguard.reapply(ctx)
+	_, _, isolate := m.firewall.reapply(ctx)
+	_, _, engine := m.bridges.reapply(ctx)
 	return errors.Join(tunnel, isolate, engine)
 }
 
-// apply carries a plan out, in an order in which neither the mesh nor a bridge is ever
-// without its rules: the rules, with those of bridges that are to go; WireGuard, whose MTU
-// the bridges take; the bridges; and the rules once more, read back now that the bridges
-// are there, and without those that are gone. Where rules stand already, a failure to
-// change them keeps nobody from reaching the other nodes.
-func (f *follower) apply(ctx context.Context, plan Plan) error {
+// apply applies a plan in four steps, ordered so that neither the mesh interface nor a bridge ever
+// exists without its firewall rules:
+//
+//   - the firewall, still including the bridges that are about to be removed;
+//   - WireGuard, which determines the MTU of the bridges;
+//   - the bridges;
+//   - the firewall again, without the removed bridges. This also reads the rules back now that the
+//     bridges exist.
+//
+// If rules were loaded before, a failure to update them does not hold up WireGuard, so the other
+// nodes stay reachable.
+func (f *hostSync) apply(ctx context.Context, plan Plan) error {
 	rules := plan.Firewall
 	rules.Bridges = append(slices.Clone(rules.Bridges), retired(f.present, &plan)...)
 	err := f.firewall.apply(ctx, rules)
-	if err != nil && !f.ruled {
+	if err != nil && !f.rulesLoaded {
 		return err
 	}
-	f.ruled = true
+	f.rulesLoaded = true
 	errs := []error{f.wireguard.apply(ctx, plan.WireGuard)}
 	if err != nil {
 		return errors.Join(append(errs, err)...)
@@ -189,7 +197,7 @@ func (f *follower) apply(ctx context.Context, plan Plan) error {
 	f.present = rules.Bridges
 	bridges := plan.Bridge
 	if bridges.MTU = cmp.Or(bridges.MTU, f.currentMTU()); bridges.MTU == 0 {
-		return errors.Join(errs...) // WireGuard's error says why
+		return errors.Join(errs...) // the MTU is unknown because WireGuard failed
 	}
 	if err := f.bridges.apply(ctx, bridges); err != nil {
 		return errors.Join(append(errs, err)...)
@@ -202,10 +210,10 @@ func (f *follower) apply(ctx context.Context, plan Plan) error {
 	return errors.Join(errs...)
 }
 
-// retired are the bridges that are there and no longer wanted, with no member
-// but themselves: what their network's other members had may be somebody else's
-// by now. Where even their own subnet is, they have no rules; the firewall lets
-// nothing pass for an interface that it does not know.
+// retired returns the bridges that exist but are not in the plan. Each keeps only its own subnet as
+// a member, because the other subnets of its network may have been reassigned. A bridge whose own
+// subnet was reassigned is left out. That is safe, because the firewall passes no pool traffic for
+// an unknown interface.
 func retired(present []firewall.Bridge, plan *Plan) []firewall.Bridge {
 	wanted := interfaces(plan.Firewall)
 	var taken []netip.Prefix
@@ -224,7 +232,7 @@ func retired(present []firewall.Bridge, plan *Plan) []firewall.Bridge {
 	return out
 }
 
-// interfaces are those that the firewall has rules for, with their subnets.
+// interfaces returns the subnet of each bridge in config, by interface name.
 func interfaces(config firewall.Config) map[string]netip.Prefix {
 	out := make(map[string]netip.Prefix, len(config.Bridges))
 	for _, b := range config.Bridges {
@@ -239,46 +247,47 @@ func (m *Mesh) currentMTU() int {
 	return m.status.mtu
 }
 
-// setWireGuard is the facility's set.
+// setWireGuard applies config, records the result, and reports whether it repaired drift.
 func (m *Mesh) setWireGuard(ctx context.Context, config wireguard.Config) (bool, error) {
 	result, err := m.deps.WireGuard.Set(ctx, config)
 	if err != nil {
 		err = fmt.Errorf("wireguard: %w", err)
 	}
 	m.update(func(s *status) {
-		s.tunnel = reason(err)
+		s.wireguardErr = reason(err)
 		s.mtu = cmp.Or(result.MTU, s.mtu)
 		s.mode = cmp.Or(result.Mode, s.mode)
 	})
-	m.journal.repaired(cluster.EventMeshRepaired, result.Repaired, err == nil)
+	m.journal.recordDrift(cluster.EventMeshRepaired, result.Repaired, err == nil)
 	return len(result.Repaired) > 0, err
 }
 
-// setFirewall is the facility's set.
+// setFirewall applies config, records the result, and reports whether it repaired drift.
 func (m *Mesh) setFirewall(ctx context.Context, config firewall.Config) (bool, error) {
 	result, err := m.deps.Firewall.Set(ctx, config)
 	generation := m.config.Memory.Generation + result.Generation
 	m.update(func(s *status) {
-		s.isolate = reason(err)
+		s.firewallErr = reason(err)
 		s.generation = max(s.generation, generation)
 	})
-	m.journal.generation(generation)
-	m.journal.repaired(cluster.EventFirewallRepaired, result.Drift, err == nil)
+	m.journal.setGeneration(generation)
+	m.journal.recordDrift(cluster.EventFirewallRepaired, result.Drift, err == nil)
 	if err != nil {
 		err = fmt.Errorf("firewall: %w", err)
 	}
 	return len(result.Drift) > 0, err
 }
 
-// setBridges is the facility's set. What was mended may be a bridge made anew,
-// so that the firewall is read back once more before it counts as ready.
+// setBridges applies config, records the result, and reports whether it repaired drift. Any change
+// may have recreated a bridge, so the firewall is read back again before the bridge counts as
+// ready.
 func (m *Mesh) setBridges(ctx context.Context, config bridge.Config) (bool, error) {
 	result, err := m.deps.Bridges.Set(ctx, config)
 	if err != nil {
 		err = fmt.Errorf("bridges: %w", err)
 	}
 	if result.Changed || len(result.Repaired) > 0 {
-		if _, _, err := m.firewall.again(ctx); err != nil {
+		if _, _, err := m.firewall.reapply(ctx); err != nil {
 			m.deps.Logger.Warn("the firewall is not right after the bridges were changed", "error", err)
 		}
 	}
@@ -287,11 +296,11 @@ func (m *Mesh) setBridges(ctx context.Context, config bridge.Config) (bool, erro
 		subnets[n.Name] = n.Subnet
 	}
 	m.update(func(s *status) {
-		s.engine = reason(err)
+		s.bridgesErr = reason(err)
 		s.bridges = result.Ready
 		s.subnets = subnets
 	})
-	m.journal.repaired(cluster.EventMeshRepaired, result.Repaired, err == nil)
+	m.journal.recordDrift(cluster.EventMeshRepaired, result.Repaired, err == nil)
 	return len(result.Repaired) > 0, err
 }
 

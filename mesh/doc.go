@@ -1,23 +1,22 @@
-// Package mesh turns what a node accepted into the node's network: WireGuard to
-// the other members, a bridge for each slice, the firewall that isolates them,
-// and the names of services.
+// Package mesh builds a node's network from the state that the node has accepted: WireGuard tunnels
+// to the other nodes, a bridge for each slice, the firewall that isolates the networks, and DNS for
+// service names.
 //
-// Its rules:
+// The package keeps these invariants:
 //
-//   - Build is pure: a state and what is local go in, a Plan that prints comes
-//     out. It refuses a state in which two nodes or two networks share an address,
-//     for then no rule could tell them apart; what is in force stays.
-//   - Whatever happens, everything is judged anew from the last state. An event
-//     that is missed is made up for by the next look, 30 s later at most.
-//   - A bridge never exists without its rules: they are loaded before it is made
-//     and taken away after it is gone.
-//   - A slice is ready, so that containers may start on it, only when its bridge
-//     was found as it should be and the firewall was read back after that. With a
-//     firewall that cannot be loaded nothing is ready; what runs is left alone.
-//   - Names follow at once, and wait for nothing that is done to the kernel or the
-//     engine.
-//   - What somebody else changed is put right at once by the facility's own
-//     keeper, whatever the rest is doing, and becomes an event with the difference.
-//   - What runs out of Run leaves the host as it is: the network outlives the
-//     process. Only a WireGuard in user space ends with it.
+//   - Build is a pure function from the state and local settings to a printable Plan. It refuses a
+//     state in which two nodes or two networks share an address, because no firewall rule could
+//     distinguish them. The previous configuration then stays in place.
+//   - Reconciliation is level-triggered: every pass starts from the latest state. If an event is
+//     missed, the next periodic pass catches up within 30 s.
+//   - A bridge never exists without its firewall rules. They are loaded before the bridge is
+//     created, and removed after it is deleted.
+//   - A slice is ready for containers only after its bridge was verified and the firewall was read
+//     back afterwards. If the firewall cannot be loaded, no slice is ready, but running containers
+//     are left alone.
+//   - DNS is updated immediately. It never waits for changes to the kernel or the engine.
+//   - WireGuard, the firewall and the bridges each have their own repair loop. It reverts external
+//     changes immediately and records an event that describes them.
+//   - The network outlives the process: Run leaves the host unchanged when it returns. Only a
+//     userspace WireGuard interface disappears with the process.
 package mesh

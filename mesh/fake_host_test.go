@@ -22,57 +22,57 @@ import (
 	"github.com/jaco-sh/jaco/tests/rig/bubble"
 )
 
-// fakeHost is a kernel and an engine that write down what is asked of them.
+// fakeHost is a fake kernel and engine that records the calls it receives.
 type fakeHost struct {
 	start time.Time
 
 	mu    sync.Mutex // guards the fields below
 	lines []string
-	// What the next calls come to; they stay until they are changed.
+	// Results of future calls. They apply until a test changes them.
 	wireguardErr, firewallErr, bridgesErr error
 	mtu                                   int
-	refuse                                map[string]string // by engine network
+	refuse                                map[string]string // reason why a network is not ready, by engine network
 	deaf                                  map[netip.Addr]string
 	probes                                map[string]Probe
 	probeErr                              error
-	probing                               chan struct{} // holds up the answer of Prober.Probe while there is one
+	probing                               chan struct{} // if not nil, Prober.Probe blocks until it is closed
 	handshakes                            map[string]time.Time
-	// What is seen from within containers, where inside says that anything is.
+	// Results of probes from inside containers. They fail with an error unless inside is true.
 	inside, nameless bool
 	unreached        map[string]bool
-	// What was changed by hand and is not mended yet.
+	// External changes that have not been repaired yet.
 	drift, meshDrift, bridgeDrift []string
 	generation                    uint64
-	bridges                       []string // that are there
+	bridges                       []string // existing bridges
 	listening                     dns.Config
-	named                         map[netip.Addr]time.Time // when an address was in an answer
+	named                         map[netip.Addr]time.Time // when each address last appeared in a DNS answer
 	changed                       map[string]func()
-	watchers                      map[string]chan error // end a watch
-	block                         chan struct{}         // holds up Bridges.Set while there is one
+	watchers                      map[string]chan error // sending an error ends the watch
+	block                         chan struct{}         // if not nil, Bridges.Set blocks until it is closed
 	memories                      []Memory
-	hold                          map[uint64]chan struct{} // holds up the Firewall.Set of that number
+	hold                          map[uint64]chan struct{} // blocks the nth call to Firewall.Set
 }
 
 func newFakeHost() *fakeHost {
 	return &fakeHost{start: time.Now(), mtu: 1420, changed: map[string]func(){}, watchers: map[string]chan error{}, deaf: map[netip.Addr]string{}, refuse: map[string]string{}}
 }
 
-// log writes one line down, with the time.
+// log appends a line with the elapsed time to the transcript.
 func (h *fakeHost) log(format string, args ...any) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.lines = append(h.lines, fmt.Sprintf("%7s  ", time.Since(h.start).Round(time.Millisecond))+fmt.Sprintf(format, args...))
 }
 
-// set changes the host.
+// set calls change with h.mu held.
 func (h *fakeHost) set(change func(h *fakeHost)) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	change(h)
 }
 
-// byHand tells a watcher that somebody changed something.
-func (h *fakeHost) byHand(facility string, change func(h *fakeHost)) {
+// changeExternally applies change and notifies the watcher of the named component.
+func (h *fakeHost) changeExternally(facility string, change func(h *fakeHost)) {
 	h.set(change)
 	h.mu.Lock()
 	tell := h.changed[facility]
@@ -91,7 +91,7 @@ func (h *fakeHost) watch(ctx context.Context, facility string, changed func()) e
 	}
 }
 
-// failWatch ends a watch.
+// failWatch makes a running watch return err.
 func (h *fakeHost) failWatch(facility string, err error) {
 	h.mu.Lock()
 	end := h.watchers[facility]
@@ -264,10 +264,10 @@ func (f fakeProber) Probe(_ context.Context, targets []wireguard.Target, mtu int
 	return out, nil
 }
 
-// short is a network's name without what all of them have.
+// short returns a network's name without the prefix that all test networks share.
 func short(name string) string { return strings.TrimPrefix(name, "jaco_shop_") }
 
-// trial is a mesh that runs on a fake host, inside a synctest bubble.
+// trial is a Mesh that runs on a fake host, inside a synctest bubble.
 type trial struct {
 	*fakeHost
 	t    *testing.T
@@ -275,7 +275,8 @@ type trial struct {
 	stop func()
 }
 
-// inBubble runs one trial, and wants its transcript to be the golden file's.
+// inBubble runs script against a new trial. Unless name is empty, it compares the transcript with a
+// golden file.
 func inBubble(t *testing.T, name string, memory Memory, script func(*trial)) {
 	t.Helper()
 	bubble.Test(t, func(t *testing.T) {
@@ -307,9 +308,8 @@ func inBubble(t *testing.T, name string, memory Memory, script func(*trial)) {
 	})
 }
 
-// looks is how often the firewall was set, drifted what of it is changed by
-// hand, and names what is answered.
-func (tr *trial) looks() (n uint64) {
+// firewallSets returns the number of calls to Firewall.Set so far.
+func (tr *trial) firewallSets() (n uint64) {
 	tr.set(func(h *fakeHost) { n = h.generation })
 	return n
 }
@@ -324,20 +324,20 @@ func (tr *trial) names() (c dns.Config) {
 	return c
 }
 
-// step says what happens next.
+// step adds a heading to the transcript.
 func (tr *trial) step(format string, args ...any) {
 	tr.set(func(h *fakeHost) { h.lines = append(h.lines, "# "+fmt.Sprintf(format, args...)) })
 }
 
-// pass lets time go by, and what happens in it happen.
+// pass advances the clock by d and waits until all goroutines are idle.
 func (tr *trial) pass(d time.Duration) {
 	timer := time.NewTimer(d)
 	<-timer.C
 	synctest.Wait()
 }
 
-// tell writes the report down.
-func (tr *trial) tell() {
+// logReport adds the current report to the transcript.
+func (tr *trial) logReport() {
 	synctest.Wait()
 	r := tr.mesh.Report()
 	tr.log("report applied %d firewall %t %q generation %d problem %q", r.Applied, r.Firewall.Ready, r.Firewall.Reason, r.Firewall.Generation, r.Problem)
@@ -357,13 +357,13 @@ func (tr *trial) tell() {
 
 var errFake = errors.New("operation not permitted")
 
-// only leaves out all networks but one.
+// only removes all networks from s except the named one.
 func only(s *cluster.EdgeState, name string) *cluster.EdgeState {
 	s.Networks = slices.DeleteFunc(s.Networks, func(n cluster.EdgeNetwork) bool { return n.Network != name })
 	return s
 }
 
-// at gives a state another index.
+// at sets the index of s and returns s.
 func at(index uint64, s *cluster.EdgeState) *cluster.EdgeState {
 	s.Index = index
 	return s

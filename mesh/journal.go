@@ -11,55 +11,54 @@ import (
 	"github.com/jaco-sh/jaco/cluster"
 )
 
-// Memory is what outlives the process. Its JSON is a file; fields are added,
-// never renamed.
+// Memory is the mesh state that survives a restart. It is stored as JSON, so fields may be added
+// but never renamed.
 type Memory struct {
-	// Next is the number of the next event; numbers start from 1.
+	// Next is the number of the next event. Numbers start at 1.
 	Next uint64 `json:"next"`
-	// Events are those that jacod has not been told of for sure.
+	// Events are the events that jacod has not acknowledged.
 	Events []cluster.EdgeEvent `json:"events,omitempty"`
-	// Generation is the firewall's.
+	// Generation counts the changes to the firewall table.
 	Generation uint64 `json:"generation"`
 }
 
 const (
-	// maxEvents bounds the events that wait for a jacod to take them, maxMessage
-	// the bytes of one's text, and maxHeld the kinds of difference that are counted
-	// rather than told.
+	// maxEvents limits the number of unacknowledged events, and maxMessage the length of a message
+	// in bytes. maxHeld limits the number of distinct messages that wait to be reported.
 	maxEvents  = 256
 	maxMessage = 4 << 10
 	maxHeld    = 64
 )
 
-// The pace at which events are told: whoever changes things by hand sees every
-// change, and a program that fights ours does not fill the audit log. One and the
-// same difference is told sameBurst times and then once every sameEvery; all of
-// them together anyBurst times, and then once every anyEvery.
+// Rate limits for repair events. They let an operator see every manual change, but stop a program
+// that keeps changing our configuration from flooding the audit log. The same message is reported
+// sameBurst times and then once per sameInterval. All messages together are reported totalBurst
+// times and then once per totalInterval.
 const (
-	sameBurst = 5
-	sameEvery = 20 * time.Second
-	anyBurst  = 60
-	anyEvery  = 5 * time.Second
+	sameBurst     = 5
+	sameInterval  = 20 * time.Second
+	totalBurst    = 60
+	totalInterval = 5 * time.Second
 )
 
-// journal numbers what was repaired, at a bounded pace, and keeps it until jacod
-// has it in the audit log.
+// journal turns repairs into numbered, rate-limited events. It stores each event until jacod has
+// written it to the audit log.
 type journal struct {
 	deps   Deps
 	notify func()
-	bell   chan struct{}
+	wakeup chan struct{}
 
-	mu     sync.Mutex // guards the fields below
-	memory Memory     // as it was stored; run alone changes it
-	acked  uint64     // what jacod has
-	level  uint64     // the firewall's generation now
-	// unmended are differences of facilities that are not right again yet.
-	unmended map[cluster.EventType][]string
-	queue    []note
+	mu                 sync.Mutex // guards the fields below
+	memory             Memory     // as last stored; only run changes it
+	acked              uint64     // highest event number that jacod has acknowledged
+	firewallGeneration uint64     // current generation of the firewall
+	// unrepaired holds drift that was detected but not yet repaired successfully.
+	unrepaired map[cluster.EventType][]string
+	queue      []repair
 }
 
-// note is something to tell.
-type note struct {
+// repair is an event that has no number yet.
+type repair struct {
 	kind    cluster.EventType
 	message string
 }
@@ -70,61 +69,62 @@ func newJournal(deps Deps, memory Memory, notify func()) *journal {
 		memory.Next = max(memory.Next, e.Number+1)
 	}
 	return &journal{
-		deps: deps, notify: notify, bell: make(chan struct{}, 1),
-		memory: memory, level: memory.Generation, unmended: map[cluster.EventType][]string{},
+		deps: deps, notify: notify, wakeup: make(chan struct{}, 1),
+		memory: memory, firewallGeneration: memory.Generation, unrepaired: map[cluster.EventType][]string{},
 	}
 }
 
-// pending are the events that jacod does not have.
+// pending returns the events that jacod has not acknowledged.
 func (j *journal) pending() []cluster.EdgeEvent {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	return after(j.memory.Events, j.acked)
+	return eventsAfter(j.memory.Events, j.acked)
 }
 
-// after are the events with higher numbers.
-func after(events []cluster.EdgeEvent, number uint64) []cluster.EdgeEvent {
+// eventsAfter returns the events whose number is greater than number.
+func eventsAfter(events []cluster.EdgeEvent, number uint64) []cluster.EdgeEvent {
 	return slices.DeleteFunc(slices.Clone(events), func(e cluster.EdgeEvent) bool { return e.Number <= number })
 }
 
-// seen takes in the number of the newest event that jacod has; 0 says nothing.
-func (j *journal) seen(number uint64) {
+// acknowledge records that jacod has received all events up to number. It ignores 0.
+func (j *journal) acknowledge(number uint64) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	if number > j.acked {
 		j.acked = number
-		ring(j.bell)
+		wake(j.wakeup)
 	}
 }
 
-// generation takes in the firewall's.
-func (j *journal) generation(level uint64) {
+// setGeneration records the firewall's generation.
+func (j *journal) setGeneration(level uint64) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	if level > j.level {
-		j.level = level
-		ring(j.bell)
+	if level > j.firewallGeneration {
+		j.firewallGeneration = level
+		wake(j.wakeup)
 	}
 }
 
-// repaired takes in what was found different. It is told once that is right
-// again, as the event says so.
-func (j *journal) repaired(kind cluster.EventType, differences []string, right bool) {
+// recordDrift records differences from the desired configuration. restored reports whether the
+// configuration is now correct. Only then is an event queued, because the event states that the
+// drift was repaired.
+func (j *journal) recordDrift(kind cluster.EventType, differences []string, restored bool) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	for _, d := range differences {
-		if waiting := j.unmended[kind]; !slices.Contains(waiting, d) && len(waiting) < maxHeld {
-			j.unmended[kind] = append(waiting, d)
+		if waiting := j.unrepaired[kind]; !slices.Contains(waiting, d) && len(waiting) < maxHeld {
+			j.unrepaired[kind] = append(waiting, d)
 		}
 	}
-	if right && len(j.unmended[kind]) > 0 {
-		j.queue = append(j.queue, note{kind, message(j.unmended[kind])})
-		delete(j.unmended, kind)
-		ring(j.bell)
+	if restored && len(j.unrepaired[kind]) > 0 {
+		j.queue = append(j.queue, repair{kind, message(j.unrepaired[kind])})
+		delete(j.unrepaired, kind)
+		wake(j.wakeup)
 	}
 }
 
-// message is the text of an event, of a bounded size.
+// message joins differences into an event message, truncated to about maxMessage bytes.
 func message(differences []string) string {
 	text := ""
 	for i, d := range differences {
@@ -143,21 +143,21 @@ func message(differences []string) string {
 	return text
 }
 
-// run writes what comes until ctx ends, and what it has then.
+// run stores queued events until ctx is done. It flushes the remaining events before it returns.
 func (j *journal) run(ctx context.Context) {
 	pacer := newPacer(j.deps.Clock())
-	timer := time.NewTimer(anyEvery)
+	timer := time.NewTimer(totalInterval)
 	defer timer.Stop()
 	for {
 		done := false
 		select {
 		case <-ctx.Done():
 			done = true
-		case <-j.bell:
+		case <-j.wakeup:
 		case <-timer.C:
 		}
 		if j.write(pacer, done) {
-			timer.Reset(anyEvery)
+			timer.Reset(totalInterval)
 		}
 		if done {
 			return
@@ -165,20 +165,20 @@ func (j *journal) run(ctx context.Context) {
 	}
 }
 
-// write moves the queue into the memory and stores it. It reports whether
-// something is held back; last says that nothing is to be.
+// write numbers the queued events that the rate limit admits, and stores the memory. If last is
+// true, it ignores the rate limit. It reports whether events are still held back.
 func (j *journal) write(pacer *pacer, last bool) (held bool) {
 	j.mu.Lock()
-	stored, acked, level, queue := j.memory, j.acked, j.level, j.queue
+	stored, acked, level, queue := j.memory, j.acked, j.firewallGeneration, j.queue
 	j.queue = nil
 	j.mu.Unlock()
 
 	memory := Memory{Next: stored.Next, Generation: level}
 	if acked < memory.Next {
-		memory.Events = after(stored.Events, acked)
+		memory.Events = eventsAfter(stored.Events, acked)
 	} else {
-		// A number that this journal never gave: it was lost. Those after it are new
-		// to jacod.
+		// jacod acknowledged a number that this journal never assigned, so the stored memory was
+		// lost. Renumber the events so that jacod treats them as new.
 		memory.Next = acked + 1
 		for _, e := range stored.Events {
 			memory.Events = append(memory.Events, cluster.EdgeEvent{Number: memory.Next, Event: e.Event})
@@ -189,11 +189,11 @@ func (j *journal) write(pacer *pacer, last bool) (held bool) {
 		memory.Events = append(memory.Events, cluster.EdgeEvent{Number: memory.Next, Event: cluster.Event{Type: n.kind, Message: n.message}})
 		memory.Next++
 	}
-	memory.Events = bounded(memory.Events)
+	memory.Events = truncateEvents(memory.Events)
 	if memory.Next == stored.Next && memory.Generation == stored.Generation && len(memory.Events) == len(stored.Events) {
-		return pacer.holds()
+		return pacer.hasHeld()
 	}
-	// On disk before anybody hears a number, so that none is ever given twice.
+	// Store the events before publishing them, so that no number is reused after a restart.
 	if err := j.deps.Keep(memory); err != nil {
 		j.deps.Logger.Warn("cannot keep what was repaired; it may be told again after a restart", "error", err)
 	}
@@ -201,39 +201,39 @@ func (j *journal) write(pacer *pacer, last bool) (held bool) {
 	j.memory = memory
 	j.mu.Unlock()
 	j.notify()
-	return pacer.holds()
+	return pacer.hasHeld()
 }
 
-// bounded leaves out the newest of too many events, and says so in the last one
-// that stays.
-func bounded(events []cluster.EdgeEvent) []cluster.EdgeEvent {
+// truncateEvents limits events to maxEvents. It keeps the oldest events and the newest one, and
+// notes the gap in the message of the newest.
+func truncateEvents(events []cluster.EdgeEvent) []cluster.EdgeEvent {
 	if len(events) <= maxEvents {
 		return events
 	}
-	last := events[len(events)-1] // keeps its number: those between were given up
+	last := events[len(events)-1] // keeps its number, so the dropped numbers are skipped
 	last.Event.Message = message([]string{last.Event.Message, "there were more before it than are kept"})
 	return append(events[:maxEvents-1:maxEvents-1], last)
 }
 
-// pacer decides which notes are told now. What it holds back it counts.
+// pacer rate-limits repair events. It counts the events that it holds back.
 type pacer struct {
-	any  bucket
-	same map[note]*bucket
-	held []heldNote
+	total bucket
+	same  map[repair]*bucket
+	held  []heldRepair
 }
 
-type heldNote struct {
-	note
+type heldRepair struct {
+	repair
 	times int
 }
 
 // bucket is a token bucket.
 type bucket struct {
 	tokens int
-	since  time.Time // when the last token fell into it
+	since  time.Time // when the last token was added
 }
 
-// fill adds the tokens of the time that has passed.
+// fill adds the tokens that have accrued up to now.
 func (b *bucket) fill(now time.Time, burst int, every time.Duration) {
 	if n := int(now.Sub(b.since) / every); n > 0 {
 		b.tokens = min(b.tokens+n, burst)
@@ -245,62 +245,62 @@ func (b *bucket) fill(now time.Time, burst int, every time.Duration) {
 }
 
 func newPacer(now time.Time) *pacer {
-	return &pacer{any: bucket{anyBurst, now}, same: map[note]*bucket{}}
+	return &pacer{total: bucket{totalBurst, now}, same: map[repair]*bucket{}}
 }
 
-func (p *pacer) holds() bool { return len(p.held) > 0 }
+func (p *pacer) hasHeld() bool { return len(p.held) > 0 }
 
-// admit returns what is told now: of those held back and then of the new ones;
-// all of them when last says that there is no later.
-func (p *pacer) admit(now time.Time, queue []note, last bool) []note {
-	p.any.fill(now, anyBurst, anyEvery)
+// admit returns the events that may be reported now, starting with those that were held back. If
+// last is true, it returns all of them.
+func (p *pacer) admit(now time.Time, queue []repair, last bool) []repair {
+	p.total.fill(now, totalBurst, totalInterval)
 	for n, b := range p.same {
-		if b.fill(now, sameBurst, sameEvery); b.tokens == sameBurst {
-			delete(p.same, n) // a full one is like none
+		if b.fill(now, sameBurst, sameInterval); b.tokens == sameBurst {
+			delete(p.same, n) // a missing bucket counts as full
 		}
 	}
-	var out []note
+	var out []repair
 	waiting := p.held
 	p.held = nil
 	for _, h := range waiting {
-		if last || p.take(now, h.note) {
-			out = append(out, h.told())
+		if last || p.allow(now, h.repair) {
+			out = append(out, h.withCount())
 		} else {
 			p.hold(h)
 		}
 	}
 	for _, n := range queue {
-		if last || p.take(now, n) {
+		if last || p.allow(now, n) {
 			out = append(out, n)
 		} else {
-			p.hold(heldNote{n, 1})
+			p.hold(heldRepair{n, 1})
 		}
 	}
 	return out
 }
 
-// take reports whether a note may be told.
-func (p *pacer) take(now time.Time, n note) bool {
+// allow reports whether n may be reported now, and consumes its tokens if so.
+func (p *pacer) allow(now time.Time, n repair) bool {
 	b := p.same[n]
 	if b == nil {
 		b = &bucket{sameBurst, now}
 	}
-	if p.any.tokens == 0 || b.tokens == 0 || slices.ContainsFunc(p.held, func(h heldNote) bool { return h.note == n }) {
+	if p.total.tokens == 0 || b.tokens == 0 || slices.ContainsFunc(p.held, func(h heldRepair) bool { return h.repair == n }) {
 		return false
 	}
-	p.any.tokens--
+	p.total.tokens--
 	b.tokens--
 	p.same[n] = b
 	return true
 }
 
-// hold counts a note that is not told now. Of too many different ones only the
-// number is known.
-func (p *pacer) hold(h heldNote) {
-	i := slices.IndexFunc(p.held, func(other heldNote) bool { return other.note == h.note })
+// hold counts an event that cannot be reported yet. Beyond maxHeld distinct messages, further
+// events are counted under a generic message.
+func (p *pacer) hold(h heldRepair) {
+	i := slices.IndexFunc(p.held, func(other heldRepair) bool { return other.repair == h.repair })
 	if i < 0 && len(p.held) >= maxHeld {
 		h.message = tooMany
-		i = slices.IndexFunc(p.held, func(other heldNote) bool { return other.note == h.note })
+		i = slices.IndexFunc(p.held, func(other heldRepair) bool { return other.repair == h.repair })
 	}
 	if i >= 0 {
 		p.held[i].times += h.times
@@ -311,10 +311,10 @@ func (p *pacer) hold(h heldNote) {
 
 const tooMany = "more kinds of differences than are kept apart"
 
-// told is the note with how often it was held back.
-func (h heldNote) told() note {
+// withCount returns the event, with the number of occurrences added to its message.
+func (h heldRepair) withCount() repair {
 	if h.times > 1 {
 		h.message = message([]string{h.message, fmt.Sprintf("%d times since it was told last", h.times)})
 	}
-	return h.note
+	return h.repair
 }

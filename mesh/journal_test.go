@@ -14,13 +14,13 @@ import (
 	"github.com/jaco-sh/jaco/cluster"
 )
 
-// TestPace writes down what is told of somebody who fights.
+// TestPace checks the rate limits for a program that keeps changing our configuration.
 func TestPace(t *testing.T) {
 	start := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
-	fight := note{cluster.EventFirewallRepaired, "the table is gone"}
-	other := func(i int) note { return note{cluster.EventFirewallRepaired, fmt.Sprintf("rule %d", i)} }
+	fight := repair{cluster.EventFirewallRepaired, "the table is gone"}
+	other := func(i int) repair { return repair{cluster.EventFirewallRepaired, fmt.Sprintf("rule %d", i)} }
 	p := newPacer(start)
-	tell := func(at time.Duration, notes ...note) []string {
+	tell := func(at time.Duration, notes ...repair) []string {
 		var out []string
 		for _, n := range p.admit(start.Add(at), notes, false) {
 			out = append(out, n.message)
@@ -37,7 +37,7 @@ func TestPace(t *testing.T) {
 		want(tell(time.Duration(i)*time.Millisecond, fight), fight.message)
 	}
 	want(tell(time.Second, fight, fight))
-	want(tell(2*time.Second, other(0)), "rule 0") // another difference does not wait for the fight
+	want(tell(2*time.Second, other(0)), "rule 0") // a different message is not held back by the repeated one
 	want(tell(3*time.Second, fight))
 	want(tell(19 * time.Second))
 	want(tell(21*time.Second), "the table is gone; 3 times since it was told last")
@@ -45,23 +45,23 @@ func TestPace(t *testing.T) {
 	want(tell(41*time.Second), fight.message)
 	want(tell(10*time.Minute, fight, fight), fight.message, fight.message)
 
-	// A fight with many faces: all of them are told, at the pace of all, until
-	// there are more than are kept apart.
-	var many []note
-	for i := range anyBurst + maxHeld + 10 {
+	// Many distinct messages are all reported, at the total rate. Those beyond maxHeld are only
+	// counted.
+	var many []repair
+	for i := range totalBurst + maxHeld + 10 {
 		many = append(many, other(i))
 	}
 	at := 2 * time.Hour
 	first := tell(at, many...)
-	if len(first) != anyBurst || !p.holds() {
-		t.Errorf("%d told at once, want %d and some held", len(first), anyBurst)
+	if len(first) != totalBurst || !p.hasHeld() {
+		t.Errorf("%d told at once, want %d and some held", len(first), totalBurst)
 	}
 	var later []string
 	for range 200 {
-		at += anyEvery
+		at += totalInterval
 		later = append(later, tell(at)...)
 	}
-	if len(later) != maxHeld+1 || later[len(later)-1] != tooMany+"; 10 times since it was told last" || p.holds() {
+	if len(later) != maxHeld+1 || later[len(later)-1] != tooMany+"; 10 times since it was told last" || p.hasHeld() {
 		t.Errorf("told later: %d, the last %q; want %d", len(later), later[len(later)-1], maxHeld+1)
 	}
 	if len(p.same) > 2*maxHeld {
@@ -69,12 +69,12 @@ func TestPace(t *testing.T) {
 	}
 }
 
-// newTestJournal is one without a loop; write is called by hand.
+// newTestJournal returns a journal that is not running. Tests call write directly.
 func newTestJournal(memory Memory, keep func(Memory) error) *journal {
 	return newJournal(Deps{Keep: keep, Clock: time.Now, Logger: slog.New(slog.DiscardHandler)}, memory, func() {})
 }
 
-// events prints what is pending.
+// events formats the pending events.
 func (j *journal) events() string {
 	var out []string
 	for _, e := range j.pending() {
@@ -83,14 +83,14 @@ func (j *journal) events() string {
 	return strings.Join(out, ", ")
 }
 
-// TestNumbers wants numbers that grow by one whatever the process goes through.
+// TestNumbers checks that event numbers stay consecutive across restarts and a lost journal.
 func TestNumbers(t *testing.T) {
 	var kept Memory
 	keep := func(m Memory) error { kept = m; return nil }
 	for _, test := range []struct {
 		name   string
 		memory Memory
-		seen   uint64 // 0: nothing
+		seen   uint64 // last acknowledged number, or 0
 		add    string
 		want   string
 		next   uint64
@@ -108,10 +108,10 @@ func TestNumbers(t *testing.T) {
 			kept = Memory{}
 			j := newTestJournal(test.memory, keep)
 			if test.seen > 0 {
-				j.seen(test.seen)
+				j.acknowledge(test.seen)
 			}
 			if test.add != "" {
-				j.repaired(cluster.EventMeshRepaired, []string{test.add}, true)
+				j.recordDrift(cluster.EventMeshRepaired, []string{test.add}, true)
 			}
 			j.write(newPacer(time.Now()), false)
 			if got := j.events(); got != test.want {
@@ -132,31 +132,31 @@ func events(numbers ...uint64) []cluster.EdgeEvent {
 	return out
 }
 
-// TestToldWhenRight wants a difference told once the facility is right again,
-// with everything that was found until then.
-func TestToldWhenRight(t *testing.T) {
+// TestDriftIsReportedOnceRepaired checks that drift is reported only after it is repaired, in one
+// event with all differences found until then.
+func TestDriftIsReportedOnceRepaired(t *testing.T) {
 	j := newTestJournal(Memory{}, func(Memory) error { return errors.New("no space") })
 	p := newPacer(time.Now())
-	j.repaired(cluster.EventFirewallRepaired, []string{"a"}, false)
-	j.repaired(cluster.EventFirewallRepaired, []string{"a", "b"}, false)
-	j.repaired(cluster.EventMeshRepaired, nil, true)
+	j.recordDrift(cluster.EventFirewallRepaired, []string{"a"}, false)
+	j.recordDrift(cluster.EventFirewallRepaired, []string{"a", "b"}, false)
+	j.recordDrift(cluster.EventMeshRepaired, nil, true)
 	j.write(p, false)
 	if got := j.events(); got != "" {
 		t.Errorf("told %q before it is right", got)
 	}
-	j.repaired(cluster.EventFirewallRepaired, nil, true)
+	j.recordDrift(cluster.EventFirewallRepaired, nil, true)
 	j.write(p, false)
-	if got := j.events(); got != "1 a; b" { // also when it cannot be stored
+	if got := j.events(); got != "1 a; b" { // reported even though it could not be stored
 		t.Errorf("told %q", got)
 	}
-	j.repaired(cluster.EventFirewallRepaired, nil, true)
+	j.recordDrift(cluster.EventFirewallRepaired, nil, true)
 	j.write(p, false)
 	if got := j.events(); got != "1 a; b" {
 		t.Errorf("told %q", got)
 	}
 }
 
-// TestBounds wants texts and lists that do not grow with what goes wrong.
+// TestBounds checks the limits on message length and on the number of events.
 func TestBounds(t *testing.T) {
 	long := strings.Repeat("ä", maxMessage)
 	for _, test := range []struct {
@@ -178,7 +178,7 @@ func TestBounds(t *testing.T) {
 	j := newTestJournal(Memory{}, func(Memory) error { return nil })
 	p := newPacer(time.Now())
 	for i := range maxEvents + 50 {
-		j.repaired(cluster.EventMeshRepaired, []string{fmt.Sprint("d", i)}, true)
+		j.recordDrift(cluster.EventMeshRepaired, []string{fmt.Sprint("d", i)}, true)
 		j.write(p, true)
 	}
 	all := j.pending()

@@ -19,145 +19,144 @@ import (
 	"github.com/jaco-sh/jaco/mesh/wireguard"
 )
 
-// WireGuard is the interface to the other nodes.
+// WireGuard manages the network interface that connects this node to the others.
 type WireGuard interface {
-	// Set makes it as the configuration says. It is idempotent, reads back what it
-	// finds, and returns what it has got to even with an error.
+	// Set makes the interface match config. It is idempotent and compares against the actual state.
+	// It returns a partial result even with an error.
 	Set(ctx context.Context, config wireguard.Config) (wireguard.Result, error)
-	// Handshakes are the times of the last one with each peer, by its name; zero
-	// where there was none.
+	// Handshakes returns the time of the last handshake with each peer, by peer name. The time is
+	// zero if there was none.
 	Handshakes(ctx context.Context) (map[string]time.Time, error)
-	// Watch calls changed whenever somebody else has changed it, until ctx ends.
+	// Watch calls changed after every external change to the interface, until ctx is done.
 	Watch(ctx context.Context, changed func()) error
 }
 
-// Firewall is the table that isolates networks.
+// Firewall manages the nftables table that isolates networks.
 type Firewall interface {
-	// Set makes the kernel's table what the configuration says, and reads it back:
-	// nil means that it is exactly that. It is idempotent.
+	// Set makes the kernel's table match config. It is idempotent. It reads the table back and
+	// returns nil only if it matches exactly.
 	Set(ctx context.Context, config firewall.Config) (firewall.Result, error)
-	// Watch is like WireGuard's.
+	// Watch calls changed after every external change to the table, until ctx is done.
 	Watch(ctx context.Context, changed func()) error
 }
 
-// Bridges are the engine's networks.
+// Bridges manages the engine's networks.
 type Bridges interface {
-	// Set makes, mends and removes them as the configuration says. It is
-	// idempotent. An error means that nothing is known of any of them, for the
-	// engine does not answer.
+	// Set creates, repairs and removes networks to match config. It is idempotent. An error means
+	// that the engine did not respond, so the state of all networks is unknown.
 	Set(ctx context.Context, config bridge.Config) (bridge.Result, error)
-	// Watch is like WireGuard's, and calls changed too when the engine is back.
+	// Watch calls changed after every external change to the networks, and whenever the engine
+	// becomes reachable again, until ctx is done.
 	Watch(ctx context.Context, changed func()) error
 }
 
-// DNS answers the names of services.
+// DNS is the server that resolves service names.
 type DNS interface {
 	Set(config dns.Config)
 	Run(ctx context.Context) error
 	Status() dns.Status
-	// Named is when an address was last in an answer; zero: never.
+	// Named returns when address last appeared in an answer, or the zero time if it never did.
 	Named(address netip.Addr) time.Time
 }
 
 var _ DNS = (*dns.Server)(nil)
 
-// Deps are what the mesh works on.
+// Deps holds the dependencies of a Mesh.
 type Deps struct {
 	WireGuard WireGuard
 	Firewall  Firewall
 	Bridges   Bridges
 	DNS       DNS
 	Prober    Prober
-	// Containers may be nil: then nobody looks from within.
+	// Containers is optional. If it is nil, no probes are sent from inside containers.
 	Containers Containers
-	// Keep stores what has to outlive the process. It is called by one goroutine.
+	// Keep persists the state that must survive a restart. It is never called concurrently.
 	Keep   func(Memory) error
 	Clock  func() time.Time
 	Logger *slog.Logger
 }
 
-// Config is what does not change while the process runs.
+// Config holds the settings that are fixed for the life of the process.
 type Config struct {
 	Local     Local
-	PublicKey wireguard.Key // of Local.Key
-	// Mode is who would encrypt, told until the interface is there: a node is
-	// given addresses only once it is known.
+	PublicKey wireguard.Key // public half of Local.Key
+	// Mode is the WireGuard implementation that the node expects to use. It is reported until the
+	// interface exists, because a node is assigned addresses only after it has reported a mode.
 	Mode    wireguard.Mode
-	Version string // of the program
+	Version string // version of the running binary
 	PID     int
-	Memory  Memory // what Keep stored last
+	Memory  Memory // the value last passed to Keep
 }
 
 const (
-	// checkEvery is the longest that a difference stays which no event told of
-	// (DESIGN, section 8).
-	checkEvery = 30 * time.Second
-	// settle is how long the state must rest before the kernel and the engine are
-	// touched, and settleMax the longest that they wait when it does not: a
-	// rollout changes many slices in a row.
-	settle    = 10 * time.Millisecond
-	settleMax = 100 * time.Millisecond
-	// retryFirst and retryMax bound the pause after something failed, doubling.
-	retryFirst = 250 * time.Millisecond
-	retryMax   = checkEvery
-	// The bounds of one Set. The engine makes hundreds of networks in its one.
-	kernelLimit = 15 * time.Second
-	engineLimit = 2 * time.Minute
+	// resyncInterval is the time between full passes. It limits how long drift can last if no watch
+	// reports it.
+	resyncInterval = 30 * time.Second
+	// debounceDelay is how long the state must stay unchanged before it is applied to the kernel
+	// and the engine, because a rollout changes many slices in quick succession. maxDebounceDelay
+	// limits the total wait.
+	debounceDelay    = 10 * time.Millisecond
+	maxDebounceDelay = 100 * time.Millisecond
+	// The retry delay after a failure doubles from minRetryBackoff to maxRetryBackoff.
+	minRetryBackoff = 250 * time.Millisecond
+	maxRetryBackoff = resyncInterval
+	// Timeouts of one call to Set. The engine may have to create hundreds of networks in one call.
+	kernelTimeout = 15 * time.Second
+	engineTimeout = 2 * time.Minute
 )
 
-// Mesh keeps a node's network. Its methods are safe for concurrent use.
+// Mesh maintains a node's network. Its methods are safe for concurrent use.
 type Mesh struct {
 	deps   Deps
 	config Config
 
-	wireguard *facility[wireguard.Config]
-	firewall  *facility[firewall.Config]
-	bridges   *facility[bridge.Config]
+	wireguard *reconciler[wireguard.Config]
+	firewall  *reconciler[firewall.Config]
+	bridges   *reconciler[bridge.Config]
 	journal   *journal
 
-	state     atomic.Pointer[cluster.EdgeState] // the last one, nil at first
-	newState  chan struct{}                     // rings for the host's part
-	newNames  chan struct{}                     // rings for DNS
-	nudge     chan struct{}                     // a keeper failed, or is well again
-	newPeers  chan struct{}                     // rings for the doctor
-	targets   atomic.Pointer[[]wireguard.Target]
-	newDown   chan struct{} // rings for the doctor
-	absent    atomic.Pointer[absent]
-	broadcast broadcast
+	state        atomic.Pointer[cluster.EdgeState] // latest state; nil before the first Update
+	newState     chan struct{}                     // wakes syncHost
+	newDNSState  chan struct{}                     // wakes syncDNS
+	repairResult chan struct{}                     // wakes syncHost when a repair loop fails or recovers
+	newPeers     chan struct{}                     // wakes probeLoop when the peers change
+	targets      atomic.Pointer[[]wireguard.Target]
+	newDown      chan struct{} // wakes probeLoop when the set of Down nodes changes
+	downNodes    atomic.Pointer[downNodes]
+	broadcast    broadcast
 
 	mu     sync.Mutex // guards status
 	status status
 }
 
-// New makes a mesh that does nothing yet.
+// New returns a Mesh. It does not touch the network until Run is called.
 func New(deps Deps, config Config) *Mesh {
 	m := &Mesh{
 		deps: deps, config: config,
-		newState: make(chan struct{}, 1), newNames: make(chan struct{}, 1), nudge: make(chan struct{}, 1), newPeers: make(chan struct{}, 1),
+		newState: make(chan struct{}, 1), newDNSState: make(chan struct{}, 1), repairResult: make(chan struct{}, 1), newPeers: make(chan struct{}, 1),
 		newDown: make(chan struct{}, 1),
 	}
-	m.absent.Store(&absent{})
+	m.downNodes.Store(&downNodes{})
 	m.status = newStatus(config)
 	m.journal = newJournal(deps, config.Memory, m.publish)
-	m.wireguard = &facility[wireguard.Config]{name: "wireguard", limit: kernelLimit, set: m.setWireGuard, watch: deps.WireGuard.Watch}
-	m.firewall = &facility[firewall.Config]{name: "firewall", limit: kernelLimit, set: m.setFirewall, watch: deps.Firewall.Watch}
-	m.bridges = &facility[bridge.Config]{name: "bridges", limit: engineLimit, set: m.setBridges, watch: deps.Bridges.Watch}
+	m.wireguard = &reconciler[wireguard.Config]{name: "wireguard", timeout: kernelTimeout, set: m.setWireGuard, watch: deps.WireGuard.Watch}
+	m.firewall = &reconciler[firewall.Config]{name: "firewall", timeout: kernelTimeout, set: m.setFirewall, watch: deps.Firewall.Watch}
+	m.bridges = &reconciler[bridge.Config]{name: "bridges", timeout: engineTimeout, set: m.setBridges, watch: deps.Bridges.Watch}
 	m.publish()
 	return m
 }
 
-// Update gives the mesh what its node must know from now on. It returns at once;
-// of states that come quickly only the last is carried out. The state must not
-// be changed afterwards.
+// Update sets the desired state and returns immediately. If updates arrive in quick succession,
+// only the last is applied. The caller must not modify state afterwards.
 func (m *Mesh) Update(state *cluster.EdgeState) {
-	m.journal.seen(state.EventsSeen)
+	m.journal.acknowledge(state.EventsSeen)
 	m.state.Store(state)
-	ring(m.newNames)
-	ring(m.newState)
+	wake(m.newDNSState)
+	wake(m.newState)
 }
 
-// Report is how the mesh stands. It belongs to the caller, who must not change
-// what it points to.
+// Report returns the current status of the mesh. The result is a shallow copy: the caller may set
+// its fields, but must not modify the slices that they refer to.
 func (m *Mesh) Report() *cluster.EdgeReport {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -165,16 +164,17 @@ func (m *Mesh) Report() *cluster.EdgeReport {
 	return &report
 }
 
-// Changed returns a channel that is closed when the report changes. Whoever
-// takes it before Report misses nothing.
+// Changed returns a channel that is closed when the report next changes. Call it before Report to
+// avoid missing a change.
 func (m *Mesh) Changed() <-chan struct{} { return m.broadcast.wait() }
 
-// Run works until ctx ends, and returns nil then. The network stays as it is.
+// Run maintains the network until ctx is done, and then returns nil. It leaves the network in
+// place.
 func (m *Mesh) Run(ctx context.Context) error {
 	group, ctx := errgroup.WithContext(ctx)
 	group.Go(func() error { return m.deps.DNS.Run(ctx) })
-	parts := []func(context.Context){m.journal.run, m.followNames, m.followHost, m.diagnose}
-	parts = append(parts, m.wireguard.keeper(m), m.firewall.keeper(m), m.bridges.keeper(m))
+	parts := []func(context.Context){m.journal.run, m.syncDNS, m.syncHost, m.probeLoop}
+	parts = append(parts, m.wireguard.repairLoop(m), m.firewall.repairLoop(m), m.bridges.repairLoop(m))
 	for _, part := range parts {
 		group.Go(func() error {
 			part(ctx)
@@ -187,40 +187,40 @@ func (m *Mesh) Run(ctx context.Context) error {
 	return nil
 }
 
-// followNames keeps DNS as the state says. Nothing that is done to the kernel or
-// the engine holds it up.
-func (m *Mesh) followNames(ctx context.Context) {
+// syncDNS makes the DNS server match the state. It never waits for changes to the kernel or the
+// engine.
+func (m *Mesh) syncDNS(ctx context.Context) {
 	var last *dns.Config
-	timer := time.NewTimer(checkEvery)
+	timer := time.NewTimer(resyncInterval)
 	defer timer.Stop()
-	pause := listenPoll
+	pause := listenPollInterval
 	for {
 		select {
 		case <-ctx.Done():
 			return
-		case <-m.newNames:
+		case <-m.newDNSState:
 			state := m.state.Load()
 			config := BuildDNS(state, m.config.Local)
 			if last == nil || !reflect.DeepEqual(*last, config) {
 				m.deps.DNS.Set(config)
 				last = &config
 			}
-			m.update(func(s *status) { s.names = state.Index })
-			pause = listenPoll
+			m.update(func(s *status) { s.dnsIndex = state.Index })
+			pause = listenPollInterval
 		case <-timer.C:
 			m.publish()
-			pause = min(2*pause, checkEvery)
+			pause = min(2*pause, resyncInterval)
 		}
 		if listening(m.deps.DNS.Status()) {
-			pause = checkEvery
+			pause = resyncInterval
 		}
-		timer.Reset(m.untilForgotten(pause))
+		timer.Reset(m.untilCacheExpiry(pause))
 	}
 }
 
-// listenPoll is the first pause before listeners that did not listen yet are
-// looked at again; they say nothing by themselves. It doubles.
-const listenPoll = 2 * time.Millisecond
+// listenPollInterval is the initial interval for polling DNS listeners that are not serving yet. It
+// doubles after each poll. The DNS server sends no notification when a listener starts.
+const listenPollInterval = 2 * time.Millisecond
 
 func listening(status dns.Status) bool {
 	for _, l := range status.Listeners {
@@ -231,15 +231,15 @@ func listening(status dns.Status) bool {
 	return true
 }
 
-// ring wakes whoever waits on the channel, once for many calls.
-func ring(bell chan struct{}) {
+// wake signals wakeup without blocking. Signals that have not been received yet are merged.
+func wake(wakeup chan struct{}) {
 	select {
-	case bell <- struct{}{}:
+	case wakeup <- struct{}{}:
 	default:
 	}
 }
 
-// broadcast is a channel that is closed with each change.
+// broadcast notifies any number of waiters by closing a channel.
 type broadcast struct {
 	mu      sync.Mutex // guards changed
 	changed chan struct{}

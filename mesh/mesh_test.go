@@ -10,35 +10,35 @@ import (
 	"github.com/jaco-sh/jaco/cluster"
 )
 
-// TestOrder writes down in what order a node's network is made, changed and
-// taken away: a bridge has its rules before it is there and until it is gone.
+// TestOrder records the order in which a node's network is created, changed and removed. A bridge
+// has firewall rules for as long as it exists.
 func TestOrder(t *testing.T) {
 	inBubble(t, "order", Memory{}, func(tr *trial) {
 		tr.step("nothing is known yet")
-		tr.tell()
+		tr.logReport()
 		tr.step("the first state")
 		tr.mesh.Update(shop())
 		tr.pass(900 * time.Millisecond)
-		tr.tell()
+		tr.logReport()
 		tr.step("a replica is not ready any more: names alone follow")
 		s := at(41, shop())
 		s.Services[1].Endpoints[0].Ready = false
 		tr.mesh.Update(s)
-		tr.tell()
+		tr.logReport()
 		tr.step("nothing but the index")
 		s = at(42, shop())
 		s.Services[1].Endpoints[0].Ready = false
 		tr.mesh.Update(s)
-		tr.tell()
+		tr.logReport()
 		tr.step("another node's slice")
 		s = withNetwork(at(43, shop()), 0, func(n *cluster.EdgeNetwork) { n.Members = append(n.Members, prefix("10.64.32.32/28")) })
 		tr.mesh.Update(s)
 		tr.pass(900 * time.Millisecond)
-		tr.tell()
+		tr.logReport()
 		tr.step("a network goes")
 		tr.mesh.Update(only(at(44, shop()), "front"))
 		tr.pass(900 * time.Millisecond)
-		tr.tell()
+		tr.logReport()
 		tr.step("its subnet is given to another one at once, and front moves")
 		s = shop()
 		back := s.Networks[0]
@@ -48,135 +48,134 @@ func TestOrder(t *testing.T) {
 		s.Networks = []cluster.EdgeNetwork{back}
 		tr.mesh.Update(at(45, s))
 		tr.pass(900 * time.Millisecond)
-		tr.tell()
+		tr.logReport()
 		tr.step("a look at everything after 30 s")
 		tr.pass(30 * time.Second)
 	})
 }
 
-// TestNoBlock is a node that has joined and has no addresses yet, and gets them.
+// TestNoBlock covers a node that has joined and receives its addresses later.
 func TestNoBlock(t *testing.T) {
 	inBubble(t, "no-block", Memory{}, func(tr *trial) {
 		s := shop()
 		s.Nodes, s.Networks, s.Services = s.Nodes[1:], nil, nil
 		tr.mesh.Update(s)
 		tr.pass(900 * time.Millisecond)
-		tr.tell()
+		tr.logReport()
 		tr.mesh.Update(at(41, shop()))
 		tr.pass(900 * time.Millisecond)
-		tr.tell()
+		tr.logReport()
 	})
 }
 
-// TestFirewallFails has a firewall that cannot be loaded: no bridge is made and
-// nothing is ready, names and WireGuard go on; it is tried again, ever less
-// often, and at once when somebody touched it.
+// TestFirewallFails checks that no bridge is created and no slice is ready while the firewall
+// cannot be loaded, but DNS keeps working. Loading is retried with backoff, and immediately after
+// an external change.
 func TestFirewallFails(t *testing.T) {
 	inBubble(t, "firewall-fails", Memory{}, func(tr *trial) {
 		tr.set(func(h *fakeHost) { h.firewallErr = errFake })
 		tr.mesh.Update(shop())
 		tr.pass(4 * time.Second)
-		tr.tell()
+		tr.logReport()
 		tr.step("names follow")
 		s := at(41, shop())
 		s.Services[1].Endpoints[0].Ready = false
 		tr.mesh.Update(s)
 		tr.pass(900 * time.Millisecond)
-		tr.tell()
+		tr.logReport()
 		tr.step("whoever was in the way is gone")
-		tr.byHand("firewall", func(h *fakeHost) { h.firewallErr = nil })
+		tr.changeExternally("firewall", func(h *fakeHost) { h.firewallErr = nil })
 		tr.pass(900 * time.Millisecond)
-		tr.tell()
+		tr.logReport()
 		tr.step("it fails again, with everything running")
-		tr.byHand("firewall", func(h *fakeHost) { h.firewallErr, h.drift = errFake, []string{"table is gone"} })
+		tr.changeExternally("firewall", func(h *fakeHost) { h.firewallErr, h.drift = errFake, []string{"table is gone"} })
 		tr.pass(100 * time.Millisecond)
-		tr.tell()
+		tr.logReport()
 		tr.step("and comes back, with nobody telling")
 		tr.set(func(h *fakeHost) { h.firewallErr = nil })
 		tr.pass(30 * time.Second)
-		tr.tell()
+		tr.logReport()
 	})
 }
 
-// TestEngineFails has an engine that is away for a while.
+// TestEngineFails covers an engine that is temporarily unreachable.
 func TestEngineFails(t *testing.T) {
 	inBubble(t, "engine-fails", Memory{}, func(tr *trial) {
 		tr.set(func(h *fakeHost) { h.bridgesErr = errors.New("the engine does not answer") })
 		tr.mesh.Update(shop())
 		tr.pass(900 * time.Millisecond)
-		tr.tell()
+		tr.logReport()
 		tr.step("it is back")
-		tr.byHand("bridges", func(h *fakeHost) { h.bridgesErr = nil })
+		tr.changeExternally("bridges", func(h *fakeHost) { h.bridgesErr = nil })
 		tr.pass(100 * time.Millisecond)
-		tr.tell()
+		tr.logReport()
 		tr.step("one network cannot be made")
-		tr.byHand("bridges", func(h *fakeHost) {
+		tr.changeExternally("bridges", func(h *fakeHost) {
 			h.refuse["jaco_shop_back"] = "10.64.16.32/28 is network lan's"
 			h.bridgeDrift = []string{"network jaco_shop_back was gone"}
 		})
 		tr.pass(100 * time.Millisecond)
-		tr.tell()
+		tr.logReport()
 	})
 }
 
-// TestWireGuardFails has a host without WireGuard: there is no MTU, so that no
-// bridge is made.
+// TestWireGuardFails checks that no bridge is created without WireGuard, because the MTU is
+// unknown.
 func TestWireGuardFails(t *testing.T) {
 	inBubble(t, "wireguard-fails", Memory{}, func(tr *trial) {
 		tr.set(func(h *fakeHost) { h.wireguardErr = errFake })
 		tr.mesh.Update(shop())
 		tr.pass(900 * time.Millisecond)
-		tr.tell()
+		tr.logReport()
 		tr.set(func(h *fakeHost) { h.wireguardErr = nil })
 		tr.pass(2 * time.Second)
-		tr.tell()
+		tr.logReport()
 		tr.step("the interface goes and does not come back")
-		tr.byHand("wireguard", func(h *fakeHost) { h.wireguardErr = errFake })
+		tr.changeExternally("wireguard", func(h *fakeHost) { h.wireguardErr = errFake })
 		tr.pass(20 * time.Millisecond)
-		tr.tell()
+		tr.logReport()
 	})
 }
 
-// TestDrift has somebody else change things: each is put right at once, and
-// told.
+// TestDrift checks that external changes are repaired immediately and reported.
 func TestDrift(t *testing.T) {
 	inBubble(t, "drift", Memory{Next: 7, Generation: 100}, func(tr *trial) {
 		tr.mesh.Update(shop())
 		tr.pass(900 * time.Millisecond)
 		tr.set(func(h *fakeHost) { h.lines = nil })
 		tr.step("the table is flushed")
-		tr.byHand("firewall", func(h *fakeHost) { h.drift = []string{"chain forward has no rules", "set members is empty"} })
+		tr.changeExternally("firewall", func(h *fakeHost) { h.drift = []string{"chain forward has no rules", "set members is empty"} })
 		tr.pass(20 * time.Millisecond)
-		tr.tell()
+		tr.logReport()
 		tr.step("the interface is deleted")
-		tr.byHand("wireguard", func(h *fakeHost) { h.meshDrift = []string{"interface jaco0 was gone"} })
+		tr.changeExternally("wireguard", func(h *fakeHost) { h.meshDrift = []string{"interface jaco0 was gone"} })
 		tr.pass(20 * time.Millisecond)
 		tr.step("a bridge is deleted: made anew, it counts once the rules were read back")
-		tr.byHand("bridges", func(h *fakeHost) { h.bridgeDrift = []string{"bridge of jaco_shop_back was gone"} })
+		tr.changeExternally("bridges", func(h *fakeHost) { h.bridgeDrift = []string{"bridge of jaco_shop_back was gone"} })
 		tr.pass(20 * time.Millisecond)
-		tr.tell()
+		tr.logReport()
 		tr.step("jacod has the first two")
 		s := shop()
 		s.EventsSeen = 8
 		tr.mesh.Update(s)
-		tr.tell()
+		tr.logReport()
 		tr.step("what nobody told of is found by the next look")
 		tr.set(func(h *fakeHost) { h.drift = []string{"rule 3 of chain input differs"} })
 		tr.pass(30 * time.Second)
-		tr.tell()
+		tr.logReport()
 	})
 }
 
-// TestDriftWhileBusy wants the firewall repaired and names told while the engine
-// takes its time.
+// TestDriftWhileBusy checks that the firewall is repaired and DNS is updated while the engine is
+// slow.
 func TestDriftWhileBusy(t *testing.T) {
 	inBubble(t, "", Memory{}, func(tr *trial) {
 		block := make(chan struct{})
 		tr.set(func(h *fakeHost) { h.block = block })
 		tr.mesh.Update(shop())
 		tr.pass(900 * time.Millisecond)
-		tr.byHand("firewall", func(h *fakeHost) { h.drift = []string{"the table is gone"} })
-		tr.pass(2 * gather)
+		tr.changeExternally("firewall", func(h *fakeHost) { h.drift = []string{"the table is gone"} })
+		tr.pass(2 * repairDelay)
 		if tr.drifted() != nil {
 			t.Error("the firewall is not repaired while the engine is busy")
 		}
@@ -199,32 +198,32 @@ func TestDriftWhileBusy(t *testing.T) {
 	})
 }
 
-// TestWordsAboutNothing wants a facility that rings all the time looked at with
-// measure, and at once again after a second of calm.
-func TestWordsAboutNothing(t *testing.T) {
+// TestSpuriousNotifications checks that a stream of notifications without drift is throttled, and
+// that repairs are fast again after a quiet second.
+func TestSpuriousNotifications(t *testing.T) {
 	inBubble(t, "", Memory{}, func(tr *trial) {
 		tr.mesh.Update(shop())
 		tr.pass(900 * time.Millisecond)
-		before := tr.looks()
+		before := tr.firewallSets()
 		for range 10_000 {
-			tr.byHand("firewall", func(*fakeHost) {})
+			tr.changeExternally("firewall", func(*fakeHost) {})
 			tr.pass(time.Millisecond)
 		}
-		if looks := tr.looks() - before; looks < 90 || looks > 130 {
+		if looks := tr.firewallSets() - before; looks < 90 || looks > 130 {
 			t.Errorf("10 s of noise made it look %d times, want about 100", looks)
 		}
-		tr.pass(2 * calm)
-		tr.byHand("firewall", func(h *fakeHost) { h.drift = []string{"x"} })
-		tr.pass(2 * gather)
+		tr.pass(2 * repairDelayResetInterval)
+		tr.changeExternally("firewall", func(h *fakeHost) { h.drift = []string{"x"} })
+		tr.pass(2 * repairDelay)
 		if tr.drifted() != nil {
 			t.Error("after the noise a change is not repaired at once")
 		}
 	})
 }
 
-// TestSettle wants many states in a row carried out as one, and none to wait
-// longer than the ceiling.
-func TestSettle(t *testing.T) {
+// TestDebounce checks that states arriving in quick succession are applied together, and that none
+// waits longer than maxDebounceDelay.
+func TestDebounce(t *testing.T) {
 	inBubble(t, "settle", Memory{}, func(tr *trial) {
 		tr.mesh.Update(shop())
 		tr.pass(900 * time.Millisecond)
@@ -236,12 +235,12 @@ func TestSettle(t *testing.T) {
 			tr.pass(4 * time.Millisecond)
 		}
 		tr.pass(900 * time.Millisecond)
-		tr.tell()
+		tr.logReport()
 	})
 }
 
-// TestRefused has a state that contradicts itself: nothing is touched, nothing
-// new may start, and what is in force is still kept so.
+// TestRefused checks that an inconsistent state changes nothing and makes all slices not ready.
+// Drift from the previous configuration is still repaired.
 func TestRefused(t *testing.T) {
 	inBubble(t, "refused", Memory{}, func(tr *trial) {
 		tr.mesh.Update(shop())
@@ -251,40 +250,40 @@ func TestRefused(t *testing.T) {
 		tr.step("one address for two")
 		tr.mesh.Update(bad)
 		tr.pass(900 * time.Millisecond)
-		tr.tell()
+		tr.logReport()
 		tr.step("drift is put right")
-		tr.byHand("firewall", func(h *fakeHost) { h.drift = []string{"the table is gone"} })
+		tr.changeExternally("firewall", func(h *fakeHost) { h.drift = []string{"the table is gone"} })
 		tr.pass(20 * time.Millisecond)
 		tr.step("and looked for")
 		tr.pass(30 * time.Second)
 		tr.step("the state is right again")
 		tr.mesh.Update(at(42, shop()))
 		tr.pass(900 * time.Millisecond)
-		tr.tell()
+		tr.logReport()
 	})
 }
 
-// TestListenersCount wants no container on a network whose names nobody answers.
-func TestListenersCount(t *testing.T) {
+// TestNotReadyWithoutDNS checks that a network is not ready while its DNS listener is not serving.
+func TestNotReadyWithoutDNS(t *testing.T) {
 	inBubble(t, "listeners", Memory{}, func(tr *trial) {
 		gateway := netip.MustParseAddr("10.64.16.33")
 		tr.set(func(h *fakeHost) { h.deaf[gateway] = "address in use by dnsmasq (12)" })
 		tr.mesh.Update(shop())
 		tr.pass(900 * time.Millisecond)
-		tr.tell()
+		tr.logReport()
 		tr.set(func(h *fakeHost) { delete(h.deaf, gateway) })
 		tr.pass(2 * time.Second)
-		tr.tell()
+		tr.logReport()
 	})
 }
 
-// TestMovedSlice wants a slice that has another subnet not ready before the
-// bridge has it.
+// TestMovedSlice checks that a slice with a new subnet is not ready until its bridge has that
+// subnet.
 func TestMovedSlice(t *testing.T) {
 	inBubble(t, "moved-slice", Memory{}, func(tr *trial) {
 		tr.mesh.Update(only(shop(), "back"))
 		tr.pass(900 * time.Millisecond)
-		tr.tell()
+		tr.logReport()
 		block := make(chan struct{})
 		tr.set(func(h *fakeHost) { h.block = block })
 		s := only(at(41, shop()), "back")
@@ -292,16 +291,15 @@ func TestMovedSlice(t *testing.T) {
 		s.Networks[0].Members[0] = prefix("10.64.16.48/28")
 		tr.mesh.Update(s)
 		tr.pass(900 * time.Millisecond)
-		tr.tell()
+		tr.logReport()
 		close(block)
 		tr.pass(900 * time.Millisecond)
-		tr.tell()
+		tr.logReport()
 	})
 }
 
-// TestReadBackAfterBridges wants a network that is there already, as after a
-// restart of the edge, ready only once its rules were read back after the look
-// at its bridge.
+// TestReadBackAfterBridges covers a network that already exists, as after a restart of the edge. It
+// must not be ready until its bridge was checked and the firewall was read back afterwards.
 func TestReadBackAfterBridges(t *testing.T) {
 	inBubble(t, "", Memory{}, func(tr *trial) {
 		hold := make(chan struct{})
@@ -322,29 +320,29 @@ func TestReadBackAfterBridges(t *testing.T) {
 	})
 }
 
-// TestWatchFails wants a watch that fails begun anew, and a look at what was
-// missed.
+// TestWatchFails checks that a failed watch is restarted, and that changes missed in between are
+// repaired.
 func TestWatchFails(t *testing.T) {
 	inBubble(t, "", Memory{}, func(tr *trial) {
 		tr.mesh.Update(shop())
 		tr.pass(900 * time.Millisecond)
-		before := tr.looks()
+		before := tr.firewallSets()
 		tr.failWatch("firewall", errors.New("no buffer space available"))
 		tr.set(func(h *fakeHost) { h.drift = []string{"changed while nobody looked"} })
-		tr.pass(watchAgain + 2*gather)
-		if tr.drifted() != nil || tr.looks() != before+1 {
-			t.Errorf("%d looks after a watch that failed, drift %q; want one, and it repaired", tr.looks()-before, tr.drifted())
+		tr.pass(watchRetryDelay + 2*repairDelay)
+		if tr.drifted() != nil || tr.firewallSets() != before+1 {
+			t.Errorf("%d looks after a watch that failed, drift %q; want one, and it repaired", tr.firewallSets()-before, tr.drifted())
 		}
-		tr.byHand("firewall", func(h *fakeHost) { h.drift = []string{"x"} })
-		tr.pass(2 * gather)
+		tr.changeExternally("firewall", func(h *fakeHost) { h.drift = []string{"x"} })
+		tr.pass(2 * repairDelay)
 		if tr.drifted() != nil {
 			t.Error("nobody watches any more")
 		}
 	})
 }
 
-// TestDoctor writes down what is said of peers.
-func TestDoctor(t *testing.T) {
+// TestPeerProbes records how the results of probing peers are reported.
+func TestPeerProbes(t *testing.T) {
 	inBubble(t, "doctor", Memory{}, func(tr *trial) {
 		tr.set(func(h *fakeHost) {
 			h.handshakes = map[string]time.Time{"n2": time.Now()}
@@ -352,7 +350,7 @@ func TestDoctor(t *testing.T) {
 		})
 		tr.mesh.Update(shop())
 		tr.pass(5 * time.Second)
-		tr.tell()
+		tr.logReport()
 		tr.step("another member")
 		s := at(41, shop())
 		s.Nodes = append(s.Nodes, node(4))
@@ -364,12 +362,12 @@ func TestDoctor(t *testing.T) {
 			h.probes["n2"] = Probe{Answered: true, RTT: time.Millisecond, MTU: 548, Reason: "packets of 1420 bytes are lost; set wireguard.mtu"}
 		})
 		tr.pass(30 * time.Second)
-		tr.tell()
+		tr.logReport()
 	})
 }
 
-// TestDown writes down what becomes of a node that is Down: connections to it are
-// refused from when it does not answer until it does, or is not Down any more.
+// TestDown checks that connections to a Down node are rejected from when it stops replying to
+// probes until it replies again or is no longer Down.
 func TestDown(t *testing.T) {
 	inBubble(t, "down", Memory{}, func(tr *trial) {
 		answers := func(yes bool) {
@@ -405,9 +403,9 @@ func TestDown(t *testing.T) {
 	})
 }
 
-// TestDownAgain wants it forgotten that a node was silent once the node is back: when
-// it is Down again for its jacod alone, connections to it go on, even while nobody can
-// ask it. Nor does an answer count that was asked for before it was back.
+// TestDownAgain checks that probe results are discarded when a node comes back. If it is later Down
+// again because only its jacod failed, connections to it must continue, even if probing fails. The
+// result of a probe that started before the node came back must not count either.
 func TestDownAgain(t *testing.T) {
 	inBubble(t, "down-again", Memory{}, func(tr *trial) {
 		state := func(index uint64, down bool) {
@@ -415,7 +413,7 @@ func TestDownAgain(t *testing.T) {
 			tr.pass(time.Second)
 		}
 		state(40, false)
-		tr.pass(4 * time.Second) // and the doctor's first round
+		tr.pass(4 * time.Second) // includes the first round of probes
 		tr.step("it loses power")
 		state(41, true)
 		tr.step("it is back")
@@ -437,7 +435,7 @@ func TestDownAgain(t *testing.T) {
 	})
 }
 
-// TestChanged wants whoever waits told of each change, and of nothing else.
+// TestChanged checks that Changed signals every change of the report, and nothing else.
 func TestChanged(t *testing.T) {
 	inBubble(t, "", Memory{}, func(tr *trial) {
 		tr.mesh.Update(shop())
@@ -447,7 +445,8 @@ func TestChanged(t *testing.T) {
 		tr.pass(45 * time.Second)
 		select {
 		case <-changed:
-			// The doctor's round is news, and the firewall's generation, in the fake.
+			// The report changed because of a round of probes, and because the fake firewall
+			// increments its generation on every Set.
 		default:
 			t.Error("nobody is told of a round of probes")
 		}

@@ -18,72 +18,70 @@ import (
 )
 
 var (
-	// ErrNoBlock is returned by Build when the state gives the node no addresses
-	// yet: it has joined, and no leader has got to it.
+	// ErrNoBlock is returned by Build when the node has joined the cluster but the leader has not
+	// assigned it addresses yet.
 	ErrNoBlock = errors.New("the cluster has not given this node its block of addresses yet")
-	// ErrConflict is returned by Build for a state in which addresses belong to
-	// two, or to nobody.
+	// ErrConflict is returned by Build when the state is inconsistent, for example because
+	// addresses overlap or lie outside the pool.
 	ErrConflict = errors.New("the state's addresses contradict each other")
 )
 
-// The labels of networks. They are the same as those of everything else that
-// JACO makes on an engine (package agent); never rename one.
+// Labels of engine networks. Package agent puts the same labels on the other objects that JACO
+// creates. They are stored in the engine and must never be renamed.
 const (
 	labelCluster    = "sh.jaco.cluster"
 	labelDeployment = "sh.jaco.deployment"
 	labelNetwork    = "sh.jaco.network"
 )
 
-// The firewall takes slices in whole pieces: this does not compile if the address
-// plan made smaller ones.
+// Compile-time check that the smallest slice is at least one firewall piece.
 const _ = uint(firewall.PieceBits - cluster.MinSliceBits)
 
-// Nor does it if nodes were given smaller blocks than those of the firewall.
+// Compile-time check that a node's block is at least one firewall block.
 const _ = uint(firewall.BlockBits - cluster.BlockBits)
 
-// dnsPort is where the resolvers of a compose file's dns listen.
+// dnsPort is the port of the resolvers in a compose file's dns field.
 const dnsPort = 53
 
-// Local is what only the machine itself knows.
+// Local holds the inputs of Build that come from this machine and not from the cluster state.
 type Local struct {
-	Interface string         // of WireGuard, at most 15 bytes
-	Mode      wireguard.Mode // asked for
-	Key       wireguard.Key  // private
-	Port      int            // WireGuard's, UDP
-	MTU       int            // bytes; 0: WireGuard's own choice
-	// Upstreams are asked for names that are not the mesh's; none: those of the
-	// node's resolv.conf.
+	Interface string         // name of the WireGuard interface, at most 15 bytes
+	Mode      wireguard.Mode // requested WireGuard implementation
+	Key       wireguard.Key  // private key
+	Port      int            // UDP port of WireGuard
+	MTU       int            // in bytes; 0 selects it automatically
+	// Upstreams are the resolvers for names outside the mesh. If it is empty, the node's
+	// resolv.conf is used.
 	Upstreams []netip.AddrPort
-	// Silent are the nodes that did not answer in the mesh, of those that are Down.
+	// Silent lists the Down nodes that also did not reply to probes over the mesh.
 	Silent []wireguard.Target
 }
 
-// Plan is the network that a node should have.
+// Plan is the desired network configuration of a node.
 type Plan struct {
 	WireGuard wireguard.Config
 	Firewall  firewall.Config
-	// Bridge has MTU 0 where Local has: it is known when WireGuard is up.
+	// Bridge.MTU is 0 if Local.MTU is 0. The value is then known only after WireGuard is up.
 	Bridge bridge.Config
 	DNS    dns.Config
 
-	// slices are the bridges in the state's terms, in the order of Bridge.Networks.
+	// slices identifies the slice of each entry in Bridge.Networks, in the same order.
 	slices []slice
-	// down are the other nodes that are Down, whether they are silent or not.
+	// down lists the other nodes that are Down, whether or not they reply to probes.
 	down []wireguard.Target
 }
 
-// slice is one bridge in the state's terms.
+// slice links a slice in the cluster state to its engine network and bridge.
 type slice struct {
 	network string
 	serial  int
 	prefix  netip.Prefix
-	engine  string // the engine's name
-	bridge  string // the interface
+	engine  string // name of the engine network
+	bridge  string // name of the bridge interface
 }
 
-// Build computes the network. It is pure and keeps nothing of the state. It
-// fails with ErrNoBlock or ErrConflict; its DNS part is BuildDNS, which does not
-// fail.
+// Build computes the node's network configuration. It is pure and does not retain state. It fails
+// with ErrNoBlock or ErrConflict. The DNS part comes from BuildDNS, which cannot fail.
 func Build(state *cluster.EdgeState, local Local) (Plan, error) {
 	plan, err := buildHost(state, local)
 	if err != nil {
@@ -93,7 +91,7 @@ func Build(state *cluster.EdgeState, local Local) (Plan, error) {
 	return plan, nil
 }
 
-// buildHost computes all but the DNS part.
+// buildHost is like Build but leaves Plan.DNS empty.
 func buildHost(state *cluster.EdgeState, local Local) (Plan, error) {
 	self, err := check(state)
 	if err != nil {
@@ -130,12 +128,12 @@ func buildHost(state *cluster.EdgeState, local Local) (Plan, error) {
 		addNetwork(&plan, state.Cluster, n)
 	}
 	plan.Firewall.Published = publishedInside(state)
-	plan.Firewall.HostGateway = addressesHere(state, func(s *cluster.EdgeService, _ string) bool { return s.HostGateway })
+	plan.Firewall.HostGateway = localAddresses(state, func(s *cluster.EdgeService, _ string) bool { return s.HostGateway })
 	plan.Firewall.Down = sortedPrefixes(plan.Firewall.Down)
 	return plan, nil
 }
 
-// sameHost reports whether both plans ask the same of the kernel and the engine.
+// sameHost reports whether both plans configure the kernel and the engine identically.
 func (p *Plan) sameHost(other *Plan) bool {
 	return reflect.DeepEqual(p.WireGuard, other.WireGuard) && reflect.DeepEqual(p.Firewall, other.Firewall) &&
 		reflect.DeepEqual(p.Bridge, other.Bridge)
@@ -165,20 +163,20 @@ func addNetwork(plan *Plan, clusterID string, n *cluster.EdgeNetwork) {
 	}
 }
 
-// publishedInside are the addresses in internal networks of containers here whose published
-// ports are open all the same, as they are on another network too. The engine leads a port
-// to the first network by name.
+// publishedInside returns the internal-network addresses of local containers that publish ports.
+// Such a container also has a non-internal network, so its ports must be reachable. The engine
+// forwards a port to the container's first network by name, which may be the internal one.
 func publishedInside(state *cluster.EdgeState) []netip.Addr {
 	internal := map[string]bool{}
 	for i := range state.Networks {
 		internal[state.Networks[i].Name] = state.Networks[i].Internal
 	}
-	return addressesHere(state, func(s *cluster.EdgeService, network string) bool { return s.Published && internal[network] })
+	return localAddresses(state, func(s *cluster.EdgeService, network string) bool { return s.Published && internal[network] })
 }
 
-// addressesHere are the addresses of containers on this node, by what their service is and
-// the network that each is of.
-func addressesHere(state *cluster.EdgeState, wanted func(s *cluster.EdgeService, network string) bool) (out []netip.Addr) {
+// localAddresses returns the sorted addresses of this node's containers for which wanted(service,
+// network) is true.
+func localAddresses(state *cluster.EdgeState, wanted func(s *cluster.EdgeService, network string) bool) (out []netip.Addr) {
 	for i := range state.Services {
 		s := &state.Services[i]
 		for j := range s.Endpoints {
@@ -196,7 +194,7 @@ func addressesHere(state *cluster.EdgeState, wanted func(s *cluster.EdgeService,
 	return slices.Compact(out)
 }
 
-// BuildDNS computes what is answered, which hangs on nothing but the state.
+// BuildDNS computes the DNS configuration. It does not depend on the kernel or the engine.
 func BuildDNS(state *cluster.EdgeState, local Local) dns.Config {
 	config := dns.Config{Pool: state.Pool, Upstreams: local.Upstreams}
 	for i := range state.Networks {
@@ -218,8 +216,8 @@ func BuildDNS(state *cluster.EdgeState, local Local) dns.Config {
 	return config
 }
 
-// addService adds a service and those of its replicas that may ask here. Down are the
-// nodes that are.
+// addService adds a service to config, and adds its replicas on this node as DNS clients. down
+// reports which nodes are Down.
 func addService(config *dns.Config, s *cluster.EdgeService, node string, down map[string]bool) {
 	service := dns.Service{Deployment: s.Deployment, Name: s.Name}
 	var networks []string
@@ -241,7 +239,7 @@ func addService(config *dns.Config, s *cluster.EdgeService, node string, down ma
 		if !local {
 			continue
 		}
-		// One that is not ready asks too: it may become so by what it learns.
+		// A replica that is not ready is a client too. It may need DNS to become ready.
 		for _, network := range slices.Sorted(maps.Keys(addresses)) {
 			config.Clients = append(config.Clients, dns.Client{
 				Address: addresses[network], Deployment: s.Deployment, Networks: networks, Upstreams: upstreams,
@@ -282,19 +280,19 @@ func comparePrefixes(a, b netip.Prefix) int {
 	return a.Bits() - b.Bits()
 }
 
-// owned is a prefix and whose it is.
+// owned is a prefix and a description of its owner.
 type owned struct {
 	prefix netip.Prefix
 	owner  string
 }
 
-// disjoint fails when two owners share an address, or one has it twice.
+// disjoint returns an error if any two prefixes overlap, even if they have the same owner.
 func disjoint(all []owned) error {
 	slices.SortFunc(all, func(a, b owned) int {
 		return cmp.Or(comparePrefixes(a.prefix, b.prefix), strings.Compare(a.owner, b.owner))
 	})
 	for i := 1; i < len(all); i++ {
-		// Of sorted prefixes that overlap, two neighbours do.
+		// If any of the sorted prefixes overlap, then two adjacent ones do.
 		if a, b := all[i-1], all[i]; a.prefix.Overlaps(b.prefix) {
 			return fmt.Errorf("%w: %s of %s and %s of %s overlap", ErrConflict, a.prefix, a.owner, b.prefix, b.owner)
 		}

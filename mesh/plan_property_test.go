@@ -12,11 +12,11 @@ import (
 	"github.com/jaco-sh/jaco/mesh/wireguard"
 )
 
-// large is a cluster of so many nodes and networks, as the node with the number
-// self sees it: each network has a slice there and on others.
+// large returns the state of node number self in a cluster with the given numbers of nodes and
+// networks. Each network has a slice on that node and on some others.
 func large(nodes, networks, self, spread int) *cluster.EdgeState {
 	s := &cluster.EdgeState{Cluster: "c1", Node: fmt.Sprintf("n%d", self), Index: 1, Pool: prefix("10.64.0.0/10")}
-	next := make([]netip.Addr, nodes) // the next free /28 of each
+	next := make([]netip.Addr, nodes) // next free /28 of each node
 	for i := range nodes {
 		n := node(i)
 		s.Nodes = append(s.Nodes, n)
@@ -43,7 +43,7 @@ func large(nodes, networks, self, spread int) *cluster.EdgeState {
 	return s
 }
 
-// skip is the address 16 further on.
+// skip returns the address 16 after a.
 func skip(a netip.Addr) netip.Addr {
 	for range 16 {
 		a = a.Next()
@@ -51,9 +51,8 @@ func skip(a netip.Addr) netip.Addr {
 	return a
 }
 
-// TestBuildProperty looks at the plans of every node of a cluster: no two peers
-// share an address, everything that a network has is routed to where it is, and
-// all nodes agree on who has what.
+// TestBuildProperty checks the plans of all nodes in a cluster. No two peers share an address,
+// every member of a network has a route, and all nodes agree on the owner of each block.
 func TestBuildProperty(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		nodes := rapid.IntRange(1, 40).Draw(t, "nodes")
@@ -79,7 +78,7 @@ func TestBuildProperty(t *testing.T) {
 	})
 }
 
-// TestBuildThousand is the same look at a few nodes of a thousand.
+// TestBuildThousand checks the plans of a few nodes in a cluster of a thousand.
 func TestBuildThousand(t *testing.T) {
 	for _, self := range []int{0, 1, 500, 999} {
 		state := large(1000, 200, self, 12)
@@ -100,7 +99,7 @@ type failer interface {
 	Helper()
 }
 
-// checkPlan compares pairs naively, unlike what it checks.
+// checkPlan checks a plan by brute force, so that it shares no algorithm with Build.
 func checkPlan(t failer, state *cluster.EdgeState, plan Plan) {
 	t.Helper()
 	var all []netip.Prefix
@@ -143,14 +142,14 @@ func checkPlan(t failer, state *cluster.EdgeState, plan Plan) {
 func ownPrefix(state *cluster.EdgeState, p netip.Prefix) bool {
 	for _, n := range state.Nodes {
 		if n.Name == state.Node {
-			return holds(n.Blocks, p)
+			return withinAny(n.Blocks, p)
 		}
 	}
 	return false
 }
 
-// BenchmarkBuild is the node of a thousand with 200 networks; the budget is 20
-// ms (issue: mesh.Build at 1,000 nodes).
+// BenchmarkBuild measures Build for a node with 200 networks in a cluster of 1,000 nodes. The
+// budget is 20 ms.
 func BenchmarkBuild(b *testing.B) {
 	state := large(1000, 200, 500, 12)
 	for i := range 2000 {

@@ -13,15 +13,15 @@ import (
 	"github.com/jaco-sh/jaco/mesh/wireguard"
 )
 
-// TestBuild prints what is computed of a state.
+// TestBuild compares plans with golden files.
 func TestBuild(t *testing.T) {
 	alone := &cluster.EdgeState{Cluster: "c1", Node: "n1", Pool: prefix("10.64.0.0/10"), Nodes: []cluster.EdgeNode{node(1)}}
 	ingress := withNode(withNode(shop(), 0, func(n *cluster.EdgeNode) { n.Ingress = true }), 2, func(n *cluster.EdgeNode) { n.Ingress = true })
 	ingress.Networks, ingress.Services = nil, nil
 	grown := withNode(shop(), 1, func(n *cluster.EdgeNode) { n.Blocks = append([]netip.Prefix{prefix("10.80.0.0/20")}, n.Blocks...) })
 	grown.Networks, grown.Services = nil, nil
-	// Of the nodes that are Down one is this one, and n3 answers; n4 is back, and n5 has
-	// joined anew, with another address than the n5 that was silent.
+	// Only n2 should be treated as unreachable. n1 is this node, n3 replies to probes, and n4 is no
+	// longer Down. n5 has rejoined with a different address than the one that did not reply.
 	down := withNode(shop(), 1, func(n *cluster.EdgeNode) { n.Blocks = append([]netip.Prefix{prefix("10.80.0.0/20")}, n.Blocks...) })
 	down.Nodes, down.Networks, down.Services = append(down.Nodes, node(4), node(5)), nil, nil
 	for _, i := range []int{0, 1, 2, 4} {
@@ -55,8 +55,8 @@ func TestBuild(t *testing.T) {
 	}
 }
 
-// TestBuildKeepsOrder wants the same plan whatever order the state is in.
-func TestBuildKeepsOrder(t *testing.T) {
+// TestBuildIgnoresOrder checks that the plan does not depend on the order of the lists in the state.
+func TestBuildIgnoresOrder(t *testing.T) {
 	turned := shop()
 	slices.Reverse(turned.Nodes)
 	slices.Reverse(turned.Networks)
@@ -76,8 +76,7 @@ func TestBuildKeepsOrder(t *testing.T) {
 	}
 }
 
-// TestBuildRefuses wants every state refused by which addresses would be
-// somebody else's too.
+// TestBuildRefuses checks that Build rejects states with conflicting or invalid addresses.
 func TestBuildRefuses(t *testing.T) {
 	for _, test := range []struct {
 		name  string
@@ -116,7 +115,7 @@ func TestBuildRefuses(t *testing.T) {
 	}
 }
 
-// TestPlanHidesTheKey wants no private key in what is printed.
+// TestPlanHidesTheKey checks that a printed plan does not contain the private key.
 func TestPlanHidesTheKey(t *testing.T) {
 	hidden := local
 	for i := range hidden.Key {
@@ -131,8 +130,8 @@ func TestPlanHidesTheKey(t *testing.T) {
 	}
 }
 
-// TestNamesOfNoneReady leads to replicas that run and are not ready, as long as they
-// are not about to end and their node answers.
+// TestNamesOfNoneReady checks that a replica that is not ready counts as running for DNS, unless it
+// is stopping or its node is Down.
 func TestNamesOfNoneReady(t *testing.T) {
 	state := &cluster.EdgeState{
 		Node:  "n1",

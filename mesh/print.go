@@ -9,7 +9,7 @@ import (
 	"github.com/jaco-sh/jaco/mesh/firewall"
 )
 
-// String prints the plan for people and goldens, without the private key.
+// String formats the plan for debugging and golden files. It omits the private key.
 func (p Plan) String() string {
 	var b strings.Builder
 	w := p.WireGuard
@@ -77,7 +77,7 @@ func (p Plan) printDNS(b *strings.Builder) {
 	}
 }
 
-// join prints values with blanks between them, or "-".
+// join formats values separated by spaces, or returns "-" if there are none.
 func join[T fmt.Stringer](values []T) string {
 	var parts []string
 	for _, v := range values {

@@ -11,51 +11,52 @@ import (
 	"github.com/jaco-sh/jaco/mesh/wireguard"
 )
 
-// status is what the report is made from.
+// status holds the inputs of the report.
 type status struct {
-	report cluster.EdgeReport // the last one
+	report cluster.EdgeReport // the most recent report
 
-	names uint64 // the index that DNS follows
-	host  uint64 // the index that kernel and engine follow
+	dnsIndex  uint64 // index of the state that DNS has applied
+	hostIndex uint64 // index of the state that the kernel and the engine have applied
 
-	refused string // why the last state was
-	waiting string // why there is nothing to do yet
-	tunnel  string // why WireGuard does not work
-	isolate string // why the firewall does not
-	engine  string // why nothing is known of the bridges
+	refused      string // why the latest state was refused
+	waiting      string // why there is no plan yet
+	wireguardErr string // error of WireGuard
+	firewallErr  string // error of the firewall
+	bridgesErr   string // error of the bridges
 
 	mode       wireguard.Mode
-	mtu        int // WireGuard's
+	mtu        int // MTU of the WireGuard interface
 	generation uint64
 
-	slices []slice // of the last plan
-	// bridges is bridge.Result.Ready, for networks with these subnets.
+	slices []slice // slices of the latest plan
+	// bridges is the latest bridge.Result.Ready. subnets holds the subnet that each of those
+	// networks had at the time.
 	bridges map[string]string
 	subnets map[string]netip.Prefix
-	// isolated are the interfaces, with their subnets, that the firewall had rules
-	// for when it was read back after their bridges were looked at.
+	// isolated maps bridge interfaces to their subnets. It lists the bridges that had firewall
+	// rules when the table was read back after the bridges were set up.
 	isolated map[string]netip.Prefix
 
 	peers   []cluster.PeerStatus
 	peersAt int64  // Unix seconds
-	blocked string // what another firewall is seen to drop
+	blocked string // describes traffic that another firewall drops
 }
 
 func newStatus(config Config) status {
 	return status{
 		mode: config.Mode, generation: config.Memory.Generation,
-		waiting: "jacod has not said yet what this node's network is",
-		tunnel:  "wireguard: not set up yet", isolate: "not loaded yet",
+		waiting:      "jacod has not said yet what this node's network is",
+		wireguardErr: "wireguard: not set up yet", firewallErr: "not loaded yet",
 	}
 }
 
-// update changes the status, and tells whoever waits when the report is another
-// one by that.
+// update applies change to the status and rebuilds the report. It notifies waiters if the report
+// changed.
 func (m *Mesh) update(change func(*status)) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	change(&m.status)
-	next := m.build(listenerProblems(m.deps.DNS.Status()), m.journal.pending())
+	next := m.buildReport(listenerProblems(m.deps.DNS.Status()), m.journal.pending())
 	if reflect.DeepEqual(next, m.status.report) {
 		return
 	}
@@ -63,34 +64,34 @@ func (m *Mesh) update(change func(*status)) {
 	m.broadcast.tell()
 }
 
-// publish makes the report anew of what did not go through update.
+// publish rebuilds the report after a change outside the status, such as a new event.
 func (m *Mesh) publish() { m.update(func(*status) {}) }
 
-// build makes the report, of which the events become a part. The caller holds mu.
-func (m *Mesh) build(listeners map[netip.Addr]string, events []cluster.EdgeEvent) cluster.EdgeReport {
+// buildReport builds the report, which takes ownership of events. The caller must hold m.mu.
+func (m *Mesh) buildReport(listeners map[netip.Addr]string, events []cluster.EdgeEvent) cluster.EdgeReport {
 	s := &m.status
 	report := cluster.EdgeReport{
 		Version: m.config.Version, PID: m.config.PID,
-		Applied:   min(s.names, s.host),
-		Names:     s.names,
+		Applied:   min(s.dnsIndex, s.hostIndex),
+		Names:     s.dnsIndex,
 		PublicKey: slices.Clone(m.config.PublicKey[:]), Port: uint16(m.config.Local.Port), Events: events,
 		MeshBeat: cluster.MeshBeat{
 			Mode: string(s.mode), Peers: s.peers, PeersAt: s.peersAt,
-			Firewall: cluster.FirewallStatus{Reason: cmp.Or(s.waiting, s.isolate), Generation: s.generation, Blocked: s.blocked},
+			Firewall: cluster.FirewallStatus{Reason: cmp.Or(s.waiting, s.firewallErr), Generation: s.generation, Blocked: s.blocked},
 		},
 	}
 	if s.waiting == "" {
-		report.Problem = cmp.Or(s.refused, s.tunnel)
+		report.Problem = cmp.Or(s.refused, s.wireguardErr)
 	}
 	if state := m.state.Load(); state != nil {
-		report.Named, _ = named(state, m.deps.DNS, m.deps.Clock())
+		report.Named, _ = cachedReplicas(state, m.deps.DNS, m.deps.Clock())
 		for i := range events {
 			events[i].Event.Node = state.Node
 		}
 	}
 	report.Firewall.Ready = report.Firewall.Reason == ""
 	for _, slice := range s.slices {
-		why := cmp.Or(report.Problem, s.trouble(slice, listeners))
+		why := cmp.Or(report.Problem, s.notReadyReason(slice, listeners))
 		report.Networks = append(report.Networks, cluster.EdgeReady{
 			Network: slice.network, Serial: slice.serial, Prefix: slice.prefix, Ready: why == "", Reason: why,
 		})
@@ -98,16 +99,16 @@ func (m *Mesh) build(listeners map[netip.Addr]string, events []cluster.EdgeEvent
 	return report
 }
 
-// trouble is why no container may start on a slice, "" when one may.
-func (s *status) trouble(slice slice, listeners map[netip.Addr]string) string {
+// notReadyReason returns why containers must not start on a slice, or "" if they may.
+func (s *status) notReadyReason(slice slice, listeners map[netip.Addr]string) string {
 	bridge, known := s.bridges[slice.engine]
 	switch {
 	case s.waiting != "":
 		return s.waiting
-	case s.isolate != "":
-		return "firewall: " + s.isolate
-	case s.engine != "":
-		return s.engine
+	case s.firewallErr != "":
+		return "firewall: " + s.firewallErr
+	case s.bridgesErr != "":
+		return s.bridgesErr
 	case !known || s.subnets[slice.engine] != slice.prefix:
 		return "its bridge was not made yet"
 	case bridge != "":
@@ -118,7 +119,7 @@ func (s *status) trouble(slice slice, listeners map[netip.Addr]string) string {
 	return listeners[slice.prefix.Addr().Next()]
 }
 
-// listenerProblems are the gateways that nobody answers names on, and why.
+// listenerProblems returns the reason for each gateway address on which DNS is not being served.
 func listenerProblems(status dns.Status) map[netip.Addr]string {
 	problems := map[netip.Addr]string{}
 	for _, l := range status.Listeners {

@@ -9,48 +9,47 @@ import (
 	"github.com/jaco-sh/jaco/mesh/wireguard"
 )
 
-// Another firewall of the machine may drop what the rules of this node let pass: an accept
-// in one table does not outdo a drop in another. No rule says so for certain. So the doctor
-// tries what matters where it matters, from within the networks of some containers.
+// Another firewall on the machine may drop traffic that JACO's rules accept, because a drop in any
+// nftables table is final. That cannot be detected reliably by reading rules. The probe loop
+// therefore tests DNS and connectivity from inside the network namespaces of a few containers.
 
-// Containers sees the network as containers of this node have it.
+// Containers probes the network from inside this node's containers.
 type Containers interface {
-	// Look asks the node for a name, and the others for echoes, from within a
-	// container's network. An error means that nothing was found out, mostly as the
-	// container has ended.
+	// Look sends a DNS query to the node and pings from.Others, from inside a container's network
+	// namespace. An error means that there is no result, usually because the container has exited.
 	Look(ctx context.Context, from Lookout, mtu int) (Outlook, error)
 }
 
-// Lookout is a container of this node to look from.
+// Lookout is a container on this node from which probes are sent.
 type Lookout struct {
-	Network string // the engine's name
+	Network string // the network's name in the engine
 	Address netip.Addr
 	Gateway netip.Addr
-	Others  []wireguard.Target // containers of the same network, one a node, with the node's name
+	Others  []wireguard.Target // containers to ping: same network, one per node, named after the node
 }
 
-// Outlook is what was seen from there.
+// Outlook is the result of probing from a Lookout.
 type Outlook struct {
-	Named  bool    // the node answered
+	Named  bool    // the node's DNS server replied
 	Others []Probe // in the order of Lookout.Others
 }
 
-// maxLookouts bounds the containers of one round.
+// maxLookouts is the maximum number of containers that one round probes from.
 const maxLookouts = 4
 
-// What is told of it.
+// Messages for traffic that another firewall blocks.
 const (
-	blockedNames = "another firewall of this machine drops the names that containers ask for: let UDP and TCP port 53 in from the interfaces jb*"
-	blockedWay   = "the nodes reach each other, and their containers do not: another firewall of one of the two machines drops what is forwarded between jb* and the mesh's interface"
+	blockedDNSMessage        = "another firewall of this machine drops the names that containers ask for: let UDP and TCP port 53 in from the interfaces jb*"
+	blockedForwardingMessage = "the nodes reach each other, and their containers do not: another firewall of one of the two machines drops what is forwarded between jb* and the mesh's interface"
 )
 
-// lookouts chooses containers from which all nodes are seen that have containers of the same
-// networks, as far as maxLookouts allows.
+// lookouts chooses up to maxLookouts local containers to probe from. Together they cover as many as
+// possible of the nodes that have containers on the same networks.
 func lookouts(state *cluster.EdgeState, here []slice) (out []Lookout) {
-	away := map[string]bool{state.Node: true} // nodes that are seen already, or cannot be
+	skip := map[string]bool{state.Node: true} // nodes to skip: this one, down or already covered
 	for i := range state.Nodes {
 		if n := &state.Nodes[i]; n.Down {
-			away[n.Name] = true
+			skip[n.Name] = true
 		}
 	}
 	members := containersOf(state, here)
@@ -60,8 +59,8 @@ func lookouts(state *cluster.EdgeState, here []slice) (out []Lookout) {
 			switch {
 			case t.Name == state.Node && s.prefix.Contains(t.Address):
 				l.Address = t.Address
-			case !away[t.Name]:
-				away[t.Name] = true
+			case !skip[t.Name]:
+				skip[t.Name] = true
 				l.Others = append(l.Others, t)
 			}
 		}
@@ -71,14 +70,15 @@ func lookouts(state *cluster.EdgeState, here []slice) (out []Lookout) {
 			}
 			continue
 		}
-		for _, t := range l.Others { // they may be seen from another one
-			delete(away, t.Name)
+		for _, t := range l.Others { // a later slice may cover these nodes
+			delete(skip, t.Name)
 		}
 	}
 	return out
 }
 
-// containersOf are the containers of the networks that are here, with their nodes' names.
+// containersOf returns the containers on each network that has a slice on this node. Each target is
+// named after the container's node. Stopping containers are left out.
 func containersOf(state *cluster.EdgeState, here []slice) map[string][]wireguard.Target {
 	members := map[string][]wireguard.Target{}
 	for _, s := range here {
@@ -99,12 +99,12 @@ func containersOf(state *cluster.EdgeState, here []slice) map[string][]wireguard
 	return members
 }
 
-// blocked is what one round from within found held back: nodes whose containers are not
-// reached, and "" for names.
+// blocked is the set of failures in one round of probes from inside containers. A key is the name
+// of a node whose containers did not reply, or "" if DNS did not reply.
 type blocked map[string]bool
 
-// lookInside is such a round.
-func (m *Mesh) lookInside(ctx context.Context, mtu int) blocked {
+// probeFromContainers runs one round of probes from inside containers.
+func (m *Mesh) probeFromContainers(ctx context.Context, mtu int) blocked {
 	state := m.state.Load()
 	if state == nil || m.deps.Containers == nil {
 		return nil

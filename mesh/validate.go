@@ -8,8 +8,8 @@ import (
 	"github.com/jaco-sh/jaco/mesh/wireguard"
 )
 
-// check refuses a state by which no network can be isolated, and returns the
-// edge's own node.
+// check validates the addresses in state and returns the entry of this node. It rejects states in
+// which networks could not be isolated from each other.
 func check(state *cluster.EdgeState) (*cluster.EdgeNode, error) {
 	if !state.Pool.IsValid() || !state.Pool.Addr().Is4() {
 		return nil, fmt.Errorf("%w: the pool %s is not a prefix of IPv4", ErrConflict, state.Pool)
@@ -43,7 +43,7 @@ func check(state *cluster.EdgeState) (*cluster.EdgeNode, error) {
 	return self, checkNetworks(state, self)
 }
 
-// checkNode refuses a node that could not be a peer.
+// checkNode checks that n has the key and addresses that a WireGuard peer needs.
 func checkNode(pool netip.Prefix, n *cluster.EdgeNode) error {
 	if len(n.PublicKey) != len(wireguard.Key{}) {
 		return fmt.Errorf("%w: the key of node %s has %d bytes", ErrConflict, n.Name, len(n.PublicKey))
@@ -53,14 +53,14 @@ func checkNode(pool netip.Prefix, n *cluster.EdgeNode) error {
 			return fmt.Errorf("%w: block %s of node %s is not in the pool %s", ErrConflict, b, n.Name, pool)
 		}
 	}
-	if !holds(n.Blocks, netip.PrefixFrom(n.Address, n.Address.BitLen())) {
+	if !withinAny(n.Blocks, netip.PrefixFrom(n.Address, n.Address.BitLen())) {
 		return fmt.Errorf("%w: the address %s of node %s is in none of its blocks", ErrConflict, n.Address, n.Name)
 	}
 	return nil
 }
 
-// checkNetworks refuses networks that share an address, with each other or with
-// a node, and slices that are not this node's.
+// checkNetworks checks that networks do not overlap each other or a node's address, and that every
+// slice lies in one of this node's blocks.
 func checkNetworks(state *cluster.EdgeState, self *cluster.EdgeNode) error {
 	var members []owned
 	engine := map[string]bool{}
@@ -77,15 +77,15 @@ func checkNetworks(state *cluster.EdgeState, self *cluster.EdgeNode) error {
 			switch {
 			case engine[name]:
 				return fmt.Errorf("%w: network %s is there twice", ErrConflict, name)
-			case !holds(self.Blocks, s.Prefix):
+			case !withinAny(self.Blocks, s.Prefix):
 				return fmt.Errorf("%w: %s of network %s is in none of this node's blocks", ErrConflict, s.Prefix, name)
-			case !holds(n.Members, s.Prefix):
+			case !withinAny(n.Members, s.Prefix):
 				return fmt.Errorf("%w: %s of network %s is not one of its members", ErrConflict, s.Prefix, name)
 			}
 			engine[name] = true
 		}
 	}
-	// A node's own address is nobody's in a network: it stands for its processes.
+	// A node's mesh address identifies its host processes, so no network may contain it.
 	for i := range state.Nodes {
 		n := &state.Nodes[i]
 		members = append(members, owned{netip.PrefixFrom(n.Address, n.Address.BitLen()), "node " + n.Name})
@@ -93,13 +93,13 @@ func checkNetworks(state *cluster.EdgeState, self *cluster.EdgeNode) error {
 	return disjoint(members)
 }
 
-// within reports whether outer holds all of p.
+// within reports whether outer contains all of p.
 func within(p, outer netip.Prefix) bool {
 	return p.IsValid() && outer.Bits() <= p.Bits() && outer.Contains(p.Addr())
 }
 
-// holds reports whether one of the prefixes holds all of p.
-func holds(prefixes []netip.Prefix, p netip.Prefix) bool {
+// withinAny reports whether one of the prefixes contains all of p.
+func withinAny(prefixes []netip.Prefix, p netip.Prefix) bool {
 	for _, outer := range prefixes {
 		if within(p, outer) {
 			return true

@@ -10,9 +10,9 @@ import (
 	"github.com/jaco-sh/jaco/mesh/dns"
 )
 
-// TestNamed: a replica that stops is told to be known to clients for as long as an
-// answer may live, and not a moment longer; one that nobody asked for is not.
-func TestNamed(t *testing.T) {
+// TestCachedReplicas checks that a stopping replica is reported as cached for exactly as long as a DNS
+// answer can be in use. A replica without a recent answer is not reported.
+func TestCachedReplicas(t *testing.T) {
 	inBubble(t, "", Memory{}, func(tr *trial) {
 		tr.set(func(h *fakeHost) {
 			h.named = map[netip.Addr]time.Time{

@@ -8,9 +8,10 @@ import (
 	"github.com/jaco-sh/jaco/mesh/dns"
 )
 
-// named are the replicas of state that are stopping and whose address a client may
-// still know from an answer, sorted, and when that changes next; zero: it does not.
-func named(state *cluster.EdgeState, server DNS, now time.Time) (ids []string, next time.Time) {
+// cachedReplicas returns the sorted IDs of stopping replicas whose address a client may still have
+// cached from a DNS answer. next is when the first of them expires, or the zero time if there are
+// none.
+func cachedReplicas(state *cluster.EdgeState, server DNS, now time.Time) (ids []string, next time.Time) {
 	for i := range state.Services {
 		for _, e := range state.Services[i].Endpoints {
 			if !e.Stopping {
@@ -35,14 +36,15 @@ func named(state *cluster.EdgeState, server DNS, now time.Time) (ids []string, n
 	return ids, next
 }
 
-// untilForgotten is pause, or less when an address is forgotten before.
-func (m *Mesh) untilForgotten(pause time.Duration) time.Duration {
+// untilCacheExpiry returns pause, or the time until the result of cachedReplicas changes if that is
+// shorter.
+func (m *Mesh) untilCacheExpiry(pause time.Duration) time.Duration {
 	state := m.state.Load()
 	if state == nil {
 		return pause
 	}
 	now := m.deps.Clock()
-	if _, next := named(state, m.deps.DNS, now); !next.IsZero() {
+	if _, next := cachedReplicas(state, m.deps.DNS, now); !next.IsZero() {
 		return min(pause, max(next.Sub(now), 0))
 	}
 	return pause

@@ -16,7 +16,7 @@ import (
 
 var update = flag.Bool("update", false, "write the golden files anew")
 
-// golden compares with testdata/name.
+// golden compares got with the file testdata/name.
 func golden(t *testing.T, name, got string) {
 	t.Helper()
 	path := filepath.Join("testdata", name)
@@ -36,7 +36,7 @@ func golden(t *testing.T, name, got string) {
 
 func prefix(s string) netip.Prefix { return netip.MustParsePrefix(s) }
 
-// node is a member with one block, 10.64.<16×number>.0/20.
+// node returns a node with one block, 10.64.<16×number>.0/20.
 func node(number int) cluster.EdgeNode {
 	block := netip.PrefixFrom(netip.AddrFrom4([4]byte{10, 64 + byte(number>>4), byte(number << 4), 0}), 20)
 	key := make([]byte, len(wireguard.Key{}))
@@ -50,7 +50,8 @@ func node(number int) cluster.EdgeNode {
 
 var local = Local{Interface: "jaco0", Mode: wireguard.Auto, Key: wireguard.Key{7}, Port: 51820}
 
-// shop is a state of three nodes with two networks of one deployment on n1.
+// shop returns the state of n1 in a cluster of three nodes, with one deployment that has two
+// networks.
 func shop() *cluster.EdgeState {
 	return &cluster.EdgeState{
 		Cluster: "c1", Node: "n1", Index: 40, Pool: prefix("10.64.0.0/10"),

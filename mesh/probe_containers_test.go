@@ -10,7 +10,7 @@ import (
 	"github.com/jaco-sh/jaco/cluster"
 )
 
-// fakeContainers are those of a host that has other firewalls.
+// fakeContainers simulates probes from inside containers on a host that has other firewalls.
 type fakeContainers struct{ *fakeHost }
 
 func (f fakeContainers) Look(_ context.Context, from Lookout, _ int) (Outlook, error) {
@@ -29,9 +29,9 @@ func (f fakeContainers) Look(_ context.Context, from Lookout, _ int) (Outlook, e
 	return seen, nil
 }
 
-// TestInside writes down what is said of firewalls that drop what containers send: nothing
-// after one round alone, as a container may have ended.
-func TestInside(t *testing.T) {
+// TestProbesFromContainers records how traffic that another firewall drops is reported. A single failed round is
+// not reported, because a container may just have exited.
+func TestProbesFromContainers(t *testing.T) {
 	inBubble(t, "inside", Memory{}, func(tr *trial) {
 		tr.set(func(h *fakeHost) {
 			h.inside = true
@@ -39,25 +39,25 @@ func TestInside(t *testing.T) {
 		})
 		tr.mesh.Update(shop())
 		tr.pass(5 * time.Second)
-		tr.tell()
+		tr.logReport()
 		tr.step("a container of n2 has just ended")
 		tr.set(func(h *fakeHost) { h.unreached = map[string]bool{"n2": true} })
 		tr.pass(28 * time.Second)
 		tr.set(func(h *fakeHost) { h.unreached = nil })
 		tr.pass(3 * time.Second)
-		tr.tell()
+		tr.logReport()
 		tr.step("another firewall drops everything")
 		tr.set(func(h *fakeHost) { h.nameless, h.unreached = true, map[string]bool{"n2": true} })
 		tr.pass(35 * time.Second)
-		tr.tell()
+		tr.logReport()
 		tr.step("it is mended")
 		tr.set(func(h *fakeHost) { h.nameless, h.unreached = false, nil })
 		tr.pass(31 * time.Second)
-		tr.tell()
+		tr.logReport()
 	})
 }
 
-// TestLookouts chooses few containers from which many nodes are seen.
+// TestLookouts checks that lookouts covers many nodes with few containers.
 func TestLookouts(t *testing.T) {
 	state := &cluster.EdgeState{Node: "n1"}
 	var here []slice
@@ -82,7 +82,8 @@ func TestLookouts(t *testing.T) {
 	if text := fmt.Sprint(got[0], got[1]); text != "{w0 10.64.16.18 10.64.16.17 [{n2 10.64.32.2} {n-w0 10.64.48.2}]} {w1 10.64.16.34 10.64.16.33 [{n-w1 10.64.48.2}]}" {
 		t.Errorf("looks from %s", text)
 	}
-	// A network without a container here shows nothing, one without others the names alone.
+	// A network without a local container is skipped. A network without remote containers still
+	// tests DNS.
 	state.Services[0].Endpoints = state.Services[0].Endpoints[1:]
 	state.Services[1].Endpoints = state.Services[1].Endpoints[:1]
 	if text := fmt.Sprint(lookouts(state, here[:2])); text != "[{w1 10.64.16.34 10.64.16.33 []}]" {

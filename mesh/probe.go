@@ -1,0 +1,134 @@
+package mesh
+
+import (
+	"context"
+	"math"
+	"slices"
+	"time"
+
+	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/mesh/wireguard"
+)
+
+const (
+	// probeInterval is the time between two rounds of probes.
+	probeInterval = 30 * time.Second
+	// earlyProbeDelay replaces probeInterval in two cases. After the peers change, it gives new
+	// peers a moment to come up. After a probe from inside a container fails, it schedules the
+	// round that confirms the failure. One failure is not reported, because the container may just
+	// have exited.
+	earlyProbeDelay = 2 * time.Second
+	// probeTimeout limits one round of probes.
+	probeTimeout = 10 * time.Second
+	// noHandshake is the handshake age of a peer that never completed a handshake.
+	noHandshake = -1
+)
+
+// Prober measures the connectivity to peers.
+type Prober interface {
+	// Probe pings all targets concurrently, with small packets and with packets of mtu bytes. It
+	// returns one result per target, in order, within a few seconds.
+	Probe(ctx context.Context, targets []wireguard.Target, mtu int) ([]Probe, error)
+}
+
+// Probe is the result of probing one target.
+type Probe struct {
+	Answered bool
+	RTT      time.Duration // round-trip time of a small packet; 0 if there was no reply
+	MTU      int           // size in bytes of the largest packet that got a reply, or 0
+	Reason   string        // describes the problem; empty if there is none
+}
+
+// setProbeTargets makes the plan's peers the targets of future probes.
+func (m *Mesh) setProbeTargets(plan Plan) {
+	targets := make([]wireguard.Target, 0, len(plan.WireGuard.Peers))
+	for i, p := range plan.WireGuard.Peers {
+		// Build lists WireGuard.Peers and Firewall.Peers in the same order.
+		targets = append(targets, wireguard.Target{Name: p.Name, Address: plan.Firewall.Peers[i]})
+	}
+	if old := m.targets.Swap(&targets); old == nil || !slices.Equal(*old, targets) {
+		wake(m.newPeers)
+	}
+}
+
+// probeLoop probes all peers periodically until ctx is done.
+func (m *Mesh) probeLoop(ctx context.Context) {
+	timer := time.NewTimer(probeInterval)
+	defer timer.Stop()
+	var previous blocked // failures seen from inside containers in the previous round
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-m.newPeers:
+			timer.Reset(earlyProbeDelay)
+			continue
+		case <-m.newDown:
+			m.probeDownNodes(ctx)
+			continue
+		case <-timer.C:
+		}
+		pause := probeInterval
+		if targets, mtu := m.targets.Load(), m.currentMTU(); targets != nil && mtu > 0 {
+			found := m.probePeers(ctx, *targets, mtu, previous)
+			for what := range found {
+				if !previous[what] {
+					pause = earlyProbeDelay
+				}
+			}
+			previous = found
+		}
+		m.probeDownNodes(ctx)
+		timer.Reset(pause)
+	}
+}
+
+// probePeers runs one round of probes and publishes the results. It returns the failures that it
+// saw from inside containers. Such a failure is published only if it is also in previous, the result
+// of the previous round.
+func (m *Mesh) probePeers(ctx context.Context, targets []wireguard.Target, mtu int, previous blocked) blocked {
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+	defer cancel()
+	probes, err := m.deps.Prober.Probe(ctx, targets, mtu)
+	if err != nil {
+		m.deps.Logger.Warn("cannot probe the other nodes", "error", err)
+	}
+	// Read the handshakes after probing, because a probe triggers a missing handshake.
+	handshakes, err := m.deps.WireGuard.Handshakes(ctx)
+	if err != nil {
+		m.deps.Logger.Warn("cannot read WireGuard's handshakes", "error", err)
+	}
+	if ctx.Err() != nil && len(probes) < len(targets) {
+		return previous // discard an incomplete round
+	}
+	found := m.probeFromContainers(ctx, mtu)
+	now := m.deps.Clock()
+	peers := make([]cluster.PeerStatus, 0, len(targets))
+	for i, t := range targets {
+		peer := cluster.PeerStatus{Node: t.Name, HandshakeAge: noHandshake, Reason: "it could not be probed"}
+		if at := handshakes[t.Name]; !at.IsZero() {
+			peer.HandshakeAge = math.Max(0, math.Round(now.Sub(at).Seconds()))
+		}
+		if i < len(probes) {
+			p := probes[i]
+			peer.RTT, peer.MTU, peer.Reason = float64(p.RTT.Microseconds())/1000, p.MTU, p.Reason
+			if !p.Answered && peer.Reason == "" {
+				peer.Reason = "it does not answer"
+			}
+			if peer.Reason == "" && found[t.Name] && previous[t.Name] {
+				peer.Reason = blockedForwardingMessage
+			}
+		}
+		peers = append(peers, peer)
+	}
+	m.update(func(s *status) {
+		for i := range peers {
+			peers[i].Mode = string(s.mode)
+		}
+		s.peers, s.peersAt, s.blocked = peers, now.Unix(), ""
+		if found[""] && previous[""] {
+			s.blocked = blockedDNSMessage
+		}
+	})
+	return found
+}
