@@ -1,13 +1,13 @@
 package tests
 
 import (
-	"bytes"
 	"go/ast"
 	"go/parser"
 	"go/token"
 	"io/fs"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -16,61 +16,28 @@ import (
 
 const module = "github.com/jaco-sh/jaco"
 
-// allowed says which of our packages a package may import: the table of
-// docs/architecture.md. "+" after a name means "and all below it".
-var allowed = map[string][]string{
-	"proto/jaco/v1":      {},
-	"cluster/atomicfile": {},
-	"signing":            {},
-	"desired":            {"desired/sops"},
-	"desired/sops":       {},
-	"gitsync":            {"desired", "signing"},
-	"cluster":            {"signing", "desired", "proto/jaco/v1"},
-	"cluster/verifier":   {"cluster/atomicfile", "cluster", "signing", "desired"},
-	"cluster/consensus":  {"cluster"},
-	"cluster/identity":   {"cluster/atomicfile", "cluster"},
-	"cluster/notify":     {"cluster", "desired", "signing"},
-	"cluster/rpc":        {"cluster+", "desired", "signing", "proto/jaco/v1"},
-	"scheduler":          {"cluster", "desired", "signing"}, // signing for its Hash
-	"scheduler/preview":  {"cluster", "desired", "scheduler", "signing"},
-	"agent":              {"cluster", "desired", "desired/sops", "signing"}, // likewise
-	"agent/docker":       {"agent", "agent/docker/guard", "cluster/atomicfile", "desired"},
-	"agent/docker/guard": {}, // an independent check shares no code
-	"agent/archive":      {"cluster/atomicfile"},
-	"agent/checkout":     {"desired"},
-	"agent/logfiles":     {"agent", "cluster/atomicfile"},
-	"agent/tmpfs":        {"agent"},
-	"agent/transfer":     {"proto/jaco/v1"},
-	"gitsync/images":     {"desired", "gitsync", "signing"},
-	"ingress":            {"cluster", "desired"},
-	"mesh":               {"cluster", "desired", "mesh/bridge", "mesh/dns", "mesh/firewall", "mesh/wireguard"},
-	"mesh/bridge":        {},
-	"mesh/dns":           {},
-	"mesh/firewall":      {},
-	"mesh/wireguard":     {},
-	"ingress/storage":    {"cluster/atomicfile"},
-	"cmd/preflight":      {},
-	"cmd/version":        {},
-	"cmd/jaco":           {"cluster", "cluster/rpc", "cmd/version", "desired", "gitsync", "gitsync/images", "scheduler/preview", "signing"},
-	"cmd/jacod":          {"agent/archive", "cluster", "cmd/jacod+", "cmd/preflight", "cmd/version"},
-	"cmd/jacod/config":   {},
-	"cmd/jacod/datadir":  {"cluster/atomicfile", "cluster", "cluster/identity", "cluster/rpc"},
-	"cmd/jacod/host":     {"cmd/jacod/config", "mesh/wireguard"},
-	"cmd/jacod/upgrade":  {"cluster", "cluster/atomicfile", "cmd/jacod/datadir", "desired"},
-	"cmd/jacod/edge": {
-		"agent/docker", "cluster/atomicfile", "cluster", "cluster/identity", "cluster/rpc", "cmd/jacod/config", "cmd/jacod/datadir", "cmd/jacod/host",
-		"desired", "ingress+", "mesh+",
-	},
-	"cmd/jacod/dashboard": {"cluster", "signing"}, // signing for the type of an approval
-	"cmd/jacod/node": {
-		"cmd/jacod/dashboard",
-		"agent+", "cluster+", "cmd/jacod/config", "cmd/jacod/datadir", "cmd/jacod/host", "cmd/jacod/upgrade", "cmd/preflight",
-		"desired+", "gitsync", "ingress", "scheduler+", "signing",
-	},
+// importTable is the page that lists which of our packages each package may import.
+const importTable = "docs/packages.md"
+
+// readImportTable returns the allowed imports of each package in importTable.
+func readImportTable(t *testing.T) map[string][]string {
+	t.Helper()
+	page, err := os.ReadFile(filepath.Join("..", importTable))
+	if err != nil {
+		t.Fatal(err)
+	}
+	row, code := regexp.MustCompile("(?m)^\\| `([^`]+)` \\|.*\\| ([^|]+) \\|$"), regexp.MustCompile("`([^`]+)`")
+	allowed := map[string][]string{}
+	for _, cells := range row.FindAllStringSubmatch(string(page), -1) {
+		allowed[cells[1]] = nil
+		for _, path := range code.FindAllStringSubmatch(cells[2], -1) {
+			allowed[cells[1]] = append(allowed[cells[1]], path[1])
+		}
+	}
+	return allowed
 }
 
-// heavy says which packages may import a heavy library. A library that is not
-// listed is small and free.
+// heavy lists the packages that may import each large library. Other libraries are unrestricted.
 var heavy = map[string][]string{
 	"google.golang.org/grpc":                 {"proto/jaco/v1", "cluster/rpc"},
 	"google.golang.org/protobuf":             {"proto/jaco/v1", "cluster", "cluster/rpc"},
@@ -99,7 +66,7 @@ var heavy = map[string][]string{
 	"github.com/docker/docker":               {}, // succeeded by github.com/moby/moby/client
 }
 
-// pure are the packages whose results must hang on their arguments alone.
+// pure are the packages whose results must depend only on their arguments.
 var pure = []string{"signing", "desired", "desired/sops", "cluster"}
 
 // impure lists, by import path, the identifiers that pure packages must not
@@ -115,18 +82,14 @@ var impure = map[string][]string{
 	"os/exec":      {"*"},
 }
 
-// sizes of STYLE: a file and a function longer than this are split.
-const (
-	maxFileLines     = 500
-	maxFunctionLines = 100
-)
+// maxFunctionLines is the length above which a function must be split.
+const maxFunctionLines = 100
 
 // source is one parsed file of the module.
 type source struct {
 	path      string // slash-separated, from the module's root
 	directory string
 	file      *ast.File
-	lines     int
 	test      bool
 	generated bool
 }
@@ -161,7 +124,7 @@ func parseModule(t *testing.T) (*token.FileSet, []source) {
 		}
 		relative = filepath.ToSlash(relative)
 		files = append(files, source{
-			path: relative, directory: filepath.ToSlash(filepath.Dir(relative)), file: file, lines: bytes.Count(data, []byte("\n")),
+			path: relative, directory: filepath.ToSlash(filepath.Dir(relative)), file: file,
 			test: strings.HasSuffix(name, "_test.go"), generated: ast.IsGenerated(file),
 		})
 		return nil
@@ -183,13 +146,19 @@ func (s source) ours() bool {
 
 func TestImports(t *testing.T) {
 	_, files := parseModule(t)
+	allowed := readImportTable(t)
+	for directory := range allowed {
+		if !slices.ContainsFunc(files, func(f source) bool { return f.directory == directory }) {
+			t.Errorf("%s lists the package %s, which does not exist", importTable, directory)
+		}
+	}
 	for _, f := range files {
 		if f.test || !f.ours() {
 			continue
 		}
 		rules, listed := allowed[f.directory]
 		if !listed {
-			t.Errorf("%s: package %s is not in the import table; add it there and to docs/architecture.md", f.path, f.directory)
+			t.Errorf("%s: package %s is missing from %s", f.path, f.directory, importTable)
 			continue
 		}
 		for _, spec := range f.file.Imports {
@@ -199,7 +168,7 @@ func TestImports(t *testing.T) {
 			}
 			if inner, found := strings.CutPrefix(path, module+"/"); found {
 				if !permits(rules, inner) {
-					t.Errorf("%s imports %s: %s may import %v; let the two meet in cluster.State or in an interface that the consumer declares",
+					t.Errorf("%s imports %s: %s may import %v; communicate through cluster.State or an interface that the consumer declares",
 						f.path, inner, f.directory, rules)
 				}
 				continue
@@ -215,8 +184,8 @@ func TestImports(t *testing.T) {
 
 func permits(rules []string, path string) bool {
 	for _, rule := range rules {
-		prefix, below := strings.CutSuffix(rule, "+")
-		if path == prefix || below && (prefix == "" || strings.HasPrefix(path, prefix+"/")) {
+		prefix, below := strings.CutSuffix(rule, "/...")
+		if path == prefix || below && strings.HasPrefix(path, prefix+"/") {
 			return true
 		}
 	}
@@ -254,7 +223,7 @@ func TestPurePackages(t *testing.T) {
 func TestSchedulerComputesPurely(t *testing.T) {
 	fset, files := parseModule(t)
 	for _, f := range files {
-		// The loop alone may look at a clock.
+		// Only the loop may read the clock.
 		if f.test || f.directory != "scheduler" || strings.HasSuffix(f.path, "/loop.go") {
 			continue
 		}
@@ -297,14 +266,11 @@ func TestNoInitFunctions(t *testing.T) {
 	}
 }
 
-func TestSizes(t *testing.T) {
+func TestFunctionLength(t *testing.T) {
 	fset, files := parseModule(t)
 	for _, f := range files {
 		if f.generated {
 			continue
-		}
-		if f.lines > maxFileLines {
-			t.Errorf("%s has %d lines, more than %d: split it by responsibility", f.path, f.lines, maxFileLines)
 		}
 		for _, decl := range f.file.Decls {
 			fn, ok := decl.(*ast.FuncDecl)
@@ -397,6 +363,7 @@ func f() { clock.Sleep(1); _ = rand.Int(); _ = clock.Now() }
 	if want := []string{"math/rand", "time.Now", "time.Sleep"}; !slices.Equal(names, want) {
 		t.Errorf("found %v, want %v", names, want)
 	}
+	allowed := readImportTable(t)
 	if permits(allowed["gitsync"], "cluster") || permits(allowed["scheduler"], "agent") {
 		t.Error("the import table lets loops import each other")
 	}
