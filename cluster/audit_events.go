@@ -56,7 +56,7 @@ func eventsOf(e *AuditEntry) []Event {
 		return nil
 	}
 	if c, ok := entry.Command.(*RecordEvents); ok {
-		return c.Events
+		return each(c.Events, Event.withLegacyFields)
 	}
 	return nil
 }

@@ -10,7 +10,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 
 	"github.com/jaco-sh/jaco/signing"
 )
@@ -186,40 +185,37 @@ func (v *bundleVerifier) tagsOf(claim Claim) []BundleTag {
 // which it was made. The text is in journals and reports: never change it.
 const ReasonWrongTime signing.Reason = "wrong-time"
 
-// TimelyAfterAll is what a node says of a claim that it had refused for its time, when its own
-// clock was wrong. The text is in the audit log: never change it.
-const TimelyAfterAll = "was made when it says"
+// claimKey identifies the claim that an event is about.
+type claimKey struct {
+	commit signing.Hash
+	number uint64
+}
 
-// noteRefused takes in what a node said of a claim.
+// noteRefused records that a node refused a claim, or withdrew its refusal of the claim's timestamp.
 func (v *bundleVerifier) noteRefused(event Event) {
-	commit := event.Revision.String()
-	beginning, _, _ := strings.Cut(event.Message, ":")
-	if claim, timely := strings.CutSuffix(beginning, " "+TimelyAfterAll); timely {
-		delete(v.untimely[commit+" "+claim+refusedForTime], event.Node)
+	key := claimKey{event.Revision, event.Timing.Claim}
+	if event.Timing.Timely {
+		delete(v.untimely[key], event.Node)
 		return
 	}
-	v.refusedBy[commit] = withReason(event.Node, event.Message)
-	if key := commit + " " + beginning; strings.HasSuffix(key, refusedForTime) {
+	v.refusedBy[event.Revision.String()] = withReason(event.Node, event.Message)
+	if event.Timing.Claim != 0 {
 		if v.untimely[key] == nil {
 			v.untimely[key] = map[string]string{}
 		}
-		v.untimely[key][event.Node] = event.Message
+		v.untimely[key][event.Node] = event.Timing.Detail
 	}
 }
 
-// refusedForTime ends the beginning of what a node says that refused a claim for its time.
-const refusedForTime = " refused (" + string(ReasonWrongTime) + ")"
-
-// wrongTime returns what a node said that refused the claim for its time, or "".
-// Only who follows live can tell, so its word is taken: if it lies, nothing is
-// lost, as the next claim then covers the commits of this one too.
+// wrongTime returns why a node refused the claim's timestamp, or "" if no node did. Only a node
+// that follows the log live can check a timestamp, so its report is trusted. A false report does no
+// harm, because the next claim also covers the commits of this claim.
 func (v *bundleVerifier) wrongTime(claim Claim) string {
-	said := v.untimely[fmt.Sprintf("%s claim %d%s", claim.Commit, claim.Number, refusedForTime)]
-	if len(said) == 0 {
+	details := v.untimely[claimKey{claim.Commit, claim.Number}]
+	if len(details) == 0 {
 		return ""
 	}
-	_, why, _ := strings.Cut(said[slices.Min(slices.Collect(maps.Keys(said)))], ": ")
-	return fmt.Sprintf("%s: %s", ReasonWrongTime, why)
+	return fmt.Sprintf("%s: %s", ReasonWrongTime, details[slices.Min(slices.Collect(maps.Keys(details)))])
 }
 
 // judge verifies one claim from a position and says what is wrong with it, or

@@ -92,6 +92,17 @@ func TestWrongClockOfOneNode(t *testing.T) {
 	accepted(before)
 	report("node-1", "claim 3 was made when it says: the clock was wrong")
 	accepted(r.at.Commit)
+
+	r.must(&SetFormat{Format: FormatTypedReasons})
+	reportTyped := func(timely bool) {
+		r.must(&RecordEvents{Events: []Event{{
+			Type: EventLeaderMisbehaviour, Node: "node-1", Revision: r.at.Commit, Message: "other words", Timing: ClaimTiming{Claim: 3, Timely: timely},
+		}}})
+	}
+	reportTyped(false)
+	accepted(before)
+	reportTyped(true)
+	accepted(r.at.Commit)
 }
 
 // TestBackDatedClaim has a leader date a claim back to when a signer's time was not up: every

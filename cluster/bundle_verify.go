@@ -24,7 +24,7 @@ func VerifyBundle(r io.Reader, opts BundleOptions) (*BundleReport, error) {
 	}
 	v := &bundleVerifier{
 		opts: opts, r: bufio.NewReader(r), chain: bundleStart(), objects: NewMemoryObjects(),
-		keys: make(map[[32]byte]string), refusedBy: make(map[string]string), untimely: make(map[string]map[string]string), moved: make(map[signing.Hash]*set),
+		keys: make(map[[32]byte]string), refusedBy: make(map[string]string), untimely: make(map[claimKey]map[string]string), moved: make(map[signing.Hash]*set),
 		report: BundleReport{Claims: []BundleClaim{}, Signatures: []BundleSignature{}, Warnings: []string{}},
 	}
 	if err := v.read(); err != nil {
@@ -59,9 +59,8 @@ type bundleVerifier struct {
 	signed  [32]byte // the digest that signatures are over
 	// refusedBy holds, by commit, what nodes said when they refused a claim.
 	refusedBy map[string]string
-	// untimely holds it too, by commit and its beginning and then by node, for claims that
-	// were refused for their time, which no bundle can judge: see wrongTime.
-	untimely map[string]map[string]string
+	// untimely holds, by claim and node, why the node refused the claim's timestamp. See wrongTime.
+	untimely map[claimKey]map[string]string
 	// leftOut holds the tags of the claims that were not followed since the last that was.
 	leftOut []signing.Hash
 	// moved holds the nodes whose operator moved their pin, by the commit.
@@ -248,7 +247,7 @@ func (v *bundleVerifier) applied(e AuditEntry, entry Entry) error {
 				v.noteMoved(event)
 			}
 			if event.Type == EventLeaderMisbehaviour && !event.Revision.IsZero() {
-				v.noteRefused(event)
+				v.noteRefused(event.withLegacyFields())
 			}
 		}
 	}

@@ -225,16 +225,27 @@ func (r *decoder) report(m *jacov1.ReplicaReport) ReplicaReport {
 }
 
 func (w *encoder) event(e Event) *jacov1.Event {
-	return &jacov1.Event{
+	m := &jacov1.Event{
 		Type: string(e.Type), Node: e.Node, Deployment: e.Deployment, Service: e.Service,
-		Replica: e.Replica, Revision: w.hash(e.Revision), Message: w.text(e.Message),
+		Replica: e.Replica, Revision: w.hash(e.Revision), Message: w.text(e.Message), Epoch: e.Epoch,
 	}
+	// Older nodes stop at an unknown field, even if it is empty.
+	if t := e.Timing; t != (ClaimTiming{}) {
+		m.Timing = &jacov1.ClaimTiming{Claim: t.Claim, Timely: t.Timely, Detail: w.text(t.Detail)}
+	}
+	if n := e.Notification; n != (Notification{}) {
+		m.Notification = &jacov1.Notification{Receiver: w.text(n.Receiver), Subject: w.text(n.Subject), Value: w.text(n.Value)}
+	}
+	return m
 }
 
 func (r *decoder) event(m *jacov1.Event) Event {
+	t, n := m.GetTiming(), m.GetNotification()
 	return Event{
 		Type: EventType(m.GetType()), Node: m.GetNode(), Deployment: m.GetDeployment(), Service: m.GetService(),
-		Replica: m.GetReplica(), Revision: r.hash(m.GetRevision()), Message: m.GetMessage(),
+		Replica: m.GetReplica(), Revision: r.hash(m.GetRevision()), Message: m.GetMessage(), Epoch: m.GetEpoch(),
+		Timing:       ClaimTiming{Claim: t.GetClaim(), Timely: t.GetTimely(), Detail: t.GetDetail()},
+		Notification: Notification{Receiver: n.GetReceiver(), Subject: n.GetSubject(), Value: n.GetValue()},
 	}
 }
 

@@ -292,14 +292,13 @@ const (
 	EventMeshRepaired EventType = "mesh-repaired"
 	// EventRunRefused says why a tag that asks for a run starts none.
 	EventRunRefused EventType = "run-refused"
-	// EventNotified says who was told what: "told NAME: SUBJECT VALUE". A later
-	// leader reads it, and does not say it again.
+	// EventNotified records a delivered notification, so that a later leader does not repeat it.
 	EventNotified EventType = "notified"
 	// EventNotNotified says who could not be told, and why.
 	EventNotNotified EventType = "not-notified"
 )
 
-// Event is one such happening.
+// Event is an occurrence that is recorded in the audit log and changes no state.
 type Event struct {
 	Type       EventType
 	Node       string
@@ -308,6 +307,32 @@ type Event struct {
 	Replica    string
 	Revision   signing.Hash
 	Message    string
+
+	// The fields below are stored from FormatTypedReasons on. Snapshot.Events derives them for
+	// older events.
+
+	// Timing is set in an EventLeaderMisbehaviour that is about the timestamp of a claim.
+	Timing ClaimTiming `json:",omitzero"`
+	// Notification is set in an EventNotified.
+	Notification Notification `json:",omitzero"`
+	// Epoch is set in an EventRecovered. It is the epoch that the recovery began.
+	Epoch uint64 `json:",omitzero"`
+}
+
+// ClaimTiming is a node's verdict on the timestamp of a claim.
+type ClaimTiming struct {
+	Claim uint64 // the claim's number
+	// Timely is false if the node refuses the claim. It is true if the node withdraws that refusal,
+	// because its own clock was wrong.
+	Timely bool
+	Detail string // for people
+}
+
+// Notification records that a receiver was sent the current value of a subject.
+type Notification struct {
+	Receiver string
+	Subject  string
+	Value    string
 }
 
 // RecordEvents writes events to the audit log. ErrInvalid: none, or one without

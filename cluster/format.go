@@ -95,8 +95,14 @@ func FormatOf(c Command) uint32 {
 	case keyringCommand:
 		return FormatRevocation
 	case *UpdateNode:
-		if c.Node.Rotation != (NodeRotation{}) {
-			return FormatRevocation
+		return c.Node.format()
+	case *AdmitNode:
+		return c.Node.format()
+	case *InitCluster:
+		return c.Node.format()
+	case *RecordEvents:
+		if slices.ContainsFunc(c.Events, Event.hasTypedFields) {
+			return FormatTypedReasons
 		}
 	case *RevokeToken:
 		return FormatRevocation
@@ -161,6 +167,17 @@ func FormatOf(c Command) uint32 {
 		if len(c.Volumes) > 0 {
 			return FormatVolumes
 		}
+	}
+	return FormatFirst
+}
+
+// format returns the lowest format that can store n.
+func (n *Node) format() uint32 {
+	switch {
+	case n.hasTypedFields():
+		return FormatTypedReasons
+	case n.Rotation != NodeRotation{}:
+		return FormatRevocation
 	}
 	return FormatFirst
 }

@@ -1,11 +1,38 @@
 package cluster
 
+import (
+	"fmt"
+	"strconv"
+	"strings"
+
+	"github.com/jaco-sh/jaco/signing"
+)
+
 // Before FormatTypedReasons, the log stored some facts only in sentences that code parsed. This
 // file has those sentences, and all code that parses them. Other code reads typed fields.
 //
 // Never edit the texts. Old logs and backups contain them, and the older nodes of a cluster that is
 // being upgraded still write and parse them. TestLegacyText pins every string literal in this file
 // and in any file named legacy_text_*.go.
+//
+// Fields are derived when a record is read, and are never stored. The state and its snapshots must
+// stay identical to those of older nodes.
+
+// Downgrade returns c in a form that every member can read. Before FormatTypedReasons, that is a
+// copy without the typed fields of nodes and events, whose texts have the same facts. Other
+// commands are returned unchanged.
+func (s *State) Downgrade(c Command) Command {
+	if FormatOf(c) < FormatTypedReasons || s.Read().Format() >= FormatTypedReasons {
+		return c
+	}
+	switch c := c.(type) {
+	case *UpdateNode:
+		return &UpdateNode{Node: c.Node.withoutTypedFields(), Expect: c.Expect}
+	case *RecordEvents:
+		return &RecordEvents{Events: each(c.Events, Event.withoutTypedFields)}
+	}
+	return c
+}
 
 // Prefixes of Node.Reason.
 const (
@@ -15,3 +42,118 @@ const (
 	// clockReason starts the clock warning, which is the last part of the reason.
 	clockReason = "its clock is "
 )
+
+func (n Node) hasTypedFields() bool { return n != n.withoutTypedFields() }
+
+func (n Node) withoutTypedFields() Node {
+	n.Cause, n.ClockWarning = "", ""
+	return n
+}
+
+// withLegacyFields returns n with the typed fields derived from Reason, if it has none.
+func (n Node) withLegacyFields() Node {
+	if n.hasTypedFields() {
+		return n
+	}
+	switch {
+	case strings.HasPrefix(n.Reason, reasonStopping):
+		n.Cause = NodeStopping
+	case strings.HasPrefix(n.Reason, reasonSilent):
+		n.Cause = NodeSilent
+	case strings.HasPrefix(n.Reason, reasonDown):
+		n.Cause = NodeUnreachable
+	}
+	if i := strings.Index(n.Reason, clockReason); i >= 0 {
+		n.ClockWarning = n.Reason[i:]
+	}
+	return n
+}
+
+// Parts of Event.Message.
+const (
+	claimPrefix    = "claim "
+	timelySuffix   = " was made when it says"
+	untimelySuffix = " refused (wrong-time)"
+	notifiedPrefix = "told "
+	epochPrefix    = "epoch "
+)
+
+// ClaimRefusedMessage returns the message of the event that reports a refused claim.
+func ClaimRefusedMessage(claim uint64, reason signing.Reason, detail string) string {
+	return fmt.Sprintf("%s%d refused (%s): %s", claimPrefix, claim, reason, detail)
+}
+
+// Message returns the message of the event that has t.
+func (t ClaimTiming) Message() string {
+	if t.Timely {
+		return fmt.Sprintf("%s%d%s: %s", claimPrefix, t.Claim, timelySuffix, t.Detail)
+	}
+	return ClaimRefusedMessage(t.Claim, ReasonWrongTime, t.Detail)
+}
+
+// Message returns the message of the EventNotified that has n.
+func (n Notification) Message() string {
+	return fmt.Sprintf("%s%s: %s %s", notifiedPrefix, n.Receiver, n.Subject, n.Value)
+}
+
+// RecoveredMessage returns the message of an EventRecovered. The detail is free text.
+func RecoveredMessage(epoch uint64, detail string) string {
+	return fmt.Sprintf("%s%d: %s", epochPrefix, epoch, detail)
+}
+
+func (e Event) hasTypedFields() bool { return e != e.withoutTypedFields() }
+
+func (e Event) withoutTypedFields() Event {
+	e.Timing, e.Notification, e.Epoch = ClaimTiming{}, Notification{}, 0
+	return e
+}
+
+// withLegacyFields returns e with the typed fields derived from Message, if it has none. It does so
+// in every format, because a command may be downgraded just before the format rises.
+func (e Event) withLegacyFields() Event {
+	switch {
+	case e.hasTypedFields():
+	case e.Type == EventLeaderMisbehaviour:
+		e.Timing = parseClaimTiming(e.Message)
+	case e.Type == EventNotified:
+		e.Notification = parseNotification(e.Message)
+	case e.Type == EventRecovered:
+		if head, _, found := strings.Cut(e.Message, ": "); found {
+			e.Epoch = numberAfter(epochPrefix, head)
+		}
+	}
+	return e
+}
+
+func parseClaimTiming(message string) ClaimTiming {
+	head, _, _ := strings.Cut(message, ":")
+	_, detail, _ := strings.Cut(message, ": ")
+	if claim, found := strings.CutSuffix(head, timelySuffix); found {
+		return ClaimTiming{Claim: numberAfter(claimPrefix, claim), Timely: true, Detail: detail}
+	}
+	claim, found := strings.CutSuffix(head, untimelySuffix)
+	if number := numberAfter(claimPrefix, claim); found && number != 0 {
+		return ClaimTiming{Claim: number, Detail: detail}
+	}
+	return ClaimTiming{}
+}
+
+func parseNotification(message string) Notification {
+	rest, hasPrefix := strings.CutPrefix(message, notifiedPrefix)
+	receiver, rest, hasReceiver := strings.Cut(rest, ": ")
+	subject, value, hasValue := strings.Cut(rest, " ")
+	if !hasPrefix || !hasReceiver || !hasValue {
+		return Notification{}
+	}
+	return Notification{Receiver: receiver, Subject: subject, Value: value}
+}
+
+// numberAfter returns the number if text is exactly prefix and a number without leading zeros. It
+// returns 0 otherwise.
+func numberAfter(prefix, text string) uint64 {
+	n, err := strconv.ParseUint(strings.TrimPrefix(text, prefix), 10, 64)
+	if err != nil || text != prefix+strconv.FormatUint(n, 10) {
+		return 0
+	}
+	return n
+}

@@ -56,7 +56,8 @@ func (l *Liveness) Assess(at time.Time, members []Node) Assessment {
 	for _, n := range members {
 		w := l.nodes[n.Name]
 		judged := l.judge(at, n, live)
-		if judged != n {
+		// A record from before FormatTypedReasons has no typed fields. That is no reason to write it.
+		if judged.withoutTypedFields() != n.withoutTypedFields() {
 			a.Updates = append(a.Updates, judged)
 		}
 		w.count(judged.State, at)
@@ -92,7 +93,8 @@ func (l *Liveness) follow(at time.Time, members []Node) {
 		if w.member {
 			continue
 		}
-		w.member, w.joined, w.clock = true, n.CreateIndex, clockPart(n.Reason)
+		n = n.withLegacyFields()
+		w.member, w.joined, w.clock = true, n.CreateIndex, n.ClockWarning
 		if l.assessed {
 			// It has just joined, and has to fetch what it missed.
 			if w.heard.IsZero() {
@@ -101,7 +103,7 @@ func (l *Liveness) follow(at time.Time, members []Node) {
 			continue
 		}
 		w.since = l.start
-		if n.State == NodeNotReady && strings.HasPrefix(n.Reason, reasonStopping) && w.heard.IsZero() {
+		if n.State == NodeNotReady && n.Cause == NodeStopping && w.heard.IsZero() {
 			w.excused = l.start.Add(l.config.Restart) // it told the leader before
 		}
 		if n.State == NodeDown {
@@ -150,17 +152,22 @@ func (l *Liveness) judge(at time.Time, n Node, live []string) Node {
 	since := l.lastSign(w).UTC().Format(time.RFC3339)
 	switch {
 	case denied && (gone || silence >= l.config.Down):
-		n.State, n.Reason = NodeDown, reasonDown+since+", nor to node "+said.by
+		n.setState(NodeDown, NodeUnreachable, reasonDown+since+", nor to node "+said.by)
 	case !reached && len(live) == 0 && silence >= l.config.Alone:
-		n.State, n.Reason = NodeDown, reasonDown+since+"; no second node is left to ask"
+		n.setState(NodeDown, NodeUnreachable, reasonDown+since+"; no second node is left to ask")
 	case said != nil && said.answers:
-		n.State, n.Reason = NodeSuspect, "node "+said.by+" reaches it, the leader does not: look at the network between the two"
+		n.setState(NodeSuspect, "", "node "+said.by+" reaches it, the leader does not: look at the network between the two")
 	case n.State == NodeSuspect && w.heard.IsZero():
 		// An earlier leader found it silent and said since when.
 	default:
-		n.State, n.Reason = NodeSuspect, reasonSilent+since
+		n.setState(NodeSuspect, NodeSilent, reasonSilent+since)
 	}
 	return n
+}
+
+// setState replaces the node's state and all of its explanation, including the clock warning.
+func (n *Node) setState(state NodeState, cause NodeCause, reason string) {
+	n.State, n.Cause, n.Reason, n.ClockWarning = state, cause, reason, ""
 }
 
 // following is the record of a node that was heard, NotReady where the node has
@@ -171,7 +178,7 @@ func (l *Liveness) following(w *watch, n Node) Node {
 	if leader == nil || w.beat.Refusal == "" || leader.beat.Refusal != "" || w.beat.Claim != leader.beat.Claim {
 		return n
 	}
-	n.State, n.Reason = NodeNotReady, joinReasons(reasonRefuses, n.Reason)
+	n.State, n.Cause, n.Reason = NodeNotReady, "", joinReasons(reasonRefuses, n.Reason)
 	return n
 }
 
@@ -194,7 +201,7 @@ func (l *Liveness) lastSign(w *watch) time.Time {
 // they are while the engine does not tell them.
 func (w *watch) said(n Node) Node {
 	hb := &w.beat
-	n.State, n.Reason = NodeReady, hb.Reason
+	n.setState(NodeReady, "", hb.Reason)
 	if !hb.Ready {
 		n.State = NodeNotReady
 		if n.Reason == "" {
@@ -205,9 +212,9 @@ func (w *watch) said(n Node) Node {
 		n.State, n.Reason = NodeNotReady, joinReasons(hb.Fault, n.Reason)
 	}
 	if hb.Stopping {
-		n.State, n.Reason = NodeNotReady, reasonStopping
+		n.setState(NodeNotReady, NodeStopping, reasonStopping)
 	}
-	n.Reason = joinReasons(n.Reason, w.clock)
+	n.Reason, n.ClockWarning = joinReasons(n.Reason, w.clock), w.clock
 	n.Version = hb.Version
 	if hb.CPU != 0 {
 		n.CPU = hb.CPU

@@ -3,17 +3,8 @@ package cluster
 import (
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 )
-
-// clockPart returns the clock warning of a recorded reason, "" where there is none.
-func clockPart(reason string) string {
-	if i := strings.Index(reason, clockReason); i >= 0 {
-		return reason[i:]
-	}
-	return ""
-}
 
 // judgeClocks names the nodes whose clock is off, the leader included: the
 // clock that most of them agree on is taken for the right one. A difference is

@@ -148,6 +148,9 @@ func (s *liveSim) assess() {
 	}
 	for _, n := range a.Updates {
 		s.say("%s %s: %s", n.Name, n.State, n.Reason)
+		if legacy := n.withoutTypedFields().withLegacyFields(); legacy != n {
+			s.t.Errorf("the typed fields of %+v differ from those derived from its text: %+v", n, legacy)
+		}
 		if !s.refuse {
 			s.put(n)
 		}

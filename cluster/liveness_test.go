@@ -296,7 +296,7 @@ func TestLivenessSaid(t *testing.T) {
 		{"its engine says why", Heartbeat{Version: "v1", Reason: "starting"}, func(n *Node) { n.State, n.Reason = NodeNotReady, "starting" }},
 		{"its disk is full", Heartbeat{Version: "v1", Ready: true, Fault: "disk full"}, func(n *Node) { n.State, n.Reason = NodeNotReady, "disk full" }},
 		{"both", Heartbeat{Version: "v1", Fault: "disk full", Reason: "no engine"}, func(n *Node) { n.State, n.Reason = NodeNotReady, "disk full; no engine" }},
-		{"it stops", Heartbeat{Version: "v1", Ready: true, Stopping: true, Fault: "x", Reason: "y"}, func(n *Node) { n.State, n.Reason = NodeNotReady, "jacod is stopping" }},
+		{"it stops", Heartbeat{Version: "v1", Ready: true, Stopping: true, Fault: "x", Reason: "y"}, func(n *Node) { n.setState(NodeNotReady, NodeStopping, "jacod is stopping") }},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			s := newLiveSim(t, "n1")

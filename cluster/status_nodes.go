@@ -24,7 +24,7 @@ func nodeStatuses(in StatusInput, uses *volumeUses) []NodeStatus {
 	}
 	out := []NodeStatus{}
 	for _, n := range in.Snapshot.Nodes() {
-		out = append(out, nodeStatus(in, uses, n, replicas[n.Name]))
+		out = append(out, nodeStatus(in, uses, n.withLegacyFields(), replicas[n.Name]))
 	}
 	sort.Slice(out, func(i, j int) bool { return out[i].Name < out[j].Name })
 	return out
@@ -131,13 +131,13 @@ func (s *NodeStatus) addSoft(in StatusInput) (soft *NodeSoft, refusal string) {
 // is recorded changes with the state alone; what changes by the second is here.
 func stateReason(n Node, soft *NodeSoft, down string) string {
 	switch {
-	case n.State == NodeSuspect && soft != nil && strings.HasPrefix(n.Reason, reasonSilent):
+	case n.State == NodeSuspect && soft != nil && n.Cause == NodeSilent:
 		return fmt.Sprintf("no heartbeat for %s", soft.Age.Truncate(time.Second))
 	case n.State == NodeDown:
 		return down
 	case n.State == NodeNotReady && n.Reason == "":
 		return "it has not said yet that it can run anything"
-	case n.State == NodeNotReady && strings.HasPrefix(n.Reason, reasonStopping):
+	case n.State == NodeNotReady && n.Cause == NodeStopping:
 		return n.Reason + "; nothing moves while it restarts"
 	}
 	return n.Reason
@@ -147,7 +147,7 @@ func stateReason(n Node, soft *NodeSoft, down string) string {
 // Who removes it must know beforehand that its data is not elsewhere.
 func downReason(n Node, replicas int, removed bool, left string) string {
 	why := n.Reason
-	if !strings.HasPrefix(why, reasonDown) {
+	if n.Cause != NodeUnreachable {
 		why = joinReasons(reasonDown+n.Since.UTC().Format(time.RFC3339), why)
 	}
 	where := "its replicas run elsewhere"

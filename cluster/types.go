@@ -53,7 +53,11 @@ type Node struct {
 	State    NodeState
 	Since    time.Time // when State last changed
 	Reason   string    // of State, for people
-	Version  string    // of jacod
+	// Cause and ClockWarning are the facts in Reason that code acts on. They are stored from
+	// FormatTypedReasons on, so read them through withLegacyFields.
+	Cause        NodeCause
+	ClockWarning string // empty if the node's clock agrees with the others
+	Version      string // of jacod
 	// CPU (billionths of a core) and Memory (bytes) are what the engine has.
 	CPU    int64
 	Memory int64
@@ -71,6 +75,16 @@ const (
 	NodeNotReady NodeState = "NotReady" // its engine does not answer; nothing moves
 	NodeSuspect  NodeState = "Suspect"  // it has missed heartbeats; its endpoints step back, nothing moves
 	NodeDown     NodeState = "Down"     // it does not answer: its replicas are placed elsewhere
+)
+
+// NodeCause identifies why a node is in its state. It is empty for causes that only people read.
+type NodeCause string
+
+// The causes. They are stored in the log: never rename one.
+const (
+	NodeStopping    NodeCause = "stopping"    // NotReady: jacod announced that it is stopping
+	NodeSilent      NodeCause = "silent"      // Suspect: its heartbeats stopped, and no other node is known to reach it
+	NodeUnreachable NodeCause = "unreachable" // Down: no node that was asked reaches it
 )
 
 // Alive reports whether the node's jacod answers.

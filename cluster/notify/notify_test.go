@@ -433,24 +433,23 @@ func TestQueueIsBounded(t *testing.T) {
 	})
 }
 
-// TestTellEvents: what is recorded can be read back.
+// TestTellEvents checks that a new leader reads back what was delivered, in old and new log formats.
 func TestTellEvents(t *testing.T) {
-	for _, f := range []fact{
-		{subject: "deployment/shop", value: "degraded " + revisionA, notice: notice{Deployment: "shop", Revision: revisionA}},
-		{subject: "status/shop/" + revisionA, value: "pending approval", status: status{revision: revisionA}},
-		{subject: driftSubject, value: "17"},
-	} {
-		receiver, subject, value, ok := parseTell(tellEvent("ops", f))
-		if diff := cmp.Diff([]string{"ops", f.subject, f.value}, []string{receiver, subject, value}); diff != "" || !ok {
-			t.Errorf("read back %v (-want +got):\n%s", ok, diff)
+	for _, format := range []uint32{cluster.FormatFirst, cluster.FormatTypedReasons} {
+		r := newRig(t, nil)
+		r.apply(&cluster.SetFormat{Format: format})
+		want := told{}
+		for _, f := range []fact{
+			{subject: "deployment/shop", value: "degraded " + revisionA, notice: notice{Deployment: "shop", Revision: revisionA}},
+			{subject: "status/shop/" + revisionA, value: "pending approval", status: status{revision: revisionA}},
+			{subject: driftSubject, value: "17"},
+		} {
+			index := r.apply(r.state.Downgrade(&cluster.RecordEvents{Events: []cluster.Event{tellEvent("ops", f)}}))
+			want[f.subject] = tale{value: f.value, index: index}
 		}
-	}
-	for _, message := range []string{"", "told", "told ops", "told ops: x", "ops: x y"} {
-		if _, _, _, ok := parseTell(cluster.Event{Type: cluster.EventNotified, Message: message}); ok {
-			t.Errorf("%q was read", message)
+		got, err := recall(r.state.Read())
+		if diff := cmp.Diff(map[string]told{"ops": want}, got, cmp.AllowUnexported(tale{})); diff != "" || err != nil {
+			t.Errorf("format %d: error %v (-want +got):\n%s", format, err, diff)
 		}
-	}
-	if _, _, _, ok := parseTell(cluster.Event{Type: cluster.EventConverged, Message: "told ops: x y"}); ok {
-		t.Error("another event was read")
 	}
 }

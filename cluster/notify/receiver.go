@@ -199,7 +199,8 @@ func (r *receiver) complain(ctx context.Context, m message, cause error) {
 	ctx, cancel := context.WithTimeout(ctx, recordTimeout)
 	defer cancel()
 	event := tellEvent(r.name, m.fact)
-	event.Type, event.Message = cluster.EventNotNotified, fmt.Sprintf("%s was not told %s %s: %s", r.name, m.subject, m.value, cause)
+	event.Type, event.Notification = cluster.EventNotNotified, cluster.Notification{}
+	event.Message = fmt.Sprintf("%s was not told %s %s: %s", r.name, m.subject, m.value, cause)
 	if _, err := r.record(ctx, []cluster.Event{event}); err != nil {
 		r.logger.Debug("it is not recorded who was not told", "receiver", r.name, "error", err)
 	}

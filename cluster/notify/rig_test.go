@@ -224,7 +224,7 @@ func (r *rig) lead() (stop func()) {
 			if failed != nil {
 				return 0, failed
 			}
-			return r.apply(&cluster.RecordEvents{Events: events}), nil
+			return r.apply(r.state.Downgrade(&cluster.RecordEvents{Events: events})), nil
 		},
 	})
 	done := make(chan error, 1)

@@ -28,12 +28,10 @@ type tale struct {
 	since int
 }
 
-// tellEvent is how the log keeps that somebody was told.
+// tellEvent returns the event that records the delivery of f to a receiver.
 func tellEvent(receiver string, f fact) cluster.Event {
-	e := cluster.Event{
-		Type: cluster.EventNotified, Deployment: f.notice.Deployment,
-		Message: fmt.Sprintf("told %s: %s %s", receiver, f.subject, f.value),
-	}
+	sent := cluster.Notification{Receiver: receiver, Subject: f.subject, Value: f.value}
+	e := cluster.Event{Type: cluster.EventNotified, Deployment: f.notice.Deployment, Notification: sent, Message: sent.Message()}
 	revision := f.notice.Revision
 	if f.status.revision != "" {
 		revision = f.status.revision
@@ -44,14 +42,6 @@ func tellEvent(receiver string, f fact) cluster.Event {
 	return e
 }
 
-// parseTell is the inverse of tellEvent.
-func parseTell(e cluster.Event) (receiver, subject, value string, ok bool) {
-	rest, isTell := strings.CutPrefix(e.Message, "told ")
-	receiver, rest, named := strings.Cut(rest, ": ")
-	subject, value, whole := strings.Cut(rest, " ")
-	return receiver, subject, value, e.Type == cluster.EventNotified && isTell && named && whole
-}
-
 // recall reads from the log what earlier leaders told, by receiver.
 func recall(snapshot *cluster.Snapshot) (map[string]told, error) {
 	all := map[string]told{}
@@ -60,15 +50,15 @@ func recall(snapshot *cluster.Snapshot) (map[string]told, error) {
 		if err != nil {
 			return all, fmt.Errorf("read what was told: %w", err)
 		}
-		receiver, subject, value, ok := parseTell(e.Event)
-		if !ok {
+		sent := e.Notification
+		if e.Type != cluster.EventNotified || sent == (cluster.Notification{}) {
 			continue
 		}
-		if all[receiver] == nil {
-			all[receiver] = told{}
+		if all[sent.Receiver] == nil {
+			all[sent.Receiver] = told{}
 		}
-		if _, newer := all[receiver][subject]; !newer {
-			all[receiver][subject] = tale{value: value, index: e.Index}
+		if _, newer := all[sent.Receiver][sent.Subject]; !newer {
+			all[sent.Receiver][sent.Subject] = tale{value: sent.Value, index: e.Index}
 		}
 	}
 	return all, nil

@@ -58,12 +58,13 @@ func (e JournalEntry) Event() cluster.Event {
 		event.Message = e.Detail
 	case ReasonReanchored:
 		event.Type, event.Message = cluster.EventReanchored, e.Detail
-	case ReasonClockRight:
-		event.Message = fmt.Sprintf("claim %d %s: %s", e.Claim, cluster.TimelyAfterAll, e.Detail)
+	case ReasonClock, ReasonClockRight:
+		event.Timing = cluster.ClaimTiming{Claim: e.Claim, Timely: e.Reason == ReasonClockRight, Detail: e.Detail}
+		event.Message = event.Timing.Message()
 	case ReasonHistory, ReasonForeign:
 		event.Message = fmt.Sprintf("log refused (%s): %s", e.Reason, e.Detail)
 	default:
-		event.Message = fmt.Sprintf("claim %d refused (%s): %s", e.Claim, e.Reason, e.Detail)
+		event.Message = cluster.ClaimRefusedMessage(e.Claim, e.Reason, e.Detail)
 	}
 	return event
 }

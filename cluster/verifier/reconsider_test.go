@@ -52,7 +52,7 @@ func TestClockSetRight(t *testing.T) {
 				t.Fatalf("taken: %t; refusal %+v", taken, node.Record().Refusal)
 			}
 			said := node.events[len(node.events)-1].Message
-			if test.taken != strings.Contains(said, cluster.TimelyAfterAll) || test.taken != (node.LastRefused() == nil) {
+			if test.taken != strings.Contains(said, "was made when it says") || test.taken != (node.LastRefused() == nil) {
 				t.Errorf("said last: %q; last refusal %+v", said, node.LastRefused())
 			}
 		})
@@ -104,7 +104,10 @@ func TestStoppedBeforeItKept(t *testing.T) {
 	if node.image("shop") != "web:3" || node.LastRefused() != nil {
 		t.Errorf("it runs %s, and its last refusal is %+v", node.image("shop"), node.LastRefused())
 	}
-	if said := node.events[len(node.events)-1].Message; !strings.HasPrefix(said, "claim 3 "+cluster.TimelyAfterAll) {
+	if timing := node.events[len(node.events)-1].Timing; timing.Claim != 3 || !timing.Timely {
+		t.Errorf("the last event has the timing %+v", timing)
+	}
+	if said := node.events[len(node.events)-1].Message; !strings.HasPrefix(said, "claim 3 was made when it says") {
 		t.Errorf("said last: %q", said)
 	}
 }

@@ -29,6 +29,7 @@ const quotaRetryDelay = time.Second
 // so commands must be safe to apply twice. It returns cluster.ErrFormat if some member cannot
 // read the command yet; the caller continues without it and reports it again later.
 func (m *member) propose(ctx context.Context, command cluster.Command) error {
+	command = m.state.Downgrade(command)
 	// A leader of an older build would say it in other words.
 	if err := m.state.Permits(command); err != nil {
 		return err
@@ -75,7 +76,7 @@ func (m *member) proposeTo(ctx context.Context, leader string, command cluster.C
 
 // proposeHere is for what only a leader proposes: it does not look for another.
 func (m *member) proposeHere(ctx context.Context, command cluster.Command) error {
-	_, err := m.consensus.Propose(ctx, m.actor(), command)
+	_, err := m.consensus.Propose(ctx, m.actor(), m.state.Downgrade(command))
 	return err
 }
 

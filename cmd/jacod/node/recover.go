@@ -274,24 +274,23 @@ func (m *member) lostMembers(order *datadir.Recovery) []string {
 
 // recordRecovered writes the audit entry, unless it is there from before a crash.
 func (m *member) recordRecovered(ctx context.Context, order *datadir.Recovery, lost []string) error {
-	epoch := fmt.Sprintf("epoch %d: ", order.Epoch)
 	for event, err := range m.state.Read().Events(0, true) {
 		if err != nil || event.Index <= order.Log.Index {
 			break // what comes next is older than the order
 		}
-		if event.Type == cluster.EventRecovered && strings.HasPrefix(event.Message, epoch) {
+		if event.Type == cluster.EventRecovered && event.Epoch == order.Epoch {
 			return nil
 		}
 	}
-	message := fmt.Sprintf("%snode %s goes on alone from entry %d of the log", epoch, m.info.Node, order.Log.Index)
+	message := fmt.Sprintf("node %s goes on alone from entry %d of the log", m.info.Node, order.Log.Index)
 	if !order.Restored.IsZero() {
 		message += fmt.Sprintf(", restored from its backup of %s", order.Restored.UTC().Format(time.DateTime))
 	}
 	if len(lost) > 0 {
 		message += ", without " + strings.Join(lost, ", ")
 	}
-	event := cluster.Event{Type: cluster.EventRecovered, Node: m.info.Node, Message: message}
+	event := cluster.Event{Type: cluster.EventRecovered, Node: m.info.Node, Epoch: order.Epoch, Message: cluster.RecoveredMessage(order.Epoch, message)}
 	actor := cluster.Actor{Kind: cluster.ActorOperator, Name: order.Operator + "@" + m.info.Node}
-	_, err := m.consensus.Propose(ctx, actor, &cluster.RecordEvents{Events: []cluster.Event{event}})
+	_, err := m.consensus.Propose(ctx, actor, m.state.Downgrade(&cluster.RecordEvents{Events: []cluster.Event{event}}))
 	return err
 }

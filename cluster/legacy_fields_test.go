@@ -1,0 +1,119 @@
+package cluster
+
+import (
+	"errors"
+	"testing"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+)
+
+// legacyEvents returns events whose typed fields match their legacy messages.
+func legacyEvents() []Event {
+	return []Event{
+		{Type: EventLeaderMisbehaviour, Message: "claim 3 refused (wrong-time): it is back-dated: by 9 min", Timing: ClaimTiming{Claim: 3, Detail: "it is back-dated: by 9 min"}},
+		{Type: EventLeaderMisbehaviour, Message: "claim 3 was made when it says: the clock was wrong", Timing: ClaimTiming{Claim: 3, Timely: true, Detail: "the clock was wrong"}},
+		{Type: EventNotified, Message: "told ops: deployment/shop degraded 1a2b", Notification: Notification{Receiver: "ops", Subject: "deployment/shop", Value: "degraded 1a2b"}},
+		{Type: EventRecovered, Message: "epoch 12: node n1 goes on alone from entry 7 of the log", Epoch: 12},
+
+		{Type: EventLeaderMisbehaviour, Message: "claim 3 refused (unsigned): claim 3 refused (wrong-time): quoted"},
+		{Type: EventLeaderMisbehaviour, Message: "claim 03 refused (wrong-time): not a number that a node writes"},
+		{Type: EventLeaderMisbehaviour, Message: "log refused (wrong-time): no claim"},
+		{Type: EventNotified}, {Type: EventNotified, Message: "told ops"}, {Type: EventNotified, Message: "told ops: x"}, {Type: EventNotified, Message: "ops: x y"},
+		{Type: EventRecovered, Message: "epoch 12"}, {Type: EventRecovered, Message: "12: x"},
+		{Type: EventConverged, Message: "told ops: x y"}, {Type: EventConverged, Message: "epoch 1: x"},
+	}
+}
+
+// TestEventFieldsInEveryFormat checks that readers get the same typed fields before and after
+// FormatTypedReasons.
+func TestEventFieldsInEveryFormat(t *testing.T) {
+	for _, format := range []uint32{FormatFirst, FormatRevocation, FormatTypedReasons} {
+		r := initialized(t)
+		r.must(&SetFormat{Format: format})
+		written := &RecordEvents{Events: legacyEvents()}
+		command := r.state.Downgrade(written)
+		if got, want := FormatOf(command) == FormatTypedReasons, format == FormatTypedReasons; got != want {
+			t.Errorf("in format %d the command needs format %d", format, FormatOf(command))
+		}
+		if diff := cmp.Diff(legacyEvents(), written.Events); diff != "" {
+			t.Errorf("Downgrade changed its argument:\n%s", diff)
+		}
+		r.must(command)
+		var got []Event
+		for e, err := range r.state.Read().Events(0, false) {
+			if err != nil {
+				t.Fatal(err)
+			}
+			got = append(got, e.Event)
+		}
+		if diff := cmp.Diff(legacyEvents(), got); diff != "" {
+			t.Errorf("format %d (-want +got):\n%s", format, diff)
+		}
+	}
+}
+
+func TestTypedFieldsWinOverText(t *testing.T) {
+	event := Event{Type: EventRecovered, Message: "epoch 1: x", Epoch: 2}
+	if got := event.withLegacyFields(); got != event {
+		t.Errorf("got %+v, want %+v", got, event)
+	}
+	node := Node{Reason: "jacod is stopping; its clock is right", Cause: NodeSilent}
+	if got := node.withLegacyFields(); got != node {
+		t.Errorf("got %+v, want %+v", got, node)
+	}
+}
+
+// TestNodeFieldsInEveryFormat checks that the leader records a node once in every format, and that
+// the state has typed fields only from FormatTypedReasons on.
+func TestNodeFieldsInEveryFormat(t *testing.T) {
+	for _, format := range []uint32{FormatFirst, FormatRevocation, FormatTypedReasons} {
+		r := initialized(t)
+		r.must(&SetFormat{Format: format})
+		tracker, err := NewLiveness(livenessOf("node-1"), start)
+		if err != nil {
+			t.Fatal(err)
+		}
+		tracker.Beat(Heartbeat{Node: "node-2", SentAt: start, Stopping: true}, start)
+		updates := tracker.Assess(start, r.state.Read().Nodes()).Updates
+		if len(updates) != 1 || updates[0].Cause != NodeStopping {
+			t.Fatalf("format %d: updates %+v", format, updates)
+		}
+		update := &UpdateNode{Node: updates[0]}
+		if format < FormatTypedReasons {
+			if err := r.apply(update).Err; !errors.Is(err, ErrConflict) {
+				t.Errorf("format %d: typed fields were applied: %v", format, err)
+			}
+		}
+		r.must(r.state.Downgrade(update))
+		stored, _ := r.state.Read().Node("node-2")
+		if stored.hasTypedFields() != (format == FormatTypedReasons) || stored.withLegacyFields().Cause != NodeStopping {
+			t.Errorf("format %d: stored %+v", format, stored)
+		}
+		if again := tracker.Assess(start, r.state.Read().Nodes()).Updates; len(again) > 0 {
+			t.Errorf("format %d: the node is recorded again: %+v", format, again)
+		}
+	}
+}
+
+// TestNewLeaderReadsTypedFields gives a new leader records whose text has none of the legacy phrases.
+func TestNewLeaderReadsTypedFields(t *testing.T) {
+	stopping, skewed := testNode("n2"), testNode("n3")
+	stopping.State, stopping.Reason, stopping.Cause = NodeNotReady, "other words", NodeStopping
+	skewed.Reason, skewed.ClockWarning = "wrong time", "wrong time"
+	tracker, err := NewLiveness(livenessOf("n1"), start)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for at := start; at.Before(start.Add(20 * time.Second)); at = at.Add(time.Second) {
+		tracker.Beat(Heartbeat{Node: "n3", SentAt: at, Ready: true, Version: "v1"}, at)
+		for _, n := range tracker.Assess(at, []Node{stopping, skewed}).Updates {
+			if n.Name == "n2" || at.Equal(start) { // the clock warning ends later, because the clock is right
+				t.Fatalf("after %s: update %+v", at.Sub(start), n)
+			}
+		}
+	}
+	if got, want := stateReason(stopping, nil, ""), "other words; nothing moves while it restarts"; got != want {
+		t.Errorf("status has the reason %q, want %q", got, want)
+	}
+}
