@@ -11,7 +11,7 @@ import (
 	"github.com/jaco-sh/jaco/tests/rig"
 )
 
-// team is a policy of two people, of whom both have to approve shop.
+// team is a trust policy with two signers, who must both approve changes to shop.
 const team = `version: 2
 root: {threshold: 1, signers: [alice]}
 signers:
@@ -22,11 +22,11 @@ rules:
   - {paths: ["deployments/shop/**"], approvals: 2}
 `
 
-// withTeam brings the policy into force.
+// withTeam returns a bench in which the policy team is in force.
 func withTeam(t *testing.T) (b *bench, bob *rig.Key) {
 	t.Helper()
 	b = newBench(t)
-	bob = b.mallory // a key is nobody's until a policy names whose it is
+	bob = b.mallory // reuse the key; only the policy decides whose it is
 	b.claim(b.commit(b.alice, map[string]string{"trust.yaml": team, "keys/bob.pub": bob.Public}), nil)
 	if b.Record().TrustVersion != 2 {
 		t.Fatalf("the policy is not in force: %+v", b.Record().Refusal)
@@ -34,8 +34,8 @@ func withTeam(t *testing.T) (b *bench, bob *rig.Key) {
 	return b, bob
 }
 
-// evidence claims a commit with what judging it read and nothing else, as a
-// leader does.
+// evidence claims a commit and replicates only the objects that verification read, as a real leader
+// does.
 func (b *bench) evidence(commit signing.Hash) {
 	b.t.Helper()
 	all := cluster.NewMemoryObjects()
@@ -70,9 +70,9 @@ func (b *bench) evidence(commit signing.Hash) {
 	b.judgeAll()
 }
 
-// TestApprovalArrivesLater: what waits is approved by a tag on every node, from
-// the evidence in the log alone, and meanwhile others go on. That the tag is
-// moved or deleted changes nothing.
+// TestApprovalArrivesLater checks that a tag approves a pending change on every node, using only
+// the evidence in the log. Other deployments update in the meantime. Deleting the tag afterwards
+// has no effect.
 func TestApprovalArrivesLater(t *testing.T) {
 	b, bob := withTeam(t)
 	follower := b.follower(t)
@@ -89,7 +89,7 @@ func TestApprovalArrivesLater(t *testing.T) {
 		t.Fatalf("pending %+v", pending)
 	}
 
-	junk := b.tag(b.alice, "approve/shop/mine", change) // the author again
+	junk := b.tag(b.alice, "approve/shop/mine", change) // does not count, because alice signed the commit
 	tag := b.tag(bob, "approve/shop/1", change)
 	e, err := b.Evaluate(b.objectsOf(), other, b.tags)
 	if err != nil || !e.Moved() || !cmp.Equal(e.Tags(), []signing.Hash{tag}) {
@@ -110,7 +110,7 @@ func TestApprovalArrivesLater(t *testing.T) {
 		}
 	}
 
-	// The same again is nothing new; nor is it that the tag is gone.
+	// Neither the same tags again nor their deletion is a change.
 	for _, tags := range [][]signing.Hash{b.tags, nil} {
 		if e, err := b.Evaluate(b.objectsOf(), other, tags); err != nil || e.Moved() {
 			t.Errorf("with %v it moves again (%v)", tags, err)
@@ -127,8 +127,8 @@ func TestApprovalArrivesLater(t *testing.T) {
 	}
 }
 
-// TestApprovalsOneByOne: what one signer approved counts on, though their tag is
-// gone when the next one comes.
+// TestApprovalsOneByOne checks that an approval still counts if its tag is deleted before the next
+// approval arrives.
 func TestApprovalsOneByOne(t *testing.T) {
 	b, bob := withTeam(t)
 	carol := rig.Must[*rig.Key](t)(rig.StartGit(t).NewSSHKey(t.Context(), "carol", "ed25519"))
@@ -156,7 +156,7 @@ func TestApprovalsOneByOne(t *testing.T) {
 	}
 }
 
-// objectsOf is the whole repository, as its mirror has it.
+// objectsOf returns all objects of the repository, like the leader's mirror.
 func (b *bench) objectsOf() signing.Source {
 	b.t.Helper()
 	all := cluster.NewMemoryObjects()
@@ -166,8 +166,8 @@ func (b *bench) objectsOf() signing.Source {
 	return all
 }
 
-// TestClaimWithoutItsTag: a leader that leaves a tag out of its claim, or its
-// object out of the log, gets nothing approved.
+// TestClaimWithoutItsTag checks that a change is not approved if the leader omits the approval tag
+// from its claim.
 func TestClaimWithoutItsTag(t *testing.T) {
 	b, bob := withTeam(t)
 	change := b.deploy(b.alice, "shop", "nginx:1")
@@ -183,8 +183,8 @@ func TestClaimWithoutItsTag(t *testing.T) {
 	}
 }
 
-// TestPolicyOutdated: what a new policy would not approve is marked and runs on,
-// on nodes that were there and on one that joins later.
+// TestPolicyOutdated checks that a revision that a new policy would not approve is marked as
+// outdated and keeps running. A node that replays the log later must agree.
 func TestPolicyOutdated(t *testing.T) {
 	b := newBench(t)
 	b.claim(b.deploy(b.alice, "shop", "nginx:1"), nil)
@@ -204,7 +204,7 @@ func TestPolicyOutdated(t *testing.T) {
 		}
 	}
 
-	// Approved anew it is as good as any.
+	// A properly approved new revision clears the mark.
 	change := b.deploy(b.alice, "shop", "nginx:2")
 	b.tag(b.mallory, "approve/shop/1", change)
 	b.claim(change, nil)
@@ -217,7 +217,8 @@ func TestPolicyOutdated(t *testing.T) {
 	}
 }
 
-// TestSuspect: what a compromised key approved is marked, and runs on.
+// TestSuspect checks that a revision approved by a compromised key is marked as suspect and keeps
+// running.
 func TestSuspect(t *testing.T) {
 	b, bob := withTeam(t)
 	b.claim(b.deploy(bob, "blog", "nginx:1"), nil)
@@ -235,7 +236,7 @@ func TestSuspect(t *testing.T) {
 	}
 }
 
-// TestRollbackFloor: nothing goes back behind the commit that says so.
+// TestRollbackFloor checks that rollbacks cannot cross a Rollback-Floor commit.
 func TestRollbackFloor(t *testing.T) {
 	b := newBench(t)
 	b.claim(b.deploy(b.alice, "shop", "nginx:1"), nil)
@@ -257,8 +258,8 @@ func TestRollbackFloor(t *testing.T) {
 	}
 }
 
-// TestReanchorSigned: root's order to go to a rewritten history is evidence, and
-// every node follows it by its own judgement.
+// TestReanchorSigned checks that every node verifies and follows a root signer's tag that
+// re-anchors the cluster to a rewritten history.
 func TestReanchorSigned(t *testing.T) {
 	b := newBench(t)
 	b.claim(b.deploy(b.alice, "shop", "nginx:1"), nil)

@@ -16,40 +16,42 @@ import (
 var (
 	// ErrCheckpoint is returned for a checkpoint that must not be pinned.
 	ErrCheckpoint = errors.New("checkpoint refused")
-	// ErrUnsettled is returned while this node cannot vouch for what it has: it
-	// may in a moment.
+	// ErrUnsettled is returned while this node cannot vouch for its state. The condition is usually
+	// temporary.
 	ErrUnsettled = errors.New("this node does not follow the cluster's log at the moment: try again, or ask another node")
 )
 
-// checkpointVersion is that of the form below. A build pins only its own.
+// checkpointVersion is the version of the Checkpoint encoding. A node pins only checkpoints of
+// exactly this version.
 const checkpointVersion = 1
 
-// Checkpoint is what a joining node pins: how far the node that issued its token
-// came, and what of the cluster must be true for that. The operator carries the
-// hash of its bytes in the token, so that the node believes no one else.
+// Checkpoint is the verified state that a joining node pins. It holds the record of the node that
+// issued the join token, and the facts that the cluster state must match. The token contains the
+// checkpoint's hash, so the joining node trusts only the operator who carries the token.
 type Checkpoint struct {
 	Version int    `json:"version"`
-	Record  Record `json:"record"` // of the issuing node
+	Record  Record `json:"record"` // the issuing node's record
 	Pinned  Pinned `json:"pinned"`
 }
 
-// Pinned is what a joined node checks of the first state that it is given.
+// Pinned holds the facts that a joining node checks against the first cluster state that it
+// receives.
 type Pinned struct {
-	// Audit is the head of the audit chain when the token was issued: the chain
-	// must pass through it.
+	// Audit is the head of the audit chain when the token was issued. The cluster's chain must
+	// contain it.
 	Audit AuditMark `json:"audit"`
 	// Trust is the content digest of trust.yaml and keys/ at the accepted commit.
 	Trust Digest `json:"trust"`
 	// Units holds the deployments and cluster.yaml by name.
 	Units map[string]PinnedUnit `json:"units,omitempty"`
-	// Done says that everything was found right, and Problem, if not, what was
-	// wrong, for good.
+	// Done is true once all checks have passed. Problem describes the failed check otherwise, and
+	// is permanent.
 	Done    bool   `json:"done,omitempty"`
 	Problem string `json:"problem,omitempty"`
 }
 
-// PinnedUnit is what may run of one unit, bound by more than git's SHA-1, and
-// the revision of it that last ran whole and healthy.
+// PinnedUnit holds the SHA-256 content digests of a unit's runnable revisions, so that the
+// checkpoint does not rely on git's SHA-1. Converged is the unit's last converged revision.
 type PinnedUnit struct {
 	Converged signing.Hash `json:"converged,omitzero"`
 	Active    Digest       `json:"active,omitzero"`
@@ -57,14 +59,14 @@ type PinnedUnit struct {
 	Earlier   []Digest     `json:"earlier,omitempty"`
 }
 
-// AuditMark is one link of the audit chain.
+// AuditMark identifies one entry of the audit chain.
 type AuditMark struct {
 	Number uint64 `json:"number"`
 	Hash   Digest `json:"hash"`
 }
 
-// Checkpoint returns the canonical bytes of this node's checkpoint, over a state
-// that it follows. ErrUnsettled: the state is not one that it can vouch for.
+// Checkpoint returns the canonical encoding of this node's checkpoint for the given state. It
+// returns ErrUnsettled unless this node follows that state.
 func (v *Verifier) Checkpoint(snapshot *cluster.Snapshot) ([]byte, error) {
 	record, problem := v.Record(), v.Problem()
 	switch {
@@ -106,8 +108,8 @@ func (v *Verifier) Checkpoint(snapshot *cluster.Snapshot) ([]byte, error) {
 	return data, nil
 }
 
-// digests returns the content digests of the accepted position and of its trust
-// files alone.
+// digests returns the content digest of the accepted position, and the digest of only its trust
+// files.
 func (r *Record) digests(src signing.Source) (position, trust Digest, err error) {
 	whole, err := cluster.ContentDigest(src, r.Position)
 	if err != nil {
@@ -120,8 +122,8 @@ func (r *Record) digests(src signing.Source) (position, trust Digest, err error)
 	return whole, alone, nil
 }
 
-// unitDigests returns the digests of what may run of a unit: that is not always
-// what the position holds, which may not compile.
+// unitDigests returns the content digests of a unit's runnable revisions. They may differ from the
+// revision in the accepted position, which may not compile.
 func (r *Record) unitDigests(src signing.Source, name string, unit UnitRecord) (PinnedUnit, error) {
 	type digested struct {
 		pin    *Pin
@@ -151,9 +153,9 @@ func (r *Record) unitDigests(src signing.Source, name string, unit UnitRecord) (
 	return pinned, nil
 }
 
-// encode returns the canonical bytes: JSON as encoding/json writes it, with
-// sorted keys and no spaces. They are made a second time from what the first
-// reads as, because text that is not UTF-8 is another once it was read.
+// encode returns the canonical encoding, which is the output of encoding/json, with sorted map keys
+// and no spaces. It encodes, decodes and encodes again, because invalid UTF-8 changes in the first
+// round trip.
 func (c *Checkpoint) encode() ([]byte, error) {
 	first, err := json.Marshal(c)
 	if err != nil {
@@ -173,18 +175,18 @@ func (c *Checkpoint) encode() ([]byte, error) {
 	return data, nil
 }
 
-// CheckpointHash is what the token carries of a checkpoint.
+// CheckpointHash returns the hash of a checkpoint that a join token contains.
 func CheckpointHash(data []byte) [32]byte { return sha256.Sum256(data) }
 
-// clusterIDPattern is the form of a cluster's id.
+// clusterIDPattern matches a valid cluster ID.
 var clusterIDPattern = regexp.MustCompile(`^[0-9a-f]{16}$`)
 
-// PinCheckpoint creates the trust store of a node that joins, from bytes that
-// anybody may have brought and the hash that came with the token. ErrCheckpoint:
-// they are others, or not a checkpoint in this build's form. It refuses to
-// replace an existing store. The caller compares the record's ClusterID and Branch
-// with those of the cluster which it is about to join; the state is checked when
-// it has arrived.
+// PinCheckpoint creates the trust store of a joining node. data may come from an untrusted source,
+// and hash comes from the join token. It returns ErrCheckpoint if data does not match hash, or is
+// not a checkpoint that this version can read. It fails if a trust store already exists.
+//
+// The caller must compare the record's ClusterID and Branch with the cluster that it is about to
+// join. Run checks the cluster state once that has arrived.
 func PinCheckpoint(directory string, data []byte, hash [32]byte) (*Record, error) {
 	c, err := decodeCheckpoint(data, hash)
 	if err != nil {
@@ -218,7 +220,7 @@ func decodeCheckpoint(data []byte, hash [32]byte) (*Checkpoint, error) {
 	if err := json.Unmarshal(data, c); err != nil {
 		return nil, fmt.Errorf("%w: malformed: %w", ErrCheckpoint, err)
 	}
-	// A field that this build does not know would be lost without a word.
+	// Reject fields that this version does not know, which would otherwise be lost silently.
 	if again, err := json.Marshal(c); err != nil || !bytes.Equal(again, data) {
 		return nil, fmt.Errorf("%w: not in canonical form, or made by a newer jacod: use the version that the cluster runs", ErrCheckpoint)
 	}
@@ -228,7 +230,8 @@ func decodeCheckpoint(data []byte, hash [32]byte) (*Checkpoint, error) {
 	return c, nil
 }
 
-// incomplete says what a checkpoint lacks, or "".
+// incomplete describes the first missing or inconsistent part of a checkpoint. It returns "" for a
+// valid checkpoint.
 func (c *Checkpoint) incomplete() string {
 	r := &c.Record
 	switch {

@@ -19,7 +19,7 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// checkpoint is b's own, which must be there to be had.
+// checkpoint returns b's checkpoint, and fails the test on an error.
 func (b *bench) checkpoint() []byte {
 	b.t.Helper()
 	data, err := b.Checkpoint(b.state.Read())
@@ -63,8 +63,8 @@ func TestCheckpointHoldsWhatTheNodeAccepted(t *testing.T) {
 	}
 }
 
-// TestCheckpointBytesAreCanonical: what is read from a checkpoint's bytes is
-// written as the same bytes, whatever a record holds.
+// TestCheckpointBytesAreCanonical checks that decoding and encoding a checkpoint reproduces its
+// bytes, whatever the record contains.
 func TestCheckpointBytesAreCanonical(t *testing.T) {
 	text := rapid.OneOf(rapid.String(), rapid.Map(rapid.SliceOfN(rapid.Byte(), 0, 8), func(b []byte) string { return string(b) }))
 	hash := rapid.Map(rapid.SliceOfN(rapid.Byte(), 20, 20), func(b []byte) signing.Hash { return signing.Hash(b) })
@@ -105,7 +105,7 @@ func TestCheckpointIsRefusedWhileUnsettled(t *testing.T) {
 	liar := leader.fork(leader.index - 1)
 	liar.assert(commits[0], nil)
 	node.install(liar)
-	first := leader.node(t) // that accepted nothing yet, and is given another cluster's state
+	first := leader.node(t) // has accepted nothing yet, and receives another cluster's state
 	if _, err := PinAnchor(first.dir, testCluster, leader.objects, leader.anchor); err != nil {
 		t.Fatal(err)
 	}
@@ -135,8 +135,8 @@ func TestCheckpointIsBounded(t *testing.T) {
 	}
 }
 
-// TestPinCheckpointRefuses spoils a good checkpoint, and where it says so gives
-// the hash of the spoiled one.
+// TestPinCheckpointRefuses corrupts a valid checkpoint in various ways. Most cases pass the hash of
+// the corrupted data, to reach the checks after the hash comparison.
 func TestPinCheckpointRefuses(t *testing.T) {
 	leader, _, _ := chain(t, "web:1")
 	good := leader.checkpoint()
@@ -154,7 +154,7 @@ func TestPinCheckpointRefuses(t *testing.T) {
 	}
 	for name, test := range map[string]struct {
 		data  []byte
-		other bool // the hash is that of the good one
+		other bool // pass the hash of the valid checkpoint instead
 		says  string
 	}{
 		"a byte changed":            {bytes.Replace(good, []byte("alice"), []byte("alicf"), 1), true, "not the one that the token is for"},

@@ -14,86 +14,86 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// Reasons that this package adds to those of signing. The values reach JSON
-// and the journal: never rename one.
+// Refusal reasons in addition to those of package signing. The values appear in JSON and in the
+// journal, so they must never change.
 const (
-	ReasonEvidence signing.Reason = "missing-evidence"      // objects that the verdict needs are not in state
-	ReasonDigest   signing.Reason = "wrong-digest"          // the claim's digest is not that of its content
-	ReasonClock                   = cluster.ReasonWrongTime // the entry's time runs back, or is off this node's clock
-	ReasonPartial  signing.Reason = "not-accepted"          // the claim goes further than the range can be accepted
+	ReasonEvidence signing.Reason = "missing-evidence"      // objects needed for the verdict are missing from the state
+	ReasonDigest   signing.Reason = "wrong-digest"          // the claim's digest does not match its content
+	ReasonClock                   = cluster.ReasonWrongTime // the claim's time goes backwards, or disagrees with this node's clock
+	ReasonPartial  signing.Reason = "not-accepted"          // only part of the claimed range can be accepted
 	ReasonHistory  signing.Reason = "other-history"         // the log does not continue the one that this node followed
-	ReasonForeign  signing.Reason = "foreign-history"       // the state is not the one that the checkpoint is of
-	// ReasonAssignment is that of an assignment which no accepted revision bears out.
+	ReasonForeign  signing.Reason = "foreign-history"       // the state does not match the checkpoint
+	// ReasonAssignment means that a replica assignment matches no accepted revision.
 	ReasonAssignment signing.Reason = "wrong-assignment"
 )
 
-// Evaluation is what a tip comes to, judged from the accepted position. It
-// changes nothing: the leader evaluates before it proposes, every node before
-// it accepts, by the same code.
+// Evaluation is the result of verifying a tip from the accepted position. Computing it has no side
+// effects. The leader evaluates a tip before it proposes a claim, and every node runs the same code
+// before it accepts the claim.
 type Evaluation struct {
-	// From is the position that was judged from.
+	// From is the position at which verification started.
 	From    signing.Position
 	Verdict *signing.Verdict
 	// Digest is the content digest of Verdict.Position.
 	Digest [32]byte
-	// Units is the record of every unit as it would be afterwards; the claim
-	// numbers of new pins are 0 until a claim brings them.
+	// Units is the record of every unit as it would be if the tip were accepted. New pins have the
+	// claim number 0 until a claim activates them.
 	Units map[string]UnitRecord
-	// Trust is the policy in force afterwards.
+	// Trust is the policy that would be in force afterwards.
 	Trust *signing.Trust
 	// Rules is the version of the approval rules that was requested.
 	Rules signing.Rules
 
-	guarded  bool // signing.RulesSections applies, by Rules or by Trust
+	guarded  bool // signing.RulesSections applies, because of Rules or Trust
 	compiled map[contentKey]*compiled
 }
 
-// Moved reports whether a claim would change anything: a commit, a unit that a
-// late approval activates, or who has approved what waits. The last is claimed
-// too, so that an approval that once counted counts whatever becomes of its tag.
+// Moved reports whether a claim would change anything: the accepted commit, a unit that a late
+// approval activates, or the approvals of a pending change. Partial approvals are claimed too, so
+// that an approval still counts if its tag is later moved or deleted.
 func (e *Evaluation) Moved() bool {
 	return e.Verdict.Position.Commit != e.From.Commit || len(e.Verdict.Approved) > 0 ||
 		len(e.Verdict.Tags) > 0 && !samePosition(e.Verdict.Position, e.From)
 }
 
-// samePosition compares what of two positions is kept.
+// samePosition reports whether two positions have the same stored form.
 func samePosition(a, b signing.Position) bool {
 	x, errX := json.Marshal(a)
 	y, errY := json.Marshal(b)
 	return errX == nil && errY == nil && bytes.Equal(x, y)
 }
 
-// Tags are the approval tags that a claim has to name, in the order that it
-// names them in.
+// Tags returns the approval tags that a claim must list, sorted and without duplicates.
 func (e *Evaluation) Tags() []signing.Hash {
 	tags := slices.Clone(e.Verdict.Tags)
 	slices.SortFunc(tags, func(a, b signing.Hash) int { return bytes.Compare(a[:], b[:]) })
 	return slices.Compact(tags)
 }
 
-// contentKey names what was compiled: two deployments may have equal folders.
+// contentKey identifies compiled content. It includes the unit's name, because two deployments may
+// have identical folders.
 type contentKey struct {
 	unit string
 	tree signing.Hash
 }
 
-// compiled is the outcome of compiling one unit's content.
+// compiled is the result of compiling one unit's content.
 type compiled struct {
 	deployment *desired.Deployment
 	cluster    *desired.Cluster
 	invalid    error
 }
 
-// compileTimeout bounds one unit's compilation. Running into it is no verdict:
-// it says that this machine is too busy now.
+// compileTimeout limits the time to compile one unit. A timeout means that this machine is too
+// busy, and is not a verdict on the content.
 const compileTimeout = 5 * time.Second
 
-// errBusy is returned when compiling took longer than compileTimeout.
+// errBusy is returned if compiling takes longer than compileTimeout.
 var errBusy = errors.New("compiling took longer than 5 s; it is tried again")
 
-// evaluate judges a tip from the record. Errors mean "try again", or evidence
-// that is missing (signing.ErrNotFound). Known returns the compiled content of a pin
-// where that is at hand, else nil.
+// evaluate verifies tip, starting from the record's position. An error is not a verdict: it is
+// either temporary, or signing.ErrNotFound for missing evidence. known returns the compiled content
+// of a pin if it is cached, and nil otherwise.
 func evaluate(src signing.Source, record *Record, tip signing.Hash, options signing.Options, known func(string, *Pin) *desired.Deployment) (*Evaluation, error) {
 	verdict, err := signing.Verify(src, record.Position, tip, options)
 	if err != nil {
@@ -104,14 +104,14 @@ func evaluate(src signing.Source, record *Record, tip signing.Hash, options sign
 	if err != nil {
 		return nil, err
 	}
-	if guard != nil { // nothing is half-applied: the position stays where it was
+	if guard != nil { // accept no part of the range; the position does not change
 		e.Verdict = &signing.Verdict{Position: record.Position, Pending: record.Pending, Refusal: guard}
 	}
 	e.Digest, err = cluster.ContentDigest(src, e.Verdict.Position)
 	switch {
 	case errors.Is(err, cluster.ErrContentTooLarge):
-		// The bound is on the content as a whole, so no part of the range can be
-		// taken: the position stays where it was.
+		// The limit applies to the total content, so no part of the range can be accepted, and the
+		// position does not change.
 		e.Verdict = &signing.Verdict{Position: record.Position, Refusal: &signing.Refusal{
 			Commit: tip, Chain: tip, Reason: signing.ReasonTooLarge, Detail: err.Error(),
 			Advice: "make the deployment folders smaller, and push again",
@@ -130,8 +130,8 @@ func evaluate(src signing.Source, record *Record, tip signing.Hash, options sign
 	return e, e.compileUnits(src, record, options, known)
 }
 
-// compileUnits fills in Units: approved content that compiles becomes active,
-// approved content that does not leaves what is active alone.
+// compileUnits fills in e.Units. An approved revision that compiles becomes active. An approved
+// revision that does not compile is recorded as invalid, and the active revision stays.
 func (e *Evaluation) compileUnits(src signing.Source, record *Record, options signing.Options, known func(string, *Pin) *desired.Deployment) error {
 	e.Units = maps.Clone(record.Units)
 	if e.Units == nil {
@@ -176,15 +176,15 @@ func (e *Evaluation) compileUnits(src signing.Source, record *Record, options si
 	return nil
 }
 
-// compileUnit compiles one folder, or reads one cluster.yaml. An error is no
-// verdict; what is wrong with the content is in the result.
+// compileUnit compiles a deployment folder, or parses cluster.yaml. Problems with the content are
+// returned in the result's invalid field. An error is not a verdict on the content.
 func compileUnit(src signing.Source, name string, tree signing.Hash, gate desired.Options) (*compiled, error) {
 	type outcome struct {
 		result *compiled
 		err    error
 	}
-	// The library cannot be interrupted. Its input is bounded, so that the
-	// goroutine ends by itself; after a timeout nobody reads its outcome.
+	// The compiler cannot be interrupted. Its input is size-limited, so the goroutine always ends.
+	// After a timeout its result is discarded.
 	done := make(chan outcome, 1)
 	go func() {
 		result, err := compileNow(src, name, tree, gate)
@@ -218,8 +218,8 @@ func compileNow(src signing.Source, name string, tree signing.Hash, gate desired
 	return result, nil
 }
 
-// missing remembers that an object was not there: a compiler that could not
-// read a file must not take its absence for content.
+// missing is a signing.Source that records a failure to read an object. Without it, missing
+// evidence would look like a file that is absent from the deployment.
 type missing struct {
 	signing.Source
 	err error
@@ -234,10 +234,9 @@ func (m *missing) Object(id signing.Hash) (signing.Object, error) {
 	return object, err
 }
 
-// WaitsFor returns what stands between the position and the tip when that is
-// nothing but signatures of root: a trust change, or the order to go to a
-// rewritten history, that lacks its threshold. Nil when the tip was reached, or
-// refused.
+// WaitsFor returns the pending change that blocks the tip only because it lacks root signatures.
+// That is a change to the trust policy, or a re-anchor to a rewritten history, below its threshold.
+// WaitsFor returns nil if the tip was accepted, or was refused for another reason.
 func (e *Evaluation) WaitsFor() *signing.Pending {
 	if e.Verdict.Refusal == nil {
 		return nil

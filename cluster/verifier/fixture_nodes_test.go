@@ -10,8 +10,7 @@ import (
 	"github.com/jaco-sh/jaco/tests/rig"
 )
 
-// node returns another machine over the same repository, with nothing in its
-// state and no trust store.
+// node returns another node for the same repository, with an empty state and no trust store.
 func (b *bench) node(t *testing.T) *bench {
 	t.Helper()
 	n := &bench{
@@ -22,7 +21,7 @@ func (b *bench) node(t *testing.T) *bench {
 	return n
 }
 
-// follower returns another member that pinned the anchor and follows b's log.
+// follower returns another node that has pinned the anchor and caught up with b's log.
 func (b *bench) follower(t *testing.T) *bench {
 	t.Helper()
 	n := b.node(t)
@@ -34,7 +33,7 @@ func (b *bench) follower(t *testing.T) *bench {
 	return n
 }
 
-// catchUp applies what b's log has more, and judges it.
+// catchUp applies the entries of from that b lacks, and verifies them.
 func (b *bench) catchUp(from *bench) {
 	b.t.Helper()
 	b.replay(from.log[b.index:]...)
@@ -48,8 +47,8 @@ func (b *bench) judgeAll() {
 	}
 }
 
-// fork returns a log that agrees with b's up to an index, as a leader that lies
-// has one. It judges nothing.
+// fork returns a node whose log equals b's up to index, for use as a dishonest leader. The node has
+// no Verifier.
 func (b *bench) fork(index uint64) *bench {
 	b.t.Helper()
 	n := b.node(b.t)
@@ -57,7 +56,7 @@ func (b *bench) fork(index uint64) *bench {
 	return n
 }
 
-// digestOf is the digest of what a commit comes to from this node's position.
+// digestOf returns the content digest that results from accepting commit on this node.
 func (b *bench) digestOf(commit signing.Hash) [32]byte {
 	b.t.Helper()
 	if err := b.objects.Put(allObjects(b.t.Context(), b.t, b.repo.Dir)); err != nil {
@@ -70,7 +69,7 @@ func (b *bench) digestOf(commit signing.Hash) [32]byte {
 	return e.Digest
 }
 
-// assert applies a claim without asking whether it is true.
+// assert applies a claim without verifying it.
 func (b *bench) assert(commit signing.Hash, edit func(*cluster.Claim)) {
 	b.t.Helper()
 	last, _ := b.state.Read().LastClaim()
@@ -85,7 +84,7 @@ func (b *bench) assert(commit signing.Hash, edit func(*cluster.Claim)) {
 	b.apply(at, &cluster.AdvanceRevision{Claim: claim})
 }
 
-// saved is the state's snapshot.
+// saved returns a snapshot of the state.
 func (b *bench) saved() []byte {
 	b.t.Helper()
 	var out bytes.Buffer
@@ -95,8 +94,7 @@ func (b *bench) saved() []byte {
 	return out.Bytes()
 }
 
-// install replaces the state by another's, as InstallSnapshot does, and judges
-// it.
+// install replaces the state with the state of from, as InstallSnapshot does, and verifies it.
 func (b *bench) install(from *bench) {
 	b.t.Helper()
 	if err := b.state.Load(bytes.NewReader(from.saved())); err != nil {
@@ -106,7 +104,7 @@ func (b *bench) install(from *bench) {
 	b.judgeAll()
 }
 
-// reopen is a restarted daemon: the state is empty until the log is replayed.
+// reopen simulates a daemon restart. The state is empty until the log is replayed.
 func (b *bench) reopen() {
 	b.t.Helper()
 	b.state = rig.Must[*cluster.State](b.t)(cluster.NewState(b.objects, b.audit))
@@ -115,7 +113,7 @@ func (b *bench) reopen() {
 	b.judgeAll()
 }
 
-// lastEntry is the newest entry of the journal, and how many there are.
+// lastEntry returns the newest journal entry and the number of entries.
 func (b *bench) lastEntry() (JournalEntry, int) {
 	b.t.Helper()
 	entries, err := b.Refused()

@@ -17,7 +17,7 @@ import (
 	"github.com/jaco-sh/jaco/tests/rig"
 )
 
-// bench is a repository made by git itself, a state, and a verifier over both.
+// bench is a test node: a real git repository, a cluster state, and a Verifier for both.
 type bench struct {
 	t       *testing.T
 	repo    *rig.Repo
@@ -27,15 +27,15 @@ type bench struct {
 	audit   *cluster.MemoryAudit
 	state   *cluster.State
 	index   uint64
-	log     [][]byte // the entries applied, from index 1 on
+	log     [][]byte // the applied entries, starting at index 1
 	now     time.Time
 	uptime  time.Duration
 	dir     string
 	anchor  signing.Hash
 	events  []cluster.Event
-	// withhold keeps trees and blobs back, as a leader may.
+	// withhold keeps trees and blobs out of the state, as a dishonest leader might.
 	withhold bool
-	// tags are what the repository offers as approvals.
+	// tags are the approval tags in the repository.
 	tags []signing.Hash
 	*Verifier
 }
@@ -80,7 +80,7 @@ func newBench(t *testing.T) *bench {
 	return b
 }
 
-// open starts a verifier as a restarted daemon would.
+// open opens a new Verifier on the node's directory, as a restarted daemon would.
 func (b *bench) open() {
 	b.t.Helper()
 	v, err := Open(Config{
@@ -100,7 +100,7 @@ func (b *bench) commit(key *rig.Key, files map[string]string) signing.Hash {
 	return rig.Must[signing.Hash](b.t)(signing.ParseHash(text))
 }
 
-// tag makes a signed tag and offers it.
+// tag creates a signed approval tag and adds it to b.tags.
 func (b *bench) tag(key *rig.Key, name string, of signing.Hash) signing.Hash {
 	b.t.Helper()
 	text := rig.Must[string](b.t)(b.repo.Tag(b.t.Context(), name, of.String(), rig.CommitOptions{Message: "approve", Key: key}))
@@ -109,14 +109,13 @@ func (b *bench) tag(key *rig.Key, name string, of signing.Hash) signing.Hash {
 	return id
 }
 
-// deploy commits a deployment of one service.
+// deploy commits a deployment with one service.
 func (b *bench) deploy(key *rig.Key, name, image string) signing.Hash {
 	b.t.Helper()
 	return b.commit(key, map[string]string{"deployments/" + name + "/compose.yaml": "services:\n  web:\n    image: " + image + "\n"})
 }
 
-// load brings every object of the repository into state; with withhold, the
-// commits alone.
+// load puts all objects of the repository into the state, or only the commits if b.withhold is set.
 func (b *bench) load() {
 	b.t.Helper()
 	var objects []cluster.StoredObject
@@ -128,7 +127,7 @@ func (b *bench) load() {
 	b.apply(b.now, &cluster.PutObjects{Objects: objects})
 }
 
-// allObjects reads a repository by git cat-file.
+// allObjects reads all objects of a repository with git cat-file.
 func allObjects(ctx context.Context, t *testing.T, dir string) []cluster.StoredObject {
 	t.Helper()
 	out, err := exec.CommandContext(ctx, "git", "-C", dir, "cat-file", "--batch-all-objects", "--batch").Output()
@@ -150,7 +149,7 @@ func allObjects(ctx context.Context, t *testing.T, dir string) []cluster.StoredO
 		if _, err := fmt.Sscanf(header, "%s %s %d", &id, &kind, &size); err != nil {
 			t.Fatal(err)
 		}
-		data := make([]byte, size+1) // a line end follows
+		data := make([]byte, size+1) // includes the trailing newline
 		if _, err := io.ReadFull(reader, data); err != nil {
 			t.Fatal(err)
 		}
@@ -162,8 +161,8 @@ func allObjects(ctx context.Context, t *testing.T, dir string) []cluster.StoredO
 	}
 }
 
-// claim applies a claim as a leader's log entry would, and lets the verifier
-// judge it. Edit changes the claim first, as a dishonest leader may.
+// claim applies a claim for commit, as a leader would, and runs the verifier. edit, if not nil,
+// modifies the claim first, as a dishonest leader might.
 func (b *bench) claim(commit signing.Hash, edit func(*cluster.Claim)) {
 	b.t.Helper()
 	b.load()
@@ -194,7 +193,7 @@ func (b *bench) apply(at time.Time, command cluster.Command) {
 	b.replay(data)
 }
 
-// replay applies entries that were made elsewhere.
+// replay applies encoded log entries.
 func (b *bench) replay(entries ...[]byte) {
 	b.t.Helper()
 	for _, data := range entries {
@@ -206,7 +205,7 @@ func (b *bench) replay(entries ...[]byte) {
 	}
 }
 
-// image is what the accepted state says that a deployment runs; "" for none.
+// image returns the image of a deployment in the view, or "" if it has no active revision.
 func (b *bench) image(name string) string {
 	accepted := b.View().Deployments[name]
 	if accepted == nil || accepted.Desired == nil {

@@ -13,7 +13,7 @@ import (
 
 const plainFile = "services:\n  web:\n    image: %s\n"
 
-// change commits files; those without content go.
+// change commits files. An empty content deletes the file.
 func (b *bench) change(files map[string]string) signing.Hash {
 	b.t.Helper()
 	files = maps.Clone(files)
@@ -28,14 +28,14 @@ func (b *bench) change(files map[string]string) signing.Hash {
 	return b.commit(b.alice, files)
 }
 
-// TestOneFolder has folders that cannot be deployed: each is Invalid by itself, also
-// after a restart, what runs runs on, other deployments go on, and the next commit mends
-// it.
+// TestOneFolder checks that a folder that cannot be deployed makes only its own deployment invalid,
+// also after a restart. Its running revision stays, other deployments still update, and the next
+// commit can fix it.
 func TestOneFolder(t *testing.T) {
 	deep := "deployments/shop/" + strings.Repeat("d/", 32) + "f"
 	for _, test := range []struct {
 		name       string
-		bad, back  map[string]string // "" removes
+		bad, back  map[string]string // "" deletes a file
 		unit, says string
 	}{
 		{"a name that is none", map[string]string{"deployments/My_App/compose.yaml": fmt.Sprintf(plainFile, "web:1")},

@@ -10,8 +10,9 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// privilegesOf is what a policy allows a deployment. Volumes that it takes over are judged
-// by themselves (refuseTakeOvers), and once: what it has it keeps.
+// privilegesOf returns the compiler options that enforce a policy's restrictions on a deployment.
+// They allow all volume takeovers, because refuseTakeOvers checks those separately and only once. A
+// deployment keeps a volume that it has taken over.
 func privilegesOf(trust *signing.Trust, deployment string) desired.Options {
 	return desired.Options{
 		Privileges: trust.Privileges(deployment), ImagesPinned: trust.ImagesPinned,
@@ -19,15 +20,15 @@ func privilegesOf(trust *signing.Trust, deployment string) desired.Options {
 	}
 }
 
-// Outdated says why a policy would not take what runs of a deployment any more,
-// by its privileges alone; nil when it would. Such a deployment runs on.
+// Outdated returns an error if a running deployment exceeds what the policy now allows it. It does
+// not consider approvals. An outdated deployment keeps running.
 func Outdated(trust *signing.Trust, d *desired.Deployment) error {
 	return d.Gate(privilegesOf(trust, d.Name))
 }
 
-// candidates names the units whose content is to be compiled, sorted: what was
-// approved now, and what was approved before and refused. A new policy may
-// allow a privilege, and another deployment may have given up a name.
+// candidates returns the sorted names of the units to compile: those that were just approved, and
+// those that were approved earlier but are invalid. An invalid unit may have become valid, because
+// a new policy grants a privilege or another deployment has released a name.
 func (e *Evaluation) candidates() []string {
 	names := map[string]bool{}
 	for _, name := range e.Verdict.Approved {
@@ -41,14 +42,14 @@ func (e *Evaluation) candidates() []string {
 	return slices.Sorted(maps.Keys(names))
 }
 
-// refuseConflicts makes those of the results invalid that claim what another
-// deployment holds, or take over what their approvers may not.
+// refuseConflicts marks results as invalid if they use a name that another deployment holds, or
+// take over a volume without the necessary approvals.
 func (e *Evaluation) refuseConflicts(src signing.Source, record *Record, results map[string]*compiled, options signing.Options, known func(string, *Pin) *desired.Deployment) error {
 	claims := false
 	for _, result := range results {
 		claims = claims || result.deployment != nil && result.invalid == nil && result.deployment.ClaimsNames()
 	}
-	if !claims { // the rest is not worth compiling
+	if !claims { // no conflict is possible, so avoid compiling the other deployments
 		return nil
 	}
 	before, err := runningOf(src, record, known)
@@ -79,7 +80,7 @@ func (e *Evaluation) refuseConflicts(src signing.Source, record *Record, results
 	return nil
 }
 
-// clusterSettings are those of the cluster.yaml that will be in force.
+// clusterSettings returns the settings of the cluster.yaml that will be in force.
 func (e *Evaluation) clusterSettings(src signing.Source, results map[string]*compiled) (desired.Cluster, error) {
 	result := results[signing.ClusterUnit]
 	if before := e.Units[signing.ClusterUnit].Active; before != nil && (result == nil || result.invalid != nil) {
@@ -94,8 +95,8 @@ func (e *Evaluation) clusterSettings(src signing.Source, results map[string]*com
 	return *result.cluster, nil
 }
 
-// runningOf is what runs of every deployment by a record. Known gives what is at
-// hand; the rest is compiled.
+// runningOf returns the compiled active revision of every deployment in a record. It compiles the
+// revisions that known does not provide.
 func runningOf(src signing.Source, record *Record, known func(string, *Pin) *desired.Deployment) (map[string]*desired.Deployment, error) {
 	running := map[string]*desired.Deployment{}
 	for name, unit := range record.Units {
@@ -117,8 +118,8 @@ func runningOf(src signing.Source, record *Record, known func(string, *Pin) *des
 	return running, nil
 }
 
-// refuseTakeOvers makes those of the results invalid that go on with the volume of
-// another deployment, unless who approved them could have approved that one too.
+// refuseTakeOvers marks results as invalid if they take over another deployment's volume, unless
+// their approvers could also have approved that deployment.
 func (e *Evaluation) refuseTakeOvers(results map[string]*compiled, terms cluster.TakeOver) {
 	for name, result := range results {
 		if result.deployment == nil || result.invalid != nil {
@@ -132,9 +133,9 @@ func (e *Evaluation) refuseTakeOvers(results map[string]*compiled, terms cluster
 	}
 }
 
-// ranks orders new revisions by when they were approved: by claim, and within one by
-// their commits on the branch. So two that come with one claim stand to each other
-// as if each had come with its own.
+// ranks orders new revisions by when they were approved: by claim, and within a claim by commit
+// order. Two revisions in one claim therefore rank as they would in separate claims. Revisions that
+// tie get the same rank.
 func (e *Evaluation) ranks(next map[string]*desired.Deployment) map[string]int {
 	order := make(map[signing.Hash]int, len(e.Verdict.Commits))
 	for i := range e.Verdict.Commits {
@@ -155,13 +156,14 @@ func (e *Evaluation) ranks(next map[string]*desired.Deployment) map[string]int {
 	return ranks
 }
 
-// compiledOf is deploymentOf for what takes a function.
+// compiledOf returns deploymentOf as a function value, with fresh bound.
 func (v *Verifier) compiledOf(fresh map[contentKey]*compiled) func(string, *Pin) *desired.Deployment {
 	return func(name string, pin *Pin) *desired.Deployment { return v.deploymentOf(name, pin, fresh) }
 }
 
-// deploymentOf is the compiled content of a pin as far as it is at hand; nil
-// otherwise. What is not at hand is not pruned.
+// deploymentOf returns the compiled content of a pin from fresh or from the current view's cache.
+// It never compiles, and returns nil if the content is not cached or is invalid. The volumes of
+// such a deployment are not pruned.
 func (v *Verifier) deploymentOf(name string, pin *Pin, fresh map[contentKey]*compiled) *desired.Deployment {
 	if pin == nil || name == signing.ClusterUnit {
 		return nil

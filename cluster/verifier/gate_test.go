@@ -10,7 +10,7 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// trusts commits a trust.yaml that allows something.
+// trusts commits the default trust.yaml with the given version, followed by more.
 func (b *bench) trusts(version int, more string) signing.Hash {
 	b.t.Helper()
 	return b.commit(b.alice, map[string]string{"trust.yaml": strings.Replace(trustText, "version: 1", fmt.Sprintf("version: %d", version), 1) + more})
@@ -21,8 +21,9 @@ const (
 	allowShop      = "allow:\n  - {deployment: shop, privileges: [privileged]}\n"
 )
 
-// TestPrivilegeComesAndGoes: what is not allowed is Invalid until root allows it;
-// what is not allowed any more runs on, over a restart too, and changes no more.
+// TestPrivilegeComesAndGoes checks that a revision that needs a privilege is invalid until a root
+// signer grants it. After the privilege is withdrawn, the revision keeps running, also across a
+// restart, but new revisions are invalid.
 func TestPrivilegeComesAndGoes(t *testing.T) {
 	b := newBench(t)
 	b.claim(b.deploy(b.alice, "shop", "web:0"), nil)
@@ -69,7 +70,7 @@ func TestPrivilegeComesAndGoes(t *testing.T) {
 	}
 }
 
-// TestImagesPinned refuses a tag once the policy says so.
+// TestImagesPinned checks that an image tag is refused once the policy requires pinned images.
 func TestImagesPinned(t *testing.T) {
 	b := newBench(t)
 	b.claim(b.deploy(b.alice, "shop", "web:1"), nil)
@@ -80,13 +81,13 @@ func TestImagesPinned(t *testing.T) {
 	}
 }
 
-// volumeFile is a deployment with a volume of that name on the engine.
+// volumeFile returns a compose file with the volume "data". more holds the volume's options.
 func volumeFile(more string) string {
 	return "services:\n  web:\n    image: web:1\n    volumes: [\"data:/data\"]\nvolumes:\n  data: {" + more + "}\n"
 }
 
-// TestNamesAreHeldOnce: the later deployment that claims a name is refused, and
-// gets it once the first has given it up.
+// TestNamesAreHeldOnce checks that a deployment cannot use a name that another deployment holds,
+// and gets it once the holder releases it.
 func TestNamesAreHeldOnce(t *testing.T) {
 	b := newBench(t)
 	b.claim(b.trusts(2, "allow:\n  - {deployment: a, privileges: [\"volume:x\"]}\n  - {deployment: b, privileges: [\"volume:x\"]}\n"), nil)
@@ -102,8 +103,8 @@ func TestNamesAreHeldOnce(t *testing.T) {
 	}
 }
 
-// TestNamesByTheBranch: of two revisions that one claim brings, the one that comes
-// first on the branch has the name, whatever the deployments are called.
+// TestNamesByTheBranch checks that if two revisions in one claim want the same name, the earlier
+// commit gets it, whatever the deployments are called.
 func TestNamesByTheBranch(t *testing.T) {
 	b := newBench(t)
 	b.claim(b.trusts(2, "allow:\n  - {deployment: a, privileges: [\"volume:x\"]}\n  - {deployment: b, privileges: [\"volume:x\"]}\n"), nil)
@@ -115,7 +116,7 @@ func TestNamesByTheBranch(t *testing.T) {
 	}
 }
 
-// TestPrune lists what a signed commit gave up, and nothing else.
+// TestPrune checks that View.Prune lists exactly the volumes that signed commits have released.
 func TestPrune(t *testing.T) {
 	b := newBench(t)
 	prunes := func(want ...string) {
@@ -138,14 +139,14 @@ func TestPrune(t *testing.T) {
 	}), nil)
 	prunes()
 	b.remove("deployments/kept", "deployments/gone")
-	b.claim(b.deploy(b.alice, "shop", "web:2"), nil) // drops its volume too
+	b.claim(b.deploy(b.alice, "shop", "web:2"), nil) // this revision also drops shop's volume
 	prunes("gone data jaco_gone_data", "shop data jaco_shop_data")
 	b.open()
 	b.judgeAll()
 	prunes("gone data jaco_gone_data", "shop data jaco_shop_data")
 	b.claim(b.commit(b.alice, map[string]string{"deployments/gone/compose.yaml": volumeFile("")}), nil)
 	prunes("shop data jaco_shop_data")
-	b.remove("deployments/gone") // the wish to prune was taken back
+	b.remove("deployments/gone") // its last revision had no x-jaco-prune
 	b.claim(b.deploy(b.alice, "blog", "web:2"), nil)
 	prunes("shop data jaco_shop_data")
 	checkpoint, err := b.Checkpoint(b.state.Read())
@@ -154,7 +155,7 @@ func TestPrune(t *testing.T) {
 	}
 }
 
-// remove takes folders out of the work tree; the next commit says so.
+// remove deletes folders from the work tree, to be included in the next commit.
 func (b *bench) remove(folders ...string) {
 	b.t.Helper()
 	for _, folder := range folders {
@@ -164,8 +165,8 @@ func (b *bench) remove(folders ...string) {
 	}
 }
 
-// TestHostRoots: what came in for the folder that it is below stays bound to that folder,
-// whatever a later policy says, and over a restart.
+// TestHostRoots checks that a bind mount that was allowed below a host directory stays confined to
+// that directory, under later policies and across a restart.
 func TestHostRoots(t *testing.T) {
 	b := newBench(t)
 	b.claim(b.trusts(2, "allow:\n  - {deployment: \"*\", privileges: [\"bind:/srv/{deployment}/**\"]}\n"), nil)

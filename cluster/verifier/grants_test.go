@@ -70,8 +70,8 @@ func TestNewlyGatedFeatureKeepsRunning(t *testing.T) {
 	}
 }
 
-// TestCheckpointOfMixedCluster checks that the previous release can read checkpoints until the
-// log format is raised.
+// TestCheckpointOfMixedCluster checks that the previous release can read checkpoints until the log
+// format is raised.
 func TestCheckpointOfMixedCluster(t *testing.T) {
 	b, _, _ := chain(t, "web:1", "web:2", "web:3")
 	if bytes.Contains(b.checkpoint(), []byte(`"privileges"`)) {

@@ -7,10 +7,11 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// Halfway returns a commit to claim before the one that was evaluated; zero when there is none:
-// one push may bring a deployment twice, and what comes last may not compile. Then the one
-// before runs, as it would have if somebody had looked in between. Whoever claims asks this;
-// who judges a claim need not.
+// Halfway returns an intermediate commit to claim before the evaluated tip, or the zero hash if
+// none is needed. One push may contain several revisions of a deployment, and the last may not
+// compile. The newest revision that compiles should then run, as it would if the leader had polled
+// between the commits. Only the node that proposes claims calls Halfway; verifying a claim does not
+// need it.
 func (e *Evaluation) Halfway(src signing.Source) (signing.Hash, error) {
 	for _, name := range slices.Sorted(maps.Keys(e.Units)) {
 		unit := e.Units[name]

@@ -10,16 +10,16 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// Mark tells a claim from every other one, also from one of the same number in
-// another log. The zero mark stands for no claim.
+// Mark identifies a claim uniquely, even against a claim with the same number in a different log.
+// The zero Mark means "no claim".
 type Mark struct {
 	Number uint64 `json:"number"`
 	Index  uint64 `json:"index"` // raft index
-	// Digest is the SHA-256 over every field of the claim.
+	// Digest is the SHA-256 of the claim's fields (see markOf).
 	Digest Digest `json:"digest"`
 }
 
-// markOf returns the mark of a claim. Never change it: it is on disk.
+// markOf returns the mark of a claim. Marks are stored on disk, so the encoding must never change.
 func markOf(c cluster.Claim) Mark {
 	b := []byte("jaco claim v1\x00")
 	b = binary.BigEndian.AppendUint64(b, c.Number)
@@ -29,13 +29,13 @@ func markOf(c cluster.Claim) Mark {
 	b = binary.BigEndian.AppendUint64(b, uint64(c.Time.Unix()))
 	b = binary.BigEndian.AppendUint64(b, uint64(c.Time.Nanosecond()))
 	b = binary.BigEndian.AppendUint64(b, c.Index)
-	for _, tag := range c.Tags { // none: as before there were tags
+	for _, tag := range c.Tags { // a claim without tags has the same mark as before tags existed
 		b = append(b, tag[:]...)
 	}
 	return Mark{Number: c.Number, Index: c.Index, Digest: sha256.Sum256(b)}
 }
 
-// in reports whether a state holds the claim. Every state holds no claim.
+// in reports whether the state contains the claim. It is always true for the zero Mark.
 func (m Mark) in(snapshot *cluster.Snapshot) bool {
 	if m.Number == 0 {
 		return true
@@ -44,13 +44,13 @@ func (m Mark) in(snapshot *cluster.Snapshot) bool {
 	return found && markOf(claim) == m
 }
 
-// follow compares the state with what this node judged in earlier ones, and
-// reports whether its claims may be judged. The log only grows, so an honest
-// state continues the last one, or is on its way there after a restart. Any
-// other was made by a leader that lies now or lied before, and it cannot be told
-// which of the two: the node goes back to the last claim that it accepted, and
-// judges from there what is new to it. Its position only moves forward all the
-// same, whatever the state says.
+// follow compares the state with the claims that this node has already processed, and reports
+// whether the state's claims may be verified.
+//
+// The log only grows, so an honest state either continues the previous state or is catching up
+// after a restart. Any other state means that the current leader or an earlier leader has lied, and
+// the node cannot tell which. It then returns to its last accepted claim and verifies the claims
+// that are new to it. The accepted position still only moves forward.
 func (v *Verifier) follow(snapshot *cluster.Snapshot) (bool, error) {
 	meta := snapshot.Meta()
 	if meta == nil {
@@ -75,7 +75,7 @@ func (v *Verifier) follow(snapshot *cluster.Snapshot) (bool, error) {
 	}
 	accepted := record.Accepted.in(snapshot)
 	switch {
-	case accepted && record.Diverged: // what was followed before is back
+	case accepted && record.Diverged: // the original log is back
 		record.Diverged = false
 		if err := v.realign(record, record.Accepted); err != nil {
 			return false, err
@@ -100,11 +100,13 @@ func (v *Verifier) follow(snapshot *cluster.Snapshot) (bool, error) {
 	return true, nil
 }
 
-// Follows returns nil for a state by which this node may act: it is that of its
-// cluster and anchor, and has come as far as the claim that was accepted last. Any
-// other one knows less than this node does, and what it does not name is no wish to
-// stop it. Where another claim stands in that place, the state is a lie or follows
-// one: what it assigns is judged as ever. The error wraps ErrWaiting or ErrReplaced.
+// Follows returns nil if this node may act on the state. The state must have this node's cluster ID
+// and anchor, and must reach the number of the last accepted claim. Any other state knows less than
+// this node, so a replica that is missing from it must not be stopped. The error wraps ErrWaiting
+// or ErrReplaced.
+//
+// If the state has a different claim under that number, some leader has lied. Follows still returns
+// nil, and the state's assignments are verified as usual.
 func (v *Verifier) Follows(snapshot *cluster.Snapshot) error {
 	record, meta := v.Record(), snapshot.Meta()
 	if meta == nil {
@@ -120,8 +122,8 @@ func (v *Verifier) Follows(snapshot *cluster.Snapshot) error {
 	return nil
 }
 
-// replaced takes note of a log that is not the one whose claims were judged, and
-// goes back to what the two have in common.
+// replaced reports that the log differs from the log whose claims were processed, and rewinds the
+// record to the claim that resumeMark chooses.
 func (v *Verifier) replaced(snapshot *cluster.Snapshot, record Record, accepted bool) error {
 	detail := fmt.Sprintf("claim %d, which this node judged, is another one now", record.Claim)
 	if last, _ := snapshot.LastClaim(); last.Number < record.Claim {
@@ -135,12 +137,13 @@ func (v *Verifier) replaced(snapshot *cluster.Snapshot, record Record, accepted 
 	return v.realign(record, base(snapshot, &record, accepted))
 }
 
-// judgedAgain is how many claims of a log that does not hold what this node
-// accepted are judged. The newest is enough to go on with: it says all that the
-// ones before it said.
+// judgedAgain is the number of most recent claims that are verified in a log that lacks this node's
+// last accepted claim. The newest claim is enough to continue, because it implies all earlier
+// claims.
 const judgedAgain = 64
 
-// base is the claim of another log from which on it is judged.
+// base returns the claim after which verification resumes in a replaced log. accepted is true if
+// that log contains the last accepted claim.
 func base(snapshot *cluster.Snapshot, record *Record, accepted bool) Mark {
 	if accepted {
 		return record.Accepted
@@ -153,7 +156,7 @@ func base(snapshot *cluster.Snapshot, record *Record, accepted bool) Mark {
 	return markOf(claim)
 }
 
-// foreign says why a state is not that of the node's cluster, or "".
+// foreign returns the reason why a state does not belong to this node's cluster, or "" if it does.
 func (r *Record) foreign(meta *cluster.Meta) string {
 	switch {
 	case meta.ID != r.ClusterID:
@@ -164,15 +167,15 @@ func (r *Record) foreign(meta *cluster.Meta) string {
 	return ""
 }
 
-// adopt fills in the marks that a record from an earlier build lacks, once the
-// state holds the claims, and reports whether it did.
+// adopt fills in Judged and Accepted in a record from an older version, once the state contains
+// those claims. It reports whether it has done so.
 func (r *Record) adopt(snapshot *cluster.Snapshot) bool {
 	if r.Judged.Number != 0 {
 		return false
 	}
 	last, found := snapshot.Claim(r.Claim)
 	if !found {
-		r.Judged.Number = r.Claim // which one it was is not known; 0: there was none
+		r.Judged.Number = r.Claim // only the number is known; 0 means that there was no claim
 		return false
 	}
 	r.Judged = markOf(last)
@@ -185,9 +188,10 @@ func (r *Record) adopt(snapshot *cluster.Snapshot) bool {
 	return true
 }
 
-// behind reports whether the state is merely on its way to the last claim that
-// was judged, as it is after a restart: there is no other claim in its place, the
-// state never was that far in this process, and the leader has more.
+// behind reports whether the state is merely catching up with the last processed claim, as after a
+// restart. That requires that no other claim has that number, that the state has not reached it
+// before in this process, and that no leader contact shows the log to be complete. It stores the
+// result in v.lagging.
 func (v *Verifier) behind(snapshot *cluster.Snapshot, record *Record) bool {
 	_, another := snapshot.Claim(record.Claim)
 	unknown := record.Judged.Index == 0
@@ -198,16 +202,16 @@ func (v *Verifier) behind(snapshot *cluster.Snapshot, record *Record) bool {
 	return v.lagging
 }
 
-// realign goes on from a claim that the state holds.
+// realign rewinds the record so that verification resumes after base, and saves it.
 func (v *Verifier) realign(record Record, base Mark) error {
 	v.changedHistory()
 	record.Claim, record.Judged, record.Refusal = base.Number, base, nil
 	return v.save(record, nil)
 }
 
-// passOver reports whether a claim in a log that does not hold what this node
-// accepted lies behind that: an honest leader may not have come as far, and
-// there is nothing to do.
+// passOver reports whether a claim should be skipped, because the log lacks this node's last
+// accepted claim and the claim is for an ancestor of the accepted commit. An honest leader may
+// simply be behind this node, so such a claim is not refused.
 func (v *Verifier) passOver(snapshot *cluster.Snapshot, record *Record, claim cluster.Claim) (bool, error) {
 	if record.Accepted.in(snapshot) || claim.Commit == record.Position.Commit {
 		return false, nil
@@ -222,7 +226,7 @@ func (v *Verifier) passOver(snapshot *cluster.Snapshot, record *Record, claim cl
 	return v.past[claim.Commit], nil
 }
 
-// behind returns the commits behind one, back to the anchor, or as far as there are objects.
+// behind returns the ancestors of commit, back to the anchor or as far as objects are available.
 func behind(src signing.Source, commit, anchor signing.Hash) (map[signing.Hash]bool, error) {
 	past := map[signing.Hash]bool{}
 	for open := []signing.Hash{commit}; len(open) > 0; {

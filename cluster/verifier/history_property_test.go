@@ -13,21 +13,21 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// treatment is one node under honest leaders and leaders that lie, in turns.
+// treatment is a property-test model of one node under alternating honest and dishonest leaders.
 type treatment struct {
 	*rapid.T
-	base    *bench                    // whose log begins every log
+	base    *bench                    // its log is the common prefix of all logs
 	good    []signing.Hash            // a chain of commits that alice signed
-	bad     []signing.Hash            // and commits beside it that she did not
-	digests map[signing.Hash][32]byte // of the good ones
+	bad     []signing.Hash            // side commits that alice did not sign
+	digests map[signing.Hash][32]byte // content digests of the good commits
 
 	leader, node *bench
-	follows      *bench // whose log the node's is the beginning of
-	claimed      int    // of good, by the honest leader
-	reached      int    // of good, by the node
+	follows      *bench // the node's log is a prefix of this leader's log
+	claimed      int    // number of good commits that the honest leader has claimed
+	reached      int    // number of good commits that the node has accepted
 }
 
-// member makes a member over the base's log, on a disk of its own.
+// member returns a node with its own trust store in dir, which has caught up with the base log.
 func (w *treatment) member(dir string) *bench {
 	n := w.base.node(w.base.t)
 	n.dir, n.now = dir, w.base.now
@@ -39,7 +39,8 @@ func (w *treatment) member(dir string) *bench {
 	return n
 }
 
-// claims appends a claim that is right but for what its leader lies about.
+// claims appends a claim for commit with the given time. Its digest is correct if the commit is
+// good.
 func (w *treatment) claims(b *bench, commit signing.Hash, at time.Time) {
 	b.assert(commit, func(c *cluster.Claim) { c.Digest, c.Time = w.digests[commit], at })
 }
@@ -47,7 +48,7 @@ func (w *treatment) claims(b *bench, commit signing.Hash, at time.Time) {
 func (w *treatment) actions() map[string]func(*rapid.T) {
 	return map[string]func(*rapid.T){
 		"honest claim": func(t *rapid.T) {
-			if w.claimed == len(w.good)-1 { // the last one is for the end
+			if w.claimed == len(w.good)-1 { // reserve the last commit for the final check
 				t.Skip()
 			}
 			w.claims(w.leader, w.good[w.claimed], w.node.now)
@@ -86,7 +87,8 @@ func (w *treatment) actions() map[string]func(*rapid.T) {
 	}
 }
 
-// deliver brings the rest of a log that the node's is the beginning of.
+// deliver sends the node the rest of from's log, or a snapshot if the node's log may not be a
+// prefix of it.
 func (w *treatment) deliver(from *bench) {
 	if w.follows != w.leader && w.follows != from || len(w.node.log) > len(from.log) {
 		w.install(from)
@@ -101,8 +103,8 @@ func (w *treatment) install(from *bench) {
 	w.follows = from
 }
 
-// check: what the node accepted lies on the good chain and never goes back, and
-// what it shows is what it accepted.
+// check asserts that the accepted commit is on the good chain and never moves backwards, and that
+// the view and the disk match it.
 func (w *treatment) check(t *rapid.T) {
 	record, view := w.node.Record(), w.node.View()
 	at := 0
@@ -124,9 +126,8 @@ func (w *treatment) check(t *rapid.T) {
 	}
 }
 
-// TestNeverBackwardsNeverWedged: whatever leaders that lie do to the log of a
-// node, it accepts nothing backwards, and the next good claim of an honest leader
-// is accepted.
+// TestNeverBackwardsNeverWedged checks that dishonest leaders cannot move a node's position
+// backwards, or stop it from accepting the next valid claim of an honest leader.
 func TestNeverBackwardsNeverWedged(t *testing.T) {
 	base := newBench(t)
 	w := &treatment{base: base, digests: map[signing.Hash][32]byte{}}
@@ -160,12 +161,12 @@ func TestNeverBackwardsNeverWedged(t *testing.T) {
 		w.follows = w.leader
 		rt.Repeat(w.actions())
 
-		w.node.now = w.node.now.Add(10 * time.Minute) // no time that was accepted lies ahead
+		w.node.now = w.node.now.Add(10 * time.Minute) // move past every accepted timestamp
 		last := w.good[len(w.good)-1]
 		w.claims(w.leader, last, w.node.now)
 		w.install(w.leader)
-		// After a restart the node cannot tell a shorter log from one on its way,
-		// until the leader says that this is all there is.
+		// After a restart the node cannot tell a truncated log from a log that is catching up,
+		// until a leader contact confirms its end.
 		w.node.FollowSince(w.leader.index, w.node.now)
 		w.node.judgeAll()
 		record := w.node.Record()

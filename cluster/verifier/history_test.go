@@ -10,8 +10,8 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// chain makes an honest leader that accepted one commit after the other, and a
-// follower of it. It returns the commits.
+// chain returns an honest leader that has accepted one commit per image, a follower of that leader,
+// and the commits.
 func chain(t *testing.T, images ...string) (leader, node *bench, commits []signing.Hash) {
 	t.Helper()
 	leader = newBench(t)
@@ -23,14 +23,14 @@ func chain(t *testing.T, images ...string) (leader, node *bench, commits []signi
 	return leader, leader.follower(t), commits
 }
 
-// TestAStateThatIsReplaced gives a follower the state of a leader that lies, and
-// then the honest one back: it keeps its view, says so in journal, event and
-// problem, and goes on with the next good claim.
+// TestAStateThatIsReplaced gives a follower the state of a dishonest leader, and then the honest
+// state again. The follower must keep its view, report the problem in the journal, an event and
+// Problem, and accept the next valid claim.
 func TestAStateThatIsReplaced(t *testing.T) {
 	for _, test := range []struct {
 		name  string
 		forge func(t *testing.T, leader *bench, commits []signing.Hash) *bench
-		want  string // in the journal
+		want  string // expected in the journal
 	}{
 		{"the last claim is another", func(_ *testing.T, leader *bench, commits []signing.Hash) *bench {
 			liar := leader.fork(leader.index - 1)
@@ -38,7 +38,7 @@ func TestAStateThatIsReplaced(t *testing.T) {
 			return liar
 		}, "claim 3, which this node judged, is another one now"},
 		{"all claims are others", func(_ *testing.T, leader *bench, commits []signing.Hash) *bench {
-			liar := leader.fork(2) // the cluster and the anchor's objects
+			liar := leader.fork(2) // keep only InitCluster and the anchor's objects
 			liar.load()
 			for range 4 {
 				liar.assert(commits[0], nil)
@@ -124,9 +124,8 @@ func genesisOf(id string, anchor signing.Hash) *cluster.InitCluster {
 	}
 }
 
-// TestAForgedClaimThatIsReplaced: the node refused a claim that only it was
-// given; the log that replaces it has an honest claim of the same number at the
-// same index.
+// TestAForgedClaimThatIsReplaced covers a node that has refused a forged claim. It then receives a
+// log with an honest claim of the same number and index, and must accept that claim.
 func TestAForgedClaimThatIsReplaced(t *testing.T) {
 	leader, node, _ := chain(t, "web:1", "web:2")
 	good := leader.deploy(leader.alice, "shop", "web:3")
@@ -147,9 +146,8 @@ func TestAForgedClaimThatIsReplaced(t *testing.T) {
 	}
 }
 
-// TestAnAcceptedClaimThatIsReplaced: what only this node was given was signed
-// well, so that it is ahead of the honest log. That log is followed all the same
-// once it has come as far.
+// TestAnAcceptedClaimThatIsReplaced covers a node that is ahead of the honest log, because only it
+// has received some correctly signed claims. It must follow the honest log once that has caught up.
 func TestAnAcceptedClaimThatIsReplaced(t *testing.T) {
 	leader, node, commits := chain(t, "web:1")
 	for _, image := range []string{"web:2", "web:3"} {
@@ -166,7 +164,7 @@ func TestAnAcceptedClaimThatIsReplaced(t *testing.T) {
 	}
 	_, before := node.lastEntry()
 
-	leader.claim(commits[1], nil) // the honest leader comes to the commit before
+	leader.claim(commits[1], nil) // the honest leader is one commit behind the node
 	node.install(leader)
 	if node.image("shop") != "web:3" || !errors.Is(node.Problem(), ErrReplaced) {
 		t.Errorf("the node runs %s, problem %v", node.image("shop"), node.Problem())
@@ -177,20 +175,20 @@ func TestAnAcceptedClaimThatIsReplaced(t *testing.T) {
 	if node.View().Claim != 2 {
 		t.Errorf("the view has judged up to claim %d, want 2", node.View().Claim)
 	}
-	leader.claim(commits[2], nil) // and to the same
+	leader.claim(commits[2], nil) // now it has caught up
 	node.catchUp(leader)
 	if node.Problem() != nil || node.Record().Refusal != nil || node.Record().Position.Commit != commits[2] {
 		t.Errorf("problem %v, refusal %+v", node.Problem(), node.Record().Refusal)
 	}
-	leader.claim(leader.deploy(leader.alice, "shop", "web:4"), nil) // and beyond
+	leader.claim(leader.deploy(leader.alice, "shop", "web:4"), nil) // now it is ahead
 	node.catchUp(leader)
 	if _, now := node.lastEntry(); node.image("shop") != "web:4" || now != before+1 {
 		t.Errorf("the node runs %s, %d entries", node.image("shop"), now)
 	}
 }
 
-// TestAStateOnItsWay: after a restart the state is empty and grows to where it
-// was. That is no lie, and nothing is judged twice.
+// TestAStateOnItsWay checks that a state that is catching up after a restart is not reported as a
+// lie, and that no claim is verified twice.
 func TestAStateOnItsWay(t *testing.T) {
 	leader, node, _ := chain(t, "web:1", "web:2")
 	leader.claim(leader.deploy(leader.mallory, "shop", "evil:1"), nil)
@@ -215,8 +213,9 @@ func TestAStateOnItsWay(t *testing.T) {
 	}
 }
 
-// TestACutLogAfterARestart: the state never comes as far as it was, because the
-// leader has no more. What the leader says tells that from a state on its way.
+// TestACutLogAfterARestart covers a state that never catches up after a restart, because the
+// leader's log was truncated. Only a leader contact distinguishes that from a state that is still
+// catching up.
 func TestACutLogAfterARestart(t *testing.T) {
 	leader, node, commits := chain(t, "web:1", "web:2", "web:3")
 	recovered := leader.fork(leader.index - 3) // claim 2 is the last
@@ -250,8 +249,8 @@ func TestACutLogAfterARestart(t *testing.T) {
 	}
 }
 
-// TestOldLogsAreNotJudgedWhole: of a log that does not hold what this node
-// accepted the newest claims are enough.
+// TestOldLogsAreNotJudgedWhole checks that only the newest claims are verified in a log that lacks
+// the node's last accepted claim.
 func TestOldLogsAreNotJudgedWhole(t *testing.T) {
 	leader, node, commits := chain(t, "web:1")
 	bad := leader.deploy(leader.mallory, "shop", "evil:1")
@@ -261,7 +260,7 @@ func TestOldLogsAreNotJudgedWhole(t *testing.T) {
 		liar.assert(bad, nil)
 	}
 	node.install(liar)
-	if _, entries := node.lastEntry(); entries != judgedAgain+1 { // and one on the log as a whole
+	if _, entries := node.lastEntry(); entries != judgedAgain+1 { // one more for the log as a whole
 		t.Errorf("%d entries", entries)
 	}
 	if node.Record().Position.Commit != commits[0] || node.Record().Claim != judgedAgain+20 {
@@ -269,8 +268,8 @@ func TestOldLogsAreNotJudgedWhole(t *testing.T) {
 	}
 }
 
-// TestAdoptsTheRecordOfAnEarlierBuild: it has no marks. They are taken from the
-// state once it holds the claims.
+// TestAdoptsTheRecordOfAnEarlierBuild checks that a record without marks gets them from the state,
+// once the state contains the claims.
 func TestAdoptsTheRecordOfAnEarlierBuild(t *testing.T) {
 	leader, node, _ := chain(t, "web:1", "web:2")
 	leader.claim(leader.deploy(leader.mallory, "shop", "evil:1"), nil)
@@ -298,7 +297,7 @@ func TestAdoptsTheRecordOfAnEarlierBuild(t *testing.T) {
 	}
 }
 
-// TestMarksDiffer changes each field of a claim alone.
+// TestMarksDiffer checks that changing any single field of a claim changes its mark.
 func TestMarksDiffer(t *testing.T) {
 	base := cluster.Claim{Number: 1, From: signing.Hash{1}, Commit: signing.Hash{2}, Digest: [32]byte{3}, Time: time.Unix(4, 5), Index: 6}
 	marks := map[Mark]string{markOf(base): "nothing"}

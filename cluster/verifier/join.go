@@ -9,11 +9,11 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// errUnchecked is returned while a part of the state that has to be checked is
-// not there yet, or damaged here.
+// errUnchecked is returned while a part of the state that must be checked is missing or locally
+// damaged.
 var errUnchecked = errors.New("the state cannot be checked yet; it is tried again")
 
-// problem returns what was found wrong for good, or nil.
+// problem returns the permanent error of a failed checkpoint check, or nil.
 func (p *Pinned) problem() error {
 	if p == nil || p.Problem == "" {
 		return nil
@@ -21,10 +21,10 @@ func (p *Pinned) problem() error {
 	return fmt.Errorf("%w: %s", ErrForeignHistory, p.Problem)
 }
 
-// joined reports whether this node may act on the state: it is a first member,
-// or the state was found to be the one that its checkpoint is of. Before that
-// the state is checked as soon as it is there; nil and false mean that it is not
-// yet, or never will be.
+// joined reports whether this node may act on the state. That is true on the cluster's first node,
+// and on other nodes once the state has matched their checkpoint. joined performs that check as
+// soon as the state has reached the checkpoint, and saves the result. It returns false with a nil
+// error while it waits, and permanently after a mismatch.
 func (v *Verifier) joined(snapshot *cluster.Snapshot) (bool, error) {
 	record := v.Record()
 	pinned := record.Checkpoint
@@ -59,8 +59,8 @@ func (v *Verifier) joined(snapshot *cluster.Snapshot) (bool, error) {
 	return checked.Done, nil
 }
 
-// checkPinned compares a state that is there with what the node pinned. It says
-// what is wrong, or "". An error means that it cannot be told yet.
+// checkPinned compares the state with the node's checkpoint. It returns a description of the
+// mismatch, or "" if they match. An error means that the check must be retried.
 func (v *Verifier) checkPinned(snapshot *cluster.Snapshot, record *Record) (wrong string, err error) {
 	if foreign := record.foreign(snapshot.Meta()); foreign != "" {
 		return foreign, nil
@@ -78,14 +78,14 @@ func (v *Verifier) checkPinned(snapshot *cluster.Snapshot, record *Record) (wron
 	}
 	wrong, err = record.checkContent(v.config.Objects)
 	if errors.Is(err, signing.ErrNotFound) {
-		// The state is past the checkpoint, so that everything was to be in it.
+		// The state has passed the checkpoint, so it should contain all these objects.
 		return "objects that the checkpoint needs are not in it: " + err.Error(), nil
 	}
 	return wrong, err
 }
 
-// checkContent compares the content behind the record with the digests that came
-// with it.
+// checkContent compares the git content that the record refers to with the checkpoint's digests. It
+// returns a description of the mismatch, or "".
 func (r *Record) checkContent(src signing.Source) (wrong string, err error) {
 	position, trust, err := r.digests(src)
 	switch {

@@ -16,7 +16,7 @@ import (
 	"github.com/jaco-sh/jaco/tests/rig/bubble"
 )
 
-// join returns a node that pinned a checkpoint and has no state yet.
+// join returns a node that has pinned a checkpoint and has no state yet.
 func (b *bench) join(t *testing.T, data []byte) *bench {
 	t.Helper()
 	n := b.node(t)
@@ -52,7 +52,7 @@ func TestJoin(t *testing.T) {
 				t.Fatal(err)
 			}
 			data := leader.checkpoint()
-			leader.claim(leader.deploy(leader.alice, "shop", "web:3"), nil) // after the token was made
+			leader.claim(leader.deploy(leader.alice, "shop", "web:3"), nil) // after the token was issued
 			node := leader.join(t, data)
 			if node.View() != nil || !errors.Is(node.Problem(), ErrWaiting) {
 				t.Fatalf("without a state: view %v, problem %v", node.View(), node.Problem())
@@ -72,7 +72,7 @@ func TestJoin(t *testing.T) {
 			if node.image("shop") != "web:4" {
 				t.Errorf("the next claim: %+v", node.Record().Refusal)
 			}
-			// The check is done: a restarted daemon does not wait for a state.
+			// The result of the check is stored, so a restarted daemon does not wait for the state.
 			node.reopen()
 			if node.View() == nil || node.image("shop") != "web:4" {
 				t.Error("after a restart there is no view before the state has arrived")
@@ -80,7 +80,7 @@ func TestJoin(t *testing.T) {
 			if checked := node.Record().Checkpoint; checked == nil || !checked.Done || checked.Units != nil {
 				t.Errorf("pinned %+v", checked)
 			}
-			// Who joined can vouch for others.
+			// A node that has joined can issue checkpoints for other nodes.
 			node.catchUp(leader)
 			another := leader.join(t, node.checkpoint())
 			another.install(leader)
@@ -91,7 +91,7 @@ func TestJoin(t *testing.T) {
 	}
 }
 
-// TestJoinRightAfterInit: nothing was claimed yet.
+// TestJoinRightAfterInit joins a cluster that has no claims yet.
 func TestJoinRightAfterInit(t *testing.T) {
 	leader := newBench(t)
 	leader.judgeAll()
@@ -104,13 +104,13 @@ func TestJoinRightAfterInit(t *testing.T) {
 	}
 }
 
-// TestJoinRefuses gives a joining node a state that is not the one its checkpoint
-// is of. That is final: not even the right state helps.
+// TestJoinRefuses gives a joining node a state that does not match its checkpoint. The refusal is
+// permanent, even if the right state arrives later.
 func TestJoinRefuses(t *testing.T) {
 	leader, _, _ := chain(t, "web:1", "web:2")
 	for _, test := range []struct {
 		name  string
-		spoil func(c *Checkpoint) // the checkpoint
+		spoil func(c *Checkpoint) // corrupts the checkpoint
 		forge func(t *testing.T, leader *bench) *bench
 		want  string
 	}{
@@ -189,7 +189,7 @@ func TestJoinRefuses(t *testing.T) {
 	}
 }
 
-// filled is a state of another history with as many entries as b's.
+// filled returns a node with a different history that has as many entries as b's.
 func (b *bench) filled(t *testing.T, genesis *cluster.InitCluster) *bench {
 	t.Helper()
 	n := b.node(t)
@@ -200,8 +200,8 @@ func (b *bench) filled(t *testing.T, genesis *cluster.InitCluster) *bench {
 	return n
 }
 
-// TestJoinWaitsForSegments: the checkpoint's entry has left the state for a
-// segment, whose body the node has yet to fetch.
+// TestJoinWaitsForSegments checks that a joining node waits if the checkpoint's audit entry has
+// moved to a segment that the node has not fetched yet.
 func TestJoinWaitsForSegments(t *testing.T) {
 	leader, _, _ := chain(t, "web:1")
 	data := leader.checkpoint()
@@ -235,7 +235,7 @@ func TestJoinWaitsForSegments(t *testing.T) {
 		}
 		began := time.Now()
 		waiting("at audit entry 0")
-		<-time.After(time.Hour) // virtual: nothing is polled
+		<-time.After(time.Hour) // virtual time; the verifier does not poll meanwhile
 		if err := node.state.Load(bytes.NewReader(snapshot)); err != nil {
 			t.Fatal(err)
 		}
@@ -250,7 +250,7 @@ func TestJoinWaitsForSegments(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		<-time.After(2 * retryDelay) // virtual
+		<-time.After(2 * retryDelay) // virtual time
 		synctest.Wait()
 		if v.View() == nil || v.Problem() != nil || problems != 0 {
 			t.Errorf("view %v, problem %v, %d reports after %v", v.View(), v.Problem(), problems, time.Since(began))
@@ -262,8 +262,8 @@ func TestJoinWaitsForSegments(t *testing.T) {
 	})
 }
 
-// TestJoinWaitsForAWholeSegment: a body that is damaged on this disk is no lie of
-// the leader's.
+// TestJoinWaitsForAWholeSegment checks that a locally damaged audit segment is not blamed on the
+// leader.
 func TestJoinWaitsForAWholeSegment(t *testing.T) {
 	leader, _, _ := chain(t, "web:1")
 	data := leader.checkpoint()

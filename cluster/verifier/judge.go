@@ -9,8 +9,7 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// judge accepts or refuses one claim of a state. An error means that it was
-// neither.
+// judge accepts, refuses or skips one claim. If it returns an error, the claim is still undecided.
 func (v *Verifier) judge(snapshot *cluster.Snapshot, claim cluster.Claim) error {
 	record := v.Record()
 	switch over, err := v.passOver(snapshot, &record, claim); {
@@ -26,7 +25,8 @@ func (v *Verifier) judge(snapshot *cluster.Snapshot, claim cluster.Claim) error 
 		v.untimely = append(v.untimely, untimely{claim: claim.Number, at: v.config.Now(), uptime: &uptime})
 		return v.refuse(record, claim, &signing.Refusal{Commit: claim.Commit, Reason: ReasonClock, Detail: problem})
 	}
-	// An earlier process may have been stopped between what it said and what it kept.
+	// An earlier process may have stopped after it journaled a clock refusal, but before it saved
+	// the record. Retract that refusal.
 	if said := v.LastRefused(); said != nil && said.Reason == ReasonClock && said.Claim == claim.Number && said.Commit == claim.Commit {
 		if err := v.noteClockRight(claim); err != nil {
 			return err
@@ -50,7 +50,7 @@ func (v *Verifier) judgeAt(snapshot *cluster.Snapshot, record Record, claim clus
 		if tags := tagsBefore(snapshot, &record, claim); len(tags) > 0 {
 			completed, err := evaluate(v.config.Objects, &record, claim.Commit, v.options(record.Rules, at, append(tags, claim.Tags...)), v.compiledOf(nil))
 			switch {
-			case errors.Is(err, signing.ErrNotFound): // the first reading stands
+			case errors.Is(err, signing.ErrNotFound): // keep the first result
 			case err != nil:
 				return err
 			case disagreement(completed, claim) == nil:
@@ -62,17 +62,17 @@ func (v *Verifier) judgeAt(snapshot *cluster.Snapshot, record Record, claim clus
 	case refusal == nil:
 		return v.accept(record, claim, evaluation, at)
 	case claim.Commit == record.Position.Commit && !record.Accepted.in(snapshot):
-		v.skip(record, claim) // an earlier word on what this node accepted
+		v.skip(record, claim) // a divergent log has an earlier claim for the commit that is already accepted
 		return nil
 	default:
 		return v.refuse(record, claim, refusal)
 	}
 }
 
-// tagsBefore are the approval tags of the claims that this node refused since the last one
-// that it accepted. A claim names no tag that an earlier one did, so a node that refused that
-// one, as its clock was wrong, needs them to follow the others. That they are offered approves
-// nothing that their signers did not.
+// tagsBefore returns the approval tags of the claims between the last accepted claim and this
+// claim. A claim does not repeat the tags of earlier claims. A node that refused an earlier claim
+// because its own clock was wrong therefore needs those tags to catch up with the other nodes.
+// Including them is safe, because a tag approves only what its signer has signed.
 func tagsBefore(snapshot *cluster.Snapshot, record *Record, claim cluster.Claim) []signing.Hash {
 	var tags []signing.Hash
 	for _, before := range snapshot.ClaimsAfter(record.Accepted.Number) {
@@ -83,14 +83,14 @@ func tagsBefore(snapshot *cluster.Snapshot, record *Record, claim cluster.Claim)
 	return tags
 }
 
-// skip counts a claim as judged that changes nothing.
+// skip marks a claim as processed, without accepting or refusing it.
 func (v *Verifier) skip(record Record, claim cluster.Claim) {
 	record.Claim, record.Judged = claim.Number, markOf(claim)
 	v.setRecord(record)
 }
 
-// disagreement says why an evaluation does not bear the claim out; nil when it
-// does.
+// disagreement returns the refusal for a claim that the evaluation does not confirm, or nil if it
+// confirms the claim.
 func disagreement(e *Evaluation, claim cluster.Claim) *signing.Refusal {
 	switch {
 	case e.Verdict.Refusal != nil:
@@ -105,8 +105,8 @@ func disagreement(e *Evaluation, claim cluster.Claim) *signing.Refusal {
 	return nil
 }
 
-// refuse writes the journal first: a record that says "judged" without it
-// would lose the refusal.
+// refuse records the refusal of a claim. It writes the journal first. If the record were saved
+// first, a crash could mark the claim as processed and lose the refusal.
 func (v *Verifier) refuse(record Record, claim cluster.Claim, refusal *signing.Refusal) error {
 	v.config.Logger.Error("claim refused", "claim", claim.Number, "commit", claim.Commit.String(),
 		"reason", string(refusal.Reason), "detail", refusal.Detail)
@@ -139,7 +139,7 @@ func (v *Verifier) accept(record Record, claim cluster.Claim, e *Evaluation, at 
 	}
 	v.noteVolumes(&record, e, claim, at)
 	record.Units = e.Units
-	for _, unit := range record.Units { // not of the approved alone: a policy can let in what it refused
+	for _, unit := range record.Units { // not only the newly approved units: a new policy can activate a unit that it refused before
 		if unit.Active != nil && unit.Active.Claim == 0 {
 			unit.Active.Claim, unit.Active.Index = claim.Number, claim.Index
 		}

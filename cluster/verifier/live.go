@@ -8,46 +8,45 @@ import (
 	"github.com/jaco-sh/jaco/cluster"
 )
 
-// maxContacts bounds the contacts that are kept while no claim can be judged.
+// maxContacts limits the number of contacts that are kept while claims cannot be processed.
 const maxContacts = 64
 
-// contact says that at a moment of this node's clock the leader's log ended at
-// an index: what stands above it was made after that moment.
+// contact records that the leader's log ended at index at a time by this node's clock. Entries
+// after index were created after that time.
 type contact struct {
 	index uint64
 	at    time.Time
 }
 
-// liveness is what this node knows about when entries were made, by its own
-// clock. The caller holds the Verifier's mutex.
+// liveness tracks when log entries were created, by this node's own clock, so that backdated claims
+// can be detected. Callers must hold Verifier.mu.
 type liveness struct {
-	// contacts are in order of both index and time: an index that is heard again
-	// later, or a lower one, says all that the higher ones said, and more.
+	// contacts is sorted by both index and time. A later contact with the same or a lower index
+	// implies the earlier contacts, and replaces them.
 	contacts []contact
-	// seen is the index of the state in which every claim has been judged: a
-	// claim that is new to a later state was made after it, whatever index it
-	// names.
+	// seen is the index of the latest state whose claims have all been processed. A claim that
+	// first appears in a later state was created after this index, whatever index it states.
 	seen uint64
-	// changed is when the state was last found not to continue the one before;
-	// zero when its indexes are those of one growing log. Until the leader says
-	// that there is no more, old entries may come under any index.
+	// changed is when the state was last found not to continue the previous state. It is zero while
+	// indexes belong to a single growing log. While it is set, old entries may arrive under any
+	// index. It is cleared once the state has caught up with a later leader contact.
 	changed time.Time
-	// before is a contact of an earlier process. It says what came after it, but
-	// not that the log that is being replayed has ended.
+	// before is a contact saved by an earlier process. It bounds the creation time of later
+	// entries, but does not show that the log replay is complete.
 	before *contact
 }
 
-// recall takes in what an earlier process heard. A clock that was set back since
-// makes it worthless.
+// recall restores the contact that an earlier process saved. It ignores a contact in the future,
+// which means that the clock was set back.
 func (l *liveness) recall(heard *Heard, now time.Time) {
 	if heard != nil && !heard.At.After(now) {
 		l.before = &contact{heard.Index, heard.At}
 	}
 }
 
-// latest returns the newest contact that the state has come up to, if it is news
-// for what is on disk. One contact in cluster.ClockTolerance is enough there: to know
-// less makes the check of times laxer by as much.
+// latest returns the newest contact that the state has caught up with, if it should replace kept on
+// disk, and nil otherwise. Saving one contact per cluster.ClockTolerance is enough, because an
+// older contact only relaxes the time check by that much.
 func (l *liveness) latest(kept *Heard) *Heard {
 	if len(l.contacts) == 0 || l.contacts[0].index > l.seen {
 		return nil
@@ -62,7 +61,7 @@ func (l *liveness) latest(kept *Heard) *Heard {
 	return &Heard{c.index, c.at}
 }
 
-// hear takes in a contact.
+// hear adds a contact.
 func (l *liveness) hear(index uint64, at time.Time) {
 	l.contacts = slices.DeleteFunc(l.contacts, func(c contact) bool { return c.index >= index })
 	l.contacts = append(l.contacts, contact{index, at})
@@ -71,8 +70,8 @@ func (l *liveness) hear(index uint64, at time.Time) {
 	}
 }
 
-// reached notes that every claim of a state was judged, and forgets the contacts
-// that no later claim can lie between.
+// reached records that all claims in the state at index have been processed. Of the contacts up to
+// that index, it keeps only the newest.
 func (l *liveness) reached(index uint64) {
 	l.seen = index
 	for len(l.contacts) > 1 && l.contacts[1].index <= index {
@@ -83,15 +82,15 @@ func (l *liveness) reached(index uint64) {
 	}
 }
 
-// ends reports whether the leader said, at a moment or later, that its log ends
-// at or below an index.
+// ends reports whether a contact at or after since shows that the leader's log ended at or before
+// index.
 func (l *liveness) ends(index uint64, since time.Time) bool {
 	return slices.ContainsFunc(l.contacts, func(c contact) bool { return c.index <= index && !c.at.Before(since) })
 }
 
-// madeAfter returns the latest moment that the entry at an index was made after,
-// as far as this node knows; zero when it knows of none. A clock that was set
-// back since is not held against the entry.
+// madeAfter returns the latest known time before which the entry at index cannot have been created,
+// or the zero time if none is known. The result is capped at now, so that setting the clock back
+// does not make the entry look backdated.
 func (l *liveness) madeAfter(index uint64, now time.Time) time.Time {
 	index = max(index, l.seen+1)
 	var after time.Time
@@ -110,36 +109,36 @@ func (l *liveness) madeAfter(index uint64, now time.Time) time.Time {
 	return after
 }
 
-// FollowLive says that the leader's log ends at index now: what comes above it is
-// made from now on, and its time must not be more than 5 minutes before. The
-// leader itself calls it at the start of its term, once it has applied what
-// earlier terms left.
+// FollowLive records that the leader's log currently ends at index. Later entries are created from
+// now on, so their time must not be more than 5 minutes before now. The leader calls it at the
+// start of its term, once it has applied the entries of earlier terms.
 func (v *Verifier) FollowLive(index uint64) { v.FollowSince(index, v.config.Now()) }
 
-// FollowSince says the same of a moment in the past. A follower calls it with
-// what the leader answered, and the time at which it asked: an answer may be old
-// when it is read. To call it rarely makes the check of times laxer, never
-// stricter.
+// FollowSince is like FollowLive, but for a time in the past. A follower calls it with the index
+// that the leader returned and the time at which it sent the request, because the response may be
+// stale when it arrives. Calling it less often makes the time check more lenient, never stricter.
 //
-// The index must be that of the last entry in the leader's log, or the one that
-// it has applied when it answers after the barrier of its term: entries of
-// earlier terms that it has yet to apply are not new.
+// index must be the last index in the leader's log, or the leader's applied index after the barrier
+// of its term. Otherwise entries of earlier terms that the leader has not applied yet would count
+// as new.
 func (v *Verifier) FollowSince(index uint64, asked time.Time) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	v.live.hear(index, asked)
 	if v.lagging || v.live.latest(v.record.Heard) != nil {
-		select { // the state may be all there is, though it ends early
+		select { // wake Run, because the state may be complete although it ends before the record
 		case v.poke <- struct{}{}:
 		default:
 		}
 	}
 }
 
-// judgingTime returns the time by which a claim is judged, or what is wrong with
-// its own. As long as the state's indexes cannot be trusted, no time is refused
-// for its age: but then nothing is judged by an earlier time than this node can
-// vouch for, so that no expired key comes back to life.
+// judgingTime returns the time at which a claim's signatures are checked, or a description of why
+// the claim's timestamp is unacceptable.
+//
+// While the state's indexes are unreliable, no claim is refused for being too old. The returned
+// time is then at least the earliest time that this node can vouch for, so that an expired key
+// cannot become valid again.
 func (v *Verifier) judgingTime(record *Record, claim cluster.Claim) (time.Time, string) {
 	now := v.config.Now()
 	v.mu.Lock()
@@ -151,8 +150,8 @@ func (v *Verifier) judgingTime(record *Record, claim cluster.Claim) (time.Time, 
 	}
 	last := record.Time
 	if last.After(now.Add(cluster.ClockTolerance)) {
-		// This node accepted it while its clock was ahead, and would wait for that
-		// time to come. What it can vouch for bounds the age all the same.
+		// This node accepted the last claim while its clock was ahead. Ignore that time, or the
+		// node would refuse all claims until it is reached. floor still limits the claim's age.
 		last = time.Time{}
 	}
 	switch {

@@ -11,7 +11,7 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// signedBy lets the claim of a leader that lies be right but for its time.
+// signedBy applies a claim for commit that is valid for node, but is dated at the given time.
 func (b *bench) signedBy(node *bench, commit signing.Hash, at time.Time) {
 	b.t.Helper()
 	b.load()
@@ -19,7 +19,8 @@ func (b *bench) signedBy(node *bench, commit signing.Hash, at time.Time) {
 	b.assert(commit, func(c *cluster.Claim) { c.Digest, c.Time = digest, at })
 }
 
-// accepts reports whether a follower takes a claim that was made at a time.
+// accepts makes leader claim a new image, dated at the given time, and reports whether b accepts
+// it.
 func (b *bench) accepts(leader *bench, image string, at time.Time) bool {
 	b.t.Helper()
 	leader.signedBy(b, leader.deploy(leader.alice, "shop", image), at)
@@ -27,9 +28,9 @@ func (b *bench) accepts(leader *bench, image string, at time.Time) bool {
 	return b.image("shop") == image
 }
 
-// TestAwayForAnHour: what was claimed while a follower did not hear of its
-// leader is taken, however it was away; what is back-dated once it hears of the
-// leader again is not.
+// TestAwayForAnHour checks that a follower accepts the claims that were made while it had no
+// contact with the leader, whatever the cause. Once contact is restored, it refuses backdated
+// claims.
 func TestAwayForAnHour(t *testing.T) {
 	for name, back := range map[string]func(node, leader *bench, last time.Time){
 		"stopped and started": func(node, leader *bench, _ time.Time) {
@@ -38,7 +39,7 @@ func TestAwayForAnHour(t *testing.T) {
 		},
 		"cut off, and hears first": func(node, leader *bench, _ time.Time) { node.FollowSince(leader.index, node.now) },
 		"cut off, and reads first": func(_, _ *bench, _ time.Time) {},
-		// It asked an hour ago, and reads the answer now.
+		// The node sent its request an hour ago, and reads the response now.
 		"held in the middle of a question": func(node, leader *bench, last time.Time) { node.FollowSince(node.index, last) },
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -67,14 +68,14 @@ func TestAwayForAnHour(t *testing.T) {
 	}
 }
 
-// TestARestartForgetsNoContact: a leader that lies, and never tells where its log
-// ends, gets nothing dated back to before the node was stopped.
+// TestARestartForgetsNoContact checks that a leader cannot backdate a claim to before a node's
+// restart, even if it never reports the end of its log afterwards.
 func TestARestartForgetsNoContact(t *testing.T) {
 	stopped := func(t *testing.T) (leader, node *bench) {
 		leader, node, _ = chain(t, "web:1")
 		node.now = node.now.Add(2 * time.Hour)
 		node.FollowSince(node.index, node.now)
-		node.FollowSince(1<<60, node.now) // which says nothing, and must not take the other's place
+		node.FollowSince(1<<60, node.now) // a useless contact, which must not displace the previous one
 		node.judgeAll()
 		node.reopen()
 		return leader, node
@@ -105,7 +106,7 @@ func TestARestartForgetsNoContact(t *testing.T) {
 	})
 }
 
-// TestContactsAreKeptSeldom: an idle node does not write its disk every second.
+// TestContactsAreKeptSeldom checks that an idle node does not save every contact to disk.
 func TestContactsAreKeptSeldom(t *testing.T) {
 	_, node, _ := chain(t, "web:1")
 	kept := map[Heard]bool{}
@@ -120,8 +121,8 @@ func TestContactsAreKeptSeldom(t *testing.T) {
 	}
 }
 
-// TestWhatALeaderSaysDoesNotWiden: a leader that overstates its log, or takes the
-// state back, gets no earlier time accepted than before it lied.
+// TestWhatALeaderSaysDoesNotWiden checks that a leader cannot get an earlier time accepted by
+// overstating its log or by rewinding the state.
 func TestWhatALeaderSaysDoesNotWiden(t *testing.T) {
 	for name, lie := range map[string]func(node, leader *bench){
 		"a log that is far ahead": func(node, _ *bench) { node.FollowSince(1<<60, node.now) },
@@ -156,8 +157,8 @@ func TestWhatALeaderSaysDoesNotWiden(t *testing.T) {
 	}
 }
 
-// TestAClaimBelowWhatWasSeen: a claim that a state did not have is new to the
-// next one, whatever index it is put under.
+// TestAClaimBelowWhatWasSeen checks that a claim that was missing from an earlier state counts as
+// new, whatever index it has.
 func TestAClaimBelowWhatWasSeen(t *testing.T) {
 	leader, node, _ := chain(t, "web:1")
 	forked := leader.index
@@ -178,7 +179,7 @@ func TestAClaimBelowWhatWasSeen(t *testing.T) {
 	}
 }
 
-// expiring is a policy in which alice's time ends.
+// expiring is a trust policy in which alice's key expires.
 const expiring = `version: 2
 root: {threshold: 1, signers: [alice]}
 signers:
@@ -187,9 +188,8 @@ rules:
   - {paths: ["deployments/**"], approvals: 1}
 `
 
-// TestNoLogRevivesAKey: alice's key ends at half past twelve. A leader that
-// replaces the log by one that is older than that gets nothing of hers accepted
-// any more, while what it names with good keys is taken.
+// TestNoLogRevivesAKey checks that an expired key stays expired. Alice's key expires at 12:30, and
+// a leader then replaces the log with a log that is dated earlier. Her new commit must be refused.
 func TestNoLogRevivesAKey(t *testing.T) {
 	leader, node, _ := chain(t, "web:1")
 	trust := leader.commit(leader.alice, map[string]string{"trust.yaml": expiring})
@@ -217,9 +217,9 @@ func TestNoLogRevivesAKey(t *testing.T) {
 	}
 }
 
-// TestHonestLogAfterALie: a node that was held by a leader that lied for an hour
-// takes the claims that were made meanwhile elsewhere, and judges none of them by
-// a time that it cannot vouch for.
+// TestHonestLogAfterALie covers a node that followed a dishonest leader for an hour. It must accept
+// the claims that the honest leader made meanwhile, but must not verify them at a time earlier than
+// it can vouch for.
 func TestHonestLogAfterALie(t *testing.T) {
 	leader, node, _ := chain(t, "web:1")
 	liar := leader.fork(leader.index)
@@ -244,8 +244,7 @@ func TestHonestLogAfterALie(t *testing.T) {
 	if floor := node.now.Add(-cluster.ClockTolerance); node.Record().Time.Before(floor) {
 		t.Errorf("judged by %v at %v", node.Record().Time, node.now)
 	}
-	// Once the leader says that this is all there is, times are taken at their
-	// word again.
+	// Once a leader contact confirms the end of the log, timestamps are checked normally again.
 	node.FollowSince(leader.index, node.now)
 	node.judgeAll()
 	if node.accepts(leader, "web:3", node.now.Add(-time.Hour)) {
@@ -256,8 +255,8 @@ func TestHonestLogAfterALie(t *testing.T) {
 	}
 }
 
-// TestClockSetBack: a node whose clock was an hour ahead refuses honest claims
-// until it is right again, and no longer.
+// TestClockSetBack checks that a node whose clock is an hour ahead refuses honest claims only until
+// the clock is corrected.
 func TestClockSetBack(t *testing.T) {
 	leader, node, _ := chain(t, "web:1")
 	right := node.now
@@ -272,8 +271,8 @@ func TestClockSetBack(t *testing.T) {
 	}
 }
 
-// TestClockSetBackAfterAccepting: what a node accepted while its clock was an
-// hour ahead does not keep it from following once the clock is right.
+// TestClockSetBackAfterAccepting checks that a claim accepted while the clock was an hour ahead
+// does not block later claims once the clock is corrected.
 func TestClockSetBackAfterAccepting(t *testing.T) {
 	leader, node, _ := chain(t, "web:1")
 	right := node.now
@@ -293,22 +292,22 @@ func TestClockSetBackAfterAccepting(t *testing.T) {
 	}
 }
 
-// TestContactsAreSound: whatever order contacts come in, an entry of a log that
-// grows is never said to be made after a moment that it was made before.
+// TestContactsAreSound checks that madeAfter never returns a time later than an entry's true
+// creation time, for any sequence of contacts with a growing log.
 func TestContactsAreSound(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		var l liveness
 		now := time.Unix(1_000_000, 0)
-		made := []time.Time{now} // by index; the log is made as time goes by
+		made := []time.Time{now} // creation times by index
 		seen := uint64(0)
 		for range rapid.IntRange(1, 200).Draw(t, "steps") {
 			now = now.Add(time.Duration(rapid.IntRange(0, 600).Draw(t, "seconds")) * time.Second)
 			switch rapid.IntRange(0, 3).Draw(t, "what") {
 			case 0, 1:
 				made = append(made, now)
-			case 2: // the leader is asked, and its answer comes at once
+			case 2: // a leader contact without delay
 				l.hear(uint64(len(made)-1), now)
-			case 3: // a part of the log is judged
+			case 3: // verify a part of the log
 				upTo := rapid.Uint64Range(seen, uint64(len(made)-1)).Draw(t, "to")
 				for i := seen + 1; i <= upTo; i++ {
 					if after := l.madeAfter(i, now); after.After(made[i]) {
@@ -322,7 +321,7 @@ func TestContactsAreSound(t *testing.T) {
 				t.Fatalf("%d contacts are kept", len(l.contacts))
 			}
 		}
-		// With all judged, the last contact is what counts for what comes.
+		// Once all entries are verified, only the last contact matters for new entries.
 		l.hear(uint64(len(made)-1), now)
 		l.reached(uint64(len(made) - 1))
 		if after := l.madeAfter(uint64(len(made)), now); !after.Equal(now) || len(l.contacts) != 1 {

@@ -9,22 +9,20 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// ErrUnproved is returned when no approved revision leads to the spec that was
-// asked about.
+// ErrUnproved is returned by Prove if no approved revision compiles to the given spec.
 var ErrUnproved = errors.New("no approved revision leads to it")
 
-// Proof is the signed origin of one spec.
+// Proof identifies the signed revision that a spec was compiled from.
 type Proof struct {
 	Revision     signing.Hash
 	Signers      []signing.Approval
-	TrustVersion int // of the policy that the approval was judged by
+	TrustVersion int // version of the policy under which the revision was approved
 	Claim        cluster.Claim
 }
 
-// Prove re-verifies the whole history from this node's own anchor up to the
-// claim that approved the revision, and compiles its content: it returns a
-// proof only when the service that a signature approved has the given spec.
-// It costs about 0.1 ms a commit, and is asked for by a person.
+// Prove verifies the whole history again, from this node's anchor to the claim that approved
+// revision, and compiles that revision. It returns a proof only if the approved service has the
+// given spec hash. It costs about 0.1 ms per commit, and runs only at a user's request.
 func (v *Verifier) Prove(deployment, service string, revision signing.Hash, specHash string) (*Proof, error) {
 	record := v.Record()
 	position, _, err := signing.Anchor(v.config.Objects, record.Anchor)
@@ -41,14 +39,14 @@ func (v *Verifier) Prove(deployment, service string, revision signing.Hash, spec
 		}
 		verdict, err := signing.Verify(v.config.Objects, position, claim.Commit, v.options(claim.Rules, claim.Time, claim.Tags))
 		if err != nil || verdict.Refusal != nil || verdict.Position.Commit != claim.Commit {
-			continue // this node refused it at the time, for the same reason
+			continue // this node refused the claim originally, for the same reason
 		}
 		guard, err := cluster.PruneGuard(v.config.Objects, position, verdict, v.config.Branch)
 		if err != nil {
 			return nil, fmt.Errorf("prove %s/%s: %w", deployment, service, err)
 		}
 		if guard != nil {
-			continue // likewise
+			continue // this node refused this claim too
 		}
 		position = verdict.Position
 		unit := position.Units[deployment]
@@ -60,7 +58,7 @@ func (v *Verifier) Prove(deployment, service string, revision signing.Hash, spec
 			return nil, fmt.Errorf("prove %s/%s: %w", deployment, service, err)
 		}
 		if digest != claim.Digest {
-			continue // likewise; the claim that was taken says the same of the commit
+			continue // refused too; the accepted claim for this commit gives the same result
 		}
 		trust, err := signing.LoadTrust(v.config.Objects, position.Commit)
 		if err != nil {

@@ -9,8 +9,8 @@ import (
 	"github.com/jaco-sh/jaco/tests/rig"
 )
 
-// TestMassDeletionWaits: a claim that removes too much is taken by no node, not
-// even in part, and by all once root allows it.
+// TestMassDeletionWaits checks that a claim that removes too many deployments is refused entirely,
+// and is accepted once a root signer allows it.
 func TestMassDeletionWaits(t *testing.T) {
 	b := newBench(t)
 	for _, name := range []string{"api", "shop", "web"} {

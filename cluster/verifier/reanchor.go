@@ -9,22 +9,22 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// ReasonReanchored marks the journal's entry on a pin that the operator moved.
-// The text is in the journal: never rename it.
+// ReasonReanchored marks the journal entry for a call of Reanchor. The value is stored in the
+// journal, so it must never change.
 const ReasonReanchored signing.Reason = "reanchored"
 
-// Reanchored is one time that this node's operator moved its pin by hand.
+// Reanchored records that this node's operator manually moved its accepted position with Reanchor.
 type Reanchored struct {
-	// Commit was pinned then, in the place of From. The claims above Claim are
-	// judged from there.
+	// Commit replaced From as the accepted commit. Claims with a number above Claim are verified
+	// from Commit.
 	Commit signing.Hash `json:"commit"`
 	From   signing.Hash `json:"from"`
 	Claim  uint64       `json:"claim"`
 	At     time.Time    `json:"at"`
-	By     string       `json:"by"` // the operator: "uid:0"
+	By     string       `json:"by"` // the operator, such as "uid:0"
 }
 
-// reanchorOrder is the operator's word on its way to Run.
+// reanchorOrder passes a call of Reanchor to Run's goroutine.
 type reanchorOrder struct {
 	src    signing.Source
 	commit signing.Hash
@@ -37,12 +37,14 @@ type reanchorAnswer struct {
 	err   error
 }
 
-// Reanchor moves this node's pin to a commit of a rewritten history: its
-// trust.yaml and keys/ are in force from now on, without being judged by those
-// before, and its first descendant is judged as if every path in its tree had
-// changed. What runs goes on. It is for the operator of the machine alone, by
-// name, and is written to the journal first; nothing that comes through the log
-// leads here. It waits for Run.
+// Reanchor moves this node's accepted position to a commit of a rewritten history. That commit's
+// trust.yaml and keys/ take effect without being verified against the previous policy. Its first
+// descendant is verified as if every path in its tree had changed. Running deployments are not
+// affected.
+//
+// Only the machine's operator may call it, and nothing in the raft log can trigger it. The call is
+// written to the journal first, with by as the operator's name. Reanchor blocks until Run has
+// handled it.
 func (v *Verifier) Reanchor(ctx context.Context, src signing.Source, commit signing.Hash, by string) (*signing.Trust, error) {
 	order := reanchorOrder{src: src, commit: commit, by: by, done: make(chan reanchorAnswer, 1)}
 	select {
@@ -58,7 +60,7 @@ func (v *Verifier) Reanchor(ctx context.Context, src signing.Source, commit sign
 	}
 }
 
-// reanchor does what Reanchor says, in Run's goroutine.
+// reanchor implements Reanchor on Run's goroutine.
 func (v *Verifier) reanchor(order reanchorOrder) (*signing.Trust, error) {
 	trust, err := v.moveAnchor(order)
 	if err != nil {
@@ -98,12 +100,12 @@ func (v *Verifier) moveAnchor(order reanchorOrder) (*signing.Trust, error) {
 	record.Signers, record.Pending = nil, nil
 	record.Units = judgeAgain(record.Units, trust, v.compiledOf(nil))
 	record.Reanchors = append(record.Reanchors[:len(record.Reanchors):len(record.Reanchors)], moved)
-	// What was claimed meanwhile, and refused for leading elsewhere, is judged
-	// again.
+	// Verify the claims since the last accepted claim again. They may have been refused because
+	// they belong to the rewritten history.
 	if err := v.realign(record, record.Accepted); err != nil {
 		return nil, err
 	}
-	if v.config.Misbehaviour != nil { // who tells of the journal tells of this too
+	if v.config.Misbehaviour != nil { // report it like any other journal entry
 		v.config.Misbehaviour(entry.Event())
 	}
 	return trust, nil

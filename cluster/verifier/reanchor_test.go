@@ -11,7 +11,7 @@ import (
 	"github.com/jaco-sh/jaco/tests/rig"
 )
 
-// run judges in the background, as a daemon does, until the test ends.
+// run calls Run in the background until the test ends.
 func (b *bench) run() {
 	b.t.Helper()
 	ctx, cancel := context.WithCancel(b.t.Context())
@@ -25,8 +25,8 @@ func (b *bench) run() {
 	})
 }
 
-// rewritten starts another history with its own trust and returns its first
-// commit, of which nobody who is trusted knows.
+// rewritten starts an unrelated history with its own trust policy, and returns its first commit. No
+// currently trusted signer has signed it.
 func (b *bench) rewritten(key *rig.Key) signing.Hash {
 	b.t.Helper()
 	rig.Must[string](b.t)(b.repo.Git(b.t.Context(), "checkout", "-q", "--orphan", "rewritten"))
@@ -36,8 +36,8 @@ func (b *bench) rewritten(key *rig.Key) signing.Hash {
 	})
 }
 
-// TestReanchorByTheOperator: the pin moves on the node whose operator says so,
-// and on no other, whatever the log holds.
+// TestReanchorByTheOperator checks that Reanchor moves the accepted position only on the node where
+// it is called, whatever the log contains.
 func TestReanchorByTheOperator(t *testing.T) {
 	b := newBench(t)
 	b.claim(b.deploy(b.alice, "shop", "nginx:1"), nil)
@@ -67,7 +67,7 @@ func TestReanchorByTheOperator(t *testing.T) {
 	if len(trust.Root) != 1 || trust.Root[0] != "mallory" {
 		t.Errorf("root is %v", trust.Root)
 	}
-	// What runs goes on until a commit on top says otherwise.
+	// Deployments keep running until a later commit changes them.
 	if b.image("shop") != "nginx:1" || b.image("old") != "nginx:1" {
 		t.Errorf("runs %q and %q", b.image("shop"), b.image("old"))
 	}
@@ -88,8 +88,8 @@ func TestReanchorByTheOperator(t *testing.T) {
 		t.Error("moved to a commit that is not there")
 	}
 
-	// What was refused is judged again from the new pin, and is refused again for
-	// its digest alone; the next claim is good. The other node refuses all of it.
+	// The refused claim is verified again from the new position, and now fails only on its digest.
+	// The next claim is accepted. The other node refuses both.
 	b.judgeAll()
 	if refusal := b.Record().Refusal; refusal == nil || refusal.Reason != ReasonDigest {
 		t.Errorf("refusal %+v", refusal)
@@ -116,7 +116,7 @@ func TestReanchorByTheOperator(t *testing.T) {
 		t.Error("the other node followed")
 	}
 
-	// It holds after a restart, and what runs can be proved from the new pin.
+	// The re-anchor is stored on disk, and Prove works across it.
 	record := rig.Must[*Record](t)(b.store.Load())
 	if len(record.Reanchors) != 1 || record.Reanchors[0].By != "uid:7" || record.Anchor != b.anchor {
 		t.Errorf("kept %+v", record.Reanchors)
@@ -127,8 +127,8 @@ func TestReanchorByTheOperator(t *testing.T) {
 	}
 }
 
-// TestReanchorWhileRunning: the order is taken by Run, which judges on from
-// there, and its caller is answered or gives up.
+// TestReanchorWhileRunning checks that Run handles a call of Reanchor, and that the call respects
+// its context.
 func TestReanchorWhileRunning(t *testing.T) {
 	b := newBench(t)
 	b.claim(b.deploy(b.alice, "shop", "nginx:1"), nil)

@@ -79,8 +79,8 @@ func sectionDigests(src signing.Source, blob signing.Hash) (map[string][32]byte,
 	return desired.ClusterSections(data)
 }
 
-// viewOutdated adds the approval rules, and the remedy for each outdated or suspect unit, to a view.
-// This is only advice, so a failure is logged and does not hold up the view.
+// viewOutdated adds the approval rules, and the remedy for each outdated or suspect unit, to a
+// view. This is only advice, so a failure is logged and does not block the view.
 func (v *Verifier) viewOutdated(view *cluster.View, record *Record) {
 	view.Rules, view.GuardBackupSecrets = record.Rules, true
 	options := v.options(record.Rules, v.config.Now(), nil)
@@ -99,7 +99,7 @@ func (v *Verifier) viewOutdated(view *cluster.View, record *Record) {
 	for _, r := range list {
 		reapprovals[r.Unit] = r
 	}
-	_, outdated := reapprovals[signing.ClusterUnit] // for example, by a signer who was removed since
+	_, outdated := reapprovals[signing.ClusterUnit] // for example, because its signer has since been removed
 	view.GuardBackupSecrets = outdated || trust.RuleExceedsSection("backup")
 	for _, name := range slices.Sorted(maps.Keys(record.Units)) {
 		r, found := reapprovals[name]

@@ -11,36 +11,38 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// ReasonClockRight marks the journal's entry on a claim that was refused for its time, when
-// the clock of this node turns out to have been wrong. The text is in the journal: never
-// rename it.
+// ReasonClockRight marks the journal entry that retracts a refusal for ReasonClock, after this
+// node's own clock has turned out to be wrong. The value is stored in the journal, so it must never
+// change.
 const ReasonClockRight signing.Reason = "clock-right"
 
-// untimely is a claim that was refused for its time.
+// untimely is a claim that was refused because of its timestamp.
 type untimely struct {
 	claim uint64
-	at    time.Time // of the refusal, by this node's clock
-	// uptime is that of the refusal by a clock that nobody sets; nil after a restart.
+	at    time.Time // time of the refusal, by this node's wall clock
+	// uptime is the time of the refusal by the monotonic clock. It is nil after a restart.
 	uptime *time.Duration
 }
 
-// reconsiderAfter is how often this node looks whether its clock was set while claims stand
-// refused for their time.
+// reconsiderAfter is how often this node checks whether its clock has been corrected, while any
+// claims are refused because of their timestamp.
 const reconsiderAfter = 10 * time.Second
 
-// setSince is by how much a clock must have been wrong for a claim to be made again. The
-// clocks of machines that are well looked after differ by less.
+// setSince is how far the clock must have jumped forward for Misdated to count it as corrected.
+// Well-synchronized clocks differ by less.
 const setSince = time.Minute
 
-// Misdated reports whether another node does not follow the last accepted claim, and this
-// node's clock was set since: the same claim, made again, bears another time. Where all follow
-// it, the clock is what is wrong now. The others are asked for where it matters.
+// Misdated reports whether the last accepted claim should be proposed again with a new timestamp.
+// That is the case if this node's clock has been changed since, and another node has not accepted
+// the claim. If all nodes have accepted it, the claim's time was right and the clock is wrong now.
+// others is called only if the clock has changed.
 func (v *Verifier) Misdated(others func() map[string]cluster.NodeSoft) bool {
 	record, now := v.Record(), v.config.Now()
 	v.mu.Lock()
 	accepted := v.accepted
 	v.mu.Unlock()
-	// What an earlier process accepted came at a moment that nobody knows: it counts as set.
+	// If an earlier process accepted the claim, the elapsed time is unknown, so assume that the
+	// clock has changed.
 	behind := accepted == nil || record.Time.Before(now.Add(*accepted-v.config.Uptime()-setSince))
 	if !behind && !record.Time.After(now.Add(cluster.ClockTolerance)) {
 		return false
@@ -54,7 +56,8 @@ func (v *Verifier) Misdated(others func() map[string]cluster.NodeSoft) bool {
 	return false
 }
 
-// recallUntimely finds the refusals again that an earlier process made, in the order of claims.
+// recallUntimely recovers the timestamp refusals of an earlier process from the journal, sorted by
+// claim number.
 func recallUntimely(record *Record, journal []JournalEntry) []untimely {
 	found := map[uint64]untimely{}
 	for _, e := range journal {
@@ -62,16 +65,17 @@ func recallUntimely(record *Record, journal []JournalEntry) []untimely {
 		case e.Claim <= record.Accepted.Number || e.Claim > record.Claim:
 		case e.Reason == ReasonClock:
 			found[e.Claim] = untimely{claim: e.Claim, at: e.Time}
-		default: // it was judged again
+		default: // the claim was verified again later
 			delete(found, e.Claim)
 		}
 	}
 	return slices.SortedFunc(maps.Values(found), func(a, b untimely) int { return cmp.Compare(a.claim, b.claim) })
 }
 
-// reconsider judges again what was refused for its time since the last accepted claim, once
-// this node's clock was set: the next claim may be days away. The oldest comes first, so that
-// this node knows every revision that the others do: a rollback may go to any of them.
+// reconsider verifies claims again that were refused because of their timestamp, once this node's
+// clock has been corrected. The node cannot wait for the next claim, which may be days away. It
+// starts with the oldest claim, so that it learns every revision that the other nodes know, because
+// a rollback may go to any of them.
 func (v *Verifier) reconsider(snapshot *cluster.Snapshot) error {
 	for {
 		last := v.Record()
@@ -94,7 +98,7 @@ func (v *Verifier) reconsider(snapshot *cluster.Snapshot) error {
 		if claim.Number == last.Claim {
 			continue
 		}
-		// What came behind it stays judged, and refused.
+		// Later claims stay processed and refused.
 		now := v.Record()
 		now.Claim, now.Judged, now.Refusal = last.Claim, last.Judged, last.Refusal
 		if err := v.save(now, nil); err != nil {
@@ -103,15 +107,17 @@ func (v *Verifier) reconsider(snapshot *cluster.Snapshot) error {
 	}
 }
 
-// noteClockRight takes back that a claim was refused for its time.
+// noteClockRight writes the journal entry that retracts a claim's timestamp refusal.
 func (v *Verifier) noteClockRight(claim cluster.Claim) error {
 	return v.note(JournalEntry{Claim: claim.Number, Commit: claim.Commit, Reason: ReasonClockRight, Detail: "the clock of this node was wrong, and is right now"})
 }
 
-// wasTimely reports whether the claim's time was right when it came, by the clock as it is
-// now. After a restart that shows in two ways: the claim's time was to come, and has; or the
-// refusal itself is still to come, as the clock was ahead. Then nobody knows when the claim
-// came, and it is taken as by a node that was away.
+// wasTimely reports whether, by the current clock, the claim's timestamp was right when the claim
+// arrived.
+//
+// After a restart the arrival time is unknown, and only two cases can be detected. Either the claim
+// was dated in the future and that time has now come, or the refusal is dated in the future because
+// the clock was ahead. The claim is then treated as it would be by a node that was offline.
 func (v *Verifier) wasTimely(record *Record, claim cluster.Claim, u untimely) bool {
 	now := v.config.Now()
 	if claim.Time.After(now.Add(cluster.ClockTolerance)) || claim.Time.Before(record.Time) && !record.Time.After(now.Add(cluster.ClockTolerance)) {

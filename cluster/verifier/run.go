@@ -10,24 +10,25 @@ import (
 )
 
 var (
-	// ErrTooOld is returned for a tag that was made too long ago to ask for a run.
+	// ErrTooOld is returned for a tag that is too old to request a run.
 	ErrTooOld = errors.New("the tag is too old")
-	// ErrTooEarly is returned for a tag from the future. Its time comes, or a clock is set right.
+	// ErrTooEarly is returned for a tag that is dated in the future. The tag becomes valid when its
+	// time arrives, or when the wrong clock is corrected.
 	ErrTooEarly = errors.New("the tag is from the future")
 )
 
-// runDepth is how many accepted commits are looked through for the one that a tag names. More
-// than that do not come within cluster.RunRequestAge.
+// runDepth is the number of accepted commits that are searched for a tag's commit. No more than
+// that are expected within cluster.RunRequestAge.
 const runDepth = 1000
 
-// JudgeRun verifies a run or backup tag under this node's trust and returns its signer. The
-// error includes the remedy. The tag must point to an accepted commit, which prevents its replay
-// from another repository; the request itself applies to the current revision. Slack is the
-// allowed difference between this node's clock and that of the node that accepted the tag.
+// JudgeRun verifies a run or backup tag under this node's trust policy, and returns its signer.
+// Errors include the remedy. The tag must point to an accepted commit, which prevents its replay
+// from another repository; the request itself applies to the current revision. slack is the allowed
+// difference between this node's clock and the clock of the node that accepted the tag.
 //
 // The node that follows the repository verifies a tag before it proposes the request, the leader
-// before it appends it, and each node before it starts the run or backup. A leader therefore
-// cannot forge a request (G1).
+// before it appends it, and each node before it starts the run or backup. A leader therefore cannot
+// forge a request (G1).
 func (v *Verifier) JudgeRun(tag *signing.RunTag, slack time.Duration) (signer string, err error) {
 	now, record := v.config.Now(), v.Record()
 	if now.Sub(tag.Time) > cluster.RunRequestAge+slack {
@@ -55,7 +56,8 @@ func (v *Verifier) JudgeRun(tag *signing.RunTag, slack time.Duration) (signer st
 	return signer, nil
 }
 
-// acceptedBefore looks for a commit among the runDepth nearest behind another.
+// acceptedBefore reports whether wanted is from or one of its ancestors. It searches the nearest
+// runDepth commits, breadth first.
 func acceptedBefore(src signing.Source, from, wanted signing.Hash) bool {
 	seen := map[signing.Hash]bool{from: true}
 	for open := []signing.Hash{from}; len(open) > 0; open = open[1:] {
@@ -64,7 +66,7 @@ func acceptedBefore(src signing.Source, from, wanted signing.Hash) bool {
 		}
 		commit, err := signing.ReadCommit(src, open[0])
 		if err != nil {
-			continue // no evidence of it was needed
+			continue // this commit was not needed as evidence
 		}
 		for _, parent := range commit.Parents {
 			if !seen[parent] && len(seen) < runDepth {

@@ -11,7 +11,7 @@ import (
 	"github.com/jaco-sh/jaco/tests/rig"
 )
 
-// runTag makes a tag that asks for a run, at the bench's time.
+// runTag creates a tag that requests a run, dated at b.now.
 func (b *bench) runTag(key *rig.Key, name string, of signing.Hash) *signing.RunTag {
 	b.t.Helper()
 	text := rig.Must[string](b.t)(b.repo.Tag(b.t.Context(), name, of.String(), rig.CommitOptions{Message: "run", Key: key, Date: b.now}))
@@ -24,8 +24,8 @@ func (b *bench) runTag(key *rig.Key, name string, of signing.Hash) *signing.RunT
 	return nil
 }
 
-// TestJudgeRun: a node takes a tag from who may change the deployment, for a day, and for its own
-// repository alone.
+// TestJudgeRun checks that a run tag is accepted only from a signer who may change the deployment,
+// only for a day, and only if it points to an accepted commit.
 func TestJudgeRun(t *testing.T) {
 	b := newBench(t)
 	accepted := b.deploy(b.alice, "shop", "nginx:1")
@@ -56,7 +56,7 @@ func TestJudgeRun(t *testing.T) {
 			t.Errorf("%s: error %v, want %q", what, err, tt.want)
 		}
 	}
-	// The clocks of who signs and of nodes may differ.
+	// The signer's clock may differ from the node's.
 	for after, old := range map[time.Duration]bool{-4 * time.Minute: false, cluster.RunRequestAge: false, cluster.RunRequestAge + time.Minute: true} {
 		b.now = good.Time.Add(after)
 		if _, err := b.JudgeRun(good, 0); errors.Is(err, ErrTooOld) != old || !old && err != nil {
@@ -66,7 +66,7 @@ func TestJudgeRun(t *testing.T) {
 			t.Errorf("after %s, where it was taken already: %v", after, err)
 		}
 	}
-	// The trust that is in force now decides.
+	// The current trust policy decides.
 	b.now = good.Time
 	bob := b.mallory
 	b.claim(b.commit(b.alice, map[string]string{"keys/bob.pub": bob.Public, "trust.yaml": `version: 2

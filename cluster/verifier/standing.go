@@ -10,29 +10,29 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// Standing is how approved content stands under a policy that came later.
+// Standing describes why an approved revision does not satisfy a later trust policy.
 type Standing struct {
-	// Outdated: its approvals would not suffice any more. Suspect: one of them
-	// was made with a key that is revoked as compromised.
+	// Outdated is true if the revision's approvals or privileges no longer suffice. Suspect is true
+	// if an approval was made with a key that has since been revoked as compromised.
 	Outdated bool   `json:"outdated,omitempty"`
 	Suspect  bool   `json:"suspect,omitempty"`
 	Reason   string `json:"reason"`
 }
 
-// Floor is the newest claim that brought a commit with the signed trailer
-// "Rollback-Floor: true": nothing goes back behind it by itself.
+// Floor identifies the newest commit with the signed trailer "Rollback-Floor: true", and the claim
+// that contained it. Automatic rollbacks never go to a revision from an earlier claim.
 type Floor struct {
 	Claim  uint64       `json:"claim"`
 	Commit signing.Hash `json:"commit"`
 }
 
-// unit is the pin as the policy judges it again.
+// unit converts the pin to the form that Trust.Judge takes.
 func (p *Pin) unit() signing.Unit {
 	return signing.Unit{Revision: p.Revision, Tree: p.Tree, At: p.At, Signers: p.Signers, Grounds: p.Grounds}
 }
 
-// judgedAgain returns the pin with its standing under a policy. Content is what
-// it compiles to, nil when that is not at hand.
+// judgedAgain returns a copy of the pin with its Standing and HostGateway recomputed under trust.
+// content is the pin's compiled content, or nil if that is not available.
 func (p *Pin) judgedAgain(name string, trust *signing.Trust, content *desired.Deployment) *Pin {
 	if p == nil {
 		return nil
@@ -52,9 +52,8 @@ func (p *Pin) judgedAgain(name string, trust *signing.Trust, content *desired.De
 	return &judged
 }
 
-// judgeAgain works out how all that is active stands under a policy that has
-// just come into force. Nothing is torn down for it. Content gives what a pin
-// compiles to.
+// judgeAgain returns a copy of units in which the standing of every pin is recomputed under a new
+// trust policy. That stops no deployment. content returns the compiled content of a pin.
 func judgeAgain(units map[string]UnitRecord, trust *signing.Trust, content func(name string, pin *Pin) *desired.Deployment) map[string]UnitRecord {
 	judged := maps.Clone(units)
 	for name, unit := range judged {
@@ -69,12 +68,13 @@ func judgeAgain(units map[string]UnitRecord, trust *signing.Trust, content func(
 	return judged
 }
 
-// reachesNode reports whether a policy lets a deployment's containers reach their node.
+// reachesNode reports whether the policy allows a deployment's containers to connect to their node.
 func reachesNode(trust *signing.Trust, deployment string) bool {
 	return slices.Contains(trust.Privileges(deployment), desired.PrivilegeHostGateway)
 }
 
-// outdated is what the view says of a pin's standing; nil when all is well.
+// outdated converts the pin's Standing for the view. It returns nil if the pin satisfies the
+// policy.
 func (p *Pin) outdated() *cluster.Outdated {
 	if p.Standing == nil {
 		return nil
@@ -82,7 +82,7 @@ func (p *Pin) outdated() *cluster.Outdated {
 	return &cluster.Outdated{Suspect: p.Standing.Suspect, Reason: p.Standing.Reason}
 }
 
-// noReturn says why nothing is rolled back to the pin; "" when it may be.
+// noReturn returns the reason why a rollback to the pin is forbidden, or "" if it is allowed.
 func (r *Record) noReturn(p *Pin) string {
 	switch {
 	case p.Standing != nil:

@@ -21,36 +21,37 @@ import (
 
 // Errors of the trust store.
 var (
-	// ErrNoTrust is returned when this node has pinned no trust yet, or lost it.
+	// ErrNoTrust is returned if this node has no trust store, because it was never created or has
+	// been lost.
 	ErrNoTrust = errors.New("this node has no trust store: initialise it with `jaco bootstrap init`, or join again with a new token")
-	// ErrCorrupt is returned when the trust store's bytes do not match their
-	// checksum. It is never replaced by a fresh one.
+	// ErrCorrupt is returned if the trust store does not match its checksum or cannot be parsed. A
+	// damaged store is never replaced automatically.
 	ErrCorrupt = errors.New("the trust store is damaged: restore the file from a backup of this node, " +
 		"or remove the data directory and join again with a new token")
-	// ErrNewerStore is returned for a trust store that this build cannot read.
+	// ErrNewerStore is returned for a trust store that this version cannot read.
 	ErrNewerStore = errors.New("the trust store was written by a newer jacod: upgrade this one")
 )
 
-// Record is what a node must not forget: its pin and how far it came.
+// Record is the content of the trust store: this node's anchor, its accepted position, and the
+// revisions that may run.
 type Record struct {
 	ClusterID string       `json:"cluster_id"`
 	Anchor    signing.Hash `json:"anchor"`
-	// Branch stands in a checkpoint, so that a joining node judges
-	// require_target by the same name as the others, whatever a server says.
+	// Branch is set in a checkpoint, so that a joining node checks require_target against the same
+	// name as the other nodes, whatever the server reports.
 	Branch string `json:"branch,omitempty"`
-	// Position is the accepted position, Digest that of its content
-	// (cluster.ContentDigest).
+	// Position is the accepted position, and Digest is its cluster.ContentDigest.
 	Position signing.Position `json:"position"`
 	Digest   Digest           `json:"digest"`
-	// Claim is the number of the last claim that was judged, accepted or not.
-	// In another log the same number may be another claim's: Judged tells which
-	// one it was, and Accepted which one brought Position.
+	// Claim is the number of the last claim that was processed, whether or not it was accepted.
+	// Judged identifies that claim exactly, because a different log may use the same number for
+	// another claim. Accepted identifies the claim that set Position.
 	Claim    uint64 `json:"claim"`
 	Judged   Mark   `json:"judged"`
 	Accepted Mark   `json:"accepted"`
-	// Diverged says that Judged is of a log that does not hold Accepted.
+	// Diverged is true if Judged comes from a log that does not contain Accepted.
 	Diverged bool `json:"astray,omitempty"`
-	// Signers signed Position.Commit.
+	// Signers are the signers of Position.Commit.
 	Signers      []string `json:"signers,omitempty"`
 	TrustVersion int      `json:"trust_version"`
 	// ClusterKeys is the cluster_keys section of the trust.yaml in force.
@@ -63,48 +64,48 @@ type Record struct {
 	// Owners holds the current and former signers by name, as owners of tokens. It is nil in a
 	// record from an older version, until the next claim is accepted.
 	Owners map[string]OwnerRecord `json:"owners,omitempty"`
-	// Time is that of the last accepted claim; a later one is never earlier.
+	// Time is the time of the last accepted claim. Later claims must not be dated before it.
 	Time time.Time `json:"time"`
-	// Advanced is the time of the last accepted claim that brought a commit, and
-	// MaxAge (nanoseconds) how long there may be none before it is told; 0: for
-	// ever.
+	// Advanced is the time of the last accepted claim that changed the commit. If it is longer ago
+	// than MaxAge, that is reported. MaxAge is stored in nanoseconds, and 0 means no limit.
 	Advanced time.Time     `json:"advanced,omitzero"`
 	MaxAge   time.Duration `json:"max_age,omitempty"`
-	// Floor is nil when there never was one.
+	// Floor is the current rollback floor, or nil if there has never been one.
 	Floor *Floor `json:"floor,omitempty"`
-	// Units holds what runs of each unit.
+	// Units holds the revisions that may run, by unit name.
 	Units map[string]UnitRecord `json:"units,omitempty"`
-	// Prune holds the volumes that a signed commit gave up for removal, the
-	// oldest first. No checkpoint carries it: a node that joins removes nothing.
+	// Prune lists the volumes that signed commits have released for removal, oldest first.
+	// Checkpoints omit it, so a joining node removes nothing.
 	Prune []cluster.PrunedVolume `json:"prune,omitempty"`
-	// GiveUps holds the data that root gave up, newest last, and GiveUpProblems the
-	// newest words that were to and did not.
+	// GiveUps lists the volume copies that root signers have given up, oldest first. GiveUpProblems
+	// lists the most recent Give-Up trailers that had no effect.
 	GiveUps        []cluster.GiveUp        `json:"give_ups,omitempty"`
 	GiveUpProblems []cluster.GiveUpProblem `json:"give_up_problems,omitempty"`
-	// LeftVolumes holds volumes that renamed folders most likely left behind.
+	// LeftVolumes lists volumes that were probably left behind when a deployment folder was
+	// renamed.
 	LeftVolumes []cluster.LeftVolume `json:"left_volumes,omitempty"`
 	// Pending and Refusal are shown in status.
 	Pending []signing.Pending `json:"pending,omitempty"`
 	Refusal *signing.Refusal  `json:"refusal,omitempty"`
-	// Heard is the last word of a leader on where its log ends, as far as this
-	// node's state had come: what stands above was made later, also after a
-	// restart. Nil before the first.
+	// Heard is the latest leader contact that this node's state has caught up with, or nil if there
+	// was none. It lets the node detect backdated claims after a restart.
 	Heard *Heard `json:"heard,omitempty"`
-	// Reanchors are the times that the operator moved the pin by hand, oldest
-	// first.
+	// Reanchors lists the operator's calls of Reanchor on this node, oldest first.
 	Reanchors []Reanchored `json:"reanchors,omitempty"`
-	// Checkpoint is what the node joined with; nil for the first member.
+	// Checkpoint is the checkpoint that the node joined with. It is nil on the cluster's first
+	// node.
 	Checkpoint *Pinned `json:"checkpoint,omitempty"`
 }
 
-// Heard says that a log ended at an index at a moment of this node's clock.
+// Heard records that the leader's log ended at Index at the time At, by this node's clock. Entries
+// after Index were therefore created after At.
 type Heard struct {
 	Index uint64    `json:"index"`
 	At    time.Time `json:"at"`
 }
 
-// Digest is a SHA-256. As text it is hexadecimal digits; the zero digest, which
-// stands for none, is empty text.
+// Digest is a SHA-256 hash. Its text form is hexadecimal. The zero Digest means "none", and its
+// text form is empty.
 type Digest [sha256.Size]byte
 
 // MarshalText implements encoding.TextMarshaler.
@@ -130,20 +131,20 @@ func (d *Digest) UnmarshalText(text []byte) error {
 	return nil
 }
 
-// UnitRecord is what may run of one unit: the newest approved content that
-// compiles, the one before it, and maxEarlier before that: where several fail in a row, the
-// last one that ran is taken up again.
+// UnitRecord holds the revisions of a unit that may run. Active is the newest approved revision
+// that compiles, and Previous is the one before it. Earlier holds up to maxEarlier older revisions,
+// so that a rollback can reach the last working revision after several failures in a row.
 type UnitRecord struct {
 	Active   *Pin        `json:"active,omitempty"`
 	Previous *Pin        `json:"previous,omitempty"`
-	Earlier  []*Pin      `json:"earlier,omitempty"` // the newest first
+	Earlier  []*Pin      `json:"earlier,omitempty"` // newest first
 	Invalid  *InvalidPin `json:"invalid,omitempty"`
 }
 
-// maxEarlier bounds what is kept of a unit beyond the revision before.
+// maxEarlier limits the length of UnitRecord.Earlier.
 const maxEarlier = 2
 
-// next is the record behind a new pin.
+// next returns the record with pin as the active revision, and the older revisions shifted back.
 func (u UnitRecord) next(pin *Pin) UnitRecord {
 	n := UnitRecord{Active: pin, Previous: u.Active}
 	if u.Previous != nil {
@@ -154,21 +155,23 @@ func (u UnitRecord) next(pin *Pin) UnitRecord {
 	return n
 }
 
-// Pin is approved content.
+// Pin is an approved revision of a unit.
 type Pin struct {
 	Revision signing.Hash `json:"revision"`
-	Tree     signing.Hash `json:"tree"` // of the folder; the blob of cluster.yaml
-	// Claim brought it, at the raft index Index.
+	Tree     signing.Hash `json:"tree"` // the folder's tree, or the blob of cluster.yaml
+	// Claim is the number of the claim that activated the revision, and Index is that claim's raft
+	// index.
 	Claim        uint64             `json:"claim"`
 	Index        uint64             `json:"index,omitempty"`
 	TrustVersion int                `json:"trust_version"`
 	Signers      []signing.Approval `json:"signers"`
-	// At and Grounds are what a later policy judges it by (signing.Unit).
+	// At and Grounds are needed to check the approval against a later policy (see signing.Unit).
 	At      time.Time        `json:"at,omitzero"`
 	Grounds []signing.Ground `json:"grounds,omitempty"`
-	// Standing is set when the policy in force would not approve it again.
+	// Standing is set if the current policy would not approve the revision.
 	Standing *Standing `json:"standing,omitempty"`
-	// HostGateway says that the policy in force lets its containers reach their node.
+	// HostGateway is true if the current policy allows the deployment's containers to connect to
+	// their node.
 	HostGateway bool `json:"host_gateway,omitempty"`
 	// Privileges are the deployment's privileges in the trust.yaml that accepted this revision.
 	// It is nil, as opposed to empty, if the accepting release did not record them.
@@ -178,36 +181,37 @@ type Pin struct {
 	HostRoots map[string]string `json:"host_roots,omitempty"`
 }
 
-// InvalidPin is approved content that does not compile.
+// InvalidPin is an approved revision that does not compile.
 type InvalidPin struct {
 	Revision signing.Hash `json:"revision"`
 	Tree     signing.Hash `json:"tree"`
 	Reason   string       `json:"reason"`
 }
 
-// Store keeps the record in one file of a directory. The Verifier owns it; Raise
-// alone may be called beside the other methods.
+// Store keeps the Record in a single file. The Verifier owns it. Only Raise may be called
+// concurrently with the other methods.
 type Store struct {
 	directory string
 	disk      atomicfile.Disk
 
-	mu      sync.Mutex // guards the field below, and the file while it is written
-	version int        // of the record on disk; 0: there was none
+	mu      sync.Mutex // guards version, and writes to the file
+	version int        // version of the file on disk, or 0 if there is none
 }
 
-// storeFile is the record's file. Its first line is a version and the SHA-256
-// of the rest.
+// storeFile is the name of the record's file. Its first line holds a version and the SHA-256 of the
+// rest of the file.
 const (
 	storeFile   = "trust.json"
 	storeFormat = "jaco-trust-"
 	storeHeader = storeFormat + "1 "
-	// storeNewest is the newest version that this build reads. The versions differ in
-	// the number alone: it is the format of the log in force, so that a build which
-	// cannot read the log refuses this file.
+	// storeNewest is the newest store version that this jacod reads. All versions have the same
+	// layout. The version is the cluster's current log format, so that a jacod that cannot read the
+	// log also refuses this file.
 	storeNewest = int(cluster.FormatNewest)
 )
 
-// OpenStore makes the directory (0700) where it is missing.
+// OpenStore returns the store in directory. It creates the directory with mode 0700 if necessary,
+// and removes temporary files left by a crash.
 func OpenStore(directory string) (*Store, error) {
 	if err := os.MkdirAll(directory, 0o700); err != nil {
 		return nil, fmt.Errorf("open trust store: %w", advise(directory, err))
@@ -218,9 +222,8 @@ func OpenStore(directory string) (*Store, error) {
 	return &Store{directory: directory}, nil
 }
 
-// Load reads the record. It returns ErrNoTrust when there is none, and an
-// error that wraps ErrCorrupt when its bytes are damaged, or ErrNewerStore
-// when their format is unknown.
+// Load reads the record. It returns ErrNoTrust if there is none. Other errors wrap ErrCorrupt if
+// the file is damaged, and ErrNewerStore if its version is too new.
 func (s *Store) Load() (*Record, error) {
 	path := filepath.Join(s.directory, storeFile)
 	data, err := os.ReadFile(path)
@@ -249,8 +252,8 @@ func (s *Store) Load() (*Record, error) {
 	return record, nil
 }
 
-// Save replaces the record atomically: when it returns nil the new one is on
-// disk, and otherwise the old one still is.
+// Save replaces the record atomically. If it returns nil, the new record is on disk. An error never
+// leaves a partly written record.
 func (s *Store) Save(record *Record) error {
 	body, err := json.MarshalIndent(record, "", " ")
 	if err != nil {
@@ -267,8 +270,8 @@ func (s *Store) Save(record *Record) error {
 	return nil
 }
 
-// Raise gives the record on disk a newer version: an older build refuses it from
-// then on.
+// Raise increases the version of the file on disk, so that a jacod that does not know that version
+// refuses the file.
 func (s *Store) Raise(version int) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -288,12 +291,12 @@ func (s *Store) Raise(version int) error {
 	return nil
 }
 
-// headerOf is the first line of a record whose rest has the sum.
+// headerOf returns the file's first line for a version and the checksum of the body.
 func headerOf(version int, sum [sha256.Size]byte) string {
 	return storeFormat + strconv.Itoa(version) + " " + hex.EncodeToString(sum[:])
 }
 
-// versionOf is the version that a header names; 0: it is none.
+// versionOf returns the version in a header line, or 0 if the line is malformed.
 func versionOf(header []byte) int {
 	rest, known := bytes.CutPrefix(header, []byte(storeFormat))
 	digits, _, found := bytes.Cut(rest, []byte(" "))
@@ -304,7 +307,7 @@ func versionOf(header []byte) int {
 	return int(version)
 }
 
-// advise adds what can be done about an error of the disk.
+// advise appends advice for the operator to a disk error, if there is any for that error.
 func advise(directory string, err error) error {
 	if advice := cluster.DiskAdvice(directory, err); advice != "" {
 		return fmt.Errorf("%w: %s", err, advice)

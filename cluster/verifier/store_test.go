@@ -20,7 +20,7 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// sampleRecord has something in every field.
+// sampleRecord returns a Record with every field set.
 func sampleRecord() *Record {
 	noon := time.Date(2026, 11, 23, 12, 0, 0, 0, time.UTC)
 	approval := signing.Approval{Signer: "alice", Key: "SHA256:abc", Commit: signing.Hash{3}}
@@ -67,8 +67,8 @@ func sampleRecord() *Record {
 	}
 }
 
-// TestSampleRecordIsFull: a field that is added is filled above, so that the
-// tests of the store look at it.
+// TestSampleRecordIsFull checks that sampleRecord sets every field, so that the store tests cover
+// new fields.
 func TestSampleRecordIsFull(t *testing.T) {
 	for _, v := range []any{*sampleRecord(), *sampleRecord().Checkpoint, sampleRecord().Checkpoint.Units["shop"],
 		sampleRecord().Units["shop"], *sampleRecord().Units["shop"].Active, sampleRecord().Judged} {
@@ -132,8 +132,8 @@ func TestStoreRoundTrip(t *testing.T) {
 	}
 }
 
-// Whatever happens to a byte of the file, a store never takes it for good, nor
-// for missing.
+// A file with any damaged byte is reported as an error. It is never loaded, and never treated as
+// missing.
 func TestStoreDamage(t *testing.T) {
 	store, directory := newTestStore(t)
 	if err := store.Save(sampleRecord()); err != nil {
@@ -159,7 +159,8 @@ func TestStoreDamage(t *testing.T) {
 			t.Fatal(err)
 		}
 		record, err := store.Load()
-		// The checksum is of what follows the version, which says only who may read it.
+		// The checksum does not cover the version, so a change to another readable version is
+		// harmless.
 		if v := versionOf(data); v > 0 && v <= storeNewest && bytes.Equal(data[len(storeFormat)+1:], good[len(storeFormat)+1:]) {
 			if diff := cmp.Diff(sampleRecord(), record); err != nil || diff != "" {
 				t.Fatalf("by version %d: %v (-want +got):\n%s", v, err, diff)
@@ -202,8 +203,7 @@ func TestStoreLoadRefuses(t *testing.T) {
 	}
 }
 
-// A crash while saving leaves the old record and at most one stale file, which
-// the next save takes over.
+// A crash during Save leaves the old record and a temporary file, which OpenStore removes.
 func TestStoreAfterCrash(t *testing.T) {
 	store, directory := newTestStore(t)
 	want := sampleRecord()
@@ -310,8 +310,7 @@ func TestJournal(t *testing.T) {
 	}
 }
 
-// Wherever a crash cuts the last line, what was written before and what is
-// written after can be read.
+// If a crash truncates the last line at any point, earlier and later entries are still readable.
 func TestJournalCutShort(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		directory, err := os.MkdirTemp(t.TempDir(), "")
@@ -334,7 +333,7 @@ func TestJournalCutShort(t *testing.T) {
 		if err != nil {
 			rt.Fatal(err)
 		}
-		// From nothing of the last line to all but the end of it.
+		// Keep anything from none of the last line to all but its final two bytes.
 		keep := rapid.Int64Range(whole.Size(), info.Size()-2).Draw(rt, "keep")
 		if err := os.Truncate(path, keep); err != nil {
 			rt.Fatal(err)
@@ -394,8 +393,8 @@ func TestJournalRotates(t *testing.T) {
 	}
 }
 
-// TestNoteMisbehaviour: what another part refuses survives in the journal, beside
-// the claims, and is reported.
+// TestNoteMisbehaviour checks that a refusal by another component is stored in the journal along
+// with refused claims, and is reported.
 func TestNoteMisbehaviour(t *testing.T) {
 	leader, node, commits := chain(t, "web:1")
 	event := cluster.Event{
@@ -434,7 +433,7 @@ func TestNoteMisbehaviour(t *testing.T) {
 	}
 }
 
-// TestJournalReadsWhatEarlierBuildsWrote holds the names of its fields.
+// TestJournalReadsWhatEarlierBuildsWrote pins the journal's field names.
 func TestJournalReadsWhatEarlierBuildsWrote(t *testing.T) {
 	directory := t.TempDir()
 	line := `{"time":"2026-11-23T12:00:00Z","claim":2,"commit":"0200000000000000000000000000000000000000","reason":"unsigned","detail":"two"}` + "\n"
@@ -450,8 +449,8 @@ func TestJournalReadsWhatEarlierBuildsWrote(t *testing.T) {
 	}
 }
 
-// TestRaise: an older build refuses a record of a newer version, whose content is
-// the same, and it stays at that version.
+// TestRaise checks that Raise changes the store's version but not its content, and that the version
+// never decreases.
 func TestRaise(t *testing.T) {
 	directory := t.TempDir()
 	store, err := OpenStore(directory)

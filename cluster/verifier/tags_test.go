@@ -5,8 +5,9 @@ import (
 	"time"
 )
 
-// TestTagOfARefusedClaim: a node whose clock was wrong when an approval tag was claimed
-// follows the next claim, which does not name it, once the clock is right.
+// TestTagOfARefusedClaim covers a node whose wrong clock made it refuse the claim with an approval
+// tag. Once the clock is corrected, the node must accept the next claim, which does not list that
+// tag.
 func TestTagOfARefusedClaim(t *testing.T) {
 	for name, restarted := range map[string]bool{"running on": false, "restarted": true} {
 		t.Run(name, func(t *testing.T) {

@@ -8,18 +8,18 @@ import (
 )
 
 const (
-	// reportLast is how many entries of the journal are reported, the newest: more
-	// tell nobody anything new.
+	// reportLast is the number of most recent journal entries that are reported. Older entries
+	// would add no information.
 	reportLast = 64
-	// reportSlack is how far this node's clock may have been ahead of the log's.
+	// reportSlack is how far this node's clock may have been ahead of the audit log's timestamps.
 	reportSlack = time.Hour
 	// misledFor is how long status shows a refusal.
 	misledFor = 24 * time.Hour
 )
 
-// Unreported are the reports on a node's journal that the audit log lacks, oldest first. A
-// leader that lies may drop a report, or say that it took it, and a node may be stopped
-// before it was heard: so the two are compared.
+// Unreported returns the events for a node's journal entries that are missing from the audit log,
+// oldest first. The two must be compared, because a dishonest leader may drop a report even after
+// acknowledging it, and a node may stop before its report arrives.
 func Unreported(s *cluster.Snapshot, node string, journal []JournalEntry) ([]cluster.Event, error) {
 	journal = journal[max(0, len(journal)-reportLast):]
 	if len(journal) == 0 {
@@ -40,11 +40,11 @@ func Unreported(s *cluster.Snapshot, node string, journal []JournalEntry) ([]clu
 	return notIn(reported, journal), nil
 }
 
-// reportKey is what the audit log shows of a report.
+// reportKey identifies a report by the fields that the audit log shows.
 type reportKey struct{ revision, message string }
 
-// notIn are the reports on those entries that were reported less often than they
-// stand in the journal.
+// notIn returns the events for the journal entries that occur more often in the journal than in
+// reported.
 func notIn(reported map[reportKey]int, journal []JournalEntry) []cluster.Event {
 	var left []cluster.Event
 	for i := range journal {
@@ -60,8 +60,8 @@ func notIn(reported map[reportKey]int, journal []JournalEntry) []cluster.Event {
 	return left
 }
 
-// Misled is what status says of the last thing that this node refused; "" when that was
-// long ago.
+// Misled describes this node's most recent refusal for status output. It returns "" if there was
+// none in the last 24 hours.
 func (v *Verifier) Misled() string {
 	last := v.LastRefused()
 	if last == nil || v.config.Now().Sub(last.Time) > misledFor {

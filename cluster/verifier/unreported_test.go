@@ -39,7 +39,7 @@ func TestNotIn(t *testing.T) {
 	}
 }
 
-// TestMisled: status shows a refusal for a day.
+// TestMisled checks that status shows a refusal for one day.
 func TestMisled(t *testing.T) {
 	at := time.Date(2026, 11, 23, 12, 0, 0, 0, time.UTC)
 	v := &Verifier{refused: &JournalEntry{Time: at, Claim: 4, Reason: signing.ReasonUnsigned, Detail: "no signature"}}

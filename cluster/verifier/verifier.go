@@ -14,65 +14,66 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// State is the part of cluster state that claims come from.
+// State gives the Verifier read access to the cluster state, which holds the claims.
 type State interface {
 	Read() *cluster.Snapshot
 	Changed() <-chan struct{}
 }
 
-// Config is what a Verifier needs. Every field but Misbehaviour is required.
+// Config configures a Verifier. All fields except Disk and Misbehaviour are required.
 type Config struct {
 	// Directory holds the trust store and the journal.
 	Directory string
-	// Disk is what that directory is on; default the machine's own.
+	// Disk writes the files in Directory. The zero value uses fsync.
 	Disk  atomicfile.Disk
 	State State
-	// Objects gives the evidence that the log brought.
+	// Objects provides the git objects that were replicated through the log as evidence.
 	Objects signing.Source
-	// Branch is the name that advice uses, and that Deploy-Target trailers must
-	// have where trust.yaml sets require_target: it must not come from the log.
+	// Branch is the branch name used in advice. If trust.yaml sets require_target, Deploy-Target
+	// trailers must also name it. It must not be taken from the raft log, which the leader
+	// controls.
 	Branch string
 	Now    func() time.Time
-	// Uptime is a clock that nobody sets, from whatever moment in this process's life.
+	// Uptime reads a monotonic clock. Its origin is arbitrary, but fixed for the life of the
+	// process.
 	Uptime func() time.Duration
 	Logger *slog.Logger
-	// Misbehaviour is told of everything that this node refused. It must not
-	// block. Default: nobody.
+	// Misbehaviour, if set, is called with an event for each new journal entry, such as a refused
+	// claim. It must not block.
 	Misbehaviour func(cluster.Event)
 }
 
-// Why a node does not follow the state. Problem wraps one of them.
+// Reasons why a node does not follow the cluster state. The result of Problem wraps one of them.
 var (
-	// ErrForeignHistory is returned when the state that a joined node was given
-	// is not the one that its token's checkpoint is of. It is final.
+	// ErrForeignHistory means that the state that a joining node received does not match the
+	// checkpoint of its join token. It is permanent.
 	ErrForeignHistory = errors.New("this is not the history that the join token vouches for: " +
 		"find out which node lies, remove this node's data directory, and join again with a new token")
-	// ErrReplaced is returned while the state does not continue the one that
-	// this node followed.
+	// ErrReplaced means that the state does not continue the state that this node followed before.
 	ErrReplaced = errors.New("the log is not the one that this node followed")
-	// ErrWaiting is returned while the state has not come as far as this node
-	// had.
+	// ErrWaiting means that the state has not yet caught up with this node's record.
 	ErrWaiting = errors.New("waiting for the cluster's log")
 )
 
-// retryDelay is the wait before what was no verdict is tried again.
+// retryDelay is the delay before verification is retried after a temporary error.
 const retryDelay = time.Second
 
-// Verifier judges claims. It is made by Open, and works while Run does.
+// Verifier verifies claims and publishes this node's view. Create it with Open, then call Run.
 type Verifier struct {
 	config  Config
 	store   *Store
-	poke    chan struct{} // wakes Run when something else than the state changed
+	poke    chan struct{} // wakes Run for a reason other than a state change
 	orders  chan reanchorOrder
 	journal *Journal
-	writing sync.Mutex // serialises use of the journal
+	writing sync.Mutex // serializes access to journal
 
-	// Of Run's goroutine alone:
-	told   map[string]bool       // what was reported of the log as a whole
-	pastOf signing.Hash          // the commit that past lies behind
-	past   map[signing.Hash]bool // its first parents
-	unkept bool                  // the record on disk is older than the one in memory
-	// untimely are the claims since the last accepted one that were refused for their time.
+	// Only Run's goroutine uses these fields.
+	told   map[string]bool       // problems with the whole log that were already reported
+	pastOf signing.Hash          // the commit for which ancestors was computed
+	past   map[signing.Hash]bool // all ancestors of that commit, back to the anchor
+	unkept bool                  // the record in memory has changes that are not on disk
+	// untimely lists the claims since the last accepted claim that were refused because of their
+	// timestamp.
 	untimely []untimely
 
 	mu       sync.Mutex // guards the fields below
@@ -81,14 +82,14 @@ type Verifier struct {
 	changed  chan struct{} // closed when view is replaced
 	compiled map[contentKey]*compiled
 	problem  error
-	lagging  bool // the state is not there yet; a contact may show that it is
+	lagging  bool // the state seems to be catching up; a leader contact may disprove that
 	live     liveness
-	accepted *time.Duration // when this process last accepted a claim, by Uptime
-	refused  *JournalEntry  // the newest of the journal
+	accepted *time.Duration // Uptime when this process last accepted a claim
+	refused  *JournalEntry  // the newest refusal in the journal
 }
 
-// PinAnchor creates the trust store of a new member: the anchor's trust is pinned,
-// and nothing is accepted yet. It refuses to replace an existing store.
+// PinAnchor creates the trust store of a cluster's first node. It pins the trust policy at the
+// anchor commit, with no claim accepted yet. It fails if a trust store already exists.
 func PinAnchor(directory, clusterID string, src signing.Source, anchor signing.Hash) (*signing.Trust, error) {
 	position, trust, err := signing.Anchor(src, anchor)
 	if err != nil {
@@ -107,7 +108,7 @@ func PinAnchor(directory, clusterID string, src signing.Source, anchor signing.H
 	return trust, nil
 }
 
-// create saves the first record of a store.
+// create saves the first record of a trust store. It fails if a store already exists.
 func create(directory string, record *Record) error {
 	store, err := OpenStore(directory)
 	if err != nil {
@@ -119,8 +120,8 @@ func create(directory string, record *Record) error {
 	return store.Save(record)
 }
 
-// Open loads the node's own record. It returns ErrNoTrust or an error that
-// wraps ErrCorrupt when there is none that can be trusted.
+// Open loads this node's record and returns a Verifier. It returns ErrNoTrust if there is no
+// record, and an error that wraps ErrCorrupt if the record is damaged.
 func Open(config Config) (*Verifier, error) {
 	store, err := OpenStore(config.Directory)
 	if err != nil {
@@ -138,7 +139,7 @@ func Open(config Config) (*Verifier, error) {
 	}
 	v.live.recall(record.Heard, config.Now())
 	refused, err := v.journal.Read()
-	if err != nil { // nothing is judged by it
+	if err != nil { // not fatal, because verification does not depend on the journal
 		config.Logger.Warn("cannot read what this node refused", "error", err)
 	}
 	for i := range refused {
@@ -148,37 +149,38 @@ func Open(config Config) (*Verifier, error) {
 	return v, nil
 }
 
-// RaiseFormat has builds that do not read a format of the log refuse the trust
-// store. It returns once that is on disk, and may be called beside Run.
+// RaiseFormat marks the trust store with a log format, so that versions that cannot read that
+// format refuse to open the store. It returns once the mark is on disk, and may be called
+// concurrently with Run.
 func (v *Verifier) RaiseFormat(format uint32) error { return v.store.Raise(int(format)) }
 
-// View returns what this node accepted; nil until it has been compiled, and on a
-// node that joined until the state was checked against its checkpoint.
+// View returns the desired state that this node has accepted. It is nil until Run has compiled the
+// first view. On a node that has joined, it is also nil until the state has matched the checkpoint.
 func (v *Verifier) View() *cluster.View {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	return v.view
 }
 
-// Changed returns a channel that is closed when the view is replaced. Take it
-// before View, so that no change is missed.
+// Changed returns a channel that is closed when the view is replaced. Call it before View, so that
+// no change is missed.
 func (v *Verifier) Changed() <-chan struct{} {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	return v.changed
 }
 
-// Record returns a copy of the node's record; its maps and slices are shared
-// and must not be changed.
+// Record returns a shallow copy of the node's record. Its maps and slices are shared and must not
+// be modified.
 func (v *Verifier) Record() Record {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	return *v.record
 }
 
-// Problem returns why this node does not follow the state as a whole, nil when
-// it does; a refused claim alone is none (Record.Refusal). It wraps
-// ErrForeignHistory, ErrReplaced or ErrWaiting.
+// Problem returns the reason why this node does not follow the cluster state, or nil if it does.
+// The error wraps ErrForeignHistory, ErrReplaced or ErrWaiting. A single refused claim is not such
+// a problem; see Record.Refusal.
 func (v *Verifier) Problem() error {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -191,7 +193,7 @@ func (v *Verifier) setProblem(err error) {
 	v.problem = err
 }
 
-// setRecord changes the record in memory alone; save makes it last.
+// setRecord replaces the record in memory only. Use save to persist it.
 func (v *Verifier) setRecord(record Record) {
 	v.unkept = true
 	v.mu.Lock()
@@ -199,16 +201,16 @@ func (v *Verifier) setRecord(record Record) {
 	v.record = &record
 }
 
-// Evaluate judges a tip, and the approval tags that are offered for it, from the
-// accepted position and changes nothing. An error means "try again".
+// Evaluate verifies tip and the given approval tags, starting from the accepted position. It has no
+// side effects. An error is not a verdict, and the caller should retry.
 func (v *Verifier) Evaluate(src signing.Source, tip signing.Hash, tags []signing.Hash) (*Evaluation, error) {
 	record := v.Record()
 	return evaluate(src, &record, tip, v.options(v.Rules(), v.config.Now(), tags), v.compiledOf(nil))
 }
 
-// CountedTags says which of the tags that are offered count for a tip, in the order
-// in which a claim names them, and what waits all the same: nil when nothing but
-// deployments does. It is what Evaluate finds, without compiling anything.
+// CountedTags returns the subset of tags that count as approvals for tip, in the order that a claim
+// lists them. It also returns the result of Evaluation.WaitsFor, which is nil if only deployments
+// are pending. The results match those of Evaluate, but nothing is compiled.
 func (v *Verifier) CountedTags(src signing.Source, tip signing.Hash, tags []signing.Hash) ([]signing.Hash, *signing.Pending, error) {
 	record := v.Record()
 	verdict, err := signing.Verify(src, record.Position, tip, v.options(v.Rules(), v.config.Now(), tags))
@@ -219,7 +221,7 @@ func (v *Verifier) CountedTags(src signing.Source, tip signing.Hash, tags []sign
 	return e.Tags(), e.WaitsFor(), nil
 }
 
-// Rules returns the version of the approval rules for a claim that is made now.
+// Rules returns the version of the approval rules that applies to a new claim.
 func (v *Verifier) Rules() signing.Rules {
 	return max(v.Record().Rules, cluster.RulesOf(v.config.State.Read().Format()))
 }
@@ -228,10 +230,11 @@ func (v *Verifier) options(rules signing.Rules, at time.Time, tags []signing.Has
 	return cluster.VerifyOptions(rules, at, v.config.Branch, tags)
 }
 
-// Run publishes the view of what was accepted before, then judges every claim
-// in its order, until ctx ends. It fails when the record cannot be kept.
+// Run publishes the view of the stored record, then verifies each new claim in order until ctx is
+// done. It retries after temporary errors, and returns any other error, such as a failure to save
+// the record.
 func (v *Verifier) Run(ctx context.Context) error {
-	desired.Prepare() // or a first deployment waits for it twice: on the leader, then on the others
+	desired.Prepare() // otherwise the first deployment waits for it twice: on the leader, then on the followers
 	for {
 		changed := v.config.State.Changed()
 		err := v.step()
@@ -259,7 +262,7 @@ func (v *Verifier) Run(ctx context.Context) error {
 	}
 }
 
-// step publishes the first view if there is none, and judges what is new.
+// step publishes the first view if there is none yet, and verifies any new claims.
 func (v *Verifier) step() error {
 	snapshot := v.config.State.Read()
 	if joined, err := v.joined(snapshot); err != nil || !joined {
@@ -294,8 +297,8 @@ func (v *Verifier) step() error {
 	return v.reach(snapshot.Index())
 }
 
-// reach notes that every claim up to an index was judged, and keeps what it was
-// told of that index. No view changes by that.
+// reach records that all claims up to a raft index have been verified, and persists the latest
+// leader contact that this index covers. It does not change the view.
 func (v *Verifier) reach(index uint64) error {
 	v.mu.Lock()
 	v.live.reached(index)
@@ -314,7 +317,7 @@ func (v *Verifier) reach(index uint64) error {
 	return nil
 }
 
-// save makes the record durable, then publishes the view made from it.
+// save persists the record, then publishes a view built from it.
 func (v *Verifier) save(record Record, fresh map[contentKey]*compiled) error {
 	if err := v.store.Save(&record); err != nil {
 		return err

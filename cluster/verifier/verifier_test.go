@@ -24,7 +24,7 @@ func TestAcceptsWhatAliceSigned(t *testing.T) {
 	second := b.deploy(b.alice, "shop", "web:2")
 	b.claim(second, nil)
 
-	b.open() // a restarted daemon knows the same from its own disk
+	b.open() // a restarted daemon rebuilds the same view from its disk
 	if err := b.step(); err != nil {
 		t.Fatal(err)
 	}
@@ -89,7 +89,8 @@ func TestRefusesWhatALeaderForges(t *testing.T) {
 			}
 
 			b.withhold = false
-			// It wedges nothing: an honest claim from the same position goes through.
+			// The refusal does not block the node: an honest claim from the same position is
+			// accepted.
 			if err := b.repo.Reset(t.Context(), before.String()); err != nil {
 				t.Fatal(err)
 			}
@@ -102,8 +103,8 @@ func TestRefusesWhatALeaderForges(t *testing.T) {
 	}
 }
 
-// TestTimeRunsBack goes around State, which raises such a time: the verifier
-// does not count on that.
+// TestTimeRunsBack checks that the verifier itself refuses a claim that is older than the last. It
+// bypasses State, which would correct such a time.
 func TestTimeRunsBack(t *testing.T) {
 	b := newBench(t)
 	b.claim(b.deploy(b.alice, "shop", "web:1"), nil)
@@ -190,7 +191,7 @@ func TestProve(t *testing.T) {
 	first := b.deploy(b.alice, "shop", "web:1")
 	b.claim(first, nil)
 	spec := b.View().Deployments["shop"].Desired.Service("web").SpecHash
-	for _, image := range []string{"web:2", "web:3", "web:4", "web:5"} { // and the view has forgotten it
+	for _, image := range []string{"web:2", "web:3", "web:4", "web:5"} { // push the first revision out of the view
 		b.claim(b.deploy(b.alice, "shop", image), nil)
 	}
 	if known, _ := b.View().Spec("shop", "web", spec); known != nil {
@@ -214,8 +215,8 @@ func TestProve(t *testing.T) {
 	}
 }
 
-// TestProveByWhatWasTaken: a claim that was refused proves nothing, though its
-// commits are signed.
+// TestProveByWhatWasTaken checks that Prove ignores refused claims, even if their commits are
+// signed.
 func TestProveByWhatWasTaken(t *testing.T) {
 	b := newBench(t)
 	first := b.deploy(b.alice, "shop", "web:1")
@@ -229,7 +230,7 @@ func TestProveByWhatWasTaken(t *testing.T) {
 		t.Fatal(err)
 	}
 	only := b.deploy(b.alice, "web", "web:2")
-	b.claim(only, nil) // removes two of two
+	b.claim(only, nil) // refused: it removes both of two deployments
 	text := rig.Must[string](t)(b.repo.CommitFiles(t.Context(), map[string]string{"README": "smaller"},
 		rig.CommitOptions{Message: "Clean up\n\nAllow-Prune: 2", Key: b.alice}))
 	b.claim(rig.Must[signing.Hash](t)(signing.ParseHash(text)), nil)
@@ -247,7 +248,7 @@ func TestProveByWhatWasTaken(t *testing.T) {
 	}
 }
 
-// treeAt is the content of a deployment in a commit.
+// treeAt returns the tree of a deployment in a commit.
 func treeAt(t *testing.T, b *bench, commit signing.Hash, name string) signing.Hash {
 	t.Helper()
 	c := rig.Must[*signing.Commit](t)(signing.ReadCommit(b.objects, commit))

@@ -9,8 +9,8 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// publish builds the view of a record and makes it the current one. Content
-// that was compiled before is not compiled again.
+// publish builds the view of a record and makes it the current view. It reuses the content in fresh
+// and the content compiled for the previous view.
 func (v *Verifier) publish(record Record, fresh map[contentKey]*compiled) error {
 	known := map[contentKey]*compiled{}
 	view := &cluster.View{
@@ -64,8 +64,8 @@ func (v *Verifier) publish(record Record, fresh map[contentKey]*compiled) error 
 	return nil
 }
 
-// viewBlocked shows the faults of folders, and of cluster.yaml, that leave a unit as it
-// is whoever signs. What runs of it is in the view already.
+// viewBlocked marks a unit as invalid in the view if its folder, or cluster.yaml, has a fault that
+// blocks changes whoever signs them. The unit's running revision is already in the view.
 func viewBlocked(view *cluster.View, units map[string]signing.Unit) {
 	for name, unit := range units {
 		if unit.Blocked == nil {
@@ -83,7 +83,7 @@ func viewBlocked(view *cluster.View, units map[string]signing.Unit) {
 	}
 }
 
-// viewPin makes an Accepted of a pin; of nil, one without desired state.
+// viewPin converts a pin to a cluster.Accepted. For a nil pin, the result has no desired state.
 func (v *Verifier) viewPin(name string, pin *Pin, fresh, known map[contentKey]*compiled) (*cluster.Accepted, error) {
 	accepted := &cluster.Accepted{Name: name}
 	if pin == nil {
@@ -93,7 +93,7 @@ func (v *Verifier) viewPin(name string, pin *Pin, fresh, known map[contentKey]*c
 	if err != nil {
 		return nil, err
 	}
-	if result.invalid != nil { // it compiled when it was accepted: another build reads it differently
+	if result.invalid != nil { // it compiled when it was accepted, but this version rejects it
 		accepted.Invalid = &cluster.Invalid{Revision: pin.Revision, Reason: result.invalid.Error()}
 		return accepted, nil
 	}
@@ -123,7 +123,8 @@ func (v *Verifier) viewCluster(view *cluster.View, unit UnitRecord, fresh, known
 	return nil
 }
 
-// content returns what a unit's tree compiles to, and remembers it in known.
+// content returns the compiled content of a unit's tree, and adds it to known. It compiles the tree
+// only if neither fresh nor the previous view has it.
 func (v *Verifier) content(name string, tree signing.Hash, fresh, known map[contentKey]*compiled) (*compiled, error) {
 	key := contentKey{name, tree}
 	result := fresh[key]
@@ -134,8 +135,8 @@ func (v *Verifier) content(name string, tree signing.Hash, fresh, known map[cont
 	}
 	if result == nil {
 		var err error
-		// It was accepted under the policy of its time and runs on whatever the
-		// present one says; Outdated tells.
+		// Do not check privileges. The content was accepted under the policy of its time, and keeps
+		// running even if the current policy forbids it. Outdated reports that case.
 		if result, err = compileUnit(v.config.Objects, name, tree, desired.Options{Ungated: true}); err != nil {
 			return nil, fmt.Errorf("read accepted content of %s: %w", name, err)
 		}

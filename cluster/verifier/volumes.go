@@ -11,8 +11,8 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// noteVolumes brings what the record says of volumes behind a claim. It reads what ran
-// before: the record's units must still be the old ones.
+// noteVolumes updates the record's volume lists for an accepted claim. It compares the old and new
+// revisions, so it must be called before record.Units is replaced.
 func (v *Verifier) noteVolumes(record *Record, e *Evaluation, claim cluster.Claim, at time.Time) {
 	renaming := cluster.Renaming{
 		Before: e.From.Units, After: e.Verdict.Position.Units, Commit: claim.Commit,
@@ -24,11 +24,11 @@ func (v *Verifier) noteVolumes(record *Record, e *Evaluation, claim cluster.Clai
 	record.noteGiveUps(e.Verdict, claim.Index, at)
 }
 
-// maxGiveUps bounds the record: beyond it the oldest are forgotten.
+// maxGiveUps limits the length of Record.GiveUps. The oldest entries are dropped.
 const maxGiveUps = 1000
 
-// noteGiveUps adds what the claim's commits gave up. A volume stands there once, with
-// the newest word on it, which covers the older ones.
+// noteGiveUps adds the Give-Up trailers of a claim's commits to the record. It keeps only the
+// newest entry for each node and volume, which covers the older entries.
 func (r *Record) noteGiveUps(verdict *signing.Verdict, index uint64, at time.Time) {
 	given := slices.Clone(r.GiveUps)
 	for _, g := range verdict.GiveUps {
@@ -39,16 +39,16 @@ func (r *Record) noteGiveUps(verdict *signing.Verdict, index uint64, at time.Tim
 	if len(verdict.GiveUps)+len(verdict.GiveUpProblems) == 0 {
 		return
 	}
-	r.GiveUpProblems = nil // whoever wrote the last ones has written again
+	r.GiveUpProblems = nil // new trailers supersede the problems of earlier trailers
 	for _, p := range verdict.GiveUpProblems {
 		r.GiveUpProblems = append(r.GiveUpProblems, cluster.GiveUpProblem{Commit: p.Commit, Reason: p.Reason, At: at})
 	}
 }
 
-// handedOn keeps a deployment from being rolled back to a revision that declares a
-// volume which another one has taken over since: two would write to it.
+// handedOn forbids rollbacks to a revision that declares a volume that another deployment has since
+// taken over. Otherwise two deployments would write to the volume.
 func handedOn(view *cluster.View) {
-	holders := map[string]string{} // by the engine's name
+	holders := map[string]string{} // deployment names by Docker volume name
 	for name, a := range view.Deployments {
 		if a.Desired == nil {
 			continue
@@ -73,15 +73,15 @@ func handedOn(view *cluster.View) {
 	}
 }
 
-// maxPrunable bounds the record: beyond it the oldest volumes stay for good.
+// maxPrunable limits the length of Record.Prune. Volumes that are dropped from the list are never
+// removed.
 const maxPrunable = 1000
 
-// prunable is the list of volumes that may be removed once the evaluation is
-// accepted: those with x-jaco-prune that the active revision declares and the
-// next one does not. A name that a revision declares again is taken off, and a folder
-// that was renamed gives nothing up.
+// prunable returns the new value of Record.Prune for an accepted evaluation. It adds the volumes
+// with x-jaco-prune that the active revision declares and the next revision does not. It drops
+// volumes that are declared again. Renaming a folder does not release its volumes.
 func (v *Verifier) prunable(record Record, e *Evaluation, renaming cluster.Renaming) []cluster.PrunedVolume {
-	held := map[string]bool{} // by what is active from now on
+	held := map[string]bool{} // Docker volume names that the new active revisions use
 	var given []cluster.PrunedVolume
 	for name, unit := range e.Units {
 		if d := v.deploymentOf(name, unit.Active, e.compiled); d != nil {
@@ -101,7 +101,7 @@ func (v *Verifier) prunable(record Record, e *Evaluation, renaming cluster.Renam
 				continue
 			}
 			given = append(given, cluster.PrunedVolume{Deployment: name, Volume: volume.Name, Engine: engine, Revision: renaming.Commit})
-			// Where it was made before it was taken over, its labels name who had it then.
+			// A copy that was created before the takeover is labeled with the previous owner.
 			if deployment, old, found := strings.Cut(volume.From, "/"); found {
 				given = append(given, cluster.PrunedVolume{Deployment: deployment, Volume: old, Engine: engine, Revision: renaming.Commit})
 			}

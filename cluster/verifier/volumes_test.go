@@ -14,7 +14,8 @@ import (
 	"github.com/jaco-sh/jaco/tests/rig"
 )
 
-// twoTeams is a policy by which bob may change all but what alice's team has.
+// twoTeams is a trust policy in which bob may change every deployment except old, which needs
+// alice.
 const twoTeams = `version: %d
 root: {threshold: 1, signers: [alice]}
 signers:
@@ -25,7 +26,8 @@ rules:
   - {paths: ["deployments/old/**"], signers: [alice], approvals: 1}
 `
 
-// newTeams is a bench with that policy, where old has data and keep stays.
+// newTeams returns a bench with the policy twoTeams and the deployments old and keep, each with a
+// volume.
 func newTeams(t *testing.T) (b *bench, bob *rig.Key) {
 	b = newBench(t)
 	bob = b.mallory
@@ -34,8 +36,8 @@ func newTeams(t *testing.T) (b *bench, bob *rig.Key) {
 	return b, bob
 }
 
-// volumeOf is the engine's name of the volume data of a deployment; why it is refused
-// when that is not accepted.
+// volumeOf returns the Docker name of a deployment's volume "data". If the deployment is invalid,
+// it returns the reason instead.
 func (b *bench) volumeOf(name string) string {
 	b.t.Helper()
 	a := b.View().Deployments[name]
@@ -55,8 +57,8 @@ func (b *bench) wantVolume(when, name, part string) {
 	}
 }
 
-// TestTakeOver: another team's data comes to nobody who could not have had it anyway,
-// and stays with who has it.
+// TestTakeOver checks that taking over another team's volume needs a signer who could have changed
+// that team's deployment, and that the new owner then keeps the volume.
 func TestTakeOver(t *testing.T) {
 	const file, from = "deployments/new/compose.yaml", "x-jaco-from: old/data"
 	b, bob := newTeams(t)
@@ -114,8 +116,8 @@ func TestRestoreIntoAnotherDeployment(t *testing.T) {
 	b.wantVolume("another backup by bob", "new", "refused")
 }
 
-// TestTakeOverOnward: who has the data hands it on, although it is named after
-// another team's folder.
+// TestTakeOverOnward checks that a volume's current owner can pass it on, although it is named
+// after another team's deployment.
 func TestTakeOverOnward(t *testing.T) {
 	b, bob := newTeams(t)
 	b.remove("deployments/old")
@@ -131,8 +133,8 @@ func TestTakeOverOnward(t *testing.T) {
 	b.wantVolume("by its first name", "new", "jaco_old_data")
 }
 
-// TestNoWayBackToAVolumeHandedOn: a rollout that fails must not bring back a revision
-// whose volume another deployment writes to.
+// TestNoWayBackToAVolumeHandedOn checks that a failed rollout cannot roll back to a revision whose
+// volume another deployment now uses.
 func TestNoWayBackToAVolumeHandedOn(t *testing.T) {
 	b, _ := newTeams(t)
 	b.claim(b.commit(b.alice, map[string]string{
@@ -144,8 +146,8 @@ func TestNoWayBackToAVolumeHandedOn(t *testing.T) {
 	}
 }
 
-// TestLeftVolumes: a folder that was merely renamed is asked about, until the file
-// says what is meant, and its data is not pruned.
+// TestLeftVolumes checks that the volumes of a renamed folder are reported and not pruned, until
+// the compose file states what should happen to them.
 func TestLeftVolumes(t *testing.T) {
 	const flagged = "x-jaco-prune: true"
 	type change struct {
@@ -200,7 +202,8 @@ func TestLeftVolumes(t *testing.T) {
 	}
 }
 
-// TestPruneOfATakenVolume: its labels may still name the deployment that made it.
+// TestPruneOfATakenVolume checks that a volume that was taken over is also pruned under its
+// original deployment, which its labels may still name.
 func TestPruneOfATakenVolume(t *testing.T) {
 	b, _ := newTeams(t)
 	b.remove("deployments/old")
@@ -216,15 +219,15 @@ func TestPruneOfATakenVolume(t *testing.T) {
 	}
 }
 
-// says commits a message, signed.
+// says creates a signed commit with the given message.
 func (b *bench) says(key *rig.Key, message string) signing.Hash {
 	b.t.Helper()
 	text := rig.Must[string](b.t)(b.repo.CommitFiles(b.t.Context(), map[string]string{"README": message}, rig.CommitOptions{Message: message, Key: key}))
 	return rig.Must[signing.Hash](b.t)(signing.ParseHash(text))
 }
 
-// TestGiveUps: what root gave up stands in the view of every node, one that joins
-// included, and a word that counts for nothing is told.
+// TestGiveUps checks that the volume copies that a root signer gave up appear in the view and in
+// checkpoints, and that an ineffective Give-Up trailer is reported.
 func TestGiveUps(t *testing.T) {
 	b, bob := newTeams(t)
 	first := b.says(b.alice, "Give up\n\nGive-Up: n3/old_data n3/keep_data")
@@ -262,7 +265,7 @@ func TestGiveUps(t *testing.T) {
 	}
 }
 
-// TestGiveUpsAreBounded: the newest are kept.
+// TestGiveUpsAreBounded checks that only the newest entries are kept.
 func TestGiveUpsAreBounded(t *testing.T) {
 	r := &Record{}
 	for i := range maxGiveUps + 5 {
@@ -273,8 +276,8 @@ func TestGiveUpsAreBounded(t *testing.T) {
 	}
 }
 
-// TestRecordAsBefore: a record that has nothing new is written as ever, so that the
-// checkpoint made of it is one for older builds too.
+// TestRecordAsBefore checks that empty volume lists are omitted from the encoded record, so that
+// older versions can read its checkpoint.
 func TestRecordAsBefore(t *testing.T) {
 	record := sampleRecord()
 	record.GiveUps, record.GiveUpProblems, record.LeftVolumes = nil, nil, nil
