@@ -16,7 +16,7 @@ const downWithin = 40 * time.Second
 
 // bySnapshot gives a node that lags a state that was made up, twice: with a
 // history that was cut and continued with lies, and of another anchor. Then both
-// machines are made anew, as docs/operations.md says.
+// machines join again, as docs/troubleshooting.md describes.
 func (s *trial) bySnapshot(t *testing.T) {
 	victim := s.AddMember()
 	tip := s.revisions[len(s.revisions)-1]

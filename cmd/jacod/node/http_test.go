@@ -180,9 +180,9 @@ jaco_verified_claim 7
 	}
 }
 
-// TestMetricsAreDocumented holds docs/configuration.md against what is served.
+// TestMetricsAreDocumented compares docs/metrics.md with the metrics that are served.
 func TestMetricsAreDocumented(t *testing.T) {
-	doc, err := os.ReadFile(filepath.Join("..", "..", "..", "docs", "configuration.md"))
+	doc, err := os.ReadFile(filepath.Join("..", "..", "..", "docs", "metrics.md"))
 	check(t, err)
 	name := regexp.MustCompile(`\bjaco_[a-z_]+`)
 	documented, served := map[string]bool{}, map[string]bool{}

@@ -14,7 +14,7 @@ type statusCollector struct {
 	repairs func() uint64
 }
 
-// The metrics of /metrics (docs/configuration.md).
+// The metrics of /metrics (docs/metrics.md).
 var (
 	descRaftIndex     = describe("raft_applied_index", "The log index that this node has applied.")
 	descRaftTerm      = describe("raft_term", "The current raft term.")
