@@ -6,49 +6,47 @@ import (
 	"time"
 )
 
-// Errors of a backend, besides fs.ErrNotExist for what is not there. Any other
-// says why the backend will not, for people.
+// Errors that a Backend returns, in addition to fs.ErrNotExist for a missing key. Any other error
+// is a refusal with a human-readable reason.
 var (
-	// ErrAway is returned when the backend cannot be asked, or did not answer:
-	// a change may have been made.
+	// ErrAway means that the backend was unreachable or did not respond. A write may or may not
+	// have been applied.
 	ErrAway = errors.New("the certificate storage does not answer")
-	// ErrHeld is returned for a lock that another holds, by those who do not wait.
+	// ErrHeld is returned by a non-blocking attempt to take a lock that is already held.
 	ErrHeld = errors.New("the lock is held")
-	// ErrLost is returned for a value that another makes by now, who has the lock.
+	// ErrLost is returned for a write whose protecting lock has passed to another node.
 	ErrLost = errors.New("the lock was lost")
 )
 
-// Backend is the storage that all nodes share. All methods may be called
-// concurrently, honour their context, and return one of the errors above, which
-// they may wrap.
+// Backend is the storage that all nodes share. Its methods are safe for concurrent use, honor their
+// context, and may wrap the errors above.
 type Backend interface {
-	// Load returns a value.
+	// Load returns the value stored under key.
 	Load(ctx context.Context, key string) (Value, error)
-	// List returns what is below a path, "" being the root; with recursive, all of
-	// it, else the children. A path of which there is nothing is fs.ErrNotExist; a
-	// value has nothing below it.
+	// List returns the direct children of path, or all descendants if recursive is set. The root is
+	// "". It returns fs.ErrNotExist if path does not exist, and an empty list if path is a value.
 	List(ctx context.Context, path string, recursive bool) ([]Entry, error)
 	// Stat describes a value or directory.
 	Stat(ctx context.Context, key string) (Entry, error)
-	// Write makes a change. It waits for a backend that is away until ctx ends.
+	// Write applies a change. It waits for an unavailable backend until ctx is done.
 	Write(ctx context.Context, change Change) error
-	// Lock takes a lock or releases it. It waits for a backend that is away, and for a
-	// lock that is held unless told not to, until ctx ends. Of an order that another
-	// made meanwhile it returns 0 and gives no lock.
+	// Lock takes or releases a lock. It waits for an unavailable backend, and for a held lock
+	// unless wish.Try is set, until ctx is done. If another node completed the same certificate
+	// order meanwhile, Lock returns token 0 and does not take the lock.
 	Lock(ctx context.Context, wish Wish) (token uint64, err error)
 }
 
-// RequestID is drawn anew for each change and lock. A request that was carried
-// out is not carried out again.
+// RequestID is a random idempotency key for a write or lock request. The backend applies each
+// request at most once.
 type RequestID [16]byte
 
-// Value is what is stored under a key.
+// Value is the data stored under a key.
 type Value struct {
 	Data     []byte
 	Modified time.Time
 }
 
-// Entry describes a value, or a directory, which has a key alone.
+// Entry describes a value or a directory. A directory has no size or modification time.
 type Entry struct {
 	Key       string
 	Modified  time.Time
@@ -56,7 +54,7 @@ type Entry struct {
 	Directory bool
 }
 
-// Change stores a value, or deletes a key and all below it.
+// Change stores a value, or deletes a key and its descendants.
 type Change struct {
 	Request RequestID
 	Key     string
@@ -64,23 +62,23 @@ type Change struct {
 	Delete  bool
 }
 
-// Wish is a lock to take or to release.
+// Wish is a request to take or release a lock.
 type Wish struct {
 	Request RequestID
 	Lock    string
-	Try     bool   // do not wait for it: ErrHeld
-	Release uint64 // the token of the lock to release; 0: take it
+	Try     bool   // return ErrHeld instead of waiting
+	Release uint64 // token of the lock to release; 0 takes the lock
 }
 
-// Cache keeps values for the time in which the backend is away. All methods may
-// be called concurrently.
+// Cache holds values for use while the backend is unavailable. Its methods are safe for concurrent
+// use.
 type Cache interface {
-	// Keep remembers a value. Failing to costs nothing but that.
+	// Keep caches a value, on a best-effort basis.
 	Keep(key string, value Value)
-	// Forget forgets a key and all below it.
+	// Forget removes a key and its descendants.
 	Forget(path string)
-	// Load returns what is remembered; fs.ErrNotExist for what is not.
+	// Load returns a cached value, or fs.ErrNotExist.
 	Load(key string) (Value, error)
-	// Entries lists what is remembered, by key.
+	// Entries lists the cached values, sorted by key.
 	Entries() []Entry
 }

@@ -19,66 +19,65 @@ import (
 	"github.com/jaco-sh/jaco/cluster/atomicfile"
 )
 
-// Sealer encrypts what is kept on disk, so that only this node reads it.
+// Sealer encrypts the cache files so that only this node can read them.
 type Sealer interface {
-	// Seal encrypts a value under a name, without which it does not open.
+	// Seal encrypts a value and binds it to name. Open requires the same name.
 	Seal(name string, plaintext []byte) ([]byte, error)
 	// Open is the inverse of Seal.
 	Open(name string, ciphertext []byte) ([]byte, error)
 }
 
-// keptSuffix is what the names of Disk's files end with.
-const keptSuffix = ".sealed"
+// cacheFileSuffix is the extension of the cache files.
+const cacheFileSuffix = ".sealed"
 
-// Disk is a Cache of files, one for a value, each sealed and replaced at once.
-// What cannot be opened any more, because the node has another key by now, is as
-// if it were not there.
+// Disk is a Cache that stores each value in an encrypted file, which it replaces atomically. A file
+// that can no longer be decrypted, because the node's key has changed, is treated as missing.
 type Disk struct {
 	directory string
 	sealer    Sealer
 	logger    *slog.Logger
 
-	mu   sync.Mutex // guards the field below and the files
-	kept map[string]*keptValue
+	mu      sync.Mutex // guards entries and the files
+	entries map[string]*cacheEntry
 }
 
 var _ Cache = (*Disk)(nil)
 
-// keptValue is what is known of a file.
-type keptValue struct {
+// cacheEntry is the in-memory record of a cache file.
+type cacheEntry struct {
 	entry Entry
-	// sum is the SHA-256 of the value and when it was modified; zero while the
-	// file has not been written by this process.
+	// sum is the SHA-256 of the modification time and the value. It is zero until this process has
+	// written the file.
 	sum [32]byte
 }
 
-// keptFile is the content of a file. Its JSON is on disk: add, never rename.
-type keptFile struct {
-	Version    int       `json:"version"` // keptVersion; 0 is 1
+// cacheFile is the JSON content of a cache file. Fields may be added, but never renamed.
+type cacheFile struct {
+	Version    int       `json:"version"` // cacheFileVersion; 0 means 1
 	Key        string    `json:"key"`
 	Modified   time.Time `json:"modified"`
 	Size       int64     `json:"size"`
 	Ciphertext []byte    `json:"ciphertext"`
 }
 
-// keptVersion is the version of keptFile. Fields are added without a new one.
-const keptVersion = 1
+// cacheFileVersion is the format version of cacheFile. Adding a field does not change it.
+const cacheFileVersion = 1
 
-// OpenDisk opens the directory, which it makes for root alone. Files that cannot
-// be read are taken away: they are a cache.
+// OpenDisk opens the cache in directory, creating it with mode 0700 if necessary. It deletes files
+// that it cannot parse.
 func OpenDisk(directory string, sealer Sealer, logger *slog.Logger) (*Disk, error) {
 	if err := os.Mkdir(directory, 0o700); err != nil && !errors.Is(err, fs.ErrExist) {
 		return nil, fmt.Errorf("keep certificates: %w", err)
 	}
-	d := &Disk{directory: directory, sealer: sealer, logger: logger, kept: map[string]*keptValue{}}
+	d := &Disk{directory: directory, sealer: sealer, logger: logger, entries: map[string]*cacheEntry{}}
 	files, err := os.ReadDir(directory)
 	if err != nil {
 		return nil, fmt.Errorf("keep certificates: %w", err)
 	}
 	for _, file := range files {
 		path := filepath.Join(directory, file.Name())
-		content, err := readKept(path)
-		if err == nil && file.Name() != keptName(content.Key) {
+		content, err := readCacheFile(path)
+		if err == nil && file.Name() != cacheFileName(content.Key) {
 			err = errors.New("it has another file's content")
 		}
 		if err != nil {
@@ -88,56 +87,57 @@ func OpenDisk(directory string, sealer Sealer, logger *slog.Logger) (*Disk, erro
 			}
 			continue
 		}
-		d.kept[content.Key] = &keptValue{entry: content.entry()}
+		d.entries[content.Key] = &cacheEntry{entry: content.entry()}
 	}
 	return d, nil
 }
 
-// keptName is the name of a key's file: keys are longer than names may be.
-func keptName(key string) string {
+// cacheFileName returns the file name for key. It is a hash, because keys can exceed the length
+// limit for file names.
+func cacheFileName(key string) string {
 	sum := sha256.Sum256([]byte(key))
-	return hex.EncodeToString(sum[:]) + keptSuffix
+	return hex.EncodeToString(sum[:]) + cacheFileSuffix
 }
 
-func readKept(path string) (*keptFile, error) {
+func readCacheFile(path string) (*cacheFile, error) {
 	data, err := os.ReadFile(path)
 	if err != nil {
 		return nil, err
 	}
-	content := new(keptFile)
+	content := new(cacheFile)
 	if err := json.Unmarshal(data, content); err != nil {
 		return nil, err
 	}
-	if content.Version > keptVersion {
-		return nil, fmt.Errorf("it is of version %d, and this build reads %d", content.Version, keptVersion)
+	if content.Version > cacheFileVersion {
+		return nil, fmt.Errorf("it is of version %d, and this build reads %d", content.Version, cacheFileVersion)
 	}
 	return content, nil
 }
 
-func (f *keptFile) entry() Entry { return Entry{Key: f.Key, Modified: f.Modified, Size: f.Size} }
+func (f *cacheFile) entry() Entry { return Entry{Key: f.Key, Modified: f.Modified, Size: f.Size} }
 
-// Keep implements Cache. A value that is kept already is not written again.
+// Keep implements Cache. It does not rewrite an unchanged value.
 func (d *Disk) Keep(key string, value Value) {
 	h := sha256.New()
-	fmt.Fprintf(h, "%d\n", value.Modified.UnixNano()) // a hash takes all
+	fmt.Fprintf(h, "%d\n", value.Modified.UnixNano()) // writes to a hash cannot fail
 	h.Write(value.Data)
 	sum := [32]byte(h.Sum(nil))
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if old := d.kept[key]; old != nil && old.sum == sum {
+	if old := d.entries[key]; old != nil && old.sum == sum {
 		return
 	}
-	content := &keptFile{Version: keptVersion, Key: key, Modified: value.Modified, Size: int64(len(value.Data))}
+	content := &cacheFile{Version: cacheFileVersion, Key: key, Modified: value.Modified, Size: int64(len(value.Data))}
 	err := d.write(content, value.Data)
 	if err != nil {
 		d.logger.Warn("a certificate is not kept: without jacod it cannot be served after a restart", "key", key, "error", err)
 		return
 	}
-	d.kept[key] = &keptValue{entry: content.entry(), sum: sum}
+	d.entries[key] = &cacheEntry{entry: content.entry(), sum: sum}
 }
 
-// write keeps a value.
-func (d *Disk) write(content *keptFile, plaintext []byte) (err error) {
+// write encrypts plaintext and writes its cache file.
+func (d *Disk) write(content *cacheFile, plaintext []byte) (err error) {
 	if content.Ciphertext, err = d.sealer.Seal(content.Key, plaintext); err != nil {
 		return err
 	}
@@ -145,22 +145,22 @@ func (d *Disk) write(content *keptFile, plaintext []byte) (err error) {
 	if err != nil {
 		return err
 	}
-	return atomicfile.Write(filepath.Join(d.directory, keptName(content.Key)), data)
+	return atomicfile.Write(filepath.Join(d.directory, cacheFileName(content.Key)), data)
 }
 
 // Forget implements Cache.
 func (d *Disk) Forget(path string) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	for key := range d.kept {
+	for key := range d.entries {
 		if key != path && !strings.HasPrefix(key, path+"/") {
 			continue
 		}
-		if err := os.Remove(filepath.Join(d.directory, keptName(key))); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		if err := os.Remove(filepath.Join(d.directory, cacheFileName(key))); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			d.logger.Warn("a certificate that is not needed stays on disk, sealed", "key", key, "error", err)
 			continue
 		}
-		delete(d.kept, key)
+		delete(d.entries, key)
 	}
 }
 
@@ -168,10 +168,10 @@ func (d *Disk) Forget(path string) {
 func (d *Disk) Load(key string) (Value, error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.kept[key] == nil {
+	if d.entries[key] == nil {
 		return Value{}, fs.ErrNotExist
 	}
-	content, err := readKept(filepath.Join(d.directory, keptName(key)))
+	content, err := readCacheFile(filepath.Join(d.directory, cacheFileName(key)))
 	if err != nil {
 		return Value{}, fmt.Errorf("%w: %w", fs.ErrNotExist, err)
 	}
@@ -186,8 +186,8 @@ func (d *Disk) Load(key string) (Value, error) {
 func (d *Disk) Entries() []Entry {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	out := make([]Entry, 0, len(d.kept))
-	for _, v := range d.kept {
+	out := make([]Entry, 0, len(d.entries))
+	for _, v := range d.entries {
 		out = append(out, v.entry)
 	}
 	slices.SortFunc(out, func(a, b Entry) int { return strings.Compare(a.Key, b.Key) })

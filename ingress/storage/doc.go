@@ -1,13 +1,13 @@
-// Package storage is certmagic's storage in the state of the cluster: what one
-// node obtains, all have, and one lock holds for all of them.
+// Package storage implements certmagic's storage interface on top of the cluster state. All nodes
+// share the certificates that any of them obtains, and locks are cluster-wide.
 //
-// Rules of the package:
-//   - Where the values are is behind Backend; this process has none of its own
-//     but what it keeps for the time in which the backend is away (Cache), sealed.
-//   - A change is asked for under one request until its outcome is known, so that
-//     it happens once however often it is asked for.
-//   - A lock is of this process first, and of the cluster then. What a node may store
-//     follows from the cluster's locks, which the backend knows.
-//   - Reads are of the cluster's newest state while it has a leader, of the
-//     node's own after that, and of what was kept when that is not there either.
+// The design follows these rules:
+//   - The values live in a Backend. The process keeps only an encrypted Cache, for use while the
+//     backend is unavailable.
+//   - A write is retried with the same request ID until its outcome is known, so it is applied only
+//     once.
+//   - A lock is taken within the process first, and then in the cluster. The backend uses the
+//     cluster's locks to decide which values a node may write.
+//   - Reads return the cluster's latest state while there is a leader. Otherwise they fall back to
+//     the node's own state, and then to the cache.
 package storage

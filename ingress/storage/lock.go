@@ -7,20 +7,19 @@ import (
 	"time"
 )
 
-// releaseTime is how long Unlock tries: what it could not release is free after a
-// while all the same.
-const releaseTime = 5 * time.Second
+// releaseTimeout limits how long Unlock tries. A lock that cannot be released expires eventually.
+const releaseTimeout = 5 * time.Second
 
-// holding is a lock of this process.
-type holding struct {
-	// token is the backend's; 0 while it is asked, and for a lock that was only
-	// waited for.
+// localLock is a lock that this process holds or is acquiring.
+type localLock struct {
+	// token is the backend's lock token. It is 0 while the request is pending, and if Lock only
+	// waited for another node's order.
 	token uint64
-	done  chan struct{} // closed when it is let go
+	done  chan struct{} // closed on release
 }
 
-// Lock implements certmagic.Locker. Who waited for an order of another node has no
-// lock of the cluster then (Holds): what that node made is there to be read.
+// Lock implements certmagic.Locker. If it waited for another node's certificate order, it succeeds
+// without the cluster-wide lock (see Holds), and the result of that order can be read from storage.
 func (s *Storage) Lock(ctx context.Context, name string) error {
 	if err := s.lock(ctx, name, false); err != nil {
 		return fmt.Errorf("lock %s: %w", name, err)
@@ -28,8 +27,8 @@ func (s *Storage) Lock(ctx context.Context, name string) error {
 	return nil
 }
 
-// TryLock implements certmagic.TryLocker. It returns false without an error for
-// a lock that another holds.
+// TryLock implements certmagic.TryLocker. It returns false and no error if the lock is already
+// held.
 func (s *Storage) TryLock(ctx context.Context, name string) (bool, error) {
 	err := s.lock(ctx, name, true)
 	if errors.Is(err, ErrHeld) {
@@ -41,8 +40,7 @@ func (s *Storage) TryLock(ctx context.Context, name string) (bool, error) {
 	return true, nil
 }
 
-// Unlock implements certmagic.Locker. A lock that was lost is let go without an
-// error.
+// Unlock implements certmagic.Locker. Unlocking a lock that was lost is not an error.
 func (s *Storage) Unlock(ctx context.Context, name string) error {
 	s.mu.Lock()
 	h := s.held[name]
@@ -50,19 +48,19 @@ func (s *Storage) Unlock(ctx context.Context, name string) error {
 	if h == nil {
 		return fmt.Errorf("unlock %s: it is not locked", name)
 	}
-	defer s.leave(name, h)
+	defer s.unlockLocal(name, h)
 	if h.token == 0 {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, releaseTime)
+	ctx, cancel := context.WithTimeout(ctx, releaseTimeout)
 	defer cancel()
-	if _, err := s.ask(ctx, Wish{Lock: name, Release: h.token}); err != nil {
+	if _, err := s.sendLockRequest(ctx, Wish{Lock: name, Release: h.token}); err != nil {
 		return fmt.Errorf("unlock %s: %w", name, err)
 	}
 	return nil
 }
 
-// Holds reports whether this process has a lock of the cluster.
+// Holds reports whether this process holds the named cluster-wide lock.
 func (s *Storage) Holds(name string) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -70,15 +68,15 @@ func (s *Storage) Holds(name string) bool {
 	return h != nil && h.token != 0
 }
 
-// lock takes a lock in this process first, and then in the cluster.
+// lock takes the lock within this process first, and then in the cluster.
 func (s *Storage) lock(ctx context.Context, name string, try bool) error {
-	h, err := s.enter(ctx, name, try)
+	h, err := s.lockLocal(ctx, name, try)
 	if err != nil {
 		return err
 	}
-	token, err := s.ask(ctx, Wish{Lock: name, Try: try})
+	token, err := s.sendLockRequest(ctx, Wish{Lock: name, Try: try})
 	if err != nil {
-		s.leave(name, h)
+		s.unlockLocal(name, h)
 		return err
 	}
 	s.mu.Lock()
@@ -87,10 +85,10 @@ func (s *Storage) lock(ctx context.Context, name string, try bool) error {
 	return nil
 }
 
-// ask has the backend take or release a lock, under one request however often it
-// is asked.
-func (s *Storage) ask(ctx context.Context, wish Wish) (token uint64, err error) {
-	if wish.Request, err = s.request(); err != nil {
+// sendLockRequest asks the backend to take or release a lock. It retries with the same request ID
+// while the backend is unavailable.
+func (s *Storage) sendLockRequest(ctx context.Context, wish Wish) (token uint64, err error) {
+	if wish.Request, err = s.newRequestID(); err != nil {
 		return 0, err
 	}
 	for {
@@ -101,8 +99,9 @@ func (s *Storage) ask(ctx context.Context, wish Wish) (token uint64, err error) 
 	}
 }
 
-// enter waits until nobody else in this process has the lock or asks for it.
-func (s *Storage) enter(ctx context.Context, name string, try bool) (*holding, error) {
+// lockLocal takes the lock within this process. It waits while another goroutine holds or is
+// acquiring it, unless try is set.
+func (s *Storage) lockLocal(ctx context.Context, name string, try bool) (*localLock, error) {
 	for {
 		if err := context.Cause(ctx); err != nil {
 			return nil, err
@@ -110,7 +109,7 @@ func (s *Storage) enter(ctx context.Context, name string, try bool) (*holding, e
 		s.mu.Lock()
 		other := s.held[name]
 		if other == nil {
-			h := &holding{done: make(chan struct{})}
+			h := &localLock{done: make(chan struct{})}
 			s.held[name] = h
 			s.mu.Unlock()
 			return h, nil
@@ -126,8 +125,8 @@ func (s *Storage) enter(ctx context.Context, name string, try bool) (*holding, e
 	}
 }
 
-// leave lets the next one ask.
-func (s *Storage) leave(name string, h *holding) {
+// unlockLocal releases the lock within this process.
+func (s *Storage) unlockLocal(name string, h *localLock) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	delete(s.held, name)

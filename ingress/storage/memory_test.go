@@ -9,20 +9,19 @@ import (
 	"time"
 )
 
-// memory is a Backend that several storages share, and that counts its time by
-// itself.
+// memory is an in-memory Backend with a fake clock. Several Storages can share it.
 type memory struct {
 	mu      sync.Mutex // guards the fields below
 	changed chan struct{}
 	values  map[string]Value
-	locks   map[string]uint64 // their tokens
+	locks   map[string]uint64 // tokens by lock name
 	done    map[RequestID]bool
 	token   uint64
 	now     time.Time
 	away    bool
-	// drop, when above 0, is how many of the next answers do not arrive.
+	// drop is the number of upcoming responses to lose.
 	drop   int
-	writes int // that were carried out
+	writes int // number of writes applied
 }
 
 var _ Backend = (*memory)(nil)
@@ -33,7 +32,7 @@ func newMemory() *memory {
 	return &memory{changed: make(chan struct{}), values: map[string]Value{}, locks: map[string]uint64{}, done: map[RequestID]bool{}, now: epoch}
 }
 
-// set changes what is guarded, and wakes who waits.
+// set calls change under the lock and wakes all waiters.
 func (m *memory) set(change func()) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -42,7 +41,7 @@ func (m *memory) set(change func()) {
 	m.changed = make(chan struct{})
 }
 
-// wait waits until the backend is there. The caller holds mu.
+// wait waits until the backend is available. The caller must hold mu.
 func (m *memory) wait(ctx context.Context) error {
 	for m.away {
 		changed := m.changed
@@ -59,8 +58,8 @@ func (m *memory) wait(ctx context.Context) error {
 	return nil
 }
 
-// answer loses an answer when the test wants that. The caller holds mu.
-func (m *memory) answer(err error) error {
+// respond returns err, or ErrAway if the response is to be dropped. The caller must hold mu.
+func (m *memory) respond(err error) error {
 	if m.drop > 0 {
 		m.drop--
 		return ErrAway
@@ -114,7 +113,7 @@ func (m *memory) Write(ctx context.Context, c Change) error {
 		return err
 	}
 	if m.done[c.Request] {
-		return m.answer(nil)
+		return m.respond(nil)
 	}
 	m.done[c.Request] = true
 	m.writes++
@@ -124,14 +123,14 @@ func (m *memory) Write(ctx context.Context, c Change) error {
 				delete(m.values, key)
 			}
 		}
-		return m.answer(nil)
+		return m.respond(nil)
 	}
 	m.now = m.now.Add(time.Millisecond)
 	m.values[c.Key] = Value{Data: c.Value, Modified: m.now}
-	return m.answer(nil)
+	return m.respond(nil)
 }
 
-// Lock gives no lock that begins with "order" to who had to wait for it.
+// Lock returns token 0 if the caller had to wait for a lock whose name starts with "order".
 func (m *memory) Lock(ctx context.Context, w Wish) (uint64, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -147,15 +146,15 @@ func (m *memory) Lock(ctx context.Context, w Wish) (uint64, error) {
 				close(m.changed)
 				m.changed = make(chan struct{})
 			}
-			return 0, m.answer(nil)
+			return 0, m.respond(nil)
 		case held != 0 && m.done[w.Request]:
-			return held, m.answer(nil)
+			return held, m.respond(nil)
 		case held == 0 && waited && strings.HasPrefix(w.Lock, "order"):
 			return 0, nil
 		case held == 0:
 			m.token++
 			m.done[w.Request], m.locks[w.Lock] = true, m.token
-			return m.token, m.answer(nil)
+			return m.token, m.respond(nil)
 		case w.Try:
 			return 0, ErrHeld
 		}

@@ -14,12 +14,13 @@ import (
 	"github.com/caddyserver/certmagic"
 )
 
-// Config is how a Storage works.
+// Config holds the settings of a Storage.
 type Config struct {
-	// Patience is how long a change waits for a backend that is away; default 1 min.
-	// What certmagic has obtained and cannot store is obtained again.
+	// Patience is how long a write waits for an unavailable backend. The default is one minute. If
+	// certmagic cannot store a certificate in that time, it orders it again.
 	Patience time.Duration
-	// Prune is how often what is kept is compared with what is there; default 1 h.
+	// Prune is the interval at which values that were deleted from the backend are removed from the
+	// cache. The default is one hour.
 	Prune time.Duration
 }
 
@@ -36,8 +37,8 @@ type Storage struct {
 	random  io.Reader
 	logger  *slog.Logger
 
-	mu   sync.Mutex          // guards the field below
-	held map[string]*holding // by the lock's name
+	mu   sync.Mutex            // guards the field below
+	held map[string]*localLock // by lock name
 }
 
 var (
@@ -45,17 +46,17 @@ var (
 	_ certmagic.TryLocker = (*Storage)(nil)
 )
 
-// New makes a storage. Random is where requests are drawn from, crypto/rand's
-// Reader but in tests.
+// New returns a Storage. random is the source of request IDs, which is crypto/rand.Reader except in
+// tests.
 func New(backend Backend, cache Cache, random io.Reader, logger *slog.Logger, config Config) (*Storage, error) {
 	if config.Patience <= 0 || config.Prune <= 0 {
 		return nil, fmt.Errorf("certificate storage: patience %s, prune %s: both must be given", config.Patience, config.Prune)
 	}
-	return &Storage{config: config, backend: backend, cache: cache, random: random, logger: logger, held: map[string]*holding{}}, nil
+	return &Storage{config: config, backend: backend, cache: cache, random: random, logger: logger, held: map[string]*localLock{}}, nil
 }
 
-// request draws the number of something to be done.
-func (s *Storage) request() (RequestID, error) {
+// newRequestID returns a random RequestID.
+func (s *Storage) newRequestID() (RequestID, error) {
 	var id RequestID
 	if _, err := io.ReadFull(s.random, id[:]); err != nil {
 		return id, fmt.Errorf("certificate storage: draw a request: %w", err)
@@ -99,11 +100,11 @@ func (s *Storage) Delete(ctx context.Context, key string) error {
 	return nil
 }
 
-// write makes a change, under one request however often it is asked for.
+// write applies a change. It retries with the same request ID while the backend is unavailable.
 func (s *Storage) write(ctx context.Context, change Change) (err error) {
 	ctx, cancel := context.WithTimeout(ctx, s.config.Patience)
 	defer cancel()
-	if change.Request, err = s.request(); err != nil {
+	if change.Request, err = s.newRequestID(); err != nil {
 		return err
 	}
 	for {
@@ -114,7 +115,7 @@ func (s *Storage) write(ctx context.Context, change Change) (err error) {
 	}
 }
 
-// Exists implements certmagic.Storage. What cannot be told is not there.
+// Exists implements certmagic.Storage. It returns false on any error.
 func (s *Storage) Exists(ctx context.Context, key string) bool {
 	_, err := s.Stat(ctx, key)
 	return err == nil
@@ -132,8 +133,8 @@ func (s *Storage) Stat(ctx context.Context, key string) (certmagic.KeyInfo, erro
 	return certmagic.KeyInfo{Key: key, Modified: e.Modified, Size: e.Size, IsTerminal: !e.Directory}, nil
 }
 
-// List implements certmagic.Storage. Directories are among the keys, as they are
-// in certmagic's own storage of files.
+// List implements certmagic.Storage. The result includes directories, as with certmagic's
+// FileStorage.
 func (s *Storage) List(ctx context.Context, path string, recursive bool) ([]string, error) {
 	entries, err := s.backend.List(ctx, path, recursive)
 	if errors.Is(err, ErrAway) && ctx.Err() == nil {
@@ -149,8 +150,7 @@ func (s *Storage) List(ctx context.Context, path string, recursive bool) ([]stri
 	return keys, nil
 }
 
-// Run forgets what is kept and not there any more, until ctx ends; then it returns
-// nil.
+// Run prunes the cache periodically until ctx is done, and then returns nil.
 func (s *Storage) Run(ctx context.Context) error {
 	ticker := time.NewTicker(s.config.Prune)
 	defer ticker.Stop()
@@ -164,7 +164,7 @@ func (s *Storage) Run(ctx context.Context) error {
 	}
 }
 
-// prune forgets what others have deleted.
+// prune removes cached values that no longer exist in the backend.
 func (s *Storage) prune(ctx context.Context) {
 	kept := s.cache.Entries()
 	if len(kept) == 0 {

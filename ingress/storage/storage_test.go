@@ -22,27 +22,27 @@ import (
 	"github.com/jaco-sh/jaco/tests/rig/bubble"
 )
 
-// plain is a Sealer that only turns bytes over.
-type plain struct{ refuse atomic.Bool }
+// fakeSealer is a Sealer that only inverts the bits.
+type fakeSealer struct{ refuse atomic.Bool }
 
 var errSealer = errors.New("another key")
 
-func (p *plain) Seal(name string, plaintext []byte) ([]byte, error) {
+func (p *fakeSealer) Seal(name string, plaintext []byte) ([]byte, error) {
 	if p.refuse.Load() {
 		return nil, errSealer
 	}
-	return turn255(append([]byte(name+"\x00"), plaintext...)), nil
+	return invertBits(append([]byte(name+"\x00"), plaintext...)), nil
 }
 
-func (p *plain) Open(name string, ciphertext []byte) ([]byte, error) {
-	out, found := bytes.CutPrefix(turn255(ciphertext), []byte(name+"\x00"))
+func (p *fakeSealer) Open(name string, ciphertext []byte) ([]byte, error) {
+	out, found := bytes.CutPrefix(invertBits(ciphertext), []byte(name+"\x00"))
 	if p.refuse.Load() || !found {
 		return nil, errSealer
 	}
 	return out, nil
 }
 
-func turn255(b []byte) []byte {
+func invertBits(b []byte) []byte {
 	out := make([]byte, len(b))
 	for i := range b {
 		out[i] = ^b[i]
@@ -63,10 +63,10 @@ func newDisk(t testing.TB, directory string, sealer Sealer) *Disk {
 
 func newStorage(t testing.TB, backend Backend) *Storage {
 	t.Helper()
-	return newKeeping(t, backend, newDisk(t, t.TempDir(), &plain{}))
+	return newStorageWithCache(t, backend, newDisk(t, t.TempDir(), &fakeSealer{}))
 }
 
-func newKeeping(t testing.TB, backend Backend, cache Cache) *Storage {
+func newStorageWithCache(t testing.TB, backend Backend, cache Cache) *Storage {
 	t.Helper()
 	s, err := New(backend, cache, rand.Reader, discard, DefaultConfig())
 	if err != nil {
@@ -75,8 +75,7 @@ func newKeeping(t testing.TB, backend Backend, cache Cache) *Storage {
 	return s
 }
 
-// TestContract holds this storage and certmagic's own of files to the same
-// contract.
+// TestContract runs the same conformance checks against Storage and certmagic's FileStorage.
 func TestContract(t *testing.T) {
 	for name, s := range map[string]certmagic.Storage{
 		"cluster": newStorage(t, newMemory()),
@@ -86,7 +85,7 @@ func TestContract(t *testing.T) {
 	}
 }
 
-// Conform checks what certmagic's Storage promises.
+// Conform checks that s meets the contract of certmagic.Storage.
 func Conform(t *testing.T, s certmagic.Storage) {
 	ctx := t.Context()
 	must := func(err error) {
@@ -224,9 +223,8 @@ func TestLockHonoursItsContext(t *testing.T) {
 	}
 }
 
-// TestOrderOfAnother: who has waited for it may read what came of it, and orders
-// nothing.
-func TestOrderOfAnother(t *testing.T) {
+// A node that waited for another node's order does not hold the cluster-wide lock afterwards.
+func TestWaitForAnotherNodesOrder(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		backend := newMemory()
 		one, two := newStorage(t, backend), newStorage(t, backend)
@@ -257,8 +255,8 @@ func TestOrderOfAnother(t *testing.T) {
 	})
 }
 
-// TestChangeHappensOnce: an answer that was lost is asked for again under the
-// same request; one that does not come is an error after a while.
+// After a lost response, the request is retried with the same ID and applied once. If the backend
+// stays unavailable, the write fails after Config.Patience.
 func TestChangeHappensOnce(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		backend := newMemory()
@@ -289,12 +287,12 @@ func TestChangeHappensOnce(t *testing.T) {
 	})
 }
 
-// TestReadsWhileAway: what was loaded is served by the process after a restart
-// too, from files that nobody else can read.
-func TestReadsWhileAway(t *testing.T) {
-	backend, sealer, directory := newMemory(), &plain{}, filepath.Join(t.TempDir(), "kept")
+// While the backend is unavailable, values that were loaded earlier are served from the cache, also
+// after a restart. The cache files are private and encrypted.
+func TestReadsWhileBackendIsUnavailable(t *testing.T) {
+	backend, sealer, directory := newMemory(), &fakeSealer{}, filepath.Join(t.TempDir(), "kept")
 	ctx := t.Context()
-	s := newKeeping(t, backend, newDisk(t, directory, sealer))
+	s := newStorageWithCache(t, backend, newDisk(t, directory, sealer))
 	const secret = "the private key"
 	for _, key := range []string{"c/i/d/d.crt", "c/i/d/d.key", "c/i/e/e.crt", "never-loaded"} {
 		if err := s.Store(ctx, key, []byte(secret)); err != nil {
@@ -326,7 +324,7 @@ func TestReadsWhileAway(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(directory, "damaged"), []byte("{"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	s = newKeeping(t, backend, newDisk(t, directory, sealer))
+	s = newStorageWithCache(t, backend, newDisk(t, directory, sealer))
 	if got, err := s.Load(ctx, "c/i/d/d.key"); err != nil || string(got) != secret {
 		t.Errorf("load what was kept: %q, %v", got, err)
 	}

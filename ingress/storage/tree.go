@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// stat finds a key, or what leads up to others, among values.
+// stat looks up key in values. A key that is a path prefix of other keys is a directory.
 func stat(values []Entry, key string) (Entry, error) {
 	for _, e := range values {
 		if e.Key == key {
@@ -21,7 +21,7 @@ func stat(values []Entry, key string) (Entry, error) {
 	return Entry{}, fs.ErrNotExist
 }
 
-// list is what is below a path, "" being the root, in the order of keys.
+// list returns the entries below path, sorted by key. The root is "".
 func list(values []Entry, path string, recursive bool) ([]Entry, error) {
 	if path != "" {
 		if _, err := stat(values, path); err != nil {
