@@ -28,32 +28,32 @@ import (
 	"github.com/jaco-sh/jaco/tests/rig"
 )
 
-// authorityPatience is how long a test waits for certificates.
-const authorityPatience = 2 * time.Minute
+// acmeTimeout is how long a test waits for certificates.
+const acmeTimeout = 2 * time.Minute
 
-// longLife is that of certificates that no test sees renewed.
+// longLife is a certificate lifetime that is too long for a test to see a renewal.
 const longLife = 90 * 24 * time.Hour
 
-// authorities are a CA and its staging directory, with the nodes that order there
-// behind one balancer, all on loopback.
-type authorities struct {
+// acmeEnv is a test CA and its staging directory, with ingress nodes behind a load balancer, all on
+// loopback.
+type acmeEnv struct {
 	t           *testing.T
 	ctx         context.Context
 	dir         string
 	config      pebble.Config
 	dns         *pebble.DNS
 	ca, staging *pebble.CA
-	keyID, key  string         // of the account at ca; "" where it asks for none
-	roots       *x509.CertPool // of ca
+	keyID, key  string         // external account at ca; "" if it requires none
+	roots       *x509.CertPool // roots of ca
 	balancer    netip.Addr
 	http, https uint16
-	leads       map[string][]netip.Addr
+	records     map[string][]netip.Addr
 	mu          sync.Mutex // guards the field below
 	nodes       []*acmeNode
 	domains     []string
 }
 
-// acmeNode is an ingress node in a process of its own.
+// acmeNode is an ingress node in a separate process.
 type acmeNode struct {
 	host string
 	log  string
@@ -61,15 +61,15 @@ type acmeNode struct {
 	kill func()
 }
 
-func newAuthorities(t *testing.T, lifetime time.Duration, domains ...string) *authorities {
+func newACMEEnv(t *testing.T, lifetime time.Duration, domains ...string) *acmeEnv {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), authorityPatience)
+	ctx, cancel := context.WithTimeout(t.Context(), acmeTimeout)
 	t.Cleanup(cancel)
 	programs, err := pebble.Programs(ctx, "..")
 	if err != nil {
 		t.Fatal(err)
 	}
-	a := &authorities{t: t, ctx: ctx, dir: t.TempDir(), domains: domains, balancer: netip.MustParseAddr("127.0.1.9"), leads: map[string][]netip.Addr{}}
+	a := &acmeEnv{t: t, ctx: ctx, dir: t.TempDir(), domains: domains, balancer: netip.MustParseAddr("127.0.1.9"), records: map[string][]netip.Addr{}}
 	a.http, a.https = rig.LoopbackPort(t), rig.LoopbackPort(t)
 	config := pebble.Config{
 		Programs: programs, Start: a.start, Client: &http.Client{Timeout: 5 * time.Second}, Listen: new(net.ListenConfig).Listen, Dir: a.dir, Name: "dns",
@@ -83,7 +83,7 @@ func newAuthorities(t *testing.T, lifetime time.Duration, domains ...string) *au
 	a.staging, a.ca = a.authority("staging", nil), a.authority("ca", nil)
 	a.trust(a.ca)
 	for _, domain := range domains {
-		a.leads[domain] = []netip.Addr{a.balancer}
+		a.records[domain] = []netip.Addr{a.balancer}
 		a.point(domain, a.balancer)
 	}
 	a.balance(a.http)
@@ -91,8 +91,8 @@ func newAuthorities(t *testing.T, lifetime time.Duration, domains ...string) *au
 	return a
 }
 
-// authority starts a CA. With accounts it serves nobody else.
-func (a *authorities) authority(name string, accounts map[string]string) *pebble.CA {
+// authority starts a CA. If accounts is not empty, the CA requires one of those external accounts.
+func (a *acmeEnv) authority(name string, accounts map[string]string) *pebble.CA {
 	a.t.Helper()
 	config := a.config
 	config.Name, config.Port, config.Accounts = name, a.threePorts(), accounts
@@ -103,8 +103,8 @@ func (a *authorities) authority(name string, accounts map[string]string) *pebble
 	return ca
 }
 
-// trust has clients accept what a CA issues.
-func (a *authorities) trust(ca *pebble.CA) {
+// trust makes the test's clients trust the certificates of ca.
+func (a *acmeEnv) trust(ca *pebble.CA) {
 	a.t.Helper()
 	root, err := ca.Root(a.ctx)
 	if err != nil {
@@ -113,8 +113,8 @@ func (a *authorities) trust(ca *pebble.CA) {
 	a.roots.AppendCertsFromPEM(root)
 }
 
-// threePorts are free, and the first is returned.
-func (a *authorities) threePorts() int {
+// threePorts returns the first of three consecutive free ports.
+func (a *acmeEnv) threePorts() int {
 	free := func(port int) bool {
 		l, err := net.Listen("tcp", fmt.Sprintf("127.0.0.1:%d", port))
 		if err == nil {
@@ -129,7 +129,7 @@ func (a *authorities) threePorts() int {
 	}
 }
 
-func (a *authorities) point(name string, to ...netip.Addr) {
+func (a *acmeEnv) point(name string, to ...netip.Addr) {
 	a.t.Helper()
 	if err := a.dns.Point(a.ctx, name, to...); err != nil {
 		a.t.Fatal(err)
@@ -137,13 +137,13 @@ func (a *authorities) point(name string, to ...netip.Addr) {
 }
 
 // start implements pebble.Start.
-func (a *authorities) start(_ context.Context, name, path string, args, env []string) (string, error) {
+func (a *acmeEnv) start(_ context.Context, name, path string, args, env []string) (string, error) {
 	log, _, err := a.process(name, exec.Command(path, args...), env)
 	return log, err
 }
 
-// process runs until the test ends or kill is called.
-func (a *authorities) process(name string, cmd *exec.Cmd, env []string) (log string, kill func(), err error) {
+// process runs cmd until the test ends or kill is called.
+func (a *acmeEnv) process(name string, cmd *exec.Cmd, env []string) (log string, kill func(), err error) {
 	log = filepath.Join(a.dir, name+".log")
 	out, err := os.OpenFile(log, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
 	if err != nil {
@@ -168,11 +168,11 @@ func (a *authorities) process(name string, cmd *exec.Cmd, env []string) (log str
 }
 
 // node starts the nth node.
-func (a *authorities) node(n int) *acmeNode {
+func (a *acmeEnv) node(n int) *acmeNode {
 	a.t.Helper()
 	spec := nodeSpec{
 		Host: fmt.Sprintf("127.0.1.%d", n), HTTPPort: a.http, HTTPSPort: a.https, Storage: filepath.Join(a.dir, "storage"), Roots: filepath.Join(a.dir, "roots.pem"),
-		ACME: ACME{CA: a.ca.Directory, Staging: a.staging.Directory, KeyID: a.keyID, MACKey: a.key}, Domains: a.domains, Leads: a.leads,
+		ACME: ACME{CA: a.ca.Directory, Staging: a.staging.Directory, KeyID: a.keyID, MACKey: a.key}, Domains: a.domains, Leads: a.records,
 	}
 	var roots []byte
 	for _, ca := range []*pebble.CA{a.ca, a.staging} {
@@ -204,8 +204,8 @@ func (a *authorities) node(n int) *acmeNode {
 	return node
 }
 
-// balance hands connections to the nodes in turn, as a TCP balancer does.
-func (a *authorities) balance(port uint16) {
+// balance forwards connections to the nodes round-robin, like a TCP load balancer.
+func (a *acmeEnv) balance(port uint16) {
 	a.t.Helper()
 	l, err := net.Listen("tcp", netip.AddrPortFrom(a.balancer, port).String())
 	if err != nil {
@@ -228,7 +228,7 @@ func (a *authorities) balance(port uint16) {
 				for i := range nodes {
 					to, err := net.Dial("tcp", net.JoinHostPort(nodes[(first+i)%len(nodes)].host, strconv.Itoa(int(port))))
 					if err != nil {
-						continue // the next one
+						continue // try the next node
 					}
 					defer to.Close()
 					go func() {
@@ -243,9 +243,9 @@ func (a *authorities) balance(port uint16) {
 	}()
 }
 
-// serial is what a node serves for a name; "" when there is nothing that clients
-// trust.
-func (a *authorities) serial(host, name string) string {
+// serial returns the serial number of the certificate that host serves for name, or "" if there is
+// no trusted certificate.
+func (a *acmeEnv) serial(host, name string) string {
 	dialer := tls.Dialer{Config: &tls.Config{ServerName: name, RootCAs: a.roots}}
 	conn, err := dialer.DialContext(a.ctx, "tcp", net.JoinHostPort(host, strconv.Itoa(int(a.https))))
 	if err != nil {
@@ -255,8 +255,8 @@ func (a *authorities) serial(host, name string) string {
 	return conn.(*tls.Conn).ConnectionState().PeerCertificates[0].SerialNumber.String()
 }
 
-// wait waits until something holds.
-func (a *authorities) wait(what string, holds func() bool) {
+// wait waits until holds returns true.
+func (a *acmeEnv) wait(what string, holds func() bool) {
 	a.t.Helper()
 	tick := time.NewTicker(50 * time.Millisecond)
 	defer tick.Stop()
@@ -269,8 +269,9 @@ func (a *authorities) wait(what string, holds func() bool) {
 	}
 }
 
-// same waits until all nodes serve one certificate for a name, and returns its serial.
-func (a *authorities) same(name string, nodes ...*acmeNode) string {
+// waitSameCertificate waits until all nodes serve the same certificate for name, and returns its
+// serial number.
+func (a *acmeEnv) waitSameCertificate(name string, nodes ...*acmeNode) string {
 	a.t.Helper()
 	serial := ""
 	a.wait("one certificate of "+name+" on all nodes", func() bool {
@@ -280,15 +281,15 @@ func (a *authorities) same(name string, nodes ...*acmeNode) string {
 	return serial
 }
 
-// counted checks what the two directories were asked for.
-func (a *authorities) counted(what string, got func() (int, error), want int) {
+// checkCount checks one of a CA's request counters.
+func (a *acmeEnv) checkCount(what string, got func() (int, error), want int) {
 	a.t.Helper()
 	if n, err := got(); err != nil || n != want {
 		a.t.Errorf("%s: %d, want %d; %v", what, n, want, err)
 	}
 }
 
-// answeredForOthers counts challenges that nodes answered for another.
+// answeredForOthers counts the challenges that nodes answered on behalf of another node.
 func answeredForOthers(t *testing.T, nodes ...*acmeNode) int {
 	t.Helper()
 	total := 0
@@ -306,17 +307,16 @@ func answeredForOthers(t *testing.T, nodes ...*acmeNode) int {
 	return total
 }
 
-// TestNodesShareCertificates: three nodes behind a balancer that knows nothing of
-// names, one certificate for all, and one order at each directory.
+// Three nodes behind a TCP load balancer share one certificate, with one order at each directory.
 func TestNodesShareCertificates(t *testing.T) {
 	const name = "shop.example.com"
-	a := newAuthorities(t, longLife, name)
+	a := newACMEEnv(t, longLife, name)
 	nodes := []*acmeNode{a.node(1), a.node(2), a.node(3)}
-	serial := a.same(name, nodes...)
-	a.counted("orders", a.ca.Orders, 1)
-	a.counted("certificates", a.ca.Issued, 1)
-	a.counted("staging orders", a.staging.Orders, 1)
-	a.counted("staging certificates", a.staging.Issued, 1)
+	serial := a.waitSameCertificate(name, nodes...)
+	a.checkCount("orders", a.ca.Orders, 1)
+	a.checkCount("certificates", a.ca.Issued, 1)
+	a.checkCount("staging orders", a.staging.Orders, 1)
+	a.checkCount("staging certificates", a.staging.Issued, 1)
 	if answeredForOthers(t, nodes...) == 0 {
 		t.Error("no challenge was answered by a node that did not ask for it")
 	}
@@ -327,17 +327,17 @@ func TestNodesShareCertificates(t *testing.T) {
 	a.nodes = nil
 	a.mu.Unlock()
 	again := []*acmeNode{a.node(1), a.node(2), a.node(3)}
-	if got := a.same(name, again...); got != serial {
+	if got := a.waitSameCertificate(name, again...); got != serial {
 		t.Errorf("after all nodes were restarted it is %s, and was %s", got, serial)
 	}
-	a.counted("orders after the restart", a.ca.Orders, 1)
+	a.checkCount("orders after the restart", a.ca.Orders, 1)
 }
 
-// TestFailedValidation: while the name leads the CA astray the staging directory
-// alone is asked, and what became of that outlives the nodes.
+// While the CA resolves the name to the wrong address, only the staging directory gets orders. The
+// backoff survives a restart of all nodes.
 func TestFailedValidation(t *testing.T) {
 	const name = "lost.example.com"
-	a := newAuthorities(t, longLife, name)
+	a := newACMEEnv(t, longLife, name)
 	a.point(name, netip.MustParseAddr("127.0.1.77"))
 	nodes := []*acmeNode{a.node(1), a.node(2)}
 	var order Order
@@ -360,44 +360,43 @@ func TestFailedValidation(t *testing.T) {
 	a.mu.Lock()
 	a.nodes = nil
 	a.mu.Unlock()
-	a.same(name, a.node(1), a.node(2))
+	a.waitSameCertificate(name, a.node(1), a.node(2))
 	if time.Now().Before(order.Next) {
 		t.Errorf("ordered before %v", order.Next)
 	}
-	a.counted("staging orders", a.staging.Orders, orders+1)
-	a.counted("orders", a.ca.Orders, 1)
+	a.checkCount("staging orders", a.staging.Orders, orders+1)
+	a.checkCount("orders", a.ca.Orders, 1)
 	if read() {
 		t.Errorf("there is a certificate, and still %+v", order)
 	}
 }
 
-// TestExternalAccount: a CA that serves those alone whom it knows already.
+// Ordering works with a CA that requires external account binding.
 func TestExternalAccount(t *testing.T) {
 	const name = "known.example.com"
-	a := newAuthorities(t, longLife, name)
+	a := newACMEEnv(t, longLife, name)
 	a.keyID, a.key = "kid-1", base64.RawURLEncoding.EncodeToString(bytes.Repeat([]byte{7}, 32))
 	a.ca = a.authority("known", map[string]string{a.keyID: a.key})
 	a.trust(a.ca)
-	a.same(name, a.node(1), a.node(2))
-	a.counted("certificates", a.ca.Issued, 1)
+	a.waitSameCertificate(name, a.node(1), a.node(2))
+	a.checkCount("certificates", a.ca.Issued, 1)
 }
 
-// TestRenewal: each certificate is replaced by one order, whoever makes it, and all
-// nodes follow.
+// Each renewal takes one order, from any node, and all nodes pick up the new certificate.
 func TestRenewal(t *testing.T) {
 	const name = "short.example.com"
-	a := newAuthorities(t, 30*time.Second, name)
+	a := newACMEEnv(t, 30*time.Second, name)
 	nodes := []*acmeNode{a.node(1), a.node(2), a.node(3)}
 	seen, want := map[string]bool{}, 4
 	if testing.Short() {
 		want = 2
 	}
 	for len(seen) < want {
-		seen[a.same(name, nodes...)] = true
+		seen[a.waitSameCertificate(name, nodes...)] = true
 	}
 	issued, err := a.ca.Issued()
-	if err != nil || issued > len(seen)+1 { // the next one may be there already
+	if err != nil || issued > len(seen)+1 { // the next certificate may already be issued
 		t.Errorf("%d certificates were issued, %d served; %v", issued, len(seen), err)
 	}
-	a.counted("staging orders", a.staging.Orders, 1)
+	a.checkCount("staging orders", a.staging.Orders, 1)
 }

@@ -15,57 +15,60 @@ import (
 	"github.com/caddyserver/caddy/v2/modules/caddypki"
 )
 
-// The cluster's own authority signs the certificates of `tls: internal`. It is a root
-// and an intermediate certificate with their keys, which all ingress nodes read from the
-// storage. Caddy makes what it does not find there and renews what ends soon, and does
-// not look whether other nodes do so at the same moment: the certificate of one would
-// stand beside the key of another. So Caddy never renews, and one node at a time removes
-// what is to be made anew and has Caddy make it.
+// The internal CA signs the certificates of routes with `tls: internal`. It consists of a root and
+// an intermediate certificate with their keys, which all ingress nodes read from storage.
+//
+// Caddy creates missing parts and renews expiring ones without any locking. If two nodes did so at
+// once, one node's certificate could be stored with the other's key. Caddy's own renewal is
+// therefore disabled. Instead, one node takes a lock, deletes the parts that must be replaced, and
+// reloads Caddy, which recreates them.
 
 const (
-	// authorityID is what Caddy calls the authority.
+	// authorityID is the CA's ID in Caddy.
 	authorityID = "local"
-	// authorityName is what clients read of it.
+	// authorityName is the CA's name in its certificates.
 	authorityName = "JACO Local Authority"
-	// authorityLock is held by the node that makes some of it.
+	// authorityLock is held by the node that creates or renews the CA.
 	authorityLock = "make_authority"
-	// authorityTime bounds the wait for another node that does.
-	authorityTime = 15 * time.Second
-	// authorityAgain is how long after a load another is made at the earliest, because
-	// the intermediate certificate is still to be renewed.
-	authorityAgain = 10 * time.Minute
-	// renewalWindow is the part of an intermediate certificate's life, one in so many,
-	// that is left when it is renewed. Leaves live for half a day.
+	// authorityLockTimeout limits the wait for authorityLock.
+	authorityLockTimeout = 15 * time.Second
+	// authorityRetryDelay is the minimum time between reloads while the renewal of the intermediate
+	// certificate is overdue.
+	authorityRetryDelay = 10 * time.Minute
+	// An intermediate certificate is renewed when 1/renewalWindow of its lifetime is left. Leaf
+	// certificates last 12 hours.
 	renewalWindow = 5
-	// rootWindow is how long before its end the root is made anew, with all that hangs on
-	// it: Caddy does not load one that ends within an intermediate certificate's life.
+	// rootWindow is how long before it expires the root is replaced, along with the intermediate.
+	// Caddy does not load a root that expires within the lifetime of an intermediate.
 	rootWindow = 30 * 24 * time.Hour
-	// neverRenew is renewalWindow for Caddy itself, as a ratio; it takes 0 for its default.
+	// neverRenew is a renewal window ratio that effectively disables Caddy's own renewal. A ratio
+	// of 0 would select Caddy's default.
 	neverRenew = 1e-9
 )
 
-// AuthorityRoot is the storage's key of the certificate that clients must trust.
+// AuthorityRoot is the storage key of the internal CA's root certificate, which clients must trust.
 const AuthorityRoot = "pki/authorities/" + authorityID + "/root.crt"
 
-// authorityKey is where Caddy stores a part of the authority.
+// authorityKey returns the storage key under which Caddy stores a part of the CA.
 func authorityKey(part string) string { return path.Join(path.Dir(AuthorityRoot), part) }
 
-// renewalOf is when an intermediate certificate is to be renewed.
+// renewalOf returns the time at which an intermediate certificate is due for renewal.
 func renewalOf(c *x509.Certificate) time.Time {
 	return c.NotAfter.Add(-c.NotAfter.Sub(c.NotBefore) / renewalWindow)
 }
 
-// authorityState is what the storage has of the authority.
+// authorityState describes the internal CA as found in storage.
 type authorityState struct {
-	// remove are the keys that keep Caddy from making what is missing or due.
+	// remove lists the storage keys to delete so that Caddy recreates the missing or expiring
+	// parts.
 	remove []string
-	// usable reports whether certificates can be signed all the same.
+	// usable is true if the CA can sign certificates even without that renewal.
 	usable bool
 }
 
-func (a authorityState) whole() bool { return a.usable && len(a.remove) == 0 }
+func (a authorityState) upToDate() bool { return a.usable && len(a.remove) == 0 }
 
-// readAuthority reads how it stands with the authority.
+// readAuthority reads the state of the internal CA from storage.
 func (s *Server) readAuthority(ctx context.Context) (authorityState, error) {
 	now, signer := s.options.Now(), authorityKey("intermediate.crt")
 	root, err := s.readPair(ctx, AuthorityRoot, authorityKey("root.key"))
@@ -85,15 +88,15 @@ func (s *Server) readAuthority(ctx context.Context) (authorityState, error) {
 	return authorityState{usable: true}, nil
 }
 
-// readPair returns a certificate whose key is there too; nil when one of them is
-// missing, or they are parts of two. A storage that cannot be asked is an error, never a
-// missing key: the root is what clients trust.
+// readPair loads a certificate and checks it against its key. It returns nil if either is missing
+// or they do not match. A storage failure is returned as an error and never treated as a missing
+// key, because that would replace the root that clients trust.
 func (s *Server) readPair(ctx context.Context, certificate, key string) (*x509.Certificate, error) {
 	var parts [2][]byte
 	for i, name := range []string{certificate, key} {
 		value, err := s.options.Storage.Load(ctx, name)
 		if errors.Is(err, fs.ErrNotExist) {
-			return nil, nil //nolint:nilnil // it is made
+			return nil, nil //nolint:nilnil // a missing pair is created
 		}
 		if err != nil {
 			return nil, fmt.Errorf("read the cluster's authority: %w", err)
@@ -102,23 +105,23 @@ func (s *Server) readPair(ctx context.Context, certificate, key string) (*x509.C
 	}
 	pair, err := tls.X509KeyPair(parts[0], parts[1])
 	if err != nil {
-		return nil, nil //nolint:nilnil,nilerr // it is made anew
+		return nil, nil //nolint:nilnil,nilerr // an invalid pair is recreated
 	}
 	return pair.Leaf, nil
 }
 
-// prepareAuthority sees to it that this node alone makes what there is to make of the
-// authority. Unlock is called when Caddy has loaded.
+// prepareAuthority ensures that only this node creates or renews the internal CA during the next
+// load. The caller must call unlock after Caddy has loaded.
 func (s *Server) prepareAuthority(ctx context.Context, plan Plan) (unlock func(), err error) {
 	nothing := func() {}
 	if len(plan.Internal) == 0 {
 		return nothing, nil
 	}
 	state, err := s.readAuthority(ctx)
-	if err != nil || state.whole() {
+	if err != nil || state.upToDate() {
 		return nothing, err
 	}
-	waiting, cancel := context.WithTimeout(ctx, authorityTime)
+	waiting, cancel := context.WithTimeout(ctx, authorityLockTimeout)
 	defer cancel()
 	if err := s.options.Storage.Lock(waiting, authorityLock); err != nil {
 		if state.usable {
@@ -132,7 +135,7 @@ func (s *Server) prepareAuthority(ctx context.Context, plan Plan) (unlock func()
 			s.options.Log.Warn("the lock of the cluster's authority ends by itself", "error", err)
 		}
 	}
-	if state, err = s.readAuthority(ctx); err == nil { // another may have made it by now
+	if state, err = s.readAuthority(ctx); err == nil { // another node may have renewed it meanwhile
 		for _, key := range state.remove {
 			if err = s.options.Storage.Delete(ctx, key); err != nil && !errors.Is(err, fs.ErrNotExist) {
 				err = fmt.Errorf("make the cluster's authority anew: %w", err)
@@ -148,12 +151,12 @@ func (s *Server) prepareAuthority(ctx context.Context, plan Plan) (unlock func()
 	return unlock, nil
 }
 
-// authorityOf finds the authority of the configuration that Caddy is loading; nil
-// without one.
+// authorityOf returns the internal CA of the configuration that Caddy is loading, or nil if it has
+// none.
 func authorityOf(ctx caddy.Context) (*caddypki.CA, error) {
 	app, err := ctx.AppIfConfigured("pki")
 	if errors.Is(err, caddy.ErrNotConfigured) {
-		return nil, nil //nolint:nilnil // there is none
+		return nil, nil //nolint:nilnil // no internal CA is configured
 	}
 	if err != nil {
 		return nil, fmt.Errorf("find pki app: %w", err)
@@ -165,19 +168,19 @@ func authorityOf(ctx caddy.Context) (*caddypki.CA, error) {
 	return pki.GetCA(ctx, authorityID)
 }
 
-// nextRenewal is when Caddy is to be loaded for the sake of an authority that it has
-// loaded now; zero for never.
+// nextRenewal returns when Caddy must be reloaded to renew the CA that it has just loaded, or the
+// zero time if there is no CA.
 func nextRenewal(authority *caddypki.CA, now time.Time) time.Time {
 	if authority == nil {
 		return time.Time{}
 	}
 	intermediate := authority.IntermediateCertificateChain()[0]
 	public, ok := intermediate.PublicKey.(interface{ Equal(crypto.PublicKey) bool })
-	if !ok || !public.Equal(authority.IntermediateKey().Public()) { // read while another node renewed it
+	if !ok || !public.Equal(authority.IntermediateKey().Public()) { // Caddy read the pair while another node was replacing it
 		return now.Add(retryInterval)
 	}
 	due := renewalOf(intermediate)
-	if earliest := now.Add(authorityAgain); due.Before(earliest) {
+	if earliest := now.Add(authorityRetryDelay); due.Before(earliest) {
 		return earliest
 	}
 	return due

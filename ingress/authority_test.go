@@ -17,30 +17,29 @@ import (
 	"github.com/jaco-sh/jaco/desired"
 )
 
-// authorityParts are the storage's keys of the authority, in the order in which Caddy
-// writes them.
+// authorityParts are the storage keys of the internal CA, in the order in which Caddy writes them.
 var authorityParts = []string{"root.crt", "root.key", "intermediate.crt", "intermediate.key"}
 
-// shelf is a storage that tells when it is asked for the authority's lock.
-type shelf struct {
+// authorityStorage is a storage that counts attempts to take authorityLock.
+type authorityStorage struct {
 	certmagic.Storage
-	t     testing.TB
-	asked atomic.Int64
+	t            testing.TB
+	lockAttempts atomic.Int64
 }
 
-func newShelf(t testing.TB) *shelf {
-	return &shelf{Storage: newFiles(t), t: t}
+func newAuthorityStorage(t testing.TB) *authorityStorage {
+	return &authorityStorage{Storage: newTempStorage(t), t: t}
 }
 
-func (s *shelf) Lock(ctx context.Context, name string) error {
+func (s *authorityStorage) Lock(ctx context.Context, name string) error {
 	if name == authorityLock {
-		s.asked.Add(1)
+		s.lockAttempts.Add(1)
 	}
 	return s.Storage.Lock(ctx, name)
 }
 
-// read returns a part of the authority; "" for one that is not there.
-func (s *shelf) read(part string) string {
+// read returns a part of the CA, or "" if it is missing.
+func (s *authorityStorage) read(part string) string {
 	s.t.Helper()
 	value, err := s.Load(context.Background(), authorityKey(part))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -49,7 +48,7 @@ func (s *shelf) read(part string) string {
 	return string(value)
 }
 
-func (s *shelf) parts() map[string]string {
+func (s *authorityStorage) parts() map[string]string {
 	s.t.Helper()
 	all := map[string]string{}
 	for _, part := range authorityParts {
@@ -58,8 +57,8 @@ func (s *shelf) parts() map[string]string {
 	return all
 }
 
-// write puts parts of an authority there; "" removes one.
-func (s *shelf) write(parts map[string]string) {
+// write stores parts of a CA. An empty value deletes the part.
+func (s *authorityStorage) write(parts map[string]string) {
 	s.t.Helper()
 	for part, value := range parts {
 		err := s.Store(context.Background(), authorityKey(part), []byte(value))
@@ -72,10 +71,11 @@ func (s *shelf) write(parts map[string]string) {
 	}
 }
 
-// signs waits until a new name has a certificate that those accept who trust the root.
-func (s *shelf) signs(w *world, name string) {
+// waitSigned adds a route for name and waits until its certificate verifies against the stored
+// root.
+func (s *authorityStorage) waitSigned(w *testServer, name string) {
 	w.t.Helper()
-	route := plain(name, "/", replica(w.t, "a", says("a")))
+	route := plain(name, "/", replica(w.t, "a", identify("a")))
 	route.TLS = desired.TLSInternal
 	w.set(Config{Routes: []Route{route}})
 	var last error
@@ -96,75 +96,74 @@ func (s *shelf) signs(w *world, name string) {
 	})
 }
 
-// later is a clock that is so much ahead.
-func later(by time.Duration) func(*Options) {
+// clockAhead returns an option that sets the clock ahead.
+func clockAhead(by time.Duration) func(*Options) {
 	return func(o *Options) { o.Now = func() time.Time { return time.Now().Add(by) } }
 }
 
-// What a node finds of the authority is used when it is whole, and made anew when it is
-// due or was left half made.
-func TestAuthorityIsMended(t *testing.T) {
-	made, other := newShelf(t), newShelf(t)
-	for i, s := range []*shelf{made, other} {
+// A complete CA in storage is reused. Parts that are due for renewal, missing or mismatched are
+// recreated.
+func TestAuthorityIsRepaired(t *testing.T) {
+	made, other := newAuthorityStorage(t), newAuthorityStorage(t)
+	for i, s := range []*authorityStorage{made, other} {
 		t.Run("first"+string(rune('0'+i)), func(t *testing.T) {
-			s.signs(start(t, func(o *Options) { o.Storage = s }), path.Base(t.Name())+".internal")
+			s.waitSigned(start(t, func(o *Options) { o.Storage = s }), path.Base(t.Name())+".internal")
 		})
 	}
 	const all = "root.crt root.key intermediate.crt intermediate.key"
 	for name, test := range map[string]struct {
-		damage map[string]string
-		ahead  time.Duration
-		anew   string
+		damage    map[string]string
+		ahead     time.Duration
+		recreated string
 	}{
 		"whole":                   {},
 		"soon-due":                {ahead: 5 * 24 * time.Hour},
-		"due":                     {ahead: 6 * 24 * time.Hour, anew: "intermediate.crt intermediate.key"},
-		"ended":                   {ahead: 8 * 24 * time.Hour, anew: "intermediate.crt intermediate.key"},
-		"key-of-another":          {damage: map[string]string{"intermediate.key": other.read("intermediate.key")}, anew: "intermediate.crt intermediate.key"},
-		"no-intermediate-key":     {damage: map[string]string{"intermediate.key": ""}, anew: "intermediate.crt intermediate.key"},
-		"no-intermediate":         {damage: map[string]string{"intermediate.crt": "", "intermediate.key": ""}, anew: "intermediate.crt intermediate.key"},
-		"root-soon-due":           {ahead: 3560 * 24 * time.Hour, anew: "intermediate.crt intermediate.key"},
-		"root-due":                {ahead: 3580 * 24 * time.Hour, anew: all},
-		"root-key-of-another":     {damage: map[string]string{"root.key": other.read("root.key")}, anew: all},
-		"no-root-key":             {damage: map[string]string{"root.key": "", "intermediate.crt": "", "intermediate.key": ""}, anew: all},
-		"intermediate-of-no-root": {damage: map[string]string{"root.key": ""}, anew: all},
+		"due":                     {ahead: 6 * 24 * time.Hour, recreated: "intermediate.crt intermediate.key"},
+		"ended":                   {ahead: 8 * 24 * time.Hour, recreated: "intermediate.crt intermediate.key"},
+		"key-of-another":          {damage: map[string]string{"intermediate.key": other.read("intermediate.key")}, recreated: "intermediate.crt intermediate.key"},
+		"no-intermediate-key":     {damage: map[string]string{"intermediate.key": ""}, recreated: "intermediate.crt intermediate.key"},
+		"no-intermediate":         {damage: map[string]string{"intermediate.crt": "", "intermediate.key": ""}, recreated: "intermediate.crt intermediate.key"},
+		"root-soon-due":           {ahead: 3560 * 24 * time.Hour, recreated: "intermediate.crt intermediate.key"},
+		"root-due":                {ahead: 3580 * 24 * time.Hour, recreated: all},
+		"root-key-of-another":     {damage: map[string]string{"root.key": other.read("root.key")}, recreated: all},
+		"no-root-key":             {damage: map[string]string{"root.key": "", "intermediate.crt": "", "intermediate.key": ""}, recreated: all},
+		"intermediate-of-no-root": {damage: map[string]string{"root.key": ""}, recreated: all},
 	} {
 		t.Run(name, func(t *testing.T) {
-			s := newShelf(t)
+			s := newAuthorityStorage(t)
 			s.write(made.parts())
 			s.write(test.damage)
 			w := start(t, func(o *Options) {
 				o.Storage = s
-				later(test.ahead)(o)
+				clockAhead(test.ahead)(o)
 			})
-			s.signs(w, name+".internal")
-			var anew []string
+			s.waitSigned(w, name+".internal")
+			var recreated []string
 			for _, part := range authorityParts {
 				if s.read(part) != made.read(part) {
-					anew = append(anew, part)
+					recreated = append(recreated, part)
 				}
 			}
-			if got := strings.Join(anew, " "); got != test.anew {
-				t.Errorf("made anew: %q, want %q", got, test.anew)
+			if got := strings.Join(recreated, " "); got != test.anew {
+				t.Errorf("recreated: %q, want %q", got, test.recreated)
 			}
-			if locked := s.asked.Load() > 0; locked != (test.anew != "") {
+			if locked := s.lockAttempts.Load() > 0; locked != (test.recreated != "") {
 				t.Errorf("took the lock: %t", locked)
 			}
 		})
 	}
 }
 
-// While another node makes the authority, this one waits for it, and then uses what that
-// has made.
-func TestAuthorityIsMadeByOne(t *testing.T) {
-	made := newShelf(t)
+// While another node creates the CA, this node waits and then uses the result.
+func TestAuthorityIsCreatedByOneNode(t *testing.T) {
+	made := newAuthorityStorage(t)
 	t.Run("first", func(t *testing.T) {
-		made.signs(start(t, func(o *Options) { o.Storage = made }), "one.internal")
+		made.waitSigned(start(t, func(o *Options) { o.Storage = made }), "one.internal")
 	})
 	want := made.parts()
 	for written := range authorityParts {
 		t.Run("after"+string(rune('0'+written)), func(t *testing.T) {
-			s := newShelf(t)
+			s := newAuthorityStorage(t)
 			for _, part := range authorityParts[:written] {
 				s.write(map[string]string{part: want[part]})
 			}
@@ -178,12 +177,12 @@ func TestAuthorityIsMadeByOne(t *testing.T) {
 			if err := w.server.Set(t.Context(), Config{Routes: []Route{route}}); err != nil {
 				t.Fatal(err)
 			}
-			eventually(t, "a node that waits", func() bool { return s.asked.Load() > 0 })
+			eventually(t, "a node that waits", func() bool { return s.lockAttempts.Load() > 0 })
 			s.write(want)
 			if err := s.Unlock(t.Context(), authorityLock); err != nil {
 				t.Fatal(err)
 			}
-			s.signs(w, name)
+			s.waitSigned(w, name)
 			for part, value := range s.parts() {
 				if value != want[part] {
 					t.Errorf("%s was made anew", part)
@@ -193,18 +192,18 @@ func TestAuthorityIsMadeByOne(t *testing.T) {
 	}
 }
 
-// The intermediate certificate is renewed while the node runs, and only then.
+// A running node renews the intermediate certificate when it is due, and not earlier.
 func TestAuthorityIsRenewedInTime(t *testing.T) {
-	s := newShelf(t)
+	s := newAuthorityStorage(t)
 	var ahead atomic.Int64
 	w := start(t, func(o *Options) {
 		o.Storage = s
 		o.Now = func() time.Time { return time.Now().Add(time.Duration(ahead.Load())) }
 	})
-	s.signs(w, "first.internal")
+	s.waitSigned(w, "first.internal")
 	first := s.parts()
 	ahead.Store(int64(5 * 24 * time.Hour))
-	s.signs(w, "second.internal")
+	s.waitSigned(w, "second.internal")
 	if s.read("intermediate.crt") != first["intermediate.crt"] {
 		t.Error("renewed before its time")
 	}
@@ -212,7 +211,7 @@ func TestAuthorityIsRenewedInTime(t *testing.T) {
 	w.server.mu.Lock()
 	config := w.server.config
 	w.server.mu.Unlock()
-	if err := w.server.Set(t.Context(), config); err != nil { // nothing new, but a look at the clock
+	if err := w.server.Set(t.Context(), config); err != nil { // same config; makes Run check the clock
 		t.Fatal(err)
 	}
 	eventually(t, "another intermediate certificate", func() bool {
@@ -220,9 +219,9 @@ func TestAuthorityIsRenewedInTime(t *testing.T) {
 		return key != "" && key != first["intermediate.key"]
 	})
 	if s.read("root.crt") != first["root.crt"] {
-		t.Error("the root was made anew: no client trusts it")
+		t.Error("the root was recreated: no client trusts it")
 	}
-	s.signs(w, "third.internal")
+	s.waitSigned(w, "third.internal")
 }
 
 func TestNextRenewal(t *testing.T) {

@@ -12,16 +12,16 @@ import (
 	"time"
 )
 
-// raw sends bytes to the plain listener and reads the first answer; status 0 is
-// a connection that was closed without one.
-func (w *world) raw(sent string) (status int, rest string) {
+// raw sends bytes to the HTTP port and reads the first response. Status 0 means that the connection
+// was closed without one.
+func (w *testServer) raw(sent string) (status int, rest string) {
 	w.t.Helper()
 	c, err := net.Dial("tcp", w.http)
 	if err != nil {
 		w.t.Fatal(err)
 	}
 	defer c.Close()
-	_ = c.SetDeadline(time.Now().Add(patience))
+	_ = c.SetDeadline(time.Now().Add(waitTimeout))
 	if _, err := io.WriteString(c, sent); err != nil {
 		return 0, ""
 	}
@@ -35,8 +35,8 @@ func (w *world) raw(sent string) (status int, rest string) {
 	return response.StatusCode, string(b)
 }
 
-// What parsers could read in two ways never reaches a replica as two requests.
-// The corpus is of the kinds that RFC 9112, 6.3 and 11.2 warn of.
+// An ambiguous request never reaches a replica as two requests. The cases follow RFC 9112, sections
+// 6.3 and 11.2.
 func TestSmuggling(t *testing.T) {
 	w := start(t, nil)
 	var mu sync.Mutex
@@ -55,9 +55,10 @@ func TestSmuggling(t *testing.T) {
 	for i, test := range []struct {
 		name, sent string
 		status     int
-		reaches    int // requests that the replica may get
+		reaches    int // maximum number of requests that may reach the replica
 	}{
-		// net/http, as RFC 9112 6.1 allows, takes chunked and closes afterwards.
+		// net/http uses the chunked encoding and then closes the connection, as RFC 9112, section
+		// 6.1 allows.
 		{"length and chunked", post("Content-Length: 4\r\nTransfer-Encoding: chunked\r\n", "0\r\n\r\n"+smuggled), 200, 1},
 		{"chunked and length", post("Transfer-Encoding: chunked\r\nContent-Length: 99\r\n", "0\r\n\r\n"+smuggled), 200, 1},
 		{"two lengths", post("Content-Length: 0\r\nContent-Length: 44\r\n", smuggled), 400, 0},
@@ -87,7 +88,8 @@ func TestSmuggling(t *testing.T) {
 		{"the preface of HTTP/2", "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n", 0, 0},
 	} {
 		t.Run(test.name, func(t *testing.T) {
-			// A path for each case: the replica may hear of one after its client did.
+			// Use one path per case, because a request may reach the replica after the client has
+			// its response.
 			path := fmt.Sprintf(" /%d ", i)
 			status, _ := w.raw(strings.Replace(test.sent, " / ", path, 1))
 			mu.Lock()
@@ -113,14 +115,14 @@ func TestSmuggling(t *testing.T) {
 
 func TestOversizedHeaders(t *testing.T) {
 	w := start(t, nil)
-	w.set(Config{Routes: []Route{plain("a.example", "/", replica(t, "a", says("a")))}})
+	w.set(Config{Routes: []Route{plain("a.example", "/", replica(t, "a", identify("a")))}})
 	for _, sent := range []string{
 		"GET / HTTP/1.1\r\nHost: a.example\r\nX: " + strings.Repeat("x", 2<<20) + "\r\n\r\n",
 		"GET / HTTP/1.1\r\nHost: a.example\r\n" + strings.Repeat("X: y\r\n", 400_000) + "\r\n",
 		"GET /" + strings.Repeat("x", 2<<20) + " HTTP/1.1\r\nHost: a.example\r\n\r\n",
 	} {
-		// The server may close before it was sent everything, and a reset overtakes
-		// its answer.
+		// The server may close the connection before the request is complete, so the client may get
+		// a reset instead of the response.
 		if status, _ := w.raw(sent); status != 431 && status != 0 {
 			t.Errorf("answered with %d", status)
 		}
@@ -130,11 +132,11 @@ func TestOversizedHeaders(t *testing.T) {
 	}
 }
 
-// Clients that send a header byte by byte are cut off, and others are served
+// Clients that send their header byte by byte are disconnected, and other clients are served
 // meanwhile.
 func TestSlowClients(t *testing.T) {
 	w := start(t, func(o *Options) { o.ReadHeaderTimeout = 300 * time.Millisecond })
-	w.set(Config{Routes: []Route{plain("a.example", "/", replica(t, "a", says("a")))}})
+	w.set(Config{Routes: []Route{plain("a.example", "/", replica(t, "a", identify("a")))}})
 	var wait sync.WaitGroup
 	for range 100 {
 		c, err := net.Dial("tcp", w.http)
@@ -142,7 +144,7 @@ func TestSlowClients(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer c.Close()
-		_ = c.SetDeadline(time.Now().Add(patience))
+		_ = c.SetDeadline(time.Now().Add(waitTimeout))
 		wait.Go(func() {
 			tick := time.NewTicker(50 * time.Millisecond)
 			defer tick.Stop()
@@ -154,7 +156,7 @@ func TestSlowClients(t *testing.T) {
 				_, _ = io.Copy(io.Discard, c)
 				close(ended)
 			}()
-			for begin := time.Now(); time.Since(begin) < patience/2; {
+			for begin := time.Now(); time.Since(begin) < waitTimeout/2; {
 				select {
 				case <-ended:
 					return

@@ -28,13 +28,12 @@ import (
 
 const (
 	manyRoutes  = 10_000
-	benchTurns  = 15  // each side has so many turns, by turns; its median counts
-	turnLength  = 100 // requests of one connection in a turn
+	benchTurns  = 15  // rounds per side; the sides alternate, and the median counts
+	turnLength  = 100 // requests per connection and round
 	connections = 8
 )
 
-// tiny is a backend that costs next to nothing: it reads no more of a request
-// than where it ends.
+// tiny returns a backend with minimal overhead. It only scans for the end of each request.
 func tiny(b *testing.B) Backend {
 	return tcp(b, "tiny", func(c net.Conn) {
 		reader := bufio.NewReader(c)
@@ -55,8 +54,7 @@ func tiny(b *testing.B) Backend {
 	})
 }
 
-// stock adds to our configuration a server as Caddy's users write it: a route
-// for each host with a proxy to its upstream.
+// stock adds a conventional Caddy server to config, with one reverse_proxy route per host.
 func stock(b *testing.B, config []byte, address string, hosts []string, upstream string) []byte {
 	b.Helper()
 	var all object
@@ -80,7 +78,7 @@ func stock(b *testing.B, config []byte, address string, hosts []string, upstream
 	return out
 }
 
-// side is one server under load, by connections that stay open.
+// side generates load on one of the compared servers, over persistent connections.
 type side struct {
 	conns []net.Conn
 	hosts []string
@@ -101,7 +99,7 @@ func newSide(b *testing.B, address string, hosts []string) *side {
 	return s
 }
 
-// turn asks for pages, over all connections at once, of hosts in a spread order.
+// turn runs one round of requests on all connections concurrently, spread over the hosts.
 func (s *side) turn(b *testing.B) {
 	var wait sync.WaitGroup
 	begin := time.Now()
@@ -131,14 +129,14 @@ func (s *side) turn(b *testing.B) {
 	s.count += turnLength * connections
 }
 
-// perRequest is by the median of the turns: what else the machine does comes in
-// bursts, and hits one side or the other.
+// perRequest returns the nanoseconds per request of the median round. The median filters out bursts
+// of unrelated load, which hit only one side.
 func (s *side) perRequest() float64 {
 	turns := slices.Sorted(slices.Values(s.turns))
 	return float64(turns[len(turns)/2].Nanoseconds()) / (turnLength * connections)
 }
 
-// hostsOf are n names, and routes for them to one backend.
+// hostsOf returns n host names and a Config that routes them all to backend.
 func hostsOf(n int, backend Backend) ([]string, Config) {
 	hosts := make([]string, n)
 	var config Config
@@ -149,8 +147,8 @@ func hostsOf(n int, backend Backend) ([]string, Config) {
 	return hosts, config
 }
 
-// load runs Caddy with a Server of ours beside a stock server for hosts.
-func load(b *testing.B, config Config, hosts []string, upstream string) (w *world, ours, stocks string) {
+// load runs a Server and a stock Caddy server for hosts side by side.
+func load(b *testing.B, config Config, hosts []string, upstream string) (w *testServer, ours, stocks string) {
 	b.Helper()
 	w = start(b, nil)
 	if err := w.server.Set(b.Context(), config); err != nil {
@@ -177,9 +175,9 @@ func load(b *testing.B, config Config, hosts []string, upstream string) (w *worl
 	return w, w.http, stocks
 }
 
-// compare gives each side its turns and reports both.
+// compare alternates rounds between two sides and reports both results.
 func compare(b *testing.B, name string, ours, other *side, turns int) {
-	for range 1 + turns/5 { // connections to the backend, and everybody's buffers
+	for range 1 + turns/5 { // warm up connections and buffers
 		ours.turn(b)
 		other.turn(b)
 	}
@@ -194,7 +192,7 @@ func compare(b *testing.B, name string, ours, other *side, turns int) {
 	b.ReportMetric(other.perRequest(), "ns/request-"+name)
 }
 
-// BenchmarkOne is a request by one route, beside stock Caddy with the same one.
+// BenchmarkOne compares a request with stock Caddy, with one route.
 func BenchmarkOne(b *testing.B) {
 	backend := tiny(b)
 	hosts, config := hostsOf(1, backend)
@@ -202,8 +200,7 @@ func BenchmarkOne(b *testing.B) {
 	compare(b, "stock", newSide(b, ours, hosts), newSide(b, stocks, hosts), benchTurns)
 }
 
-// nginxConfig proxies one host, with the settings that Debian ships; upstream is
-// what stands for the backend.
+// nginxConfig proxies one host to the backend, with Debian's default settings.
 const nginxConfig = `worker_processes auto;
 pid nginx.pid;
 error_log stderr error;
@@ -227,8 +224,8 @@ http {
 }
 `
 
-// nginx runs one beside the Server, with connections to the backend that it keeps
-// or, as it does by itself, opens anew for each request.
+// nginx starts nginx and returns its address. If keeps is set, nginx reuses its backend
+// connections. By default it opens one per request.
 func nginx(b *testing.B, upstream string, keeps bool) (address string) {
 	b.Helper()
 	address = fmt.Sprintf("127.0.0.1:%d", rig.LoopbackPort(b))
@@ -262,7 +259,7 @@ func nginx(b *testing.B, upstream string, keeps bool) (address string) {
 	return address
 }
 
-// BenchmarkNginx is a request by one route, beside nginx with the same one.
+// BenchmarkNginx compares a request with nginx, with one route.
 func BenchmarkNginx(b *testing.B) {
 	backend := tiny(b)
 	hosts, config := hostsOf(1, backend)
@@ -273,28 +270,27 @@ func BenchmarkNginx(b *testing.B) {
 	b.ReportMetric(kept.perRequest(), "ns/request-nginx-keepalive")
 }
 
-// BenchmarkMany is a request by one of 10,000 routes, beside stock Caddy with
-// the same ones.
+// BenchmarkMany compares a request with stock Caddy, with 10,000 routes.
 func BenchmarkMany(b *testing.B) {
 	backend := tiny(b)
 	hosts, config := hostsOf(manyRoutes, backend)
 	_, ours, stocks := load(b, config, hosts, backend.Address.String())
 	first := newSide(b, stocks, hosts[:1])
-	compare(b, "stock", newSide(b, ours, hosts), newSide(b, stocks, hosts), 2) // seconds each
+	compare(b, "stock", newSide(b, ours, hosts), newSide(b, stocks, hosts), 2) // each stock round takes seconds
 	first.turn(b)
 	b.ReportMetric(first.perRequest(), "ns/request-stock-first")
 }
 
-// BenchmarkFlat is a request by one of 10,000 routes, beside the same Server with
-// one route: the table is changed between the turns.
+// BenchmarkFlat compares a request with 10,000 routes to a request with one route. It uses one
+// Server and swaps the table between rounds.
 func BenchmarkFlat(b *testing.B) {
 	backend := tiny(b)
 	hosts, many := hostsOf(manyRoutes, backend)
 	_, one := hostsOf(1, backend)
 	w, ours, _ := load(b, one, hosts[:1], backend.Address.String())
 	full, single := newSide(b, ours, hosts), newSide(b, ours, hosts[:1])
-	// turn is one with its table in place: the first requests by a new one, and the
-	// collection of what the one before left, are not this comparison's.
+	// turn installs config and measures one round. It excludes the garbage collection of the old
+	// table and the first requests on the new one.
 	turn := func(s *side, config Config) {
 		if err := w.server.Set(context.Background(), config); err != nil {
 			b.Fatal(err)
@@ -314,8 +310,8 @@ func BenchmarkFlat(b *testing.B) {
 	b.ReportMetric(single.perRequest(), "ns/request-one")
 }
 
-// edgeState is what jacod says of n routes with three replicas each. They have no
-// certificates, which are another matter than routes.
+// edgeState returns a state with n routes of three replicas each. TLS is off, because certificates
+// are not being measured.
 func edgeState(n int) *cluster.EdgeState {
 	state := &cluster.EdgeState{Node: "n1"}
 	hosts, config := hostsOf(n, Backend{})
@@ -333,8 +329,7 @@ func edgeState(n int) *cluster.EdgeState {
 	return state
 }
 
-// BenchmarkUpdate is from a change of one replica among 10,000 routes to the
-// table that requests go by.
+// BenchmarkUpdate measures the time to apply a change of one replica among 10,000 routes.
 func BenchmarkUpdate(b *testing.B) {
 	state := edgeState(manyRoutes)
 	w := start(b, nil)
@@ -347,7 +342,7 @@ func BenchmarkUpdate(b *testing.B) {
 	}
 }
 
-// BenchmarkMemory is what 10,000 routes of three replicas take above one, in MiB.
+// BenchmarkMemory measures the additional heap for 10,000 routes of three replicas, in MiB.
 func BenchmarkMemory(b *testing.B) {
 	heap := func() float64 {
 		runtime.GC()
@@ -367,7 +362,7 @@ func BenchmarkMemory(b *testing.B) {
 	var grown float64
 	for b.Loop() {
 		before := with(one)
-		// The first time counts: what is known of backends stays for a while.
+		// Take the maximum, which is the first iteration. Later ones reuse its backends.
 		grown = max(grown, with(many)-before)
 	}
 	b.ReportMetric(grown, "MiB")

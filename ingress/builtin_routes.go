@@ -10,19 +10,20 @@ import (
 	"github.com/jaco-sh/jaco/desired"
 )
 
-// dashboardAddress stands for Options.Dashboard, which has no address. Nothing can have this one.
+// dashboardAddress is a placeholder for the Unix socket Options.Dashboard. No replica can have this
+// address.
 var dashboardAddress = netip.MustParseAddrPort("255.255.255.255:65535")
 
-// addOwn adds the routes that lead to jacod on this node, and takes those of deployments out
-// that have their domains. The error says which.
-func (s *Server) addOwn(config *Config) error {
+// addBuiltinRoutes adds the webhook and dashboard routes, which lead to the local jacod. It removes
+// deployments' routes for the same domains, and returns an error that lists them.
+func (s *Server) addBuiltinRoutes(config *Config) error {
 	in := desired.Ingress{WebhookDomain: config.WebhookDomain, Dashboard: config.Dashboard}
-	var taken error
+	var conflicts error
 	domains := in.ClusterDomains()
 	for _, domain := range slices.Sorted(maps.Keys(domains)) {
 		var err error
 		config.Routes, err = withoutDomain(config.Routes, domain, domains[domain])
-		taken = errors.Join(taken, err)
+		conflicts = errors.Join(conflicts, err)
 	}
 	if config.WebhookDomain != "" {
 		config.Routes = append(config.Routes, s.webhook(config.WebhookDomain))
@@ -33,11 +34,11 @@ func (s *Server) addOwn(config *Config) error {
 			Domain: d.Domain, Path: "/", TLS: d.TLS,
 		})
 	}
-	return taken
+	return conflicts
 }
 
-// withoutDomain are the routes but those of a domain that is the cluster's, and why these
-// are left out.
+// withoutDomain returns routes without those for domain, and an error that names each removed
+// route. field is the cluster.yaml field that reserves the domain.
 func withoutDomain(routes []Route, domain, field string) (others []Route, err error) {
 	var errs []error
 	others = make([]Route, 0, len(routes)+2)
@@ -52,7 +53,7 @@ func withoutDomain(routes []Route, domain, field string) (others []Route, err er
 	return others, errors.Join(errs...)
 }
 
-// webhook is the route by which the git host reaches jacod on this node.
+// webhook returns the route through which the git host reaches the local jacod.
 func (s *Server) webhook(domain string) Route {
 	return Route{
 		Target: Target{Service: "webhook", Backends: []Backend{{Replica: "jacod", Address: s.options.Webhook, Local: true, Ready: true}}},

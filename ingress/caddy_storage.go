@@ -13,15 +13,18 @@ import (
 	"github.com/caddyserver/certmagic"
 )
 
-// challenges is the cluster's storage as Caddy has it. What answers a challenge is
-// in one place there, whichever directory asked for it: certmagic looks below that
-// of the CA alone, and any node must answer the staging directory's too. Names that
-// are none of ours are not looked for, and a flood of questions for one that is
-// costs the cluster one read at a time.
-type challenges struct {
+// caddyStorage wraps the cluster's certificate storage for Caddy.
+//
+// It stores all challenge tokens under one path, whichever ACME directory issued them. certmagic
+// only looks under the production CA's path, but every node must also be able to answer the staging
+// directory's challenges.
+//
+// It also protects the cluster from floods of challenge requests. Names without tls: auto are not
+// looked up at all, and concurrent lookups of one name share a read.
+type caddyStorage struct {
 	certmagic.Storage
 	server *Server
-	orders chan struct{} // holds one for each order that is under way
+	orders chan struct{} // semaphore for the orders in progress
 
 	mu     sync.Mutex // guards the fields below
 	reads  map[string]*sharedRead
@@ -32,32 +35,32 @@ const (
 	certmagicTokens  = "/challenge_tokens/"
 	tokensPath       = "challenges"
 	certificatesPath = "certificates/"
-	// probePrefix begins the keys that certmagic writes, reads and deletes before each
-	// order, to see whether the storage works. Caddy does not pass on to it that it
-	// need not (disable_storage_check), and the cluster would have it all in its log:
-	// these values stay here.
+	// probePrefix starts the keys that certmagic writes, reads and deletes before each order to
+	// test the storage. Caddy does not pass disable_storage_check on to certmagic, so these values
+	// are kept in memory to keep them out of the raft log.
 	probePrefix = "rw_test_"
 )
 
-// sharedRead is what those who ask for one key at a time share.
+// sharedRead merges concurrent reads of one key.
 type sharedRead struct {
-	turn chan struct{} // holds one while nobody reads
+	turn chan struct{} // holds a token while no read is running
 
 	mu    sync.Mutex // guards the fields below
-	begun int        // reads
-	ended int        // of them, the last one
+	begun int        // number of reads started
+	ended int        // sequence number of the last finished read
 	value []byte
 	err   error
 }
 
-func newChallenges(s *Server) *challenges {
-	return &challenges{
+func newCaddyStorage(s *Server) *caddyStorage {
+	return &caddyStorage{
 		Storage: s.options.Storage, server: s, orders: make(chan struct{}, maxOrders),
 		reads: map[string]*sharedRead{}, probes: map[string][]byte{},
 	}
 }
 
-// tokenKey is where what answers a challenge is; "" for any other key.
+// tokenKey maps certmagic's key for a challenge token to the shared location. It returns "" for any
+// other key.
 func tokenKey(key string) string {
 	if _, name, found := strings.Cut(key, certmagicTokens); found {
 		return path.Join(tokensPath, name)
@@ -66,7 +69,7 @@ func tokenKey(key string) string {
 }
 
 // Store implements certmagic.Storage.
-func (c *challenges) Store(ctx context.Context, key string, value []byte) error {
+func (c *caddyStorage) Store(ctx context.Context, key string, value []byte) error {
 	if strings.HasPrefix(key, probePrefix) {
 		c.mu.Lock()
 		defer c.mu.Unlock()
@@ -77,14 +80,15 @@ func (c *challenges) Store(ctx context.Context, key string, value []byte) error 
 		key = token
 	}
 	if strings.HasPrefix(key, certificatesPath) {
-		// It was ordered, and Caddy may have another configuration by now (outlive).
+		// The certificate has been issued, so store it even if Caddy was reloaded meanwhile. See
+		// withGracePeriod.
 		ctx = context.WithoutCancel(ctx)
 	}
 	return c.Storage.Store(ctx, key, value)
 }
 
 // Delete implements certmagic.Storage.
-func (c *challenges) Delete(ctx context.Context, key string) error {
+func (c *caddyStorage) Delete(ctx context.Context, key string) error {
 	if strings.HasPrefix(key, probePrefix) {
 		c.mu.Lock()
 		defer c.mu.Unlock()
@@ -98,7 +102,7 @@ func (c *challenges) Delete(ctx context.Context, key string) error {
 }
 
 // Load implements certmagic.Storage.
-func (c *challenges) Load(ctx context.Context, key string) ([]byte, error) {
+func (c *caddyStorage) Load(ctx context.Context, key string) ([]byte, error) {
 	if strings.HasPrefix(key, probePrefix) {
 		c.mu.Lock()
 		defer c.mu.Unlock()
@@ -109,7 +113,7 @@ func (c *challenges) Load(ctx context.Context, key string) ([]byte, error) {
 		return c.Storage.Load(ctx, key)
 	}
 	name := strings.TrimSuffix(path.Base(token), ".json")
-	if !c.server.orders(name) {
+	if !c.server.usesACME(name) {
 		return nil, fmt.Errorf("%s is no name that is ordered: %w", name, fs.ErrNotExist)
 	}
 	c.mu.Lock()
@@ -117,22 +121,22 @@ func (c *challenges) Load(ctx context.Context, key string) ([]byte, error) {
 	if r == nil {
 		r = &sharedRead{turn: make(chan struct{}, 1)}
 		r.turn <- struct{}{}
-		c.reads[token] = r // one for each name that is ordered, at most
+		c.reads[token] = r // at most one entry per name with tls: auto
 	}
 	c.mu.Unlock()
 	return r.read(ctx, func() ([]byte, error) { return c.Storage.Load(ctx, token) })
 }
 
-// orders reports whether a public CA is asked for a name.
-func (s *Server) orders(name string) bool {
+// usesACME reports whether name gets its certificate from the public CA.
+func (s *Server) usesACME(name string) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	_, auto := slices.BinarySearch(s.plan.Auto, name)
 	return auto
 }
 
-// read returns what a read finds that begins after this call: somebody else's, if
-// one did meanwhile.
+// read returns the result of a load that started after read was called. If a concurrent caller has
+// completed such a load, read reuses its result.
 func (r *sharedRead) read(ctx context.Context, load func() ([]byte, error)) ([]byte, error) {
 	r.mu.Lock()
 	wanted := r.begun + 1
@@ -157,7 +161,7 @@ func (r *sharedRead) read(ctx context.Context, load func() ([]byte, error)) ([]b
 }
 
 // TryLock implements certmagic.TryLocker.
-func (c *challenges) TryLock(ctx context.Context, name string) (bool, error) {
+func (c *caddyStorage) TryLock(ctx context.Context, name string) (bool, error) {
 	locker, ok := c.Storage.(certmagic.TryLocker)
 	if !ok {
 		return false, fmt.Errorf("the storage cannot try to lock %s: %w", name, errors.ErrUnsupported)
@@ -166,6 +170,6 @@ func (c *challenges) TryLock(ctx context.Context, name string) (bool, error) {
 }
 
 var (
-	_ certmagic.Storage   = (*challenges)(nil)
-	_ certmagic.TryLocker = (*challenges)(nil)
+	_ certmagic.Storage   = (*caddyStorage)(nil)
+	_ certmagic.TryLocker = (*caddyStorage)(nil)
 )

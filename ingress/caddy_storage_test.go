@@ -15,23 +15,23 @@ import (
 	"github.com/jaco-sh/jaco/desired"
 )
 
-// noted is a storage that tells what is written to it.
-type noted struct {
+// spyStorage calls stored for each key that is written.
+type spyStorage struct {
 	certmagic.Storage
 	stored func(key string)
 }
 
-func (n noted) Store(ctx context.Context, key string, value []byte) error {
+func (n spyStorage) Store(ctx context.Context, key string, value []byte) error {
 	n.stored(key)
 	return n.Storage.Store(ctx, key, value)
 }
 
-// TestOrderWithoutProbes has certmagic begin an order, which it first tries the
-// storage for: the cluster's must hear nothing of it.
+// certmagic tests the storage before each order. Those test writes must not reach the cluster's
+// storage.
 func TestOrderWithoutProbes(t *testing.T) {
 	probed := make(chan string, 100)
 	w := start(t, func(o *Options) {
-		o.Storage = noted{o.Storage, func(key string) {
+		o.Storage = spyStorage{o.Storage, func(key string) {
 			if strings.HasPrefix(key, probePrefix) {
 				probed <- key
 			}
@@ -46,21 +46,21 @@ func TestOrderWithoutProbes(t *testing.T) {
 	}
 }
 
-// counted is a storage that counts what it is asked for.
-type counted struct {
+// loadCountingStorage counts Load calls.
+type loadCountingStorage struct {
 	certmagic.Storage
 	loads atomic.Int64
 }
 
-func (c *counted) Load(ctx context.Context, key string) ([]byte, error) {
+func (c *loadCountingStorage) Load(ctx context.Context, key string) ([]byte, error) {
 	c.loads.Add(1)
 	return c.Storage.Load(ctx, key)
 }
 
-// TestChallengesOfOthers asks for answers to challenges of names that nobody orders:
-// strangers choose them, so that they may cost neither the cluster nor this node.
-func TestChallengesOfOthers(t *testing.T) {
-	storage := &counted{Storage: newFiles(t)}
+// Anyone can request a challenge for any name. Requests for names without tls: auto must cause no
+// storage read and use no memory.
+func TestChallengesForUnknownNames(t *testing.T) {
+	storage := &loadCountingStorage{Storage: newTempStorage(t)}
 	server, err := New(Options{Name: "t" + rand.Text(), Storage: storage, Log: slog.New(slog.DiscardHandler)})
 	if err != nil {
 		t.Fatal(err)
@@ -76,11 +76,11 @@ func TestChallengesOfOthers(t *testing.T) {
 	}
 	for _, name := range []string{"a.intern.example", "b.intern.example", "off.example", "nobody.example", "shop.example"} {
 		key := "acme/ca" + certmagicTokens + name + ".json"
-		if _, err := server.challenges.Load(t.Context(), key); !errors.Is(err, fs.ErrNotExist) {
+		if _, err := server.caddyStorage.Load(t.Context(), key); !errors.Is(err, fs.ErrNotExist) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
-	if asked, kept := storage.loads.Load(), len(server.challenges.reads); asked != 1 || kept != 1 {
+	if asked, kept := storage.loads.Load(), len(server.caddyStorage.reads); asked != 1 || kept != 1 {
 		t.Errorf("the storage was asked %d times, and %d reads are remembered: shop.example alone is ordered", asked, kept)
 	}
 }

@@ -14,10 +14,10 @@ import (
 	"github.com/caddyserver/caddy/v2/modules/caddytls"
 )
 
-// certificateLoader gives Caddy the certificates of the user's own, so that no
-// key stands in a configuration.
+// certificateLoader passes user-supplied certificates to Caddy in memory, so that their private
+// keys do not appear in Caddy's configuration.
 type certificateLoader struct {
-	// Digest makes a configuration with other certificates another one.
+	// Digest makes the configuration change whenever the certificates do.
 	Digest string `json:"digest"`
 
 	server *Server
@@ -31,14 +31,14 @@ func (l *certificateLoader) CaddyModule() caddy.ModuleInfo {
 	}
 }
 
-// LoadCertificates implements caddytls.CertificateLoader. One that cannot be
-// read is left out and logged: the other routes need theirs.
+// LoadCertificates implements caddytls.CertificateLoader. It logs and skips an invalid certificate,
+// so that other routes keep working.
 func (l *certificateLoader) LoadCertificates() ([]caddytls.Certificate, error) {
 	l.server.mu.Lock()
-	certificates := l.server.loading
+	certificates := l.server.loadingCertificates
 	l.server.mu.Unlock()
 	var out []caddytls.Certificate
-	known := map[string]*x509.Certificate{} // by chain: Caddy keeps one of those that are the same
+	known := map[string]*x509.Certificate{} // by chain, because Caddy deduplicates identical certificates
 	for _, c := range certificates {
 		pair, err := tls.X509KeyPair(c.Chain, c.Key)
 		if err != nil {
@@ -50,8 +50,8 @@ func (l *certificateLoader) LoadCertificates() ([]caddytls.Certificate, error) {
 			before.DNSNames = append(before.DNSNames, c.Domains...)
 			continue
 		}
-		if pair.Leaf = onlyFor(pair.Leaf, c.Domains); len(c.Domains) == 0 {
-			continue // no route has it any more
+		if pair.Leaf = restrictTo(pair.Leaf, c.Domains); len(c.Domains) == 0 {
+			continue // no route uses it any more
 		}
 		known[chain] = pair.Leaf
 		out = append(out, caddytls.Certificate{Certificate: pair, Tags: []string{c.Secret}})
@@ -59,18 +59,19 @@ func (l *certificateLoader) LoadCertificates() ([]caddytls.Certificate, error) {
 	return out, nil
 }
 
-// onlyFor is a certificate as Caddy is shown it: with the names that it is to be served for
-// instead of its own. Clients get the real one.
-func onlyFor(leaf *x509.Certificate, domains []string) *x509.Certificate {
+// restrictTo returns a copy of leaf whose only names are domains. Caddy uses the copy to select a
+// certificate. Clients still receive the original.
+func restrictTo(leaf *x509.Certificate, domains []string) *x509.Certificate {
 	shown := *leaf
 	shown.Subject.CommonName, shown.DNSNames = "", slices.Clone(domains)
 	shown.IPAddresses, shown.EmailAddresses, shown.URIs = nil, nil, nil
 	return &shown
 }
 
-// unchanged are the certificates but those that were loaded for other domains. Caddy goes on
-// with the domains of what it has, so that it has to be without them for a moment.
-func unchanged(before, now []Certificate) []Certificate {
+// withoutChangedDomains returns now without the certificates that were loaded before with different
+// domains. Caddy keeps the old domains of a cached certificate, so such a certificate must be
+// unloaded briefly to update them.
+func withoutChangedDomains(before, now []Certificate) []Certificate {
 	served := func(list []Certificate) map[string]string {
 		out := map[string]string{}
 		for _, c := range list {
@@ -85,16 +86,17 @@ func unchanged(before, now []Certificate) []Certificate {
 	})
 }
 
-// accountTime bounds the wait for the key of the account at the CA.
-const accountTime = 15 * time.Second
+// accountKeyTimeout limits the wait for the external account binding key.
+const accountKeyTimeout = 15 * time.Second
 
-// openAccount is the plan with the key of the account at the CA in clear, which
-// Caddy alone gets to see. Without the key nothing is ordered, and all else goes on.
-func (s *Server) openAccount(ctx context.Context, plan Plan) (Plan, error) {
+// decryptAccountKey returns plan with ACME.MACKey in plaintext. The result is meant only for Caddy.
+// If the key is unavailable, it returns an error along with a usable plan that has ordering
+// disabled.
+func (s *Server) decryptAccountKey(ctx context.Context, plan Plan) (Plan, error) {
 	if plan.ACME.MACKey == "" || plan.ACME.Disabled || len(plan.Auto) == 0 || s.options.Secret == nil {
 		return plan, nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, accountTime)
+	ctx, cancel := context.WithTimeout(ctx, accountKeyTimeout)
 	defer cancel()
 	key, err := s.options.Secret(ctx, plan.ACME.MACKey)
 	if err != nil {

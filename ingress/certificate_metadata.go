@@ -10,9 +10,9 @@ import (
 	"github.com/jaco-sh/jaco/cluster"
 )
 
-// NoteOf is what everybody may know of a value of the certificate storage, for
-// status: of a certificate and of an order that failed. All else is a secret, or
-// nobody's business.
+// NoteOf extracts the public metadata of a certificate storage value, for display in status. Only
+// certificates and failed orders have such metadata. For all other values, which may be secret, it
+// returns the zero note.
 func NoteOf(key string, value []byte) cluster.CertificateNote {
 	switch {
 	case path.Ext(key) == ".crt":
@@ -22,7 +22,7 @@ func NoteOf(key string, value []byte) cluster.CertificateNote {
 		}
 		leaf, err := x509.ParseCertificate(block.Bytes)
 		if err != nil {
-			return cluster.CertificateNote{} // certmagic says so when it reads it
+			return cluster.CertificateNote{} // certmagic reports the error when it loads the certificate
 		}
 		note := NoteOfCertificate(leaf)
 		if key == AuthorityRoot {
@@ -34,24 +34,24 @@ func NoteOf(key string, value []byte) cluster.CertificateNote {
 		if err := json.Unmarshal(value, &order); err != nil {
 			return cluster.CertificateNote{}
 		}
-		return cluster.CertificateNote{Reason: bounded(order.Reason), Next: order.Next}
+		return cluster.CertificateNote{Reason: truncateNote(order.Reason), Next: order.Next}
 	}
 	return cluster.CertificateNote{}
 }
 
-// NoteOfCertificate is what status says of a certificate.
+// NoteOfCertificate returns the issuer and validity period of a certificate, for display in status.
 func NoteOfCertificate(leaf *x509.Certificate) cluster.CertificateNote {
 	issuer := leaf.Issuer.CommonName
 	if organization := strings.Join(leaf.Issuer.Organization, ", "); organization != "" && !strings.Contains(issuer, organization) {
 		issuer = strings.TrimSpace(organization + " " + issuer)
 	}
-	return cluster.CertificateNote{Issuer: bounded(issuer), NotBefore: leaf.NotBefore, NotAfter: leaf.NotAfter}
+	return cluster.CertificateNote{Issuer: truncateNote(issuer), NotBefore: leaf.NotBefore, NotAfter: leaf.NotAfter}
 }
 
-// maxNoteText bounds a text of a note, in bytes: what a CA writes is anybody's.
+// maxNoteText limits each text in a note, in bytes, because the text comes from an external CA.
 const maxNoteText = 512
 
-func bounded(text string) string {
+func truncateNote(text string) string {
 	if len(text) > maxNoteText {
 		text = text[:maxNoteText]
 	}

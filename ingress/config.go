@@ -9,66 +9,67 @@ import (
 	"github.com/jaco-sh/jaco/desired"
 )
 
-// Config is everything that the ingress of one node serves. It is a value.
+// Config describes everything that the ingress of one node serves. It is plain data.
 type Config struct {
 	Routes       []Route
 	Streams      []Stream
 	Certificates []Certificate
 	ACME         ACME
-	// WebhookDomain is the name at which the git host reaches jacod; "" for none. No other
-	// route has it.
+	// WebhookDomain is the domain at which the git host reaches jacod, or "" for none. No other
+	// route may use it.
 	WebhookDomain string
-	// Dashboard is the route to jacod's dashboard; nil for none. It is alone at its domain too.
+	// Dashboard is the route to jacod's dashboard, or nil for none. No other route may use its
+	// domain.
 	Dashboard *desired.Dashboard
-	// TrustedProxies are the addresses whose X-Forwarded-* headers are believed;
-	// those of all others are replaced.
+	// TrustedProxies are the addresses whose X-Forwarded-* headers are trusted. The headers of all
+	// other clients are overwritten.
 	TrustedProxies []netip.Prefix
-	// Cluster is the cluster's id, and Addresses are those of its ingress nodes as
-	// its members know them.
+	// Cluster is the cluster ID. Addresses are the addresses that the ingress nodes advertise to
+	// other nodes.
 	Cluster   string
 	Addresses []netip.Addr
 }
 
-// ACME is the public CA of routes with tls: auto.
+// ACME configures the public CA for routes with tls: auto.
 type ACME struct {
-	Disabled bool   // nothing is ordered
-	CA       string // directory URL; "" for Let's Encrypt's
-	Email    string // of the account; optional
-	// Staging is a directory that must issue for a new name before CA is asked; ""
-	// for none.
+	Disabled bool   // order no certificates
+	CA       string // directory URL; "" means Let's Encrypt
+	Email    string // account contact; optional
+	// Staging is the URL of a staging directory, or "" for none. A new name is ordered there first,
+	// and only then from CA.
 	Staging string
-	// KeyID and MACKey bind the account to one that the CA knows already (RFC 8555,
-	// 7.3.4); both or none. MACKey is what Options.Secret opens.
+	// KeyID and MACKey are the external account binding (RFC 8555, section 7.3.4). Set both or
+	// neither. MACKey is passed through Options.Secret to obtain the actual key.
 	KeyID, MACKey string
 }
 
-// Target is what routes of both kinds have: the service behind them and who may
-// come.
+// Target holds the fields that Route and Stream share: the service that receives the traffic and
+// the clients that may reach it.
 type Target struct {
 	Deployment string
 	Service    string
-	Allow      []netip.Prefix // client addresses that are served; none for all
-	LocalFirst bool           // replicas on this node come first
+	Allow      []netip.Prefix // allowed client addresses; empty allows all
+	LocalFirst bool           // prefer replicas on this node
 	Backends   []Backend
 }
 
-// Route is one L7 route.
+// Route is an HTTP route.
 type Route struct {
 	Target
-	Domain    string // lower case; "*.example.com" for all names one label below
-	Path      string // prefix by whole segments, begins with "/"
+	Domain    string // lower case; "*.example.com" matches exactly one extra label
+	Path      string // prefix, matched by whole segments; begins with "/"
 	StripPath bool
 	TLS       desired.RouteTLSMode
-	Secret    string        // with desired.TLSSecret
-	Timeout   time.Duration // until the header of the answer; 0: for ever
-	MaxBody   int64         // bytes; 0: any
+	Secret    string        // set if TLS is desired.TLSSecret
+	Timeout   time.Duration // limit for the response header; 0 means none
+	MaxBody   int64         // request body limit in bytes; 0 means none
 }
 
-// Stream is one L4 route.
+// Stream is a TCP route.
 type Stream struct {
 	Target
 	Listen        uint16        // TCP port on this node
-	IdleTimeout   time.Duration // silence both ways; 0: for ever
+	IdleTimeout   time.Duration // limit for inactivity in both directions; 0 means none
 	ProxyProtocol bool          // send a PROXY v2 header first
 }
 
@@ -76,25 +77,25 @@ type Stream struct {
 type Backend struct {
 	Replica  string
 	Address  netip.AddrPort
-	Local    bool // on this node
-	Ready    bool // takes traffic
-	Stopping bool // takes no new request; those in flight end by themselves
-	// Drain is how long the tunnels of one that is Stopping may go on (Departures).
+	Local    bool // runs on this node
+	Ready    bool // accepts traffic
+	Stopping bool // gets no new requests; requests in flight may finish
+	// Drain is how long tunnels may stay open once the replica is Stopping. See Departures.
 	Drain time.Duration
 }
 
-// Certificate is a certificate of the user's own.
+// Certificate is a user-supplied certificate.
 type Certificate struct {
-	Secret string // RouteTLS.Secret, for messages
-	// Domains are those of the routes that name it, and all that it is served for: what else
-	// it is good for may be another deployment's.
+	Secret string // name of the secret, for log messages
+	// Domains are the domains of the routes that reference the certificate. It is served only for
+	// these, because other names that it covers may belong to another deployment.
 	Domains []string
 	Chain   []byte // PEM, leaf first
 	Key     []byte // PEM
 }
 
-// Build is what an edge that knows state serves. Certificates are not in the
-// state: the caller that unseals them adds them.
+// Build returns the Config for an edge state. The state does not contain user-supplied
+// certificates, so the caller must decrypt them and set Certificates.
 func Build(state *cluster.EdgeState) Config {
 	config := Config{Routes: make([]Route, 0, len(state.Routes)), Cluster: state.Cluster, ACME: ACME{Staging: (&desired.ACME{}).StagingCA()}}
 	for i := range state.Nodes {
@@ -142,18 +143,16 @@ func Build(state *cluster.EdgeState) Config {
 	return config
 }
 
-// Serves reports whether there is anything to listen for.
+// Serves reports whether c has any route, and therefore needs a listener.
 func (c *Config) Serves() bool {
 	return len(c.Routes) > 0 || len(c.Streams) > 0 || c.WebhookDomain != "" || c.Dashboard != nil
 }
 
-// equal reports whether two targets are the same.
 func (t *Target) equal(o *Target) bool {
 	return t.Deployment == o.Deployment && t.Service == o.Service && t.LocalFirst == o.LocalFirst &&
 		slices.Equal(t.Allow, o.Allow) && slices.Equal(t.Backends, o.Backends)
 }
 
-// equal reports whether two routes are the same.
 func (r *Route) equal(o *Route) bool {
 	return r.Domain == o.Domain && r.Path == o.Path && r.StripPath == o.StripPath && r.TLS == o.TLS && r.Secret == o.Secret &&
 		r.Timeout == o.Timeout && r.MaxBody == o.MaxBody && r.Target.equal(&o.Target)

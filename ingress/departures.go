@@ -9,43 +9,43 @@ import (
 	"github.com/jaco-sh/jaco/desired"
 )
 
-// closeAgain is the pause before tunnels are looked for again that were still being made
-// when those of their replica were closed.
-const closeAgain = time.Second
+// recloseInterval is how often a replica's tunnels are closed again, to catch those that were still
+// being established the previous time.
+const recloseInterval = time.Second
 
-// Departures sees off the replicas that take nothing new any more: requests in flight end
-// by themselves, tunnels once the replica's Drain is over, websockets by a close frame.
-// It does nothing while no such replica has anything in flight. A replica that has
-// vanished from all routes leaves as one that is stopping.
+// Departures drains replicas that no longer accept new requests, because they are stopping or have
+// disappeared from all routes. Requests in flight may finish. Tunnels are closed once the replica's
+// Drain period is over, WebSockets with a close frame. Departures is idle while no such replica has
+// anything in flight.
 type Departures struct {
 	server *Server
-	look   chan struct{} // holds one: the server was told of another config
+	wake   chan struct{} // capacity 1; signals a new configuration
 
 	mu      sync.Mutex    // guards the fields below
 	busy    []string      // sorted
-	changed chan struct{} // closed, and made anew, with each change of busy
+	changed chan struct{} // closed and replaced when busy changes
 }
 
 // NewDepartures returns the Departures of a Server.
 func NewDepartures(server *Server) *Departures {
-	return &Departures{server: server, look: make(chan struct{}, 1), changed: make(chan struct{})}
+	return &Departures{server: server, wake: make(chan struct{}, 1), changed: make(chan struct{})}
 }
 
-// Follow takes in what the Server was Set to last. When it returns, Busy is true of it.
+// Follow must be called after Server.Set. When it returns, Busy reflects the new configuration.
 func (d *Departures) Follow() {
-	d.tell(d.server.leaving())
-	ring(d.look)
+	d.setBusy(d.server.leaving())
+	notify(d.wake)
 }
 
-// Busy are the replicas that take nothing new and have requests in flight here, sorted.
-// The slice is read only. The channel is closed when that changes.
+// Busy returns the sorted IDs of the departing replicas that still have requests in flight on this
+// node, and a channel that is closed when that list changes. The caller must not modify the slice.
 func (d *Departures) Busy() ([]string, <-chan struct{}) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return d.busy, d.changed
 }
 
-func (d *Departures) tell(leaving map[string]time.Duration) {
+func (d *Departures) setBusy(leaving map[string]time.Duration) {
 	busy := make([]string, 0, len(leaving))
 	for replica := range leaving {
 		busy = append(busy, replica)
@@ -61,7 +61,7 @@ func (d *Departures) tell(leaving map[string]time.Duration) {
 	d.changed = make(chan struct{})
 }
 
-// Run works until ctx ends, and returns nil then.
+// Run drains departing replicas until ctx is done, and then returns nil.
 func (d *Departures) Run(ctx context.Context) error {
 	since := map[string]time.Time{}
 	timer := time.NewTimer(0)
@@ -70,21 +70,22 @@ func (d *Departures) Run(ctx context.Context) error {
 		select {
 		case <-ctx.Done():
 			return nil
-		case <-d.look:
+		case <-d.wake:
 		case <-d.server.idle:
 		case <-timer.C:
 		}
 		leaving := d.server.leaving()
-		d.tell(leaving)
-		if next := d.close(leaving, since, d.server.options.Now()); next > 0 {
+		d.setBusy(leaving)
+		if next := d.closeExpired(leaving, since, d.server.options.Now()); next > 0 {
 			timer.Reset(next)
 		}
 	}
 }
 
-// close ends the tunnels of those whose time is over, and returns when to look again; 0:
-// when something happens. Since is when they were seen to leave.
-func (d *Departures) close(leaving map[string]time.Duration, since map[string]time.Time, now time.Time) (next time.Duration) {
+// closeExpired closes the tunnels of replicas whose drain period is over. It returns the time until
+// the next check, or 0 if none is needed. It records in since when each replica was first seen
+// departing.
+func (d *Departures) closeExpired(leaving map[string]time.Duration, since map[string]time.Time, now time.Time) (next time.Duration) {
 	for replica := range since {
 		if _, still := leaving[replica]; !still {
 			delete(since, replica)
@@ -97,7 +98,7 @@ func (d *Departures) close(leaving map[string]time.Duration, since map[string]ti
 		left := since[replica].Add(drain).Sub(now)
 		if left <= 0 {
 			d.server.Close(replica)
-			left = closeAgain
+			left = recloseInterval
 		}
 		if next == 0 || left < next {
 			next = left
@@ -106,8 +107,8 @@ func (d *Departures) close(leaving map[string]time.Duration, since map[string]ti
 	return next
 }
 
-// leaving are the replicas that take nothing new and have something in flight, with how
-// long their tunnels may go on. Whoever asked is told by idle when that may have changed.
+// leaving returns the departing replicas that have something in flight, with the drain period of
+// each. s.idle is signaled when one of their backends becomes idle.
 func (s *Server) leaving() map[string]time.Duration {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -142,7 +143,7 @@ func (s *Server) leaving() map[string]time.Duration {
 	counts := map[string]int64{}
 	for key, b := range s.backends {
 		if _, leaves := out[key.replica]; leaves {
-			b.leaving.Store(true) // before the count: whoever ends after it rings
+			b.leaving.Store(true) // set before reading active, so that a request that ends later signals idle
 			counts[key.replica] += b.active.Load()
 		}
 	}
@@ -154,9 +155,9 @@ func (s *Server) leaving() map[string]time.Duration {
 	return out
 }
 
-// finished counts a request or connection as ended.
+// finished records the end of a request or connection to b.
 func (s *Server) finished(b *backend) {
 	if b.active.Add(-1) == 0 && b.leaving.Load() {
-		ring(s.idle)
+		notify(s.idle)
 	}
 }

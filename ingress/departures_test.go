@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// departing runs the Departures of a world until the test ends.
-func departing(t *testing.T, w *world) *Departures {
+// runDepartures runs Departures for w until the test ends.
+func runDepartures(t *testing.T, w *testServer) *Departures {
 	t.Helper()
 	d := NewDepartures(w.server)
 	ctx, cancel := context.WithCancel(context.Background())
@@ -31,12 +31,13 @@ func (d *Departures) wants(t *testing.T, replicas ...string) {
 	}
 }
 
-// TestDeparture: websockets to a replica that stops go on for its drain and end by a close
-// frame, those to others go on; a replica whose route is gone leaves too.
+// WebSockets to a stopping replica stay open for its drain period and then get a close frame.
+// WebSockets to other replicas are not affected. A replica whose route was removed also counts as
+// departing.
 func TestDeparture(t *testing.T) {
 	w := start(t, nil)
-	d := departing(t, w)
-	old, young := echoes(t, "old"), echoes(t, "young")
+	d := runDepartures(t, w)
+	old, young := echoReplica(t, "old"), echoReplica(t, "young")
 	w.set(Config{Routes: []Route{plain("a.example", "/", old), plain("b.example", "/", young)}})
 	d.Follow()
 	c, other := w.dialSocket("a.example"), w.dialSocket("b.example")
@@ -65,11 +66,10 @@ func TestDeparture(t *testing.T) {
 	eventually(t, "nothing in flight to the young replica", func() bool { busy, _ := d.Busy(); return len(busy) == 0 })
 }
 
-// TestDepartureOfRequests: a request in flight is left alone, and whoever waits is told of
-// its end.
+// A request in flight to a stopping replica may finish, and the Busy channel signals when it has.
 func TestDepartureOfRequests(t *testing.T) {
 	w := start(t, nil)
-	d := departing(t, w)
+	d := runDepartures(t, w)
 	arrived, release := make(chan struct{}), make(chan struct{})
 	slow := replica(t, "slow", http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		close(arrived)
@@ -106,7 +106,7 @@ func TestDepartureOfRequests(t *testing.T) {
 	}
 	select {
 	case <-changed:
-	case <-time.After(patience):
+	case <-time.After(waitTimeout):
 		t.Fatal("nobody was told of its end")
 	}
 	d.wants(t)

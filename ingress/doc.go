@@ -1,22 +1,22 @@
-// Package ingress brings requests from outside to the replicas that answer
-// them: Caddy, embedded, with one route whose handler is ours.
+// Package ingress routes traffic from outside the cluster to service replicas. It embeds Caddy,
+// configured with a single catch-all route that calls this package's handler.
 //
-// Rules:
-//   - Build turns what the edge knows (cluster.EdgeState) into a Config, and
-//     Render turns a Config into Caddy's own configuration; both are pure.
-//   - Requests find their way by an immutable table behind an atomic pointer. A
-//     change of routes, replicas or health is a new table and never a reload of
-//     Caddy. Caddy is loaded again only when listeners or TLS change, and when
-//     it refuses what it is given, the last good configuration goes on.
-//   - What is known of a replica (requests in flight, failures, open tunnels)
-//     outlives the table: it hangs on the replica and its address.
-//   - Only the modules of Caddy named in modules.go are linked. Caddy is global
-//     to its process: one Server runs at a time. Its registry of modules is the
-//     only way to hand it our code, so New registers modules that know their
-//     Server, under a name that each Server has for itself.
-//   - Nothing here asks for a certificate because a client named a host: the
-//     names that get one are those of the routes.
-//   - A certificate is ordered by whoever has the storage's lock for its name, and
-//     only if the Order in the storage allows it. Nobody waits with that lock in hand:
-//     what failed is tried again by retries, which cost the cluster nothing until then.
+// The design follows these rules:
+//   - Build converts a cluster.EdgeState into a Config. NewPlan and Render convert a Config into
+//     Caddy's JSON configuration. All three are pure functions.
+//   - Requests are routed by an immutable table behind an atomic pointer. A change of routes,
+//     replicas or health swaps the table and does not reload Caddy. Caddy is reloaded only when
+//     listeners or TLS settings change. If it rejects a new configuration, the previous one stays
+//     in effect.
+//   - Per-replica state (requests in flight, failures, open tunnels) is keyed by replica and
+//     address, so it survives table swaps.
+//   - Only the Caddy modules imported in modules.go are linked. Caddy's state is global to the
+//     process, so only one Server can run at a time. Caddy can only call our code through its
+//     module registry, so New registers modules that are bound to the Server, under a name unique
+//     to that Server.
+//   - There is no on-demand TLS. Certificates are ordered only for the domains of routes, never for
+//     a host name that a client sends.
+//   - A node orders a certificate only while it holds the storage lock for that name, and only if
+//     the stored Order allows it. The lock is not held between attempts. Each node schedules
+//     retries locally, so waiting causes no load on the cluster.
 package ingress

@@ -19,49 +19,49 @@ import (
 	"time"
 )
 
-// Before a name is ordered it is looked at where it leads to. An address need not
-// be one of ours: a balancer, a CDN or a router may be before us. So whoever is
-// there is asked over HTTP, as the CA will ask, and only an answer that is nobody's
-// of ours holds the order back. No answer says nothing: many a router does not let
-// those inside in from outside.
+// Before a certificate is ordered, the ingress checks that the name points to this cluster. The
+// name need not resolve to a node's address, because a load balancer, CDN or router may sit in
+// front. The ingress therefore probes the address over HTTP, as the CA will, and puts the order on
+// hold only if a foreign server responds. No response is inconclusive, because many routers do not
+// support hairpin NAT.
 
 const (
-	// greetingPath is below the path of HTTP-01, which CDNs and balancers pass on
-	// as it is.
+	// greetingPath is under the HTTP-01 challenge path, which CDNs and load balancers forward
+	// unchanged.
 	greetingPath = "/.well-known/acme-challenge/jaco-ingress"
-	// lookTime bounds the look at one name.
-	lookTime = 5 * time.Second
-	// maxRedirects is as many as Let's Encrypt follows.
+	// domainCheckTimeout limits the check of one name.
+	domainCheckTimeout = 5 * time.Second
+	// maxRedirects matches the number of redirects that Let's Encrypt follows.
 	maxRedirects = 10
 )
 
-// Resolver finds the addresses of names; *net.Resolver is one.
+// Resolver looks up the addresses of a name. *net.Resolver implements it.
 type Resolver interface {
 	LookupNetIP(ctx context.Context, network, host string) ([]netip.Addr, error)
 }
 
-// greeting is what every ingress node of a cluster answers at greetingPath. It
-// tells nobody else the cluster's id.
+// greeting returns the response that every ingress node of a cluster serves at greetingPath. It is
+// a hash, so it does not reveal the cluster ID.
 func greeting(cluster, host string) string {
 	sum := sha256.Sum256([]byte("jaco ingress 1\x00" + cluster + "\x00" + host))
 	return hex.EncodeToString(sum[:])
 }
 
-// greet answers a request for the greeting, and reports whether it was one.
+// greet serves r if it is a request for greetingPath, and reports whether it was.
 func (s *Server) greet(w http.ResponseWriter, r *http.Request) bool {
 	if r.URL.Path != greetingPath || r.Method != http.MethodGet {
 		return false
 	}
 	w.Header().Set("Content-Type", "text/plain")
 	w.Header().Set("Cache-Control", "no-store")
-	_, _ = io.WriteString(w, greeting(s.table.Load().cluster, hostName(r.Host))) // who left has no use for it
+	_, _ = io.WriteString(w, greeting(s.table.Load().cluster, hostName(r.Host))) // the client may have disconnected
 	return true
 }
 
-// elsewhere says why a name does not lead to this cluster; "" when it does, or
-// when that cannot be known from here.
-func (s *Server) elsewhere(ctx context.Context, name string) string {
-	ctx, cancel := context.WithTimeout(ctx, lookTime)
+// checkDomain returns the reason why name does not point to this cluster. It returns "" if name
+// does, or if this node cannot tell.
+func (s *Server) checkDomain(ctx context.Context, name string) string {
+	ctx, cancel := context.WithTimeout(ctx, domainCheckTimeout)
 	defer cancel()
 	t := s.table.Load()
 	found, err := s.options.Resolver.LookupNetIP(ctx, "ip", name)
@@ -70,7 +70,7 @@ func (s *Server) elsewhere(ctx context.Context, name string) string {
 		return fmt.Sprintf("%s has no address: add one that leads to the ingress nodes%s", name, addressList(t.addresses))
 	}
 	if err != nil {
-		return "" // a resolver that is away says nothing about the name
+		return "" // a resolver failure is inconclusive
 	}
 	for i := range found {
 		found[i] = found[i].Unmap()
@@ -82,7 +82,7 @@ func (s *Server) elsewhere(ctx context.Context, name string) string {
 	if len(asked) == 0 {
 		return ""
 	}
-	status, answer, err := s.ask(ctx, name, asked)
+	status, answer, err := s.fetchGreeting(ctx, name, asked)
 	if err != nil || subtle.ConstantTimeCompare([]byte(answer), []byte(greeting(t.cluster, name))) == 1 {
 		return ""
 	}
@@ -90,8 +90,8 @@ func (s *Server) elsewhere(ctx context.Context, name string) string {
 		name, strings.Trim(addressList(found), " ()"), status, addressList(t.addresses))
 }
 
-// isPublic reports whether an address is one that a public CA could reach. Others are not
-// asked: whoever has a name points it where he likes, also at what only this node reaches.
+// isPublic reports whether a public CA could reach the address. Other addresses are not probed,
+// because the owner of a domain could point it at internal hosts that only this node can reach.
 func isPublic(a netip.Addr) bool {
 	a = a.Unmap()
 	if !a.IsGlobalUnicast() || a.IsPrivate() {
@@ -99,7 +99,7 @@ func isPublic(a netip.Addr) bool {
 	}
 	for _, special := range [...]string{
 		"0.0.0.0/8", "100.64.0.0/10", "192.0.0.0/24", "198.18.0.0/15", "240.0.0.0/4", // RFC 6890
-		"64:ff9b::/96", "64:ff9b:1::/48", "2002::/16", "2001::/32", "fec0::/10", // may stand for one of IPv4; once private
+		"64:ff9b::/96", "64:ff9b:1::/48", "2002::/16", "2001::/32", "fec0::/10", // may embed an IPv4 address, or formerly site-local
 	} {
 		if netip.MustParsePrefix(special).Contains(a) {
 			return false
@@ -108,9 +108,10 @@ func isPublic(a netip.Addr) bool {
 	return true
 }
 
-// ask gets the greeting of whoever is at the addresses of a name, as a CA would: it looks
-// at no certificate, and follows redirects, but to the same name and addresses alone.
-func (s *Server) ask(ctx context.Context, name string, addresses []netip.Addr) (status int, answer string, err error) {
+// fetchGreeting requests greetingPath from the given addresses of name. Like a CA, it does not
+// verify TLS certificates and follows redirects. It only follows them to the same name and
+// addresses.
+func (s *Server) fetchGreeting(ctx context.Context, name string, addresses []netip.Addr) (status int, answer string, err error) {
 	host := name
 	if s.options.HTTPPort != httpPort {
 		host = net.JoinHostPort(name, strconv.Itoa(int(s.options.HTTPPort)))
@@ -121,7 +122,7 @@ func (s *Server) ask(ctx context.Context, name string, addresses []netip.Addr) (
 	}
 	client := http.Client{
 		CheckRedirect: func(next *http.Request, via []*http.Request) error {
-			if len(via) >= maxRedirects || !s.isOurs(next.URL, name) {
+			if len(via) >= maxRedirects || !s.isIngressURL(next.URL, name) {
 				return http.ErrUseLastResponse
 			}
 			return nil
@@ -137,7 +138,7 @@ func (s *Server) ask(ctx context.Context, name string, addresses []netip.Addr) (
 				}
 				return nil, err
 			},
-			//nolint:gosec // as a CA does for HTTP-01: the name has no certificate yet, and the answer proves itself
+			//nolint:gosec // as for HTTP-01: the name has no certificate yet, and the body is checked instead
 			TLSClientConfig: &tls.Config{InsecureSkipVerify: true},
 		},
 	}
@@ -153,8 +154,8 @@ func (s *Server) ask(ctx context.Context, name string, addresses []netip.Addr) (
 	return response.StatusCode, strings.TrimSpace(string(body)), nil
 }
 
-// isOurs reports whether a URL is of a name, at a port of the ingress.
-func (s *Server) isOurs(u *url.URL, name string) bool {
+// isIngressURL reports whether u has the given host name and one of the ingress's ports.
+func (s *Server) isIngressURL(u *url.URL, name string) bool {
 	port := u.Port()
 	if port == "" {
 		port = map[string]string{"http": strconv.Itoa(httpPort), "https": strconv.Itoa(httpsPort)}[u.Scheme]
@@ -163,7 +164,7 @@ func (s *Server) isOurs(u *url.URL, name string) bool {
 		slices.Contains([]string{strconv.Itoa(int(s.options.HTTPPort)), strconv.Itoa(int(s.options.HTTPSPort))}, port)
 }
 
-// addressList is " (a, b)", or nothing.
+// addressList formats addresses as " (a, b)". It returns "" for an empty list.
 func addressList(addresses []netip.Addr) string {
 	if len(addresses) == 0 {
 		return ""

@@ -19,15 +19,15 @@ import (
 )
 
 const (
-	// attempts is how many replicas one request goes to at most.
-	attempts = 4
-	// retryAfter is what a client is told to wait when there is no replica, in
-	// seconds: as long as a replica needs to start, about.
+	// maxAttempts is the maximum number of replicas to try for one request.
+	maxAttempts = 4
+	// retryAfter is the Retry-After value of error responses, in seconds. It is roughly the time
+	// that a replica needs to start.
 	retryAfter = "5"
 )
 
-// handler is the one handler of the one route: it finds a request's route in
-// the table and leaves the rest to Caddy's proxy.
+// handler handles Caddy's single catch-all route. It looks up the request in the routing table and
+// passes it to Caddy's reverse proxy.
 type handler struct {
 	server *Server
 	proxy  *reverseproxy.Handler
@@ -38,19 +38,19 @@ func (h *handler) CaddyModule() caddy.ModuleInfo {
 	return caddy.ModuleInfo{ID: caddy.ModuleID(namespaceHandler + h.server.options.Name), New: func() caddy.Module { return &handler{server: h.server} }}
 }
 
-// Provision implements caddy.Provisioner. The proxy is never cleaned up, as that
-// would cut the tunnels of the last configuration; it holds nothing else.
+// Provision implements caddy.Provisioner. The proxy is deliberately never cleaned up, because that
+// would close the previous configuration's tunnels on a reload. It holds no other resources.
 func (h *handler) Provision(ctx caddy.Context) error {
 	h.proxy = &reverseproxy.Handler{
 		Transport:        h.server.transport,
-		DynamicUpstreams: source{h.server},
-		LoadBalancing:    &reverseproxy.LoadBalancing{SelectionPolicy: selectFirst{}, Retries: attempts - 1},
+		DynamicUpstreams: upstreamSource{h.server},
+		LoadBalancing:    &reverseproxy.LoadBalancing{SelectionPolicy: selectFirst{}, Retries: maxAttempts - 1},
 	}
 	if err := h.proxy.Provision(ctx); err != nil {
 		return fmt.Errorf("make proxy: %w", err)
 	}
 	h.proxy.LoadBalancing.RetryMatch = caddyhttp.MatcherSets{{repeatable{}}}
-	return h.server.adopt(ctx)
+	return h.server.recordApps(ctx)
 }
 
 // ServeHTTP implements caddyhttp.MiddlewareHandler.
@@ -58,7 +58,7 @@ func (h *handler) ServeHTTP(w http.ResponseWriter, r *http.Request, next caddyht
 	if h.server.greet(w, r) {
 		return nil
 	}
-	if h.server.ending.Load() && r.ProtoMajor < 3 {
+	if h.server.draining.Load() && r.ProtoMajor < 3 {
 		w.Header().Set("Connection", "close")
 	}
 	end, ok := h.server.limits.begin(w, r)
@@ -76,8 +76,9 @@ func (h *handler) ServeHTTP(w http.ResponseWriter, r *http.Request, next caddyht
 	return h.observe(w, r, next, found)
 }
 
-// unrouted answers what no route is for. A client that came by a connection for
-// another host is told that it was misdirected, so that it opens its own.
+// unrouted returns the error for a request that matches no route. If the client reused a TLS
+// connection that was opened for another host, the status is 421, so that it opens a new
+// connection.
 func unrouted(r *http.Request, known bool) error {
 	if !known && r.TLS != nil && !strings.EqualFold(r.TLS.ServerName, hostName(r.Host)) {
 		return caddyhttp.Error(http.StatusMisdirectedRequest, fmt.Errorf("no route for host %q", r.Host))
@@ -85,7 +86,7 @@ func unrouted(r *http.Request, known bool) error {
 	return caddyhttp.Error(http.StatusNotFound, fmt.Errorf("no route for %q", r.Host+r.URL.Path))
 }
 
-// serve does what a route says.
+// serve applies the route's settings to the request and proxies it.
 func (h *handler) serve(w http.ResponseWriter, r *http.Request, next caddyhttp.Handler, m match) error {
 	found := m.route
 	config := &found.config
@@ -106,7 +107,7 @@ func (h *handler) serve(w http.ResponseWriter, r *http.Request, next caddyhttp.H
 		}
 	}
 	if len(found.pool.backends) == 0 {
-		maintenance(w, found)
+		serveUnavailable(w, found)
 		return nil
 	}
 	if config.StripPath {
@@ -120,8 +121,7 @@ func (h *handler) serve(w http.ResponseWriter, r *http.Request, next caddyhttp.H
 	return err
 }
 
-// redirect sends a client to the same place by https, with a status that keeps
-// method and body.
+// redirect redirects the client to HTTPS with status 308, which preserves the method and body.
 func (h *handler) redirect(w http.ResponseWriter, r *http.Request) {
 	host := r.Host
 	if name, _, err := net.SplitHostPort(host); err == nil {
@@ -138,18 +138,18 @@ func (h *handler) redirect(w http.ResponseWriter, r *http.Request) {
 	w.WriteHeader(http.StatusPermanentRedirect)
 }
 
-// maintenance answers for a service that has nobody to answer.
-func maintenance(w http.ResponseWriter, found *route) {
+// serveUnavailable responds with 503 for a service that has no ready replica.
+func serveUnavailable(w http.ResponseWriter, found *route) {
 	w.Header().Set("Retry-After", retryAfter)
 	w.Header().Set("Content-Type", "text/plain; charset=utf-8")
 	w.Header().Set("Cache-Control", "no-store")
 	w.WriteHeader(http.StatusServiceUnavailable)
-	_, _ = fmt.Fprintf(w, "503: %s (%s of %s)\n", found.pool.reason(), found.config.Service, found.config.Deployment) // a client that went is no error
+	_, _ = fmt.Fprintf(w, "503: %s (%s of %s)\n", found.pool.emptyReason(), found.config.Service, found.config.Deployment) // the client may have disconnected
 }
 
-// cameByTLS reports whether a client came by TLS: to us, or to a trusted proxy before us
-// that says so. Of several proxies one that does is enough, or the others would get
-// redirects for ever; and some speak of websockets by their own scheme.
+// cameByTLS reports whether the client used TLS, either to this node or, according to
+// X-Forwarded-Proto, to a trusted proxy. In a chain of proxies one such value is enough, since the
+// request would otherwise be redirected forever. Some proxies send "wss" for WebSockets.
 func cameByTLS(r *http.Request) bool {
 	if r.TLS != nil {
 		return true
@@ -157,33 +157,32 @@ func cameByTLS(r *http.Request) bool {
 	if trusted, _ := caddyhttp.GetVar(r.Context(), caddyhttp.TrustedProxyVarKey).(bool); !trusted {
 		return false
 	}
-	for said := range strings.SplitSeq(strings.Join(r.Header.Values("X-Forwarded-Proto"), ","), ",") {
-		if said = strings.ToLower(strings.TrimSpace(said)); said == "https" || said == "wss" {
+	for proto := range strings.SplitSeq(strings.Join(r.Header.Values("X-Forwarded-Proto"), ","), ",") {
+		if proto = strings.ToLower(strings.TrimSpace(proto)); proto == "https" || proto == "wss" {
 			return true
 		}
 	}
 	return false
 }
 
-// allows reports whether a client may go wherever its request leads to.
+// allows reports whether the client is allowed on every route that its path could match.
 func (m *match) allows(r *http.Request) bool {
 	closed := func(to *route) bool { return len(to.config.Allow) > 0 && !allowed(to.config.Allow, clientOf(r)) }
 	return !closed(m.route) && !slices.ContainsFunc(m.others, closed)
 }
 
-// clientOf is the address of a client as Caddy sees it through trusted proxies;
-// it is invalid when there is none.
+// clientOf returns the client's address as Caddy determined it, taking trusted proxies into
+// account. It returns the zero Addr if there is none.
 func clientOf(r *http.Request) netip.Addr {
 	text, _ := caddyhttp.GetVar(r.Context(), caddyhttp.ClientIPVarKey).(string)
 	if host, _, err := net.SplitHostPort(text); err == nil {
 		text = host
 	}
-	address, _ := netip.ParseAddr(text) // what is none is in no prefix
+	address, _ := netip.ParseAddr(text) // the zero Addr matches no prefix
 	return address
 }
 
-// observe serves a request and says how that went to the access log and the
-// metrics.
+// observe serves a request and records it in the metrics and the access log.
 func (h *handler) observe(w http.ResponseWriter, r *http.Request, next caddyhttp.Handler, m match) error {
 	found, options := m.route, &h.server.options
 	start := options.Now()
@@ -211,7 +210,7 @@ func (h *handler) observe(w http.ResponseWriter, r *http.Request, next caddyhttp
 	return err
 }
 
-// statusWriter remembers how an answer began and how long it was.
+// statusWriter records the status and body size of a response.
 type statusWriter struct {
 	*caddyhttp.ResponseWriterWrapper
 	status int

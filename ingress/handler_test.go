@@ -14,8 +14,8 @@ import (
 
 func TestRouting(t *testing.T) {
 	w := start(t, nil)
-	root, api, admin, wild, other := replica(t, "root", says("root")), replica(t, "api", says("api")),
-		replica(t, "admin", says("admin")), replica(t, "wild", says("wild")), replica(t, "other", says("other"))
+	root, api, admin, wild, other := replica(t, "root", identify("root")), replica(t, "api", identify("api")),
+		replica(t, "admin", identify("admin")), replica(t, "wild", identify("wild")), replica(t, "other", identify("other"))
 	stripped := plain("shop.example", "/api", api)
 	stripped.StripPath = true
 	w.set(Config{Routes: []Route{
@@ -36,7 +36,7 @@ func TestRouting(t *testing.T) {
 		{"shop.example", "/apis", 200, "root GET /apis"},
 		{"shop.example", "/api/admin", 200, "admin GET /api/admin"},
 		{"shop.example", "/api/admin/x", 200, "admin GET /api/admin/x"},
-		// No spelling of a path leads around the route for it.
+		// No alternative spelling of a path bypasses its route.
 		{"shop.example", "/x/../api/admin/y", 200, "admin GET /x/../api/admin/y"},
 		{"shop.example", "//api//admin", 200, "admin GET //api//admin"},
 		{"shop.example", "/%61pi/admin", 200, "admin GET /%61pi/admin"},
@@ -75,12 +75,12 @@ func TestOptionsOfRoutes(t *testing.T) {
 		if r.URL.Path == "/body" {
 			select {
 			case <-hang:
-			case <-time.After(300 * time.Millisecond): // longer than the route's time
+			case <-time.After(300 * time.Millisecond): // longer than the route's timeout
 			}
 		}
 		io.WriteString(w, "done")
 	}))
-	t.Cleanup(func() { close(hang) }) // before the replica waits for its handlers
+	t.Cleanup(func() { close(hang) }) // runs before the replica's cleanup waits for its handlers
 	limited, closed, open, timed, secure := plain("body.example", "/", echo), plain("closed.example", "/", echo),
 		plain("open.example", "/", echo), plain("slow.example", "/", slow), plain("tls.example", "/", echo)
 	limited.MaxBody = 10
@@ -171,8 +171,8 @@ func TestForwardedHeaders(t *testing.T) {
 	})
 }
 
-// A proxy that ends TLS must not be sent to https for ever, and a client must not get
-// around the redirect by what it writes.
+// Requests from a trusted proxy that terminates TLS must not be redirected in a loop. Other clients
+// must not avoid the redirect by forging X-Forwarded-Proto.
 func TestRedirectBehindProxy(t *testing.T) {
 	for _, test := range []struct {
 		trusted string
@@ -182,7 +182,7 @@ func TestRedirectBehindProxy(t *testing.T) {
 		{"127.0.0.0/8", []string{"https"}, 200},
 		{"127.0.0.0/8", []string{"HTTPS"}, 200},
 		{"127.0.0.0/8", []string{"wss"}, 200},
-		{"127.0.0.0/8", []string{"https, http"}, 200}, // a second proxy behind the one that ends TLS
+		{"127.0.0.0/8", []string{"https, http"}, 200}, // a second proxy behind the one that terminates TLS
 		{"127.0.0.0/8", []string{"https", "http"}, 200},
 		{"127.0.0.0/8", []string{"http"}, 308},
 		{"127.0.0.0/8", nil, 308},
@@ -191,7 +191,7 @@ func TestRedirectBehindProxy(t *testing.T) {
 	} {
 		t.Run(fmt.Sprintf("%s %q", test.trusted, test.protos), func(t *testing.T) {
 			w := start(t, nil)
-			route := plain("a.example", "/", replica(t, "a", says("a")))
+			route := plain("a.example", "/", replica(t, "a", identify("a")))
 			route.TLS = desired.TLSSecret
 			config := Config{Routes: []Route{route}}
 			if test.trusted != "" {

@@ -7,42 +7,45 @@ import (
 	"time"
 )
 
-// An ingress ends without a request that is lost: its ports may go to the next program with
-// the connections that wait in their queues, and what is in flight has some time to end.
+// This file lets an ingress shut down without losing requests. The listening sockets can be handed
+// to the next edge process, together with the connections in their accept queues, and requests in
+// flight get time to finish.
 
-// leave stops accepting, and shows each port to keep before it is closed. What was accepted
-// before goes to Caddy, which has to run until then.
-func (s *sockets) leave(ctx context.Context, keep func(uint16, *os.File)) {
+// handOver stops accepting connections, passes each listening socket to keep, and then closes it.
+// Connections that were already accepted are still delivered to Caddy, so Caddy must keep running
+// until handOver returns.
+func (s *sockets) handOver(ctx context.Context, keep func(uint16, *os.File)) {
 	s.mu.Lock()
 	open := s.open
 	s.open = map[uint16]*socket{}
 	s.mu.Unlock()
 	for port, socket := range open {
-		// keep may have the port block, as File.Fd does: for all who have it open. An accept
-		// that begins then never returns, and Close waits for it.
+		// Stop the accept loop first. keep may switch the socket to blocking mode, as File.Fd does,
+		// and that affects every descriptor of the socket. An Accept that started afterwards would
+		// never return, and Close would wait for it.
 		tcp, ok := socket.listener.(*net.TCPListener)
 		if !ok || tcp.SetDeadline(time.Unix(1, 0)) != nil {
 			_ = socket.listener.Close()
 		}
 		select {
 		case <-socket.ended:
-		case <-ctx.Done(): // Caddy takes nothing from this port
+		case <-ctx.Done(): // Caddy is not accepting from this port
 			close(socket.quit)
 			<-socket.ended
 		}
 		if ok && keep != nil {
-			if file, err := tcp.File(); err == nil { // else it is refused for a moment
+			if file, err := tcp.File(); err == nil { // on error, connections are refused until the next process listens
 				keep(port, file)
 				file.Close()
 			}
 		}
-		_ = socket.listener.Close() // which leaves the descriptors of others open
+		_ = socket.listener.Close() // duplicated descriptors stay open
 	}
 }
 
-// take returns the listener of a port that the program before has left open, nil where there
-// is none.
-func (s *sockets) take(port uint16) net.Listener {
+// takeInherited returns the listener for port that the previous process handed over, or nil if
+// there is none.
+func (s *sockets) takeInherited(port uint16) net.Listener {
 	file := s.inherited[port]
 	if file == nil {
 		return nil
@@ -56,26 +59,27 @@ func (s *sockets) take(port uint16) net.Listener {
 	return l
 }
 
-// refuse closes the ports of the program before that nobody has taken.
-func (s *sockets) refuse() {
+// closeInherited closes the inherited sockets that were not taken.
+func (s *sockets) closeInherited() {
 	for _, file := range s.inherited {
 		file.Close()
 	}
 	s.inherited = nil
 }
 
-// end is stop at the end of Run.
-func (a *applier) end(ctx context.Context) error {
+// shutdown stops Caddy at the end of Run. If Options.Drain is set, it also hands over the sockets
+// and drains requests.
+func (a *applier) shutdown(ctx context.Context) error {
 	s := a.server
-	s.sockets.refuse()
+	s.sockets.closeInherited()
 	if s.options.Drain == 0 || !a.running {
 		return a.stop()
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), s.options.Drain)
 	defer cancel()
-	s.sockets.leave(ctx, s.options.Leave)
-	s.ending.Store(true)
-	pause(ctx, settle) // for the connections that Caddy has just got, and for clients to leave theirs
+	s.sockets.handOver(ctx, s.options.Leave)
+	s.draining.Store(true)
+	pause(ctx, settleDelay) // let new connections send their request, and clients close theirs
 	err := a.stop()
 	s.closeTunnels(func(*backend) bool { return true })
 	s.drain(ctx)
@@ -91,16 +95,17 @@ func pause(ctx context.Context, d time.Duration) {
 	}
 }
 
-// drain waits for the end of all requests. Caddy closes each connection behind its last answer,
-// but not those of TCP routes, which may go on for ever.
+// drain waits for all requests to finish, and then briefly for connections to close. Caddy closes
+// HTTP connections after their last response, but connections of TCP routes may stay open
+// indefinitely.
 func (s *Server) drain(ctx context.Context) {
-	const look = 10 * time.Millisecond
+	const pollInterval = 10 * time.Millisecond
 	for s.limits.requests.count() > 0 && ctx.Err() == nil {
-		pause(ctx, look)
+		pause(ctx, pollInterval)
 	}
-	ctx, cancel := context.WithTimeout(ctx, settle)
+	ctx, cancel := context.WithTimeout(ctx, settleDelay)
 	defer cancel()
 	for s.limits.connections.count() > 0 && ctx.Err() == nil {
-		pause(ctx, look)
+		pause(ctx, pollInterval)
 	}
 }

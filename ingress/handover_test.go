@@ -17,20 +17,20 @@ import (
 	"time"
 )
 
-// crowdOf asks a server all the time, by new connections and by kept ones.
-type crowdOf struct {
-	asked, failed atomic.Int64
-	first         atomic.Pointer[string] // of the failures
-	clients       sync.WaitGroup
+// loadGenerator sends requests continuously and counts failures.
+type loadGenerator struct {
+	sent, failed atomic.Int64
+	first        atomic.Pointer[string] // first failure
+	clients      sync.WaitGroup
 }
 
-func (c *crowdOf) ask(ctx context.Context, transport http.RoundTripper, url, host string) {
+func (c *loadGenerator) start(ctx context.Context, transport http.RoundTripper, url, host string) {
 	c.clients.Go(func() {
 		for ctx.Err() == nil {
 			r, _ := http.NewRequest(http.MethodGet, url, nil)
 			r.Host = host
 			response, err := transport.RoundTrip(r)
-			c.asked.Add(1)
+			c.sent.Add(1)
 			if err == nil {
 				_, err = io.Copy(io.Discard, response.Body)
 				response.Body.Close()
@@ -47,7 +47,7 @@ func (c *crowdOf) ask(ctx context.Context, transport http.RoundTripper, url, hos
 	})
 }
 
-// leaveIn keeps the ports of a server for the next one.
+// leaveIn returns an Options.Leave function that duplicates each socket into left.
 func leaveIn(t *testing.T, left map[uint16]*os.File) func(uint16, *os.File) {
 	return func(port uint16, listener *os.File) {
 		descriptor, err := syscall.Dup(int(listener.Fd()))
@@ -58,33 +58,33 @@ func leaveIn(t *testing.T, left map[uint16]*os.File) func(uint16, *os.File) {
 	}
 }
 
-// TestNextProgramLosesNothing has one server after another go on with the same ports.
-func TestNextProgramLosesNothing(t *testing.T) {
+// No request fails while several servers in succession hand over the same ports.
+func TestHandoverLosesNoRequests(t *testing.T) {
 	slow := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path == "/slow" {
 			<-time.After(700 * time.Millisecond)
 		}
-		says("a").ServeHTTP(w, r)
+		identify("a").ServeHTTP(w, r)
 	})
 	a := replica(t, "a", slow)
 	left := map[uint16]*os.File{}
-	options := func(o *Options) { o.Inherited, o.Drain, o.Leave = maps.Clone(left), patience, leaveIn(t, left) }
+	options := func(o *Options) { o.Inherited, o.Drain, o.Leave = maps.Clone(left), waitTimeout, leaveIn(t, left) }
 	w := start(t, options)
 	config := Config{Routes: []Route{plain("a.example", "/", a), encrypted("b.example", a)}, Certificates: []Certificate{w.certificate("b.example")}}
 	w.set(config)
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
-	var all crowdOf
+	var all loadGenerator
 	for range 3 {
-		all.ask(ctx, &http.Transport{DisableKeepAlives: true}, "http://"+w.http+"/", "a.example")
+		all.start(ctx, &http.Transport{DisableKeepAlives: true}, "http://"+w.http+"/", "a.example")
 	}
-	all.ask(ctx, &http.Transport{}, "http://"+w.http+"/", "a.example")
-	all.ask(ctx, &http.Transport{DisableKeepAlives: true}, "http://"+w.http+"/slow", "a.example")
-	all.ask(ctx, w.client(func(p *http.Protocols) { p.SetHTTP2(true) }), "https://b.example/", "b.example")
+	all.start(ctx, &http.Transport{}, "http://"+w.http+"/", "a.example")
+	all.start(ctx, &http.Transport{DisableKeepAlives: true}, "http://"+w.http+"/slow", "a.example")
+	all.start(ctx, w.client(func(p *http.Protocols) { p.SetHTTP2(true) }), "https://b.example/", "b.example")
 	ports := w.options
 	for range 3 {
-		before := all.asked.Load()
-		eventually(t, "requests", func() bool { return all.asked.Load() > before+50 })
+		before := all.sent.Load()
+		eventually(t, "requests", func() bool { return all.sent.Load() > before+50 })
 		w.end()
 		if len(left) != 2 {
 			t.Fatalf("%d ports are left", len(left))
@@ -95,47 +95,47 @@ func TestNextProgramLosesNothing(t *testing.T) {
 		})
 		w.set(config)
 	}
-	before := all.asked.Load()
-	eventually(t, "requests", func() bool { return all.asked.Load() > before+50 })
+	before := all.sent.Load()
+	eventually(t, "requests", func() bool { return all.sent.Load() > before+50 })
 	cancel()
 	all.clients.Wait()
 	if all.failed.Load() > 0 {
-		t.Errorf("%d of %d requests failed, the first with: %s", all.failed.Load(), all.asked.Load(), *all.first.Load())
+		t.Errorf("%d of %d requests failed, the first with: %s", all.failed.Load(), all.sent.Load(), *all.first.Load())
 	}
-	t.Logf("%d requests", all.asked.Load())
+	t.Logf("%d requests", all.sent.Load())
 	w.end()
 	for _, file := range left {
 		file.Close()
 	}
 }
 
-// TestPortsAreClosed has a server end that nobody follows, and one that needs no port of the
-// program before.
+// An inherited port that the new server does not need is closed. So are the ports of a server that
+// has no successor.
 func TestPortsAreClosed(t *testing.T) {
 	left := map[uint16]*os.File{}
-	w := start(t, func(o *Options) { o.Drain, o.Leave = patience, leaveIn(t, left) })
-	w.set(Config{Routes: []Route{plain("a.example", "/", replica(t, "a", says("a")))}})
+	w := start(t, func(o *Options) { o.Drain, o.Leave = waitTimeout, leaveIn(t, left) })
+	w.set(Config{Routes: []Route{plain("a.example", "/", replica(t, "a", identify("a")))}})
 	w.end()
-	next := start(t, func(o *Options) { o.Inherited, o.Drain = left, patience })
+	next := start(t, func(o *Options) { o.Inherited, o.Drain = left, waitTimeout })
 	refused := func() bool {
 		_, err := http.Get("http://" + w.http)
 		return err != nil
 	}
 	next.set(Config{})
 	eventually(t, "a port that nobody needs to be closed", refused)
-	next.set(Config{Routes: []Route{plain("a.example", "/", replica(t, "a", says("a")))}})
+	next.set(Config{Routes: []Route{plain("a.example", "/", replica(t, "a", identify("a")))}})
 	next.end()
 	eventually(t, "the port to be closed", refused)
 }
 
-// TestNobodyAcceptsFromAPortThatIsKept has a client come while the port is being kept for the
-// next server, by somebody who sets it to block: that server answers, and the first one ends.
-func TestNobodyAcceptsFromAPortThatIsKept(t *testing.T) {
+// A client connects during the handover, after Leave has put the socket into blocking mode. The old
+// server must still exit, and the new server must answer the client.
+func TestHandoverStopsAcceptingFirst(t *testing.T) {
 	left := map[uint16]*os.File{}
 	keep := leaveIn(t, left)
 	var client net.Conn
 	w := start(t, func(o *Options) {
-		o.Drain = patience
+		o.Drain = waitTimeout
 		o.Leave = func(port uint16, listener *os.File) {
 			keep(port, listener)
 			var err error
@@ -144,16 +144,16 @@ func TestNobodyAcceptsFromAPortThatIsKept(t *testing.T) {
 				return
 			}
 			fmt.Fprint(client, "GET / HTTP/1.1\r\nHost: a.example\r\n\r\n")
-			<-time.After(50 * time.Millisecond) // for the server that ends to take it, if it did
+			<-time.After(50 * time.Millisecond) // give the old server a chance to accept it wrongly
 		}
 	})
-	w.set(Config{Routes: []Route{plain("a.example", "/", replica(t, "a", says("first")))}})
+	w.set(Config{Routes: []Route{plain("a.example", "/", replica(t, "a", identify("first")))}})
 	w.end()
 	if client == nil {
 		t.FailNow()
 	}
-	next := start(t, func(o *Options) { o.Inherited, o.HTTPPort, o.Drain = left, w.options.HTTPPort, patience })
-	next.set(Config{Routes: []Route{plain("a.example", "/", replica(t, "a", says("next")))}})
+	next := start(t, func(o *Options) { o.Inherited, o.HTTPPort, o.Drain = left, w.options.HTTPPort, waitTimeout })
+	next.set(Config{Routes: []Route{plain("a.example", "/", replica(t, "a", identify("next")))}})
 	defer client.Close()
 	response, err := http.ReadResponse(bufio.NewReader(client), nil)
 	if err != nil {

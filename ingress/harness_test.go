@@ -31,11 +31,11 @@ import (
 	"github.com/jaco-sh/jaco/tests/rig"
 )
 
-// patience is how long a test waits for what must come.
-const patience = 8 * time.Second
+// waitTimeout is how long a test waits for an expected event.
+const waitTimeout = 8 * time.Second
 
-// world is a Server that runs, with the clients to ask it.
-type world struct {
+// testServer is a running Server with helpers for sending requests to it.
+type testServer struct {
 	t       testing.TB
 	server  *Server
 	http    string // host:port
@@ -43,10 +43,10 @@ type world struct {
 	log     *lockedBuffer
 	roots   *x509.CertPool
 	options Options
-	end     func() // ends the server before the test's end
+	end     func() // stops the server before the test ends
 }
 
-// lockedBuffer is a log that tests read while it is written.
+// lockedBuffer is a log buffer that is safe for concurrent use.
 type lockedBuffer struct {
 	mu sync.Mutex
 	b  bytes.Buffer
@@ -64,15 +64,15 @@ func (b *lockedBuffer) String() string {
 	return b.b.String()
 }
 
-// start runs a Server on loopback until the test ends. Caddy is global to the
-// process, so tests that start one are never parallel.
-func start(t testing.TB, change func(*Options)) *world {
+// start runs a Server on loopback until the test ends. Caddy is global to the process, so tests
+// that call start must not run in parallel.
+func start(t testing.TB, change func(*Options)) *testServer {
 	t.Helper()
-	w := &world{t: t, log: &lockedBuffer{}, roots: x509.NewCertPool()}
+	w := &testServer{t: t, log: &lockedBuffer{}, roots: x509.NewCertPool()}
 	w.options = Options{
 		Name: "t" + strings.ToLower(rand.Text()), Host: "127.0.0.1",
 		HTTPPort: rig.LoopbackPort(t), HTTPSPort: rig.LoopbackPort(t),
-		Storage: newFiles(t),
+		Storage: newTempStorage(t),
 		Log:     slog.New(slog.NewTextHandler(w.log, &slog.HandlerOptions{Level: slog.LevelInfo})),
 	}
 	if change != nil {
@@ -103,17 +103,17 @@ func start(t testing.TB, change func(*Options)) *world {
 	return w
 }
 
-// files is a storage that the test's end closes: a certificate that is on its way then goes
-// on for a moment, and would write into a directory that is being removed.
-type files struct {
+// tempStorage is a file storage that rejects writes after the test has ended. An order in progress
+// continues briefly, and would otherwise write into a directory that is being removed.
+type tempStorage struct {
 	certmagic.Storage
-	mu     sync.RWMutex // read while something is written
+	mu     sync.RWMutex // read-locked during each write
 	closed bool
 }
 
-func newFiles(t testing.TB) *files {
+func newTempStorage(t testing.TB) *tempStorage {
 	t.Helper()
-	f := &files{Storage: &certmagic.FileStorage{Path: t.TempDir()}}
+	f := &tempStorage{Storage: &certmagic.FileStorage{Path: t.TempDir()}}
 	t.Cleanup(func() {
 		f.mu.Lock()
 		defer f.mu.Unlock()
@@ -123,16 +123,16 @@ func newFiles(t testing.TB) *files {
 }
 
 // Lock implements certmagic.Storage.
-func (f *files) Lock(ctx context.Context, name string) error {
+func (f *tempStorage) Lock(ctx context.Context, name string) error {
 	return f.write(func() error { return f.Storage.Lock(ctx, name) })
 }
 
 // Store implements certmagic.Storage.
-func (f *files) Store(ctx context.Context, key string, value []byte) error {
+func (f *tempStorage) Store(ctx context.Context, key string, value []byte) error {
 	return f.write(func() error { return f.Storage.Store(ctx, key, value) })
 }
 
-func (f *files) write(do func() error) error {
+func (f *tempStorage) write(do func() error) error {
 	f.mu.RLock()
 	defer f.mu.RUnlock()
 	if f.closed {
@@ -146,7 +146,7 @@ func eventually(t testing.TB, what string, condition func() bool) {
 	t.Helper()
 	tick := time.NewTicker(5 * time.Millisecond)
 	defer tick.Stop()
-	limit := time.After(patience)
+	limit := time.After(waitTimeout)
 	for !condition() {
 		select {
 		case <-limit:
@@ -156,8 +156,8 @@ func eventually(t testing.TB, what string, condition func() bool) {
 	}
 }
 
-// set makes config what is served and waits until its listeners are there.
-func (w *world) set(config Config) {
+// set applies config and waits until its ports accept connections.
+func (w *testServer) set(config Config) {
 	w.t.Helper()
 	if err := w.server.Set(context.Background(), config); err != nil {
 		w.t.Fatal(err)
@@ -185,7 +185,7 @@ func (w *world) set(config Config) {
 	}
 }
 
-// replica is a backend whose answers are handler's.
+// replica starts an HTTP server with handler and returns it as a Backend.
 func replica(t testing.TB, name string, handler http.Handler) Backend {
 	t.Helper()
 	server := httptest.NewUnstartedServer(handler)
@@ -201,20 +201,20 @@ func replica(t testing.TB, name string, handler http.Handler) Backend {
 	return Backend{Replica: name, Address: netip.MustParseAddrPort(server.Listener.Addr().String()), Ready: true}
 }
 
-// says is a handler that answers with its name and what it was asked.
-func says(name string) http.Handler {
+// identify returns a handler that responds with name, the method and the request URI.
+func identify(name string) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Replica", name)
 		fmt.Fprintf(w, "%s %s %s", name, r.Method, r.RequestURI)
 	})
 }
 
-// dead is a backend that refuses connections.
+// dead returns a Backend that refuses connections.
 func dead(t testing.TB, name string) Backend {
 	return Backend{Replica: name, Address: netip.AddrPortFrom(netip.MustParseAddr("127.0.0.1"), rig.LoopbackPort(t)), Ready: true}
 }
 
-// plain is a route without TLS.
+// plain returns a route without TLS.
 func plain(domain, path string, backends ...Backend) Route {
 	return Route{
 		Target: Target{Deployment: "shop", Service: "web", Backends: backends},
@@ -222,16 +222,16 @@ func plain(domain, path string, backends ...Backend) Route {
 	}
 }
 
-// answer is what came back for a request.
-type answer struct {
+// result is the response to a request.
+type result struct {
 	status int
 	body   string
 	header http.Header
 	proto  string
 }
 
-// get asks the plain listener; edit changes the request.
-func (w *world) get(host, path string, edit ...func(*http.Request)) answer {
+// get sends a request to the HTTP port, after applying edit to it.
+func (w *testServer) get(host, path string, edit ...func(*http.Request)) result {
 	w.t.Helper()
 	r, err := http.NewRequest(http.MethodGet, "http://"+w.http+path, nil)
 	if err != nil {
@@ -244,8 +244,8 @@ func (w *world) get(host, path string, edit ...func(*http.Request)) answer {
 	return w.do(http.DefaultTransport, r)
 }
 
-// secure asks the TLS listener, by host's name.
-func (w *world) secure(transport http.RoundTripper, host, path string) answer {
+// secure sends a request for host to the HTTPS port.
+func (w *testServer) secure(transport http.RoundTripper, host, path string) result {
 	w.t.Helper()
 	r, err := http.NewRequest(http.MethodGet, "https://"+host+path, nil)
 	if err != nil {
@@ -254,7 +254,7 @@ func (w *world) secure(transport http.RoundTripper, host, path string) answer {
 	return w.do(transport, r)
 }
 
-func (w *world) do(transport http.RoundTripper, r *http.Request) answer {
+func (w *testServer) do(transport http.RoundTripper, r *http.Request) result {
 	w.t.Helper()
 	response, err := transport.RoundTrip(r)
 	if err != nil {
@@ -265,11 +265,11 @@ func (w *world) do(transport http.RoundTripper, r *http.Request) answer {
 	if err != nil {
 		w.t.Fatal(err)
 	}
-	return answer{response.StatusCode, string(body), response.Header, response.Proto}
+	return result{response.StatusCode, string(body), response.Header, response.Proto}
 }
 
-// client reaches any name at the TLS listener.
-func (w *world) client(protocols func(*http.Protocols)) *http.Transport {
+// client returns a transport that dials the HTTPS port for every host name.
+func (w *testServer) client(protocols func(*http.Protocols)) *http.Transport {
 	transport := &http.Transport{
 		DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
 			return new(net.Dialer).DialContext(ctx, "tcp", w.https)
@@ -282,9 +282,9 @@ func (w *world) client(protocols func(*http.Protocols)) *http.Transport {
 	return transport
 }
 
-// certificate is one of a user's own, for the routes of name, that w's clients trust. It is
-// good for others too.
-func (w *world) certificate(name string, others ...string) Certificate {
+// certificate returns a user-supplied certificate for the routes of name, and makes w's clients
+// trust it. The certificate also covers the names in others.
+func (w *testServer) certificate(name string, others ...string) Certificate {
 	w.t.Helper()
 	chain, key := selfSigned(w.t, &x509.Certificate{
 		Subject: pkix.Name{CommonName: name}, DNSNames: append([]string{name}, others...),
@@ -294,7 +294,7 @@ func (w *world) certificate(name string, others ...string) Certificate {
 	return Certificate{Secret: name, Domains: []string{name}, Chain: chain, Key: key}
 }
 
-// selfSigned makes a certificate that signed itself, and its key, in PEM.
+// selfSigned returns a self-signed certificate and its key as PEM.
 func selfSigned(t testing.TB, template *x509.Certificate) (chain, private []byte) {
 	t.Helper()
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)

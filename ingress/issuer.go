@@ -16,21 +16,23 @@ import (
 	"github.com/mholt/acmez/v3/acme"
 )
 
-// issuer orders certificates as Caddy's own issuer does, and decides when. Of a name
-// that is done by the node that has the cluster's lock; the others wait for that and
-// read what came of it. What it says No to is tried again by retries, never by
-// certmagic: that would keep the lock for as long.
+// issuer wraps Caddy's ACME issuer and decides when a certificate may be ordered. Only the node
+// that holds the cluster-wide lock for a name orders it. The other nodes wait for the lock and then
+// read the result from storage.
+//
+// All errors are marked as not retryable, because certmagic would hold the lock while it retries.
+// The retries type schedules the next attempt instead.
 type issuer struct {
 	caddytls.ACMEIssuer
-	// Staging is a directory that must issue before CA is asked; "" for none.
+	// Staging is the URL of a staging directory to order from before CA, or "" for none.
 	Staging string `json:"staging,omitempty"`
-	// Disabled orders nothing: what the storage has is served.
+	// Disabled turns off ordering. Certificates already in storage are still served.
 	Disabled bool `json:"disabled,omitempty"`
 
-	server    *Server
-	rehearsal *caddytls.ACMEIssuer // at the staging directory; nil without one
-	storage   certmagic.Storage
-	ctx       context.Context //nolint:containedctx // of Caddy's configuration: nothing is ordered for one that is gone
+	server        *Server
+	stagingIssuer *caddytls.ACMEIssuer // nil if Staging is ""
+	storage       certmagic.Storage
+	ctx           context.Context //nolint:containedctx // lifetime of Caddy's configuration; no order starts after it ends
 }
 
 // CaddyModule implements caddy.Module.
@@ -45,10 +47,10 @@ func (i *issuer) CaddyModule() caddy.ModuleInfo {
 func (i *issuer) Provision(ctx caddy.Context) error {
 	i.ctx, i.storage = ctx.Context, ctx.Storage()
 	if i.Staging != "" {
-		i.rehearsal = &caddytls.ACMEIssuer{
+		i.stagingIssuer = &caddytls.ACMEIssuer{
 			CA: i.Staging, Email: i.Email, Challenges: i.Challenges, TrustedRootsPEMFiles: i.TrustedRootsPEMFiles,
 		}
-		if err := i.rehearsal.Provision(ctx); err != nil {
+		if err := i.stagingIssuer.Provision(ctx); err != nil {
 			return fmt.Errorf("prepare the staging directory: %w", err)
 		}
 	}
@@ -61,13 +63,13 @@ func (i *issuer) Provision(ctx caddy.Context) error {
 // SetConfig implements caddytls.ConfigSetter.
 func (i *issuer) SetConfig(config *certmagic.Config) {
 	i.ACMEIssuer.SetConfig(config)
-	if i.rehearsal != nil {
-		i.rehearsal.SetConfig(config)
+	if i.stagingIssuer != nil {
+		i.stagingIssuer.SetConfig(config)
 	}
 }
 
-// renewalInfoAge is how long a CA's advice on when to renew stands that says nothing
-// of that itself.
+// renewalInfoAge is how long a CA's renewal information (ARI) stays valid if the CA sends no
+// Retry-After.
 const renewalInfoAge = 6 * time.Hour
 
 // GetRenewalInfo implements certmagic.RenewalInfoGetter.
@@ -80,7 +82,7 @@ func (i *issuer) GetRenewalInfo(ctx context.Context, certificate certmagic.Certi
 	return info, err
 }
 
-// Issue implements certmagic.Issuer. It makes one order at most that counts.
+// Issue implements certmagic.Issuer. It places at most one order with the production CA.
 func (i *issuer) Issue(ctx context.Context, request *x509.CertificateRequest) (*certmagic.IssuedCertificate, error) {
 	if i.Disabled {
 		return nil, certmagic.ErrNoRetry{Err: errors.New("no certificate is ordered here")}
@@ -88,7 +90,7 @@ func (i *issuer) Issue(ctx context.Context, request *x509.CertificateRequest) (*
 	if ctx.Err() != nil || i.ctx.Err() != nil {
 		return nil, certmagic.ErrNoRetry{Err: errors.New("the ingress was configured anew")}
 	}
-	ctx, end := outlive(ctx, i.ctx)
+	ctx, end := withGracePeriod(ctx, i.ctx)
 	defer end()
 	ctx, cancel := context.WithTimeout(ctx, OrderTime)
 	defer cancel()
@@ -96,31 +98,31 @@ func (i *issuer) Issue(ctx context.Context, request *x509.CertificateRequest) (*
 		return nil, certmagic.ErrNoRetry{Err: fmt.Errorf("an order for %q: one name each", request.DNSNames)}
 	}
 	name := request.DNSNames[0]
-	before, err := i.load(ctx, name)
+	before, err := i.loadOrder(ctx, name)
 	if err != nil {
-		return nil, certmagic.ErrNoRetry{Err: err} // and it is an orphan
+		return nil, certmagic.ErrNoRetry{Err: err} // queueStalled picks the name up again
 	}
-	order, certificate, err := i.try(ctx, request, before)
+	order, certificate, err := i.tryOrder(ctx, request, before)
 	if err != nil && ctx.Err() != nil {
 		return nil, certmagic.ErrNoRetry{Err: fmt.Errorf("order a certificate for %s: %w", name, ctx.Err())}
 	}
-	i.keep(ctx, name, before, order)
+	i.saveOrder(ctx, name, before, order)
 	if err != nil {
-		i.server.retries.later(name, order)
+		i.server.retries.schedule(name, order)
 		return nil, certmagic.ErrNoRetry{Err: err}
 	}
 	return certificate, nil
 }
 
-// finishTime is how long an order goes on after Caddy was given another configuration
-// or was stopped: what the CA has begun would be ordered again.
-const finishTime = 30 * time.Second
+// orderGracePeriod is how long an order may continue after Caddy was reloaded or stopped. Aborting
+// it at once would mean ordering the same certificate twice.
+const orderGracePeriod = 30 * time.Second
 
-// outlive is a context that ends so long after either of two. End is called when it is
-// not needed any more.
-func outlive(ctx, other context.Context) (longer context.Context, end func()) {
+// withGracePeriod returns a context that is canceled orderGracePeriod after ctx or other is done.
+// The caller must call end to release it.
+func withGracePeriod(ctx, other context.Context) (longer context.Context, end func()) {
 	longer, cancel := context.WithCancel(context.WithoutCancel(ctx))
-	later := func() { time.AfterFunc(finishTime, cancel) }
+	later := func() { time.AfterFunc(orderGracePeriod, cancel) }
 	stops := []func() bool{context.AfterFunc(ctx, later), context.AfterFunc(other, later)}
 	return longer, func() {
 		for _, stop := range stops {
@@ -130,41 +132,41 @@ func outlive(ctx, other context.Context) (longer context.Context, end func()) {
 	}
 }
 
-// refused reports whether an error is a CA's word about the name, not a CA that is
-// away or has trouble of its own.
-func refused(err error) bool {
+// isRejection reports whether err means that the CA rejected the order itself, as opposed to a
+// network error, a server error or a rate limit.
+func isRejection(err error) bool {
 	var problem acme.Problem
 	return errors.As(err, &problem) && problem.Status < http.StatusInternalServerError && problem.Status != http.StatusTooManyRequests &&
 		problem.Type != acme.ProblemTypeRateLimited && problem.Type != acme.ProblemTypeServerInternal
 }
 
-// try orders a certificate unless it is not the time or the name leads elsewhere,
-// and returns how it stands with the name after that.
-func (i *issuer) try(ctx context.Context, request *x509.CertificateRequest, order Order) (Order, *certmagic.IssuedCertificate, error) {
+// tryOrder orders a certificate, unless the name is in backoff or does not point to this cluster.
+// It returns the updated Order.
+func (i *issuer) tryOrder(ctx context.Context, request *x509.CertificateRequest, order Order) (Order, *certmagic.IssuedCertificate, error) {
 	name, options := request.DNSNames[0], &i.server.options
-	if !i.server.challenges.mayOrder(name) {
+	if !i.server.caddyStorage.mayOrder(name) {
 		return order, nil, errors.New("another node has just tried to order it")
 	}
 	due := !options.Now().Before(order.Next)
 	if !due && !order.Held {
-		return order, nil, order.waits()
+		return order, nil, order.postponedError()
 	}
 	if !due || order.Next.IsZero() {
-		if reason := i.server.elsewhere(ctx, name); reason != "" {
+		if reason := i.server.checkDomain(ctx, name); reason != "" {
 			order = order.hold(options.Now(), reason)
-			return order, nil, order.waits()
+			return order, nil, order.postponedError()
 		}
 	}
-	// Staging fails an order whose name is the matter, and no other: a renewal does
-	// not depend on it, nor does anything when it is away.
-	if i.rehearsal != nil && !order.Staged && (order.Failures > 0 || !i.has(ctx, name)) {
-		if err := i.rehearse(ctx, request); err != nil && refused(err) {
+	// Use staging for a name's first certificate and after failures, but not for a routine renewal.
+	// Only a rejection fails the order. If staging is unavailable, continue with the production CA.
+	if i.stagingIssuer != nil && !order.Staged && (order.Failures > 0 || !i.hasCertificate(ctx, name)) {
+		if err := i.issueStaging(ctx, request); err != nil && isRejection(err) {
 			options.Log.Warn("the staging directory issues no certificate", "domain", name, "error", reasonOf(err))
 			return order.fail(options.Now(), true, err), nil, fmt.Errorf("staging: %w", err)
 		}
 		order.Staged = true
 	}
-	certificate, err := i.ACMEIssuer.Issue(once(ctx), request)
+	certificate, err := i.ACMEIssuer.Issue(asFirstAttempt(ctx), request)
 	if err != nil {
 		options.Log.Warn("the CA issues no certificate", "domain", name, "error", reasonOf(err))
 		return order.fail(options.Now(), false, err), nil, err
@@ -173,27 +175,27 @@ func (i *issuer) try(ctx context.Context, request *x509.CertificateRequest, orde
 	return Order{}, certificate, nil
 }
 
-// rehearse has the staging directory issue.
-func (i *issuer) rehearse(ctx context.Context, request *x509.CertificateRequest) error {
-	if err := i.rehearsal.PreCheck(ctx, request.DNSNames, false); err != nil {
+// issueStaging orders a certificate from the staging directory and discards it.
+func (i *issuer) issueStaging(ctx context.Context, request *x509.CertificateRequest) error {
+	if err := i.stagingIssuer.PreCheck(ctx, request.DNSNames, false); err != nil {
 		return err
 	}
-	_, err := i.rehearsal.Issue(once(ctx), request)
+	_, err := i.stagingIssuer.Issue(asFirstAttempt(ctx), request)
 	return err
 }
 
-// once says that this is the first attempt: certmagic's issuer has a staging
-// directory of its own for others.
-func once(ctx context.Context) context.Context {
+// asFirstAttempt marks ctx as a first attempt. On later attempts certmagic's issuer would use its
+// own staging directory.
+func asFirstAttempt(ctx context.Context) context.Context {
 	return context.WithValue(ctx, certmagic.AttemptsCtxKey, new(int))
 }
 
-// has reports whether there is a certificate for a name from before.
-func (i *issuer) has(ctx context.Context, name string) bool {
+// hasCertificate reports whether storage already holds a certificate for name.
+func (i *issuer) hasCertificate(ctx context.Context, name string) bool {
 	return i.storage.Exists(ctx, certmagic.StorageKeys.SiteCert(i.IssuerKey(), name))
 }
 
-// directory is the CA's.
+// directory returns the URL of the production CA's directory.
 func (i *issuer) directory() string {
 	if i.CA == "" {
 		return certmagic.LetsEncryptProductionCA
@@ -201,9 +203,9 @@ func (i *issuer) directory() string {
 	return i.CA
 }
 
-// load reads how it stands with a name. With another CA than the last all begins
-// anew.
-func (i *issuer) load(ctx context.Context, name string) (Order, error) {
+// loadOrder reads the stored Order for name. It returns a fresh Order if there is none, or if the
+// stored one is unreadable or for a different CA.
+func (i *issuer) loadOrder(ctx context.Context, name string) (Order, error) {
 	fresh := Order{CA: i.directory()}
 	data, err := i.storage.Load(ctx, OrderKey(name))
 	if errors.Is(err, fs.ErrNotExist) {
@@ -214,14 +216,14 @@ func (i *issuer) load(ctx context.Context, name string) (Order, error) {
 	}
 	var order Order
 	if err := json.Unmarshal(data, &order); err != nil || order.CA != fresh.CA {
-		return fresh, nil //nolint:nilerr // what cannot be read is written anew
+		return fresh, nil //nolint:nilerr // an unreadable record is overwritten
 	}
 	return order, nil
 }
 
-// keep writes how it stands with a name, if that is news. What cannot be written
-// is known to this node alone.
-func (i *issuer) keep(ctx context.Context, name string, before, order Order) {
+// saveOrder stores order if it differs from before. The zero Order deletes the stored record. A
+// write error is only logged, and other nodes then do not learn of the attempt.
+func (i *issuer) saveOrder(ctx context.Context, name string, before, order Order) {
 	var err error
 	switch order {
 	case before:

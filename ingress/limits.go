@@ -10,69 +10,72 @@ import (
 	"time"
 )
 
-// What clients can have of the ingress is bounded: the header of a request, and how many
-// connections and requests there are at a time, in all and of one client. With that its
-// memory is bounded too. Who wants more is told so: by 431, 503 and 429.
+// The ingress limits the size of request headers and the number of concurrent connections and
+// requests, both in total and per client. This also bounds its memory use. Clients get status 431
+// for an oversized header, 503 at the total limit and 429 at the per-client limit.
 
 const (
 	// defaultHeader is the default of Options.MaxHeader.
 	defaultHeader = 64 << 10
-	// defaultConnections is that of Options.Connections.
+	// defaultConnections is the default of Options.Connections.
 	defaultConnections = 16_384
-	// spare is the part of Connections that there are more, for telling clients that there
-	// are too many. Beyond these they are closed at once.
-	spare = 16
-	// complainEvery is the least time between two lines in the log about that.
-	complainEvery = time.Minute
+	// Up to Connections/excessDivisor connections over the limit are accepted, in order to send
+	// them an error response. Any more are closed immediately.
+	excessDivisor = 16
+	// limitLogInterval is the minimum time between two warnings about refused clients.
+	limitLogInterval = time.Minute
 )
 
-// crowd counts what clients have open.
-type crowd struct {
-	all, each int
+// clientCounter counts open connections or requests, in total and per client.
+type clientCounter struct {
+	maxTotal, maxPerClient int
 
-	mu    sync.Mutex // guards the fields below
-	total int
-	of    map[netip.Addr]int
+	mu       sync.Mutex // guards the fields below
+	total    int
+	byClient map[netip.Addr]int
 }
 
-func newCrowd(all, each int) *crowd { return &crowd{all: all, each: each, of: map[netip.Addr]int{}} }
+func newClientCounter(all, each int) *clientCounter {
+	return &clientCounter{maxTotal: all, maxPerClient: each, byClient: map[netip.Addr]int{}}
+}
 
-// enter counts one more of a client. Status is 0 or why there should not be: 503 when there
-// are too many in all, 429 when they are the client's.
-func (c *crowd) enter(client netip.Addr) (status int) {
+// enter increments the counts for client. It returns 429 if the client is over its limit, 503 if
+// the total is over the limit, and 0 otherwise. The caller must call leave in every case.
+func (c *clientCounter) enter(client netip.Addr) (status int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.total++
-	c.of[client]++
+	c.byClient[client]++
 	switch {
-	case client.IsValid() && c.of[client] > c.each:
+	case client.IsValid() && c.byClient[client] > c.maxPerClient:
 		return http.StatusTooManyRequests
-	case c.total > c.all:
+	case c.total > c.maxTotal:
 		return http.StatusServiceUnavailable
 	}
 	return 0
 }
 
-// leave counts one less.
-func (c *crowd) leave(client netip.Addr) {
+// leave undoes enter.
+func (c *clientCounter) leave(client netip.Addr) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.total--
-	if c.of[client]--; c.of[client] == 0 {
-		delete(c.of, client)
+	if c.byClient[client]--; c.byClient[client] == 0 {
+		delete(c.byClient, client)
 	}
 }
 
-// count is how many there are.
-func (c *crowd) count() int {
+// count returns the total.
+func (c *clientCounter) count() int {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.total
 }
 
-// sameClient is the address by which a client is counted: one of IPv6 has a whole /64. That
-// of a trusted proxy is invalid: many come from there.
-func sameClient(address netip.Addr, trusted []netip.Prefix) netip.Addr {
+// clientKey returns the address under which a client is counted. IPv6 clients are grouped by /64.
+// For a trusted proxy, which serves many clients, it returns the zero Addr, which has no per-client
+// limit.
+func clientKey(address netip.Addr, trusted []netip.Prefix) netip.Addr {
 	address = address.Unmap().WithZone("")
 	if !address.IsValid() || slices.ContainsFunc(trusted, func(p netip.Prefix) bool { return p.Contains(address) }) {
 		return netip.Addr{}
@@ -83,59 +86,60 @@ func sameClient(address netip.Addr, trusted []netip.Prefix) netip.Addr {
 	return address
 }
 
-// limits are those of a Server.
+// limits enforces a Server's connection and request limits.
 type limits struct {
 	server                *Server
-	connections, requests *crowd
+	connections, requests *clientCounter
 
 	mu         sync.Mutex             // guards the fields below
-	excess     map[netip.AddrPort]int // connections beyond the limits, with the answer to them
-	complained time.Time
+	excess     map[netip.AddrPort]int // connections over the limits, with the status to send
+	lastLogged time.Time
 }
 
 func newLimits(s *Server) *limits {
 	o := &s.options
 	return &limits{
 		server: s, excess: map[netip.AddrPort]int{},
-		connections: newCrowd(o.Connections, o.ConnectionsPerClient), requests: newCrowd(o.Connections, o.ConnectionsPerClient),
+		connections: newClientCounter(o.Connections, o.ConnectionsPerClient), requests: newClientCounter(o.Connections, o.ConnectionsPerClient),
 	}
 }
 
-// place is a connection that is counted.
-type place struct {
+// countedConn is a connection that counts against the limits until it is closed.
+type countedConn struct {
 	*net.TCPConn
-	leave func()
+	release func()
 }
 
 // Close implements net.Conn.
-func (p *place) Close() error {
-	p.leave()
+func (p *countedConn) Close() error {
+	p.release()
 	return p.TCPConn.Close()
 }
 
-// admit counts a connection until it is closed. It returns nil for one that it has closed.
+// admit counts conn until it is closed. If there are too many connections even to send an error
+// response, it closes conn and returns nil.
 func (l *limits) admit(conn net.Conn) net.Conn {
 	tcp, ok := conn.(*net.TCPConn)
 	if !ok {
 		return conn
 	}
 	remote, _ := netip.ParseAddrPort(conn.RemoteAddr().String())
-	client := sameClient(remote.Addr(), l.server.table.Load().proxies)
+	client := clientKey(remote.Addr(), l.server.table.Load().proxies)
 	status := l.connections.enter(client)
 	if status != 0 {
-		l.complain(status, remote.Addr())
+		l.logRefusal(status, remote.Addr())
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if status != 0 && len(l.excess) >= max(l.connections.all/spare, 1) {
+	if status != 0 && len(l.excess) >= max(l.connections.maxTotal/excessDivisor, 1) {
 		l.connections.leave(client)
-		_ = conn.Close() // there is nobody left to tell it
+		_ = conn.Close()
 		return nil
 	}
 	if status != 0 {
 		l.excess[remote] = status
 	}
-	return &place{tcp, sync.OnceFunc(func() {
+	return &countedConn{tcp, sync.OnceFunc(func() {
 		l.connections.leave(client)
 		l.mu.Lock()
 		defer l.mu.Unlock()
@@ -143,8 +147,9 @@ func (l *limits) admit(conn net.Conn) net.Conn {
 	})}
 }
 
-// refused is the answer to what comes by a connection; 0: it is within the limits.
-func (l *limits) refused(remote string) int {
+// excessStatus returns the error status for the connection from remote, or 0 if that connection is
+// within the limits.
+func (l *limits) excessStatus(remote string) int {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if len(l.excess) == 0 {
@@ -154,19 +159,19 @@ func (l *limits) refused(remote string) int {
 	return l.excess[address]
 }
 
-// begin counts a request until end is called. It reports false when it has answered that
-// there are too many.
+// begin counts a request until end is called. If the request exceeds a limit, begin writes the
+// error response and returns false.
 func (l *limits) begin(w http.ResponseWriter, r *http.Request) (end func(), ok bool) {
-	status, client := l.refused(r.RemoteAddr), sameClient(clientOf(r), l.server.table.Load().proxies)
+	status, client := l.excessStatus(r.RemoteAddr), clientKey(clientOf(r), l.server.table.Load().proxies)
 	end = func() {}
 	if status == 0 {
 		if status = l.requests.enter(client); status == 0 {
 			return func() { l.requests.leave(client) }, true
 		}
 		l.requests.leave(client)
-		l.complain(status, client)
+		l.logRefusal(status, client)
 	}
-	if r.ProtoMajor < 3 { // which has no such header
+	if r.ProtoMajor < 3 { // HTTP/3 has no Connection header
 		w.Header().Set("Connection", "close")
 	}
 	w.Header().Set("Retry-After", retryAfter)
@@ -176,19 +181,19 @@ func (l *limits) begin(w http.ResponseWriter, r *http.Request) (end func(), ok b
 	if status == http.StatusTooManyRequests {
 		text += " from your address"
 	}
-	_, _ = fmt.Fprintf(w, "%d: %s\n", status, text) // a client that went is no error
+	_, _ = fmt.Fprintf(w, "%d: %s\n", status, text) // the client may have disconnected
 	return end, false
 }
 
-// complain tells the operator, now and then.
-func (l *limits) complain(status int, client netip.Addr) {
+// logRefusal logs a warning, at most once per limitLogInterval.
+func (l *limits) logRefusal(status int, client netip.Addr) {
 	now := l.server.options.Now()
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if now.Sub(l.complained) < complainEvery {
+	if now.Sub(l.lastLogged) < limitLogInterval {
 		return
 	}
-	l.complained = now
+	l.lastLogged = now
 	l.server.options.Log.Warn("clients are refused: they have too many connections or requests; see ingress_limits in jacod.yaml", "status", status,
-		"client", client.String(), "connections", l.connections.count(), "requests", l.requests.count(), "limit", l.connections.all, "limit_per_client", l.connections.each)
+		"client", client.String(), "connections", l.connections.count(), "requests", l.requests.count(), "limit", l.connections.maxTotal, "limit_per_client", l.connections.maxPerClient)
 }

@@ -16,20 +16,21 @@ import (
 	"github.com/caddyserver/caddy/v2/modules/caddyhttp"
 )
 
-// Caddy opens its listeners anew with each load and closes the old ones, and
-// what waits in an old one's queue is reset. So the sockets are ours and outlive
-// loads: Caddy is given views of them, as a network of our own. Nor does
-// net/http answer a connection whose first request it reads after its server was
-// told to shut down, so that no connection is handed out just before a load.
+// On every reload Caddy opens new listeners and closes the old ones, which resets the connections
+// in their accept queues. To avoid that, this package owns the sockets and keeps them open across
+// reloads. Caddy gets a socketView of each, through a custom network type.
+//
+// In addition, net/http does not answer a connection whose first request arrives after Shutdown was
+// called. No connections are therefore passed to Caddy shortly before a reload.
 
-// sockets are the TCP ports that Run has open.
+// sockets holds the TCP ports that Run has open.
 type sockets struct {
 	host string
-	// admit counts a connection, and returns nil for one that it has closed; nil: none is.
+	// admit, if not nil, applies the connection limits. It returns nil if it closed the connection.
 	admit func(net.Conn) net.Conn
-	// inherited are ports of the program before. They belong to Run.
+	// inherited holds the sockets from the previous process. Only Run's goroutine uses it.
 	inherited map[uint16]*os.File
-	mu        sync.Mutex // guards the field below and those of sockets so marked
+	mu        sync.Mutex // guards open and the marked fields of each socket
 	open      map[uint16]*socket
 }
 
@@ -37,18 +38,18 @@ type sockets struct {
 type socket struct {
 	all      *sockets
 	listener net.Listener
-	quit     chan struct{} // closed when the port is given up
-	ended    chan struct{} // closed when listener accepts no more
+	quit     chan struct{} // closed when the port is released
+	ended    chan struct{} // closed when the accept loop has exited
 
-	// Guarded by sockets.mu: the view that gets connections, none while Caddy is
-	// being loaded; the one of the load before, and of the one that goes on; and
-	// what is closed when any of these changes.
-	current, before, next *view
-	turn                  chan struct{}
+	// Guarded by sockets.mu. current is the view that receives connections, and is nil during a
+	// reload. before and next are the views of the previous configuration and of the one being
+	// loaded. switched is closed and replaced when current changes.
+	current, before, next *socketView
+	switched              chan struct{}
 }
 
-// require opens ports that are not open yet. Those that cannot be are named in
-// the error and in lost.
+// require opens those of ports that are not open yet. It returns the ports that it could not open,
+// and an error for each.
 func (s *sockets) require(ctx context.Context, ports []uint16) (lost []uint16, err error) {
 	var errs []error
 	for _, port := range ports {
@@ -58,17 +59,17 @@ func (s *sockets) require(ctx context.Context, ports []uint16) (lost []uint16, e
 		if found {
 			continue
 		}
-		l := s.take(port)
+		l := s.takeInherited(port)
 		if l == nil {
-			l, err = new(net.ListenConfig).Listen(ctx, "tcp", listen(s.host, port))
+			l, err = new(net.ListenConfig).Listen(ctx, "tcp", listenAddress(s.host, port))
 		}
 		if err != nil {
 			lost = append(lost, port)
 			errs = append(errs, fmt.Errorf("listen on port %d: %w", port, err))
 			continue
 		}
-		opened := &socket{all: s, listener: l, quit: make(chan struct{}), ended: make(chan struct{}), turn: make(chan struct{})}
-		go opened.accept() // ends when the listener is closed, by keep
+		opened := &socket{all: s, listener: l, quit: make(chan struct{}), ended: make(chan struct{}), switched: make(chan struct{})}
+		go opened.accept() // exits when the listener is closed
 		s.mu.Lock()
 		s.open[port] = opened
 		s.mu.Unlock()
@@ -76,17 +77,17 @@ func (s *sockets) require(ctx context.Context, ports []uint16) (lost []uint16, e
 	return lost, errors.Join(errs...)
 }
 
-// keep closes all ports but these.
-func (s *sockets) keep(ports []uint16) {
-	for _, given := range s.giveUp(ports) {
+// closeExcept closes all open ports that are not in ports.
+func (s *sockets) closeExcept(ports []uint16) {
+	for _, given := range s.removeExcept(ports) {
 		close(given.quit)
-		_ = given.listener.Close() // what waits in its queue is refused, as for a port that nobody has
-		<-given.ended              // without the lock: accept may have a connection to deliver
+		_ = given.listener.Close() // connections still in the accept queue are dropped
+		<-given.ended              // wait without the lock, which deliver needs
 	}
 }
 
-// giveUp takes all ports but these out of those that are open.
-func (s *sockets) giveUp(keep []uint16) []*socket {
+// removeExcept removes and returns the open sockets whose ports are not in keep.
+func (s *sockets) removeExcept(keep []uint16) []*socket {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	var given []*socket
@@ -99,18 +100,18 @@ func (s *sockets) giveUp(keep []uint16) []*socket {
 	return given
 }
 
-// ports are those that are open, sorted.
+// ports returns the open ports, sorted.
 func (s *sockets) ports() []uint16 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return slices.Sorted(maps.Keys(s.open))
 }
 
-// acceptAgain is the pause after a connection that could not be accepted, for want of
-// file descriptors or memory: both come back.
-const acceptAgain = 50 * time.Millisecond
+// acceptRetryDelay is the delay after a failed Accept. The usual causes, a lack of file descriptors
+// or memory, are temporary.
+const acceptRetryDelay = 50 * time.Millisecond
 
-// accept takes connections until the port is given up.
+// accept accepts connections until the port is released.
 func (s *socket) accept() {
 	defer close(s.ended)
 	for {
@@ -124,25 +125,25 @@ func (s *socket) accept() {
 			}
 			continue
 		}
-		if errors.Is(err, net.ErrClosed) || errors.Is(err, os.ErrDeadlineExceeded) { // leave sets one
+		if errors.Is(err, net.ErrClosed) || errors.Is(err, os.ErrDeadlineExceeded) { // handOver sets a deadline
 			return
 		}
 		select {
 		case <-s.quit:
 			return
-		case <-time.After(acceptAgain):
+		case <-time.After(acceptRetryDelay):
 		}
 	}
 }
 
-// deliver gives a connection to the view whose turn it is, or closes it when the
-// port is given up.
+// deliver passes conn to the current view, waiting for one if necessary. It closes conn if the port
+// is released first.
 func (s *socket) deliver(conn net.Conn) {
 	for {
 		s.all.mu.Lock()
-		v, turn := s.current, s.turn
+		v, turn := s.current, s.switched
 		s.all.mu.Unlock()
-		var ready chan net.Conn // nil, so never taken from, while nobody's turn it is
+		var ready chan net.Conn // nil, and so never ready, while there is no current view
 		if v != nil {
 			ready = v.ready
 		}
@@ -157,7 +158,7 @@ func (s *socket) deliver(conn net.Conn) {
 	}
 }
 
-// pause stops handing out connections; they wait for resume.
+// pause stops passing connections to Caddy until resume is called.
 func (s *sockets) pause() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -167,8 +168,8 @@ func (s *sockets) pause() {
 	}
 }
 
-// resume hands out connections again: to the views that a load has made, or, if
-// it failed, to those of before.
+// resume passes connections to Caddy again. It uses the new configuration's views if loaded is
+// true, and the previous views otherwise.
 func (s *sockets) resume(loaded bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -182,14 +183,14 @@ func (s *sockets) resume(loaded bool) {
 	}
 }
 
-func (s *socket) switchLocked(to *view) {
+func (s *socket) switchLocked(to *socketView) {
 	s.current = to
-	close(s.turn)
-	s.turn = make(chan struct{})
+	close(s.switched)
+	s.switched = make(chan struct{})
 }
 
-// view is a socket as one configuration of Caddy has it.
-type view struct {
+// socketView is the net.Listener through which one Caddy configuration uses a socket.
+type socketView struct {
 	socket *socket
 	ready  chan net.Conn
 	once   sync.Once
@@ -208,12 +209,12 @@ func (s *sockets) listen(_ context.Context, _, _, port string, offset uint, _ ne
 	if open == nil {
 		return nil, fmt.Errorf("port %s is not open", port)
 	}
-	open.next = &view{socket: open, ready: make(chan net.Conn), closed: make(chan struct{})}
+	open.next = &socketView{socket: open, ready: make(chan net.Conn), closed: make(chan struct{})}
 	return open.next, nil
 }
 
 // Accept implements net.Listener.
-func (v *view) Accept() (net.Conn, error) {
+func (v *socketView) Accept() (net.Conn, error) {
 	select {
 	case <-v.closed:
 		return nil, net.ErrClosed
@@ -229,17 +230,17 @@ func (v *view) Accept() (net.Conn, error) {
 	}
 }
 
-// Close implements net.Listener: the port stays open for the next view.
-func (v *view) Close() error {
+// Close implements net.Listener. The port stays open for the next view.
+func (v *socketView) Close() error {
 	v.once.Do(func() { close(v.closed) })
 	return nil
 }
 
 // Addr implements net.Listener.
-func (v *view) Addr() net.Addr { return v.socket.listener.Addr() }
+func (v *socketView) Addr() net.Addr { return v.socket.listener.Addr() }
 
-// registerNetwork makes the sockets a network of Caddy's, by name. Like modules,
-// networks are global to the process and never forgotten.
+// registerNetwork registers the sockets as a Caddy network with the given name. Like modules,
+// networks are global to the process and cannot be unregistered.
 func (s *sockets) registerNetwork(name string) {
 	caddy.RegisterNetwork(name, s.listen)
 	caddyhttp.RegisterNetworkHTTP3(name, "udp")

@@ -10,31 +10,31 @@ import (
 	"github.com/caddyserver/certmagic"
 )
 
-// What certmagic calls its locks.
+// Lock names that certmagic uses.
 const (
-	orderLock   = "issue_cert_" // and the name that is ordered or renewed
+	orderLock   = "issue_cert_" // followed by the domain being ordered or renewed
 	accountLock = "register_acme_account"
 )
 
 const (
-	// OrderTime bounds an order. Its lock outlives that, so that nobody else begins
-	// the same.
+	// OrderTime is the timeout for one certificate order. The order's lock lasts longer, so that no
+	// other node starts the same order meanwhile.
 	OrderTime = 9 * time.Minute
-	// maxOrders bounds those that a node makes at a time. certmagic has a thousand wait
-	// for each other, a second each, with their locks in hand.
+	// maxOrders limits the concurrent orders of one node. Without it, certmagic would queue up to a
+	// thousand orders at one per second, each holding its lock.
 	maxOrders = 100
 )
 
-// IsOrder reports whether a lock is that of an order. Who has waited for it finds in
-// the storage what came of it.
+// IsOrder reports whether lock is the lock for a certificate order. A node that waited for such a
+// lock finds the order's result in storage.
 func IsOrder(lock string) bool { return strings.HasPrefix(lock, orderLock) }
 
-// Guards reports whether a value is made under a lock and must fit others that are: a
-// certificate and its key, an account and its key.
+// Guards reports whether lock protects the value at key. Protected values must stay consistent with
+// each other, such as a certificate and its key, or an ACME account and its key.
 func Guards(lock, key string) bool {
 	name, order := strings.CutPrefix(lock, orderLock)
 	switch {
-	case order: // the third value says when to renew, and is written without an order, too
+	case order: // the .json file holds renewal metadata, which is also written without the lock
 		return strings.HasPrefix(key, certificatesPath) && path.Ext(key) != ".json" && path.Base(path.Dir(key)) == certmagic.StorageKeys.Safe(name)
 	case strings.HasPrefix(lock, accountLock):
 		return strings.HasPrefix(key, "acme/")
@@ -43,7 +43,7 @@ func Guards(lock, key string) bool {
 }
 
 // Lock implements certmagic.Locker.
-func (c *challenges) Lock(ctx context.Context, name string) error {
+func (c *caddyStorage) Lock(ctx context.Context, name string) error {
 	if !IsOrder(name) {
 		return c.Storage.Lock(ctx, name)
 	}
@@ -60,7 +60,7 @@ func (c *challenges) Lock(ctx context.Context, name string) error {
 }
 
 // Unlock implements certmagic.Locker.
-func (c *challenges) Unlock(ctx context.Context, name string) error {
+func (c *caddyStorage) Unlock(ctx context.Context, name string) error {
 	err := c.Storage.Unlock(ctx, name)
 	if IsOrder(name) {
 		select {
@@ -71,9 +71,9 @@ func (c *challenges) Unlock(ctx context.Context, name string) error {
 	return err
 }
 
-// mayOrder reports whether this node has the cluster's lock of a name. It has none
-// after it waited for another node's order.
-func (c *challenges) mayOrder(name string) bool {
+// mayOrder reports whether this node holds the cluster-wide order lock for name. It does not if
+// Lock only waited for another node's order.
+func (c *caddyStorage) mayOrder(name string) bool {
 	s, shared := c.Storage.(interface{ Holds(lock string) bool })
 	return !shared || s.Holds(orderLock+name)
 }

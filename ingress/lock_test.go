@@ -17,8 +17,9 @@ import (
 	"github.com/jaco-sh/jaco/desired"
 )
 
-// guarded is a storage that notes what is stored while no lock guards it.
-type guarded struct {
+// lockCheckingStorage records keys and certificates that are stored without the lock that protects
+// them.
+type lockCheckingStorage struct {
 	certmagic.Storage
 
 	mu        sync.Mutex // guards the fields below
@@ -27,7 +28,7 @@ type guarded struct {
 	unguarded []string
 }
 
-func (g *guarded) Lock(ctx context.Context, name string) error {
+func (g *lockCheckingStorage) Lock(ctx context.Context, name string) error {
 	err := g.Storage.Lock(ctx, name)
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -37,14 +38,14 @@ func (g *guarded) Lock(ctx context.Context, name string) error {
 	return err
 }
 
-func (g *guarded) Unlock(ctx context.Context, name string) error {
+func (g *lockCheckingStorage) Unlock(ctx context.Context, name string) error {
 	g.mu.Lock()
 	g.locks = slices.DeleteFunc(g.locks, func(l string) bool { return l == name })
 	g.mu.Unlock()
 	return g.Storage.Unlock(ctx, name)
 }
 
-func (g *guarded) Store(ctx context.Context, key string, value []byte) error {
+func (g *lockCheckingStorage) Store(ctx context.Context, key string, value []byte) error {
 	g.mu.Lock()
 	if extension := path.Ext(key); extension == ".key" || extension == ".crt" {
 		g.stored++
@@ -56,10 +57,10 @@ func (g *guarded) Store(ctx context.Context, key string, value []byte) error {
 	return g.Storage.Store(ctx, key, value)
 }
 
-// TestGuards has certmagic and Caddy make an authority and two certificates: what they
-// call their locks is theirs to change.
+// TestGuards checks Guards against the lock names that certmagic and Caddy really use, since they
+// may change them. It lets them create a CA and two certificates.
 func TestGuards(t *testing.T) {
-	g := &guarded{Storage: newFiles(t)}
+	g := &lockCheckingStorage{Storage: newTempStorage(t)}
 	w := start(t, func(o *Options) { o.Storage = g })
 	config := Config{}
 	for _, domain := range []string{"a.internal", "*.b.internal"} {
@@ -95,27 +96,27 @@ func TestGuards(t *testing.T) {
 	}
 }
 
-// second is a storage whose first lock of an order is one that was only waited for.
-type second struct {
+// waitedStorage behaves as if its first order lock had only waited for another node's order.
+type waitedStorage struct {
 	certmagic.Storage
 	orders atomic.Int64
 }
 
-func (s *second) Lock(ctx context.Context, name string) error {
+func (s *waitedStorage) Lock(ctx context.Context, name string) error {
 	if IsOrder(name) {
 		s.orders.Add(1)
 	}
 	return s.Storage.Lock(ctx, name)
 }
 
-func (s *second) Holds(lock string) bool {
+func (s *waitedStorage) Holds(lock string) bool {
 	return strings.HasSuffix(lock, "_shop.example.com") && s.orders.Load() > 1
 }
 
-// TestOrderNeedsTheLock: a node that has waited for another's order, and finds no
-// certificate after it, asks for the lock again before it orders.
+// A node that waited for another node's order and still finds no certificate takes the lock again
+// before it orders.
 func TestOrderNeedsTheLock(t *testing.T) {
-	storage := &second{Storage: newFiles(t)}
+	storage := &waitedStorage{Storage: newTempStorage(t)}
 	early, asked := atomic.Bool{}, atomic.Bool{}
 	authority := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		early.Store(early.Load() || storage.orders.Load() < 2)
@@ -125,7 +126,7 @@ func TestOrderNeedsTheLock(t *testing.T) {
 	defer authority.Close()
 	w := start(t, func(o *Options) {
 		o.Storage, o.Ask = storage, netip.Addr.IsLoopback
-		o.Resolver = leads{"shop.example.com": {netip.MustParseAddr("192.0.2.1")}}
+		o.Resolver = staticResolver{"shop.example.com": {netip.MustParseAddr("192.0.2.1")}}
 	})
 	route := plain("shop.example.com", "/", dead(t, "a"))
 	route.TLS = desired.TLSAuto

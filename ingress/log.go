@@ -11,11 +11,11 @@ import (
 	"go.uber.org/zap/zapcore"
 )
 
-// logCore passes what Caddy and its libraries log on to the Server's logger.
+// logCore forwards the zap logs of Caddy and its libraries to the Server's logger.
 type logCore struct {
 	server *Server
 	log    *slog.Logger
-	ctx    context.Context //nolint:containedctx // of Caddy's configuration, as zap has none to give
+	ctx    context.Context //nolint:containedctx // Caddy's context, because zap passes none
 }
 
 func newLogCore(s *Server) *logCore { return &logCore{server: s, log: s.options.Log} }
@@ -43,8 +43,8 @@ func (c *logCore) With(fields []zapcore.Field) zapcore.Core {
 
 // Check implements zapcore.Core.
 func (c *logCore) Check(entry zapcore.Entry, checked *zapcore.CheckedEntry) *zapcore.CheckedEntry {
-	// Of admin there is one warning, that the endpoint, which we never want, is off.
-	// A request that failed is in the access log and the metrics.
+	// The admin logger only warns that the admin endpoint is disabled, which is intended. Failed
+	// requests are already covered by the access log and the metrics.
 	if entry.LoggerName == "admin" || strings.HasPrefix(entry.LoggerName, "http.log.error") || !c.Enabled(entry.Level) {
 		return checked
 	}
@@ -53,15 +53,15 @@ func (c *logCore) Check(entry zapcore.Entry, checked *zapcore.CheckedEntry) *zap
 
 // Write implements zapcore.Core.
 func (c *logCore) Write(entry zapcore.Entry, fields []zapcore.Field) error {
-	c.log.Log(c.ctx, slogLevel(entry.Level), entry.Message, append(attributes(fields), "logger", entry.LoggerName)...) //nolint:sloglint // the message is Caddy's own
+	c.log.Log(c.ctx, slogLevel(entry.Level), entry.Message, append(attributes(fields), "logger", entry.LoggerName)...) //nolint:sloglint // the message comes from Caddy
 	return nil
 }
 
 // Sync implements zapcore.Core.
 func (c *logCore) Sync() error { return nil }
 
-// attributes are fields as slog has them. Of an object that they point to only the type
-// is told: it is in use, and to print it would be to read it without its locks.
+// attributes converts zap fields to slog arguments. For a pointer field it logs only the type,
+// because formatting the object would read it without holding its locks.
 func attributes(fields []zapcore.Field) []any {
 	encoder := zapcore.NewMapObjectEncoder()
 	out := make([]any, 0, 2*len(fields))
@@ -79,8 +79,8 @@ func attributes(fields []zapcore.Field) []any {
 	return out
 }
 
-// slogLevel lowers what Caddy calls information: it tells each load of its
-// configuration in dozens of lines.
+// slogLevel maps a zap level to a slog level. It lowers info to debug, because Caddy logs dozens of
+// info lines on every load.
 func slogLevel(level zapcore.Level) slog.Level {
 	switch {
 	case level <= zapcore.InfoLevel:

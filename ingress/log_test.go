@@ -10,12 +10,12 @@ import (
 	"go.uber.org/zap/zapcore"
 )
 
-// TestLogLeavesObjectsAlone: certmagic logs the storage that it works with.
-func TestLogLeavesObjectsAlone(t *testing.T) {
+// certmagic logs its storage object. Only the object's type may be printed.
+func TestLogOmitsPointerContents(t *testing.T) {
 	var out bytes.Buffer
 	s := &Server{options: Options{Log: slog.New(slog.NewTextHandler(&out, nil))}}
-	c := newChallenges(s)
-	c.mu.Lock() // who needs what it guards now waits for ever
+	c := newCaddyStorage(s)
+	c.mu.Lock() // anything that needs the lock would now block
 	defer c.mu.Unlock()
 	c.probes["rw_test_1"] = []byte("value")
 	core := newLogCore(s).With([]zapcore.Field{zap.Any("storage", c), zap.Any("names", []string{"a.example.com"})})
@@ -23,7 +23,7 @@ func TestLogLeavesObjectsAlone(t *testing.T) {
 		t.Fatal(err)
 	}
 	line := out.String()
-	for _, want := range []string{"storage=*ingress.challenges", "again=*ingress.challenges", "names=[a.example.com]", "msg=text"} {
+	for _, want := range []string{"storage=*ingress.caddyStorage", "again=*ingress.caddyStorage", "names=[a.example.com]", "msg=text"} {
 		if !strings.Contains(line, want) {
 			t.Errorf("no %s in %s", want, line)
 		}

@@ -2,23 +2,23 @@ package ingress
 
 import "time"
 
-// Labels are what figures of a route are kept by.
+// Labels identifies a route in metrics.
 type Labels struct {
 	Deployment, Service string
 	Domain, Path        string
 }
 
-// Collector takes the figures of routes. Its methods are called for each request
-// by many goroutines and must not block.
+// Collector receives per-route metrics. Its methods are called concurrently on the request path and
+// must not block.
 type Collector interface {
-	// Request is called when an answer with status has gone out, took after the
-	// request came; status 0 is a client that left.
+	// Request is called after a response was sent, with its status and the request's duration.
+	// Status 0 means that the client disconnected.
 	Request(route Labels, status int, took time.Duration)
-	// UpstreamError is called for each attempt at a replica that failed.
+	// UpstreamError is called for each failed attempt to reach a replica.
 	UpstreamError(route Labels, replica string)
 }
 
-// discard is the Collector of those who want no figures.
+// discard is a Collector that does nothing.
 type discard struct{}
 
 func (discard) Request(Labels, int, time.Duration) {}

@@ -4,17 +4,15 @@ import (
 	"fmt"
 
 	"github.com/caddyserver/caddy/v2"
-	// The modules of Caddy that are linked beside ours: the HTTP server and the one
-	// for TCP routes here, TLS with its two issuers and their CA where they are spoken
-	// to. Their imports register them.
+	// Importing a Caddy module registers it. The HTTP and TCP servers are imported here.
+	// The TLS and PKI modules are imported by the files that call them.
 	_ "github.com/caddyserver/caddy/v2/modules/caddyhttp"
 	"github.com/caddyserver/certmagic"
 	_ "github.com/mholt/caddy-l4/layer4"
 )
 
-// module is what Caddy asks of a registered value. The instances that Caddy
-// makes from it know their Server by closure: the registry is Caddy's, and we
-// keep no state beside it.
+// module is an entry for Caddy's module registry. The new function is a closure that binds each
+// instance to its Server, so this package needs no global state of its own.
 type module struct {
 	id  string
 	new func() caddy.Module
@@ -25,7 +23,7 @@ func (m module) CaddyModule() caddy.ModuleInfo {
 	return caddy.ModuleInfo{ID: caddy.ModuleID(m.id), New: m.new}
 }
 
-// The namespaces in which our modules are known to Caddy.
+// Caddy namespaces of this package's modules.
 const (
 	namespaceHandler = "http.handlers."
 	namespaceStream  = "layer4.handlers."
@@ -35,8 +33,8 @@ const (
 	namespaceIssuer  = "tls.issuance."
 )
 
-// register makes our modules known to Caddy. Caddy panics when it knows a name
-// already and never forgets one, so that is looked up first.
+// register adds the Server's modules to Caddy's registry. Caddy panics on a duplicate name and
+// cannot unregister a module, so register checks all names first.
 func (s *Server) register() error {
 	modules := []module{
 		{namespaceHandler + s.options.Name, func() caddy.Module { return &handler{server: s} }},
@@ -58,7 +56,7 @@ func (s *Server) register() error {
 	return nil
 }
 
-// storage gives Caddy the storage that the Server was made with.
+// storage is the Caddy module that provides the Server's certificate storage.
 type storage struct{ server *Server }
 
 // CaddyModule implements caddy.Module.
@@ -67,6 +65,6 @@ func (s *storage) CaddyModule() caddy.ModuleInfo {
 }
 
 // CertMagicStorage implements caddy.StorageConverter.
-func (s *storage) CertMagicStorage() (certmagic.Storage, error) { return s.server.challenges, nil }
+func (s *storage) CertMagicStorage() (certmagic.Storage, error) { return s.server.caddyStorage, nil }
 
 var _ caddy.StorageConverter = (*storage)(nil)

@@ -18,11 +18,11 @@ import (
 	"github.com/jaco-sh/jaco/desired"
 )
 
-// nodeEnv has the test binary be an ingress node: Caddy is global to its process,
-// and it takes several to share certificates.
+// nodeEnv makes the test binary run as an ingress node. Caddy is global to its process, so tests
+// with several nodes need several processes.
 const nodeEnv = "JACO_TEST_INGRESS_NODE"
 
-// nodeSpec is what one is told.
+// nodeSpec is the configuration of such a node, passed as JSON in nodeEnv.
 type nodeSpec struct {
 	Host                string
 	HTTPPort, HTTPSPort uint16
@@ -30,7 +30,7 @@ type nodeSpec struct {
 	Roots               string // file
 	ACME                ACME
 	Domains             []string
-	Leads               map[string][]netip.Addr // where names lead to, as the node sees it
+	Leads               map[string][]netip.Addr // the node's own view of DNS
 }
 
 func TestMain(m *testing.M) {
@@ -52,7 +52,7 @@ func runNode(text string) error {
 	}
 	server, err := New(Options{
 		Host: spec.Host, HTTPPort: spec.HTTPPort, HTTPSPort: spec.HTTPSPort, ACMERoots: []string{spec.Roots},
-		Storage: &certmagic.FileStorage{Path: spec.Storage}, RenewInterval: time.Second, Resolver: leads(spec.Leads), Ask: netip.Addr.IsLoopback,
+		Storage: &certmagic.FileStorage{Path: spec.Storage}, RenewInterval: time.Second, Resolver: staticResolver(spec.Leads), Ask: netip.Addr.IsLoopback,
 		Log: slog.New(slog.NewTextHandler(os.Stdout, &slog.HandlerOptions{Level: slog.LevelDebug})),
 	})
 	if err != nil {
@@ -70,10 +70,10 @@ func runNode(text string) error {
 	return errors.Join(server.Set(ctx, config), server.Run(ctx))
 }
 
-// leads is a Resolver that knows a few names.
-type leads map[string][]netip.Addr
+// staticResolver is a Resolver with a fixed set of names.
+type staticResolver map[string][]netip.Addr
 
-func (l leads) LookupNetIP(_ context.Context, _, host string) ([]netip.Addr, error) {
+func (l staticResolver) LookupNetIP(_ context.Context, _, host string) ([]netip.Addr, error) {
 	if found := l[host]; len(found) > 0 {
 		return found, nil
 	}

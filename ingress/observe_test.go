@@ -10,31 +10,31 @@ import (
 	"time"
 )
 
-// figures is a Collector that writes down what it is told.
-type figures struct {
+// recordingCollector is a Collector that records its calls.
+type recordingCollector struct {
 	mu    sync.Mutex
 	lines []string
 }
 
-func (f *figures) add(line string) {
+func (f *recordingCollector) add(line string) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.lines = append(f.lines, line)
 }
 
-func (f *figures) Request(l Labels, status int, took time.Duration) {
+func (f *recordingCollector) Request(l Labels, status int, took time.Duration) {
 	if took < 0 {
 		f.add("took less than nothing")
 	}
 	f.add(fmt.Sprintf("%s %s %s%s %d", l.Deployment, l.Service, l.Domain, l.Path, status))
 }
 
-func (f *figures) UpstreamError(l Labels, replica string) {
+func (f *recordingCollector) UpstreamError(l Labels, replica string) {
 	f.add(fmt.Sprintf("%s %s %s%s failed %s", l.Deployment, l.Service, l.Domain, l.Path, replica))
 }
 
 func TestAccessLogAndMetrics(t *testing.T) {
-	f := &figures{}
+	f := &recordingCollector{}
 	w := start(t, func(o *Options) { o.Metrics, o.AccessLog = f, true })
 	a := replica(t, "r1", http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		w.WriteHeader(http.StatusTeapot)

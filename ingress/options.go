@@ -17,75 +17,77 @@ import (
 const (
 	httpPort  = 80
 	httpsPort = 443
-	// webhookPort and webhookPath are where jacod takes pushes.
+	// webhookPort and webhookPath are where jacod receives push webhooks.
 	webhookPort = 7080
 	webhookPath = "/webhook"
-	// defaultName is what our modules are called in Caddy.
+	// defaultName is the default of Options.Name.
 	defaultName = "jaco"
-	// renewInterval is about how long the other nodes serve a certificate that one
-	// has renewed.
+	// renewInterval is the default of Options.RenewInterval. It is roughly how long other nodes
+	// keep serving the old certificate after one node has renewed it.
 	renewInterval = 10 * time.Second
 )
 
-// Options are what a Server is made with and keeps for its life.
+// Options configures a Server. The options are fixed for the Server's lifetime.
 type Options struct {
-	// Name is what our modules are called in Caddy's registry; "jaco" by default.
-	// A process that makes two Servers must name them apart.
+	// Name is the name of the Server's modules in Caddy's registry. The default is "jaco". Each
+	// Server in a process needs a different name.
 	Name string
-	// Host is the address to listen on, "" for all of the node.
+	// Host is the address to listen on, or "" for all addresses.
 	Host string
-	// HTTPPort and HTTPSPort are TCP (and UDP for HTTP/3) ports; 80 and 443 by
-	// default.
+	// HTTPPort and HTTPSPort are the TCP ports to listen on. HTTPSPort is also the UDP port for
+	// HTTP/3. The defaults are 80 and 443.
 	HTTPPort, HTTPSPort uint16
-	// ReadHeaderTimeout is how long a client may take for the header of a request;
-	// Caddy's minute by default.
+	// ReadHeaderTimeout limits how long a client may take to send a request header. The default is
+	// Caddy's, one minute.
 	ReadHeaderTimeout time.Duration
-	// MaxHeader is how long the header of a request may be, in bytes, its first line
-	// included; 64 KiB by default. net/http adds 4 KiB.
+	// MaxHeader limits the size of a request header in bytes, including the request line. The
+	// default is 64 KiB. net/http allows 4 KiB on top of it.
 	MaxHeader int
-	// Connections is how many connections there may be at a time, and how many requests;
-	// 16,384 by default. ConnectionsPerClient are those of one client's address; half of
-	// them by default, as a balancer for TCP looks like one client.
+	// Connections limits the number of concurrent connections and, separately, of concurrent
+	// requests. The default is 16,384. ConnectionsPerClient is the same limit for one client
+	// address. Its default is as high as half of Connections, because a TCP load balancer looks
+	// like a single client.
 	Connections, ConnectionsPerClient int
-	// Storage keeps certificates, keys, locks and challenges. It is required.
+	// Storage stores certificates, keys, locks and challenge tokens. It is required.
 	Storage certmagic.Storage
-	// ACMERoots are files with the PEM roots that the public CA's own certificate
-	// is checked against, instead of the system's.
+	// ACMERoots lists PEM files with the roots for verifying the ACME server's TLS certificate.
+	// They replace the system roots.
 	ACMERoots []string
-	// Secret opens ACME.MACKey, until ctx ends; nil where it is the key itself.
+	// Secret returns the plaintext of ACME.MACKey. If Secret is nil, ACME.MACKey is used as it is.
 	Secret func(ctx context.Context, secret string) ([]byte, error)
-	// RenewInterval is how often certificates are looked at for whether it is time to
-	// renew them, and for whether another node has; 10 s by default.
+	// RenewInterval is how often to check whether a certificate is due for renewal or was renewed
+	// by another node. The default is 10 seconds.
 	RenewInterval time.Duration
-	// Resolver finds the addresses of names before they are ordered;
-	// net.DefaultResolver by default.
+	// Resolver looks up a name before a certificate is ordered for it. The default is
+	// net.DefaultResolver.
 	Resolver Resolver
-	// Ask says at which of these addresses somebody may be asked whether he is an ingress
-	// node of this cluster; public ones by default.
+	// Ask reports whether a resolved address may be probed over HTTP to check that it leads to this
+	// cluster. By default only public addresses are probed.
 	Ask func(netip.Addr) bool
-	// Webhook is where jacod on this node takes pushes of the git host, for
-	// Config.WebhookDomain; 127.0.0.1:7080 by default.
+	// Webhook is the address of the local jacod's webhook listener, which receives the requests for
+	// Config.WebhookDomain. The default is 127.0.0.1:7080.
 	Webhook netip.AddrPort
-	// Inherited are the ports that the program before has left open to this one.
+	// Inherited holds the listening sockets that the previous edge process handed over, by port.
 	Inherited map[uint16]*os.File
-	// Drain is how long requests in flight may take when Run ends; 0: nobody waits for them.
-	// Leave is shown each port first, and may keep a descriptor of its own for the program that
-	// goes on with it; nil: there is none.
+	// Drain is how long Run waits for requests in flight when it ends. With 0 it does not wait.
+	//
+	// Leave, if not nil, is called with each listening socket before draining starts. It may
+	// duplicate the descriptor to hand the socket to the next edge process.
 	Drain time.Duration
 	Leave func(port uint16, listener *os.File)
-	// Dashboard is the unix socket at which jacod on this node serves Config.Dashboard.
+	// Dashboard is the path of the Unix socket on which the local jacod serves Config.Dashboard.
 	Dashboard string
-	// Metrics takes the figures of requests; nil for none.
+	// Metrics receives request metrics. It may be nil.
 	Metrics Collector
-	// AccessLog says that each request is logged, at level info.
+	// AccessLog enables logging of every request, at level info.
 	AccessLog bool
 	Log       *slog.Logger // required
-	// Now is the clock of what is measured and left out; time.Now by default.
+	// Now is the clock for latencies, backend ejection and retry times. The default is time.Now.
 	Now func() time.Time
 }
 
-// complete fills in defaults and refuses what cannot work.
-func (o Options) complete() (Options, error) {
+// withDefaults validates the options and fills in defaults.
+func (o Options) withDefaults() (Options, error) {
 	if o.Storage == nil {
 		return o, errors.New("ingress: no storage for certificates")
 	}
@@ -95,7 +97,7 @@ func (o Options) complete() (Options, error) {
 	if o.Name == "" {
 		o.Name = defaultName
 	}
-	o.Name = strings.ToLower(o.Name) // Caddy keeps networks as they are called, and looks for them in lower case
+	o.Name = strings.ToLower(o.Name) // Caddy registers network names verbatim but looks them up in lower case
 	if o.RenewInterval <= 0 {
 		o.RenewInterval = renewInterval
 	}

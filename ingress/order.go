@@ -12,45 +12,47 @@ import (
 	"github.com/mholt/acmez/v3/acme"
 )
 
-// Order is how it stands with a name for which no certificate could be had. The
-// storage has it under OrderKey until there is one, so that neither a restart nor
-// another node asks a CA more often than it likes.
+// Order is the retry state of a name whose certificate could not be obtained. It is stored under
+// OrderKey until a certificate is issued, so that the backoff holds across restarts and nodes and
+// the CA's rate limits are respected.
+//
+// Held means that the name is on hold: it was not ordered, because it does not seem to point to
+// this cluster.
 type Order struct {
-	// CA is the directory that was asked, or was to be: with another one all begins
-	// anew.
+	// CA is the ACME directory that the state applies to. Changing the CA resets the state.
 	CA string `json:"ca"`
-	// Failures counts the orders that failed. A name that is held was not ordered.
+	// Failures counts failed orders. Putting a name on hold does not count.
 	Failures int `json:"failures,omitempty"`
-	// Staged says that the staging directory issued, and is not asked again.
+	// Staged is true if the staging step has passed and can be skipped on the next attempt.
 	Staged bool      `json:"staged,omitempty"`
 	Held   bool      `json:"held,omitempty"`
-	Since  time.Time `json:"since"` // the first failure, or when the name was held
-	// Next is when the name may be ordered again; of one that is held, when it is
-	// ordered whatever it seems to lead to.
+	Since  time.Time `json:"since"` // time of the first failure, or start of the hold
+	// Next is the earliest time for the next order. For a name on hold, it is the time at which the
+	// name is ordered regardless of where it points.
 	Next   time.Time `json:"next"`
-	Reason string    `json:"reason"` // for people
+	Reason string    `json:"reason"` // human-readable
 }
 
-// OrdersPath is where the storage has the Orders, by name.
+// OrdersPath is the storage directory that holds the Orders, by name.
 const OrdersPath = "orders"
 
 const (
-	// heldFor is how long a name is held that seems to lead elsewhere. What a node
-	// sees need not be what the CA sees, and a certificate must not depend on it.
-	heldFor = time.Hour
-	// limited is how long a CA is left alone that speaks of limits and names no time.
-	limited = time.Hour
-	// maxReason bounds what a CA says, in bytes.
+	// maxHold limits how long a name stays on hold. A node may see different DNS records or routes
+	// than the CA, so its check must not block a certificate forever.
+	maxHold = time.Hour
+	// rateLimitBackoff is the delay after a rate limit error that gives no retry time.
+	rateLimitBackoff = time.Hour
+	// maxReason limits the length of a stored CA error, in bytes.
 	maxReason = 500
 )
 
-// OrderKey is where the storage has the Order of a name.
+// OrderKey returns the storage key of the Order for name.
 func OrderKey(name string) string { return path.Join(OrdersPath, certmagic.StorageKeys.Safe(name)) }
 
-// pauses are those after the first, the second, … failed order. Let's Encrypt
-// allows five failed validations of a name an hour, of which an order can have two,
-// one for each kind of challenge; its staging directory allows two hundred.
-func pauses(staging bool) []time.Duration {
+// backoffSteps returns the delays after the first, second and later failed orders. Let's Encrypt
+// allows five failed validations per name and hour, and one order can use two of them, one per
+// challenge type. Its staging directory allows two hundred.
+func backoffSteps(staging bool) []time.Duration {
 	if staging {
 		return []time.Duration{
 			15 * time.Second, 30 * time.Second, time.Minute, 2 * time.Minute, 5 * time.Minute, 15 * time.Minute,
@@ -60,14 +62,15 @@ func pauses(staging bool) []time.Duration {
 	return []time.Duration{5 * time.Minute, time.Hour, 3 * time.Hour, 6 * time.Hour, 12 * time.Hour}
 }
 
-// fail is the order after one more failure. Staging says whose it was.
+// fail returns the Order after one more failure. staging reports whether the failure came from the
+// staging directory.
 func (o Order) fail(at time.Time, staging bool, err error) Order {
 	if o.Failures == 0 {
 		o.Since = at
 	}
 	o.Held, o.Staged = false, !staging
 	o.Failures++
-	steps := pauses(staging)
+	steps := backoffSteps(staging)
 	o.Next = at.Add(steps[min(o.Failures, len(steps))-1])
 	o.Reason = reasonOf(err)
 	var problem acme.Problem
@@ -79,21 +82,22 @@ func (o Order) fail(at time.Time, staging bool, err error) Order {
 			o.Next = until
 		}
 	} else if !staging {
-		o.Staged = false // it fails for another reason than before: the staging directory first
+		o.Staged = false // the production CA refused for some other reason, so retry on staging first
 	}
 	return o
 }
 
-// hold is the order of a name that was not ordered, and why not.
+// hold returns the Order for a name that is put on hold for the given reason.
 func (o Order) hold(at time.Time, reason string) Order {
 	if !o.Held {
-		o.Held, o.Since, o.Next = true, at, at.Add(heldFor)
+		o.Held, o.Since, o.Next = true, at, at.Add(maxHold)
 	}
 	o.Reason = reason
 	return o
 }
 
-// reasonOf is what went wrong as the CA says it, without the layers around it.
+// reasonOf returns the CA's own description of err, without the wrapping errors, as one line of
+// limited length.
 func reasonOf(err error) string {
 	text := err.Error()
 	var problem acme.Problem
@@ -110,7 +114,8 @@ func reasonOf(err error) string {
 	return text
 }
 
-// limitEnds reads the time that Let's Encrypt writes into what it says of a limit.
+// limitEnds parses the "retry after" time in a Let's Encrypt rate limit message. It falls back to
+// rateLimitBackoff.
 func limitEnds(detail string, at time.Time) time.Time {
 	const layout = "2006-01-02 15:04:05 MST"
 	if _, rest, found := strings.Cut(detail, "retry after "); found && len(rest) >= len(layout) {
@@ -118,11 +123,11 @@ func limitEnds(detail string, at time.Time) time.Time {
 			return until
 		}
 	}
-	return at.Add(limited)
+	return at.Add(rateLimitBackoff)
 }
 
-// waits is the error of a name that is not ordered now.
-func (o Order) waits() error {
+// postponedError returns the error that explains why the name is not ordered now.
+func (o Order) postponedError() error {
 	if o.Held {
 		return fmt.Errorf("not ordered: %s", o.Reason)
 	}

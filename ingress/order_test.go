@@ -27,8 +27,8 @@ func TestOrderFails(t *testing.T) {
 	if o.Failures != 1 || o.Staged || o.Reason != "no such token" || !o.Since.Equal(at) || !o.Next.Equal(at.Add(15*time.Second)) {
 		t.Errorf("after one failure at the staging directory: %+v", o)
 	}
-	// No window of an hour has more than two orders that count, each with two
-	// validations: the fifth is the last one that Let's Encrypt allows.
+	// No hour may contain more than two production orders. Each can use two validations, and Let's
+	// Encrypt allows five per hour.
 	var orders []time.Time
 	o = Order{CA: "x", Staged: true}
 	for now := at; now.Before(at.Add(48 * time.Hour)); now = o.Next {
@@ -49,7 +49,7 @@ func TestOrderFails(t *testing.T) {
 		t.Errorf("after a limit: %+v", o)
 	}
 	limit.Detail = "slow down"
-	if o = (Order{}).fail(at, false, limit); !o.Next.Equal(at.Add(limited)) {
+	if o = (Order{}).fail(at, false, limit); !o.Next.Equal(at.Add(rateLimitBackoff)) {
 		t.Errorf("after a limit without a time: %+v", o)
 	}
 	if o = (Order{}).fail(at, false, errors.New(strings.Repeat("ä", maxReason))); len(o.Reason) > maxReason+3 {
@@ -57,11 +57,11 @@ func TestOrderFails(t *testing.T) {
 	}
 }
 
-// TestElsewhere: only what surely is another server holds an order back.
-func TestElsewhere(t *testing.T) {
+// An order is put on hold only if the name has no address or clearly points to a foreign server.
+func TestCheckDomain(t *testing.T) {
 	w := start(t, func(o *Options) {
 		o.Ask = func(a netip.Addr) bool { return a != netip.MustParseAddr("127.0.1.90") }
-		o.Resolver = leads{
+		o.Resolver = staticResolver{
 			"private.example": {netip.MustParseAddr("127.0.1.90")}, "away.example": {netip.MustParseAddr("127.0.1.89")}, "secure.example": {netip.MustParseAddr("127.0.1.89")},
 			"a.example": {netip.MustParseAddr("127.0.0.1")}, "known.example": {netip.MustParseAddr("192.0.2.1")},
 			"silent.example": {netip.MustParseAddr("127.0.1.88")}, "stranger.example": {netip.MustParseAddr("127.0.1.89")},
@@ -72,7 +72,7 @@ func TestElsewhere(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	var asked atomic.Int32 // what must not be
+	var asked atomic.Int32 // requests to the private address; must stay 0
 	stranger := httptest.NewUnstartedServer(http.HandlerFunc(func(rw http.ResponseWriter, r *http.Request) {
 		switch r.Host = hostName(r.Host); {
 		case r.Host == "away.example":
@@ -102,7 +102,7 @@ func TestElsewhere(t *testing.T) {
 		"stranger.example": "stranger.example leads to 127.0.1.89, where another server answers (status 404): its address must lead to the ingress nodes (192.0.2.1)",
 		"nobody.example":   "nobody.example has no address: add one that leads to the ingress nodes (192.0.2.1)",
 	} {
-		if got := w.server.elsewhere(t.Context(), name); got != want {
+		if got := w.server.checkDomain(t.Context(), name); got != want {
 			t.Errorf("%s: %q, want %q", name, got, want)
 		}
 	}
@@ -123,13 +123,12 @@ func TestPublicAddresses(t *testing.T) {
 	}
 }
 
-// TestChallengesAreFoundUnderAnyCA, and names that are none of ours are not looked
-// for.
+// A challenge token is found under any CA's path. Names without tls: auto are not looked up.
 func TestChallengesAreFoundUnderAnyCA(t *testing.T) {
 	asked := 0
 	server, err := New(Options{
 		Name: "t" + strings.ToLower(t.Name()), Log: slog.New(slog.DiscardHandler),
-		Storage: countingStorage{newFiles(t), &asked},
+		Storage: countingStorage{newTempStorage(t), &asked},
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -138,7 +137,7 @@ func TestChallengesAreFoundUnderAnyCA(t *testing.T) {
 	if err := server.Set(t.Context(), Config{Routes: []Route{route}}); err != nil {
 		t.Fatal(err)
 	}
-	c := server.challenges
+	c := server.caddyStorage
 	if err := c.Store(t.Context(), "acme/staging/challenge_tokens/a.example.json", []byte("token")); err != nil {
 		t.Fatal(err)
 	}

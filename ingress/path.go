@@ -7,31 +7,31 @@ import (
 	"strings"
 )
 
-// Services read one path in several ways: some resolve "..", some take %2F for a slash,
-// some pass over what follows a ";", some do not tell upper from lower case. A request
-// goes where the first reading leads. The client must be allowed where any other leads,
-// so that no spelling of a path gets around the rules for it.
+// Services differ in how they interpret a path. Some resolve "..", treat %2F as a slash, ignore
+// everything after a ";", or ignore case. A request is routed by the default interpretation, but
+// the client must also be allowed on every route that another interpretation would match. This way
+// no alternative spelling of a path can bypass a route's allow list.
 
-// reading is one way to read a path.
-type reading struct {
-	dots    bool // "." and ".." are resolved
-	slashes bool // %2F and \ separate segments too
+// pathRules is one way to interpret a path.
+type pathRules struct {
+	dots    bool // resolve "." and ".."
+	slashes bool // treat %2F and \ as separators
 	anyCase bool
 }
 
-// usual is the reading that requests are routed by.
-func usual() reading { return reading{dots: true, slashes: true} }
+// routingRules returns the interpretation by which requests are routed.
+func routingRules() pathRules { return pathRules{dots: true, slashes: true} }
 
-// unusual are the other readings of a path that not all split alike.
-func unusual() []reading {
-	return []reading{
+// alternativeRules returns all other interpretations. They matter only if splitsAlike is false.
+func alternativeRules() []pathRules {
+	return []pathRules{
 		{dots: true}, {slashes: true}, {},
 		{dots: true, slashes: true, anyCase: true}, {dots: true, anyCase: true}, {slashes: true, anyCase: true}, {anyCase: true},
 	}
 }
 
-// split are the segments of a path, as they were sent. Doubled slashes count as one.
-func (how reading) split(u *url.URL) []string {
+// split returns the path's segments, still escaped. Repeated slashes count as one.
+func (how pathRules) split(u *url.URL) []string {
 	path := u.EscapedPath()
 	if how.slashes {
 		path = strings.NewReplacer("%2F", "/", "%2f", "/", "%5C", "/", "%5c", "/").Replace(path)
@@ -49,22 +49,22 @@ func (how reading) split(u *url.URL) []string {
 	return out
 }
 
-// unescape is a part of an escaped path in clear.
+// unescape decodes a part of an escaped path.
 func unescape(part string) string {
 	name, err := url.PathUnescape(part)
 	if err != nil {
-		return part // url.URL lets none through
+		return part // unreachable: url.URL has validated the escapes
 	}
 	return name
 }
 
-// withoutParameters is a segment without its matrix parameters: "a" of "a;v=1".
+// withoutParameters strips the matrix parameters from a segment: "a;v=1" becomes "a".
 func withoutParameters(name string) string {
 	name, _, _ = strings.Cut(name, ";")
 	return name
 }
 
-// segments are the parts of a path between slashes, without empty ones.
+// segments yields the non-empty segments of a path.
 func segments(p string) iter.Seq[string] {
 	return func(yield func(string) bool) {
 		for p != "" {
@@ -77,19 +77,19 @@ func segments(p string) iter.Seq[string] {
 	}
 }
 
-// splitsAlike reports whether every reading has the segments of u.Path.
+// splitsAlike reports whether all interpretations split u.Path into the same segments.
 func splitsAlike(u *url.URL) bool {
 	return u.RawPath == "" && !strings.Contains(u.Path, "/.") && !strings.Contains(u.Path, `\`) && !strings.Contains(u.Path, "/;")
 }
 
-// match is where a request may go.
+// match is the result of a route lookup.
 type match struct {
-	route *route // nil for nowhere
-	// others are where else it leads if the service reads its path in another way.
+	route *route // nil if no route matches
+	// others are the routes that would match under other interpretations of the path.
 	others []*route
 }
 
-// match finds the routes of a path below a host.
+// match looks up u's path in the trie of one host.
 func (n *node) match(u *url.URL) match {
 	if len(n.children) == 0 {
 		return match{route: n.route}
@@ -99,39 +99,40 @@ func (n *node) match(u *url.URL) match {
 		m.add(n.find(segments(u.Path), true))
 		return m
 	}
-	find := func(how reading) *route {
+	find := func(how pathRules) *route {
 		parts := how.split(u)
 		for i := range parts {
 			parts[i] = unescape(parts[i])
 		}
 		return n.find(slices.Values(parts), how.anyCase)
 	}
-	m := match{route: find(usual())}
-	for _, how := range unusual() {
+	m := match{route: find(routingRules())}
+	for _, how := range alternativeRules() {
 		r := find(how)
 		if r == nil && !how.anyCase {
-			return match{} // what no route is for is not to be had by another spelling
+			return match{} // an unrouted path must not become reachable through another spelling
 		}
 		m.add(r)
 	}
 	return m
 }
 
-// add notes one more route that a request may lead to.
+// add adds r to m.others, unless it is nil or already in m.
 func (m *match) add(r *route) {
 	if r != nil && r != m.route && !slices.Contains(m.others, r) {
 		m.others = append(m.others, r)
 	}
 }
 
-// strip takes the path of a route off a request's that the route is for. What is behind
-// it stays as the client wrote it, unless the path leads back and forth.
+// strip removes a route's path prefix from the URL of a matching request. The rest keeps the
+// client's spelling. If the path has dot segments or does not literally start with prefix, the rest
+// is normalized instead.
 func strip(u *url.URL, prefix string) {
 	path := u.EscapedPath()
 	rest, found := strings.CutPrefix(path, prefix)
-	whole := len(reading{slashes: true}.split(u)) == len(usual().split(u))
-	if !found || !whole || rest != "" && rest[0] != '/' {
-		parts := usual().split(u)
+	noDots := len(pathRules{slashes: true}.split(u)) == len(routingRules().split(u))
+	if !found || !noDots || rest != "" && rest[0] != '/' {
+		parts := routingRules().split(u)
 		for range segments(prefix) {
 			parts = parts[min(1, len(parts)):]
 		}

@@ -10,7 +10,7 @@ import (
 	"pgregory.net/rapid"
 )
 
-// parse reads a path as net/http does.
+// parse parses a request path as net/http does.
 func parse(t interface{ Fatal(...any) }, path string) *url.URL {
 	u, err := url.ParseRequestURI(path)
 	if err != nil {
@@ -26,7 +26,7 @@ func TestPaths(t *testing.T) {
 	}}
 	table := newTable(config, &table{}, map[backendKey]*backend{})
 	for _, test := range []struct {
-		path, want string // the route, and the others that must be open too
+		path, want string // want is the route, followed by the others that must also allow the client
 	}{
 		{"/", "/"},
 		{"/x", "/"},
@@ -81,7 +81,7 @@ func TestPaths(t *testing.T) {
 			t.Errorf("%s leads to %q, want %q", test.path, got, test.want)
 		}
 	}
-	// What no route is for is not to be had by the route for something else.
+	// An unrouted path must not become reachable through another route.
 	for path, want := range map[string]bool{
 		"/deep": true, "/deep;jsessionid=1": true, "//deep/a//b": true, "/deep/a%2Fb": true, "/deep/a/../b": true, "/deep/..": false, "/deep/..;/x": false,
 		"/x/../deep": false, "/deep/..%2Fx": false, "/x/..%2Fdeep": false, "/Deep": false, `/deep\..\x`: false,
@@ -115,10 +115,10 @@ func TestStrip(t *testing.T) {
 	}
 }
 
-// No spelling of a path gets a client behind a rule that holds for it.
-func TestClosedPaths(t *testing.T) {
+// No alternative spelling of a path bypasses its allow list.
+func TestAllowListCoversAllSpellings(t *testing.T) {
 	w := start(t, nil)
-	web := replica(t, "web", says("web"))
+	web := replica(t, "web", identify("web"))
 	closed := plain("a.example", "/admin", web)
 	closed.Allow = []netip.Prefix{netip.MustParsePrefix("192.0.2.0/24")}
 	w.set(Config{Routes: []Route{plain("a.example", "/", web), closed}})
@@ -132,14 +132,14 @@ func TestClosedPaths(t *testing.T) {
 	}
 }
 
-// TestPathsAgree: the fast way and the thorough one find the same.
+// The fast path of node.match gives the same result as the general one.
 func TestPathsAgree(t *testing.T) {
 	table := newTable(Config{Routes: []Route{plain("a", "/"), plain("a", "/a"), plain("a", "/a/b"), plain("a", "/B")}}, &table{}, map[backendKey]*backend{})
 	rapid.Check(t, func(t *rapid.T) {
 		path := "/" + strings.Join(rapid.SliceOf(rapid.SampledFrom([]string{"a", "b", "B", "A", "a;x", ";", ".x", "/", "c"})).Draw(t, "path"), "/")
 		quick, _ := table.lookup("a", parse(t, path))
 		u := parse(t, path)
-		u.RawPath = u.Path // as if it had been escaped in an unusual way
+		u.RawPath = u.Path // force the general path
 		thorough, _ := table.lookup("a", u)
 		if quick.route != thorough.route || !slices.Equal(quick.others, thorough.others) {
 			t.Fatalf("%s: %+v, %+v", path, quick, thorough)

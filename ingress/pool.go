@@ -9,52 +9,54 @@ import (
 )
 
 const (
-	// ejectAfter failures in a row, a backend is left out for a while.
+	// ejectAfter is the number of consecutive failures after which a backend is temporarily ejected
+	// from its pool.
 	ejectAfter = 3
-	// ejectFirst is how long at first; it doubles with each time up to ejectMost.
-	ejectFirst = 5 * time.Second
-	ejectMost  = time.Minute
+	// An ejection lasts minEjection at first, and doubles with each repetition up to maxEjection.
+	minEjection = 5 * time.Second
+	maxEjection = time.Minute
 )
 
-// backendKey is what makes two backends one: a replica has one address per port,
-// and routes to the same port share what is known of it.
+// backendKey identifies a backend. A replica has one address per port, so routes to the same port
+// share the backend's state.
 type backendKey struct {
 	replica string
 	address netip.AddrPort
 }
 
-// backend is one replica at one port, over all tables that it is in.
+// backend is the runtime state of one port of one replica. It is shared by all tables that contain
+// it.
 type backend struct {
 	replica string
 	address string // host:port
 	active  atomic.Int64
-	leaving atomic.Bool // Departures waits for the end of what is active
+	leaving atomic.Bool // Departures is waiting for active to reach zero
 
-	failures atomic.Int32 // in a row
-	ejected  atomic.Int64 // Unix nanoseconds until which it is left out; 0: never
+	failures     atomic.Int32 // consecutive failures
+	ejectedUntil atomic.Int64 // end of the ejection in Unix nanoseconds; 0 if none
 
-	mu       sync.Mutex // guards the fields below
-	ejection int        // how many times in a row it was left out
-	tunnels  map[*tunnel]struct{}
+	mu        sync.Mutex // guards the fields below
+	ejections int        // consecutive ejections
+	tunnels   map[*tunnel]struct{}
 }
 
-// pool is the backends of one route that take new requests.
+// pool holds the backends of one route that accept new requests.
 type pool struct {
-	backends []*backend
-	local    int // the first so many are on this node
-	first    bool
-	known    int // replicas that there are at all
-	stopping int
-	next     atomic.Uint32
+	backends   []*backend
+	local      int // backends[:local] run on this node
+	localFirst bool
+	total      int // all replicas, including those not in backends
+	stopping   int
+	next       atomic.Uint32
 }
 
 func (b *Backend) key() backendKey { return backendKey{b.Replica, b.Address} }
 
-// newPool makes the pool of a target. Backends come from known, where those that
-// are new are put, also when they take nothing new: what they have in flight is
-// still counted.
+// newPool returns the pool for a target. It reuses the backends in known and adds new ones to it.
+// That includes backends that accept no new requests, because their requests in flight must still
+// be counted.
 func newPool(target *Target, known map[backendKey]*backend) *pool {
-	p := &pool{known: len(target.Backends), first: target.LocalFirst}
+	p := &pool{total: len(target.Backends), localFirst: target.LocalFirst}
 	p.backends = make([]*backend, 0, len(target.Backends))
 	for i := range target.Backends {
 		config := &target.Backends[i]
@@ -78,16 +80,15 @@ func newPool(target *Target, known map[backendKey]*backend) *pool {
 	return p
 }
 
-// choose picks the backend for a request that was tried on tried already; nil
-// when none is left. Those in turn are taken first, then those that were left
-// out: a pool is never empty because its replicas failed.
+// choose returns the next backend in round-robin order that is not in tried, or nil if none is
+// left. It falls back to ejected backends, so failures alone never empty a pool.
 func (p *pool) choose(now time.Time, tried []*backend) *backend {
 	n := len(p.backends)
 	if n == 0 {
 		return nil
 	}
 	turn := int(p.next.Add(1))
-	if p.first && p.local > 0 {
+	if p.localFirst && p.local > 0 {
 		if b := p.pick(p.backends[:p.local], turn, now.UnixNano(), tried); b != nil {
 			return b
 		}
@@ -98,11 +99,12 @@ func (p *pool) choose(now time.Time, tried []*backend) *backend {
 	return p.pick(p.backends, turn, 0, tried)
 }
 
-// pick is the next in turn that is neither tried nor, unless now is 0, ejected.
+// pick returns the first backend, starting at index turn, that is neither in tried nor ejected. If
+// now is 0, it ignores ejections.
 func (p *pool) pick(backends []*backend, turn int, now int64, tried []*backend) *backend {
 	for i := range backends {
 		b := backends[(turn+i)%len(backends)]
-		if now != 0 && b.ejected.Load() > now {
+		if now != 0 && b.ejectedUntil.Load() > now {
 			continue
 		}
 		if !slices.Contains(tried, b) {
@@ -112,27 +114,27 @@ func (p *pool) pick(backends []*backend, turn int, now int64, tried []*backend) 
 	return nil
 }
 
-// succeeded forgets a backend's failures.
+// succeeded resets the backend's failure count and ejection.
 func (b *backend) succeeded() {
-	if b.failures.Load() == 0 && b.ejected.Load() == 0 {
-		return // the common case writes nothing that other cores read
+	if b.failures.Load() == 0 && b.ejectedUntil.Load() == 0 {
+		return // avoid writing to shared cache lines in the common case
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.failures.Store(0)
-	b.ejected.Store(0)
-	b.ejection = 0
+	b.ejectedUntil.Store(0)
+	b.ejections = 0
 }
 
-// failed counts a failure of a backend and leaves it out when it had too many in
-// a row, unless half of the pool is left out already.
+// failed records a failure of b. After ejectAfter consecutive failures it ejects b, unless more
+// than half of the pool would then be ejected.
 func (p *pool) failed(b *backend, now time.Time) {
 	if b.failures.Add(1) < ejectAfter {
 		return
 	}
 	out := 1
 	for _, other := range p.backends {
-		if other != b && other.ejected.Load() > now.UnixNano() {
+		if other != b && other.ejectedUntil.Load() > now.UnixNano() {
 			out++
 		}
 	}
@@ -142,16 +144,16 @@ func (p *pool) failed(b *backend, now time.Time) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.failures.Store(0)
-	b.ejected.Store(now.Add(min(ejectFirst<<min(b.ejection, 8), ejectMost)).UnixNano())
-	b.ejection++
+	b.ejectedUntil.Store(now.Add(min(minEjection<<min(b.ejections, 8), maxEjection)).UnixNano())
+	b.ejections++
 }
 
-// reason says why a pool without backends has none.
-func (p *pool) reason() string {
+// emptyReason explains why the pool has no backends.
+func (p *pool) emptyReason() string {
 	switch {
-	case p.known == 0:
+	case p.total == 0:
 		return "no replica of the service runs"
-	case p.stopping == p.known:
+	case p.stopping == p.total:
 		return "all replicas of the service are stopping"
 	default:
 		return "no replica of the service is healthy"

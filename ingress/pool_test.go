@@ -13,7 +13,7 @@ import (
 	"pgregory.net/rapid"
 )
 
-// target makes a target with n ready backends, the first local of them here.
+// target returns a Target with n ready backends. The first local of them are on this node.
 func target(n, local int) *Target {
 	t := &Target{Deployment: "shop", Service: "web"}
 	for i := range n {
@@ -64,15 +64,14 @@ func TestPoolReason(t *testing.T) {
 		"no replica of the service is healthy":     unready,
 		"all replicas of the service are stopping": stopping,
 	} {
-		if got := poolOf(config).reason(); got != want {
+		if got := poolOf(config).emptyReason(); got != want {
 			t.Errorf("got %q, want %q", got, want)
 		}
 	}
 }
 
-// Whatever fails and whenever, a pool with a backend gives one, never more than
-// half are left out, none is left out for longer than the most, and a backend
-// that answers is back at once.
+// For any sequence of failures, a non-empty pool returns a backend, at most half of its backends
+// are ejected, no ejection exceeds maxEjection, and a success ends an ejection immediately.
 func TestPoolIsNeverEmptied(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		n := rapid.IntRange(1, 8).Draw(t, "backends")
@@ -85,16 +84,16 @@ func TestPoolIsNeverEmptied(t *testing.T) {
 			}
 			if rapid.Bool().Draw(t, "fails") {
 				p.failed(b, now)
-			} else if b.succeeded(); b.ejected.Load() != 0 {
+			} else if b.succeeded(); b.ejectedUntil.Load() != 0 {
 				t.Fatal("a backend that answered is left out")
 			}
 			out := 0
 			for _, b := range p.backends {
-				until := b.ejected.Load()
+				until := b.ejectedUntil.Load()
 				if until > now.UnixNano() {
 					out++
 				}
-				if until > now.Add(ejectMost).UnixNano() {
+				if until > now.Add(maxEjection).UnixNano() {
 					t.Fatal("left out for too long")
 				}
 			}
@@ -126,23 +125,22 @@ func TestEjection(t *testing.T) {
 		t.Error("left out too early")
 	}
 	fail(now, 1)
-	if chosen(now) || chosen(now.Add(ejectFirst-1)) || !chosen(now.Add(ejectFirst)) {
+	if chosen(now) || chosen(now.Add(minEjection-1)) || !chosen(now.Add(minEjection)) {
 		t.Error("not left out for the first time's length")
 	}
-	later := now.Add(ejectFirst)
+	later := now.Add(minEjection)
 	fail(later, ejectAfter)
-	if chosen(later.Add(2*ejectFirst-1)) || !chosen(later.Add(2*ejectFirst)) {
+	if chosen(later.Add(2*minEjection-1)) || !chosen(later.Add(2*minEjection)) {
 		t.Error("not left out for twice as long the second time")
 	}
 	bad.succeeded()
 	fail(later, ejectAfter)
-	if !chosen(later.Add(ejectFirst)) {
+	if !chosen(later.Add(minEjection)) {
 		t.Error("an answer did not forget the times before")
 	}
 }
 
-// What is known of a backend outlives the table, also when its replica is no
-// longer ready.
+// A backend's state survives a table swap, even if its replica is no longer ready.
 func TestTablesShareBackends(t *testing.T) {
 	shared := *target(2, 0)
 	config := Config{Routes: []Route{{Target: shared, Domain: "a.example", Path: "/"}, {Target: shared, Domain: "b.example", Path: "/"}}}
@@ -178,16 +176,16 @@ func TestRetries(t *testing.T) {
 	cut := func(t *testing.T) Backend {
 		return replica(t, "cut", http.HandlerFunc(func(http.ResponseWriter, *http.Request) {
 			cuts.Add(1)
-			panic(http.ErrAbortHandler) //nolint:forbidigo // net/http wants it so: connected, and nothing comes back
+			panic(http.ErrAbortHandler) //nolint:forbidigo // makes net/http drop the connection without a response
 		}))
 	}
-	good := replica(t, "good", says("good"))
+	good := replica(t, "good", identify("good"))
 	w.set(Config{Routes: []Route{
 		plain("refused.example", "/", dead(t, "dead"), good), plain("cut.example", "/", cut(t), good), plain("all.example", "/", dead(t, "d1"), dead(t, "d2")),
 		plain("none.example", "/"),
 	}})
 	method := func(m string) func(*http.Request) { return func(r *http.Request) { r.Method = m } }
-	for range 4 { // each backend has its turn
+	for range 4 { // start at each backend in turn
 		if got := w.get("refused.example", "/", method("POST")); got.status != 200 {
 			t.Errorf("a POST that nobody got was not tried again: %d", got.status)
 		}
@@ -219,7 +217,7 @@ func TestPostIsNotRepeated(t *testing.T) {
 	for i := range 3 {
 		backends = append(backends, replica(t, fmt.Sprint(i), http.HandlerFunc(func(http.ResponseWriter, *http.Request) {
 			seen.Add(1)
-			panic(http.ErrAbortHandler) //nolint:forbidigo // net/http wants it so
+			panic(http.ErrAbortHandler) //nolint:forbidigo // makes net/http drop the connection
 		})))
 	}
 	w.set(Config{Routes: []Route{plain("a.example", "/", backends...)}})
@@ -229,10 +227,10 @@ func TestPostIsNotRepeated(t *testing.T) {
 	}
 }
 
-// A replica's change of readiness is seen by the next request.
+// A change in a replica's readiness applies to the next request.
 func TestReadinessIsSeenByTheNextRequest(t *testing.T) {
 	w := start(t, nil)
-	a, b := replica(t, "a", says("a")), replica(t, "b", says("b"))
+	a, b := replica(t, "a", identify("a")), replica(t, "b", identify("b"))
 	w.set(Config{Routes: []Route{plain("a.example", "/", a)}})
 	for i := range 50 {
 		a.Ready, b.Ready = i%2 == 0, i%2 == 1

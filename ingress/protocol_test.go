@@ -21,7 +21,7 @@ import (
 	"github.com/jaco-sh/jaco/desired"
 )
 
-// encrypted is a route with a certificate of the user's own.
+// encrypted returns a route that uses a user-supplied certificate.
 func encrypted(domain string, backends ...Backend) Route {
 	r := plain(domain, "/", backends...)
 	r.TLS, r.Secret = desired.TLSSecret, domain
@@ -57,8 +57,8 @@ func TestProtocols(t *testing.T) {
 		})
 	}
 	t.Run("gRPC reaches its service by h2", func(t *testing.T) {
-		// So often, as the service answers before it has read the body: what is left
-		// of it is given up in the middle, which the race detector looks at.
+		// The service responds before it has read the body, so the upload is aborted midway. Repeat
+		// the request to give the race detector a chance.
 		for range 200 {
 			r, _ := http.NewRequest(http.MethodPost, "https://a.example/x", strings.NewReader("x"))
 			r.Header.Set("Content-Type", "application/grpc+proto")
@@ -90,7 +90,7 @@ func TestProtocols(t *testing.T) {
 
 func TestInternalCertificate(t *testing.T) {
 	w := start(t, nil)
-	route := plain("a.internal", "/", replica(t, "a", says("a")))
+	route := plain("a.internal", "/", replica(t, "a", identify("a")))
 	route.TLS = desired.TLSInternal
 	w.set(Config{Routes: []Route{route}})
 	var issuer string
@@ -109,8 +109,8 @@ func TestInternalCertificate(t *testing.T) {
 	}
 }
 
-// echoes is a replica whose websockets give back what they get.
-func echoes(t testing.TB, name string) Backend {
+// echoReplica returns a replica that echoes WebSocket messages.
+func echoReplica(t testing.TB, name string) Backend {
 	return replica(t, name, websocket.Server{Handler: func(c *websocket.Conn) {
 		for message := ""; websocket.Message.Receive(c, &message) == nil; {
 			if websocket.Message.Send(c, message) != nil {
@@ -120,7 +120,7 @@ func echoes(t testing.TB, name string) Backend {
 	}})
 }
 
-func (w *world) dialSocket(host string) *websocket.Conn {
+func (w *testServer) dialSocket(host string) *websocket.Conn {
 	w.t.Helper()
 	config, err := websocket.NewConfig("ws://"+host+"/", "http://"+host)
 	if err != nil {
@@ -130,7 +130,7 @@ func (w *world) dialSocket(host string) *websocket.Conn {
 	if err != nil {
 		w.t.Fatal(err)
 	}
-	_ = conn.SetDeadline(time.Now().Add(patience))
+	_ = conn.SetDeadline(time.Now().Add(waitTimeout))
 	c, err := websocket.NewClient(config, conn)
 	if err != nil {
 		w.t.Fatal(err)
@@ -139,7 +139,7 @@ func (w *world) dialSocket(host string) *websocket.Conn {
 	return c
 }
 
-func (w *world) echo(c *websocket.Conn, message string) {
+func (w *testServer) echo(c *websocket.Conn, message string) {
 	w.t.Helper()
 	var got string
 	if err := websocket.Message.Send(c, message); err != nil {
@@ -150,11 +150,11 @@ func (w *world) echo(c *websocket.Conn, message string) {
 	}
 }
 
-// A websocket survives new tables, its replica's stopping, and a reload of
-// Caddy; it ends by a close frame when the Server is told to.
+// A WebSocket survives table swaps, its replica being marked as stopping, and a Caddy reload.
+// Server.Close ends it with a close frame.
 func TestWebsocketSurvives(t *testing.T) {
 	w := start(t, nil)
-	old, young := echoes(t, "old"), echoes(t, "young")
+	old, young := echoReplica(t, "old"), echoReplica(t, "young")
 	w.set(Config{Routes: []Route{plain("a.example", "/", old)}})
 	c := w.dialSocket("a.example")
 	w.echo(c, "one")
@@ -188,7 +188,7 @@ func TestWebsocketSurvives(t *testing.T) {
 	w.echo(other, "still")
 }
 
-// readRaw reads what the library would hide: its close frame.
+// readRaw reads a raw frame, because the library hides close frames.
 func readRaw(c *websocket.Conn, into []byte) error {
 	reader, err := c.NewFrameReader()
 	if err != nil {
@@ -203,7 +203,7 @@ func readRaw(c *websocket.Conn, into []byte) error {
 	return err
 }
 
-// A stream of events goes on over a new table, and each event comes at once.
+// A server-sent event stream survives a table swap, and each event is delivered immediately.
 func TestEventsSurvive(t *testing.T) {
 	w := start(t, nil)
 	events := make(chan string)
@@ -245,11 +245,11 @@ func TestEventsSurvive(t *testing.T) {
 	}
 }
 
-// TestOwnCertificates: a certificate of a deployment's own is served for its own domains,
-// whatever else it is good for.
+// A user-supplied certificate is served only for its deployment's domains, even if it covers
+// others.
 func TestOwnCertificates(t *testing.T) {
 	w := start(t, nil)
-	a, b := replica(t, "a", says("a")), replica(t, "b", says("b"))
+	a, b := replica(t, "a", identify("a")), replica(t, "b", identify("b"))
 	shared := w.certificate("a.example", "b.example", "*.example")
 	other := encrypted("b.example", b)
 	other.Deployment = "blog"
@@ -270,15 +270,15 @@ func TestOwnCertificates(t *testing.T) {
 			t.Errorf("%s has the certificate of another deployment", name)
 		}
 	}
-	// Two deployments may have the same one.
+	// Two deployments may use the same certificate.
 	own := shared
 	own.Secret, own.Domains = "blog/own", []string{"b.example"}
 	w.set(Config{Routes: []Route{encrypted("a.example", a), other}, Certificates: []Certificate{shared, own}})
 	eventually(t, "both domains to have it", func() bool { return ask("a.example") == nil && ask("b.example") == nil })
 }
 
-// TestDashboard: what comes for the dashboard's domain goes to jacod's socket, from those alone
-// who may, and no deployment gets it.
+// Requests for the dashboard's domain go to jacod's socket and never to a deployment. The
+// dashboard's allow list applies.
 func TestDashboard(t *testing.T) {
 	socket := filepath.Join(t.TempDir(), "dashboard.sock")
 	listener, err := new(net.ListenConfig).Listen(t.Context(), "unix", socket)
@@ -290,7 +290,7 @@ func TestDashboard(t *testing.T) {
 	})}
 	go func() { _ = jacod.Serve(listener) }()
 	defer jacod.Close()
-	thief := replica(t, "thief", says("thief"))
+	thief := replica(t, "thief", identify("thief"))
 	w := start(t, func(o *Options) { o.Dashboard = socket })
 	settings := &desired.Dashboard{Domain: "status.example", TLS: desired.TLSInternal}
 	config := Config{Routes: []Route{plain("status.example", "/", thief)}, Dashboard: settings, TrustedProxies: []netip.Prefix{netip.MustParsePrefix("127.0.0.0/8")}}
@@ -309,10 +309,9 @@ func TestDashboard(t *testing.T) {
 	}
 }
 
-// TestWebhookDomain: no deployment gets the pushes of the git host, nor anything else at
-// that name.
+// No deployment receives any request for the webhook domain.
 func TestWebhookDomain(t *testing.T) {
-	jacod, thief := replica(t, "jacod", says("jacod")), replica(t, "thief", says("thief"))
+	jacod, thief := replica(t, "jacod", identify("jacod")), replica(t, "thief", identify("thief"))
 	w := start(t, func(o *Options) { o.Webhook = jacod.Address })
 	w.set(Config{
 		Routes:        []Route{plain("hook.example", "/webhook", thief), plain("hook.example", "/", thief), plain("*.example", "/", thief), plain("a.example", "/", thief)},

@@ -12,11 +12,11 @@ import (
 	"github.com/jaco-sh/jaco/tests/rig"
 )
 
-// Loads of Caddy lose no request: neither those by new connections, of which one
-// waits in a queue at any moment, nor those by old ones.
+// Reloading Caddy loses no requests, on existing connections or on new ones. At any moment some new
+// connection is waiting in the accept queue.
 func TestReloadLosesNothing(t *testing.T) {
 	w := start(t, nil)
-	a := replica(t, "a", says("a"))
+	a := replica(t, "a", identify("a"))
 	base := []Route{plain("a.example", "/", a), encrypted("b.example", a)}
 	certificates := []Certificate{w.certificate("b.example")}
 	w.set(Config{Routes: base, Certificates: certificates})

@@ -15,21 +15,21 @@ import (
 	"github.com/jaco-sh/jaco/desired"
 )
 
-// Plan is the part of a Config that Caddy itself must know: what it listens on
-// and for which names it has certificates. All else is in the table.
+// Plan is the part of a Config that Caddy itself needs: the listeners and the names that need
+// certificates. Everything else is in the routing table.
 type Plan struct {
 	HTTP, HTTPS bool
 	Streams     []uint16 // TCP ports, sorted
-	Auto        []string // names with certificates of the public CA, sorted
-	Internal    []string // names with certificates of the cluster's own CA, sorted
+	Auto        []string // names with certificates from the public CA, sorted
+	Internal    []string // names with certificates from the internal CA, sorted
 	ACME        ACME
-	// TrustedProxies are as in Config.
+	// TrustedProxies is copied from Config.
 	TrustedProxies []netip.Prefix
-	// Own is a digest of the user's own certificates, "" without any.
+	// Own is a digest of the user-supplied certificates, or "" if there are none.
 	Own string
 }
 
-// NewPlan is the plan of a Config.
+// NewPlan returns the Plan for config.
 func NewPlan(config Config) Plan {
 	p := Plan{ACME: config.ACME, TrustedProxies: config.TrustedProxies}
 	for i := range config.Routes {
@@ -42,7 +42,7 @@ func NewPlan(config Config) Plan {
 			p.Internal = append(p.Internal, route.Domain)
 		case desired.TLSAuto:
 			p.Auto = append(p.Auto, route.Domain)
-		case desired.TLSSecret: // Own has it
+		case desired.TLSSecret: // covered by Own
 		}
 		p.HTTPS = true
 	}
@@ -50,7 +50,7 @@ func NewPlan(config Config) Plan {
 		p.Streams = append(p.Streams, config.Streams[i].Listen)
 	}
 	p.Auto, p.Internal, p.Streams = sorted(p.Auto), sorted(p.Internal), sorted(p.Streams)
-	// A name that one route wants from the public CA has its certificate for all.
+	// If any route of a domain uses the public CA, all routes of that domain get that certificate.
 	p.Internal = slices.DeleteFunc(p.Internal, func(name string) bool {
 		_, found := slices.BinarySearch(p.Auto, name)
 		return found
@@ -73,7 +73,7 @@ func sorted[T string | uint16](list []T) []T {
 	return slices.Compact(list)
 }
 
-// ports are the TCP ports of a plan.
+// ports returns the TCP ports that the plan listens on.
 func (p Plan) ports(o Options) []uint16 {
 	var ports []uint16
 	if p.HTTP {
@@ -85,7 +85,7 @@ func (p Plan) ports(o Options) []uint16 {
 	return append(ports, p.Streams...)
 }
 
-// without is the plan that does not listen on the lost ports.
+// without returns a copy of the plan that does not listen on the lost ports.
 func (p Plan) without(lost []uint16, o Options) Plan {
 	p.Streams = slices.DeleteFunc(slices.Clone(p.Streams), func(port uint16) bool { return slices.Contains(lost, port) })
 	p.HTTPS = p.HTTPS && !slices.Contains(lost, o.HTTPSPort)
@@ -93,12 +93,11 @@ func (p Plan) without(lost []uint16, o Options) Plan {
 	return p
 }
 
-// Empty reports whether there is nothing to listen on.
+// Empty reports whether the plan has no listeners.
 func (p Plan) Empty() bool { return !p.HTTP && !p.HTTPS && len(p.Streams) == 0 }
 
-// Extends reports whether p asks for nothing of Caddy that q does not have,
-// except certificates for more names of the public CA: those it is told while
-// it runs.
+// Extends reports whether p equals q except for additional names in Auto. Such names can be added
+// to a running Caddy without a reload.
 func (p Plan) Extends(q Plan) bool {
 	if p.HTTP != q.HTTP || p.HTTPS != q.HTTPS || p.Own != q.Own || p.ACME != q.ACME || !slices.Equal(p.Streams, q.Streams) || !slices.Equal(p.Internal, q.Internal) ||
 		!slices.Equal(p.TrustedProxies, q.TrustedProxies) {
@@ -107,7 +106,8 @@ func (p Plan) Extends(q Plan) bool {
 	if len(missing(q.Auto, p.Auto)) > 0 {
 		return false
 	}
-	// Caddy takes a wildcard's certificate for a name that it hears of later.
+	// If an internal wildcard certificate covers a new name, the running Caddy would use it instead
+	// of ordering one, so a reload is needed.
 	return !slices.ContainsFunc(missing(p.Auto, q.Auto), func(name string) bool {
 		_, parent, _ := strings.Cut(name, ".")
 		_, covered := slices.BinarySearch(p.Internal, "*."+parent)
@@ -115,14 +115,14 @@ func (p Plan) Extends(q Plan) bool {
 	})
 }
 
-// certifies reports whether a name has a certificate that is ordered.
+// certifies reports whether name gets a certificate from the public or the internal CA.
 func (p Plan) certifies(name string) bool {
 	_, auto := slices.BinarySearch(p.Auto, name)
 	_, internal := slices.BinarySearch(p.Internal, name)
 	return auto || internal
 }
 
-// missing are the names in want that have lacks; both are sorted.
+// missing returns the names that are in want but not in have. Both must be sorted.
 func missing(want, have []string) []string {
 	if slices.Equal(want, have) {
 		return nil
@@ -136,13 +136,14 @@ func missing(want, have []string) []string {
 	return out
 }
 
-// maxNames is more certificates than the cluster's storage has room for.
+// maxNames is the capacity of Caddy's certificate cache. It exceeds the number of certificates that
+// the cluster can store.
 const maxNames = 100_000
 
-// object is a JSON object; its keys are written in order.
+// object is a JSON object. Its keys are encoded in sorted order.
 type object = map[string]any
 
-// Render is Caddy's configuration for a plan, as JSON. It is pure.
+// Render returns Caddy's JSON configuration for a plan. It is a pure function.
 func Render(o Options, p Plan) ([]byte, error) {
 	apps := object{}
 	if p.HTTP || p.HTTPS {
@@ -150,7 +151,7 @@ func Render(o Options, p Plan) ([]byte, error) {
 		apps["tls"] = renderTLS(o, p)
 	}
 	if len(p.Internal) > 0 {
-		// Our CA is for our own names: the machine is not told to trust it.
+		// Do not install the internal CA in the host's trust store.
 		apps["pki"] = object{"certificate_authorities": object{authorityID: object{
 			"name": authorityName, "install_trust": false, "renewal_window_ratio": neverRenew,
 		}}}
@@ -159,14 +160,15 @@ func Render(o Options, p Plan) ([]byte, error) {
 		servers := object{}
 		for _, port := range p.Streams {
 			servers["port"+strconv.Itoa(int(port))] = object{
-				"listen": []string{o.Name + "/" + listen(o.Host, port)},
+				"listen": []string{o.Name + "/" + listenAddress(o.Host, port)},
 				"routes": []object{{"handle": []object{{"handler": o.Name}}}},
 			}
 		}
 		apps["layer4"] = object{"servers": servers}
 	}
 	config := object{
-		// No second way to change the configuration, and none that outlives us.
+		// Disable the admin API and autosave, so that the configuration can only come from this
+		// package.
 		"admin": object{"disabled": true, "config": object{"persist": false}},
 		"logging": object{"logs": object{"default": object{
 			"writer": object{"output": "discard"}, "core": object{"module": o.Name}, "level": "DEBUG",
@@ -187,7 +189,7 @@ func Render(o Options, p Plan) ([]byte, error) {
 func renderHTTP(o Options, p Plan) object {
 	server := func(port uint16, protocols ...string) object {
 		s := object{
-			"listen":           []string{o.Name + "/" + listen(o.Host, port)},
+			"listen":           []string{o.Name + "/" + listenAddress(o.Host, port)},
 			"protocols":        protocols,
 			"automatic_https":  object{"disable": true},
 			"max_header_bytes": o.MaxHeader,
@@ -202,8 +204,8 @@ func renderHTTP(o Options, p Plan) object {
 				ranges[i] = prefix.String()
 			}
 			s["trusted_proxies"] = object{"source": "static", "ranges": ranges}
-			// The rightmost address that is no proxy of ours: what stands left of it
-			// was written by the client.
+			// Use the rightmost forwarded address that is not a trusted proxy. The client controls
+			// everything to the left of it.
 			s["trusted_proxies_strict"] = 1
 		}
 		return s
@@ -226,7 +228,7 @@ func renderTLS(o Options, p Plan) object {
 		policies = append(policies, object{"subjects": p.Internal, "issuers": []object{{"module": "internal"}}})
 	}
 	automate := sorted(slices.Concat(p.Internal, p.Auto))
-	// Always: names are added while Caddy runs.
+	// Always add the ACME policy, because names can be added without a reload.
 	policies = append(policies, object{"issuers": []object{renderACME(o, p.ACME)}})
 	certificates := object{}
 	if len(automate) > 0 {
@@ -236,9 +238,9 @@ func renderTLS(o Options, p Plan) object {
 		certificates[o.Name] = object{"digest": p.Own}
 	}
 	tls := object{
-		// Every order would write and delete a value to see whether that works.
+		// Otherwise every order would write and delete a test value.
 		"disable_storage_check": true,
-		// All names have their certificate in memory: there is no other way to it.
+		// Every certificate must fit in the cache, because evicted ones are not loaded on demand.
 		"cache": object{"capacity": maxNames},
 	}
 	if len(certificates) > 0 {
@@ -275,7 +277,7 @@ func renderACME(o Options, a ACME) object {
 	return issuer
 }
 
-// listen is an address as Caddy writes it.
-func listen(host string, port uint16) string {
+// listenAddress formats host and port in Caddy's syntax.
+func listenAddress(host string, port uint16) string {
 	return net.JoinHostPort(strings.Trim(host, "[]"), strconv.Itoa(int(port)))
 }

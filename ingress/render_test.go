@@ -23,13 +23,13 @@ import (
 
 var update = flag.Bool("update", false, "write the golden files")
 
-// Each golden is a configuration that Caddy itself takes.
+// Each golden file must also pass Caddy's own validation.
 func TestRender(t *testing.T) {
 	route := func(domain string, mode desired.RouteTLSMode) Route {
 		return Route{Domain: domain, Path: "/", TLS: mode}
 	}
 	base := Options{
-		Name: "t" + strings.ToLower(rand.Text()), Storage: newFiles(t),
+		Name: "t" + strings.ToLower(rand.Text()), Storage: newTempStorage(t),
 		Log: slog.New(slog.DiscardHandler),
 	}
 	server, err := New(base)

@@ -7,87 +7,87 @@ import (
 )
 
 const (
-	// lookAgain is the first pause between two looks at a name that is held, and
-	// lookSeldom the longest.
-	lookAgain  = 10 * time.Second
-	lookSeldom = 5 * time.Minute
-	// looks bounds the names that are looked at together.
-	looks = 16
+	// minCheckInterval and maxCheckInterval bound the exponential backoff between checks of a name
+	// that is on hold or stalled.
+	minCheckInterval = 10 * time.Second
+	maxCheckInterval = 5 * time.Minute
+	// maxConcurrentChecks limits how many names are checked at once.
+	maxConcurrentChecks = 16
 )
 
-// retries are the names for which there is no certificate yet, and when each is
-// ordered again. All nodes order at the same time; the first that has the cluster's
-// lock does it for all.
+// retries schedules the next order for each name that has no certificate yet. All nodes retry at
+// the same time, and the first to get the cluster-wide lock orders for all of them.
 type retries struct {
 	server *Server
-	bell   chan struct{} // holds one: something is due earlier than it was
+	wake   chan struct{} // capacity 1; wakes run when the schedule changes
 
 	mu      sync.Mutex // guards the fields below
 	due     map[string]retry
-	orphans map[string]retry
-	ready   []string // that Run is to order
+	stalled map[string]retry
+	ready   []string // names for Server.Run to order now
 }
 
-// retry is one of them.
+// retry is the scheduled attempt for one name.
 type retry struct {
-	at    time.Time
-	order Order
-	pause time.Duration // between looks, of one that is held
+	at      time.Time
+	order   Order
+	backoff time.Duration // current interval between checks
 }
 
 func newRetries(s *Server) *retries {
-	return &retries{server: s, bell: make(chan struct{}, 1), due: map[string]retry{}, orphans: map[string]retry{}}
+	return &retries{server: s, wake: make(chan struct{}, 1), due: map[string]retry{}, stalled: map[string]retry{}}
 }
 
-// later has a name ordered again when its order says so.
-func (r *retries) later(name string, order Order) {
+// schedule sets the next attempt for name to order.Next. A name on hold is checked earlier, with
+// backoff.
+func (r *retries) schedule(name string, order Order) {
 	r.mu.Lock()
 	next := retry{at: order.Next, order: order}
 	if order.Held {
-		next.pause = max(lookAgain, min(2*r.due[name].pause, lookSeldom))
-		next.at = r.server.options.Now().Add(next.pause)
+		next.backoff = max(minCheckInterval, min(2*r.due[name].backoff, maxCheckInterval))
+		next.at = r.server.options.Now().Add(next.backoff)
 	}
 	r.due[name] = next
 	r.mu.Unlock()
-	ring(r.bell)
+	notify(r.wake)
 }
 
-// orphan notes whether a name has a certificate. One that has none, and is not to be
-// tried again, is handed over after a while, and reported: what keeps certmagic from an
-// order before it is one, such as a storage that was away, it does not try again.
-func (r *retries) orphan(name string, certified bool) bool {
+// checkStalled tracks names that have neither a certificate nor a scheduled retry. It queues such a
+// name after a backoff, and reports whether it did so now. This is needed because certmagic does
+// not retry failures that occur before the order starts, such as unavailable storage.
+func (r *retries) checkStalled(name string, certified bool) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if _, tried := r.due[name]; tried || certified {
-		delete(r.orphans, name)
+		delete(r.stalled, name)
 		return false
 	}
 	now := r.server.options.Now()
-	o, known := r.orphans[name]
+	o, known := r.stalled[name]
 	if known && now.Before(o.at) {
 		return false
 	}
-	o.pause = max(lookAgain, min(2*o.pause, lookSeldom))
-	o.at = now.Add(o.pause)
-	r.orphans[name] = o
+	o.backoff = max(minCheckInterval, min(2*o.backoff, maxCheckInterval))
+	o.at = now.Add(o.backoff)
+	r.stalled[name] = o
 	if known {
 		r.ready = append(r.ready, name)
 	}
 	return known
 }
 
-// forget is for names that no route has any more.
+// forget drops names that no route uses any more.
 func (r *retries) forget(names []string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, name := range names {
 		delete(r.due, name)
-		delete(r.orphans, name)
+		delete(r.stalled, name)
 	}
 }
 
-// take returns the names that are to be ordered now.
-func (r *retries) take() []string {
+// takeReady removes and returns the names that should be ordered now.
+func (r *retries) takeReady() []string {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	names := r.ready
@@ -95,12 +95,12 @@ func (r *retries) take() []string {
 	return names
 }
 
-// run hands over what is due until ctx ends.
+// run queues names as they become due, until ctx is done.
 func (r *retries) run(ctx context.Context) {
 	for {
-		due, wait := r.next()
+		due, wait := r.takeDue()
 		if len(due) > 0 {
-			r.look(ctx, due)
+			r.queueDue(ctx, due)
 			continue
 		}
 		timer := time.NewTimer(wait)
@@ -108,15 +108,16 @@ func (r *retries) run(ctx context.Context) {
 		case <-ctx.Done():
 			timer.Stop()
 			return
-		case <-r.bell:
+		case <-r.wake:
 			timer.Stop()
 		case <-timer.C:
 		}
 	}
 }
 
-// next takes out some of what is due, or says how long nothing is.
-func (r *retries) next() (due map[string]retry, wait time.Duration) {
+// takeDue removes and returns up to maxConcurrentChecks due retries. It also returns the time until
+// the next retry.
+func (r *retries) takeDue() (due map[string]retry, wait time.Duration) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	now := r.server.options.Now()
@@ -124,7 +125,7 @@ func (r *retries) next() (due map[string]retry, wait time.Duration) {
 	for name, next := range r.due {
 		if left := next.at.Sub(now); left > 0 {
 			wait = min(wait, left)
-		} else if len(due) < looks {
+		} else if len(due) < maxConcurrentChecks {
 			due[name] = next
 			delete(r.due, name)
 		}
@@ -132,18 +133,18 @@ func (r *retries) next() (due map[string]retry, wait time.Duration) {
 	return due, wait
 }
 
-// look hands over the names that can be ordered. One that still leads elsewhere is
-// looked at later, and costs the cluster nothing.
-func (r *retries) look(ctx context.Context, due map[string]retry) {
-	var looking sync.WaitGroup
+// queueDue queues the due names for ordering. A name on hold that still points to the same foreign
+// server is only rescheduled, which takes no lock and writes nothing to the cluster.
+func (r *retries) queueDue(ctx context.Context, due map[string]retry) {
+	var checks sync.WaitGroup
 	for name, next := range due {
-		looking.Go(func() {
+		checks.Go(func() {
 			o := next.order
-			if o.Held && r.server.options.Now().Before(o.Next) && r.server.elsewhere(ctx, name) == o.Reason {
+			if o.Held && r.server.options.Now().Before(o.Next) && r.server.checkDomain(ctx, name) == o.Reason {
 				r.mu.Lock()
 				r.due[name] = next
 				r.mu.Unlock()
-				r.later(name, o)
+				r.schedule(name, o)
 				return
 			}
 			r.mu.Lock()
@@ -151,14 +152,14 @@ func (r *retries) look(ctx context.Context, due map[string]retry) {
 			r.mu.Unlock()
 		})
 	}
-	looking.Wait()
-	ring(r.server.changed)
+	checks.Wait()
+	notify(r.server.changed)
 }
 
-// ring says that there is something new, if nobody has yet.
-func ring(bell chan<- struct{}) {
+// notify sends on a wake-up channel, unless a signal is already pending.
+func notify(wake chan<- struct{}) {
 	select {
-	case bell <- struct{}{}:
+	case wake <- struct{}{}:
 	default:
 	}
 }

@@ -5,26 +5,25 @@ import (
 	"time"
 )
 
-// TestOrphans: a name that nobody tries to get a certificate for is handed over, ever
-// more seldom.
-func TestOrphans(t *testing.T) {
+// A name with neither a certificate nor a scheduled retry is queued with increasing backoff.
+func TestStalledNamesAreRetried(t *testing.T) {
 	now := time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
 	r := newRetries(&Server{options: Options{Now: func() time.Time { return now }}, changed: make(chan struct{}, 1)})
 	began := now
 	var handed []time.Duration
-	for ; now.Before(began.Add(20 * time.Minute)); now = now.Add(lookAgain) {
-		if r.orphan("a.example", false) {
+	for ; now.Before(began.Add(20 * time.Minute)); now = now.Add(minCheckInterval) {
+		if r.checkStalled("a.example", false) {
 			handed = append(handed, now.Sub(began))
 		}
-		if r.orphan("b.example", true) {
+		if r.checkStalled("b.example", true) {
 			t.Fatal("a name with a certificate is handed over")
 		}
 	}
-	if len(handed) < 5 || len(handed) > 9 || handed[0] != lookAgain || len(r.take()) != len(handed) {
+	if len(handed) < 5 || len(handed) > 9 || handed[0] != minCheckInterval || len(r.takeReady()) != len(handed) {
 		t.Errorf("handed over after %v", handed)
 	}
-	r.later("a.example", Order{Next: now.Add(time.Hour)})
-	if r.orphan("a.example", false) {
+	r.schedule("a.example", Order{Next: now.Add(time.Hour)})
+	if r.checkStalled("a.example", false) {
 		t.Error("a name that is tried again by itself is handed over")
 	}
 }

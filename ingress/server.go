@@ -15,50 +15,51 @@ import (
 	"github.com/caddyserver/certmagic"
 )
 
-// retryInterval is how long after a failed load Caddy is loaded again: the port
-// that was taken may be free then.
+// retryInterval is the delay before Caddy is loaded again after a failure. A port that was in use
+// may be free by then.
 const retryInterval = 5 * time.Second
 
-// settle is how long before a load no connection is handed to Caddy, so that
-// those it has got to their first request: two round trips with TLS 1.3.
-const settle = 300 * time.Millisecond
+// settleDelay is how long new connections are withheld from Caddy before a reload. It lets the
+// connections that Caddy already has send their first request, which takes two round trips with TLS
+// 1.3.
+const settleDelay = 300 * time.Millisecond
 
 // Server is the ingress of one node.
 type Server struct {
-	options    Options
-	observes   bool
-	table      atomic.Pointer[table]
-	transport  *transport
-	sockets    *sockets
-	limits     *limits
-	challenges *challenges
-	retries    *retries
-	ending     atomic.Bool   // connections are closed behind their next answer
-	changed    chan struct{} // holds one: there is a plan that Run has not seen
-	idle       chan struct{} // holds one: a backend that leaves has nothing in flight any more
+	options      Options
+	observes     bool
+	table        atomic.Pointer[table]
+	transport    *transport
+	sockets      *sockets
+	limits       *limits
+	caddyStorage *caddyStorage
+	retries      *retries
+	draining     atomic.Bool   // close each connection after its next response
+	changed      chan struct{} // capacity 1; wakes Run to apply a new plan or due retries
+	idle         chan struct{} // capacity 1; signals that a departing backend has become idle
 
-	mu       sync.Mutex // guards the fields below
-	backends map[backendKey]*backend
-	swept    int  // how many backends were left when those without a route went last
-	told     bool // Set was called
-	config   Config
-	plan     Plan          // that config wants
-	taken    error         // why some routes of config are not served
-	status   Status        // how much of it Caddy has
-	news     chan struct{} // closed, and made anew, when status changes
-	found    apps          // of the configuration that is being loaded
-	loading  []Certificate // what its loader reads
+	mu                  sync.Mutex // guards the fields below
+	backends            map[backendKey]*backend
+	swept               int  // len(backends) after the last sweep
+	configured          bool // Set has been called
+	config              Config
+	plan                Plan          // derived from config
+	routeConflicts      error         // why some routes of config are not served
+	status              Status        // result of Run's last attempt to apply plan
+	statusChanged       chan struct{} // closed and replaced when status changes
+	loadingApps         apps          // apps of the Caddy configuration being loaded
+	loadingCertificates []Certificate // certificates for that configuration's certificateLoader
 }
 
-// New makes a Server that serves nothing yet. It registers modules with Caddy,
-// which is global to the process and never forgets them.
+// New returns a Server with no routes. It registers modules in Caddy's process-wide registry, from
+// which they cannot be removed.
 func New(options Options) (*Server, error) {
-	options, err := options.complete()
+	options, err := options.withDefaults()
 	if err != nil {
 		return nil, err
 	}
 	s := &Server{
-		options: options, changed: make(chan struct{}, 1), news: make(chan struct{}), idle: make(chan struct{}, 1),
+		options: options, changed: make(chan struct{}, 1), statusChanged: make(chan struct{}), idle: make(chan struct{}, 1),
 		backends: map[backendKey]*backend{},
 	}
 	s.limits = newLimits(s)
@@ -68,7 +69,7 @@ func New(options Options) (*Server, error) {
 		s.options.Metrics = discard{}
 	}
 	s.transport = newTransport(s)
-	s.challenges, s.retries = newChallenges(s), newRetries(s)
+	s.caddyStorage, s.retries = newCaddyStorage(s), newRetries(s)
 	s.table.Store(newTable(Config{}, &table{}, nil))
 	if err := s.register(); err != nil {
 		return nil, err
@@ -76,32 +77,34 @@ func New(options Options) (*Server, error) {
 	return s, nil
 }
 
-// Set makes config, which must not be changed afterwards, what is served. Requests that come after it has returned go
-// by it; listeners and certificates follow as Run loads them.
+// Set replaces the configuration. The new routes apply to all requests that arrive after Set
+// returns. Run updates listeners and certificates asynchronously. The caller must not modify config
+// afterwards.
 func (s *Server) Set(ctx context.Context, config Config) error {
 	if err := ctx.Err(); err != nil {
 		return fmt.Errorf("set ingress: %w", err)
 	}
-	taken := s.addOwn(&config)
+	conflicts := s.addBuiltinRoutes(&config)
 	plan := NewPlan(config)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.taken = taken
+	s.routeConflicts = conflicts
 	next := newTable(config, s.table.Load(), s.backends)
 	s.table.Store(next)
-	s.told, s.config, s.plan = true, config, plan
-	if len(s.backends) > 2*s.swept+sweepAbove {
+	s.configured, s.config, s.plan = true, config, plan
+	if len(s.backends) > 2*s.swept+sweepSlack {
 		s.sweepLocked(next)
 	}
-	ring(s.changed)
+	notify(s.changed)
 	return nil
 }
 
-// sweepAbove backends more than twice what there were, those without a route
-// are forgotten: looking for them with each table would cost more than it does.
-const sweepAbove = 1024
+// sweepSlack delays the removal of unused backends until their total number exceeds twice the count
+// after the last sweep, plus sweepSlack. Sweeping on every Set would cost more than building the
+// table.
+const sweepSlack = 1024
 
-// sweepLocked forgets backends that no route has and that have nothing in flight.
+// sweepLocked removes backends that belong to no route and have nothing in flight.
 func (s *Server) sweepLocked(t *table) {
 	live := t.live(s.config, s.backends)
 	for key, b := range s.backends {
@@ -112,49 +115,49 @@ func (s *Server) sweepLocked(t *table) {
 	s.backends, s.swept = live, len(live)
 }
 
-// Run loads Caddy and keeps it as the last Set wants it until ctx ends.
+// Run starts Caddy and keeps it in sync with the latest Set until ctx is done.
 func (s *Server) Run(ctx context.Context) error {
 	defer s.transport.close()
 	var retrying sync.WaitGroup
 	defer retrying.Wait()
 	retrying.Go(func() { s.retries.run(ctx) })
-	orphans := time.NewTicker(lookAgain)
-	defer orphans.Stop()
+	stalledCheck := time.NewTicker(minCheckInterval)
+	defer stalledCheck.Stop()
 	loop := applier{server: s}
 	for {
 		s.mu.Lock()
-		plan, certificates, taken, told := s.plan, s.config.Certificates, s.taken, s.told
+		plan, certificates, conflicts, configured := s.plan, s.config.Certificates, s.routeConflicts, s.configured
 		s.mu.Unlock()
 		err := loop.apply(ctx, plan, certificates)
-		if told {
-			s.sockets.refuse()
+		if configured {
+			s.sockets.closeInherited()
 		}
-		s.settled(errors.Join(err, taken))
-		var again <-chan time.Time
+		s.setStatus(errors.Join(err, conflicts))
+		var retry <-chan time.Time
 		switch {
 		case err != nil:
 			s.options.Log.Error("the ingress goes on with its last configuration", "error", err)
-			again = time.After(retryInterval)
+			retry = time.After(retryInterval)
 		case !loop.renewal.IsZero():
-			again = time.After(loop.renewal.Sub(s.options.Now()))
+			retry = time.After(loop.renewal.Sub(s.options.Now()))
 		}
 		for waiting := true; waiting; {
 			select {
 			case <-ctx.Done():
-				return loop.end(ctx)
+				return loop.shutdown(ctx)
 			case <-s.changed:
 				waiting = false
-			case <-again:
+			case <-retry:
 				waiting = false
-			case <-orphans.C:
-				waiting = !loop.findOrphans()
+			case <-stalledCheck.C:
+				waiting = !loop.queueStalled()
 			}
 		}
 	}
 }
 
-// InFlight is how many requests and connections a replica has in flight here,
-// over all its ports, tunnels among them.
+// InFlight returns the number of requests, TCP connections and tunnels that this node has open to a
+// replica, on all its ports.
 func (s *Server) InFlight(replica string) int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -167,8 +170,8 @@ func (s *Server) InFlight(replica string) int {
 	return int(n)
 }
 
-// Close ends the tunnels of a replica, websockets by a close frame, and says how
-// many that were. Requests in flight are left alone.
+// Close closes a replica's tunnels and returns their number. WebSocket clients receive a close
+// frame. Ordinary requests in flight are not affected.
 func (s *Server) Close(replica string) int {
 	return s.closeTunnels(func(b *backend) bool { return b.replica == replica })
 }
@@ -193,14 +196,14 @@ func (s *Server) closeTunnels(of func(*backend) bool) int {
 	return len(all)
 }
 
-// apps are what a configuration of Caddy has that is spoken to while it runs.
+// apps holds the Caddy apps that the Server calls while a configuration is running.
 type apps struct {
 	tls       *caddytls.TLS
-	authority *caddypki.CA // nil without names that need it
+	authority *caddypki.CA // nil if no route uses tls: internal
 }
 
-// adopt remembers the apps of the configuration that Caddy is loading.
-func (s *Server) adopt(ctx caddy.Context) error {
+// recordApps stores the apps of the configuration that Caddy is loading.
+func (s *Server) recordApps(ctx caddy.Context) error {
 	app, err := ctx.App("tls")
 	if err != nil {
 		return fmt.Errorf("find tls app: %w", err)
@@ -214,53 +217,51 @@ func (s *Server) adopt(ctx caddy.Context) error {
 		return err
 	}
 	s.mu.Lock()
-	s.found = apps{found, authority}
+	s.loadingApps = apps{found, authority}
 	s.mu.Unlock()
 	return nil
 }
 
-// applier brings Caddy to a plan. It is Run's alone.
+// applier applies plans to Caddy. Only Run's goroutine uses it.
 type applier struct {
 	server  *Server
 	running bool
-	has     Plan
+	current Plan
 	apps    apps
-	// certificates are the user's own that it has.
+	// certificates are the user-supplied certificates that Caddy has loaded.
 	certificates []Certificate
-	// renewal is when Caddy is loaded again for the sake of the cluster's authority;
-	// zero for never.
+	// renewal is when Caddy must be reloaded to renew the internal CA, or zero for never.
 	renewal time.Time
 }
 
-// apply loads Caddy when plan asks for more than it has. A plan with ports that
-// cannot be listened on goes without them, so that what else it wants is not held
-// back; the error remains.
+// apply reloads Caddy if the running configuration cannot satisfy plan. If some ports cannot be
+// opened, it applies the rest of the plan and still returns the error.
 func (a *applier) apply(ctx context.Context, plan Plan, certificates []Certificate) error {
 	s := a.server
 	lost, err := s.sockets.require(ctx, plan.ports(s.options))
 	if plan = plan.without(lost, s.options); plan.Empty() {
 		return errors.Join(err, a.stop())
 	}
-	if a.running && plan.Extends(a.has) && !a.renews() {
+	if a.running && plan.Extends(a.current) && !a.renewalDue() {
 		return errors.Join(err, a.manage(plan))
 	}
-	s.retries.forget(missing(a.has.Auto, plan.Auto))
+	s.retries.forget(missing(a.current.Auto, plan.Auto))
 	if loadErr := a.load(ctx, plan, certificates); loadErr != nil {
-		s.sockets.keep(a.has.ports(s.options))
+		s.sockets.closeExcept(a.current.ports(s.options))
 		return errors.Join(err, loadErr)
 	}
-	s.sockets.keep(plan.ports(s.options))
+	s.sockets.closeExcept(plan.ports(s.options))
 	return err
 }
 
-// load gives Caddy a whole configuration. It keeps the last one when it refuses
-// this one.
+// load loads a complete configuration into Caddy. If Caddy rejects it, the previous configuration
+// keeps running.
 func (a *applier) load(ctx context.Context, plan Plan, certificates []Certificate) error {
 	s := a.server
-	opened, sealed := s.openAccount(ctx, plan)
-	if sealed != nil {
-		if plan = opened; a.running && plan.Extends(a.has) && !a.renews() { // loaded so already
-			return errors.Join(sealed, a.manage(plan))
+	opened, keyErr := s.decryptAccountKey(ctx, plan)
+	if keyErr != nil {
+		if plan = opened; a.running && plan.Extends(a.current) && !a.renewalDue() { // already running without the account key
+			return errors.Join(keyErr, a.manage(plan))
 		}
 	}
 	config, err := Render(s.options, opened)
@@ -274,14 +275,14 @@ func (a *applier) load(ctx context.Context, plan Plan, certificates []Certificat
 	defer unlock()
 	s.sockets.pause()
 	if a.running {
-		timer := time.NewTimer(settle)
+		timer := time.NewTimer(settleDelay)
 		defer timer.Stop()
 		select {
 		case <-timer.C:
-		case <-ctx.Done(): // and Run stops everything next
+		case <-ctx.Done(): // Run is about to stop Caddy
 		}
 	}
-	if rest := unchanged(a.certificates, certificates); a.running && len(rest) < len(certificates) {
+	if rest := withoutChangedDomains(a.certificates, certificates); a.running && len(rest) < len(certificates) {
 		err = a.loadWith(config, rest)
 	}
 	if err == nil {
@@ -291,35 +292,36 @@ func (a *applier) load(ctx context.Context, plan Plan, certificates []Certificat
 	if err != nil {
 		return fmt.Errorf("load caddy: %w", err)
 	}
-	a.running, a.has, a.renewal = true, plan, nextRenewal(a.apps.authority, s.options.Now())
+	a.running, a.current, a.renewal = true, plan, nextRenewal(a.apps.authority, s.options.Now())
 	s.options.Log.Info("the ingress listens", "http", plan.HTTP, "https", plan.HTTPS, "tcp", plan.Streams)
-	return sealed
+	return keyErr
 }
 
-// loadWith loads a configuration with certificates of the user's own.
+// loadWith loads a Caddy configuration together with the given user-supplied certificates.
 func (a *applier) loadWith(config []byte, certificates []Certificate) error {
 	s := a.server
 	s.mu.Lock()
-	s.loading, s.found = certificates, apps{}
+	s.loadingCertificates, s.loadingApps = certificates, apps{}
 	s.mu.Unlock()
 	if err := caddy.Load(config, true); err != nil {
-		return err //nolint:wrapcheck // the caller's to say
+		return err //nolint:wrapcheck // the caller wraps it
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	a.apps, a.certificates = s.found, certificates
+	a.apps, a.certificates = s.loadingApps, certificates
 	return nil
 }
 
-// renews reports whether it is time to load Caddy for the cluster's authority.
-func (a *applier) renews() bool {
+// renewalDue reports whether Caddy must be reloaded now to renew the internal CA.
+func (a *applier) renewalDue() bool {
 	return !a.renewal.IsZero() && !a.server.options.Now().Before(a.renewal)
 }
 
-// manage asks for the certificates of names that are new, without a load.
+// manage asks the running Caddy to obtain certificates for new names and for names that are due for
+// a retry. It does not reload Caddy.
 func (a *applier) manage(plan Plan) error {
-	due := slices.DeleteFunc(a.server.retries.take(), func(name string) bool { return !plan.certifies(name) })
-	if added := append(missing(plan.Auto, a.has.Auto), due...); len(added) > 0 {
+	due := slices.DeleteFunc(a.server.retries.takeReady(), func(name string) bool { return !plan.certifies(name) })
+	if added := append(missing(plan.Auto, a.current.Auto), due...); len(added) > 0 {
 		names := make(map[string]struct{}, len(added))
 		for _, name := range added {
 			names[name] = struct{}{}
@@ -328,27 +330,27 @@ func (a *applier) manage(plan Plan) error {
 			return fmt.Errorf("manage certificates: %w", err)
 		}
 	}
-	a.has = plan
+	a.current = plan
 	return nil
 }
 
-// findOrphans hands over names without a certificate that nobody tries to get one for,
-// and reports whether there are any.
-func (a *applier) findOrphans() bool {
+// queueStalled queues names that have neither a certificate nor a scheduled retry. It reports
+// whether it queued any.
+func (a *applier) queueStalled() bool {
 	if !a.running {
 		return false
 	}
 	found := false
-	for _, name := range slices.Concat(a.has.Auto, a.has.Internal) {
+	for _, name := range slices.Concat(a.current.Auto, a.current.Internal) {
 		has := slices.ContainsFunc(caddytls.AllMatchingCertificates(name), func(c certmagic.Certificate) bool { return slices.Contains(c.Names, name) })
-		found = a.server.retries.orphan(name, has) || found
+		found = a.server.retries.checkStalled(name, has) || found
 	}
 	return found
 }
 
-// stop ends Caddy: its listeners close, requests in flight go on.
+// stop stops Caddy and closes the listeners. Requests in flight continue.
 func (a *applier) stop() error {
-	defer a.server.sockets.keep(nil)
+	defer a.server.sockets.closeExcept(nil)
 	if !a.running {
 		return nil
 	}

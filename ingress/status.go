@@ -2,32 +2,32 @@ package ingress
 
 import "slices"
 
-// Status is how a Server's listeners stand.
+// Status describes the state of a Server's listeners.
 type Status struct {
-	Ports   []uint16 // TCP ports that are open, sorted
-	Problem error    // why Caddy does not listen as it should; nil when it does
+	Ports   []uint16 // open TCP ports, sorted
+	Problem error    // why the configuration is not fully applied; nil if it is
 }
 
-// Status is how the listeners stand now. It is read only.
+// Status returns the current status. The caller must not modify it.
 func (s *Server) Status() Status {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.status
 }
 
-// Problem is why Caddy does not listen as it should; nil when it does.
+// Problem returns Status().Problem.
 func (s *Server) Problem() error { return s.Status().Problem }
 
-// Changed returns a channel that is closed when the status changes. Whoever takes
-// it before Status misses nothing.
+// Changed returns a channel that is closed when the status changes. To miss no change, call it
+// before Status.
 func (s *Server) Changed() <-chan struct{} {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.news
+	return s.statusChanged
 }
 
-// settled notes how an attempt of Run ended.
-func (s *Server) settled(problem error) {
+// setStatus records the result of one attempt to apply the plan.
+func (s *Server) setStatus(problem error) {
 	ports := s.sockets.ports()
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -36,8 +36,8 @@ func (s *Server) settled(problem error) {
 	if slices.Equal(before.Ports, ports) && errorText(before.Problem) == errorText(problem) {
 		return
 	}
-	close(s.news)
-	s.news = make(chan struct{})
+	close(s.statusChanged)
+	s.statusChanged = make(chan struct{})
 }
 
 func errorText(err error) string {

@@ -17,13 +17,12 @@ import (
 	"github.com/pires/go-proxyproto"
 )
 
-// streamBuffer is how much of a connection with an idle timeout is copied at
-// once, in bytes; without one the kernel does it.
+// streamBuffer is the size of the copy buffer for connections with an idle timeout. Without an idle
+// timeout, the kernel copies the data.
 const streamBuffer = 32 << 10
 
-// streamHandler carries TCP connections. caddy-l4's own proxy knows only the
-// upstreams of its configuration, so that each change of a replica would be a
-// reload: it gives us the listeners, and the rest is here.
+// streamHandler proxies TCP connections. caddy-l4 provides only the listeners. Its own proxy has
+// static upstreams, so every replica change would require a reload.
 type streamHandler struct {
 	server *Server
 }
@@ -44,8 +43,8 @@ func (h *streamHandler) Handle(cx *layer4.Connection, _ layer4.Handler) error {
 		return fmt.Errorf("read client's address: %w", err)
 	}
 	s := h.server.table.Load().streams[local.Port()]
-	if s == nil || h.server.limits.refused(remote.String()) != 0 || !allowed(s.config.Allow, remote.Addr()) {
-		return nil // closed by the caller
+	if s == nil || h.server.limits.excessStatus(remote.String()) != 0 || !allowed(s.config.Allow, remote.Addr()) {
+		return nil // the caller closes the connection
 	}
 	upstream, b, err := h.dial(cx.Context, s)
 	if err != nil {
@@ -53,13 +52,13 @@ func (h *streamHandler) Handle(cx *layer4.Connection, _ layer4.Handler) error {
 	}
 	b.active.Add(1)
 	t := newTunnel(b, upstream, false, sync.OnceFunc(func() { h.server.finished(b) }))
-	defer func() { _ = t.Close() }() // both ends are done with
+	defer func() { _ = t.Close() }()
 	if s.config.ProxyProtocol {
 		if _, err := proxyproto.HeaderProxyFromAddrs(2, cx.RemoteAddr(), cx.LocalAddr()).WriteTo(upstream); err != nil {
 			return fmt.Errorf("send PROXY header: %w", err)
 		}
 	}
-	// Nothing was read from the connection to match it, so the one below is whole.
+	// No matcher has read from cx, so the underlying connection can be used directly.
 	splice(cx.Conn, upstream, s.config.IdleTimeout)
 	return nil
 }
@@ -71,7 +70,7 @@ func (h *streamHandler) dial(ctx context.Context, s *stream) (net.Conn, *backend
 	dialer := net.Dialer{Timeout: dialTimeout}
 	var tried []*backend
 	err := errNoReplica
-	for range attempts {
+	for range maxAttempts {
 		b := s.pool.choose(h.server.options.Now(), tried)
 		if b == nil {
 			break
@@ -90,10 +89,10 @@ func (h *streamHandler) dial(ctx context.Context, s *stream) (net.Conn, *backend
 	return nil, nil, err
 }
 
-// splice copies both ways until both ends have said that they send no more, one
-// fails, or both were silent for idle; 0 is for ever.
+// splice copies data in both directions until both sides have closed their write half, either side
+// fails, or no data has moved for idle. An idle of 0 means no timeout.
 func splice(client, upstream net.Conn, idle time.Duration) {
-	var last atomic.Int64 // when something was copied, Unix nanoseconds
+	var last atomic.Int64 // time of the last activity, in Unix nanoseconds
 	last.Store(time.Now().UnixNano())
 	one := func(to, from net.Conn) error {
 		var err error
@@ -111,14 +110,13 @@ func splice(client, upstream net.Conn, idle time.Duration) {
 	go func() { ended <- one(upstream, client) }()
 	go func() { ended <- one(client, upstream) }()
 	if err := <-ended; err != nil {
-		_ = client.Close() // ends the other direction
+		_ = client.Close() // stops the other direction
 		_ = upstream.Close()
 	}
-	<-ended //nolint:errcheck // told by the first
+	<-ended //nolint:errcheck // only the first result matters
 }
 
-// copyIdle copies until from ends, or until nothing was copied either way for
-// idle.
+// copyIdle copies until from reaches EOF, or until no data has moved in either direction for idle.
 func copyIdle(to, from net.Conn, idle time.Duration, last *atomic.Int64) error {
 	buffer := make([]byte, streamBuffer)
 	for {

@@ -16,7 +16,7 @@ import (
 	"github.com/jaco-sh/jaco/tests/rig"
 )
 
-// tcp is a backend whose connections are handle's.
+// tcp starts a TCP server that passes connections to handle, and returns it as a Backend.
 func tcp(t testing.TB, name string, handle func(net.Conn)) Backend {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
@@ -39,13 +39,13 @@ func tcp(t testing.TB, name string, handle func(net.Conn)) Backend {
 	return Backend{Replica: name, Address: netip.MustParseAddrPort(l.Addr().String()), Ready: true}
 }
 
-func (w *world) dialStream(port uint16) *net.TCPConn {
+func (w *testServer) dialStream(port uint16) *net.TCPConn {
 	w.t.Helper()
 	c, err := net.Dial("tcp", fmt.Sprintf("127.0.0.1:%d", port))
 	if err != nil {
 		w.t.Fatal(err)
 	}
-	_ = c.SetDeadline(time.Now().Add(patience))
+	_ = c.SetDeadline(time.Now().Add(waitTimeout))
 	w.t.Cleanup(func() { c.Close() })
 	return c.(*net.TCPConn)
 }
@@ -54,7 +54,7 @@ func streamTo(port uint16, backends ...Backend) Stream {
 	return Stream{Target: Target{Deployment: "shop", Service: "db", Backends: backends}, Listen: port}
 }
 
-// upcase answers in capitals once the client has said that it sends no more.
+// upcase reads until EOF and then sends the data back in upper case.
 func upcase(c net.Conn) {
 	b, _ := io.ReadAll(c)
 	_, _ = c.Write(bytes.ToUpper(b))
@@ -104,7 +104,7 @@ func TestStreams(t *testing.T) {
 		begin := time.Now()
 		tick := time.NewTicker(100 * time.Millisecond)
 		defer tick.Stop()
-		for range 6 { // for longer than the limit, and never silent for so long
+		for range 6 { // stay active for longer than the idle timeout
 			<-tick.C
 			if _, err := c.Write([]byte("x")); err != nil {
 				t.Fatal(err)
@@ -123,8 +123,8 @@ func TestStreams(t *testing.T) {
 	})
 }
 
-// A connection outlives its replica's leaving and a reload, and new ones go to
-// the others; told to, the Server closes it.
+// A TCP connection survives the removal of its replica and a reload, while new connections go to
+// other replicas. Server.Close closes it.
 func TestStreamSurvives(t *testing.T) {
 	w := start(t, nil)
 	port, second := rig.LoopbackPort(t), rig.LoopbackPort(t)
@@ -169,8 +169,8 @@ func TestStreamSurvives(t *testing.T) {
 	eventually(t, "nothing in flight", func() bool { return w.server.InFlight("old") == 0 })
 }
 
-// A port that somebody else has does not hold back the other routes.
-func TestPortThatIsTaken(t *testing.T) {
+// A port that another process uses does not block the other routes.
+func TestPortInUse(t *testing.T) {
 	w := start(t, nil)
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -178,7 +178,7 @@ func TestPortThatIsTaken(t *testing.T) {
 	}
 	defer l.Close()
 	taken := netip.MustParseAddrPort(l.Addr().String()).Port()
-	a := replica(t, "a", says("a"))
+	a := replica(t, "a", identify("a"))
 	if err := w.server.Set(t.Context(), Config{Routes: []Route{plain("a.example", "/", a)}, Streams: []Stream{streamTo(taken, a)}}); err != nil {
 		t.Fatal(err)
 	}

@@ -8,39 +8,38 @@ import (
 	"strings"
 )
 
-// table is where requests and connections go: made once, never changed.
+// table is an immutable routing table for HTTP requests and TCP connections.
 type table struct {
-	hosts     map[string]*node // by name
-	wildcards map[string]*node // "*.example.com" by "example.com"
+	hosts     map[string]*node // by domain
+	wildcards map[string]*node // "*.example.com" is stored under "example.com"
 	streams   map[uint16]*stream
 
 	cluster   string
 	addresses []netip.Addr   // of the ingress nodes
-	proxies   []netip.Prefix // that are trusted
+	proxies   []netip.Prefix // trusted proxies
 }
 
-// node is a segment in the paths of one host.
+// node is one path segment in a host's routing trie.
 type node struct {
 	route    *route // nil when no route ends here
 	children map[string]*node
-	folded   map[string]*node // the children whose names have upper case, by them in lower case
+	folded   map[string]*node // children with upper-case letters, by their lower-case name
 }
 
-// route is a Route that requests can take.
+// route is a Route with its backend pool.
 type route struct {
 	config Route
 	pool   *pool
 }
 
-// stream is a Stream that connections can take.
+// stream is a Stream with its backend pool.
 type stream struct {
 	config Stream
 	pool   *pool
 }
 
-// newTable indexes config. Routes that are as they were in before are taken over
-// with their pools; known are the backends of all tables so far, and those that
-// are new are added to it.
+// newTable builds the table for config. It reuses unchanged routes and their pools from before.
+// known holds the backends of earlier tables, and newTable adds new backends to it.
 func newTable(config Config, before *table, known map[backendKey]*backend) *table {
 	t := &table{
 		hosts:     make(map[string]*node, len(config.Routes)),
@@ -51,7 +50,7 @@ func newTable(config Config, before *table, known map[backendKey]*backend) *tabl
 	nodes := make([]node, len(config.Routes)) // one allocation for all hosts
 	for i := range config.Routes {
 		wanted := &config.Routes[i]
-		r := before.at(wanted.Domain, wanted.Path)
+		r := before.exactRoute(wanted.Domain, wanted.Path)
 		if r == nil || !r.config.equal(wanted) {
 			r = &route{config: *wanted, pool: newPool(&wanted.Target, known)}
 		}
@@ -64,8 +63,8 @@ func newTable(config Config, before *table, known map[backendKey]*backend) *tabl
 	return t
 }
 
-// live are the backends that a table's routes know, those that take nothing new
-// among them.
+// live returns the entries of known that config references, including backends that accept no new
+// requests.
 func (t *table) live(config Config, known map[backendKey]*backend) map[backendKey]*backend {
 	out := make(map[backendKey]*backend, len(known))
 	keep := func(target *Target) {
@@ -83,7 +82,7 @@ func (t *table) live(config Config, known map[backendKey]*backend) map[backendKe
 	return out
 }
 
-// hostNode finds the node of a domain as a route writes it.
+// hostNode returns the map and the key under which a route's domain is stored.
 func (t *table) hostNode(domain string) (hosts map[string]*node, name string) {
 	if parent, wild := strings.CutPrefix(domain, "*."); wild {
 		return t.wildcards, parent
@@ -91,8 +90,8 @@ func (t *table) hostNode(domain string) (hosts map[string]*node, name string) {
 	return t.hosts, domain
 }
 
-// at is the route of exactly this domain and path; nil when there is none.
-func (t *table) at(domain, path string) *route {
+// exactRoute returns the route with exactly this domain and path, or nil.
+func (t *table) exactRoute(domain, path string) *route {
 	hosts, name := t.hostNode(domain)
 	n := hosts[name]
 	for segment := range segments(path) {
@@ -107,8 +106,8 @@ func (t *table) at(domain, path string) *route {
 	return n.route
 }
 
-// add puts a route into the table, at a spare node if its host is new; of two
-// with the same domain and path the first stays.
+// add inserts r into the table, using spare as the root node if the host is new. If two routes have
+// the same domain and path, the first wins.
 func (t *table) add(r *route, spare *node) {
 	hosts, name := t.hostNode(r.config.Domain)
 	n := hosts[name]
@@ -138,7 +137,7 @@ func (t *table) add(r *route, spare *node) {
 	}
 }
 
-// lookup finds the routes of a request. known says whether there is any for its host.
+// lookup finds the routes for a request. known reports whether the host has any route.
 func (t *table) lookup(host string, u *url.URL) (m match, known bool) {
 	n := t.hosts[host]
 	if n == nil {
@@ -152,7 +151,7 @@ func (t *table) lookup(host string, u *url.URL) (m match, known bool) {
 	return n.match(u), true
 }
 
-// find is the route with the longest path that a path begins with.
+// find returns the route with the longest path that is a prefix of path, or nil.
 func (n *node) find(path iter.Seq[string], anyCase bool) *route {
 	found := n.route
 	for segment := range path {
@@ -166,8 +165,8 @@ func (n *node) find(path iter.Seq[string], anyCase bool) *route {
 	return found
 }
 
-// child is the node of a segment in a request's path, whose matrix parameters count
-// only if a route has them.
+// child returns the child node for a segment of a request path. If the segment does not match as it
+// is, child tries it without its matrix parameters.
 func (n *node) child(segment string, anyCase bool) *node {
 	for _, name := range [...]string{segment, withoutParameters(segment)} {
 		if anyCase {
@@ -183,8 +182,8 @@ func (n *node) child(segment string, anyCase bool) *node {
 	return nil
 }
 
-// hostName is the name in a Host header: in lower case, without the port and
-// the dot at the end that a fully qualified name may have.
+// hostName normalizes a Host header. It lower-cases the name and removes the port and any trailing
+// dot.
 func hostName(host string) string {
 	if strings.IndexByte(host, ':') >= 0 {
 		if name, _, err := net.SplitHostPort(host); err == nil {
@@ -194,8 +193,7 @@ func hostName(host string) string {
 	return strings.ToLower(strings.TrimSuffix(host, "."))
 }
 
-// allowed reports whether a client's address is in prefixes, or whether there
-// are none.
+// allowed reports whether client is in one of prefixes. An empty list allows every client.
 func allowed(prefixes []netip.Prefix, client netip.Addr) bool {
 	if len(prefixes) == 0 {
 		return true

@@ -16,31 +16,30 @@ import (
 )
 
 const (
-	// dialTimeout is how long a replica may take to accept a connection: two
-	// retransmissions of the first packet inside a cluster.
+	// dialTimeout limits how long a replica may take to accept a connection. It allows for a lost
+	// SYN to be retransmitted.
 	dialTimeout = 2 * time.Second
-	// idleConnections are kept for each replica, idleTimeout long. A replica that
-	// stops is drained for longer than a request takes, and its connections are
-	// closed by it.
+	// Up to idleConnections idle connections per replica are kept, each for idleTimeout. They need
+	// no cleanup when a replica stops: the replica is drained first, and then closes them itself.
 	idleConnections = 64
 	idleTimeout     = 30 * time.Second
 )
 
-// exchange is one request on its way: what the handler decided, for the parts
-// that Caddy's proxy calls. It travels in the request's variables.
+// exchange is the state of one proxied request. The handler stores it in the request's Caddy
+// variables, where the callbacks of Caddy's reverse proxy find it.
 type exchange struct {
 	route   *route
 	tried   []*backend
-	first   [1]*backend // what tried begins in: most requests try one
+	first   [1]*backend // initial backing array of tried; most requests need one attempt
 	last    *backend
-	final   bool          // must not be tried again: it may have been acted on, or took too long
-	latency time.Duration // until the header of the answer
+	final   bool          // do not retry: the client is at fault, or the replica timed out
+	latency time.Duration // time until the response header
 
-	tooLarge atomic.Bool // the body was longer than the route takes
+	tooLarge atomic.Bool // the request body exceeded the route's limit
 }
 
-// limitedBody remembers that a body was too long: net/http's transport does not
-// always pass on why it could not send one.
+// limitedBody records that a request body exceeded its limit, because net/http's transport does not
+// always return the body's read error.
 type limitedBody struct {
 	io.ReadCloser
 	exchange *exchange
@@ -55,7 +54,7 @@ func (b *limitedBody) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// exchangeVar is the name of the exchange among a request's variables.
+// exchangeVar is the Caddy request variable that holds the exchange.
 const exchangeVar = "jaco_exchange"
 
 func exchangeOf(ctx context.Context) *exchange {
@@ -63,13 +62,13 @@ func exchangeOf(ctx context.Context) *exchange {
 	return x
 }
 
-// source tells Caddy's proxy where a request goes: to one backend, chosen here,
-// as the proxy takes a lock for each that it is given.
-type source struct{ server *Server }
+// upstreamSource chooses the backend for each attempt. It returns only one upstream, because
+// Caddy's proxy takes a lock for every upstream that it is given.
+type upstreamSource struct{ server *Server }
 
-// GetUpstreams implements reverseproxy.UpstreamSource. The proxy writes into
-// what it gets, so each request has its own.
-func (s source) GetUpstreams(r *http.Request) ([]*reverseproxy.Upstream, error) {
+// GetUpstreams implements reverseproxy.UpstreamSource. The proxy modifies the result, so it is
+// allocated for each request.
+func (s upstreamSource) GetUpstreams(r *http.Request) ([]*reverseproxy.Upstream, error) {
 	x := exchangeOf(r.Context())
 	if x == nil {
 		return nil, nil
@@ -85,7 +84,7 @@ func (s source) GetUpstreams(r *http.Request) ([]*reverseproxy.Upstream, error) 
 	return []*reverseproxy.Upstream{{Dial: b.address}}, nil
 }
 
-// selectFirst takes the one upstream there is.
+// selectFirst selects the single upstream that upstreamSource returns.
 type selectFirst struct{}
 
 // Select implements reverseproxy.Selector.
@@ -96,10 +95,9 @@ func (selectFirst) Select(pool reverseproxy.UpstreamPool, _ *http.Request, _ htt
 	return pool[0]
 }
 
-// repeatable matches the requests that go to another replica when the first one
-// failed after it was connected to: those that change nothing (RFC 9110, 9.2.1)
-// and have no body, which would be gone. What failed to connect is always tried
-// again.
+// repeatable matches requests that may be retried on another replica after a connection was
+// established. They must have a safe method (RFC 9110, section 9.2.1) and no body, since a body
+// cannot be read twice. Requests that failed to connect are always retried.
 type repeatable struct{}
 
 // MatchWithError implements caddyhttp.RequestMatcherWithError.
@@ -115,12 +113,12 @@ func (repeatable) MatchWithError(r *http.Request) (bool, error) {
 	}
 }
 
-// transport carries requests to replicas. It belongs to the Server, not to one
-// of Caddy's configurations, so that connections and counts outlive a reload.
+// transport sends requests to replicas. It belongs to the Server rather than to a Caddy
+// configuration, so that connections and counters survive a reload.
 type transport struct {
 	server *Server
 	http1  *http.Transport
-	http2  *http.Transport // without TLS, for gRPC
+	http2  *http.Transport // h2c, for gRPC
 }
 
 func newTransport(s *Server) *transport {
@@ -151,24 +149,25 @@ func (t *transport) close() {
 	t.http2.CloseIdleConnections()
 }
 
-// slowError is returned when a replica did not begin its answer in the route's
-// time. It says that it is a timeout, which Caddy answers with 504.
-type slowError struct{ limit time.Duration }
+// responseTimeoutError is returned when a replica does not send its response header within the
+// route's timeout. It reports itself as a timeout, so Caddy responds with 504.
+type responseTimeoutError struct{ limit time.Duration }
 
-func (e slowError) Error() string { return "no answer within " + e.limit.String() }
-func (slowError) Timeout() bool   { return true }
-func (slowError) Temporary() bool { return false }
+func (e responseTimeoutError) Error() string { return "no answer within " + e.limit.String() }
+func (responseTimeoutError) Timeout() bool   { return true }
+func (responseTimeoutError) Temporary() bool { return false }
 
-var _ net.Error = slowError{}
+var _ net.Error = responseTimeoutError{}
 
-// RoundTrip implements http.RoundTripper: it counts what is in flight and what
-// failed, limits the time until the answer begins, and keeps hold of tunnels.
+// RoundTrip implements http.RoundTripper. It counts requests in flight and failures, enforces the
+// route's timeout, and registers upgraded connections as tunnels.
 func (t *transport) RoundTrip(r *http.Request) (*http.Response, error) {
 	x := exchangeOf(r.Context())
 	if x == nil {
 		return nil, errors.New("request without a route")
 	}
-	// Caddy's proxy leaves the scheme to the transport, and the URL is its copy.
+	// Caddy's proxy leaves the scheme to the transport. The URL is the proxy's copy, so it is safe
+	// to modify.
 	r.URL.Scheme = "http"
 	b, carrier := x.last, t.http1
 	if isGRPC(r) {
@@ -179,12 +178,13 @@ func (t *transport) RoundTrip(r *http.Request) (*http.Response, error) {
 		}
 	}
 	start := t.server.options.Now()
-	// The time limit is a context of its own, that must live as long as the body.
+	// The timeout covers only the response header, but the context must stay alive until the body
+	// is closed. A timer is therefore used instead of a deadline.
 	ctx, cancel := context.WithCancelCause(r.Context())
 	limit := x.route.config.Timeout
 	stop := func() bool { return true }
 	if limit > 0 {
-		timer := time.AfterFunc(limit, func() { cancel(slowError{limit}) })
+		timer := time.AfterFunc(limit, func() { cancel(responseTimeoutError{limit}) })
 		stop = timer.Stop
 	}
 	b.active.Add(1)
@@ -194,10 +194,10 @@ func (t *transport) RoundTrip(r *http.Request) (*http.Response, error) {
 	x.latency = t.server.options.Now().Sub(start)
 	if err == nil && !inTime {
 		response.Body.Close()
-		err = slowError{limit}
+		err = responseTimeoutError{limit}
 	}
 	if err != nil {
-		err = t.failed(ctx, x, r, err)
+		err = t.recordFailure(ctx, x, r, err)
 		release()
 		return nil, err
 	}
@@ -205,19 +205,19 @@ func (t *transport) RoundTrip(r *http.Request) (*http.Response, error) {
 	if conn, ok := response.Body.(io.ReadWriteCloser); ok && response.StatusCode == http.StatusSwitchingProtocols {
 		response.Body = newTunnel(b, conn, isWebsocket(response), release)
 	} else {
-		response.Body = &body{ReadCloser: response.Body, release: release}
+		response.Body = &responseBody{ReadCloser: response.Body, release: release}
 	}
 	return response, nil
 }
 
-// failed judges an error of a round trip: who is to blame, and whether another
-// replica may be tried.
-func (t *transport) failed(ctx context.Context, x *exchange, r *http.Request, err error) error {
+// recordFailure classifies a round-trip error. It counts the error against the replica unless the
+// client caused it, and sets x.final if the request must not be retried.
+func (t *transport) recordFailure(ctx context.Context, x *exchange, r *http.Request, err error) error {
 	if r.Context().Err() != nil || x.tooLarge.Load() {
-		x.final = true // the client's doing
+		x.final = true // caused by the client
 		return err
 	}
-	var slow slowError
+	var slow responseTimeoutError
 	if errors.As(context.Cause(ctx), &slow) {
 		x.final, err = true, slow
 	}
@@ -228,27 +228,27 @@ func (t *transport) failed(ctx context.Context, x *exchange, r *http.Request, er
 	return err
 }
 
-// serverBody is a request's body that is left to the server to close, which does
-// so when the handler returns. net/http's client for HTTP/2 closes a body while
-// another goroutine reads it, and that of Caddy's proxy keeps an unguarded count.
+// serverBody is a request body with a no-op Close. The server closes the real body when the handler
+// returns. This avoids a data race: net/http's HTTP/2 client closes a body while another goroutine
+// reads it, and the body wrapper of Caddy's proxy has an unsynchronized counter.
 type serverBody struct{ io.Reader }
 
 func (serverBody) Close() error { return nil }
 
-// body is an answer's body that says when it ends.
-type body struct {
+// responseBody calls release when the response body is closed.
+type responseBody struct {
 	io.ReadCloser
 	release func()
 }
 
-func (b *body) Close() error {
+func (b *responseBody) Close() error {
 	err := b.ReadCloser.Close()
 	b.release()
 	return err
 }
 
-// isGRPC reports whether a request must reach its service by HTTP/2. All else
-// goes by HTTP/1.1, as a service without TLS cannot say that it knows more.
+// isGRPC reports whether a request must be forwarded over HTTP/2. All other requests use HTTP/1.1,
+// because without TLS there is no way to negotiate HTTP/2 with the service.
 func isGRPC(r *http.Request) bool {
 	return r.ProtoMajor >= 2 && strings.HasPrefix(r.Header.Get("Content-Type"), "application/grpc")
 }

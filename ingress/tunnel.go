@@ -7,40 +7,40 @@ import (
 	"time"
 )
 
-// tunnel is a connection to a replica after an upgrade. Of a websocket it
-// follows the frames that the replica sends, so that it can be ended by a close
-// frame between two of them.
+// tunnel is a long-lived connection to a replica, after an HTTP upgrade or for a TCP route. For a
+// WebSocket it tracks frame boundaries, so that it can insert a close frame between two of the
+// replica's frames.
 type tunnel struct {
 	io.ReadWriteCloser
-	backend   *backend
-	websocket bool
-	release   func()
-	left      chan struct{} // closed by leave
-	leave     func()        // the client has nothing more to say, or nobody listens
+	backend        *backend
+	websocket      bool
+	release        func()
+	clientDone     chan struct{} // closed by markClientDone
+	markClientDone func()        // called when the client stops sending or the tunnel is closed
 
-	mu      sync.Mutex  // guards the fields below
-	frames  frameCursor // from the replica
-	said    frameCursor // by the client
-	closing bool
-	pending []byte // what Read gives instead of the replica's bytes
-	ended   bool
+	mu            sync.Mutex  // guards the fields below
+	replicaFrames frameCursor // frames from the replica
+	clientFrames  frameCursor // frames from the client
+	closing       bool
+	pending       []byte // unsent rest of the close frame
+	ended         bool
 }
 
 // goingAway is an unmasked close frame with status 1001: an endpoint is going
 // away (RFC 6455, 5.5.1 and 7.4.1).
 var goingAway = [...]byte{0x88, 2, 0x03, 0xe9}
 
-// farewellTime is how long a client has to answer a close frame. What it sends until
-// then is read, as a connection that is closed before loses what the client has not
-// read yet, the close frame among it.
-const farewellTime = time.Second
+// closeReplyTimeout is how long a client has to answer a close frame. Its data is read until then,
+// because closing a socket with unread data resets the connection, and the client could lose the
+// close frame.
+const closeReplyTimeout = time.Second
 
-// errEnded has Caddy close both sides of a tunnel, which an end of file does not.
+// errEnded makes Caddy close both sides of a tunnel, which io.EOF does not.
 var errEnded = errors.New("the replica stops")
 
 func newTunnel(b *backend, conn io.ReadWriteCloser, websocket bool, release func()) *tunnel {
-	t := &tunnel{ReadWriteCloser: conn, backend: b, websocket: websocket, release: release, left: make(chan struct{})}
-	t.leave = sync.OnceFunc(func() { close(t.left) })
+	t := &tunnel{ReadWriteCloser: conn, backend: b, websocket: websocket, release: release, clientDone: make(chan struct{})}
+	t.markClientDone = sync.OnceFunc(func() { close(t.clientDone) })
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.tunnels == nil {
@@ -50,17 +50,17 @@ func newTunnel(b *backend, conn io.ReadWriteCloser, websocket bool, release func
 	return t
 }
 
-// Read gives what the replica sends and, once the tunnel is told to end, a close
-// frame at the end of the frame that it is in. Then it waits for the client's.
+// Read returns the replica's data. After end was called on a WebSocket, it finishes the current
+// frame, returns a close frame, and then waits for the client's reply.
 func (t *tunnel) Read(p []byte) (int, error) {
-	if n, done := t.farewell(p); done {
+	if n, done := t.readCloseFrame(p); done {
 		if n > 0 || len(p) == 0 {
 			return n, nil
 		}
-		timer := time.NewTimer(farewellTime)
+		timer := time.NewTimer(closeReplyTimeout)
 		defer timer.Stop()
 		select {
-		case <-t.left:
+		case <-t.clientDone:
 		case <-timer.C:
 		}
 		return 0, errEnded
@@ -72,12 +72,12 @@ func (t *tunnel) Read(p []byte) (int, error) {
 		return n, err
 	}
 	if !t.closing {
-		t.frames.advance(p[:n])
+		t.replicaFrames.advance(p[:n])
 		return n, err
 	}
-	// The last frame is finished, and nothing of the next one is passed on.
-	kept := t.frames.finish(p[:n])
-	if t.frames.between() && !t.ended {
+	// Finish the current frame and drop everything after it.
+	kept := t.replicaFrames.finish(p[:n])
+	if t.replicaFrames.between() && !t.ended {
 		t.ended, t.pending = true, goingAway[:]
 	}
 	if kept == 0 && t.ended {
@@ -88,12 +88,12 @@ func (t *tunnel) Read(p []byte) (int, error) {
 	return kept, err
 }
 
-// farewell is what is left to say to the client; done is false while the
-// replica's bytes go on.
-func (t *tunnel) farewell(p []byte) (n int, done bool) {
+// readCloseFrame copies the unsent rest of the close frame into p. done is false while the
+// replica's data must still be forwarded.
+func (t *tunnel) readCloseFrame(p []byte) (n int, done bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.closing && !t.ended && t.websocket && t.frames.between() {
+	if t.closing && !t.ended && t.websocket && t.replicaFrames.between() {
 		t.ended, t.pending = true, goingAway[:]
 	}
 	if !t.ended {
@@ -104,48 +104,50 @@ func (t *tunnel) farewell(p []byte) (n int, done bool) {
 	return n, true
 }
 
-// Write passes on what the client sends. Once the tunnel is told to end, that is lost:
-// an error would end it before the client has its close frame.
+// Write forwards the client's data to the replica. Once a WebSocket is closing, Write discards the
+// data and reports success, because an error would end the tunnel before the client receives the
+// close frame.
 func (t *tunnel) Write(p []byte) (int, error) {
 	if !t.websocket {
 		return t.ReadWriteCloser.Write(p)
 	}
-	if t.hear(p) {
+	if t.trackClient(p) {
 		return len(p), nil
 	}
 	n, err := t.ReadWriteCloser.Write(p)
-	if err != nil && t.hear(nil) {
+	if err != nil && t.trackClient(nil) {
 		return len(p), nil
 	}
 	return n, err
 }
 
-// hear follows what the client says, and reports whether the tunnel was told to end.
-func (t *tunnel) hear(p []byte) (closing bool) {
+// trackClient advances over the client's frames in p, and reports whether the tunnel is closing.
+func (t *tunnel) trackClient(p []byte) (closing bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.said.advance(p)
-	if t.said.closed {
-		t.leave()
+	t.clientFrames.advance(p)
+	if t.clientFrames.closed {
+		t.markClientDone()
 	}
 	return t.closing
 }
 
-// end closes the tunnel. A websocket's client gets its close frame first: the
-// Read that waits for the replica is woken by closing that side.
+// end starts closing the tunnel. It closes the replica's side, which wakes a blocked Read, unless a
+// WebSocket frame is incomplete. Read then sends the close frame to a WebSocket client.
 func (t *tunnel) end() {
 	t.mu.Lock()
 	t.closing = true
-	idle := t.frames.between()
+	idle := t.replicaFrames.between()
 	t.mu.Unlock()
 	if idle || !t.websocket {
-		_ = t.ReadWriteCloser.Close() // wakes Read; the connection is of no more use
+		_ = t.ReadWriteCloser.Close() // wakes Read
 	}
 }
 
-// CloseWrite passes on that the client sends no more, where that can be said.
+// CloseWrite half-closes the connection to the replica, or closes it fully if half-close is not
+// supported.
 func (t *tunnel) CloseWrite() error {
-	t.leave()
+	t.markClientDone()
 	if half, ok := t.ReadWriteCloser.(interface{ CloseWrite() error }); ok {
 		return half.CloseWrite()
 	}
@@ -154,7 +156,7 @@ func (t *tunnel) CloseWrite() error {
 
 // Close implements io.Closer.
 func (t *tunnel) Close() error {
-	t.leave()
+	t.markClientDone()
 	t.backend.mu.Lock()
 	delete(t.backend.tunnels, t)
 	t.backend.mu.Unlock()
@@ -163,26 +165,25 @@ func (t *tunnel) Close() error {
 	return err
 }
 
-// frameCursor knows where in a stream of websocket frames one is (RFC 6455, 5.2).
+// frameCursor tracks the position in a stream of WebSocket frames (RFC 6455, section 5.2).
 type frameCursor struct {
-	head   [14]byte // of the frame that is being read
-	read   int      // bytes of head that are known
-	left   uint64   // bytes of the frame after its head
-	closed bool     // there was a close frame
+	head   [14]byte // header of the current frame
+	read   int      // header bytes read so far
+	left   uint64   // payload bytes remaining
+	closed bool     // a close frame was seen
 }
 
-// between reports whether the next byte begins a frame.
+// between reports whether the next byte starts a frame.
 func (c *frameCursor) between() bool { return c.read == 0 && c.left == 0 }
 
-// advance moves over p.
+// advance consumes p.
 func (c *frameCursor) advance(p []byte) {
 	for len(p) > 0 {
 		p = p[c.step(p):]
 	}
 }
 
-// finish moves over p to the end of the frame that it is in, and says how much
-// of p that was.
+// finish consumes p up to the end of the current frame, and returns the number of bytes consumed.
 func (c *frameCursor) finish(p []byte) int {
 	n := 0
 	for n < len(p) && !c.between() {
@@ -191,7 +192,8 @@ func (c *frameCursor) finish(p []byte) int {
 	return n
 }
 
-// step moves over a part of p that is at least one byte and within one frame.
+// step consumes at least one byte of p without crossing a frame boundary, and returns the number of
+// bytes consumed.
 func (c *frameCursor) step(p []byte) int {
 	if c.left > 0 {
 		n := min(c.left, uint64(len(p)))
@@ -217,7 +219,7 @@ func (c *frameCursor) headLength() int {
 		n += 8
 	}
 	if c.head[1]&0x80 != 0 {
-		n += 4 // the mask
+		n += 4 // masking key
 	}
 	return n
 }

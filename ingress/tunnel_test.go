@@ -11,20 +11,20 @@ import (
 	"github.com/jaco-sh/jaco/tests/rig/bubble"
 )
 
-// masked is what a client sends: a frame of no bytes with a mask.
+// masked returns an empty masked frame, as a client would send it.
 func masked(opcode byte) []byte { return []byte{0x80 | opcode, 0x80, 0, 0, 0, 0} }
 
-// TestFarewell has a client talk while its tunnel ends: it gets its close frame all the
-// same, and the connection is open until it has answered, or had the time to.
-func TestFarewell(t *testing.T) {
+// A client that sends data while its tunnel is closing still gets the close frame. The connection
+// stays open until the client replies or closeReplyTimeout passes.
+func TestTunnelCloseHandshake(t *testing.T) {
 	for name, c := range map[string]struct {
 		says []byte
 		wait time.Duration
 	}{
 		"an answer":      {append(masked(1), masked(8)...), 0},
-		"another word":   {masked(1), farewellTime},
-		"part of a word": {masked(1)[:3], farewellTime},
-		"nothing":        {nil, farewellTime},
+		"another word":   {masked(1), closeReplyTimeout},
+		"part of a word": {masked(1)[:3], closeReplyTimeout},
+		"nothing":        {nil, closeReplyTimeout},
 	} {
 		t.Run(name, func(t *testing.T) {
 			bubble.Test(t, func(t *testing.T) {
@@ -50,9 +50,8 @@ func TestFarewell(t *testing.T) {
 	}
 }
 
-// TestFarewellDuringWrite ends a tunnel while the replica does not take what the client
-// says.
-func TestFarewellDuringWrite(t *testing.T) {
+// Closing a tunnel unblocks a Write that the replica is not reading, without an error.
+func TestTunnelCloseDuringWrite(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		front, replica := net.Pipe()
 		defer replica.Close()
@@ -68,8 +67,8 @@ func TestFarewellDuringWrite(t *testing.T) {
 	})
 }
 
-// TestReplicaEnds passes on that a replica closed its connection by itself.
-func TestReplicaEnds(t *testing.T) {
+// If the replica closes the connection, Read and Write report it.
+func TestTunnelClosedByReplica(t *testing.T) {
 	front, replica := net.Pipe()
 	tunnel := newTunnel(&backend{}, front, true, func() {})
 	defer tunnel.Close()

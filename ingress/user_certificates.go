@@ -17,51 +17,52 @@ import (
 	"github.com/jaco-sh/jaco/desired"
 )
 
-// ownAgain is the pause before a certificate is asked for again that was not to be had.
-const ownAgain = 5 * time.Second
+// fetchRetryDelay is the delay before retrying a certificate that could not be fetched.
+const fetchRetryDelay = 5 * time.Second
 
-// KeptCertificates keeps the user's own certificates for the time in which nobody opens
-// them, by EdgeCertificate.Key.
+// KeptCertificates caches user-supplied certificates, keyed by EdgeCertificate.Key, so that they
+// can be served while jacod is not available to decrypt them.
 type KeptCertificates interface {
 	Load(key string) (pem []byte, found bool)
 	Keep(key string, pem []byte)
-	// Retain forgets all but these.
+	// Retain removes all entries except those in keys.
 	Retain(keys map[string]bool)
 }
 
-// OwnCertificates are those of the user's own that routes name: which are needed, for
-// which domains, and what is wrong with them.
+// OwnCertificates manages the user-supplied certificates that routes reference. It tracks which are
+// needed for which domains, fetches them, and reports problems with them.
 type OwnCertificates struct {
-	// open opens one: PEM, the key's among it.
+	// open returns a certificate's chain and private key as PEM.
 	open   func(ctx context.Context, certificate cluster.EdgeCertificate) ([]byte, error)
-	kept   KeptCertificates
+	cache  KeptCertificates
 	logger *slog.Logger
-	bell   chan struct{} // has a place; rung when one is missing
+	wake   chan struct{} // capacity 1; signaled when a certificate is missing
 
-	mu     sync.Mutex                           // guards the fields below
-	wanted map[cluster.EdgeCertificate][]string // with the domains that it is for
-	have   map[cluster.EdgeCertificate][]byte
-	notes  map[cluster.EdgeCertificate]cluster.CertificateNote
-	wrong  map[cluster.EdgeCertificate]string // why it does not serve
-	news   chan struct{}                      // closed, and made anew, when wrong changes
+	mu              sync.Mutex                           // guards the fields below
+	wanted          map[cluster.EdgeCertificate][]string // the domains of each certificate
+	have            map[cluster.EdgeCertificate][]byte
+	notes           map[cluster.EdgeCertificate]cluster.CertificateNote
+	problems        map[cluster.EdgeCertificate]string // "" if there is no problem
+	problemsChanged chan struct{}                      // closed and replaced when problems changes
 }
 
-// NewOwnCertificates returns none before Want. Open gives a certificate of the user's own in
-// PEM, the key's among it.
+// NewOwnCertificates returns an OwnCertificates that is empty until Want is called. The open
+// function must return a certificate's chain and private key as PEM.
 func NewOwnCertificates(
 	open func(ctx context.Context, certificate cluster.EdgeCertificate) ([]byte, error), kept KeptCertificates, logger *slog.Logger,
 ) *OwnCertificates {
 	return &OwnCertificates{
-		open: open, kept: kept, logger: logger, bell: make(chan struct{}, 1), news: make(chan struct{}),
-		wanted: map[cluster.EdgeCertificate][]string{}, have: map[cluster.EdgeCertificate][]byte{}, wrong: map[cluster.EdgeCertificate]string{}, notes: map[cluster.EdgeCertificate]cluster.CertificateNote{},
+		open: open, cache: kept, logger: logger, wake: make(chan struct{}, 1), problemsChanged: make(chan struct{}),
+		wanted: map[cluster.EdgeCertificate][]string{}, have: map[cluster.EdgeCertificate][]byte{}, problems: map[cluster.EdgeCertificate]string{}, notes: map[cluster.EdgeCertificate]cluster.CertificateNote{},
 	}
 }
 
-// ownName is the secret that a certificate is in, whatever its content.
-type ownName struct{ deployment, secret string }
+// secretID identifies the secret that holds a certificate, regardless of its content.
+type secretID struct{ deployment, secret string }
 
-// Want forgets what a state does not name any more, and takes what was kept of the
-// rest. One that another takes the place of serves until that is here.
+// Want sets the required certificates from state. It drops those that are no longer referenced and
+// loads new ones from the cache if possible. A replaced certificate is still served until its
+// replacement has been fetched.
 func (o *OwnCertificates) Want(state *cluster.EdgeState) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -71,91 +72,91 @@ func (o *OwnCertificates) Want(state *cluster.EdgeState) {
 	o.wanted = domainsOf(state)
 	gone := func(c cluster.EdgeCertificate) bool { _, wanted := o.wanted[c]; return !wanted }
 	maps.DeleteFunc(o.notes, func(c cluster.EdgeCertificate, _ cluster.CertificateNote) bool { return gone(c) })
-	maps.DeleteFunc(o.wrong, func(c cluster.EdgeCertificate, _ string) bool { return gone(c) })
+	maps.DeleteFunc(o.problems, func(c cluster.EdgeCertificate, _ string) bool { return gone(c) })
 	missing := false
 	for c := range o.wanted {
 		if o.have[c] != nil {
-			o.judgeLocked(c)
-		} else if pem, found := o.kept.Load(c.Key()); found {
+			o.validateLocked(c)
+		} else if pem, found := o.cache.Load(c.Key()); found {
 			o.have[c] = pem
-			o.judgeLocked(c)
+			o.validateLocked(c)
 		} else {
 			missing = true
 		}
 	}
-	o.forgetLocked()
+	o.pruneLocked()
 	if missing {
-		o.ring()
+		o.wakeRun()
 	}
 }
 
-// forgetLocked forgets those that no route names, but for one whose successor is
-// missing.
-func (o *OwnCertificates) forgetLocked() {
+// pruneLocked drops certificates that no route references, except those whose replacement has not
+// been fetched yet.
+func (o *OwnCertificates) pruneLocked() {
 	keys := map[string]bool{}
-	awaited := map[ownName]bool{}
+	awaited := map[secretID]bool{}
 	for c := range o.wanted {
 		keys[c.Key()] = true
-		awaited[ownName{c.Deployment, c.Secret}] = o.have[c] == nil
+		awaited[secretID{c.Deployment, c.Secret}] = o.have[c] == nil
 	}
 	maps.DeleteFunc(o.have, func(c cluster.EdgeCertificate, _ []byte) bool {
 		_, wanted := o.wanted[c]
-		if !wanted && awaited[ownName{c.Deployment, c.Secret}] {
+		if !wanted && awaited[secretID{c.Deployment, c.Secret}] {
 			keys[c.Key()] = true
 			return false
 		}
 		return !wanted
 	})
-	o.kept.Retain(keys)
+	o.cache.Retain(keys)
 }
 
-func (o *OwnCertificates) ring() {
+func (o *OwnCertificates) wakeRun() {
 	select {
-	case o.bell <- struct{}{}:
-	default: // it is rung already
+	case o.wake <- struct{}{}:
+	default: // a signal is already pending
 	}
 }
 
-// domainsOf are the certificates that a state names, with the domains they are for.
+// domainsOf returns the certificates that state references, with the domains of each.
 func domainsOf(state *cluster.EdgeState) map[cluster.EdgeCertificate][]string {
-	domains := map[ownName][]string{}
+	domains := map[secretID][]string{}
 	for i := range state.Routes {
 		if r := &state.Routes[i]; r.Route.TLS.Mode == desired.TLSSecret {
-			at := ownName{r.Deployment, r.Route.TLS.Secret}
+			at := secretID{r.Deployment, r.Route.TLS.Secret}
 			domains[at] = append(domains[at], r.Route.Domain)
 		}
 	}
 	out := make(map[cluster.EdgeCertificate][]string, len(state.Certificates))
 	for _, c := range state.Certificates {
-		out[c] = slices.Compact(slices.Sorted(slices.Values(domains[ownName{c.Deployment, c.Secret}])))
+		out[c] = slices.Compact(slices.Sorted(slices.Values(domains[secretID{c.Deployment, c.Secret}])))
 	}
 	return out
 }
 
-// Certificates are those that can be served.
+// Certificates returns the certificates that are available to serve.
 func (o *OwnCertificates) Certificates() []Certificate {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	domains := map[ownName][]string{} // one whose successor is missing serves those of that
+	domains := map[secretID][]string{} // by secret, so that an old certificate serves the domains of its pending replacement
 	for c, names := range o.wanted {
-		domains[ownName{c.Deployment, c.Secret}] = names
+		domains[secretID{c.Deployment, c.Secret}] = names
 	}
 	var out []Certificate
 	for c, pem := range o.have {
-		names := domains[ownName{c.Deployment, c.Secret}]
+		names := domains[secretID{c.Deployment, c.Secret}]
 		out = append(out, Certificate{Secret: c.Deployment + "/" + c.Secret, Domains: names, Chain: pem, Key: pem})
 	}
 	slices.SortFunc(out, func(a, b Certificate) int { return strings.Compare(a.Secret, b.Secret) })
 	return out
 }
 
-// Run asks for what is missing until ctx ends, and has served what it gets.
+// Run fetches missing certificates until ctx is done. It calls serve whenever it has fetched any.
 func (o *OwnCertificates) Run(ctx context.Context, serve func() error) {
 	for {
 		select {
 		case <-ctx.Done():
 			return
-		case <-o.bell:
+		case <-o.wake:
 		}
 		got, left := o.fetch(ctx)
 		if got {
@@ -164,20 +165,20 @@ func (o *OwnCertificates) Run(ctx context.Context, serve func() error) {
 			}
 		}
 		if left {
-			again := time.NewTimer(ownAgain)
+			again := time.NewTimer(fetchRetryDelay)
 			select {
 			case <-ctx.Done():
 				again.Stop()
 				return
 			case <-again.C:
 			}
-			o.ring()
+			o.wakeRun()
 		}
 	}
 }
 
-// fetch asks for all that is missing. It reports whether it got any, and whether
-// any is left.
+// fetch tries to fetch all missing certificates. It reports whether it got any, and whether any are
+// still missing.
 func (o *OwnCertificates) fetch(ctx context.Context) (got, left bool) {
 	o.mu.Lock()
 	var missing []cluster.EdgeCertificate
@@ -195,54 +196,54 @@ func (o *OwnCertificates) fetch(ctx context.Context) (got, left bool) {
 		case !wanted:
 		case err != nil:
 			left = true
-			o.blameLocked(c, err)
+			o.setProblemLocked(c, err)
 		default:
 			got, o.have[c] = true, pem
-			o.kept.Keep(c.Key(), pem)
-			o.judgeLocked(c)
-			o.forgetLocked()
+			o.cache.Keep(c.Key(), pem)
+			o.validateLocked(c)
+			o.pruneLocked()
 		}
 		o.mu.Unlock()
 	}
 	return got, left
 }
 
-// judgeLocked notes what is wrong with a certificate for its domains. It is served
-// all the same: a client may know better.
-func (o *OwnCertificates) judgeLocked(c cluster.EdgeCertificate) {
+// validateLocked checks that a certificate parses and covers its domains, and records any problem.
+// A mismatched certificate is still served, because clients may accept it.
+func (o *OwnCertificates) validateLocked(c cluster.EdgeCertificate) {
 	pair, err := tls.X509KeyPair(o.have[c], o.have[c])
 	if err == nil {
 		o.notes[c] = NoteOfCertificate(pair.Leaf)
 		for _, domain := range o.wanted[c] {
-			// A name in the place of the "*" is one that the certificate must be for.
+			// For a wildcard domain, check an arbitrary name that it matches.
 			err = errors.Join(err, pair.Leaf.VerifyHostname(strings.Replace(domain, "*", "any", 1)))
 		}
 	}
-	o.blameLocked(c, err)
+	o.setProblemLocked(c, err)
 }
 
-// blameLocked notes why a certificate does not serve; nil: it does.
-func (o *OwnCertificates) blameLocked(c cluster.EdgeCertificate, err error) {
+// setProblemLocked records err as the certificate's problem. A nil err clears it.
+func (o *OwnCertificates) setProblemLocked(c cluster.EdgeCertificate, err error) {
 	why := ""
 	if err != nil {
 		why = fmt.Sprintf("certificate %s of %s: %v", c.Secret, c.Deployment, err)
 	}
-	if o.wrong[c] == why {
+	if o.problems[c] == why {
 		return
 	}
-	if o.wrong[c] = why; why != "" {
+	if o.problems[c] = why; why != "" {
 		o.logger.Warn("a certificate of your own does not serve", "deployment", c.Deployment, "secret", c.Secret, "error", err)
 	}
-	close(o.news)
-	o.news = make(chan struct{})
+	close(o.problemsChanged)
+	o.problemsChanged = make(chan struct{})
 }
 
-// Problem is what is wrong with any of them; nil when nothing is.
+// Problem returns the problems of all certificates as one error, or nil if there are none.
 func (o *OwnCertificates) Problem() error {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	var all []string
-	for _, why := range o.wrong {
+	for _, why := range o.problems {
 		if why != "" {
 			all = append(all, why)
 		}
@@ -254,7 +255,7 @@ func (o *OwnCertificates) Problem() error {
 	return errors.New(strings.Join(all, "; "))
 }
 
-// Ending are those that should have been renewed by now, the first to end first.
+// Ending returns the certificates that are overdue for renewal, ordered by expiry.
 func (o *OwnCertificates) Ending(now time.Time) []cluster.EndingCertificate {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -270,9 +271,9 @@ func (o *OwnCertificates) Ending(now time.Time) []cluster.EndingCertificate {
 	return out[:min(len(out), cluster.MaxEndingCertificates)]
 }
 
-// Changed returns a channel that is closed when the problem changes.
+// Changed returns a channel that is closed when the result of Problem changes.
 func (o *OwnCertificates) Changed() <-chan struct{} {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	return o.news
+	return o.problemsChanged
 }

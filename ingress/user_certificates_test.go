@@ -15,7 +15,7 @@ import (
 	"github.com/jaco-sh/jaco/cluster"
 )
 
-// keptInMemory keeps certificates for the time of a test.
+// keptInMemory is an in-memory KeptCertificates.
 type keptInMemory map[string][]byte
 
 func (k keptInMemory) Load(key string) (pem []byte, found bool) { pem, found = k[key]; return }
@@ -24,14 +24,14 @@ func (k keptInMemory) Retain(keys map[string]bool) {
 	maps.DeleteFunc(k, func(key string, _ []byte) bool { return !keys[key] })
 }
 
-// ownPEM is a certificate with its key that lives for two hours.
+// ownPEM returns a certificate and key that are valid for the two hours before end.
 func ownPEM(t *testing.T, name string, end time.Time) []byte {
 	t.Helper()
 	chain, key := selfSigned(t, &x509.Certificate{DNSNames: []string{name}, NotBefore: end.Add(-2 * time.Hour), NotAfter: end})
 	return append(chain, key...)
 }
 
-// TestEndingCertificates: the edge tells of those that their owner should have renewed.
+// Ending reports the certificates that are overdue for renewal.
 func TestEndingCertificates(t *testing.T) {
 	now := time.Now().Truncate(time.Second)
 	ends := map[string]time.Time{"fresh": now.Add(time.Hour), "soon": now.Add(10 * time.Minute), "spent": now.Add(-time.Minute)}
@@ -58,8 +58,7 @@ func TestEndingCertificates(t *testing.T) {
 	}
 }
 
-// TestOwnCertificateIsReplaced: the certificate before serves until the one that takes
-// its place is there.
+// The old certificate is served until its replacement has been fetched.
 func TestOwnCertificateIsReplaced(t *testing.T) {
 	content := map[string][]byte{"aa": ownPEM(t, "own.example.com", time.Now().Add(time.Hour))}
 	open := func(_ context.Context, c cluster.EdgeCertificate) ([]byte, error) {
@@ -101,7 +100,7 @@ func TestOwnCertificateIsReplaced(t *testing.T) {
 	content["bb"] = ownPEM(t, "own.example.com", time.Now().Add(time.Hour))
 	own.fetch(t.Context())
 	serves("when it is here", "bb")
-	own = NewOwnCertificates(open, kept, slog.New(slog.DiscardHandler)) // another process
+	own = NewOwnCertificates(open, kept, slog.New(slog.DiscardHandler)) // simulate a restart
 	want("bb")
 	serves("after a restart", "bb")
 	want()
