@@ -17,32 +17,34 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
-// Config is /etc/jaco/jacod.yaml: what one machine needs to know before it can
-// learn the rest from git. A missing file means the defaults.
+// Config is the content of /etc/jaco/jacod.yaml. It holds the settings that a machine needs before
+// it can read the rest from git. If the file is missing, the defaults apply.
 type Config struct {
-	// Path is the file that all of this was read from; "" where none was named.
+	// Path is the file given with --config, or "" if none was given.
 	Path string `yaml:"-"`
-	// Name of the node, [a-z0-9][a-z0-9-]*. Default: the host name's first label.
+	// Name is the node's name: lower-case letters, digits and dashes. Default: the first label of
+	// the host name.
 	Name string `yaml:"name"`
-	// DataDir holds the node's keys, log, trust store and mirror. Default /var/lib/jaco.
+	// DataDir holds the node's keys, raft log, trust store and git mirror. Default /var/lib/jaco.
 	DataDir string `yaml:"data_dir"`
-	// Socket is the operator's unix socket. Default /run/jaco/jaco.sock.
+	// Socket is the Unix socket that the jaco command connects to. Default /run/jaco/jaco.sock.
 	Socket string `yaml:"socket"`
-	// Group owns the socket and the embedded repository. Default "jaco" where
-	// that group exists, else root alone.
+	// Group owns the socket and the embedded repository. Default "jaco". If the group does not
+	// exist, only root has access.
 	Group string `yaml:"group"`
-	// Listen is the control port. Default ":7000".
+	// Listen is the address of the control port. Default ":7000".
 	Listen string `yaml:"listen"`
-	// AdvertiseAddress is the IP address by which other nodes reach this one.
-	// Default: the first private address found; never a public one.
+	// AdvertiseAddress is the IP address at which other nodes reach this node. Default: the first
+	// private address. A public address is never chosen automatically.
 	AdvertiseAddress string `yaml:"advertise_address"`
-	// HTTPListen serves health, metrics and the webhook; loopback only. Default 127.0.0.1:7080.
+	// HTTPListen is the address for health checks, metrics and the webhook. It must be a loopback
+	// address. Default 127.0.0.1:7080.
 	HTTPListen string `yaml:"http_listen"`
 	// Engine is the Docker Engine's address. Default unix:///var/run/docker.sock.
 	Engine  string  `yaml:"engine"`
 	Webhook Webhook `yaml:"webhook"`
-	// SecretFiles names the files that hold the secrets of cluster.yaml's
-	// notifications. Only a node that leads reads them. Default none.
+	// SecretFiles maps the secret names used by notifications in cluster.yaml to the files that
+	// hold them. Only the leader reads the files. Default none.
 	SecretFiles map[string]string `yaml:"secret_files"`
 	WireGuard   WireGuard         `yaml:"wireguard"`
 	Edge        Edge              `yaml:"edge"`
@@ -53,80 +55,81 @@ type Config struct {
 
 	IngressLimits IngressLimits `yaml:"ingress_limits"`
 
-	// Version is this program's; it is not in the file.
+	// Version is the version of the running binary. It is not read from the file.
 	Version string `yaml:"-"`
 }
 
-// WireGuard is this node's end of the mesh.
+// WireGuard configures this node's interface to the mesh.
 type WireGuard struct {
-	// Mode is auto (the default: the kernel where it can, else user space),
-	// kernel or userspace.
+	// Mode selects the WireGuard implementation: kernel, userspace or auto. Default auto, which
+	// uses the kernel if possible.
 	Mode string `yaml:"mode"`
-	// Interface is the name of the interface, at most 15 characters. In user
-	// space it also names a socket of the whole machine. Default jaco0.
+	// Interface is the interface name, at most 15 characters. In userspace mode it also names a
+	// machine-wide control socket. Default jaco0.
 	Interface string `yaml:"interface"`
 	// Port is the UDP port that peers send to. Default 51820.
 	Port int `yaml:"port"`
-	// MTU is that of the interface and of containers, bytes. Default 0: that of
-	// the way to the peers, less what WireGuard adds.
+	// MTU is the MTU of the interface and of containers, in bytes. Default 0, which means the MTU
+	// of the path to the peers minus WireGuard's overhead.
 	MTU int `yaml:"mtu"`
 }
 
-// DashboardSocket is the unix socket at which the edge finds the dashboard, for root alone.
+// DashboardSocket returns the path of the root-only Unix socket through which the edge reaches the
+// dashboard.
 func (c Config) DashboardSocket() string {
 	return strings.TrimSuffix(c.Edge.Socket, ".sock") + "-dashboard.sock"
 }
 
-// Edge is how jacod and jacod edge find each other.
+// Edge configures how jacod reaches and starts the edge process.
 type Edge struct {
-	// Socket is the edge's unix socket, for root alone. Default
-	// /run/jaco/edge.sock.
+	// Socket is the edge's root-only Unix socket. Default /run/jaco/edge.sock.
 	Socket string `yaml:"socket"`
-	// Start says that jacod starts the edge itself, as a process that outlives
-	// it. Default false: the service manager does.
+	// Start makes jacod start the edge as a detached process. Default false, which leaves that to
+	// the service manager.
 	Start bool `yaml:"start"`
 }
 
-// Ingress is what is this node's own of the ingress; the cluster's is in
-// cluster.yaml.
+// Ingress holds the per-node ingress settings. The cluster-wide settings are in cluster.yaml.
 type Ingress struct {
-	// ACMERoots is a file with the PEM roots that the certificates' authority is
-	// trusted by, instead of the system's. Default none.
+	// ACMERoots is a PEM file with the roots for verifying the ACME server's TLS certificate. They
+	// replace the system roots. Default none.
 	ACMERoots string `yaml:"acme_roots"`
-	// AccessLog has each request logged, at level info. Default false.
+	// AccessLog enables logging of every request, at level info. Default false.
 	AccessLog bool `yaml:"access_log"`
 }
 
-// IngressLimits bound what clients can have of this node's ingress.
+// IngressLimits limits the load that clients can put on this node's ingress.
 type IngressLimits struct {
-	// Connections is how many connections clients may have at a time, and how many
-	// requests. Default 0: by the machine's memory, 16384 at least.
+	// Connections limits the number of concurrent connections and, separately, of concurrent
+	// requests. Default 0, which derives the limit from the machine's memory, with a minimum of
+	// 16384.
 	Connections int `yaml:"connections"`
-	// PerClient are those of one address. Default 0: half of them.
+	// PerClient is the same limit for one client address. Default 0, which means half of
+	// Connections.
 	PerClient int `yaml:"per_client"`
 }
 
-// Webhook is the receiver of push notifications.
+// Webhook configures the receiver for the git host's push webhooks.
 type Webhook struct {
-	// Listen is an address beside http_listen on which the webhook alone is
-	// served, for a git host that is not on this machine. Default none.
+	// Listen is an additional address that serves only the webhook, for a git host on another
+	// machine. Default none.
 	Listen string `yaml:"listen"`
-	// SecretFile holds the shared secret. Without one every delivery is refused.
+	// SecretFile is the file that holds the shared secret. Without it, every delivery is rejected.
 	SecretFile string `yaml:"secret_file"`
 }
 
-// Log is how the daemon logs, to standard error.
+// Log configures the daemon's log, which goes to standard error.
 type Log struct {
 	Format string `yaml:"format"` // auto (default) | journal | json | text
 	Level  string `yaml:"level"`  // debug | info (default) | warn | error
 }
 
-// SavedLogs bound what is kept of the logs of containers that are gone.
+// SavedLogs limits the retention of the logs of removed containers.
 type SavedLogs struct {
-	// Age is for how long a line is kept after it was written. Default 24h; 0 keeps none.
+	// Age is how long a line is kept after it was written. Default 24h. With 0, no logs are saved.
 	Age time.Duration `yaml:"age"`
-	// ReplicaMiB and TotalMiB are the most that the log of one replica, and all of them, take
-	// on the disk. They are compressed. The oldest go first. Defaults 8 and 512.
+	// ReplicaMiB and TotalMiB limit the compressed size on disk of one replica's log and of all
+	// logs. The oldest data is deleted first. Defaults 8 and 512.
 	ReplicaMiB int64 `yaml:"replica_mib"`
 	TotalMiB   int64 `yaml:"total_mib"`
 }
@@ -144,8 +147,8 @@ func (l SavedLogs) validate() error {
 	return nil
 }
 
-// Raft are the consensus timers; shorter ones find a dead leader sooner
-// and bear less load. Zero: the defaults of the consensus package.
+// Raft holds the raft timeouts. Shorter timeouts detect a dead leader sooner but tolerate less
+// load. Zero values select the defaults of package consensus.
 type Raft struct {
 	Heartbeat time.Duration `yaml:"heartbeat"`
 	Election  time.Duration `yaml:"election"`
@@ -153,11 +156,10 @@ type Raft struct {
 	Commit    time.Duration `yaml:"commit"`
 }
 
-// DefaultFile is where the daemon looks without --config.
+// DefaultFile is the configuration file that is used without --config.
 const DefaultFile = "/etc/jaco/jacod.yaml"
 
-// Default returns the configuration of a missing file; the name is left
-// to the caller, which knows the host's.
+// Default returns the default configuration for a node named hostname.
 func Default(hostname string) Config {
 	return Config{
 		Name:       hostname,
@@ -174,8 +176,8 @@ func Default(hostname string) Config {
 	}
 }
 
-// LoadHost is LoadConfig on this host; named says that the operator named the
-// file.
+// LoadHost calls Load with this machine's host name. named reports whether the user gave the path
+// explicitly, in which case the file must exist.
 func LoadHost(path string, named bool) (Config, error) {
 	host, err := os.Hostname()
 	if err != nil {
@@ -189,9 +191,9 @@ func LoadHost(path string, named bool) (Config, error) {
 	return config, err
 }
 
-// DataDirOf reads nothing but data_dir, and takes the default where it cannot. Which version
-// of jacod runs is chosen below it, before that one reads the file: the installed program may
-// be older, and refuse fields that are newer.
+// DataDirOf reads only data_dir from a configuration file, and returns the default on any error. It
+// is used to select the jacod version before the file is fully parsed, because the installed binary
+// may be older and reject newer fields.
 func DataDirOf(path string) string {
 	config := struct {
 		DataDir string `yaml:"data_dir"`
@@ -202,8 +204,8 @@ func DataDirOf(path string) string {
 	return config.DataDir
 }
 
-// Load reads the file over the defaults. A missing file is an error only
-// when mustExist says so (the operator named it).
+// Load reads and validates a configuration file, using defaults for unset fields. A missing file is
+// an error only if mustExist is set.
 func Load(path, hostname string, mustExist bool) (Config, error) {
 	config := Default(hostname)
 	data, err := os.ReadFile(path)
@@ -229,7 +231,7 @@ func Load(path, hostname string, mustExist bool) (Config, error) {
 
 var nodeNamePattern = regexp.MustCompile(`^[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?$`)
 
-// Validate checks every value that can be judged without touching the system.
+// Validate checks all values that can be checked without accessing the system.
 func (c Config) Validate() error {
 	if !nodeNamePattern.MatchString(c.Name) {
 		return fmt.Errorf("name: %q is not a node name (lower-case letters, digits and dashes, at most 63); set name", c.Name)
@@ -286,14 +288,14 @@ func (c Config) Validate() error {
 	return c.Log.validate()
 }
 
-// interfacePattern leaves out what the kernel refuses in the name of an
-// interface (slash, colon, white space), and what a path or a shell would read
-// otherwise. 15 is IFNAMSIZ without the byte that ends it.
+// interfacePattern excludes the characters that the kernel forbids in interface names (slash,
+// colon, white space) and those that are special in paths or shells. The length limit of 15 is
+// IFNAMSIZ minus the terminating NUL.
 var interfacePattern = regexp.MustCompile(`^[a-zA-Z0-9_][a-zA-Z0-9_.-]{0,14}$`)
 
 const (
-	// minMTU is the least that an IPv4 host must take (RFC 791), maxMTU what a
-	// packet's length field holds.
+	// minMTU is the packet size that every IPv4 host must accept (RFC 791). maxMTU is the largest
+	// value of the IPv4 length field.
 	minMTU = 576
 	maxMTU = 65535
 )

@@ -13,7 +13,7 @@ func TestLoadConfig(t *testing.T) {
 	for _, test := range []struct {
 		name, file string
 		check      func(Config) bool
-		wantErr    string // part of the message; "" for none
+		wantErr    string // substring of the error; "" for success
 	}{
 		{"empty file means defaults", "", func(c Config) bool { return reflect.DeepEqual(c, Default("host-1")) }, ""},
 		{"values replace defaults", "name: n1\nlog: {format: json, level: debug}\n", func(c Config) bool {
@@ -80,8 +80,8 @@ func TestLoadConfig(t *testing.T) {
 	}
 }
 
-// TestPackagedConfig reads the file that the packages install: as it is, and with all that
-// it has in comments.
+// TestPackagedConfig loads the file that the packages install, both as shipped and with all its
+// settings uncommented.
 func TestPackagedConfig(t *testing.T) {
 	packaged := filepath.Join("..", "..", "..", "build", "package", "jacod.yaml")
 	want := Default("host-1")

@@ -1,2 +1,2 @@
-// Package config is jacod.yaml: what a node's operator settles for this machine alone.
+// Package config loads and validates jacod.yaml, the settings that are specific to one machine.
 package config
