@@ -1,3 +1,3 @@
-// Package datadir is the data directory of a node: its parts, who has it, which format it
-// is of, and the small files in it that say their version.
+// Package datadir manages a node's data directory: its layout, its lock, its format version and the
+// small versioned JSON files in it.
 package datadir

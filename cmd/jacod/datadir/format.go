@@ -12,16 +12,15 @@ import (
 	"github.com/jaco-sh/jaco/cluster/atomicfile"
 )
 
-// FormatFile says which format of the log the data directory holds at most. It is
-// written before the first thing of that format is, and read before anything else:
-// a jacod that cannot read the rest must not act on half of it. A directory without
-// it is of the first format.
+// FormatFile records the highest log format that the data directory may contain. It is written
+// before any data in that format, and read before any other file, so that an older jacod never acts
+// on data that it only partly understands. A directory without the file has the first format.
 const FormatFile = "format.json"
 
-// Format is the content of formatFile.
+// Format is the content of FormatFile.
 type Format struct {
 	Format uint32 `json:"format"`
-	Jacod  string `json:"jacod"` // the version that first wrote it
+	Jacod  string `json:"jacod"` // jacod version that first wrote this format
 }
 
 // LoadFormat reads the data directory's format.
@@ -41,7 +40,7 @@ func LoadFormat(dataDir, version string) (Format, error) {
 	return f, nil
 }
 
-// CheckFormat refuses a data directory that this jacod cannot read.
+// CheckFormat returns an error if this jacod cannot read the data directory's format.
 func CheckFormat(dataDir, version string) error {
 	f, err := LoadFormat(dataDir, version)
 	if err != nil || f.Format <= cluster.FormatNewest {
@@ -51,7 +50,7 @@ func CheckFormat(dataDir, version string) error {
 		dataDir, f.Jacod, version, f.Jacod)
 }
 
-// SaveFormat writes it.
+// SaveFormat writes FormatFile atomically.
 func SaveFormat(dataDir string, f Format) error {
 	data, err := json.Marshal(f)
 	if err != nil {
@@ -63,18 +62,19 @@ func SaveFormat(dataDir string, f Format) error {
 	return nil
 }
 
-// fileVersion is that of each JSON file of the data directory (its field version).
-// A file without one is of the first. Fields are added without a new version; one
-// that is newer is not read.
+// fileVersion is the value of the "version" field in the data directory's JSON files. A file
+// without the field is version 1. Adding a field does not change the version. Files with a newer
+// version are rejected.
 const fileVersion = 1
 
-// WithVersion adds the version to an encoded object. Builds that know of none pass
-// over it.
+// WithVersion inserts the version field into an encoded JSON object. Builds that predate the field
+// ignore it.
 func WithVersion(object []byte) []byte {
 	return append(fmt.Appendf(nil, `{"version":%d,`, fileVersion), object[1:]...)
 }
 
-// CheckVersion refuses an encoded object that is of a newer version.
+// CheckVersion returns an error that wraps ErrNewerFile if an encoded object has a newer version
+// than this build reads.
 func CheckVersion(object []byte) error {
 	var file struct {
 		Version int `json:"version"`

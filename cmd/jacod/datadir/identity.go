@@ -8,7 +8,7 @@ import (
 	"github.com/jaco-sh/jaco/cluster/identity"
 )
 
-// Identity opens the node's keys.
+// Identity returns the store for the node's keys.
 func Identity(dataDir string, clock func() time.Time) *identity.Store {
 	return identity.NewStore(filepath.Join(dataDir, IdentityDirectory), clock, rand.Reader)
 }

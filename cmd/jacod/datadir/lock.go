@@ -7,9 +7,9 @@ import (
 	"syscall"
 )
 
-// Lock makes the data directory and takes it for this process alone.
+// Lock creates the data directory if necessary and locks it exclusively.
 func Lock(path string) (unlock func(), err error) {
-	// Others may pass through to the embedded repository, and see nothing else.
+	// Mode 0711 lets other users reach the embedded repository without listing the directory.
 	if err := os.MkdirAll(path, 0o711); err != nil {
 		return nil, fmt.Errorf("make data directory: %w", err)
 	}
@@ -22,7 +22,8 @@ func Lock(path string) (unlock func(), err error) {
 		return nil, fmt.Errorf("data directory %s is in use by another jacod: %w", path, err)
 	}
 	return func() {
-		// A program that is just being started has the file too, until it runs.
+		// A forked child shares the lock until it execs. Wait for forks in progress, so that
+		// closing the file releases the lock.
 		syscall.ForkLock.RLock()
 		defer syscall.ForkLock.RUnlock()
 		file.Close()

@@ -12,29 +12,30 @@ import (
 	"github.com/jaco-sh/jaco/cluster/rpc"
 )
 
-// Membership is member.json: what a node must know to open its stores. It is
-// written last at init, so that its presence says that init was finished.
+// Membership is the content of member.json, which a node needs in order to open its stores.
+// Initialization writes it last, so its presence means that initialization has completed.
 type Membership struct {
-	Cluster string `json:"cluster"` // the cluster's id
+	Cluster string `json:"cluster"` // cluster ID
 	Node    string `json:"node"`
-	Address string `json:"address"` // host:port under which the node is known
-	Branch  string `json:"branch"`  // pinned: trust.yaml's require_target is judged by it
-	// Joining says that the log was still to come when this was written.
+	Address string `json:"address"` // advertised host:port
+	Branch  string `json:"branch"`  // pinned branch, against which require_target in trust.yaml is checked
+	// Joining is true if the node had not yet received the raft log when the file was written.
 	Joining bool `json:"joining,omitempty"`
-	// Peers are the members as they were last known, at first at the time of
-	// joining. They count until the state is current.
+	// Peers are the last known members, initially those at the time of joining. They are used until
+	// the node's state has caught up.
 	Peers []rpc.MemberKey `json:"peers,omitempty"`
-	// Recovery is nil unless this node was told to go on as the only voter, CutOff unless
-	// another one has, without this node.
+	// Recovery is set if this node was ordered to recover the cluster as its only voter. CutOff is
+	// set if another node recovered the cluster without this node.
 	Recovery *Recovery `json:"recovery,omitempty"`
 	CutOff   *CutOff   `json:"cut_off,omitempty"`
-	// IgnoreCutOff names the voters whose cut-off root has taken back. They cannot repeat it.
+	// IgnoreCutOff lists the voters whose cut-off notice root has overridden. Further notices from
+	// them are ignored.
 	IgnoreCutOff []string `json:"ignore_cut_off,omitempty"`
 }
 
 const membershipFile = "member.json"
 
-// The parts of the data directory. Init makes them all, or removes them all.
+// Entries of the data directory. A failed initialization removes all of them.
 const (
 	IdentityDirectory = "identity"
 	RaftDirectory     = "raft"
@@ -45,22 +46,22 @@ const (
 	RepoDirectory     = "repo.git"
 )
 
-// What the edge keeps: edgeStateFile, in the directory edgeDirectory, is what it was told
-// last.
+// EdgeDirectory holds the edge's files. EdgeStateFile, inside it, is the last state that the edge
+// received from jacod.
 const (
 	EdgeDirectory = "edge"
 	EdgeStateFile = "state.json"
 )
 
-// VersionsDirectory has the programs that commits chose (cmd/jacod/upgrade).
+// VersionsDirectory holds the jacod binaries downloaded for upgrades. See package upgrade.
 const VersionsDirectory = "versions"
 
-// memberParts are all of them.
+// memberParts lists the entries that initialization creates, except for membershipFile.
 var memberParts = []string{
 	IdentityDirectory, RaftDirectory, TrustDirectory, AuditDirectory, ObjectsFile, MirrorDirectory, RepoDirectory, FormatFile,
 }
 
-// LoadMembership returns an error that wraps fs.ErrNotExist before init.
+// LoadMembership reads member.json. The error wraps fs.ErrNotExist if the node is not initialized.
 func LoadMembership(dataDir string) (Membership, error) {
 	var m Membership
 	data, err := os.ReadFile(filepath.Join(dataDir, membershipFile))
@@ -76,7 +77,7 @@ func LoadMembership(dataDir string) (Membership, error) {
 	return m, nil
 }
 
-// SaveMembership writes it: after a crash it is the old one or the new one.
+// SaveMembership writes member.json atomically.
 func SaveMembership(dataDir string, m Membership) error {
 	data, err := json.Marshal(m)
 	if err != nil {
@@ -88,12 +89,12 @@ func SaveMembership(dataDir string, m Membership) error {
 	return nil
 }
 
-// UnfinishedFile marks a data directory in which init has begun and not ended.
+// UnfinishedFile marks a data directory whose initialization has started but not completed.
 const UnfinishedFile = "init.unfinished"
 
-// BeginInit makes sure that the data directory is empty of a member, removes
-// what an init that did not end left behind, and marks that one has begun. A
-// directory that holds a member's data without the mark is never touched.
+// BeginInit prepares the data directory for initialization and creates UnfinishedFile. It first
+// removes the leftovers of an unfinished initialization. If it finds a node's data without that
+// marker, it fails and changes nothing.
 func BeginInit(dataDir string) error {
 	mark := filepath.Join(dataDir, UnfinishedFile)
 	if _, err := os.Stat(mark); err == nil {
@@ -113,8 +114,8 @@ func BeginInit(dataDir string) error {
 	return nil
 }
 
-// AbandonInit removes everything that init makes, the mark last. The embedded
-// repository goes too: nobody was told of it yet.
+// AbandonInit removes everything that initialization creates, and the marker last. This includes
+// the embedded repository, which nobody can have used yet.
 func AbandonInit(dataDir string) error {
 	for _, name := range append([]string{membershipFile}, memberParts...) {
 		if err := os.RemoveAll(filepath.Join(dataDir, name)); err != nil {
@@ -124,7 +125,7 @@ func AbandonInit(dataDir string) error {
 	return EndInit(dataDir)
 }
 
-// EndInit removes the mark.
+// EndInit removes UnfinishedFile.
 func EndInit(dataDir string) error {
 	if err := os.Remove(filepath.Join(dataDir, UnfinishedFile)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("end init: %w", err)

@@ -13,7 +13,7 @@ import (
 	"github.com/jaco-sh/jaco/cluster/rpc"
 )
 
-// makeParts makes everything that a member has, but for member.json.
+// makeParts creates all of a member's data except member.json.
 func makeParts(t *testing.T, dir string) {
 	t.Helper()
 	for _, name := range memberParts {
@@ -42,11 +42,10 @@ func TestUnfinishedInitIsCleaned(t *testing.T) {
 	if got, want := names(t, dir), []string{"other"}; !slices.Equal(got, want) {
 		t.Errorf("an abandoned init leaves %q, want %q", got, want)
 	}
-	check(t, AbandonInit(dir)) // of nothing
+	check(t, AbandonInit(dir)) // succeeds with nothing to remove
 }
 
-// TestMemberIsNeverTouched has init meet each part of a member's data without
-// the mark of an unfinished init.
+// BeginInit refuses to touch any part of a member's data unless UnfinishedFile exists.
 func TestMemberIsNeverTouched(t *testing.T) {
 	for _, part := range memberParts {
 		t.Run(part, func(t *testing.T) {
@@ -66,8 +65,8 @@ func TestMemberIsNeverTouched(t *testing.T) {
 	}
 }
 
-// TestFinishedInitLeavesNoMark: a mark that outlived its init would have the
-// data removed by the next one, should member.json ever be lost.
+// EndInit must remove the marker. Otherwise, if member.json were ever lost, the next initialization
+// would delete the node's data.
 func TestFinishedInitLeavesNoMark(t *testing.T) {
 	dir := t.TempDir()
 	check(t, BeginInit(dir))
@@ -78,7 +77,7 @@ func TestFinishedInitLeavesNoMark(t *testing.T) {
 	if err := BeginInit(dir); err == nil {
 		t.Error("init began over a finished one")
 	}
-	check(t, EndInit(dir)) // there is none
+	check(t, EndInit(dir)) // succeeds without a marker
 }
 
 func TestBeginInitNeedsItsMark(t *testing.T) {
@@ -97,7 +96,7 @@ func TestMembership(t *testing.T) {
 		Peers: []rpc.MemberKey{{Name: "n2", Address: "10.0.0.2:7000", Key: [32]byte{1}}},
 	}
 	check(t, SaveMembership(dir, want))
-	check(t, SaveMembership(dir, want)) // replaces
+	check(t, SaveMembership(dir, want)) // overwrites the file
 	if got, err := LoadMembership(dir); err != nil || !reflect.DeepEqual(got, want) {
 		t.Errorf("loaded %+v, %v", got, err)
 	}
@@ -127,7 +126,8 @@ func TestLockDirectory(t *testing.T) {
 	if info.Mode().Perm()&0o066 != 0 {
 		t.Errorf("others may list the data directory: %v", info.Mode())
 	}
-	// The lock is that of an open file: another one is as good as another process's.
+	// A flock belongs to the open file, so a second Lock in this process behaves like one from
+	// another process.
 	if _, err := Lock(dir); err == nil || !strings.Contains(err.Error(), "data directory "+dir+" is in use by another jacod") {
 		t.Errorf("a second lock: %v", err)
 	}

@@ -7,25 +7,27 @@ import (
 	"github.com/jaco-sh/jaco/cluster/rpc"
 )
 
-// Recovery is the order to go on as the cluster's only voter. It is on the disk before
-// anything else is done, so that it is carried out after a crash too, and stays: the nodes
-// that were left behind are kept out by it until the log does that.
+// Recovery records the order to continue as the cluster's only voter. It is written to disk before
+// any other step, so that the recovery resumes after a crash. It stays on disk afterwards, and
+// keeps the lost nodes out until the raft log records their removal.
 type Recovery struct {
 	Epoch    uint64         `json:"epoch"`
 	Term     uint64         `json:"term"`
-	Log      cluster.LogEnd `json:"log"` // where the log ended
+	Log      cluster.LogEnd `json:"log"` // end of the raft log at that time
 	Time     time.Time      `json:"time"`
 	Operator string         `json:"operator"`
-	// Restored is of when the backup is that the log was restored from; zero: it was not.
+	// Restored is the time of the backup from which the log was restored, or zero if it was not
+	// restored.
 	Restored time.Time `json:"restored,omitzero"`
-	// Servers stay in consensus, this node among them; Lost are cut off.
+	// Servers are the nodes that remain in the raft configuration, including this node. Lost are
+	// the nodes that are cut off.
 	Servers []rpc.MemberKey `json:"servers"`
 	Lost    []rpc.MemberKey `json:"lost"`
-	// Recorded says that the log tells of it, and has the lost ones as members no more.
+	// Recorded is true once the raft log records the recovery and the removal of the lost nodes.
 	Recorded bool `json:"recorded,omitempty"`
 }
 
-// CutOff says that the cluster was recovered without this node, which is out for good.
+// CutOff records that the cluster was recovered without this node, which is permanently excluded.
 type CutOff struct {
 	By    string    `json:"by"`
 	Epoch uint64    `json:"epoch"`

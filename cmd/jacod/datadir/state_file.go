@@ -11,7 +11,8 @@ import (
 	"github.com/jaco-sh/jaco/cluster/atomicfile"
 )
 
-// LoadNote reads a JSON object that jacod wrote for itself; without the file it is empty.
+// LoadNote reads one of jacod's small JSON state files. It returns the zero value if the file does
+// not exist.
 func LoadNote[T any](directory, name string) (note T, err error) {
 	path := filepath.Join(directory, name)
 	data, err := os.ReadFile(path)
@@ -30,7 +31,7 @@ func LoadNote[T any](directory, name string) (note T, err error) {
 	return note, nil
 }
 
-// SaveNote writes one, with its version.
+// SaveNote atomically writes a JSON state file, adding the version field.
 func SaveNote[T any](directory, name string, note T) error {
 	data, err := json.Marshal(note)
 	if err == nil {
