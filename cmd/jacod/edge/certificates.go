@@ -17,13 +17,12 @@ import (
 	"github.com/jaco-sh/jaco/ingress/storage"
 )
 
-// certificatesDirectory is where the edge keeps certificates for the time in
-// which jacod is away, in the edge's own directory.
+// certificatesDirectory is the subdirectory of the edge's directory that caches certificates for
+// use while jacod is unavailable.
 const certificatesDirectory = "certificates"
 
-// OpenCertificates makes the storage of the edge's certificates, of which
-// jacod is at the other end of the link. What is kept is in the edge's directory,
-// sealed with the key that the node has in the data directory.
+// OpenCertificates returns the edge's certificate storage, which jacod serves through link. Its
+// cache is in the edge's directory, encrypted with the node key from the data directory.
 func OpenCertificates(directory, dataDir string, link *rpc.StorageLink, logger *slog.Logger) (*storage.Storage, error) {
 	logger = logger.With("component", "certificates")
 	sealer := &nodeSealer{load: datadir.Identity(dataDir, time.Now).Load}
@@ -34,8 +33,8 @@ func OpenCertificates(directory, dataDir string, link *rpc.StorageLink, logger *
 	return storage.New(linkBackend{link}, disk, rand.Reader, logger, storage.DefaultConfig())
 }
 
-// nodeSealer seals to this node alone, with the key that the node has in the
-// cluster. The node may join, or join anew, while the edge runs.
+// nodeSealer encrypts values to this node's key. It loads the key lazily, because the node may join
+// or rejoin a cluster while the edge runs.
 type nodeSealer struct {
 	load func() (*identity.Identity, error)
 
@@ -45,14 +44,15 @@ type nodeSealer struct {
 
 var _ storage.Sealer = (*nodeSealer)(nil)
 
-// KeptName is under which name a value is sealed; none of the state's has it.
+// KeptName returns the name to which a cached value is bound when it is encrypted. It cannot
+// collide with a name in the cluster state.
 func KeptName(key string) string { return "kept/" + key }
 
-// identity is the node's, read anew when asked to.
-func (s *nodeSealer) identity(anew bool) (*identity.Identity, error) {
+// identity returns the node's identity. It reads it from disk on first use, or if reload is set.
+func (s *nodeSealer) identity(reload bool) (*identity.Identity, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.id != nil && !anew {
+	if s.id != nil && !reload {
 		return s.id, nil
 	}
 	id, err := s.load()
@@ -76,27 +76,27 @@ func (s *nodeSealer) Seal(name string, plaintext []byte) ([]byte, error) {
 // Open implements storage.Sealer.
 func (s *nodeSealer) Open(name string, ciphertext []byte) ([]byte, error) {
 	item := cluster.SealedItem{Name: KeptName(name), Ciphertext: ciphertext}
-	for _, anew := range []bool{false, true} {
-		id, err := s.identity(anew)
+	for _, reload := range []bool{false, true} {
+		id, err := s.identity(reload)
 		if err != nil {
 			return nil, err
 		}
 		plaintext, err := id.Open(item)
-		if !errors.Is(err, identity.ErrNotRecipient) || anew {
+		if !errors.Is(err, identity.ErrNotRecipient) || reload {
 			return plaintext, err
 		}
 	}
 	return nil, identity.ErrNotRecipient
 }
 
-// linkBackend is the storage that jacod answers for.
+// linkBackend implements storage.Backend by sending requests to jacod.
 type linkBackend struct{ link *rpc.StorageLink }
 
 var _ storage.Backend = linkBackend{}
 
-// ask asks, and says in the words of the storage what became of it. A read does
-// not wait for jacod.
-func (b linkBackend) ask(ctx context.Context, q *rpc.StorageQuestion, wait bool) (rpc.StorageAnswer, error) {
+// request sends q to jacod and translates RPC errors into those of package storage. If wait is
+// false, as for reads, it fails at once when jacod is not connected.
+func (b linkBackend) request(ctx context.Context, q *rpc.StorageQuestion, wait bool) (rpc.StorageAnswer, error) {
 	answer, err := b.link.Ask(ctx, q, wait)
 	switch {
 	case errors.Is(err, rpc.ErrUnreachable):
@@ -109,13 +109,13 @@ func (b linkBackend) ask(ctx context.Context, q *rpc.StorageQuestion, wait bool)
 	return answer, err
 }
 
-func keptEntry(e rpc.StorageEntry) storage.Entry {
+func toStorageEntry(e rpc.StorageEntry) storage.Entry {
 	return storage.Entry{Key: e.Key, Modified: e.Modified, Size: e.Size, Directory: e.Directory}
 }
 
 // Load implements storage.Backend.
 func (b linkBackend) Load(ctx context.Context, key string) (storage.Value, error) {
-	answer, err := b.ask(ctx, &rpc.StorageQuestion{Operation: rpc.StorageLoad, Key: key}, false)
+	answer, err := b.request(ctx, &rpc.StorageQuestion{Operation: rpc.StorageLoad, Key: key}, false)
 	value := storage.Value{Data: answer.Value}
 	if len(answer.Entries) == 1 {
 		value.Modified = answer.Entries[0].Modified
@@ -125,24 +125,24 @@ func (b linkBackend) Load(ctx context.Context, key string) (storage.Value, error
 
 // List implements storage.Backend.
 func (b linkBackend) List(ctx context.Context, path string, recursive bool) ([]storage.Entry, error) {
-	answer, err := b.ask(ctx, &rpc.StorageQuestion{Operation: rpc.StorageList, Key: path, Recursive: recursive}, false)
+	answer, err := b.request(ctx, &rpc.StorageQuestion{Operation: rpc.StorageList, Key: path, Recursive: recursive}, false)
 	var out []storage.Entry
 	for _, e := range answer.Entries {
-		out = append(out, keptEntry(e))
+		out = append(out, toStorageEntry(e))
 	}
 	return out, err
 }
 
 // Stat implements storage.Backend.
 func (b linkBackend) Stat(ctx context.Context, key string) (storage.Entry, error) {
-	answer, err := b.ask(ctx, &rpc.StorageQuestion{Operation: rpc.StorageStat, Key: key}, false)
+	answer, err := b.request(ctx, &rpc.StorageQuestion{Operation: rpc.StorageStat, Key: key}, false)
 	if err != nil {
 		return storage.Entry{}, err
 	}
 	if len(answer.Entries) != 1 {
 		return storage.Entry{}, fmt.Errorf("jacod describes %s by %d entries", key, len(answer.Entries))
 	}
-	return keptEntry(answer.Entries[0]), nil
+	return toStorageEntry(answer.Entries[0]), nil
 }
 
 // Write implements storage.Backend.
@@ -153,7 +153,7 @@ func (b linkBackend) Write(ctx context.Context, change storage.Change) error {
 	if change.Delete {
 		q.Operation = rpc.StorageDelete
 	}
-	_, err := b.ask(ctx, q, true)
+	_, err := b.request(ctx, q, true)
 	return err
 }
 
@@ -163,18 +163,18 @@ func (b linkBackend) Lock(ctx context.Context, wish storage.Wish) (token uint64,
 	if wish.Release != 0 {
 		q.Operation, q.Fences = rpc.StorageRelease, []cluster.CertificateFence{{Lock: wish.Lock, Token: wish.Release}}
 	}
-	answer, err := b.ask(ctx, q, true)
+	answer, err := b.request(ctx, q, true)
 	return answer.Token, err
 }
 
-// own opens a certificate of the user's own.
-func (b linkBackend) own(ctx context.Context, certificate cluster.EdgeCertificate) ([]byte, error) {
-	answer, err := b.ask(ctx, &rpc.StorageQuestion{Operation: rpc.StorageOwn, Key: certificate.Key()}, false)
+// ownCertificate asks jacod to decrypt a user-supplied certificate.
+func (b linkBackend) ownCertificate(ctx context.Context, certificate cluster.EdgeCertificate) ([]byte, error) {
+	answer, err := b.request(ctx, &rpc.StorageQuestion{Operation: rpc.StorageOwn, Key: certificate.Key()}, false)
 	return answer.Value, err
 }
 
-// secret has jacod open the secret of the account at the authority.
+// secret asks jacod to decrypt the ACME external account binding key.
 func (b linkBackend) secret(ctx context.Context, secret string) ([]byte, error) {
-	answer, err := b.ask(ctx, &rpc.StorageQuestion{Operation: rpc.StorageSecret, Key: secret}, true)
+	answer, err := b.request(ctx, &rpc.StorageQuestion{Operation: rpc.StorageSecret, Key: secret}, true)
 	return answer.Value, err
 }

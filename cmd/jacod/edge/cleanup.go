@@ -15,16 +15,15 @@ import (
 	"github.com/jaco-sh/jaco/cmd/jacod/datadir"
 )
 
-// cleanUpLimit bounds the removal of what the edge made; the engine may have
-// hundreds of networks to remove.
-const cleanUpLimit = 2 * time.Minute
+// cleanUpTimeout limits CleanUp. The Docker Engine may have hundreds of networks to remove.
+const cleanUpTimeout = 2 * time.Minute
 
-// CleanUp undoes what the edge did to this machine, and says so. The order is
-// that of the mesh backwards: the firewall goes last, and stays while there is a
-// network that it isolates.
+// CleanUp removes everything that the edge set up on this machine, and reports its progress to out.
+// It works in the reverse order of setup. The firewall is removed last, and stays as long as any
+// network that it isolates exists.
 func CleanUp(ctx context.Context, config config.Config, logger *slog.Logger, out io.Writer) (err error) {
 	directory, held, err := lock(config.DataDir, nil)
-	if errors.Is(err, errRuns) {
+	if errors.Is(err, errAlreadyRunning) {
 		return fmt.Errorf("%w; stop it first, and jacod where that starts it (systemctl stop jacod jacod-edge)", err)
 	}
 	if err != nil {
@@ -36,15 +35,15 @@ func CleanUp(ctx context.Context, config config.Config, logger *slog.Logger, out
 		return err
 	}
 	defer func() { err = errors.Join(err, host.close()) }()
-	ctx, cancel := context.WithTimeout(ctx, cleanUpLimit)
+	ctx, cancel := context.WithTimeout(ctx, cleanUpTimeout)
 	defer cancel()
 	if err := cleanUpHost(ctx, host, clusterOf(config, directory, logger), out); err != nil {
 		return err
 	}
-	return forgetEdge(directory, config.Edge.Socket, out)
+	return removeEdgeFiles(directory, config.Edge.Socket, out)
 }
 
-// cleanUpHost takes the network away.
+// cleanUpHost removes the Docker networks, the WireGuard interface and the firewall rules.
 func cleanUpHost(ctx context.Context, host *facilities, cluster string, out io.Writer) error {
 	if err := host.bridges.CleanUp(ctx, cluster); err != nil {
 		return fmt.Errorf("the engine's networks stay, and so does the firewall that isolates them: %w", err)
@@ -61,9 +60,9 @@ func cleanUpHost(ctx context.Context, host *facilities, cluster string, out io.W
 	return nil
 }
 
-// forgetEdge removes what the edge kept. The lock's file stays, for it is held;
-// it holds nothing.
-func forgetEdge(directory, socket string, out io.Writer) error {
+// removeEdgeFiles removes the edge's files and socket. It leaves the lock file, which is empty and
+// still locked.
+func removeEdgeFiles(directory, socket string, out io.Writer) error {
 	entries, err := os.ReadDir(directory)
 	if err != nil {
 		return fmt.Errorf("forget what the edge kept: %w", err)
@@ -83,8 +82,8 @@ func forgetEdge(directory, socket string, out io.Writer) error {
 	return nil
 }
 
-// clusterOf is the cluster whose networks are there: that which the edge was told
-// of last, or that which the node belongs to; "" when neither is known.
+// clusterOf returns the ID of the cluster whose networks are on this machine. It tries the edge's
+// saved state, then member.json, and returns "" if neither is available.
 func clusterOf(config config.Config, directory string, logger *slog.Logger) string {
 	if state := newStore(directory, logger).state(); state != nil {
 		return state.Cluster

@@ -1,4 +1,4 @@
-// Package edge is the process that owns a node's network: WireGuard, firewall, bridges, DNS
-// and ingress. It is told by jacod what there should be, and works from what it was told last
-// while jacod is away.
+// Package edge implements the edge process, which runs a node's WireGuard mesh, firewall, bridges,
+// DNS and ingress. It receives its desired state from jacod, and keeps working from the last state
+// while jacod is unavailable.
 package edge

@@ -26,32 +26,32 @@ import (
 	"github.com/jaco-sh/jaco/mesh/wireguard"
 )
 
-// The files of the edge, in the directory edge of the data directory.
+// Files in the edge's subdirectory of the data directory.
 const (
 	lockFile = "lock"
 	keyFile  = "wireguard.key"
 )
 
-// process is one run of the edge.
+// process is a running edge.
 type process struct {
-	name   string // of the node
+	name   string // node name
 	mesh   *mesh.Mesh
 	store  *store
-	last   *cluster.EdgeState // that it works from, nil at first; Feed's alone
+	last   *cluster.EdgeState // state in effect, or nil; used only by Feed after startup
 	logger *slog.Logger
-	// link is where jacod comes to answer for the certificate storage, which is
-	// certmagic's.
+	// link carries certificate storage requests to jacod. certificates is the certmagic storage
+	// built on it.
 	link         *rpc.StorageLink
 	certificates *storage.Storage
-	ingress      *entrance
+	ingress      *nodeIngress
 }
 
 var _ rpc.EdgeHandler = (*process)(nil)
 
-// Run works until ctx ends or something fails that the edge cannot go on
-// without. What is in the kernel and the engine stays.
+// Run runs the edge until ctx is done or a fatal error occurs. It leaves the kernel's network
+// configuration and the Docker networks in place.
 func Run(ctx context.Context, config config.Config, logger *slog.Logger) (err error) {
-	inherited := opened()
+	inherited := inheritedFiles()
 	directory, held, err := lock(config.DataDir, inherited[lockName])
 	if err != nil {
 		return err
@@ -81,7 +81,7 @@ func Run(ctx context.Context, config config.Config, logger *slog.Logger) (err er
 		Key: key, Port: config.WireGuard.Port, MTU: config.WireGuard.MTU,
 	}
 	deps := machine.deps()
-	deps.Keep, deps.Clock, deps.Logger = store.keepMemory, time.Now, logger
+	deps.Keep, deps.Clock, deps.Logger = store.saveMemory, time.Now, logger
 	e := &process{name: config.Name, store: store, logger: logger, link: rpc.NewStorageLink()}
 	if err := e.openIngress(ctx, directory, config, portsOf(inherited)); err != nil {
 		return errors.Join(err, listener.Close())
@@ -96,8 +96,8 @@ func Run(ctx context.Context, config config.Config, logger *slog.Logger) (err er
 	return e.serve(ctx, listener, config.Edge.Socket)
 }
 
-// openIngress makes the ingress, and the storage that its certificates are in. It goes on with
-// the ports of the version before, and leaves them to the next one.
+// openIngress creates the ingress and its certificate storage. The ingress takes over the listening
+// sockets in ports from the previous version, and hands its own to the next version on an upgrade.
 func (e *process) openIngress(ctx context.Context, directory string, config config.Config, ports map[uint16]*os.File) (err error) {
 	if e.certificates, err = OpenCertificates(directory, config.DataDir, e.link, e.logger); err != nil {
 		return err
@@ -114,28 +114,28 @@ func (e *process) openIngress(ctx context.Context, directory string, config conf
 		}
 	}
 	logger := e.logger.With("component", "certificates")
-	kept, err := openOwnFiles(directory, config.DataDir, logger)
+	kept, err := openOwnCertificateCache(directory, config.DataDir, logger)
 	if err != nil {
 		return err
 	}
-	e.ingress, err = newEdgeIngress(options, ingress.NewOwnCertificates(jacod.own, kept, logger))
+	e.ingress, err = newNodeIngress(options, ingress.NewOwnCertificates(jacod.ownCertificate, kept, logger))
 	return err
 }
 
-// resume goes on from what was kept.
+// resume applies the state that was saved on disk, if there is one.
 func (e *process) resume(ctx context.Context) error {
 	state := e.store.state()
 	if state == nil {
 		return nil
 	}
 	e.logger.Info("working from what jacod said last", "index", state.Index)
-	return e.follow(ctx, state)
+	return e.apply(ctx, state)
 }
 
-// follow has all parts go by a state. Requests and names do at once; the rest is
-// brought there by the parts themselves.
-func (e *process) follow(ctx context.Context, state *cluster.EdgeState) error {
-	if err := e.ingress.follow(ctx, state); err != nil {
+// apply passes a new state to the ingress and the mesh. Request routing and DNS change immediately.
+// Everything else converges in the background.
+func (e *process) apply(ctx context.Context, state *cluster.EdgeState) error {
+	if err := e.ingress.apply(ctx, state); err != nil {
 		return err
 	}
 	e.mesh.Update(state)
@@ -143,8 +143,8 @@ func (e *process) follow(ctx context.Context, state *cluster.EdgeState) error {
 	return nil
 }
 
-// serve runs the parts until ctx ends. The ingress is the first to end: the requests that it has
-// in flight need the others.
+// serve runs all components until ending is done. The ingress stops first, because its requests in
+// flight depend on the other components.
 func (e *process) serve(ending context.Context, listener net.Listener, socket string) error {
 	ctx, end := context.WithCancel(context.WithoutCancel(ending))
 	defer end()
@@ -181,13 +181,13 @@ func (e *process) serve(ending context.Context, listener net.Listener, socket st
 
 // Feed implements rpc.EdgeHandler.
 func (e *process) Feed(ctx context.Context, states <-chan *cluster.EdgeState, reports func(*cluster.EdgeReport) error) error {
-	var kept *cluster.EdgeState // told once: whoever feeds goes on from it
+	var kept *cluster.EdgeState // sent in the first report only, so that jacod can continue from it
 	if e.last != nil {
 		kept = e.last.Summary()
 	}
 	for {
 		changed, served, opened := e.mesh.Changed(), e.ingress.server.Changed(), e.ingress.own.Changed()
-		busy, left := e.ingress.leaving.Busy()
+		busy, left := e.ingress.departures.Busy()
 		report := e.mesh.Report()
 		report.Busy = busy
 		report.Ingress, report.Ending = e.ingress.status(), e.ingress.own.Ending(time.Now())
@@ -202,10 +202,10 @@ func (e *process) Feed(ctx context.Context, states <-chan *cluster.EdgeState, re
 			if state.Node != e.name {
 				return fmt.Errorf("this is the edge of %s, not of %s: name and edge.socket do not go together", e.name, state.Node)
 			}
-			if err := e.follow(ctx, state); err != nil {
+			if err := e.apply(ctx, state); err != nil {
 				return err
 			}
-			e.store.keepState(state) // the disk can wait
+			e.store.queueState(state) // written asynchronously
 		case <-changed:
 		case <-served:
 		case <-opened:
@@ -214,11 +214,10 @@ func (e *process) Feed(ctx context.Context, states <-chan *cluster.EdgeState, re
 	}
 }
 
-// lock makes the edge's directory and takes it for this process alone, until the file is closed.
-// held is the lock of the version before, nil without one.
+// lock creates the edge's directory and locks it exclusively until the returned file is closed.
+// held is the lock file inherited from the previous version, or nil.
 func lock(dataDir string, held *os.File) (directory string, file *os.File, err error) {
-	// The data directory's own mode is jacod's business; here nobody but root has
-	// anything to look for.
+	// jacod manages the mode of the data directory. The edge's subdirectory is for root only.
 	if err := os.MkdirAll(dataDir, 0o711); err != nil {
 		return "", nil, fmt.Errorf("make data directory: %w", err)
 	}
@@ -235,10 +234,10 @@ func lock(dataDir string, held *os.File) (directory string, file *os.File, err e
 	}
 	if err := syscall.Flock(int(file.Fd()), syscall.LOCK_EX|syscall.LOCK_NB); err != nil {
 		defer file.Close()
-		return "", nil, fmt.Errorf("%s: %w: %w", directory, errRuns, err)
+		return "", nil, fmt.Errorf("%s: %w: %w", directory, errAlreadyRunning, err)
 	}
 	return directory, file, nil
 }
 
-// errRuns is returned by lockEdge while another process has the directory.
-var errRuns = errors.New("another jacod edge is at work on it")
+// errAlreadyRunning is returned by lock if another process holds the lock.
+var errAlreadyRunning = errors.New("another jacod edge is at work on it")

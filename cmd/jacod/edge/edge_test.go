@@ -31,34 +31,34 @@ import (
 	"github.com/jaco-sh/jaco/mesh/wireguard"
 )
 
-// obedient is a host on which everything works at once.
-type obedient struct {
-	mu    sync.Mutex // guards what follows
+// fakeHost is a host on which every operation succeeds immediately.
+type fakeHost struct {
+	mu    sync.Mutex // guards names
 	names dns.Config
 }
 
-func (*obedient) Watch(ctx context.Context, _ func()) error {
+func (*fakeHost) Watch(ctx context.Context, _ func()) error {
 	<-ctx.Done()
 	return nil
 }
 
-type obedientWireGuard struct{ *obedient }
+type fakeWireGuard struct{ *fakeHost }
 
-func (obedientWireGuard) Set(context.Context, wireguard.Config) (wireguard.Result, error) {
+func (fakeWireGuard) Set(context.Context, wireguard.Config) (wireguard.Result, error) {
 	return wireguard.Result{Mode: wireguard.Userspace, MTU: 1420}, nil
 }
 
-func (obedientWireGuard) Handshakes(context.Context) (map[string]time.Time, error) { return nil, nil }
+func (fakeWireGuard) Handshakes(context.Context) (map[string]time.Time, error) { return nil, nil }
 
-type obedientFirewall struct{ *obedient }
+type fakeFirewall struct{ *fakeHost }
 
-func (obedientFirewall) Set(context.Context, firewall.Config) (firewall.Result, error) {
+func (fakeFirewall) Set(context.Context, firewall.Config) (firewall.Result, error) {
 	return firewall.Result{Generation: 1}, nil
 }
 
-type obedientBridges struct{ *obedient }
+type fakeBridges struct{ *fakeHost }
 
-func (obedientBridges) Set(_ context.Context, c bridge.Config) (bridge.Result, error) {
+func (fakeBridges) Set(_ context.Context, c bridge.Config) (bridge.Result, error) {
 	r := bridge.Result{Ready: map[string]string{}}
 	for _, n := range c.Networks {
 		r.Ready[n.Name] = ""
@@ -66,20 +66,20 @@ func (obedientBridges) Set(_ context.Context, c bridge.Config) (bridge.Result, e
 	return r, nil
 }
 
-type obedientDNS struct{ *obedient }
+type fakeDNS struct{ *fakeHost }
 
-func (d obedientDNS) Set(c dns.Config) {
+func (d fakeDNS) Set(c dns.Config) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.names = c
 }
 
-func (obedientDNS) Run(ctx context.Context) error {
+func (fakeDNS) Run(ctx context.Context) error {
 	<-ctx.Done()
 	return nil
 }
 
-func (d obedientDNS) Status() dns.Status {
+func (d fakeDNS) Status() dns.Status {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	var s dns.Status
@@ -89,43 +89,43 @@ func (d obedientDNS) Status() dns.Status {
 	return s
 }
 
-func (obedientDNS) Named(netip.Addr) time.Time { return time.Time{} }
+func (fakeDNS) Named(netip.Addr) time.Time { return time.Time{} }
 
-type obedientProber struct{}
+type fakeProber struct{}
 
-func (obedientProber) Probe(context.Context, []wireguard.Target, int) ([]mesh.Probe, error) {
+func (fakeProber) Probe(context.Context, []wireguard.Target, int) ([]mesh.Probe, error) {
 	return nil, nil
 }
 
-// testIngress is where a test has the ingress, on loopback, and who opens the
-// certificates of the user's own.
+// testIngress holds a test's loopback ingress ports and the function that decrypts user-supplied
+// certificates.
 type testIngress struct {
 	http, https uint16
 	open        func(context.Context, cluster.EdgeCertificate) ([]byte, error)
 }
 
-// newTestEdge makes an edge on an obedient host, with its files in a directory.
+// newTestEdge creates an edge on a fakeHost, with its files in directory.
 func newTestEdge(t *testing.T, directory string, at testIngress) *process {
 	t.Helper()
-	host := new(obedient)
+	host := new(fakeHost)
 	logger := slog.New(slog.DiscardHandler)
 	store := newStore(directory, logger)
 	e := &process{name: "n1", store: store, logger: logger, link: rpc.NewStorageLink()}
 	var err error
 	e.certificates, err = OpenCertificates(directory, t.TempDir(), e.link, logger)
 	check(t, err)
-	kept, err := openOwnFiles(directory, t.TempDir(), logger)
+	kept, err := openOwnCertificateCache(directory, t.TempDir(), logger)
 	check(t, err)
-	// Caddy is the process's: each server needs a name of its own.
-	e.ingress, err = newEdgeIngress(ingress.Options{
+	// Caddy's registry is global to the process, so each server needs a unique name.
+	e.ingress, err = newNodeIngress(ingress.Options{
 		Name: "edge" + strings.ToLower(rand.Text()), Host: "127.0.0.1", HTTPPort: at.http, HTTPSPort: at.https,
-		Storage: &certmagic.FileStorage{Path: t.TempDir()}, // nobody answers for the cluster's
+		Storage: &certmagic.FileStorage{Path: t.TempDir()}, // there is no jacod to serve the cluster's storage
 		Log:     logger,
 	}, ingress.NewOwnCertificates(at.open, kept, logger))
 	check(t, err)
 	e.mesh = mesh.New(mesh.Deps{
-		WireGuard: obedientWireGuard{host}, Firewall: obedientFirewall{host}, Bridges: obedientBridges{host},
-		DNS: obedientDNS{host}, Prober: obedientProber{}, Keep: store.keepMemory, Clock: time.Now, Logger: logger,
+		WireGuard: fakeWireGuard{host}, Firewall: fakeFirewall{host}, Bridges: fakeBridges{host},
+		DNS: fakeDNS{host}, Prober: fakeProber{}, Keep: store.saveMemory, Clock: time.Now, Logger: logger,
 	}, mesh.Config{
 		Local:     mesh.Local{Interface: "jaco0", Key: wireguard.Key{1}, Port: 51820},
 		PublicKey: wireguard.Key{2}, Mode: wireguard.Userspace, Version: "v", PID: os.Getpid(), Memory: store.memory(),
@@ -133,9 +133,8 @@ func newTestEdge(t *testing.T, directory string, at testIngress) *process {
 	return e
 }
 
-// portOf is the port of an address.
-// runTestEdge runs an edge on an obedient host, with its files in a directory,
-// and returns its socket and a function that ends it.
+// runTestEdge runs an edge on a fakeHost, with its files in directory. It returns the edge's socket
+// and a function that stops it.
 func runTestEdge(t *testing.T, directory string, at testIngress) (socket string, stop func()) {
 	t.Helper()
 	e := newTestEdge(t, directory, at)
@@ -163,7 +162,7 @@ func runTestEdge(t *testing.T, directory string, at testIngress) (socket string,
 	return socket, stop
 }
 
-// edgeState is one network on node n1.
+// edgeState returns a state with one network on node n1.
 func edgeState(index uint64) *cluster.EdgeState {
 	key := make([]byte, 32)
 	key[0] = 1
@@ -178,7 +177,7 @@ func edgeState(index uint64) *cluster.EdgeState {
 	}
 }
 
-// dialEdge is a feeder.
+// dialEdge connects to the edge as jacod does.
 func dialEdge(t *testing.T, socket string) *rpc.EdgeStream {
 	t.Helper()
 	stream, err := rpc.DialEdge(t.Context(), socket)
@@ -189,7 +188,7 @@ func dialEdge(t *testing.T, socket string) *rpc.EdgeStream {
 	return stream
 }
 
-// awaitReport receives until a report is as wanted.
+// awaitReport returns the first report that satisfies want.
 func awaitReport(t *testing.T, stream *rpc.EdgeStream, want func(*cluster.EdgeReport) bool) *cluster.EdgeReport {
 	t.Helper()
 	for {
@@ -207,8 +206,8 @@ func applied(index uint64) func(*cluster.EdgeReport) bool {
 	return func(r *cluster.EdgeReport) bool { return r.Applied == index }
 }
 
-// TestEdgeFeed feeds an edge over its socket, restarts it, and has one feeder
-// take another's place.
+// TestEdgeFeed sends states to an edge over its socket, replaces the connection with a second one,
+// and restarts the edge.
 func TestEdgeFeed(t *testing.T) {
 	directory := t.TempDir()
 	socket, stop := runTestEdge(t, directory, testIngress{})
@@ -233,13 +232,13 @@ func TestEdgeFeed(t *testing.T) {
 	}
 
 	second := dialEdge(t, socket)
-	if report, err = second.Recv(); err != nil || report.Applied != 7 { // without a word from this feeder
+	if report, err = second.Recv(); err != nil || report.Applied != 7 { // before this connection has sent a state
 		t.Fatalf("the second feeder hears %+v (%v)", report, err)
 	}
 	if k := report.ResumedFrom; k == nil || k.Index != 7 || k.Cluster == "" || k.Node != "n1" || len(k.Networks) != 1 || len(k.Networks[0].Slices) != 1 || k.Networks[0].Members != nil {
 		t.Errorf("the second feeder is told that the edge has %+v", k)
 	}
-	for { // what was under way still comes, and then the end
+	for { // the first stream delivers its pending reports and then ends
 		if _, err := stream.Recv(); err != nil {
 			break
 		}
@@ -258,7 +257,7 @@ func TestEdgeFeed(t *testing.T) {
 		t.Errorf("an edge that was started anew says %+v (%v)", report, err)
 	}
 	if !applied(8)(report) {
-		awaitReport(t, stream, applied(8)) // from what it kept
+		awaitReport(t, stream, applied(8)) // from the saved state
 	}
 	other := edgeState(9)
 	other.Node = "n2"
@@ -277,11 +276,11 @@ func TestEdgeFeed(t *testing.T) {
 	}
 }
 
-// TestEdgeStore reads back what was kept, whatever has happened to it.
+// TestEdgeStore loads valid, missing and damaged state files.
 func TestEdgeStore(t *testing.T) {
 	for _, test := range []struct {
-		name, file string // "-": there is none
-		index      uint64 // 0: nothing is read
+		name, file string // "-" means no file
+		index      uint64 // 0 means that no state is loaded
 		aside      bool
 	}{
 		{"none", "-", 0, false},
@@ -301,8 +300,8 @@ func TestEdgeStore(t *testing.T) {
 			switch test.file {
 			case "-":
 			case "":
-				s.keepState(edgeState(6))
-				s.keepState(edgeState(7))
+				s.queueState(edgeState(6))
+				s.queueState(edgeState(7))
 				s.writeState()
 			default:
 				if err := os.WriteFile(path, []byte(test.file), 0o600); err != nil {
@@ -330,11 +329,11 @@ func TestEdgeStore(t *testing.T) {
 	}
 }
 
-// TestEdgeMemory wants the memory on disk when it is said to be.
+// The memory is on disk when saveMemory returns nil.
 func TestEdgeMemory(t *testing.T) {
 	s := newStore(t.TempDir(), slog.New(slog.DiscardHandler))
 	want := mesh.Memory{Next: 9, Generation: 4, Events: []cluster.EdgeEvent{{Number: 8, Event: cluster.Event{Type: cluster.EventMeshRepaired, Message: "x"}}}}
-	if err := s.keepMemory(want); err != nil {
+	if err := s.saveMemory(want); err != nil {
 		t.Fatal(err)
 	}
 	if got := newStore(s.directory, s.logger).memory(); got.Next != 9 || got.Generation != 4 || len(got.Events) != 1 || got.Events[0] != want.Events[0] {
@@ -345,12 +344,12 @@ func TestEdgeMemory(t *testing.T) {
 		t.Errorf("the file's mode is %v (%v), want 0600", info.Mode(), err)
 	}
 	s.directory = filepath.Join(s.directory, "none")
-	if err := s.keepMemory(want); err == nil {
+	if err := s.saveMemory(want); err == nil {
 		t.Error("what cannot be written is said to be kept")
 	}
 }
 
-// TestEdgeLock wants one edge in a directory, and no cleanup beside it.
+// While an edge runs, a second edge and CleanUp are both refused.
 func TestEdgeLock(t *testing.T) {
 	config := config.Default("n1")
 	config.DataDir = filepath.Join(t.TempDir(), "data")
@@ -363,11 +362,11 @@ func TestEdgeLock(t *testing.T) {
 	if err != nil || info.Mode().Perm() != 0o700 {
 		t.Errorf("the directory's mode is %v (%v), want 0700", info.Mode(), err)
 	}
-	if _, _, err := lock(config.DataDir, nil); !errors.Is(err, errRuns) {
+	if _, _, err := lock(config.DataDir, nil); !errors.Is(err, errAlreadyRunning) {
 		t.Errorf("a second edge gets %v", err)
 	}
 	err = CleanUp(t.Context(), config, slog.New(slog.DiscardHandler), io.Discard)
-	if !errors.Is(err, errRuns) || !strings.Contains(err.Error(), "stop it first") {
+	if !errors.Is(err, errAlreadyRunning) || !strings.Contains(err.Error(), "stop it first") {
 		t.Errorf("a cleanup beside an edge gets %v", err)
 	}
 	held.Close()
@@ -378,8 +377,8 @@ func TestEdgeLock(t *testing.T) {
 	}
 }
 
-// TestEdgeForgets wants nothing of the edge left but the file of its lock.
-func TestEdgeForgets(t *testing.T) {
+// removeEdgeFiles leaves only the lock file.
+func TestRemoveEdgeFiles(t *testing.T) {
 	directory, held, err := lock(t.TempDir(), nil)
 	if err != nil {
 		t.Fatal(err)
@@ -390,8 +389,8 @@ func TestEdgeForgets(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	for range 2 { // once more is no error
-		if err := forgetEdge(directory, filepath.Join(directory, "none.sock"), io.Discard); err != nil {
+	for range 2 { // a second call succeeds too
+		if err := removeEdgeFiles(directory, filepath.Join(directory, "none.sock"), io.Discard); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -20,33 +20,33 @@ import (
 	"github.com/jaco-sh/jaco/mesh/wireguard"
 )
 
-// facilities are the facilities of the host, as the mesh wants them.
+// facilities bundles the host networking components that the mesh uses.
 type facilities struct {
-	name      string // of the WireGuard interface
+	name      string // WireGuard interface name
 	wireguard *wireguard.Device
 	firewall  hostFirewall
 	bridges   networks
 	dns       *dns.Server
 }
 
-// hostFirewall is the firewall, which can be taken away too.
+// hostFirewall is a mesh.Firewall that can also be removed.
 type hostFirewall interface {
 	mesh.Firewall
 	CleanUp(ctx context.Context) error
 }
 
-// networks are the engine's networks, likewise.
+// networks manages the Docker networks. It extends mesh.Bridges.
 type networks interface {
 	mesh.Bridges
-	// CleanUp removes the networks of a cluster. It fails, and names them, for
-	// those that containers use.
+	// CleanUp removes a cluster's networks. If containers still use some, it returns an error that
+	// names them.
 	CleanUp(ctx context.Context, cluster string) error
 	Close() error
-	// Visit runs do in the network of the container with an address.
+	// Visit runs do in the network namespace of the container that has the given address.
 	Visit(ctx context.Context, network string, address netip.Addr, do func() error) error
 }
 
-// newFacilities makes the facilities. They touch nothing yet.
+// newFacilities creates the components without changing the host.
 func newFacilities(config config.Config, logger *slog.Logger) (*facilities, error) {
 	bridges, err := bridge.New(bridge.Options{
 		Host: config.Engine, Mesh: config.WireGuard.Interface, Stopping: docker.Stopping, WatchRules: firewall.WatchHost,
@@ -71,10 +71,10 @@ func (h *facilities) deps() mesh.Deps {
 	}
 }
 
-// close ends this process's part of them; a WireGuard in user space goes.
+// close releases the components. A userspace WireGuard interface disappears with it.
 func (h *facilities) close() error { return errors.Join(h.wireguard.Close(), h.bridges.Close()) }
 
-// meshWireGuard is the interface as the mesh wants it.
+// meshWireGuard adapts wireguard.Device to mesh.WireGuard.
 type meshWireGuard struct{ *wireguard.Device }
 
 // Handshakes implements mesh.WireGuard.
@@ -90,7 +90,7 @@ func (w meshWireGuard) Handshakes(ctx context.Context) (map[string]time.Time, er
 	return all, nil
 }
 
-// meshProber is WireGuard's prober as the mesh wants it.
+// meshProber adapts wireguard.Prober to the mesh's Prober interface.
 type meshProber struct{ prober *wireguard.Prober }
 
 func (p meshProber) Probe(ctx context.Context, targets []wireguard.Target, mtu int) ([]mesh.Probe, error) {
@@ -100,14 +100,14 @@ func (p meshProber) Probe(ctx context.Context, targets []wireguard.Target, mtu i
 		f := &findings[i]
 		probes[i] = mesh.Probe{
 			Answered: !f.Lost, RTT: f.RTT, MTU: f.MTU,
-			// The peer's name stands beside it already.
+			// Drop the peer's name, which is displayed next to the reason anyway.
 			Reason: strings.TrimPrefix(f.Problem(mtu), f.Name+": "),
 		}
 	}
 	return probes, err
 }
 
-// meshContainers look from within the containers of the engine's networks.
+// meshContainers probes DNS and connectivity from inside a container's network namespace.
 type meshContainers struct{ bridges networks }
 
 func (c meshContainers) Look(ctx context.Context, from mesh.Lookout, mtu int) (seen mesh.Outlook, err error) {
@@ -121,9 +121,9 @@ func (c meshContainers) Look(ctx context.Context, from mesh.Lookout, mtu int) (s
 	return seen, err
 }
 
-// likelyMode is who will encrypt, as far as it can be known before the interface
-// is made: the cluster wants to hear it before it gives the node addresses. It
-// asks the kernel by having it make the interface, and takes that away again.
+// likelyMode predicts which WireGuard implementation the edge will use. The cluster needs this
+// before it assigns addresses to the node, and so before the interface is set up. In auto mode,
+// likelyMode tests for kernel support by creating the interface and deleting it again.
 func likelyMode(asked wireguard.Mode, name string) wireguard.Mode {
 	if asked != wireguard.Auto {
 		return asked
@@ -132,7 +132,7 @@ func likelyMode(asked wireguard.Mode, name string) wireguard.Mode {
 	switch err := netlink.LinkAdd(link); {
 	case err == nil:
 		if err := netlink.LinkDel(link); err != nil {
-			return wireguard.Kernel // the mesh will find and use it
+			return wireguard.Kernel // the mesh reuses the leftover interface
 		}
 		return wireguard.Kernel
 	case errors.Is(err, unix.EEXIST):

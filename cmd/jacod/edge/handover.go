@@ -16,44 +16,44 @@ import (
 )
 
 const (
-	// openEnv tells the next version of the edge, which takes over this process, what was left
-	// open for it: "NAME=DESCRIPTOR" for the lock and for each port of the ingress. Every version
-	// from which a commit can upgrade reads it.
-	openEnv = "JACOD_EDGE_OPEN"
-	// lockName is that of the lock on the edge's directory. Without it an edge that jacod starts,
-	// as this one does not answer, could take its place.
+	// inheritEnv lists the descriptors that the edge leaves open when it execs another version. It
+	// has one "NAME=DESCRIPTOR" entry for the lock and one for each ingress port. The format must
+	// not change, because all versions that support upgrades by commit read it.
+	inheritEnv = "JACOD_EDGE_OPEN"
+	// lockName is the entry for the lock on the edge's directory. If the lock were released during
+	// the exec, jacod could start a second edge that takes it.
 	lockName = "lock"
 )
 
-// replaced reports whether ctx has ended for another version to take over.
+// replaced reports whether ctx was canceled in order to exec another version.
 func replaced(ctx context.Context) bool { return errors.Is(context.Cause(ctx), host.ErrReplace) }
 
-// leaveOpen has a file stay open in the next version.
+// leaveOpen passes file to the next version under the given name.
 func leaveOpen(name string, file *os.File, logger *slog.Logger) {
-	descriptor, err := unix.Dup(int(file.Fd())) // which no program closes when it is replaced
+	descriptor, err := unix.Dup(int(file.Fd())) // the duplicate does not have close-on-exec set
 	if err == nil {
-		err = os.Setenv(openEnv, fmt.Sprintf("%s %s=%d", os.Getenv(openEnv), name, descriptor))
+		err = os.Setenv(inheritEnv, fmt.Sprintf("%s %s=%d", os.Getenv(inheritEnv), name, descriptor))
 	}
 	if err != nil {
 		logger.Warn("the next version does not get what this one has open", "name", name, "error", err)
 	}
 }
 
-// opened returns what the version before has left open, by name.
-func opened() map[string]*os.File {
+// inheritedFiles returns the files that the previous version left open, by name.
+func inheritedFiles() map[string]*os.File {
 	files := map[string]*os.File{}
-	for entry := range strings.FieldsSeq(os.Getenv(openEnv)) {
+	for entry := range strings.FieldsSeq(os.Getenv(inheritEnv)) {
 		name, value, _ := strings.Cut(entry, "=")
 		if descriptor, err := strconv.Atoi(value); err == nil {
 			syscall.CloseOnExec(descriptor)
 			files[name] = os.NewFile(uintptr(descriptor), name)
 		}
 	}
-	_ = os.Unsetenv(openEnv) // fails for a malformed name alone
+	_ = os.Unsetenv(inheritEnv) // fails only for an invalid name
 	return files
 }
 
-// portsOf are the ports of the ingress among them.
+// portsOf returns the ingress's listening sockets among files, by port.
 func portsOf(files map[string]*os.File) map[uint16]*os.File {
 	ports := map[uint16]*os.File{}
 	for name, file := range files {

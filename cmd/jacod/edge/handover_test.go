@@ -7,9 +7,8 @@ import (
 	"testing"
 )
 
-// TestNextVersionGetsWhatIsOpen has the ports and the lock of one version be found by the next
-// one, and nobody else get them meanwhile.
-func TestNextVersionGetsWhatIsOpen(t *testing.T) {
+// The next version inherits the ports and the lock, and no other process can take them in between.
+func TestNextVersionInheritsFiles(t *testing.T) {
 	listener, err := net.ListenTCP("tcp", &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)})
 	if err != nil {
 		t.Fatal(err)
@@ -30,7 +29,7 @@ func TestNextVersionGetsWhatIsOpen(t *testing.T) {
 	port.Close()
 	held.Close()
 
-	if _, _, err := lock(dataDir, nil); !errors.Is(err, errRuns) {
+	if _, _, err := lock(dataDir, nil); !errors.Is(err, errAlreadyRunning) {
 		t.Errorf("another edge begins in between: %v", err)
 	}
 	client, err := net.Dial("tcp", address)
@@ -38,7 +37,7 @@ func TestNextVersionGetsWhatIsOpen(t *testing.T) {
 		t.Fatalf("while nobody accepts: %v", err)
 	}
 	defer client.Close()
-	files := opened()
+	files := inheritedFiles()
 	ports := portsOf(files)
 	if len(files) != 2 || len(ports) != 1 || ports[443] == nil {
 		t.Fatalf("found %v", files)
@@ -64,7 +63,7 @@ func TestNextVersionGetsWhatIsOpen(t *testing.T) {
 	} else {
 		held.Close()
 	}
-	if again := opened(); len(again) != 0 {
+	if again := inheritedFiles(); len(again) != 0 {
 		t.Errorf("found again: %v", again)
 	}
 }

@@ -21,26 +21,25 @@ import (
 	"github.com/jaco-sh/jaco/ingress/storage"
 )
 
-// entrance is the ingress of this node: the server, the certificates of the
-// user's own that it needs, and its figures.
-type entrance struct {
-	server  *ingress.Server
-	leaving *ingress.Departures
-	own     *ingress.OwnCertificates
-	metrics *routeMetrics
+// nodeIngress combines the ingress server with its user-supplied certificates and its metrics.
+type nodeIngress struct {
+	server     *ingress.Server
+	departures *ingress.Departures
+	own        *ingress.OwnCertificates
+	metrics    *routeMetrics
 
-	mu    sync.Mutex         // guards the field below, and the order of Set
-	state *cluster.EdgeState // the last one; nil at first
+	mu    sync.Mutex         // guards state and serializes calls to server.Set
+	state *cluster.EdgeState // latest state, or nil
 }
 
-// ingressOptions are what a node's configuration says of its ingress.
+// ingressOptions derives the ingress options from the node's configuration.
 func ingressOptions(config config.Config, certificates *storage.Storage, link *rpc.StorageLink, logger *slog.Logger) (ingress.Options, error) {
 	webhook, err := netip.ParseAddrPort(config.HTTPListen)
 	if err != nil {
 		return ingress.Options{}, fmt.Errorf("http_listen: %w", err)
 	}
 	options := ingress.Options{
-		Drain:       drainTime,
+		Drain:       drainTimeout,
 		Connections: cmp.Or(config.IngressLimits.Connections, connectionsFor(machineMemory())), ConnectionsPerClient: config.IngressLimits.PerClient,
 		Storage: certificates, Secret: linkBackend{link}.secret, Webhook: webhook, Dashboard: config.DashboardSocket(), AccessLog: config.Ingress.AccessLog, Log: logger.With("component", "ingress"),
 	}
@@ -50,46 +49,46 @@ func ingressOptions(config config.Config, certificates *storage.Storage, link *r
 	return options, nil
 }
 
-// drainTime is how long requests may take that are in flight when the edge ends. New ones wait
-// for as long, where another version takes over.
-const drainTime = 5 * time.Second
+// drainTimeout is how long requests in flight may take when the edge stops. During an upgrade, new
+// connections wait for up to this long.
+const drainTimeout = 5 * time.Second
 
 const (
-	// leastConnections are what clients may have on any machine.
-	leastConnections = 16_384
-	// connectionMemory is what a connection with a request on it takes, about.
+	// minConnections is the lowest default connection limit.
+	minConnections = 16_384
+	// connectionMemory is the approximate memory use of a connection with an active request, in
+	// bytes.
 	connectionMemory = 128 << 10
 )
 
-// connectionsFor is how many connections clients may have: those of an ingress that takes
-// half of a machine's memory, in bytes.
+// connectionsFor returns the default connection limit for a machine with the given memory in bytes.
+// It lets the ingress use half of that memory.
 func connectionsFor(memory uint64) int {
-	return int(max(memory/2/connectionMemory, leastConnections))
+	return int(max(memory/2/connectionMemory, minConnections))
 }
 
-// machineMemory is 0 where it is not known.
+// machineMemory returns the total RAM in bytes, or 0 if it is unknown.
 func machineMemory() uint64 {
 	var info unix.Sysinfo_t
 	if err := unix.Sysinfo(&info); err != nil {
 		return 0
 	}
-	return uint64(info.Totalram) * uint64(info.Unit) //nolint:unconvert // another type elsewhere
+	return uint64(info.Totalram) * uint64(info.Unit) //nolint:unconvert // the field types differ between architectures
 }
 
-// newEdgeIngress makes the ingress, which listens on nothing before it is told of
-// routes.
-func newEdgeIngress(options ingress.Options, own *ingress.OwnCertificates) (*entrance, error) {
+// newNodeIngress creates the ingress. It opens no ports until it receives routes.
+func newNodeIngress(options ingress.Options, own *ingress.OwnCertificates) (*nodeIngress, error) {
 	metrics := newRouteMetrics()
 	options.Metrics = metrics
 	server, err := ingress.New(options)
 	if err != nil {
 		return nil, err
 	}
-	return &entrance{server: server, leaving: ingress.NewDepartures(server), own: own, metrics: metrics}, nil
+	return &nodeIngress{server: server, departures: ingress.NewDepartures(server), own: own, metrics: metrics}, nil
 }
 
-// follow has the next request go by a state.
-func (e *entrance) follow(ctx context.Context, state *cluster.EdgeState) error {
+// apply updates the routes from state. The change applies to the next request.
+func (e *nodeIngress) apply(ctx context.Context, state *cluster.EdgeState) error {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.state = state
@@ -97,22 +96,22 @@ func (e *entrance) follow(ctx context.Context, state *cluster.EdgeState) error {
 	return e.setLocked(ctx)
 }
 
-func (e *entrance) setLocked(ctx context.Context) error {
+func (e *nodeIngress) setLocked(ctx context.Context) error {
 	config := ingress.Build(e.state)
 	config.Certificates = e.own.Certificates()
-	e.metrics.keep(&config)
+	e.metrics.setRoutes(&config)
 	if err := e.server.Set(ctx, config); err != nil {
 		return err
 	}
-	e.leaving.Follow()
+	e.departures.Follow()
 	return nil
 }
 
-// run serves until ctx ends.
-func (e *entrance) run(ctx context.Context) error {
+// run serves until ctx is done.
+func (e *nodeIngress) run(ctx context.Context) error {
 	group, ctx := errgroup.WithContext(ctx)
 	group.Go(func() error { return e.server.Run(ctx) })
-	group.Go(func() error { return e.leaving.Run(ctx) })
+	group.Go(func() error { return e.departures.Run(ctx) })
 	group.Go(func() error {
 		e.own.Run(ctx, func() error {
 			e.mu.Lock()
@@ -124,8 +123,8 @@ func (e *entrance) run(ctx context.Context) error {
 	return group.Wait()
 }
 
-// status is how the ingress stands; nil on a node that has nothing to serve.
-func (e *entrance) status() *cluster.IngressStatus {
+// status returns the ingress status for reports, or nil if the node has no routes.
+func (e *nodeIngress) status() *cluster.IngressStatus {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if e.state == nil || len(e.state.Routes) == 0 && len(e.state.Ingress.ClusterDomains()) == 0 {

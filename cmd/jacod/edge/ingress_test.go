@@ -30,7 +30,7 @@ import (
 	"github.com/jaco-sh/jaco/tests/rig"
 )
 
-// ownPEM is a certificate that signed itself, with its key.
+// ownPEM returns a self-signed certificate and its key.
 func ownPEM(t *testing.T, name string) []byte {
 	t.Helper()
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
@@ -43,8 +43,8 @@ func ownPEM(t *testing.T, name string) []byte {
 	return slices.Concat(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: certificate}), pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: secret}))
 }
 
-// routedState has a plain route and one with a certificate of the user's own to a
-// backend on loopback.
+// routedState returns a state with two routes to backend, one without TLS and one with a
+// user-supplied certificate.
 func routedState(index uint64, backend netip.AddrPort) *cluster.EdgeState {
 	state := edgeState(index)
 	backends := []cluster.EdgeBackend{{Replica: "r1", Slot: 1, Node: "n1", Address: backend, Ready: true}}
@@ -59,8 +59,8 @@ func routedState(index uint64, backend netip.AddrPort) *cluster.EdgeState {
 	return state
 }
 
-// askEdge asks an ingress on loopback for a URL until it answers with 200.
-func askEdge(t *testing.T, port uint16, url string) string {
+// getUntilOK requests url from the loopback port until the status is 200, and returns the body.
+func getUntilOK(t *testing.T, port uint16, url string) string {
 	t.Helper()
 	client := &http.Client{Transport: &http.Transport{
 		DisableKeepAlives: true, TLSClientConfig: &tls.Config{InsecureSkipVerify: true, MinVersion: tls.VersionTLS12},
@@ -71,7 +71,7 @@ func askEdge(t *testing.T, port uint16, url string) string {
 	tick := time.NewTicker(10 * time.Millisecond)
 	defer tick.Stop()
 	limit := time.After(20 * time.Second)
-	var said string
+	var last string
 	for {
 		response, err := client.Get(url)
 		if err == nil {
@@ -80,20 +80,20 @@ func askEdge(t *testing.T, port uint16, url string) string {
 			if response.StatusCode == http.StatusOK {
 				return string(body)
 			}
-			said = response.Status + " " + string(body)
+			last = response.Status + " " + string(body)
 		} else {
-			said = err.Error()
+			last = err.Error()
 		}
 		select {
 		case <-limit:
-			t.Fatalf("%s: %s", url, said)
+			t.Fatalf("%s: %s", url, last)
 		case <-tick.C:
 		}
 	}
 }
 
-// TestEdgeServes has the edge serve what it is told, and after a restart what it was
-// told last, before any feeder comes.
+// The edge serves the routes that it receives. After a restart it serves them from its saved state,
+// before jacod connects.
 func TestEdgeServes(t *testing.T) {
 	backend := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { fmt.Fprint(w, r.Host) }))
 	defer backend.Close()
@@ -122,7 +122,7 @@ func TestEdgeServes(t *testing.T) {
 	served := func() {
 		t.Helper()
 		for port, url := range map[uint16]string{at.http: "http://plain.example.com", at.https: "https://own.example.com"} {
-			if got := askEdge(t, port, url); !strings.HasSuffix(url, "//"+got) {
+			if got := getUntilOK(t, port, url); !strings.HasSuffix(url, "//"+got) {
 				t.Errorf("%s answers %q", url, got)
 			}
 		}
@@ -133,7 +133,7 @@ func TestEdgeServes(t *testing.T) {
 		t.Errorf("the figures have no %s:\n%s", figure, page)
 	}
 
-	// Without the route its figures go too.
+	// Removing a route also removes its metrics.
 	one := routedState(8, address)
 	one.Routes = one.Routes[:1]
 	check(t, stream.Send(one))
@@ -148,7 +148,7 @@ func TestEdgeServes(t *testing.T) {
 	_, stop = runTestEdge(t, directory, at)
 	served()
 	stop()
-	refused.Store(true) // and nothing was kept, as this node has no key to seal with
+	refused.Store(true) // nothing was cached, because this node has no key to encrypt with
 	socket, _ = runTestEdge(t, directory, at)
 	report = awaitReport(t, dialEdge(t, socket), func(r *cluster.EdgeReport) bool { return r.Ingress != nil && r.Ingress.Reason != "" })
 	if want := "certificate own of shop: no such certificate"; report.Ingress.Ready || report.Ingress.Reason != want {
@@ -156,7 +156,7 @@ func TestEdgeServes(t *testing.T) {
 	}
 }
 
-// scrape gets the edge's figures as jacod does.
+// scrape fetches the edge's metrics as jacod does.
 func scrape(t *testing.T, socket string) string {
 	t.Helper()
 	page, err := rpc.EdgeMetrics(t.Context(), socket)
@@ -164,7 +164,7 @@ func scrape(t *testing.T, socket string) string {
 	return string(page)
 }
 
-// A small machine serves as many clients as before, and a large one more.
+// The default limit has a minimum and grows with the machine's memory.
 func TestConnectionsFor(t *testing.T) {
 	for memory, want := range map[uint64]int{0: 16_384, 1 << 30: 16_384, 24 << 30: 98_304} {
 		if got := connectionsFor(memory); got != want {

@@ -13,13 +13,13 @@ import (
 	"github.com/jaco-sh/jaco/ingress"
 )
 
-// routeLabels are those of every figure of a route, in the order of valuesOf.
+// routeLabels are the labels of all route metrics, in the order of valuesOf.
 var routeLabels = []string{"deployment", "service", "domain", "path"}
 
 func valuesOf(l ingress.Labels) []string { return []string{l.Deployment, l.Service, l.Domain, l.Path} }
 
-// routeMetrics are the figures of the routes since the edge began. The edge is a
-// process of its own: jacod asks it for them when it is scraped.
+// routeMetrics holds the route metrics since the edge started. The edge is a separate process, so
+// jacod fetches them on each scrape.
 type routeMetrics struct {
 	registry *prometheus.Registry
 	requests *prometheus.CounterVec
@@ -60,13 +60,13 @@ func (m *routeMetrics) UpstreamError(route ingress.Labels, _ string) {
 	m.failures.WithLabelValues(valuesOf(route)...).Inc()
 }
 
-// keep says what there is; what is known of other routes is forgotten at the next
+// setRoutes records the current routes. The metrics of all other routes are deleted at the next
 // scrape.
-func (m *routeMetrics) keep(config *ingress.Config) { m.served.Store(config) }
+func (m *routeMetrics) setRoutes(config *ingress.Config) { m.served.Store(config) }
 
-// text is all of it in the text format of Prometheus.
+// text returns the metrics in the Prometheus text format.
 func (m *routeMetrics) text() ([]byte, error) {
-	m.forget()
+	m.prune()
 	families, err := m.registry.Gather()
 	if err != nil {
 		return nil, fmt.Errorf("gather the figures of routes: %w", err)
@@ -80,8 +80,9 @@ func (m *routeMetrics) text() ([]byte, error) {
 	return out.Bytes(), nil
 }
 
-// forget drops the figures of routes that are gone. That of the webhook is nobody's.
-func (m *routeMetrics) forget() {
+// prune deletes the metrics of routes that no longer exist. It keeps those of the built-in routes,
+// which have no deployment.
+func (m *routeMetrics) prune() {
 	there := map[ingress.Labels]bool{}
 	served := m.served.Load()
 	for i := range served.Routes {
@@ -93,7 +94,7 @@ func (m *routeMetrics) forget() {
 	}
 	families, err := m.registry.Gather()
 	if err != nil {
-		return // and text says so
+		return // text reports the error
 	}
 	for _, family := range families {
 		for _, metric := range family.GetMetric() {

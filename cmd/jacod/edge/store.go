@@ -20,26 +20,26 @@ import (
 
 const (
 	memoryFile = "memory.json"
-	// corruptSuffix is what a file is named further that cannot be read.
+	// corruptSuffix is appended to the name of an unreadable file.
 	corruptSuffix = ".corrupt"
-	// keepPause is the least time between two writes of the state: a rollout
-	// changes it many times a second, and the disk needs only the last.
-	keepPause = 200 * time.Millisecond
+	// minSaveInterval is the minimum time between two writes of the state. A rollout changes the
+	// state many times per second, and only the latest version matters.
+	minSaveInterval = 200 * time.Millisecond
 )
 
-// store keeps what the edge was told last and what it must remember.
+// store persists the latest state from jacod and the mesh's memory.
 type store struct {
 	directory string
 	logger    *slog.Logger
-	newest    atomic.Pointer[cluster.EdgeState]
-	bell      chan struct{}
+	queued    atomic.Pointer[cluster.EdgeState]
+	wake      chan struct{}
 }
 
 func newStore(directory string, logger *slog.Logger) *store {
-	return &store{directory: directory, logger: logger, bell: make(chan struct{}, 1)}
+	return &store{directory: directory, logger: logger, wake: make(chan struct{}, 1)}
 }
 
-// state is what was kept last; nil when there is none, or none that can be read.
+// state returns the saved state, or nil if it is missing or unreadable.
 func (s *store) state() *cluster.EdgeState {
 	state := new(cluster.EdgeState)
 	if !s.load(datadir.EdgeStateFile, state) || state.Node == "" {
@@ -48,7 +48,7 @@ func (s *store) state() *cluster.EdgeState {
 	return state
 }
 
-// memory is like state; without one everything begins anew.
+// memory returns the mesh's saved memory, or the zero value if it is missing or unreadable.
 func (s *store) memory() mesh.Memory {
 	var memory mesh.Memory
 	if !s.load(memoryFile, &memory) {
@@ -57,9 +57,9 @@ func (s *store) memory() mesh.Memory {
 	return memory
 }
 
-// load reads one file. One that cannot be read is set aside: the edge can do
-// without, and a person may want to see it. One of a newer edge stays where it is:
-// until jacod says what is to be there, what is there stays.
+// load decodes the named file and reports whether it succeeded. It renames an unreadable file, so
+// that it can be inspected later. A file from a newer version is ignored but not renamed. In both
+// cases the edge leaves the host's network as it is until jacod sends a state.
 func (s *store) load(name string, into any) bool {
 	path := filepath.Join(s.directory, name)
 	data, err := os.ReadFile(path)
@@ -87,28 +87,28 @@ func (s *store) load(name string, into any) bool {
 	return false
 }
 
-// keepState has a state written soon. It does not wait.
-func (s *store) keepState(state *cluster.EdgeState) {
-	s.newest.Store(state)
+// queueState schedules state to be written by run. It does not block.
+func (s *store) queueState(state *cluster.EdgeState) {
+	s.queued.Store(state)
 	select {
-	case s.bell <- struct{}{}:
+	case s.wake <- struct{}{}:
 	default:
 	}
 }
 
-// run writes states until ctx ends, and the last one then.
+// run writes queued states until ctx is done, and then flushes the last one.
 func (s *store) run(ctx context.Context) error {
-	timer := time.NewTimer(keepPause)
+	timer := time.NewTimer(minSaveInterval)
 	defer timer.Stop()
 	for {
 		select {
 		case <-ctx.Done():
 			s.writeState()
 			return nil
-		case <-s.bell:
+		case <-s.wake:
 		}
 		s.writeState()
-		timer.Reset(keepPause)
+		timer.Reset(minSaveInterval)
 		select {
 		case <-ctx.Done():
 		case <-timer.C:
@@ -116,9 +116,9 @@ func (s *store) run(ctx context.Context) error {
 	}
 }
 
-// writeState writes the newest state unless it is written already.
+// writeState writes the queued state, if there is one.
 func (s *store) writeState() {
-	state := s.newest.Swap(nil)
+	state := s.queued.Swap(nil)
 	if state == nil {
 		return
 	}
@@ -127,10 +127,10 @@ func (s *store) writeState() {
 	}
 }
 
-// keepMemory writes the memory; it is there when this returns nil.
-func (s *store) keepMemory(memory mesh.Memory) error { return s.write(memoryFile, memory) }
+// saveMemory writes the mesh's memory synchronously.
+func (s *store) saveMemory(memory mesh.Memory) error { return s.write(memoryFile, memory) }
 
-// write replaces a file, so that after a crash it is the old one or the new one.
+// write atomically replaces the named file with value as JSON.
 func (s *store) write(name string, value any) error {
 	data, err := json.Marshal(value)
 	if err != nil {

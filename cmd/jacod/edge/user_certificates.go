@@ -10,33 +10,33 @@ import (
 	"github.com/jaco-sh/jaco/ingress/storage"
 )
 
-// ownDirectory is where the user's own certificates are kept for the time in which
-// jacod is away, sealed to this node, in the edge's directory.
+// ownDirectory is the subdirectory of the edge's directory that caches user-supplied certificates
+// for use while jacod is unavailable. They are encrypted to this node's key.
 const ownDirectory = "own"
 
-// ownFiles keeps the user's own certificates.
-type ownFiles struct{ disk *storage.Disk }
+// ownCertificateCache is the disk cache for user-supplied certificates.
+type ownCertificateCache struct{ disk *storage.Disk }
 
-var _ ingress.KeptCertificates = ownFiles{}
+var _ ingress.KeptCertificates = ownCertificateCache{}
 
-// openOwnFiles opens what was kept in the edge's directory.
-func openOwnFiles(directory, dataDir string, logger *slog.Logger) (ownFiles, error) {
+// openOwnCertificateCache opens the cache in the edge's directory.
+func openOwnCertificateCache(directory, dataDir string, logger *slog.Logger) (ownCertificateCache, error) {
 	sealer := &nodeSealer{load: datadir.Identity(dataDir, time.Now).Load}
 	disk, err := storage.OpenDisk(filepath.Join(directory, ownDirectory), sealer, logger)
-	return ownFiles{disk}, err
+	return ownCertificateCache{disk}, err
 }
 
 // Load implements ingress.KeptCertificates.
-func (f ownFiles) Load(key string) (pem []byte, found bool) {
+func (f ownCertificateCache) Load(key string) (pem []byte, found bool) {
 	value, err := f.disk.Load(key)
 	return value.Data, err == nil
 }
 
 // Keep implements ingress.KeptCertificates.
-func (f ownFiles) Keep(key string, pem []byte) { f.disk.Keep(key, storage.Value{Data: pem}) }
+func (f ownCertificateCache) Keep(key string, pem []byte) { f.disk.Keep(key, storage.Value{Data: pem}) }
 
 // Retain implements ingress.KeptCertificates.
-func (f ownFiles) Retain(keys map[string]bool) {
+func (f ownCertificateCache) Retain(keys map[string]bool) {
 	for _, entry := range f.disk.Entries() {
 		if !keys[entry.Key] {
 			f.disk.Forget(entry.Key)
