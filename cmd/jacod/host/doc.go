@@ -1,3 +1,4 @@
-// Package host is what jacod asks of the machine that it runs on, beside its engine: its
-// interfaces and routes, systemd, unix sockets, and the edge as a process.
+// Package host provides jacod's access to the local machine, apart from the Docker Engine. It
+// covers network interfaces and routes, systemd notifications, Unix sockets, and launching the edge
+// process.
 package host

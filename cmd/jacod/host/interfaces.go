@@ -12,12 +12,12 @@ import (
 	"github.com/jaco-sh/jaco/cmd/jacod/config"
 )
 
-// ErrNoPrivateAddress is returned when a host has no address that can be
-// advertised without being asked.
+// ErrNoPrivateAddress is returned when advertise_address is not set and the host has no private
+// address to advertise.
 var ErrNoPrivateAddress = errors.New("no private address found; set advertise_address in the configuration " +
 	"(a public one is never chosen by itself: the control port and the mesh would face the internet)")
 
-// Address is one address of one interface that is up.
+// Address is an IP address of a network interface.
 type Address struct {
 	Interface string
 	Address   netip.Addr
@@ -47,12 +47,13 @@ func Addresses() ([]Address, error) {
 	return found, nil
 }
 
-// containerInterfaces are made by engines and by JACO itself: their addresses
-// are private, and reach no other node.
+// containerInterfaces are the name prefixes of interfaces that container engines, VPNs and JACO
+// create. Their addresses are private, but are not chosen for advertising, because other nodes
+// usually cannot reach them.
 var containerInterfaces = []string{"docker", "br-", "veth", "jaco", bridgePrefix, "virbr", "cni", "podman", "wg", "tailscale"}
 
-// Advertised is the address by which other nodes are to reach this one: the configured
-// one, or the one that chooseAddress finds.
+// Advertised returns the address at which other nodes should reach this node. It is
+// advertise_address if that is set, and otherwise the result of chooseAddress.
 func Advertised(config config.Config, addresses []Address) (netip.Addr, error) {
 	if config.AdvertiseAddress == "" {
 		return chooseAddress(addresses, config.WireGuard.Interface)
@@ -64,13 +65,12 @@ func Advertised(config config.Config, addresses []Address) (netip.Addr, error) {
 	return address, nil
 }
 
-// chooseAddress picks the address to advertise: IPv4 before IPv6, then by
-// interface name; only private ones (RFC 1918, RFC 4193), and none of the
-// interfaces in not, which are the mesh's by configuration.
+// chooseAddress picks a private address (RFC 1918, RFC 4193) to advertise. It prefers IPv4, and
+// then sorts by interface name. It skips container interfaces and the interfaces listed in not.
 func chooseAddress(addresses []Address, not ...string) (netip.Addr, error) {
 	candidates := make([]Address, 0, len(addresses))
 	for _, a := range addresses {
-		if !a.Address.IsPrivate() || ofContainers(a.Interface) || slices.Contains(not, a.Interface) {
+		if !a.Address.IsPrivate() || isContainerInterface(a.Interface) || slices.Contains(not, a.Interface) {
 			continue
 		}
 		candidates = append(candidates, a)
@@ -91,7 +91,7 @@ func chooseAddress(addresses []Address, not ...string) (netip.Addr, error) {
 	return candidates[0].Address, nil
 }
 
-func ofContainers(name string) bool {
+func isContainerInterface(name string) bool {
 	for _, prefix := range containerInterfaces {
 		if strings.HasPrefix(name, prefix) {
 			return true

@@ -12,7 +12,7 @@ func TestChooseAddress(t *testing.T) {
 	for _, test := range []struct {
 		name string
 		have []Address
-		want string // "" for errNoPrivateAddress
+		want string // "" means ErrNoPrivateAddress
 	}{
 		{"nothing", nil, ""},
 		{"only loopback", []Address{address("lo", "127.0.0.1")}, ""},
@@ -29,7 +29,7 @@ func TestChooseAddress(t *testing.T) {
 			got, err := chooseAddress(test.have, "corp-mesh")
 			if test.want == "" {
 				if !errors.Is(err, ErrNoPrivateAddress) {
-					t.Fatalf("chose %v, %v; want errNoPrivateAddress", got, err)
+					t.Fatalf("chose %v, %v; want ErrNoPrivateAddress", got, err)
 				}
 				if !strings.Contains(err.Error(), "set advertise_address") {
 					t.Errorf("%q does not say what to do", err)

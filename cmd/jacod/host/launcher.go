@@ -19,41 +19,40 @@ import (
 )
 
 const (
-	// launchFirst and launchLast bound the pause before an edge is started again
-	// that ended; launchCalm is how long one must have run for the pause to be
-	// the first again.
-	launchFirst = time.Second
-	launchLast  = 30 * time.Second
-	launchCalm  = time.Minute
-	// stopTimeout is how long an edge of another version may take to end.
+	// minRestartDelay and maxRestartDelay bound the backoff between starts of the edge. The backoff
+	// is reset after the edge has run for stableRuntime.
+	minRestartDelay = time.Second
+	maxRestartDelay = 30 * time.Second
+	stableRuntime   = time.Minute
+	// stopTimeout is how long Replace waits for the old edge to exit.
 	stopTimeout = 15 * time.Second
 )
 
-// Launcher starts the node's edge as a process that outlives this one (edge.start),
-// starts it again when it ended, and replaces one of another version. It is for
-// machines without a service manager that does.
+// Launcher supervises the edge on machines where no service manager does (edge.start in
+// jacod.yaml). It starts the edge as a detached process, restarts it after it exits, and replaces
+// an edge of a different version.
 type Launcher struct {
-	program string   // the path of this program
-	args    []string // of the edge's process
+	program string   // path of the running executable
+	args    []string // arguments for the edge
 	version string
 	output  io.Writer
 	clock   func() time.Time
 	logger  *slog.Logger
 
-	mu      sync.Mutex // guards the fields below
-	running bool
-	started time.Time
-	wait    time.Duration
+	mu           sync.Mutex // guards the fields below
+	running      bool
+	started      time.Time
+	restartDelay time.Duration
 }
 
-// NewLauncher makes the launcher of the edge that has this configuration file;
-// an empty name means the default one.
+// NewLauncher returns a Launcher for the edge with the given configuration file. An empty
+// configFile selects the default file.
 func NewLauncher(configFile, version string, clock func() time.Time, logger *slog.Logger) (*Launcher, error) {
 	program, err := os.Executable()
 	if err != nil {
 		return nil, fmt.Errorf("find this program: %w", err)
 	}
-	l := &Launcher{program: program, args: []string{EdgeCommand}, version: version, output: os.Stderr, clock: clock, logger: logger, wait: launchFirst}
+	l := &Launcher{program: program, args: []string{EdgeCommand}, version: version, output: os.Stderr, clock: clock, logger: logger, restartDelay: minRestartDelay}
 	if configFile != "" {
 		l.args = append(l.args, "--config", configFile)
 	}
@@ -63,41 +62,41 @@ func NewLauncher(configFile, version string, clock func() time.Time, logger *slo
 // EdgeCommand is the subcommand that runs the edge.
 const EdgeCommand = "edge"
 
-// Ensure starts an edge unless one that this process started runs, or the last
-// one ended a moment ago. It does not wait until it answers.
+// Ensure starts the edge, unless this Launcher's edge is still running or the restart delay has not
+// passed. It does not wait for the edge to become ready.
 func (l *Launcher) Ensure(ctx context.Context) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	now := l.clock()
-	if l.running || !l.started.IsZero() && now.Sub(l.started) < l.wait {
+	if l.running || !l.started.IsZero() && now.Sub(l.started) < l.restartDelay {
 		return
 	}
 	l.started = now
-	// The process must not end with ctx: it outlives this one.
+	// The edge must outlive both ctx and this process.
 	command := exec.CommandContext(context.WithoutCancel(ctx), l.program, l.args...)
 	command.Stdout, command.Stderr = l.output, l.output
 	command.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
 	if err := command.Start(); err != nil {
-		l.wait = min(2*l.wait, launchLast)
+		l.restartDelay = min(2*l.restartDelay, maxRestartDelay)
 		l.logger.Error("the edge cannot be started", "program", l.program, "error", err)
 		return
 	}
 	l.running = true
 	l.logger.Info("edge started", "pid", command.Process.Pid)
-	// It ends with the edge, or with this process.
+	// The goroutine runs until the edge or this process exits.
 	go l.reap(command)
 }
 
-// reap takes note of an edge's end.
+// reap waits for the edge to exit and updates the restart delay.
 func (l *Launcher) reap(command *exec.Cmd) {
 	err := command.Wait()
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.running = false
-	if l.clock().Sub(l.started) >= launchCalm {
-		l.wait = launchFirst
+	if l.clock().Sub(l.started) >= stableRuntime {
+		l.restartDelay = minRestartDelay
 	} else {
-		l.wait = min(2*l.wait, launchLast)
+		l.restartDelay = min(2*l.restartDelay, maxRestartDelay)
 	}
 	l.logger.Warn("the edge ended", "pid", command.Process.Pid, "error", err)
 }
@@ -105,17 +104,16 @@ func (l *Launcher) reap(command *exec.Cmd) {
 // errNotOurEdge is returned for a process that is not the edge of this node.
 var errNotOurEdge = errors.New("is not this node's edge")
 
-// Replace ends an edge of another version, so that the next ensure starts one of
-// this. What isolates the node's containers stays in the kernel meanwhile.
+// Replace stops the edge with the given pid, which runs version other, so that the next Ensure
+// starts this version. The firewall rules that isolate containers stay in the kernel meanwhile.
 func (l *Launcher) Replace(ctx context.Context, pid int, other string) error {
-	// The descriptor stands for the process that is looked at, even where its
-	// number is given to another one meanwhile.
+	// A pidfd keeps referring to the same process even if the pid is reused.
 	process, err := unix.PidfdOpen(pid, 0)
 	if err != nil {
 		return fmt.Errorf("process %d: %w", pid, err)
 	}
-	defer func() { _ = unix.Close(process) }() // nothing is written to it
-	if err := l.owns(pid); err != nil {
+	defer func() { _ = unix.Close(process) }()
+	if err := l.checkIsEdge(pid); err != nil {
 		return err
 	}
 	l.logger.Info("the edge is replaced", "pid", pid, "version", other, "by", l.version)
@@ -125,7 +123,7 @@ func (l *Launcher) Replace(ctx context.Context, pid int, other string) error {
 	ctx, cancel := context.WithTimeout(ctx, stopTimeout)
 	defer cancel()
 	for {
-		polled := []unix.PollFd{{Fd: int32(process), Events: unix.POLLIN}} // readable once it ended: pidfd_open(2)
+		polled := []unix.PollFd{{Fd: int32(process), Events: unix.POLLIN}} // readable once the process has exited; see pidfd_open(2)
 		n, err := unix.Poll(polled, 0)
 		if err != nil && !errors.Is(err, unix.EINTR) {
 			return fmt.Errorf("wait for process %d: %w", pid, err)
@@ -133,7 +131,7 @@ func (l *Launcher) Replace(ctx context.Context, pid int, other string) error {
 		if n > 0 {
 			l.mu.Lock()
 			defer l.mu.Unlock()
-			l.started, l.wait = time.Time{}, launchFirst // the next one is no repetition
+			l.started, l.restartDelay = time.Time{}, minRestartDelay // start the replacement without delay
 			return nil
 		}
 		if !pause(ctx, 20*time.Millisecond) {
@@ -142,9 +140,9 @@ func (l *Launcher) Replace(ctx context.Context, pid int, other string) error {
 	}
 }
 
-// owns refuses a process that was not started as this node's edge: its command
-// line, but for the program's directory, must be what ensure starts.
-func (l *Launcher) owns(pid int) error {
+// checkIsEdge returns an error unless the process has the same arguments that Ensure would use. The
+// program's path is not compared.
+func (l *Launcher) checkIsEdge(pid int) error {
 	line, err := os.ReadFile(filepath.Join("/proc", strconv.Itoa(pid), "cmdline"))
 	if err != nil {
 		return fmt.Errorf("process %d: %w", pid, err)
@@ -161,7 +159,7 @@ func (l *Launcher) owns(pid int) error {
 	return nil
 }
 
-// pause returns false when ctx ended first.
+// pause sleeps for d. It returns false if ctx is done first.
 func pause(ctx context.Context, d time.Duration) bool {
 	timer := time.NewTimer(d)
 	defer timer.Stop()

@@ -18,15 +18,15 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// testLauncher starts a shell script as the edge: it notes its process and then
-// does as the script says.
+// testLauncher returns a Launcher whose edge is a shell script. The script records its pid and then
+// runs script.
 func testLauncher(t *testing.T, script string) (l *Launcher, started func() []int) {
 	t.Helper()
 	dir := t.TempDir()
 	path, pids := filepath.Join(dir, "edge.sh"), filepath.Join(dir, "pids")
 	check(t, os.WriteFile(path, []byte("echo $$ >>"+pids+"\n"+script+"\n"), 0o600))
 	l = &Launcher{
-		program: "/bin/sh", args: []string{path, EdgeCommand}, output: io.Discard, clock: time.Now, wait: launchFirst,
+		program: "/bin/sh", args: []string{path, EdgeCommand}, output: io.Discard, clock: time.Now, restartDelay: minRestartDelay,
 		logger: slog.New(slog.DiscardHandler),
 	}
 	started = func() []int {
@@ -44,7 +44,7 @@ func testLauncher(t *testing.T, script string) (l *Launcher, started func() []in
 	}
 	t.Cleanup(func() {
 		for _, pid := range started() {
-			if l.owns(pid) == nil {
+			if l.checkIsEdge(pid) == nil {
 				check(t, syscall.Kill(pid, syscall.SIGKILL))
 			}
 		}
@@ -58,8 +58,8 @@ func (l *Launcher) runs() bool {
 	return l.running
 }
 
-// TestLaunchedEdgeOutlivesItsLauncher: it has a session of its own, is started
-// once, and does not end with the context.
+// The edge is started only once, runs in its own session, and survives the cancellation of the
+// context.
 func TestLaunchedEdgeOutlivesItsLauncher(t *testing.T) {
 	l, started := testLauncher(t, "read forever </dev/zero; sleep 60")
 	ctx, cancel := context.WithCancel(t.Context())
@@ -74,7 +74,7 @@ func TestLaunchedEdgeOutlivesItsLauncher(t *testing.T) {
 		t.Errorf("the edge is in session %d, want one of its own", session)
 	}
 	cancel()
-	if err := l.owns(pid); err != nil || !l.runs() {
+	if err := l.checkIsEdge(pid); err != nil || !l.runs() {
 		t.Errorf("after its context ended the edge is gone: %v", err)
 	}
 	if n := len(started()); n != 1 {
@@ -82,8 +82,7 @@ func TestLaunchedEdgeOutlivesItsLauncher(t *testing.T) {
 	}
 }
 
-// TestLauncherBacksOff: one that ends at once is started again after a pause
-// that grows, and after the first pause when it had run for long.
+// An edge that exits immediately is restarted with a growing delay, up to maxRestartDelay.
 func TestLauncherBacksOff(t *testing.T) {
 	l, started := testLauncher(t, "exit 1")
 	var mu sync.Mutex
@@ -96,30 +95,29 @@ func TestLauncherBacksOff(t *testing.T) {
 	}
 	l.Ensure(t.Context())
 	ended(1)
-	pass(launchFirst)
-	l.Ensure(t.Context()) // too early: the pause is twice the first
+	pass(minRestartDelay)
+	l.Ensure(t.Context()) // too early: the delay has doubled
 	if n := len(started()); n != 1 || l.runs() {
 		t.Errorf("%d processes were started at once", n)
 	}
-	pass(launchFirst)
+	pass(minRestartDelay)
 	l.Ensure(t.Context())
 	ended(2)
-	if l.wait != 4*launchFirst {
-		t.Errorf("the third waits %s, want %s", l.wait, 4*launchFirst)
+	if l.restartDelay != 4*minRestartDelay {
+		t.Errorf("the third waits %s, want %s", l.restartDelay, 4*minRestartDelay)
 	}
 	l.program = "/nonexistent"
 	for range 10 {
-		pass(launchLast)
+		pass(maxRestartDelay)
 		l.Ensure(t.Context())
 	}
-	if l.wait != launchLast || l.runs() {
-		t.Errorf("a program that is not there waits %s, want %s", l.wait, launchLast)
+	if l.restartDelay != maxRestartDelay || l.runs() {
+		t.Errorf("a program that is not there waits %s, want %s", l.restartDelay, maxRestartDelay)
 	}
 }
 
-// TestReplaceEndsOurEdgeAlone: an edge of another version ends; a process that
-// is something else is left alone.
-func TestReplaceEndsOurEdgeAlone(t *testing.T) {
+// Replace stops this node's edge and refuses to signal any other process.
+func TestReplaceStopsOnlyOurEdge(t *testing.T) {
 	l, started := testLauncher(t, "trap 'exit 0' TERM; while :; do sleep 0.01; done")
 	l.Ensure(t.Context())
 	until(t, "the process", func() bool { return len(started()) == 1 })
@@ -144,6 +142,6 @@ func TestReplaceEndsOurEdgeAlone(t *testing.T) {
 
 	check(t, l.Replace(t.Context(), old, "v0"))
 	until(t, "its end", func() bool { return !l.runs() })
-	l.Ensure(t.Context()) // at once
+	l.Ensure(t.Context()) // starts without delay
 	until(t, "the next one", func() bool { return len(started()) == 2 })
 }

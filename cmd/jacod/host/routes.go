@@ -13,17 +13,16 @@ import (
 	"github.com/jaco-sh/jaco/mesh/wireguard"
 )
 
-// bridgePrefix begins the names of the mesh's bridges.
+// bridgePrefix is the name prefix of the mesh's bridges.
 const bridgePrefix = "jb"
 
-// defaultBits is how long a prefix may be and still stand for "everywhere
-// else": some VPNs replace the default route by its two halves.
+// defaultBits is the longest prefix length that counts as a default route. Some VPNs replace the
+// default route with two /1 routes.
 const defaultBits = 1
 
-// RouteConflicts names the routes of this host that share addresses with a
-// pool, as in "10.64.0.0/16 via eth0": either the mesh would take those
-// addresses away from where they are now, or they from the mesh. The mesh's own
-// routes are none of them.
+// RouteConflicts describes the host's routes that overlap pool, in the form "10.64.0.0/16 via
+// eth0". Such a route and the mesh would compete for the same addresses. The mesh's own routes are
+// ignored.
 func RouteConflicts(pool netip.Prefix) ([]string, error) {
 	routes, err := hostRoutes()
 	if err != nil {
@@ -51,7 +50,7 @@ func RouteConflicts(pool netip.Prefix) ([]string, error) {
 func hostRoutes() ([]netlink.Route, error) {
 	var routes []netlink.Route
 	var err error
-	// The kernel says when the tables changed under the dump.
+	// The kernel reports an interrupted dump if the tables changed meanwhile.
 	for range 5 {
 		routes, err = netlink.RouteListFiltered(netlink.FAMILY_V4, &netlink.Route{Table: unix.RT_TABLE_UNSPEC}, netlink.RT_FILTER_TABLE)
 		if !errors.Is(err, netlink.ErrDumpInterrupted) {
@@ -64,7 +63,7 @@ func hostRoutes() ([]netlink.Route, error) {
 	return routes, nil
 }
 
-// conflict names a route if it is in the way of a pool.
+// conflict describes r if it conflicts with pool, and returns "" otherwise.
 func conflict(r *netlink.Route, pool netip.Prefix, names map[int]string) string {
 	if r.Dst == nil || r.Table == unix.RT_TABLE_LOCAL || r.Protocol == wireguard.RouteProtocol {
 		return ""
@@ -75,10 +74,11 @@ func conflict(r *netlink.Route, pool netip.Prefix, names map[int]string) string 
 	if bits <= defaultBits || !prefix.Overlaps(pool) {
 		return ""
 	}
-	how := exit(r, names)
+	how := describeNextHops(r, names)
 	switch r.Type {
 	case unix.RTN_BLACKHOLE, unix.RTN_UNREACHABLE, unix.RTN_PROHIBIT:
-		// It leads nowhere, and the mesh's routes are more specific.
+		// A reject route that covers the whole pool is harmless, because the mesh's routes are more
+		// specific.
 		if bits <= pool.Bits() {
 			return ""
 		}
@@ -95,8 +95,8 @@ func conflict(r *netlink.Route, pool netip.Prefix, names map[int]string) string 
 	return text
 }
 
-// exit says by which interfaces a route leaves.
-func exit(r *netlink.Route, names map[int]string) string {
+// describeNextHops returns "via" and the route's outgoing interfaces.
+func describeNextHops(r *netlink.Route, names map[int]string) string {
 	indexes := []int{r.LinkIndex}
 	if len(r.MultiPath) > 0 {
 		indexes = nil

@@ -11,14 +11,14 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// ownNamespace moves the test to a network namespace of its own, with an
-// interface eth0 that is up, and returns what runs a command there.
+// ownNamespace moves the test into a new network namespace with a few interfaces. It returns a
+// function that runs a command there.
 func ownNamespace(t *testing.T) (run func(command string)) {
 	t.Helper()
 	if os.Geteuid() != 0 {
 		t.Skip("network namespaces need root")
 	}
-	// The thread is never unlocked: it ends with the test's goroutine.
+	// The thread is never unlocked, so it exits with the test's goroutine.
 	runtime.LockOSThread()
 	if err := unix.Unshare(unix.CLONE_NEWNET); err != nil {
 		t.Fatal(err)
@@ -43,10 +43,9 @@ func ownNamespace(t *testing.T) (run func(command string)) {
 func TestRouteConflicts(t *testing.T) {
 	run := ownNamespace(t)
 	pool := netip.MustParsePrefix("10.64.0.0/10")
-	// No subtests: each is a goroutine of its own, in the namespace of another
-	// thread.
+	// Do not use subtests. Each would run on another thread, outside the namespace.
 	for _, test := range []struct {
-		add  []string // routes, as "ip route add" takes them
+		add  []string // arguments for "ip route add"
 		want string
 	}{
 		{nil, ""},
@@ -76,7 +75,7 @@ func TestRouteConflicts(t *testing.T) {
 			run("ip route del " + route)
 		}
 	}
-	// An address of the host is a route, too.
+	// Adding an address to an interface also creates a route.
 	run("ip addr add 10.70.0.1/24 dev eth1")
 	if got, err := RouteConflicts(pool); err != nil || strings.Join(got, ", ") != "10.70.0.0/24 via eth1" {
 		t.Errorf("%q, %v", got, err)

@@ -13,8 +13,9 @@ import (
 	"syscall"
 )
 
-// removeStale removes a socket that nobody answers on. The lock on the data
-// directory does not say so: a jacod of another one may have the same socket.
+// removeStale removes the socket at path unless a process is listening on it. The data directory
+// lock does not rule that out, because a jacod with another data directory may use the same socket
+// path.
 func removeStale(ctx context.Context, path string) error {
 	info, err := os.Lstat(path)
 	switch {
@@ -35,8 +36,8 @@ func removeStale(ctx context.Context, path string) error {
 	return nil
 }
 
-// ListenSocket opens a unix socket for root and a group; "" is nobody, and so is one
-// that there is not. A stale socket is replaced.
+// ListenSocket listens on a Unix socket that root and the given group can access. If the group is
+// "" or does not exist, only root has access. A stale socket is replaced.
 func ListenSocket(ctx context.Context, path, group string) (net.Listener, error) {
 	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
 		return nil, fmt.Errorf("make the socket's directory: %w", err)
@@ -44,7 +45,7 @@ func ListenSocket(ctx context.Context, path, group string) (net.Listener, error)
 	if err := removeStale(ctx, path); err != nil {
 		return nil, err
 	}
-	// Nobody may connect between bind and chmod.
+	// Prevent connections between bind and chmod.
 	mask := syscall.Umask(0o177)
 	listener, err := new(net.ListenConfig).Listen(ctx, "unix", path)
 	syscall.Umask(mask)
@@ -68,7 +69,7 @@ func ListenSocket(ctx context.Context, path, group string) (net.Listener, error)
 	return listener, nil
 }
 
-// groupID looks a group up; an unknown one means root alone.
+// groupID returns the ID of the named group, and whether the group exists.
 func groupID(name string) (int, bool) {
 	group, err := user.LookupGroup(name)
 	if err != nil {

@@ -53,7 +53,7 @@ func TestStaleSocket(t *testing.T) {
 	if !ok {
 		t.Fatalf("the listener is a %T", first)
 	}
-	unix.SetUnlinkOnClose(false) // as kill -9 leaves it
+	unix.SetUnlinkOnClose(false) // leave the file behind, as kill -9 would
 	unix.Close()
 	second, err := ListenSocket(t.Context(), path, "")
 	check(t, err)

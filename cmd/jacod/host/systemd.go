@@ -10,8 +10,8 @@ import (
 	"strings"
 )
 
-// Notify tells systemd how the daemon stands (sd_notify(3)): "READY=1",
-// "STOPPING=1", "STATUS=…". Without NOTIFY_SOCKET it does nothing.
+// Notify sends state, such as "READY=1", "STOPPING=1" or "STATUS=…", to systemd. See
+// sd_notify(3). It does nothing if NOTIFY_SOCKET is unset.
 func Notify(ctx context.Context, state ...string) error {
 	path := os.Getenv("NOTIFY_SOCKET")
 	if path == "" {
@@ -31,12 +31,12 @@ func Notify(ctx context.Context, state ...string) error {
 	return nil
 }
 
-// ErrReplace is the cause by which a context ends when another version of jacod takes this
-// process over: for systemd the service goes on.
+// ErrReplace is the cancellation cause of a context when the process is about to exec another jacod
+// version. From systemd's point of view, the service keeps running.
 var ErrReplace = errors.New("another version of jacod takes this one's place")
 
-// NotifyEnd tells systemd that the process stops as ctx has ended, unless it is replaced:
-// systemd would wait for its end, and kill what took its place.
+// NotifyEnd sends STOPPING=1 to systemd, unless ctx was canceled with ErrReplace. In that case
+// systemd would wait for the process to exit, and then kill the new version.
 func NotifyEnd(ctx context.Context) error {
 	if errors.Is(context.Cause(ctx), ErrReplace) {
 		return nil
@@ -44,12 +44,12 @@ func NotifyEnd(ctx context.Context) error {
 	return Notify(context.WithoutCancel(ctx), "STOPPING=1")
 }
 
-// MachineStops reports whether systemd is turning the whole machine off, not this service
-// alone. Under another init system nobody knows.
+// MachineStops reports whether systemd is shutting down the whole machine, and not just this
+// service. It returns false under other init systems.
 func MachineStops(ctx context.Context) bool {
 	if os.Getenv("NOTIFY_SOCKET") == "" {
 		return false
 	}
-	out, _ := exec.CommandContext(ctx, "systemctl", "is-system-running").Output() // its status is 1 but for "running"
+	out, _ := exec.CommandContext(ctx, "systemctl", "is-system-running").Output() // exits non-zero in every state except "running"
 	return strings.TrimSpace(string(out)) == "stopping"
 }
