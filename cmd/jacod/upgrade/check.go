@@ -10,43 +10,43 @@ import (
 	"time"
 )
 
-// ChoiceFormat is the newest form of choice.json that this build reads. A program on trial
-// has to end its trial itself: one that does not know how would be given up after minutes.
-// Never renumber.
+// ChoiceFormat is the newest format of choice.json that this build reads. It is checked before an
+// upgrade, because a version on trial must end its own trial. A version that cannot would only be
+// rolled back minutes later. Never renumber the formats.
 const ChoiceFormat = 1
 
 const (
-	// checkTimeout bounds each question to a program.
+	// checkTimeout limits each run of the binary being checked.
 	checkTimeout = 20 * time.Second
-	// checkWait is how long its output is waited for once it was killed.
-	checkWait = time.Second
+	// checkWaitDelay is how long to wait for the binary's output after it was killed.
+	checkWaitDelay = time.Second
 )
 
-// CheckProgram runs a program to see that it is the version that was asked for, reads data
-// of a format, and can be on trial.
+// CheckProgram runs the binary at path to verify that it has the requested version, can read data
+// in the given format, and supports trials.
 func CheckProgram(ctx context.Context, path, version string, format uint32) error {
-	text, err := ask(ctx, path, "version")
+	text, err := runProgram(ctx, path, "version")
 	if err != nil {
 		return err
 	}
 	if want := "jacod " + version; text != want {
 		return fmt.Errorf("the program says that it is %q, and %q was asked for: name its version in upgrade.version", text, want)
 	}
-	reads, err := askNumber(ctx, path, "--format")
+	reads, err := queryNumber(ctx, path, "--format")
 	if err != nil {
 		return err
 	}
 	if reads < uint64(format) {
 		return fmt.Errorf("jacod %s reads data up to format %d, and this node's is of format %d: name a newer version", version, reads, format)
 	}
-	if _, err := askNumber(ctx, path, "--choice"); err != nil {
+	if _, err := queryNumber(ctx, path, "--choice"); err != nil {
 		return fmt.Errorf("jacod %s is from before upgrades by commit: install its package on each node instead: %w", version, err)
 	}
 	return nil
 }
 
-func askNumber(ctx context.Context, path, flag string) (uint64, error) {
-	text, err := ask(ctx, path, "version", flag)
+func queryNumber(ctx context.Context, path, flag string) (uint64, error) {
+	text, err := runProgram(ctx, path, "version", flag)
 	if err != nil {
 		return 0, err
 	}
@@ -57,19 +57,19 @@ func askNumber(ctx context.Context, path, flag string) (uint64, error) {
 	return n, nil
 }
 
-// ask runs a program and returns the line that it prints.
-func ask(ctx context.Context, path string, args ...string) (string, error) {
+// runProgram runs a binary and returns its trimmed output.
+func runProgram(ctx context.Context, path string, args ...string) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
 	defer cancel()
 	command := exec.CommandContext(ctx, path, args...)
-	command.WaitDelay = checkWait
+	command.WaitDelay = checkWaitDelay
 	out, err := command.Output()
 	if err != nil {
-		said := ""
+		stderr := ""
 		if failed := new(exec.ExitError); errors.As(err, &failed) {
-			said = ": " + strings.TrimSpace(string(failed.Stderr))
+			stderr = ": " + strings.TrimSpace(string(failed.Stderr))
 		}
-		return "", fmt.Errorf("run %s %s: %w%s", path, strings.Join(args, " "), err, said)
+		return "", fmt.Errorf("run %s %s: %w%s", path, strings.Join(args, " "), err, stderr)
 	}
 	return strings.TrimSpace(string(out)), nil
 }

@@ -5,61 +5,62 @@ import (
 	"fmt"
 )
 
-// maxStarts is how often a version on trial is started before it is given up.
+// maxStarts is how many times a version on trial is started before it is rolled back.
 const maxStarts = 4
 
-// Choice is choice.json: which program runs on this node, and why. A version "" is the
-// installed program.
+// Choice is the content of choice.json. It records which jacod version runs on this node, and why.
+// In Version and Before, "" means the installed binary.
 type Choice struct {
-	// Asked is the version that a commit asked for last, and Installed that of the
-	// installed program when this node took note of it.
+	// Asked is the version that a commit last requested. Installed is the version of the installed
+	// binary at the time this node saw that request.
 	Asked     string `json:"asked,omitempty"`
 	Installed string `json:"installed,omitempty"`
-	// Version runs, and Before ran before it.
+	// Version is the version to run. Before is the previous version, the target of a rollback.
 	Version string `json:"chosen,omitempty"`
 	Before  string `json:"before,omitempty"`
-	// Trial is nil once the version has proved itself.
+	// Trial is nil unless Version is on trial.
 	Trial *Trial `json:"trial,omitempty"`
-	// GivenUp is set when Asked was tried here and did not work.
+	// GivenUp is set if Asked failed its trial on this node.
 	GivenUp *GivenUp `json:"given_up,omitempty"`
-	// Overruled says that a package was installed later that is at least as new as Asked.
+	// Overruled is true if a package at least as new as Asked was installed after the request.
 	Overruled bool `json:"overruled,omitempty"`
 }
 
-// Trial is the time in which a version has to prove itself.
+// Trial is the state of a new version that must still prove to be healthy.
 type Trial struct {
 	Starts int `json:"starts"`
-	// Problem is what it ended with last.
+	// Problem is the error with which the version last exited.
 	Problem string `json:"problem,omitempty"`
-	// Edge says that jacod has proved itself, and the edge of its version is next.
+	// Edge is true once jacod has passed its part of the trial and the edge should switch to the
+	// new version.
 	Edge bool `json:"edge,omitempty"`
 }
 
-// GivenUp says why a version does not run here.
+// GivenUp records why a version was rolled back on this node.
 type GivenUp struct {
 	Version string `json:"version"`
 	Reason  string `json:"reason"`
-	// Recorded says that the audit log has it.
+	// Recorded is true once the failure is in the audit log.
 	Recorded bool `json:"recorded,omitempty"`
 }
 
-// Ask takes note of the version that a commit names. One that was given up gets no second
-// chance before a commit has named another one.
+// Ask records the version that a commit requests. A version that was rolled back is not tried again
+// until a commit has requested a different version.
 func (c *Choice) Ask(version, installed string) {
 	if c.Asked != version {
 		c.Asked, c.Installed, c.GivenUp, c.Overruled = version, installed, nil, false
 	}
 }
 
-// Try puts a version on trial in the place of the one that runs.
+// Try puts version on trial, with running as the rollback target.
 func (c *Choice) Try(version, running string) {
 	c.Before, c.Version, c.Trial = running, version, &Trial{}
 }
 
-// Begin decides which version a start of jacod runs: it counts the starts of one on trial,
-// and drops one that an installed package has overtaken.
+// Begin updates the Choice at each start of jacod. It counts the starts of a version on trial and
+// rolls it back after maxStarts. It also drops a version that a newly installed package supersedes.
 func (c *Choice) Begin(installed string) {
-	since := c.Asked != "" && installed != c.Installed // it was installed later
+	since := c.Asked != "" && installed != c.Installed // a package was installed after the request
 	switch {
 	case since && !older(installed, c.Asked):
 		c.Version, c.Before, c.Trial, c.Overruled = "", "", nil, true
@@ -72,16 +73,17 @@ func (c *Choice) Begin(installed string) {
 	}
 }
 
-// Settle ends a trial well.
+// Settle ends the trial successfully.
 func (c *Choice) Settle() { c.Trial = nil }
 
-// GiveUp ends a trial: the version before runs again.
+// GiveUp ends the trial as failed and rolls back to the previous version.
 func (c *Choice) GiveUp(reason string) {
 	c.GivenUp = &GivenUp{Version: c.Asked, Reason: reason}
 	c.Version, c.Before, c.Trial = c.Before, "", nil
 }
 
-// Settled is the version whose jacod has proved itself: the edge runs it.
+// Settled returns the version that the edge should run, which is the newest one whose jacod has
+// passed its part of the trial.
 func (c *Choice) Settled() string {
 	if c.Trial != nil && !c.Trial.Edge {
 		return c.Before
@@ -89,7 +91,7 @@ func (c *Choice) Settled() string {
 	return c.Version
 }
 
-// done reports whether a node that runs a version has nothing more to do for what was asked.
+// done reports whether a node that runs the given version has completed the requested upgrade.
 func (c *Choice) done(running string) bool {
 	return c.Trial == nil && (c.Overruled || c.Asked == running)
 }

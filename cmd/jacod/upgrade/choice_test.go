@@ -26,17 +26,17 @@ func TestOlder(t *testing.T) {
 	}
 }
 
-// TestPackages has an installed program v1, a chosen v2, and packages that come later.
+// TestPackages starts with v1 installed and v2 selected, and then installs various packages.
 func TestPackages(t *testing.T) {
 	for _, test := range []struct {
-		installed, runs string // "" is the installed program
+		installed, runs string // "" means the installed binary
 		done            bool
 	}{
 		{"v1.0.0", "v2.0.0", true},
 		{"v1.5.0", "v2.0.0", true},
 		{"v2.0.0", "", true},
 		{"v3.0.0", "", true},
-		{"0a1b2c3", "", true}, // it cannot be compared: who installed it meant it
+		{"0a1b2c3", "", true}, // not comparable, so the newly installed package wins
 	} {
 		var c Choice
 		c.Ask("v2.0.0", "v1.0.0")
@@ -51,7 +51,7 @@ func TestPackages(t *testing.T) {
 		if c.Version != test.runs || c.done(running) != test.done {
 			t.Errorf("with package %s: %+v", test.installed, c)
 		}
-		c.Ask("v1.5.0", test.installed) // an older one is named on purpose
+		c.Ask("v1.5.0", test.installed) // a commit deliberately requests an older version
 		if c.done(running) || c.Overruled {
 			t.Errorf("a later commit says nothing to %+v", c)
 		}

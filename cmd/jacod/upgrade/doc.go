@@ -1,14 +1,16 @@
-// Package upgrade brings a node to the version of jacod that a signed commit names.
+// Package upgrade switches a node to the jacod version that a signed commit specifies.
 //
-//   - turn.go decides whose turn it is: pure, and alike on every node.
-//   - choice.go is what a node remembers of the versions, and how that changes: pure.
-//     store.go keeps it and the programs, in the directory versions of the data directory.
-//   - download.go fetches a program, and check.go asks it what it is, before it runs.
-//   - process.go has the chosen program take the place of the one that runs, at its start
-//     or later, by exec: the service manager sees one process.
-//   - guard.go ends a program on trial that hangs.
-//   - upgrader.go is the loop of a running node.
+// Every start begins in the installed binary, which the service manager runs. That binary execs the
+// selected version, so the service manager sees a single process. A new version first runs on
+// trial. If it fails the trial, the installed binary rolls back to the previous version, so
+// recovery never depends on a binary that may be broken.
 //
-// The installed program is where every start begins. It goes back to the version before when
-// a new one does not stand its trial, so that nothing hangs on a program that may be broken.
+// The files are:
+//   - turn.go decides which node upgrades next. It is pure, and the same on every node.
+//   - choice.go defines the node's persistent upgrade state and its transitions. It is pure.
+//   - store.go stores that state and the binaries in the data directory.
+//   - download.go downloads a binary, and check.go checks its version and compatibility.
+//   - process.go and edge.go exec the selected binary for jacod and for the edge.
+//   - guard.go is the watchdog that kills a version that hangs during its trial.
+//   - upgrader.go is the loop that drives all this on a running node.
 package upgrade

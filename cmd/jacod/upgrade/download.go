@@ -17,26 +17,26 @@ import (
 	"github.com/jaco-sh/jaco/desired"
 )
 
-// Downloader fetches programs.
+// Downloader downloads jacod binaries.
 type Downloader struct {
-	// Transport is what requests go through; the default takes the proxy from the environment.
+	// Transport sends the requests. The default uses the proxy from the environment.
 	Transport http.RoundTripper
-	// MaxSize bounds a program, in bytes; a release has less than 200 MiB.
+	// MaxSize limits the size of a binary, in bytes. A release is under 200 MiB.
 	MaxSize int64
-	// Timeout bounds one download.
+	// Timeout limits one download.
 	Timeout time.Duration
 }
 
-// DefaultDownloader is that of a node.
+// DefaultDownloader returns the Downloader that nodes use.
 func DefaultDownloader() Downloader {
 	return Downloader{Transport: http.DefaultTransport, MaxSize: 512 << 20, Timeout: 15 * time.Minute}
 }
 
-// maxRedirects is how many a release may be behind.
+// maxRedirects limits the redirects of one download.
 const maxRedirects = 10
 
-// Fetch has the program of a version in the store, with the SHA-256 that the commit names,
-// and returns its path. One that is there already is not fetched again.
+// Fetch downloads the wanted version into the store, verifies its SHA-256 against the commit, and
+// returns its path. It skips the download if the store already has a matching binary.
 func (s *Store) Fetch(ctx context.Context, from Downloader, wanted *desired.Upgrade) (string, error) {
 	sum := wanted.SHA256[runtime.GOARCH]
 	if sum == "" {
@@ -54,7 +54,7 @@ func (s *Store) Fetch(ctx context.Context, from Downloader, wanted *desired.Upgr
 	if err != nil {
 		return "", fmt.Errorf("make room for version %s: %w", wanted.Version, err)
 	}
-	defer os.Remove(file.Name()) // gone already when all went well
+	defer os.Remove(file.Name()) // no-op after a successful rename
 	err = errors.Join(from.download(ctx, wanted, sum, file), file.Chmod(0o700), s.disk.SyncFile(file), file.Close())
 	if err != nil {
 		return "", err
@@ -62,8 +62,8 @@ func (s *Store) Fetch(ctx context.Context, from Downloader, wanted *desired.Upgr
 	if err := os.Rename(file.Name(), path); err != nil {
 		return "", fmt.Errorf("keep version %s: %w", wanted.Version, err)
 	}
-	// The choice that names the program is written later: it must not outlive a loss of
-	// power without it.
+	// Make the binary durable now. Otherwise the Choice, which is written later, could refer to a
+	// missing file after a power loss.
 	for _, path := range []string{directory, s.directory} {
 		if err := s.disk.SyncDirectory(path); err != nil {
 			return "", fmt.Errorf("keep version %s: %w", wanted.Version, err)
@@ -114,7 +114,7 @@ func (d Downloader) download(ctx context.Context, wanted *desired.Upgrade, sum s
 	return nil
 }
 
-// sumOf is the SHA-256 of a file.
+// sumOf returns the hex SHA-256 of a file.
 func sumOf(path string) (string, error) {
 	file, err := os.Open(path)
 	if err != nil {

@@ -5,12 +5,12 @@ import (
 	"time"
 )
 
-// edgeEvery is how often an edge looks whether it is to be another version.
-const edgeEvery = 5 * time.Second
+// edgePollInterval is how often the edge checks whether it must switch versions.
+const edgePollInterval = 5 * time.Second
 
-// EnterEdge is Enter for the edge, which runs the version that has proved itself.
+// EnterEdge is like Enter for the edge, which runs the version that Choice.Settled returns.
 func (p *Process) EnterEdge() {
-	if p.chosen() {
+	if p.alreadySelected() {
 		return
 	}
 	choice, err := p.Store.Load()
@@ -18,16 +18,16 @@ func (p *Process) EnterEdge() {
 		p.Logger.Error("the choice of a version cannot be read: the installed edge runs", "error", err)
 		return
 	}
-	choice.Begin(p.Self.Version) // not written: that is jacod's to do
-	if err := p.become(choice.Settled()); err != nil {
+	choice.Begin(p.Self.Version) // in memory only; jacod persists the change
+	if err := p.execVersion(choice.Settled()); err != nil {
 		p.Logger.Error("a chosen version cannot be started", "version", choice.Settled(), "error", err)
 	}
 }
 
-// FollowEdge calls replace once another version than this edge's has proved itself. It
-// returns then, or when ctx ends.
+// FollowEdge waits until the edge should run a different version, calls replace, and returns. It
+// also returns when ctx is done.
 func (p *Process) FollowEdge(ctx context.Context, replace func()) {
-	ticker := time.NewTicker(edgeEvery)
+	ticker := time.NewTicker(edgePollInterval)
 	defer ticker.Stop()
 	for {
 		if p.outdated() {
@@ -42,8 +42,9 @@ func (p *Process) FollowEdge(ctx context.Context, replace func()) {
 	}
 }
 
-// outdated reports whether the edge is to be another version. Without a choice it is as it
-// was started, and so is one that does not know the installed program.
+// outdated reports whether the edge should run a different version. It is false if there is no
+// Choice. It is also false if the Choice selects the installed binary but the edge was not started
+// through it, and so does not know its path.
 func (p *Process) outdated() bool {
 	choice, err := p.Store.Load()
 	switch {
@@ -55,14 +56,14 @@ func (p *Process) outdated() bool {
 	return p.Installed != p.Self
 }
 
-// ReplaceEdge has the version take over that has proved itself. It returns only with an error.
+// ReplaceEdge execs the version that the edge should run. It returns only on error.
 func (p *Process) ReplaceEdge() error {
 	choice, err := p.Store.Load()
 	if err != nil {
 		return err
 	}
 	if settled := choice.Settled(); settled != "" && settled != p.Installed.Version {
-		return p.become(settled)
+		return p.execVersion(settled)
 	}
 	return p.Replace()
 }

@@ -15,21 +15,21 @@ import (
 )
 
 const (
-	// guardPatience is how long a start of a version on trial may take. The version itself
-	// gives up before.
-	guardPatience = Patience + 30*time.Second
-	// guardGrace is between the signal that asks it to end and the one that does not.
-	guardGrace = 15 * time.Second
-	// guardEvery is how often the guard looks.
-	guardEvery = time.Second
-	// guardedFile is the descriptor that stands for the guarded process.
+	// guardTimeout is how long the guard lets one start of a version on trial take. It exceeds
+	// Patience, so that a responsive version gives up first.
+	guardTimeout = Patience + 30*time.Second
+	// guardKillDelay is the time between SIGTERM and SIGKILL.
+	guardKillDelay = 15 * time.Second
+	// guardPollInterval is how often the guard checks the trial's state.
+	guardPollInterval = time.Second
+	// guardedFile is the descriptor on which the guard inherits the pidfd of the guarded process.
 	guardedFile = 3
 )
 
-// StartGuard starts a guard over this process: a program with these arguments, which calls
-// Detach and then Guard.
+// StartGuard starts a watchdog for this process by running program with args. That program must
+// call Detach, and the detached process must call Guard.
 func StartGuard(ctx context.Context, program string, args ...string) error {
-	// It stands for this process through every exec, and for no other one.
+	// The pidfd refers to this process across exec, and never to another process.
 	self, err := unix.PidfdOpen(os.Getpid(), 0)
 	if err != nil {
 		return fmt.Errorf("open this process: %w", err)
@@ -43,8 +43,8 @@ func StartGuard(ctx context.Context, program string, args ...string) error {
 	return nil
 }
 
-// Detach starts the guard itself: a child of the guarded process would stay with it as a
-// zombie, since the program on trial does not know of it.
+// Detach starts the actual guard as a grandchild of the guarded process. A direct child would
+// become a zombie, because the version on trial does not know that it must reap it.
 func Detach(program string, args ...string) error {
 	return guardCommand(context.Background(), os.NewFile(guardedFile, "guarded"), program, args).Start()
 }
@@ -56,16 +56,17 @@ func guardCommand(ctx context.Context, guarded *os.File, program string, args []
 	return command
 }
 
-// Guard watches a version on trial until its trial or its process has ended. One that takes
-// too long is given up and ended: the service manager starts the installed program then.
+// Guard watches a version on trial until the trial ends or the process exits. If that takes too
+// long, it marks the upgrade as failed and kills the process. The service manager then starts the
+// installed binary.
 func Guard(dataDir, version string) error {
-	return NewStore(dataDir, atomicfile.Disk{}).guard(guardedFile, version, guardPatience)
+	return NewStore(dataDir, atomicfile.Disk{}).guard(guardedFile, version, guardTimeout)
 }
 
 func (s *Store) guard(process int, version string, patience time.Duration) error {
 	tried := func(c *Choice) bool { return c.Trial != nil && c.Version == version }
 	for deadline := time.Now().Add(patience); time.Now().Before(deadline); {
-		if ended, err := waitEnd(process, min(guardEvery, time.Until(deadline))); ended || err != nil {
+		if ended, err := waitExit(process, min(guardPollInterval, time.Until(deadline))); ended || err != nil {
 			return err
 		}
 		if choice, err := s.Load(); err == nil && !tried(&choice) {
@@ -83,7 +84,7 @@ func (s *Store) guard(process int, version string, patience time.Duration) error
 	if err := signal(process, unix.SIGTERM); err != nil {
 		return err
 	}
-	if ended, err := waitEnd(process, guardGrace); ended || err != nil {
+	if ended, err := waitExit(process, guardKillDelay); ended || err != nil {
 		return err
 	}
 	return signal(process, unix.SIGKILL)
@@ -96,9 +97,9 @@ func signal(process int, s unix.Signal) error {
 	return nil
 }
 
-// waitEnd waits for the end of a process.
-func waitEnd(process int, within time.Duration) (ended bool, err error) {
-	polled := []unix.PollFd{{Fd: int32(process), Events: unix.POLLIN}} // readable once it ended: pidfd_open(2)
+// waitExit waits up to the given duration for the process with this pidfd to exit.
+func waitExit(process int, within time.Duration) (ended bool, err error) {
+	polled := []unix.PollFd{{Fd: int32(process), Events: unix.POLLIN}} // readable once the process has exited; see pidfd_open(2)
 	n, err := unix.Poll(polled, int(within.Milliseconds()))
 	if err != nil && !errors.Is(err, unix.EINTR) {
 		return false, fmt.Errorf("wait for the version on trial: %w", err)

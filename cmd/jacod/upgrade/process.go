@@ -10,28 +10,28 @@ import (
 	"github.com/jaco-sh/jaco/cluster/atomicfile"
 )
 
-// installedEnv tells a chosen program which one is installed: "VERSION PATH".
+// installedEnv passes the installed binary's "VERSION PATH" to the version that it execs.
 const installedEnv = "JACOD_INSTALLED"
 
-// Program is a jacod on the disk.
+// Program is a jacod binary on disk.
 type Program struct{ Version, Path string }
 
-// Process is this process among the versions.
+// Process represents the current process, and can switch it to another jacod version.
 type Process struct {
 	Store *Store
-	// Self runs. Installed is the program that the service manager starts.
+	// Self is the running binary. Installed is the binary that the service manager starts.
 	Self, Installed Program
-	// Exec has a program take this process over; it returns only with an error.
+	// Exec replaces the process image, like syscall.Exec. It returns only on error.
 	Exec func(path string, args, env []string) error
-	// Guard starts a process that ends this one if the version hangs on its trial.
+	// Guard starts a watchdog that kills this process if version hangs during its trial.
 	Guard  func(version string) error
 	Logger *slog.Logger
 
-	args []string // behind the program's name
+	args []string // os.Args[1:]
 }
 
-// ThisProcess returns the process that calls it. What it was told of the installed program
-// is taken out of the environment, as other programs that it starts are none of its kind.
+// ThisProcess returns the Process for the current process. It removes installedEnv from the
+// environment, so that child processes do not inherit it.
 func ThisProcess(dataDir, version string, logger *slog.Logger) (*Process, error) {
 	path, err := os.Executable()
 	if err != nil {
@@ -39,7 +39,7 @@ func ThisProcess(dataDir, version string, logger *slog.Logger) (*Process, error)
 	}
 	p := &Process{Store: NewStore(dataDir, atomicfile.Disk{}), Self: Program{version, path}, Exec: syscall.Exec, Logger: logger, args: os.Args[1:]}
 	p.Installed = p.Self
-	if version, path, told := strings.Cut(os.Getenv(installedEnv), " "); told {
+	if version, path, ok := strings.Cut(os.Getenv(installedEnv), " "); ok {
 		p.Installed = Program{version, path}
 	}
 	if err := os.Unsetenv(installedEnv); err != nil {
@@ -48,13 +48,15 @@ func ThisProcess(dataDir, version string, logger *slog.Logger) (*Process, error)
 	return p, nil
 }
 
-// chosen reports whether this process was started as a chosen program: it runs as it is.
-func (p *Process) chosen() bool { return p.Installed != p.Self || p.Store.Holds(p.Self.Path) }
+// alreadySelected reports whether this process runs a binary that the installed one selected, or
+// one from the store. Such a process does not select a version again.
+func (p *Process) alreadySelected() bool { return p.Installed != p.Self || p.Store.Holds(p.Self.Path) }
 
-// Enter is called first by jacod. It returns in the process that is to run, whichever
-// program that is; nothing that goes wrong keeps the installed one from running.
+// Enter selects the version to run and execs it if it is another binary. jacod calls it first at
+// startup, so it returns only in the version that should run. If the selection fails, the installed
+// binary runs.
 func (p *Process) Enter() {
-	if p.chosen() {
+	if p.alreadySelected() {
 		return
 	}
 	choice, err := p.Store.Load()
@@ -67,18 +69,18 @@ func (p *Process) Enter() {
 	}
 	settled := choice.Settled()
 	choice, err = p.Store.Change(func(c *Choice) { c.Begin(p.Self.Version) })
-	if err != nil { // a start that is not counted is no trial
+	if err != nil { // do not run a trial whose start cannot be counted
 		p.Logger.Error("no version is tried", "error", err)
 		choice = Choice{Version: settled}
 	}
-	if err := p.enter(&choice); err != nil {
+	if err := p.execChoice(&choice); err != nil {
 		p.Logger.Error("a chosen version cannot be started", "version", choice.Version, "error", err)
 		if choice.Trial == nil {
 			return
 		}
 		choice, err = p.Store.Change(func(c *Choice) { c.GiveUp(err.Error()) })
 		if err == nil {
-			err = p.enter(&choice)
+			err = p.execChoice(&choice)
 		}
 		if err != nil {
 			p.Logger.Error("the installed jacod runs", "error", err)
@@ -86,18 +88,19 @@ func (p *Process) Enter() {
 	}
 }
 
-// enter has the chosen version take over, unless it is this one.
-func (p *Process) enter(choice *Choice) error {
+// execChoice execs the version that choice selects, unless it is already running. For a trial it
+// starts the guard first.
+func (p *Process) execChoice(choice *Choice) error {
 	if choice.Trial != nil && p.Guard != nil {
 		if err := p.Guard(choice.Version); err != nil {
 			p.Logger.Warn("nobody ends the version on trial if it hangs", "version", choice.Version, "error", err)
 		}
 	}
-	return p.become(choice.Version)
+	return p.execVersion(choice.Version)
 }
 
-// become has a version take this process over, unless it is this one.
-func (p *Process) become(version string) error {
+// execVersion execs version, unless it is "" or already running.
+func (p *Process) execVersion(version string) error {
 	if version == "" || version == p.Self.Version {
 		return nil
 	}
@@ -107,14 +110,14 @@ func (p *Process) become(version string) error {
 	return fmt.Errorf("start %s: %w", path, p.Exec(path, append([]string{path}, p.args...), env))
 }
 
-// Replace has the installed program take over, which finds out what is to run. It returns
-// only with an error.
+// Replace execs the installed binary, which then selects the version to run. It returns only on
+// error.
 func (p *Process) Replace() error {
 	path := p.Installed.Path
 	return fmt.Errorf("start %s: %w", path, p.Exec(path, append([]string{path}, p.args...), os.Environ()))
 }
 
-// NoteEnd keeps what a version on trial ended with, for who wants to know why it was given up.
+// NoteEnd records the error with which a version on trial is exiting, to explain a later rollback.
 func (p *Process) NoteEnd(ended error) {
 	choice, err := p.Store.Load()
 	if err != nil || !p.OnTrial(&choice) {
@@ -129,12 +132,12 @@ func (p *Process) NoteEnd(ended error) {
 	}
 }
 
-// OnTrial reports whether this program is the one on trial.
+// OnTrial reports whether this process runs the version on trial.
 func (p *Process) OnTrial(c *Choice) bool {
 	return c.Trial != nil && p.runs(c.Version)
 }
 
-// runs reports whether this program is a version of the choice.
+// runs reports whether this process runs version, where "" means the installed binary.
 func (p *Process) runs(version string) bool {
 	return version == p.Self.Version || version == "" && p.Self.Version == p.Installed.Version
 }

@@ -14,12 +14,12 @@ import (
 	"github.com/jaco-sh/jaco/cluster/atomicfile"
 )
 
-// The test's own program stands for the installed jacod and for the guard that it starts.
+// With these arguments, the test binary acts as the installed jacod and as its guard.
 const (
 	asInstalled = "as-installed"
 	asDetached  = "as-detached"
 	asGuard     = "as-guard"
-	// hangTime is the guard's patience with a program that hangs.
+	// hangTime is the guard's timeout in tests.
 	hangTime = 300 * time.Millisecond
 )
 
@@ -57,11 +57,11 @@ func runGuard(dataDir, version string) error {
 	return NewStore(dataDir, atomicfile.Disk{}).guard(guardedFile, version, hangTime)
 }
 
-// start runs the installed program to its end, as a service manager does, and returns what
-// was printed.
-func start(t *testing.T, dataDir string) (said string, failed error) {
+// start runs the installed binary until it exits, as a service manager would, and returns its
+// output.
+func start(t *testing.T, dataDir string) (output string, failed error) {
 	t.Helper()
-	out := filepath.Join(t.TempDir(), "out") // no pipe: the guard would keep it open
+	out := filepath.Join(t.TempDir(), "out") // a file, because the guard would keep a pipe open
 	file, err := os.Create(out)
 	check(t, err)
 	defer file.Close()
@@ -73,8 +73,8 @@ func start(t *testing.T, dataDir string) (said string, failed error) {
 	return strings.TrimSpace(string(data)), failed
 }
 
-// try puts a program on trial.
-func try(t *testing.T, version, program string) (dataDir string, store *Store) {
+// putOnTrial stores program as version and starts its trial.
+func putOnTrial(t *testing.T, version, program string) (dataDir string, store *Store) {
 	t.Helper()
 	dataDir = t.TempDir()
 	store = NewStore(dataDir, atomicfile.Disk{})
@@ -89,46 +89,47 @@ func try(t *testing.T, version, program string) (dataDir string, store *Store) {
 }
 
 func TestProgramIsFine(t *testing.T) {
-	dataDir, store := try(t, "v2", "#!/bin/sh\necho $0 $1 $JACOD_INSTALLED\n")
+	dataDir, store := putOnTrial(t, "v2", "#!/bin/sh\necho $0 $1 $JACOD_INSTALLED\n")
 	_, err := store.Change((*Choice).Settle)
 	check(t, err)
 	for range 2 * maxStarts {
-		said, failed := start(t, dataDir)
-		if want := store.Program("v2") + " " + asInstalled + " v1 /"; failed != nil || !strings.HasPrefix(said, want) {
-			t.Fatalf("it says %q, want %q: %v", said, want, failed)
+		output, failed := start(t, dataDir)
+		if want := store.Program("v2") + " " + asInstalled + " v1 /"; failed != nil || !strings.HasPrefix(output, want) {
+			t.Fatalf("it says %q, want %q: %v", output, want, failed)
 		}
 	}
 }
 
 func TestProgramExits(t *testing.T) {
-	dataDir, store := try(t, "v2", "#!/bin/sh\nexit 3\n")
+	dataDir, store := putOnTrial(t, "v2", "#!/bin/sh\nexit 3\n")
 	for range maxStarts {
-		if said, failed := start(t, dataDir); said != "" || failed == nil {
-			t.Fatalf("on trial: %q, %v", said, failed)
+		if output, failed := start(t, dataDir); output != "" || failed == nil {
+			t.Fatalf("on trial: %q, %v", output, failed)
 		}
 	}
-	goesOn(t, dataDir, store, "it ended 4 times")
+	checkRolledBack(t, dataDir, store, "it ended 4 times")
 }
 
 func TestProgramCannotBeStarted(t *testing.T) {
-	dataDir, store := try(t, "v2", "\x7fELF and nothing else")
-	goesOn(t, dataDir, store, "exec format error")
+	dataDir, store := putOnTrial(t, "v2", "\x7fELF and nothing else")
+	checkRolledBack(t, dataDir, store, "exec format error")
 }
 
 func TestProgramHangs(t *testing.T) {
-	dataDir, store := try(t, "v2", "#!/bin/sh\nexec sleep 1000\n")
-	if said, failed := start(t, dataDir); said != "" || failed == nil || !strings.Contains(failed.Error(), "terminated") {
-		t.Fatalf("it was not ended: %q, %v", said, failed)
+	dataDir, store := putOnTrial(t, "v2", "#!/bin/sh\nexec sleep 1000\n")
+	if output, failed := start(t, dataDir); output != "" || failed == nil || !strings.Contains(failed.Error(), "terminated") {
+		t.Fatalf("it was not ended: %q, %v", output, failed)
 	}
-	goesOn(t, dataDir, store, "it had not proved itself after 300ms")
+	checkRolledBack(t, dataDir, store, "it had not proved itself after 300ms")
 }
 
-// goesOn wants the installed program to run, and the other one to be given up.
-func goesOn(t *testing.T, dataDir string, store *Store, reason string) {
+// checkRolledBack checks that the installed binary runs and that v2 was rolled back for the given
+// reason.
+func checkRolledBack(t *testing.T, dataDir string, store *Store, reason string) {
 	t.Helper()
 	for range 2 {
-		if said, failed := start(t, dataDir); said != "installed" || failed != nil {
-			t.Fatalf("the installed program does not run: %q, %v", said, failed)
+		if output, failed := start(t, dataDir); output != "installed" || failed != nil {
+			t.Fatalf("the installed program does not run: %q, %v", output, failed)
 		}
 	}
 	choice, err := store.Load()
@@ -137,13 +138,13 @@ func goesOn(t *testing.T, dataDir string, store *Store, reason string) {
 	}
 }
 
-// TestChoiceIsDamaged: the installed program runs whatever the file says.
+// The installed binary runs if choice.json is damaged or too new.
 func TestChoiceIsDamaged(t *testing.T) {
-	dataDir, store := try(t, "v2", "#!/bin/sh\nexit 3\n")
+	dataDir, store := putOnTrial(t, "v2", "#!/bin/sh\nexit 3\n")
 	for _, text := range []string{"", "{", `{"version":99,"chosen":"v2"}`} {
 		check(t, os.WriteFile(filepath.Join(store.directory, choiceFile), []byte(text), 0o600))
-		if said, failed := start(t, dataDir); said != "installed" || failed != nil {
-			t.Errorf("with %q: %q, %v", text, said, failed)
+		if output, failed := start(t, dataDir); output != "installed" || failed != nil {
+			t.Errorf("with %q: %q, %v", text, output, failed)
 		}
 	}
 }

@@ -20,35 +20,37 @@ const (
 	programName = "jacod"
 )
 
-// Store is the directory versions of a data directory: programs, each in a directory of its
-// version, and the choice among them.
+// Store is the versions directory in the data directory. It holds one subdirectory with a binary
+// per version, and the Choice.
 type Store struct {
 	directory string
 	disk      atomicfile.Disk
 }
 
-// NewStore returns the store of a data directory. It makes nothing.
+// NewStore returns the Store of a data directory. It does not create any files.
 func NewStore(dataDir string, disk atomicfile.Disk) *Store {
 	return &Store{directory: filepath.Join(dataDir, datadir.VersionsDirectory), disk: disk}
 }
 
-// Program is the path of a version's program, whether it is there or not.
+// Program returns the path of a version's binary, which may not exist.
 func (s *Store) Program(version string) string {
 	return filepath.Join(s.directory, version, programName)
 }
 
-// Holds reports whether a path is that of one of its programs.
+// Holds reports whether path is the path of a binary in the store.
 func (s *Store) Holds(path string) bool {
 	return filepath.Dir(filepath.Dir(path)) == s.directory
 }
 
-// Load reads the choice. Without a file it is the installed program.
+// Load reads the Choice. If there is no file, it returns the zero Choice, which selects the
+// installed binary.
 func (s *Store) Load() (Choice, error) {
 	return datadir.LoadNote[Choice](s.directory, choiceFile)
 }
 
-// Change changes the choice. Several processes do, one at a time; after a loss of power
-// there is the old one or the new one. Nothing is written when nothing has changed.
+// Change applies change to the stored Choice and returns the result. It holds a file lock, because
+// several processes use the store. The file is replaced atomically, and only if the Choice has
+// changed.
 func (s *Store) Change(change func(*Choice)) (Choice, error) {
 	if err := os.MkdirAll(s.directory, 0o700); err != nil {
 		return Choice{}, fmt.Errorf("make the directory of versions: %w", err)
@@ -83,7 +85,7 @@ func (s *Store) Change(change func(*Choice)) (Choice, error) {
 	return choice, nil
 }
 
-// Prune removes all programs except those that the choice may still run and the versions in keep.
+// Prune removes all binaries except those that the Choice may still run and the versions in keep.
 func (s *Store) Prune(keep ...string) error {
 	choice, err := s.Load()
 	if err != nil {

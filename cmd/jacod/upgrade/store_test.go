@@ -26,7 +26,7 @@ func check(t *testing.T, err error) {
 	}
 }
 
-// release is a program that a server has.
+// release returns the Upgrade for a program that is served at url.
 func release(version, url, program string) *desired.Upgrade {
 	sum := sha256.Sum256([]byte(program))
 	return &desired.Upgrade{Version: version, URL: url + "/jacod-{arch}", SHA256: map[string]string{runtime.GOARCH: hex.EncodeToString(sum[:])}}
@@ -95,15 +95,15 @@ func TestFetch(t *testing.T) {
 	}
 }
 
-// TestPowerIsLost ends the way to a new version at each moment at which something gets onto
-// the disk: what is chosen is always there, and the way can be gone again.
+// TestPowerIsLost interrupts an upgrade at each fsync in turn. The selected binary must always
+// exist, and the upgrade must succeed when it is repeated.
 func TestPowerIsLost(t *testing.T) {
 	const program = "a program"
 	url := serve(t, func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, program) })
 	from := Downloader{Transport: http.DefaultTransport, MaxSize: 100, Timeout: time.Minute}
 	wanted := release("v2", url, program)
 	lost := errors.New("the power is lost")
-	way := func(ctx context.Context, store *Store) error {
+	upgrade := func(ctx context.Context, store *Store) error {
 		change := func(f func(*Choice)) func() error {
 			return func() error { _, err := store.Change(f); return err }
 		}
@@ -123,7 +123,7 @@ func TestPowerIsLost(t *testing.T) {
 	}
 	for last := 1; ; last++ {
 		dir, synced := t.TempDir(), 0
-		failed := way(t.Context(), NewStore(dir, atomicfile.Disk{Sync: func(file *os.File) error {
+		failed := upgrade(t.Context(), NewStore(dir, atomicfile.Disk{Sync: func(file *os.File) error {
 			if synced++; synced >= last {
 				return lost
 			}
@@ -144,7 +144,7 @@ func TestPowerIsLost(t *testing.T) {
 		if !errors.Is(failed, lost) {
 			t.Fatal(failed)
 		}
-		check(t, way(t.Context(), store))
+		check(t, upgrade(t.Context(), store))
 		if choice, err := store.Load(); err != nil || choice.Version != "v2" || choice.Trial != nil {
 			t.Fatalf("the second time: %+v, %v", choice, err)
 		}
@@ -153,7 +153,7 @@ func TestPowerIsLost(t *testing.T) {
 
 func TestPrune(t *testing.T) {
 	store := NewStore(t.TempDir(), atomicfile.Disk{})
-	check(t, store.Prune()) // of nothing
+	check(t, store.Prune()) // succeeds on an empty store
 	for _, version := range []string{"v1", "v2", "v3"} {
 		check(t, os.MkdirAll(filepath.Dir(store.Program(version)), 0o700))
 	}

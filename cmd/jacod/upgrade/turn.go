@@ -10,27 +10,28 @@ import (
 )
 
 const (
-	// maxLag is how many entries a node may be behind the leader and still count as one
-	// that has caught up, as for a vote.
+	// maxLag is how many log entries a node may lag behind the leader and still count as caught up.
+	// The same limit applies to becoming a voter.
 	maxLag = 256
-	// maxSilence is how old the last heartbeat of a node may be: one that has just been
-	// stopped is recorded as Ready for a while.
+	// maxSilence is the maximum age of a node's last heartbeat. It is needed because a node that
+	// has just stopped is still recorded as Ready for a while.
 	maxSilence = 3 * time.Second
 )
 
-// Situation is what every node knows of all: the member table and who votes, from its own
-// state, and what the leader heard.
+// Situation is the input to Turn. Nodes and Voters come from the node's own state. Leader holds the
+// heartbeats that the leader has received.
 type Situation struct {
 	Nodes  []cluster.Node
 	Voters []string
-	Leader *cluster.LeaderStatus // nil without one
+	Leader *cluster.LeaderStatus // nil if there is no leader
 }
 
-// Turn decides which node may be replaced by a version now; "" is none, and why says what
-// stands in the way, "" when all is done.
+// Turn returns the node that may switch to version now. If there is none, node is "" and why
+// explains what blocks the upgrade. Both are "" once all nodes are done.
 //
-// One node at a time, in the order of names and the leader last. A node that is in trouble
-// comes before all others, as the version may mend it; while there are two nobody is stopped.
+// Nodes upgrade one at a time, in name order, with the leader last. A single unhealthy node goes
+// first, because the new version may fix it. While two or more nodes are unhealthy, no node is
+// stopped.
 func Turn(in Situation, version string) (node, why string) {
 	if in.Leader == nil {
 		return "", "there is no leader"
@@ -47,9 +48,9 @@ func Turn(in Situation, version string) (node, why string) {
 	var pending, trials, troubled []string
 	trouble := ""
 	for _, n := range nodes {
-		heard := in.Leader.Nodes[n.Name]
-		beat := heard.Upgrade
-		if problem := troubleOf(&n, &heard, in.Leader.Index); problem != "" {
+		status := in.Leader.Nodes[n.Name]
+		beat := status.Upgrade
+		if problem := healthProblem(&n, &status, in.Leader.Index); problem != "" {
 			troubled, trouble = append(troubled, n.Name), problem
 		}
 		switch {
@@ -76,28 +77,29 @@ func Turn(in Situation, version string) (node, why string) {
 	default:
 		node = pending[0]
 	}
-	if missing := costsQuorum(in, node, troubled); missing != "" {
+	if missing := quorumProblem(in, node, troubled); missing != "" {
 		return "", missing
 	}
 	return node, ""
 }
 
-// troubleOf says why nobody else may be stopped on account of a node.
-func troubleOf(n *cluster.Node, heard *cluster.NodeSoft, index uint64) string {
+// healthProblem returns why n counts as unhealthy, or "" if it is healthy. An unhealthy node blocks
+// the upgrade of all others.
+func healthProblem(n *cluster.Node, status *cluster.NodeSoft, index uint64) string {
 	switch {
 	case n.State != cluster.NodeReady:
 		return fmt.Sprintf("node %s is %s", n.Name, n.State)
-	case heard.Age > maxSilence:
+	case status.Age > maxSilence:
 		return fmt.Sprintf("node %s is silent", n.Name)
-	case heard.Index+maxLag < index:
-		return fmt.Sprintf("node %s is %d entries behind", n.Name, index-heard.Index)
+	case status.Index+maxLag < index:
+		return fmt.Sprintf("node %s is %d entries behind", n.Name, index-status.Index)
 	}
 	return ""
 }
 
-// costsQuorum says why a node may not be stopped for the sake of the majority. An only voter
-// has nobody to make way for it: changes wait until it is back, as with every restart.
-func costsQuorum(in Situation, node string, troubled []string) string {
+// quorumProblem returns why stopping node would lose the quorum, or "" if it would not. A sole
+// voter may always be stopped. Changes then wait until it is back, as with any restart.
+func quorumProblem(in Situation, node string, troubled []string) string {
 	if !slices.Contains(in.Voters, node) || len(in.Voters) == 1 {
 		return ""
 	}

@@ -14,36 +14,36 @@ import (
 
 const wanted = "v2.0.0"
 
-// situation reads a line for each node: its name, and what is said of it. The leader is the
-// node of that name.
+// situation builds a Situation from one line per node. Each line has the node's name, followed by
+// words that describe its state.
 func situation(leader string, voters string, lines ...string) Situation {
 	in := Situation{Voters: strings.Fields(voters), Leader: &cluster.LeaderStatus{Leader: leader, Index: 1000, Nodes: map[string]cluster.NodeSoft{}}}
 	for _, line := range lines {
 		words := strings.Fields(line)
 		node := cluster.Node{Name: words[0], State: cluster.NodeReady}
-		heard := cluster.NodeSoft{Heartbeat: cluster.Heartbeat{Index: 1000, Upgrade: &cluster.UpgradeBeat{Version: wanted}}}
+		status := cluster.NodeSoft{Heartbeat: cluster.Heartbeat{Index: 1000, Upgrade: &cluster.UpgradeBeat{Version: wanted}}}
 		for _, word := range words[1:] {
 			switch word {
 			case "done":
-				heard.Upgrade.Done = true
+				status.Upgrade.Done = true
 			case "trial":
-				heard.Upgrade.Trial = true
+				status.Upgrade.Trial = true
 			case "given-up":
-				heard.Upgrade.GivenUp = true
+				status.Upgrade.GivenUp = true
 			case "other":
-				heard.Upgrade.Version = "v1.9.0"
+				status.Upgrade.Version = "v1.9.0"
 			case "old":
-				heard.Upgrade = nil
+				status.Upgrade = nil
 			case "behind":
-				heard.Index = 1
+				status.Index = 1
 			case "silent":
-				heard.Age = time.Minute
+				status.Age = time.Minute
 			default:
 				node.State = cluster.NodeState(word)
 			}
 		}
 		in.Nodes = append(in.Nodes, node)
-		in.Leader.Nodes[node.Name] = heard
+		in.Leader.Nodes[node.Name] = status
 	}
 	return in
 }
@@ -81,9 +81,9 @@ func TestTurn(t *testing.T) {
 	}
 }
 
-// TestTurnIsSafe holds against any cluster: nobody is stopped beside another one in trouble,
-// on trial or without what a majority needs, whatever the order of the table; and while all is
-// well somebody is next.
+// TestTurnIsSafe checks Turn on random clusters. No node is stopped while another is unhealthy or
+// on trial, or if that would lose the quorum. The result does not depend on the order of the nodes,
+// and a blocked upgrade always has a reason.
 func TestTurnIsSafe(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		count := rapid.IntRange(1, 7).Draw(t, "nodes")
@@ -105,10 +105,10 @@ func TestTurnIsSafe(t *testing.T) {
 		if again, _ := Turn(in, wanted); again != node {
 			t.Fatalf("it is the turn of %q and, by another order, of %q", node, again)
 		}
-		said := strings.Join(lines, "; ")
+		output := strings.Join(lines, "; ")
 		if node == "" {
 			if why == "" && slices.ContainsFunc(lines, func(l string) bool { return !strings.Contains(l, "done") }) {
-				t.Fatalf("nobody is next, for no reason: %s", said)
+				t.Fatalf("nobody is next, for no reason: %s", output)
 			}
 			return
 		}
@@ -133,7 +133,7 @@ func TestTurnIsSafe(t *testing.T) {
 	})
 }
 
-// TestTurnEnds plays an upgrade in which the leadership wanders: every node has one turn.
+// Every node gets exactly one turn, even if the leader keeps changing.
 func TestTurnEnds(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		names := strings.Fields("a b c d e")

@@ -12,61 +12,64 @@ import (
 )
 
 const (
-	// Patience is how long one start of a version may take to prove itself.
+	// Patience is how long one start of a version may take to pass its trial.
 	Patience = 5 * time.Minute
-	// proof is for how long it has to be Ready and to follow the log, and edgeProof for how
-	// long after that, while its edge follows: a node whose edge is away is not Ready.
-	proof     = 30 * time.Second
-	edgeProof = 20 * time.Second
-	// lookEvery is how often a node looks whether it is its turn, and steadyLooks how often
-	// it must be in a row: a new leader may not know yet that another node has just stopped.
-	lookEvery   = 2 * time.Second
-	steadyLooks = 3
-	// retryFirst and retryLast bound the pause after a download that failed.
-	retryFirst = 10 * time.Second
-	retryLast  = 10 * time.Minute
+	// trialPeriod is how long a new version must stay Ready and keep up with the raft log.
+	// edgeTrialPeriod is how long it must do so again after the edge is told to switch. That tests
+	// the edge, because a node without a working edge is not Ready.
+	trialPeriod     = 30 * time.Second
+	edgeTrialPeriod = 20 * time.Second
+	// turnPollInterval is how often a node checks whether it is its turn. It must be its turn in
+	// turnConfirmations consecutive checks, because a new leader may not know yet that another node
+	// has just stopped.
+	turnPollInterval  = 2 * time.Second
+	turnConfirmations = 3
+	// minRetryDelay and maxRetryDelay bound the backoff after a failed download.
+	minRetryDelay = 10 * time.Second
+	maxRetryDelay = 10 * time.Minute
 )
 
-// Deps are what an Upgrader works with.
+// Deps holds the dependencies of an Upgrader.
 type Deps struct {
 	Node    string
 	Process *Process
-	// Wanted is what the accepted cluster.yaml names, nil for nothing. Changed is closed
-	// when that may be something else.
+	// Wanted returns the upgrade in the accepted cluster.yaml, or nil. Changed returns a channel
+	// that is closed when that may have changed. Look returns the current Situation.
 	Wanted  func() *desired.Upgrade
 	Changed func() <-chan struct{}
 	Look    func(ctx context.Context) Situation
-	// Problem says why this node is not Ready, or does not follow the log; "" when it does.
+	// Problem returns why this node is not Ready or lags behind the raft log, or "" if it is
+	// healthy.
 	Problem func(ctx context.Context) string
-	// Format is that of this node's data.
+	// Format returns the format of this node's data directory.
 	Format   func() (uint32, error)
 	Download Downloader
-	// Replace has this process end and another version take its place.
+	// Replace shuts the node down so that the process can exec the selected version.
 	Replace func()
 	Record  func(ctx context.Context, events []cluster.Event) error
-	// Beat has the leader told at once.
+	// Beat triggers an immediate heartbeat.
 	Beat   func()
 	Clock  func() time.Time
 	Logger *slog.Logger
 }
 
-// Upgrader brings its node to the version that is wanted, when it is its turn.
+// Upgrader switches its node to the requested version when it is that node's turn.
 type Upgrader struct {
 	deps Deps
 
-	// What follows belongs to Run.
-	steady   int
-	prepared *desired.Upgrade // is in the store, and was checked
-	failed   *desired.Upgrade // could not be prepared the last time
-	retry    time.Duration
-	retryAt  time.Time
+	// Only Run's goroutine uses these fields.
+	confirmations int
+	prepared      *desired.Upgrade // downloaded and checked
+	failed        *desired.Upgrade // last upgrade that could not be prepared
+	retryDelay    time.Duration
+	retryAt       time.Time
 
 	mu   sync.Mutex // guards the field below
 	beat *cluster.UpgradeBeat
 }
 
-// New returns one that does nothing before Run, and says from the first heartbeat on whether
-// its node is on trial.
+// New returns an Upgrader, which does nothing until Run is called. If the node is on trial, Status
+// reports that from the start, so that the first heartbeat includes it.
 func New(deps Deps) *Upgrader {
 	u := &Upgrader{deps: deps}
 	if choice, err := deps.Process.Store.Load(); err == nil && deps.Process.OnTrial(&choice) {
@@ -75,14 +78,14 @@ func New(deps Deps) *Upgrader {
 	return u
 }
 
-// Status is what the node's heartbeats say.
+// Status returns the upgrade status for the node's heartbeats.
 func (u *Upgrader) Status() *cluster.UpgradeBeat {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	return u.beat
 }
 
-func (u *Upgrader) tell(beat *cluster.UpgradeBeat) {
+func (u *Upgrader) setStatus(beat *cluster.UpgradeBeat) {
 	u.mu.Lock()
 	same := beat == u.beat || beat != nil && u.beat != nil && *beat == *u.beat
 	u.beat = beat
@@ -92,12 +95,12 @@ func (u *Upgrader) tell(beat *cluster.UpgradeBeat) {
 	}
 }
 
-// Run works until ctx ends.
+// Run drives upgrades until ctx is done.
 func (u *Upgrader) Run(ctx context.Context) error {
 	for ctx.Err() == nil {
 		changed := u.deps.Changed()
 		again := u.step(ctx)
-		var later <-chan time.Time // nil: only a commit brings something new
+		var later <-chan time.Time // nil if only a commit can change anything
 		if again > 0 {
 			later = time.After(again)
 		}
@@ -110,16 +113,17 @@ func (u *Upgrader) Run(ctx context.Context) error {
 	return nil
 }
 
-// step does what there is to do, and returns when to look again; 0 is when something changes.
+// step performs the next action and returns the delay until the next step. A delay of 0 means to
+// wait for a change.
 func (u *Upgrader) step(ctx context.Context) time.Duration {
 	p, wanted := u.deps.Process, u.deps.Wanted()
 	choice, err := p.Store.Load()
 	if err == nil && p.OnTrial(&choice) {
-		u.prove(ctx, choice.Asked)
-		return lookEvery
+		u.runTrial(ctx, choice.Asked)
+		return turnPollInterval
 	}
 	if wanted == nil {
-		u.tell(nil)
+		u.setStatus(nil)
 		return u.recordFailure(ctx, &choice)
 	}
 	if err == nil && choice.Asked != wanted.Version {
@@ -129,31 +133,31 @@ func (u *Upgrader) step(ctx context.Context) time.Duration {
 	switch {
 	case err != nil:
 		beat.Reason = err.Error()
-		u.tell(&beat)
-		return retryLast
+		u.setStatus(&beat)
+		return maxRetryDelay
 	case choice.GivenUp != nil:
 		beat.GivenUp, beat.Reason = true, choice.GivenUp.Reason
-		u.tell(&beat)
+		u.setStatus(&beat)
 		return u.recordFailure(ctx, &choice)
 	case choice.done(p.Self.Version):
 		beat.Done = true
-		u.tell(&beat)
+		u.setStatus(&beat)
 		return 0
 	}
-	beat.Reason, beat.Failed = u.approach(ctx, wanted)
-	u.tell(&beat)
-	return lookEvery
+	beat.Reason, beat.Failed = u.advance(ctx, wanted)
+	u.setStatus(&beat)
+	return turnPollInterval
 }
 
-// approach goes one step towards a version if it is this node's turn, and returns what
-// stands in the way, and whether that is a failure of this node's.
-func (u *Upgrader) approach(ctx context.Context, wanted *desired.Upgrade) (why string, failed bool) {
+// advance takes one step toward the wanted version if it is this node's turn. It returns what
+// blocks the upgrade, and whether that is a failure on this node.
+func (u *Upgrader) advance(ctx context.Context, wanted *desired.Upgrade) (why string, failed bool) {
 	next, why := Turn(u.deps.Look(ctx), wanted.Version)
 	if next != u.deps.Node {
-		u.steady = 0
+		u.confirmations = 0
 		return why, false
 	}
-	if u.steady++; u.steady < steadyLooks {
+	if u.confirmations++; u.confirmations < turnConfirmations {
 		return "", false
 	}
 	if !wanted.Equal(u.prepared) {
@@ -161,7 +165,7 @@ func (u *Upgrader) approach(ctx context.Context, wanted *desired.Upgrade) (why s
 		return why, why != ""
 	}
 	p := u.deps.Process
-	if _, err := p.Store.Change(func(c *Choice) { c.Try(p.name(wanted.Version), p.name(p.Self.Version)) }); err != nil {
+	if _, err := p.Store.Change(func(c *Choice) { c.Try(p.choiceName(wanted.Version), p.choiceName(p.Self.Version)) }); err != nil {
 		return err.Error(), true
 	}
 	u.deps.Logger.Info("another version takes over; containers run on", "version", wanted.Version, "own", p.Self.Version)
@@ -170,31 +174,31 @@ func (u *Upgrader) approach(ctx context.Context, wanted *desired.Upgrade) (why s
 	return "", false
 }
 
-// name is how a choice calls a version: the installed one has no name.
-func (p *Process) name(version string) string {
+// choiceName returns the name of version in a Choice, where the installed version is "".
+func (p *Process) choiceName(version string) string {
 	if version == p.Installed.Version {
 		return ""
 	}
 	return version
 }
 
-// prepare fetches and checks a program, and returns why that failed. It takes minutes at
-// worst, after which the turn may be another node's.
+// prepare downloads and checks the binary, with backoff. It returns the reason for a failure, or
+// "". It can take minutes, so the node's turn must be confirmed again afterwards.
 func (u *Upgrader) prepare(ctx context.Context, wanted *desired.Upgrade) string {
 	now := u.deps.Clock()
 	if !wanted.Equal(u.failed) {
-		u.retry, u.retryAt = retryFirst, now
+		u.retryDelay, u.retryAt = minRetryDelay, now
 	}
 	if now.Before(u.retryAt) {
-		return u.Status().Reason // as it was told
+		return u.Status().Reason // repeat the last failure
 	}
 	if err := u.fetch(ctx, wanted); err != nil {
-		u.failed, u.retryAt = wanted, u.deps.Clock().Add(u.retry)
-		u.retry = min(2*u.retry, retryLast)
+		u.failed, u.retryAt = wanted, u.deps.Clock().Add(u.retryDelay)
+		u.retryDelay = min(2*u.retryDelay, maxRetryDelay)
 		u.deps.Logger.Warn("the version is not tried", "version", wanted.Version, "error", err, "again", u.retryAt)
 		return err.Error()
 	}
-	u.prepared, u.failed, u.steady = wanted, nil, 0
+	u.prepared, u.failed, u.confirmations = wanted, nil, 0
 	return ""
 }
 
@@ -214,11 +218,11 @@ func (u *Upgrader) fetch(ctx context.Context, wanted *desired.Upgrade) error {
 	return CheckProgram(ctx, path, wanted.Version, format)
 }
 
-// prove is the trial of this very program. It returns when that ended, or ctx.
-func (u *Upgrader) prove(ctx context.Context, version string) {
-	u.tell(&cluster.UpgradeBeat{Version: version, Trial: true})
+// runTrial runs the trial of the current process. It returns when the trial ends or ctx is done.
+func (u *Upgrader) runTrial(ctx context.Context, version string) {
+	u.setStatus(&cluster.UpgradeBeat{Version: version, Trial: true})
 	begun, problem := u.deps.Clock(), "it was not Ready yet"
-	since, edge := begun, false // since then it has been without a problem
+	since, edge := begun, false // since is the start of the current healthy period
 	for {
 		now := u.deps.Clock()
 		if found := u.deps.Problem(ctx); found != "" {
@@ -227,13 +231,13 @@ func (u *Upgrader) prove(ctx context.Context, version string) {
 		switch well := now.Sub(since); {
 		case ctx.Err() != nil:
 			return
-		case edge && well >= edgeProof:
-			u.settle(ctx, version)
+		case edge && well >= edgeTrialPeriod:
+			u.passTrial(ctx, version)
 			return
-		case !edge && well >= proof:
-			edge, since = u.change(func(c *Choice) { c.Trial.Edge = true }), now
+		case !edge && well >= trialPeriod:
+			edge, since = u.updateTrial(func(c *Choice) { c.Trial.Edge = true }), now
 		case now.Sub(begun) >= Patience:
-			u.giveUp(ctx, version, problem)
+			u.failTrial(ctx, version, problem)
 			return
 		}
 		select {
@@ -244,8 +248,9 @@ func (u *Upgrader) prove(ctx context.Context, version string) {
 	}
 }
 
-// change changes the choice while this program is on trial, and reports whether it could.
-func (u *Upgrader) change(change func(*Choice)) bool {
+// updateTrial applies change to the Choice if this process is still on trial. It returns false if
+// the store could not be updated.
+func (u *Upgrader) updateTrial(change func(*Choice)) bool {
 	p := u.deps.Process
 	_, err := p.Store.Change(func(c *Choice) {
 		if p.OnTrial(c) {
@@ -258,8 +263,8 @@ func (u *Upgrader) change(change func(*Choice)) bool {
 	return err == nil
 }
 
-func (u *Upgrader) settle(ctx context.Context, version string) {
-	if !u.change((*Choice).Settle) {
+func (u *Upgrader) passTrial(ctx context.Context, version string) {
+	if !u.updateTrial((*Choice).Settle) {
 		return
 	}
 	u.deps.Logger.Info("this version has proved itself", "version", version)
@@ -267,15 +272,15 @@ func (u *Upgrader) settle(ctx context.Context, version string) {
 	u.record(ctx, cluster.EventUpgraded, "jacod "+version+" runs, as a commit asked for")
 }
 
-// prune removes the programs that this node no longer needs.
+// prune removes the binaries that this node no longer needs.
 func (u *Upgrader) prune(keep ...string) {
 	if err := u.deps.Process.Store.Prune(keep...); err != nil {
 		u.deps.Logger.Warn("cannot remove unused versions", "error", err)
 	}
 }
 
-func (u *Upgrader) giveUp(ctx context.Context, version, problem string) {
-	if !u.change(func(c *Choice) { c.GiveUp(fmt.Sprintf("it had not proved itself after %s: %s", Patience, problem)) }) {
+func (u *Upgrader) failTrial(ctx context.Context, version, problem string) {
+	if !u.updateTrial(func(c *Choice) { c.GiveUp(fmt.Sprintf("it had not proved itself after %s: %s", Patience, problem)) }) {
 		return
 	}
 	u.deps.Logger.Error("this version is given up, and the one before takes over", "version", version, "reason", problem)
@@ -283,8 +288,8 @@ func (u *Upgrader) giveUp(ctx context.Context, version, problem string) {
 	<-ctx.Done()
 }
 
-// recordFailure removes the program of a failed upgrade and records the failure in the audit log,
-// once. It returns when to try again.
+// recordFailure removes the binary of a failed upgrade and records the failure in the audit log,
+// once. It returns the delay until the next attempt, or 0.
 func (u *Upgrader) recordFailure(ctx context.Context, choice *Choice) time.Duration {
 	failure := choice.GivenUp
 	if failure == nil || failure.Recorded {
@@ -292,7 +297,7 @@ func (u *Upgrader) recordFailure(ctx context.Context, choice *Choice) time.Durat
 	}
 	u.prune()
 	if !u.record(ctx, cluster.EventUpgradeFailed, fmt.Sprintf("jacod %s was given up: %s", failure.Version, failure.Reason)) {
-		return retryFirst
+		return minRetryDelay
 	}
 	if _, err := u.deps.Process.Store.Change(func(c *Choice) {
 		if c.GivenUp != nil {

@@ -16,16 +16,16 @@ import (
 	"github.com/jaco-sh/jaco/tests/rig/bubble"
 )
 
-// transport answers every request by itself.
+// transport is an http.RoundTripper that responds with the function's result.
 type transport func(*http.Request) string
 
 func (f transport) RoundTrip(r *http.Request) (*http.Response, error) {
 	return &http.Response{StatusCode: http.StatusOK, Status: "200 OK", Body: io.NopCloser(strings.NewReader(f(r))), Request: r}, nil
 }
 
-const answering = "#!/bin/sh\ncase \"$2\" in --*) echo 9;; *) echo jacod v2.0.0;; esac\n"
+const fakeJacod = "#!/bin/sh\ncase \"$2\" in --*) echo 9;; *) echo jacod v2.0.0;; esac\n"
 
-// node is a node alone: it leads, and it is always its turn.
+// node is the only node of a cluster, so it is the leader and it is always its turn.
 type node struct {
 	Deps
 	upgrader *Upgrader
@@ -50,7 +50,7 @@ func newNode(t *testing.T, store *Store, running string, want *desired.Upgrade) 
 			return in
 		},
 		Problem: func(context.Context) string { return n.problem }, Format: func() (uint32, error) { return 1, nil },
-		Download: Downloader{Transport: transport(func(*http.Request) string { return answering }), MaxSize: 1000, Timeout: time.Hour},
+		Download: Downloader{Transport: transport(func(*http.Request) string { return fakeJacod }), MaxSize: 1000, Timeout: time.Hour},
 		Record: func(_ context.Context, events []cluster.Event) error {
 			n.events = append(n.events, events...)
 			return nil
@@ -61,7 +61,8 @@ func newNode(t *testing.T, store *Store, running string, want *desired.Upgrade) 
 	return n
 }
 
-// run has the node work until it is replaced, or for some time, and returns how long it took.
+// run runs the Upgrader until it requests a replacement or most has passed. It returns the elapsed
+// time.
 func (n *node) run(t *testing.T, most time.Duration) time.Duration {
 	ctx, cancel := context.WithTimeout(t.Context(), most)
 	defer cancel()
@@ -77,7 +78,7 @@ func (n *node) run(t *testing.T, most time.Duration) time.Duration {
 func TestUpgrader(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		store := NewStore(t.TempDir(), atomicfile.Disk{})
-		want := release("v2.0.0", "https://example.com", answering)
+		want := release("v2.0.0", "https://example.com", fakeJacod)
 		old := newNode(t, store, "v1.0.0", want)
 		if old.run(t, time.Hour); !old.replaced {
 			t.Fatalf("the node stays: %+v", old.upgrader.Status())
@@ -90,15 +91,15 @@ func TestUpgrader(t *testing.T) {
 			t.Fatal(err)
 		}
 
-		next := newNode(t, store, "v2.0.0", nil) // the file names nothing any more
+		next := newNode(t, store, "v2.0.0", nil) // cluster.yaml no longer requests a version
 		if !next.upgrader.Status().OnTrial() {
 			t.Error("the first heartbeat does not speak of the trial")
 		}
-		next.run(t, proof-time.Second)
+		next.run(t, trialPeriod-time.Second)
 		if choice, _ := store.Load(); choice.Trial == nil {
 			t.Error("the trial ended early")
 		}
-		next.run(t, proof+edgeProof+2*time.Second)
+		next.run(t, trialPeriod+edgeTrialPeriod+2*time.Second)
 		if choice, _ := store.Load(); choice.Trial != nil || next.replaced || len(next.events) != 1 || next.events[0].Type != cluster.EventUpgraded {
 			t.Errorf("after the trial: %+v, %v", choice, next.events)
 		}
@@ -109,11 +110,11 @@ func TestUpgrader(t *testing.T) {
 	})
 }
 
-// TestEdgeIsOnTrialToo has an edge that does not start in the new version: all of it goes back.
+// If the edge does not start in the new version, the whole node rolls back.
 func TestEdgeIsOnTrialToo(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		store := NewStore(t.TempDir(), atomicfile.Disk{})
-		newNode(t, store, "v1.0.0", release("v2.0.0", "https://example.com", answering)).run(t, time.Hour)
+		newNode(t, store, "v1.0.0", release("v2.0.0", "https://example.com", fakeJacod)).run(t, time.Hour)
 		next := newNode(t, store, "v2.0.0", nil)
 		next.upgrader.deps.Problem = func(context.Context) string {
 			if choice, err := store.Load(); err == nil && choice.Settled() == "v2.0.0" {
@@ -131,14 +132,14 @@ func TestEdgeIsOnTrialToo(t *testing.T) {
 func TestUpgraderGivesUp(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		store := NewStore(t.TempDir(), atomicfile.Disk{})
-		want := release("v2.0.0", "https://example.com", answering)
+		want := release("v2.0.0", "https://example.com", fakeJacod)
 		newNode(t, store, "v1.0.0", want).run(t, time.Hour)
 		next := newNode(t, store, "v2.0.0", want)
 		next.problem = "the engine does not answer"
 		if took := next.run(t, time.Hour); !next.replaced || took < Patience || took > Patience+time.Minute {
 			t.Errorf("replaced is %v after %s", next.replaced, took)
 		}
-		for range 2 { // also after a restart it is told once, and not tried again
+		for range 2 { // even after a restart, the failure is recorded once and not retried
 			old := newNode(t, store, "v1.0.0", want)
 			old.events = next.events
 			old.run(t, time.Hour)
@@ -167,7 +168,7 @@ func TestUpgraderPrunesRejectedPrograms(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		store := NewStore(t.TempDir(), atomicfile.Disk{})
 		for _, version := range []string{"v3.0.0", "v3.0.1"} {
-			newNode(t, store, "v1.0.0", release(version, "https://example.com", answering)).run(t, time.Minute)
+			newNode(t, store, "v1.0.0", release(version, "https://example.com", fakeJacod)).run(t, time.Minute)
 			if _, err := os.Stat(store.Program(version)); err != nil {
 				t.Fatal(err)
 			}

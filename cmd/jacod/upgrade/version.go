@@ -7,14 +7,14 @@ import (
 	"github.com/Masterminds/semver/v3"
 )
 
-// described is what git calls a commit that lies some commits behind a tag.
-var described = regexp.MustCompile(`^(.+)-([0-9]+)-g[0-9a-f]+(-dirty)?$`)
+// gitDescribePattern matches the output of git describe for a commit after a tag.
+var gitDescribePattern = regexp.MustCompile(`^(.+)-([0-9]+)-g[0-9a-f]+(-dirty)?$`)
 
-// older reports whether one version is known to be older than another one. Of those that
-// cannot be compared, such as a bare commit, none is.
+// older reports whether version a is known to be older than b. It returns false if they cannot be
+// compared, as with a bare commit hash.
 func older(a, b string) bool {
-	first, behindFirst := split(a)
-	second, behindSecond := split(b)
+	first, commitsA := splitVersion(a)
+	second, commitsB := splitVersion(b)
 	v, err := semver.NewVersion(first)
 	if err != nil {
 		return false
@@ -26,18 +26,18 @@ func older(a, b string) bool {
 	if order := v.Compare(w); order != 0 {
 		return order < 0
 	}
-	return behindFirst < behindSecond
+	return commitsA < commitsB
 }
 
-// split takes apart a tag and how many commits lie behind it.
-func split(version string) (tag string, behind int) {
-	parts := described.FindStringSubmatch(version)
+// splitVersion splits a version into its tag and the number of commits since that tag.
+func splitVersion(version string) (tag string, commits int) {
+	parts := gitDescribePattern.FindStringSubmatch(version)
 	if parts == nil {
 		return version, 0
 	}
-	behind, err := strconv.Atoi(parts[2])
+	commits, err := strconv.Atoi(parts[2])
 	if err != nil {
 		return version, 0
 	}
-	return parts[1], behind
+	return parts[1], commits
 }
