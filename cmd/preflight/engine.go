@@ -8,42 +8,42 @@ import (
 	"strings"
 )
 
-// The oldest engine that the suites pass with.
+// The oldest Docker Engine version that passes the end-to-end suites.
 const (
 	engineMajor = 20
 	engineMinor = 10
 )
 
-// engine looks at whether there is one to run containers with.
-func engine(ctx context.Context, host *Host, node *Node) []Finding {
+// checkEngine checks that a supported Docker Engine is running, with live-restore enabled.
+func checkEngine(ctx context.Context, host *Host, node *Node) []Finding {
 	const check = "engine"
 	e, err := host.Engine(ctx, node.Engine)
 	switch {
-	case errors.Is(err, fs.ErrNotExist) && !installed(host):
-		return found(check, Fault, "apt-get install docker.io", "there is no Docker Engine on this machine; install one, on Debian and Ubuntu with")
+	case errors.Is(err, fs.ErrNotExist) && !engineInstalled(host):
+		return newFindings(check, Fault, "apt-get install docker.io", "there is no Docker Engine on this machine; install one, on Debian and Ubuntu with")
 	case errors.Is(err, fs.ErrPermission):
-		return found(check, Fault, "", "%s may not be opened by this user: run this as root", node.Engine)
+		return newFindings(check, Fault, "", "%s may not be opened by this user: run this as root", node.Engine)
 	case err != nil:
-		return found(check, Fault, "systemctl enable --now docker", "the engine does not answer at %s (%v); start it", node.Engine, err)
-	case old(e.Version):
-		return found(check, Fault, "", "Docker Engine %s is older than %d.%d: install a newer one", e.Version, engineMajor, engineMinor)
+		return newFindings(check, Fault, "systemctl enable --now docker", "the engine does not answer at %s (%v); start it", node.Engine, err)
+	case engineTooOld(e.Version):
+		return newFindings(check, Fault, "", "Docker Engine %s is older than %d.%d: install a newer one", e.Version, engineMajor, engineMinor)
 	}
-	all := found(check, OK, "", "Docker Engine %s answers at %s", e.Version, node.Engine)
-	if e.LiveRestore || e.Swarm.LocalNodeState == "active" { // a swarm excludes it
+	all := newFindings(check, OK, "", "Docker Engine %s answers at %s", e.Version, node.Engine)
+	if e.LiveRestore || e.Swarm.LocalNodeState == "active" { // swarm mode is incompatible with live-restore
 		return all
 	}
 	const file = "/etc/docker/daemon.json"
 	text, err := fs.ReadFile(host.Files, strings.TrimPrefix(file, "/"))
 	if err == nil && strings.TrimSpace(string(text)) != "" {
-		return append(all, found(check, Warning, "systemctl reload docker",
+		return append(all, newFindings(check, Warning, "systemctl reload docker",
 			`a restart of the engine stops all containers, as live-restore is off; add "live-restore": true to %s, and run`, file)...)
 	}
-	return append(all, found(check, Warning, `echo '{"live-restore": true}' > `+file+` && systemctl reload docker`,
+	return append(all, newFindings(check, Warning, `echo '{"live-restore": true}' > `+file+` && systemctl reload docker`,
 		"a restart of the engine stops all containers, as live-restore is off; run")...)
 }
 
-// installed says whether an engine's program is in one of its usual places.
-func installed(host *Host) bool {
+// engineInstalled reports whether dockerd exists in one of its usual locations.
+func engineInstalled(host *Host) bool {
 	for _, name := range []string{"usr/bin/dockerd", "usr/sbin/dockerd", "usr/local/bin/dockerd", "snap/bin/dockerd"} {
 		if _, err := fs.Stat(host.Files, name); err == nil {
 			return true
@@ -52,8 +52,9 @@ func installed(host *Host) bool {
 	return false
 }
 
-// old reads the first two numbers of a version; one that has none passes.
-func old(version string) bool {
+// engineTooOld reports whether version is below the minimum. It returns false if version cannot be
+// parsed.
+func engineTooOld(version string) bool {
 	first, rest, _ := strings.Cut(version, ".")
 	second, _, _ := strings.Cut(rest, ".")
 	major, err := strconv.Atoi(first)

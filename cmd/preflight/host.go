@@ -16,18 +16,17 @@ import (
 )
 
 const (
-	// commandTimeout bounds a program that is asked, engineTimeout the engine.
+	// commandTimeout limits an external command, and engineTimeout a request to the Docker Engine.
 	commandTimeout = 5 * time.Second
 	engineTimeout  = 5 * time.Second
 )
 
-// ThisHost is the machine that this process runs on. routes names those that share
-// addresses with a pool.
+// ThisHost returns the Host for the local machine. routes is used as Host.Routes.
 func ThisHost(routes func(netip.Prefix) ([]string, error)) Host {
-	return Host{Files: os.DirFS("/"), Command: command, Engine: askEngine, Routes: routes, ClockSynced: clockSynced}
+	return Host{Files: os.DirFS("/"), Command: runCommand, Engine: queryEngine, Routes: routes, ClockSynced: clockSynced}
 }
 
-func command(ctx context.Context, name string, args ...string) (string, error) {
+func runCommand(ctx context.Context, name string, args ...string) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, commandTimeout)
 	defer cancel()
 	out, err := exec.CommandContext(ctx, name, args...).Output()
@@ -37,8 +36,8 @@ func command(ctx context.Context, name string, args ...string) (string, error) {
 	return string(out), nil
 }
 
-// askEngine takes what every version of the engine's API has.
-func askEngine(ctx context.Context, address string) (Engine, error) {
+// queryEngine calls /info without an API version, so that it works with every Docker Engine.
+func queryEngine(ctx context.Context, address string) (Engine, error) {
 	ctx, cancel := context.WithTimeout(ctx, engineTimeout)
 	defer cancel()
 	network, at, ok := strings.Cut(address, "://")
@@ -68,8 +67,8 @@ func askEngine(ctx context.Context, address string) (Engine, error) {
 	return engine, nil
 }
 
-// clockSynced asks the kernel, whom whoever sets the clock by the network tells
-// (adjtimex(2)).
+// clockSynced reads the kernel's synchronization status, which NTP daemons maintain. See
+// adjtimex(2).
 func clockSynced() (bool, error) {
 	var state unix.Timex
 	if _, err := unix.Adjtimex(&state); err != nil {

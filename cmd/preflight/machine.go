@@ -11,8 +11,8 @@ import (
 	"strings"
 )
 
-// capabilities are those that the daemon and the edge cannot do without, by their bit
-// (capabilities(7)).
+// capabilities lists the capabilities that jacod and the edge require, with their bit numbers. See
+// capabilities(7).
 var capabilities = []struct {
 	bit  uint
 	name string
@@ -20,12 +20,12 @@ var capabilities = []struct {
 	{0, "CAP_CHOWN"}, {10, "CAP_NET_BIND_SERVICE"}, {12, "CAP_NET_ADMIN"}, {13, "CAP_NET_RAW"}, {19, "CAP_SYS_PTRACE"}, {21, "CAP_SYS_ADMIN"},
 }
 
-// rights looks at who this process is.
-func rights(_ context.Context, host *Host, _ *Node) []Finding {
+// checkRights checks that the process runs as root with the required capabilities.
+func checkRights(_ context.Context, host *Host, _ *Node) []Finding {
 	const check = "rights"
 	status, err := fs.ReadFile(host.Files, "proc/self/status")
 	if err != nil {
-		return found(check, Warning, "", "not known: %v", err)
+		return newFindings(check, Warning, "", "not known: %v", err)
 	}
 	fields := map[string][]string{}
 	for line := range strings.Lines(string(status)) {
@@ -34,7 +34,7 @@ func rights(_ context.Context, host *Host, _ *Node) []Finding {
 		}
 	}
 	if uid := fields["Uid"]; len(uid) > 1 && uid[1] != "0" {
-		return found(check, Fault, "sudo jaco bootstrap check", "jacod runs as root, and this is user %s, who does not see everything either; run", uid[1])
+		return newFindings(check, Fault, "sudo jaco bootstrap check", "jacod runs as root, and this is user %s, who does not see everything either; run", uid[1])
 	}
 	var missing []string
 	if effective := fields["CapEff"]; len(effective) == 1 {
@@ -46,38 +46,39 @@ func rights(_ context.Context, host *Host, _ *Node) []Finding {
 		}
 	}
 	if len(missing) > 0 {
-		return found(check, Warning, "", "root has no %s here, which the network of containers needs: run jacod edge on the machine itself, or in a container with --privileged", strings.Join(missing, ", "))
+		return newFindings(check, Warning, "", "root has no %s here, which the network of containers needs: run jacod edge on the machine itself, or in a container with --privileged", strings.Join(missing, ", "))
 	}
-	return found(check, OK, "", "root, with the capabilities that a node needs")
+	return newFindings(check, OK, "", "root, with the capabilities that a node needs")
 }
 
-// data looks at whether this program can go on with what is there.
-func data(_ context.Context, _ *Host, node *Node) []Finding {
+// checkData checks that this version can read the data directory.
+func checkData(_ context.Context, _ *Host, node *Node) []Finding {
 	if node.Data != nil {
-		return found("data", Fault, "", "%v", node.Data)
+		return newFindings("data", Fault, "", "%v", node.Data)
 	}
-	return found("data", OK, "", "this version can work with %s", node.DataDir)
+	return newFindings("data", OK, "", "this version can work with %s", node.DataDir)
 }
 
-// address looks at how other nodes reach this one.
-func address(_ context.Context, _ *Host, node *Node) []Finding {
+// checkAddress checks the address at which other nodes reach this node.
+func checkAddress(_ context.Context, _ *Host, node *Node) []Finding {
 	const check = "address"
 	if node.Known.IsValid() {
 		if !node.Here {
-			return found(check, Fault, "", "the cluster knows this node by %s, and no interface has that address: give it back to the machine, or replace the node (docs/operations.md)", node.Known)
+			return newFindings(check, Fault, "", "the cluster knows this node by %s, and no interface has that address: give it back to the machine, or replace the node (docs/operations.md)", node.Known)
 		}
-		return found(check, OK, "", "other nodes reach this one at %s", node.Known)
+		return newFindings(check, OK, "", "other nodes reach this one at %s", node.Known)
 	}
 	if node.AddressProblem != nil {
-		return found(check, Fault, "", "%v", node.AddressProblem)
+		return newFindings(check, Fault, "", "%v", node.AddressProblem)
 	}
-	return found(check, OK, "", "other nodes are to reach this one at %s; set advertise_address in %s for another", node.Address, node.ConfigFile)
+	return newFindings(check, OK, "", "other nodes are to reach this one at %s; set advertise_address in %s for another", node.Address, node.ConfigFile)
 }
 
-// pools are tried in turn where the default one is taken.
+// pools are the candidates that FreePool tries, in order.
 var pools = []string{"10.64.0.0/10", "10.128.0.0/10", "10.192.0.0/10", "10.0.0.0/10", "172.16.0.0/12", "192.168.0.0/16", "10.240.0.0/12", "10.112.0.0/12", "10.224.0.0/16"}
 
-// FreePool is a prefix for containers that no route of the host overlaps.
+// FreePool returns an address pool for containers that overlaps none of the host's routes, and
+// whether it found one.
 func FreePool(routes func(netip.Prefix) ([]string, error)) (netip.Prefix, bool) {
 	for _, text := range pools {
 		candidate := netip.MustParsePrefix(text)
@@ -88,41 +89,41 @@ func FreePool(routes func(netip.Prefix) ([]string, error)) (netip.Prefix, bool) 
 	return netip.Prefix{}, false
 }
 
-// pool looks for routes that lead elsewhere with the addresses of containers.
-func pool(_ context.Context, host *Host, node *Node) []Finding {
+// checkPool checks for host routes that overlap the containers' address pool.
+func checkPool(_ context.Context, host *Host, node *Node) []Finding {
 	const check = "pool"
 	conflicts, err := host.Routes(node.Pool)
 	if err != nil {
-		return found(check, Warning, "", "the routes of this machine are not known: %v", err)
+		return newFindings(check, Warning, "", "the routes of this machine are not known: %v", err)
 	}
 	if len(conflicts) == 0 {
-		return found(check, OK, "", "containers get addresses of %s, which nothing else here uses", node.Pool)
+		return newFindings(check, OK, "", "containers get addresses of %s, which nothing else here uses", node.Pool)
 	}
 	text := "the addresses of containers, " + node.Pool.String() + ", are used here otherwise: " + strings.Join(conflicts, ", ")
 	if free, ok := FreePool(host.Routes); ok && !node.Fixed {
-		return found(check, Warning, "jaco bootstrap init --pool "+free.String(), "%s; init takes a free pool by itself, which is", text)
+		return newFindings(check, Warning, "jaco bootstrap init --pool "+free.String(), "%s; init takes a free pool by itself, which is", text)
 	}
-	return found(check, Fault, "", "%s; take these routes away, or form the cluster with another --pool", text)
+	return newFindings(check, Fault, "", "%s; take these routes away, or form the cluster with another --pool", text)
 }
 
-// clock looks at whether the time is kept right: claims are judged by it.
-func clock(_ context.Context, host *Host, _ *Node) []Finding {
+// checkClock checks that the clock is synchronized, because claims are verified against it.
+func checkClock(_ context.Context, host *Host, _ *Node) []Finding {
 	const check = "clock"
 	switch synced, err := host.ClockSynced(); {
 	case err != nil:
-		return found(check, Warning, "", "not known whether something keeps the clock right: %v", err)
+		return newFindings(check, Warning, "", "not known whether something keeps the clock right: %v", err)
 	case !synced:
-		return found(check, Warning, "timedatectl set-ntp true", "nothing keeps this machine's clock right, and a node that is 5 minutes off refuses honest commits; run")
+		return newFindings(check, Warning, "timedatectl set-ntp true", "nothing keeps this machine's clock right, and a node that is 5 minutes off refuses honest commits; run")
 	}
-	return found(check, OK, "", "synchronised")
+	return newFindings(check, OK, "", "synchronised")
 }
 
-// ports looks at who has the node's ports.
-func ports(_ context.Context, host *Host, node *Node) []Finding {
+// checkPorts checks that no other process uses the node's ports.
+func checkPorts(_ context.Context, host *Host, node *Node) []Finding {
 	const check = "port"
 	var all []Finding
 	var free []string
-	var owners map[string]string // by the sockets' inodes; read once, and only if needed
+	var owners map[string]string // by socket inode; loaded on first use
 	for _, port := range node.Ports {
 		name := port.Protocol + " " + port.Address.String()
 		socket, taken := listening(host.Files, port)
@@ -136,22 +137,23 @@ func ports(_ context.Context, host *Host, node *Node) []Finding {
 		owner := owners[socket]
 		// After an upgrade the edge still runs from the old file, which may be jacod-1.2.
 		if strings.HasPrefix(owner, "jacod") || owner != "" && owner == ownName(host.Files) || owner == "" && port.Protocol == "udp" && hasInterface(host.Files, node.Interface) {
-			free = append(free, name) // its own
+			free = append(free, name) // used by this node itself
 			continue
 		}
 		text := name + ": address already in use by " + cmp.Or(owner, "another process (as root, ss -tulnp says which)") + ", and " + port.For + " needs it: stop that one"
 		if port.Setting != "" {
 			text += ", or set " + port.Setting + " in " + node.ConfigFile
 		}
-		all = append(all, found(check, port.Need, "", "%s", text)...)
+		all = append(all, newFindings(check, port.Need, "", "%s", text)...)
 	}
 	if len(free) > 0 {
-		all = append(all, found(check, OK, "", "free, or this node's own: %s", strings.Join(free, ", "))...)
+		all = append(all, newFindings(check, OK, "", "free, or this node's own: %s", strings.Join(free, ", "))...)
 	}
 	return all
 }
 
-// ownName is that of this program, which somebody may have given another file's.
+// ownName returns the name of the current process, which differs from "jacod" if the binary was
+// renamed.
 func ownName(files fs.FS) string {
 	name, err := fs.ReadFile(files, "proc/self/comm")
 	if err != nil {
@@ -165,8 +167,7 @@ func hasInterface(files fs.FS, name string) bool {
 	return err == nil
 }
 
-// listening finds a socket that is in the way of a port (proc_pid_net(5)); it returns
-// its inode.
+// listening returns the inode of a socket that conflicts with port. See proc_pid_net(5).
 func listening(files fs.FS, port Port) (inode string, taken bool) {
 	for _, name := range []string{port.Protocol, port.Protocol + "6"} {
 		text, err := fs.ReadFile(files, "proc/net/"+name)
@@ -188,8 +189,8 @@ func listening(files fs.FS, port Port) (inode string, taken bool) {
 	return "", false
 }
 
-// parseSocket reads "0100007F:1BA8": words of the address in the machine's order, which
-// is little-endian wherever jacod runs, and the port.
+// parseSocket parses an address from /proc/net, such as "0100007F:1BA8". The address consists of
+// 32-bit words in host byte order, which is little-endian on all supported platforms.
 func parseSocket(text string) (netip.AddrPort, bool) {
 	address, port, _ := strings.Cut(text, ":")
 	number, err := strconv.ParseUint(port, 16, 16)
@@ -208,8 +209,8 @@ func parseSocket(text string) (netip.AddrPort, bool) {
 	return netip.AddrPortFrom(at.Unmap(), uint16(number)), ok
 }
 
-// socketOwners names the programs that have sockets, by inode. What this process may not
-// see is not among them, nor what the kernel has.
+// socketOwners maps socket inodes to process names. It omits kernel sockets and processes that this
+// process may not inspect.
 func socketOwners(files fs.FS) map[string]string {
 	owners := map[string]string{}
 	descriptors, err := fs.Glob(files, "proc/[0-9]*/fd/*")

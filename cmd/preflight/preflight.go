@@ -1,7 +1,8 @@
-// Package preflight looks at a machine for what keeps a node from working on it, and
-// names the command that mends it. Each check is a function of a Host, which tests
-// make of files and answers, and of a Node: what the node's configuration asks for.
-// Nothing here changes the machine.
+// Package preflight checks a machine for problems that would keep a node from working, and suggests
+// commands that fix them. It never changes the machine.
+//
+// Each check takes a Host, which tests can fake, and a Node, which describes the node's
+// configuration.
 package preflight
 
 import (
@@ -15,30 +16,30 @@ import (
 	"time"
 )
 
-// Level is how bad a finding is.
+// Level is the severity of a finding.
 type Level string
 
 const (
-	// OK is a finding that needs nothing.
+	// OK means that no action is needed.
 	OK Level = "ok"
-	// Warning is one that a node works with, less well or not in every cluster.
+	// Warning means that the node works, but with limitations or not in every cluster.
 	Warning Level = "warning"
-	// Fault is one that a node cannot work with.
+	// Fault means that the node cannot work.
 	Fault Level = "error"
 )
 
-// Finding is what one check found.
+// Finding is one result of a check.
 type Finding struct {
 	Check string `json:"check"` // rights, engine, port, firewall, address, pool, clock, data, server
 	Level Level  `json:"level"`
 	Text  string `json:"text"`
-	// Command mends it; "" where there is nothing to mend, or no command that does.
+	// Command is a shell command that fixes the problem, or "" if there is none.
 	Command string `json:"command"`
-	// Others says that other nodes suffer from it.
+	// Others is true if the problem affects other nodes.
 	Others bool `json:"-"`
 }
 
-// OtherNodes are whom a Port's From names where they are those who come to it.
+// OtherNodes is the value of Port.From for ports that other nodes connect to.
 const OtherNodes = "other nodes"
 
 // String implements fmt.Stringer.
@@ -49,21 +50,21 @@ func (f Finding) String() string {
 	return f.Text + ": " + f.Command
 }
 
-// Host is the machine.
+// Host gives the checks access to the machine.
 type Host struct {
-	Files fs.FS // from its root directory
-	// Command runs a program and returns what it printed; the error wraps
-	// exec.ErrNotFound where there is none of that name.
+	Files fs.FS // the root file system
+	// Command runs a program and returns its output. The error wraps exec.ErrNotFound if the
+	// program does not exist.
 	Command func(ctx context.Context, name string, args ...string) (string, error)
-	// Engine asks the engine at an address (jacod.yaml's) who it is.
+	// Engine queries the Docker Engine at the given address.
 	Engine func(ctx context.Context, address string) (Engine, error)
-	// Routes names the routes that share addresses with a pool.
+	// Routes describes the routes that overlap pool.
 	Routes func(pool netip.Prefix) ([]string, error)
-	// ClockSynced says whether something keeps the clock right.
+	// ClockSynced reports whether the system clock is synchronized, for example by NTP.
 	ClockSynced func() (bool, error)
 }
 
-// Engine is what a container engine says of itself.
+// Engine holds the fields of Docker's /info response that the checks use.
 type Engine struct {
 	Version     string `json:"ServerVersion"`
 	LiveRestore bool   `json:"LiveRestoreEnabled"`
@@ -72,64 +73,64 @@ type Engine struct {
 	} `json:"Swarm"`
 }
 
-// Port is one that the node listens on.
+// Port is a port that the node listens on.
 type Port struct {
 	Protocol string // tcp or udp
 	Address  netip.AddrPort
-	Setting  string // of jacod.yaml; "" where none moves it
-	Need     Level  // of the finding when somebody else has it
-	For      string // what is missing without it
-	From     string // who comes to it from other machines; "" for nobody
+	Setting  string // jacod.yaml field that changes the port; "" if it is fixed
+	Need     Level  // severity if another process uses the port
+	For      string // feature that needs the port
+	From     string // remote clients of the port; "" if there are none
 }
 
-// Node is what the checks hold the machine against.
+// Node describes the node's configuration and state, against which the machine is checked.
 type Node struct {
 	ConfigFile string
-	Engine     string // its address
-	Interface  string // WireGuard's
+	Engine     string // Docker Engine address
+	Interface  string // WireGuard interface name
 	Ports      []Port
-	// Address is what the node advertises, or AddressProblem why there is none.
+	// Address is the address to advertise. AddressProblem is set if there is none.
 	Address        netip.Addr
 	AddressProblem error
-	// Known is the address by which the cluster knows the node; the zero one before
-	// it is a member. Here says whether an interface has it.
+	// Known is the address that the cluster has recorded for the node, or the zero Addr if the node
+	// is not a member yet. Here is true if a local interface has that address.
 	Known netip.Addr
 	Here  bool
-	// Pool is where the addresses of containers come from. Fixed says that it is the
-	// cluster's already, or was asked for.
+	// Pool is the address range for containers. Fixed is true if the cluster already uses it or the
+	// user requested it.
 	Pool  netip.Prefix
 	Fixed bool
-	// Server is a member that the node is to join by; nil for none.
+	// Server is the member through which the node will join, or nil.
 	Server *Server
-	// Data is why this program cannot read the data directory; nil when it can.
+	// Data is the reason why this version cannot read DataDir, or nil if it can.
 	DataDir string
 	Data    error
 }
 
-// Server is a member, as the machine sees it and is seen by it.
+// Server is the result of contacting a cluster member.
 type Server struct {
 	Address string // host:port
-	Problem error  // why it does not answer as one
-	// Asked says that the member was asked for the rest, which takes a join token.
+	Problem error  // why the member could not be contacted
+	// Asked is true if the fields below were queried, which requires a join token.
 	Asked  bool
 	Behind time.Duration // how far this machine's clock is behind the member's
-	Seen   string        // the address that this machine comes from; "" for a member that does not say
-	// Unreached is why the member gets no connection to the control port there.
+	Seen   string        // this machine's address as the member sees it; "" if the member is too old to report it
+	// Unreached is why the member could not connect back to this machine's control port, or "".
 	Unreached string
 }
 
-// Run makes all checks, in an order that has what explains others first.
+// Run runs all checks. Checks whose failure can explain other failures come first.
 func Run(ctx context.Context, host Host, node Node) []Finding {
 	var all []Finding
 	for _, check := range []func(context.Context, *Host, *Node) []Finding{
-		rights, data, engine, ports, address, pool, firewall, clock, server,
+		checkRights, checkData, checkEngine, checkPorts, checkAddress, checkPool, checkFirewall, checkClock, checkServer,
 	} {
 		all = append(all, check(ctx, &host, &node)...)
 	}
 	return all
 }
 
-// Err is what a node cannot work with, in one error; nil when there is nothing.
+// Err joins all findings of level Fault into one error. It returns nil if there are none.
 func Err(findings []Finding) error {
 	var errs []error
 	for _, f := range findings {
@@ -140,8 +141,8 @@ func Err(findings []Finding) error {
 	return errors.Join(errs...)
 }
 
-// ForOthers is what the rest of the cluster is to know of this machine; "" when there is
-// nothing. How the engine stands, each node says anyway.
+// ForOthers summarizes the findings to report to the cluster, or returns "" if there are none. It
+// omits engine findings, because every node reports its engine's state separately.
 func ForOthers(findings []Finding) string {
 	var texts []string
 	for _, f := range findings {
@@ -152,17 +153,17 @@ func ForOthers(findings []Finding) string {
 	return strings.Join(texts, "; ")
 }
 
-// Text is one line a finding.
+// Text formats findings as a table with one line each.
 func Text(findings []Finding) string {
 	var b strings.Builder
 	w := tabwriter.NewWriter(&b, 0, 0, 2, ' ', 0)
 	for _, f := range findings {
 		fmt.Fprintf(w, "%s\t%s\t%s\n", f.Level, f.Check, f)
 	}
-	_ = w.Flush() // to memory
+	_ = w.Flush() // writing to memory cannot fail
 	return b.String()
 }
 
-func found(check string, level Level, command, format string, args ...any) []Finding {
+func newFindings(check string, level Level, command, format string, args ...any) []Finding {
 	return []Finding{{Check: check, Level: level, Text: fmt.Sprintf(format, args...), Command: command}}
 }

@@ -22,14 +22,14 @@ const (
 	tcpHead    = "  sl  local_address rem_address   st tx_queue rx_queue tr tm->when retrnsmt   uid  timeout inode\n"
 )
 
-// socketLine is one of /proc/net/tcp and its like.
+// socketLine returns a line in the format of /proc/net/tcp.
 func socketLine(local, state, inode string) string {
 	return "   0: " + local + " 00000000:0000 " + state + " 00000000:00000000 00:00000000 00000000     0        0 " + inode + " 1 0 100 0 0 10 0\n"
 }
 
 func file(text string) *fstest.MapFile { return &fstest.MapFile{Data: []byte(text)} }
 
-// goodHost is a machine on which every check is content.
+// goodHost returns a machine that passes every check.
 func goodHost() (Host, Node) {
 	host := Host{
 		Files: fstest.MapFS{"proc/self/status": file(rootStatus), "proc/net/tcp": file(tcpHead)},
@@ -71,16 +71,16 @@ func TestGoodHost(t *testing.T) {
 	}
 }
 
-// TestFindings changes one thing of a good machine at a time.
+// TestFindings changes one property of a good machine at a time.
 func TestFindings(t *testing.T) {
-	put := func(files ...string) func(*Host, *Node) { // path, text, …
+	put := func(files ...string) func(*Host, *Node) { // alternating paths and contents
 		return func(host *Host, _ *Node) {
 			for i := 0; i < len(files); i += 2 {
 				host.Files.(fstest.MapFS)[files[i]] = file(files[i+1])
 			}
 		}
 	}
-	engineSays := func(e Engine, err error) func(*Host, *Node) {
+	withEngine := func(e Engine, err error) func(*Host, *Node) {
 		return func(host *Host, _ *Node) {
 			host.Engine = func(context.Context, string) (Engine, error) { return e, err }
 		}
@@ -89,19 +89,19 @@ func TestFindings(t *testing.T) {
 	for _, test := range []struct {
 		name   string
 		change func(*Host, *Node)
-		want   string // "level check: text: command", with … for what does not matter; lines
+		want   string // one "level check: text: command" per line; … matches anything
 	}{
 		{"not root", put("proc/self/status", "Uid:\t1000\t1000\t1000\t1000\n"), "error rights: …user 1000…: sudo jaco bootstrap check"},
 		{"root of a container", put("proc/self/status", "Uid:\t0\t0\t0\t0\nCapEff:\t00000000a80425fb\n"), "warning rights: root has no CAP_NET_ADMIN, CAP_SYS_PTRACE, CAP_SYS_ADMIN here…"},
 		{"newer data", func(_ *Host, n *Node) { n.Data = errors.New("written by jacod v9") }, "error data: written by jacod v9"},
 
-		{"no engine", engineSays(Engine{}, fs.ErrNotExist), "error engine: there is no Docker Engine…: apt-get install docker.io"},
-		{"engine is down", func(h *Host, n *Node) { engineSays(Engine{}, fs.ErrNotExist)(h, n); put("usr/sbin/dockerd", "")(h, n) }, "error engine: the engine does not answer…: systemctl enable --now docker"},
-		{"engine of others", engineSays(Engine{}, fs.ErrPermission), "error engine: …run this as root"},
-		{"old engine", engineSays(Engine{Version: "19.03.15", LiveRestore: true}, nil), "error engine: Docker Engine 19.03.15 is older than 20.10…"},
-		{"live-restore is off", engineSays(Engine{Version: "20.10.24+dfsg1"}, nil), `warning engine: …live-restore is off; run: echo '{"live-restore": true}' > /etc/docker/daemon.json && systemctl reload docker`},
+		{"no engine", withEngine(Engine{}, fs.ErrNotExist), "error engine: there is no Docker Engine…: apt-get install docker.io"},
+		{"engine is down", func(h *Host, n *Node) { withEngine(Engine{}, fs.ErrNotExist)(h, n); put("usr/sbin/dockerd", "")(h, n) }, "error engine: the engine does not answer…: systemctl enable --now docker"},
+		{"engine of others", withEngine(Engine{}, fs.ErrPermission), "error engine: …run this as root"},
+		{"old engine", withEngine(Engine{Version: "19.03.15", LiveRestore: true}, nil), "error engine: Docker Engine 19.03.15 is older than 20.10…"},
+		{"live-restore is off", withEngine(Engine{Version: "20.10.24+dfsg1"}, nil), `warning engine: …live-restore is off; run: echo '{"live-restore": true}' > /etc/docker/daemon.json && systemctl reload docker`},
 		{"other settings are there", func(h *Host, n *Node) {
-			engineSays(Engine{Version: "20.10.24"}, nil)(h, n)
+			withEngine(Engine{Version: "20.10.24"}, nil)(h, n)
 			put("etc/docker/daemon.json", `{"log-driver": "journald"}`)(h, n)
 		}, `warning engine: …add "live-restore": true to /etc/docker/daemon.json, and run: systemctl reload docker`},
 
@@ -148,9 +148,9 @@ func TestFindings(t *testing.T) {
 			tuple+"tcp 7000,80 0.0.0.0/0 any 0.0.0.0/0 in\n### tuple ### route:allow udp 51820 0.0.0.0/0 any 0.0.0.0/0 in\n### tuple ### deny udp 51820 0.0.0.0/0 any 0.0.0.0/0 in\n"),
 			"warning firewall: ufw …51820/udp; run: ufw allow 51820/udp"},
 		{"ufw accepts by default", put("etc/ufw/ufw.conf", "ENABLED=yes\n", "etc/default/ufw", "DEFAULT_INPUT_POLICY=\"ACCEPT\"\n"), ""},
-		{"firewalld", firewalldSays("  services: ssh http\n  ports: 7000/tcp\n"),
+		{"firewalld", withFirewalld("  services: ssh http\n  ports: 7000/tcp\n"),
 			"warning firewall: firewalld is active and does not let other nodes in at 51820/udp; run: firewall-cmd --permanent --add-port=51820/udp && firewall-cmd --reload"},
-		{"firewalld lets them in", firewalldSays("  target: default\n  ports: 7000/tcp 50000-60000/udp 80/tcp\n"), ""},
+		{"firewalld lets them in", withFirewalld("  target: default\n  ports: 7000/tcp 50000-60000/udp 80/tcp\n"), ""},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			host, node := goodHost()
@@ -169,7 +169,7 @@ func TestFindings(t *testing.T) {
 	}
 }
 
-// matches compares with a text in which … stands for anything.
+// matches reports whether text matches the pattern want, in which … matches anything.
 func matches(text, want string) bool {
 	parts := strings.Split(want, "…")
 	if !strings.HasPrefix(text, parts[0]) || !strings.HasSuffix(text, parts[len(parts)-1]) {
@@ -185,7 +185,7 @@ func matches(text, want string) bool {
 	return true
 }
 
-// routesTo has routes to prefixes, as in "10.64.0.0/16 via eth0".
+// routesTo returns a Host.Routes function for routes such as "10.64.0.0/16 via eth0".
 func routesTo(routes ...string) func(netip.Prefix) ([]string, error) {
 	return func(pool netip.Prefix) ([]string, error) {
 		return slices.DeleteFunc(slices.Clone(routes), func(route string) bool {
@@ -202,7 +202,7 @@ func toServer(s Server) func(*Host, *Node) {
 	}
 }
 
-func firewalldSays(zone string) func(*Host, *Node) {
+func withFirewalld(zone string) func(*Host, *Node) {
 	return func(host *Host, _ *Node) {
 		host.Files.(fstest.MapFS)["proc/77/comm"] = file("firewalld\n")
 		host.Command = func(context.Context, string, ...string) (string, error) { return "public (active)\n" + zone, nil }
@@ -224,9 +224,9 @@ func TestForOthers(t *testing.T) {
 	}
 }
 
-func TestAskEngine(t *testing.T) {
+func TestQueryEngine(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "engine.sock")
-	if _, err := askEngine(t.Context(), "unix://"+path); !errors.Is(err, fs.ErrNotExist) {
+	if _, err := queryEngine(t.Context(), "unix://"+path); !errors.Is(err, fs.ErrNotExist) {
 		t.Errorf("without an engine: %v", err)
 	}
 	listener, err := net.Listen("unix", path)
@@ -242,7 +242,7 @@ func TestAskEngine(t *testing.T) {
 	})}
 	go func() { _ = server.Serve(listener) }()
 	defer server.Close()
-	got, err := askEngine(t.Context(), "unix://"+path)
+	got, err := queryEngine(t.Context(), "unix://"+path)
 	if err != nil || got.Version != "27.1.1" || !got.LiveRestore || got.Swarm.LocalNodeState != "inactive" {
 		t.Errorf("%+v, %v", got, err)
 	}
