@@ -1,15 +1,15 @@
-// Package version says which version a program of this module is, however it was
-// built.
+// Package version determines the version of a JACO binary, however it was built.
 package version
 
 import "runtime/debug"
 
-// Unknown is the version of a build that nothing names one for: a test's, or one
-// outside of a repository.
+// Unknown is the version of a build without version information, such as a test binary or a build
+// outside a repository.
 const Unknown = "devel"
 
-// Of is what the linker was told (-X main.version), else the module's version that
-// the go command recorded: that of `go install …@VERSION`, or of the checkout.
+// Of returns the version that was set at link time (-X main.version). If there is none, it returns
+// the module version that the go command recorded, from "go install …@VERSION" or from the
+// checkout.
 func Of(linked string, read func() (*debug.BuildInfo, bool)) string {
 	if linked != "" && linked != Unknown {
 		return linked
