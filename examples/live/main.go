@@ -1,13 +1,12 @@
-// Command live is a page and the API behind it, to be looked at while it is
-// updated: the page shows which replica answers, and hears from one by a
-// websocket all the time.
+// Command live is a web page and its API, for watching a rollout. The page shows which replica
+// responds, and keeps a WebSocket open to one of them.
 //
-//	live web         the page, at /
-//	live api         GET /hello    who answers, as JSON
-//	                 GET /ticks    a websocket: the same, every second
-//	live -probe URL  one request; status 0 when it was answered with 200
+//	live web         serve the page at /
+//	live api         GET /hello  the replica's name and message, as JSON
+//	             GET /ticks  the same over a WebSocket, once per second
+//	live -probe URL  send one request; exit with 0 if the status is 200
 //
-// Both listen on port 8080, or on PORT, and answer GET /healthz.
+// Both servers listen on PORT (default 8080) and serve GET /healthz.
 package main
 
 import (
@@ -31,11 +30,11 @@ import (
 //go:embed index.html
 var page []byte
 
-// interval is between two messages of a websocket.
+// interval is the time between two WebSocket messages.
 const interval = time.Second
 
-// grace is how long requests in flight have when the program is told to stop:
-// less than stop_grace_period in compose.yaml.
+// grace is how long requests in flight may take after SIGTERM. It must be less than
+// stop_grace_period in compose.yaml.
 const grace = 8 * time.Second
 
 func main() {
@@ -61,8 +60,8 @@ func run(ctx context.Context, args []string) error {
 	return errors.New("usage: live web | api | -probe URL")
 }
 
-// listen serves until the context ends, lets requests in flight end, and waits
-// for the rest.
+// listen serves handler until ctx is done, shuts down gracefully, and then calls rest to wait for
+// any remaining work.
 func listen(ctx context.Context, handler http.Handler, rest func()) error {
 	port := os.Getenv("PORT")
 	if port == "" {
@@ -88,7 +87,7 @@ func serve(ctx context.Context, l net.Listener, handler http.Handler, rest func(
 	limited, cancel := context.WithTimeout(context.WithoutCancel(ctx), grace)
 	defer cancel()
 	err := server.Shutdown(limited)
-	<-served //nolint:errcheck // that it was shut down
+	<-served //nolint:errcheck // always http.ErrServerClosed
 	rest()
 	if err != nil {
 		return fmt.Errorf("stop: %w", err)
@@ -100,7 +99,7 @@ func web() http.Handler {
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /{$}", func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Content-Type", "text/html; charset=utf-8")
-		_, _ = w.Write(page) // who has left misses nothing
+		_, _ = w.Write(page) // the client may have disconnected
 	})
 	mux.HandleFunc("GET /healthz", healthy)
 	return mux
@@ -108,9 +107,9 @@ func web() http.Handler {
 
 func healthy(w http.ResponseWriter, _ *http.Request) { _, _ = fmt.Fprintln(w, "ok") }
 
-// api answers for one replica.
+// api serves the API of one replica.
 type api struct {
-	stopping context.Context //nolint:containedctx // it is the program's: http.Server knows nothing of websockets
+	stopping context.Context //nolint:containedctx // signals shutdown to WebSockets, which http.Server does not track
 	sockets  sync.WaitGroup
 }
 
@@ -118,39 +117,40 @@ func (a *api) handler() http.Handler {
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /hello", func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Content-Type", "application/json")
-		_ = json.NewEncoder(w).Encode(says())
+		_ = json.NewEncoder(w).Encode(newMessage())
 	})
 	mux.HandleFunc("GET /ticks", a.ticks)
 	mux.HandleFunc("GET /healthz", healthy)
 	return mux
 }
 
-// message is what the API says.
+// message is the API's response.
 type message struct {
 	Message string    `json:"message"`
 	Replica string    `json:"replica"` // the container's host name
 	Time    time.Time `json:"time"`
 }
 
-func says() message {
-	host, _ := os.Hostname() // without one the page shows none
+func newMessage() message {
+	host, _ := os.Hostname() // on error the page shows no name
 	return message{Message: os.Getenv("MESSAGE"), Replica: host, Time: time.Now()}
 }
 
-// ticks tells a client that the replica stops, so that it connects to another.
+// ticks sends a message over a WebSocket every second. On shutdown it sends a close frame, so that
+// the client reconnects to another replica.
 func (a *api) ticks(w http.ResponseWriter, r *http.Request) {
 	a.sockets.Add(1)
 	defer a.sockets.Done()
 	conn, err := websocket.Accept(w, r, nil)
 	if err != nil {
-		return // it is answered
+		return // Accept has written the error response
 	}
 	defer func() { _ = conn.CloseNow() }()
 	left := conn.CloseRead(context.WithoutCancel(r.Context()))
 	tick := time.NewTicker(interval)
 	defer tick.Stop()
 	for {
-		if err := wsjson.Write(left, conn, says()); err != nil {
+		if err := wsjson.Write(left, conn, newMessage()); err != nil {
 			return
 		}
 		select {

@@ -16,7 +16,7 @@ import (
 	"github.com/jaco-sh/jaco/desired"
 )
 
-// TestFleet has the files to copy compile as a cluster would compile them.
+// TestFleet checks that the example fleet files compile as they would in a cluster.
 func TestFleet(t *testing.T) {
 	const fleet = "../ingress"
 	data, err := os.ReadFile(fleet + "/cluster.yaml")
@@ -43,7 +43,7 @@ func TestFleet(t *testing.T) {
 	}
 }
 
-// TestStop holds a websocket open and wants to be told when the replica stops.
+// An open WebSocket gets a close frame when the replica stops.
 func TestStop(t *testing.T) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {

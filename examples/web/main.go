@@ -1,18 +1,19 @@
-// Command web is the service that the demo and the end-to-end suites deploy: a
-// small HTTP server that says who it is, and that fails on request.
+// Command web is the service that the demo and the end-to-end suites deploy. It is a small HTTP
+// server that reports its version and host name, and can be configured to fail. It reads these
+// environment variables:
 //
-//	PORT          port to listen on (default 8080)
-//	MESSAGE       first line of the answer (default "hello")
-//	MESSAGE_FILE  a file with the first line, instead of MESSAGE
-//	VERSION       set by the image; printed in the answer
-//	START_DELAY   seconds to wait before listening (default 0)
-//	UNHEALTHY     "yes": /healthz answers 503 from the start
-//	FAIL_HEALTH_AFTER  seconds after which /healthz answers 503
-//	EXIT_AFTER    seconds after which the process ends by itself
-//	EXIT_CODE     its status then (default 1)
+//	PORT               port to listen on (default 8080)
+//	MESSAGE            first line of the response (default "hello")
+//	MESSAGE_FILE       file with the first line; overrides MESSAGE
+//	VERSION            set by the image; included in the response
+//	START_DELAY        seconds to wait before listening (default 0)
+//	UNHEALTHY          if "yes", /healthz always returns 503
+//	FAIL_HEALTH_AFTER  seconds after which /healthz returns 503
+//	EXIT_AFTER         seconds after which the process exits
+//	EXIT_CODE          exit status for EXIT_AFTER (default 1)
 //
-// "web -probe URL" makes one request and ends with status 0 when it was
-// answered with 200: a healthcheck for an image that has no shell.
+// "web -probe URL" sends one request and exits with 0 if the status is 200. It serves as the health
+// check for an image without a shell.
 package main
 
 import (
@@ -61,8 +62,7 @@ func probe(ctx context.Context, url string) int {
 	return 0
 }
 
-// run serves until the context ends or EXIT_AFTER has passed, and returns the
-// status to end with.
+// run serves until ctx is done or EXIT_AFTER has passed, and returns the exit status.
 func run(ctx context.Context, env func(string) string) (int, error) {
 	if !wait(ctx, seconds(env, "START_DELAY", 0)) {
 		return 0, nil
@@ -87,7 +87,7 @@ func run(ctx context.Context, env func(string) string) (int, error) {
 			code = n
 		}
 	}
-	// Requests in flight are answered, new ones refused.
+	// Finish the requests in flight and refuse new ones.
 	grace, cancel := context.WithTimeout(context.WithoutCancel(ctx), 2*time.Second)
 	defer cancel()
 	if err := srv.Shutdown(grace); err != nil {
@@ -122,7 +122,7 @@ func handler(env func(string) string, start time.Time) http.Handler {
 	return mux
 }
 
-// message is what the service has to say, as a secret or not.
+// message returns the first line of the response, from MESSAGE_FILE or MESSAGE.
 func message(env func(string) string) (string, error) {
 	file := env("MESSAGE_FILE")
 	if file == "" {
@@ -135,7 +135,7 @@ func message(env func(string) string) (string, error) {
 	return string(data), nil
 }
 
-// after fires when EXIT_AFTER has passed; without it, never.
+// after returns a channel that fires when EXIT_AFTER has passed, or nil if it is unset.
 func after(env func(string) string) <-chan time.Time {
 	if d := seconds(env, "EXIT_AFTER", -1); d >= 0 {
 		return time.After(d)
@@ -143,7 +143,7 @@ func after(env func(string) string) <-chan time.Time {
 	return nil
 }
 
-// wait says false when the context ended first.
+// wait sleeps for d. It returns false if ctx is done first.
 func wait(ctx context.Context, d time.Duration) bool {
 	t := time.NewTimer(d)
 	defer t.Stop()
@@ -155,7 +155,7 @@ func wait(ctx context.Context, d time.Duration) bool {
 	}
 }
 
-// seconds reads a variable as seconds, fractions allowed.
+// seconds parses an environment variable as a possibly fractional number of seconds.
 func seconds(env func(string) string, name string, unset time.Duration) time.Duration {
 	f, err := strconv.ParseFloat(env(name), 64)
 	if err != nil {
