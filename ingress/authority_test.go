@@ -144,7 +144,7 @@ func TestAuthorityIsRepaired(t *testing.T) {
 					recreated = append(recreated, part)
 				}
 			}
-			if got := strings.Join(recreated, " "); got != test.anew {
+			if got := strings.Join(recreated, " "); got != test.recreated {
 				t.Errorf("recreated: %q, want %q", got, test.recreated)
 			}
 			if locked := s.lockAttempts.Load() > 0; locked != (test.recreated != "") {

@@ -8,7 +8,8 @@ import (
 	"github.com/jaco-sh/jaco/agent/archive"
 )
 
-// newArchiveCommand is "jacod archive", the process that does one piece of work for backups.
+// newArchiveCommand returns the hidden "jacod archive" command, a subprocess that performs one
+// backup operation.
 func newArchiveCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:    archive.Command,

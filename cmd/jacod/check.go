@@ -14,7 +14,7 @@ import (
 	"github.com/jaco-sh/jaco/cmd/preflight"
 )
 
-// checkFlags are those of "jacod check", which `jaco bootstrap check` runs.
+// checkFlags holds the flags of "jacod check", which "jaco bootstrap check" runs.
 type checkFlags struct {
 	config, output    string
 	server, tokenFile string
@@ -41,7 +41,7 @@ func newCheckCommand() *cobra.Command {
 				return err
 			}
 			if preflight.Err(findings) != nil {
-				return errToMend
+				return errChecksFailed
 			}
 			return nil
 		},
@@ -53,8 +53,8 @@ func newCheckCommand() *cobra.Command {
 	return command
 }
 
-// errToMend ends "jacod check" with status 1.
-var errToMend = errors.New("a node cannot work here before what is marked error is mended")
+// errChecksFailed makes "jacod check" exit with status 1.
+var errChecksFailed = errors.New("a node cannot work here before what is marked error is mended")
 
 func printFindings(out io.Writer, format string, findings []preflight.Finding) error {
 	switch format {

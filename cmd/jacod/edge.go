@@ -14,7 +14,7 @@ import (
 	"github.com/jaco-sh/jaco/cmd/jacod/host"
 )
 
-// newEdgeCommand is "jacod edge", the process that owns the node's network.
+// newEdgeCommand returns the "jacod edge" command, which runs the node's network.
 func newEdgeCommand() *cobra.Command {
 	var file string
 	load := func(cmd *cobra.Command) (config.Config, *slog.Logger, error) {
@@ -29,8 +29,8 @@ func newEdgeCommand() *cobra.Command {
 			"jacod what there should be, and works from what it was told last while jacod is away.",
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			// Where jacod has started this, standard error may be a pipe of jacod's,
-			// whose end must not be this process's too.
+			// If jacod started the edge, standard error may be a pipe to jacod. The edge must
+			// survive when jacod exits and the pipe breaks.
 			signal.Ignore(syscall.SIGPIPE)
 			return runEdgeVersion(cmd.Context(), file, func(ctx context.Context) error {
 				config, logger, err := load(cmd)
@@ -51,7 +51,7 @@ func newEdgeCommand() *cobra.Command {
 			"that the edge did not do; to say it twice is no error.",
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			// The version that made it all knows best what there is to undo.
+			// Switch to the version that the edge last ran, because it knows what it created.
 			process, _, err := thisProcess(file)
 			if err != nil {
 				return err

@@ -12,11 +12,11 @@ import (
 	"github.com/jaco-sh/jaco/cmd/jacod/config"
 )
 
-// newLogger makes the daemon's logger. Format auto is journal under systemd
-// (JOURNAL_STREAM is set), and text elsewhere.
+// newLogger returns the daemon's logger. The format "auto" means "journal" under systemd
+// (JOURNAL_STREAM is set) and "text" otherwise.
 func newLogger(w io.Writer, config config.Log) *slog.Logger {
 	var level slog.Level
-	// Validate has checked the name already.
+	// Config.Validate has already checked the level.
 	_ = level.UnmarshalText([]byte(config.Level))
 	options := &slog.HandlerOptions{Level: level}
 	format := config.Format
@@ -36,14 +36,14 @@ func newLogger(w io.Writer, config config.Log) *slog.Logger {
 	}
 }
 
-// journalHandler writes lines as systemd's journal reads them from standard
-// error: a priority prefix (sd-daemon(3)), no time of its own.
+// journalHandler formats records for the systemd journal. Each line has a priority prefix (see
+// sd-daemon(3)) and no timestamp.
 type journalHandler struct {
 	shared *journalOutput
 	text   slog.Handler // writes to shared.line
 }
 
-// journalOutput collects one line, so that prefix and record are one write.
+// journalOutput buffers one line, so that the prefix and the record go out in a single write.
 type journalOutput struct {
 	mu   sync.Mutex // guards the fields below
 	line bytes.Buffer

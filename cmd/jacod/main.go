@@ -1,5 +1,5 @@
-// Command jacod is the daemon of JACO, the same on every node. It reads the
-// configuration and runs the node, its edge, or a check of the machine.
+// Command jacod is the JACO daemon, which runs on every node. Its subcommands run the edge process
+// and check the machine.
 package main
 
 import (
@@ -10,7 +10,7 @@ import (
 	"runtime/debug"
 	"syscall"
 	"time"
-	_ "time/tzdata" // for the schedules of jobs, on hosts without it
+	_ "time/tzdata" // job schedules need time zones, which the host may lack
 
 	"github.com/spf13/cobra"
 
@@ -21,17 +21,16 @@ import (
 	buildversion "github.com/jaco-sh/jaco/cmd/version"
 )
 
-// version is set by the linker, else by main from what the go command recorded.
+// version is set by the linker. Otherwise main derives it from the build information.
 var version = buildversion.Unknown
 
-// clockOffset is set by the linker, and only by the test rig's: a jacod with
-// "1h" takes the time to be an hour later than its host does. It is empty in
-// every release.
+// clockOffset shifts jacod's clock, so "1h" makes it run an hour ahead of the host. Only the test
+// rig sets it, through the linker. It is empty in every release.
 var clockOffset string
 
-// newClock is the time as this jacod takes it to be. Every part that judges or
-// stamps by the time of day gets its clock from here. The agent compares with
-// the engine, which has the host's, and uses that.
+// newClock returns jacod's wall clock, shifted by offset. Every component that checks or records
+// the time of day uses it. The exception is the agent, which compares times with the Docker Engine
+// and therefore uses the host's clock.
 func newClock(offset string) (func() time.Time, error) {
 	if offset == "" {
 		return time.Now, nil

@@ -15,20 +15,20 @@ import (
 )
 
 const (
-	// thisProgram is the one that runs, also when its file has been replaced since.
+	// thisProgram refers to the running executable, even if its file has been replaced.
 	thisProgram  = "/proc/self/exe"
 	guardCommand = "guard"
 )
 
-// thisProcess is this process among the versions of a node with that configuration file.
+// thisProcess returns the upgrade.Process for the node with the given configuration file.
 func thisProcess(file string) (process *upgrade.Process, dataDir string, err error) {
 	dataDir = config.DataDirOf(file)
 	process, err = upgrade.ThisProcess(dataDir, version, newLogger(os.Stderr, config.Default("").Log).With("component", "upgrade"))
 	return process, dataDir, err
 }
 
-// runVersion runs the node in the version that is chosen, which may be another program, and
-// has the next one take over when it is told to.
+// runVersion calls run in the selected jacod version, which may mean an exec into another binary
+// first. If the node requests a version switch, runVersion execs again after run returns.
 func runVersion(ctx context.Context, file string, run func(context.Context, node.Machine) error) error {
 	process, dataDir, err := thisProcess(file)
 	if err != nil {
@@ -52,7 +52,7 @@ func runVersion(ctx context.Context, file string, run func(context.Context, node
 	return err
 }
 
-// runEdgeVersion does the same for the edge, which follows its node's jacod.
+// runEdgeVersion is like runVersion for the edge, which follows the version of its node's jacod.
 func runEdgeVersion(ctx context.Context, file string, run func(context.Context) error) error {
 	process, _, err := thisProcess(file)
 	if err != nil {
@@ -61,7 +61,7 @@ func runEdgeVersion(ctx context.Context, file string, run func(context.Context) 
 	process.EnterEdge()
 	running, replace := context.WithCancelCause(ctx)
 	defer replace(nil)
-	go process.FollowEdge(running, func() { replace(host.ErrReplace) }) // ends with running
+	go process.FollowEdge(running, func() { replace(host.ErrReplace) }) // exits when running is canceled
 	err = run(running)
 	if ctx.Err() == nil && errors.Is(context.Cause(running), host.ErrReplace) {
 		return errors.Join(err, process.ReplaceEdge())
@@ -69,7 +69,8 @@ func runEdgeVersion(ctx context.Context, file string, run func(context.Context) 
 	return err
 }
 
-// newGuardCommand is what jacod starts beside a version that is on trial.
+// newGuardCommand returns the hidden command for the watchdog that jacod starts alongside a version
+// on trial.
 func newGuardCommand() *cobra.Command {
 	var detach bool
 	command := &cobra.Command{
