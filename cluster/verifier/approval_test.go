@@ -34,9 +34,9 @@ func withTeam(t *testing.T) (b *bench, bob *rig.Key) {
 	return b, bob
 }
 
-// evidence claims a commit and replicates only the objects that verification read, as a real leader
-// does.
-func (b *bench) evidence(commit signing.Hash) {
+// claimWithEvidence claims a commit and replicates only the objects that verification read, as a
+// real leader does.
+func (b *bench) claimWithEvidence(commit signing.Hash) {
 	b.t.Helper()
 	all := cluster.NewMemoryObjects()
 	if err := all.Put(allObjects(b.t.Context(), b.t, b.repo.Dir)); err != nil {
@@ -67,7 +67,7 @@ func (b *bench) evidence(commit signing.Hash) {
 	b.apply(b.now, &cluster.AdvanceRevision{Claim: cluster.Claim{
 		Number: last.Number + 1, From: e.From.Commit, Commit: commit, Digest: e.Digest, Tags: e.Tags(),
 	}})
-	b.judgeAll()
+	b.verifyAll()
 }
 
 // TestApprovalArrivesLater checks that a tag approves a pending change on every node, using only
@@ -77,9 +77,9 @@ func TestApprovalArrivesLater(t *testing.T) {
 	b, bob := withTeam(t)
 	follower := b.follower(t)
 	change := b.deploy(b.alice, "shop", "nginx:1")
-	b.evidence(change)
+	b.claimWithEvidence(change)
 	other := b.deploy(b.alice, "blog", "nginx:1")
-	b.evidence(other)
+	b.claimWithEvidence(other)
 	if b.image("shop") != "" || b.image("blog") != "nginx:1" {
 		t.Fatalf("runs %q and %q", b.image("shop"), b.image("blog"))
 	}
@@ -95,7 +95,7 @@ func TestApprovalArrivesLater(t *testing.T) {
 	if err != nil || !e.Moved() || !cmp.Equal(e.Tags(), []signing.Hash{tag}) {
 		t.Fatalf("moved %v by %v, want by %s alone: %v", e.Moved(), e.Tags(), tag, err)
 	}
-	b.evidence(other)
+	b.claimWithEvidence(other)
 	if has := b.state.Read().HasObject(junk); has {
 		t.Error("a tag that does not count is in the log")
 	}
@@ -117,7 +117,7 @@ func TestApprovalArrivesLater(t *testing.T) {
 		}
 	}
 	b.tags = nil
-	b.evidence(b.deploy(b.alice, "blog", "nginx:2"))
+	b.claimWithEvidence(b.deploy(b.alice, "blog", "nginx:2"))
 	if b.image("shop") != "nginx:1" {
 		t.Errorf("without the tag shop runs %q", b.image("shop"))
 	}
@@ -135,13 +135,13 @@ func TestApprovalsOneByOne(t *testing.T) {
 	three := strings.NewReplacer("version: 2", "version: 3", "rules:", "  carol: {keys: [keys/carol.pub]}\nrules:", "approvals: 2", "approvals: 3").Replace(team)
 	b.claim(b.commit(b.alice, map[string]string{"trust.yaml": three, "keys/carol.pub": carol.Public}), nil)
 	change := b.deploy(b.alice, "shop", "nginx:1")
-	b.evidence(change)
+	b.claimWithEvidence(change)
 
 	b.tag(bob, "approve/shop/1", change)
 	if e, err := b.Evaluate(b.objectsOf(), change, b.tags); err != nil || !e.Moved() {
 		t.Fatalf("the second of three approvals is nothing to claim (%v)", err)
 	}
-	b.evidence(change)
+	b.claimWithEvidence(change)
 	if pending := b.View().Pending; len(pending) != 1 || !cmp.Equal(pending[0].Have, []string{"alice", "bob"}) {
 		t.Fatalf("pending %+v", pending)
 	}
@@ -150,7 +150,7 @@ func TestApprovalsOneByOne(t *testing.T) {
 		t.Errorf("that a tag is gone moves something (%v)", err)
 	}
 	b.tag(carol, "approve/shop/2", change)
-	b.evidence(change)
+	b.claimWithEvidence(change)
 	if b.image("shop") != "nginx:1" || len(b.View().Deployments["shop"].Signers) != 3 {
 		t.Errorf("runs %q, signed by %+v", b.image("shop"), b.View().Deployments["shop"].Signers)
 	}

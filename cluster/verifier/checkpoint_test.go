@@ -101,9 +101,9 @@ func TestCheckpointIsRefusedWhileUnsettled(t *testing.T) {
 		t.Fatal(err)
 	}
 	joining.open()
-	joining.judgeAll()
+	joining.verifyAll()
 	liar := leader.fork(leader.index - 1)
-	liar.assert(commits[0], nil)
+	liar.applyClaim(commits[0], nil)
 	node.install(liar)
 	first := leader.node(t) // has accepted nothing yet, and receives another cluster's state
 	if _, err := PinAnchor(first.dir, testCluster, leader.objects, leader.anchor); err != nil {

@@ -201,7 +201,7 @@ func compileUnit(src signing.Source, name string, tree signing.Hash, gate desire
 }
 
 func compileNow(src signing.Source, name string, tree signing.Hash, gate desired.Options) (*compiled, error) {
-	watched := &missing{Source: src}
+	watched := &errorRecordingSource{Source: src}
 	result := &compiled{}
 	if name == signing.ClusterUnit {
 		data, err := signing.ReadObject(watched, tree, signing.BlobObject)
@@ -218,15 +218,15 @@ func compileNow(src signing.Source, name string, tree signing.Hash, gate desired
 	return result, nil
 }
 
-// missing is a signing.Source that records a failure to read an object. Without it, missing
-// evidence would look like a file that is absent from the deployment.
-type missing struct {
+// errorRecordingSource is a signing.Source that records a failure to read an object. Without it,
+// missing evidence would look like a file that is absent from the deployment.
+type errorRecordingSource struct {
 	signing.Source
 	err error
 }
 
 // Object implements signing.Source.
-func (m *missing) Object(id signing.Hash) (signing.Object, error) {
+func (m *errorRecordingSource) Object(id signing.Hash) (signing.Object, error) {
 	object, err := m.Source.Object(id)
 	if err != nil {
 		m.err = err

@@ -37,10 +37,10 @@ func (b *bench) follower(t *testing.T) *bench {
 func (b *bench) catchUp(from *bench) {
 	b.t.Helper()
 	b.replay(from.log[b.index:]...)
-	b.judgeAll()
+	b.verifyAll()
 }
 
-func (b *bench) judgeAll() {
+func (b *bench) verifyAll() {
 	b.t.Helper()
 	if err := b.step(); err != nil {
 		b.t.Fatal(err)
@@ -69,8 +69,8 @@ func (b *bench) digestOf(commit signing.Hash) [32]byte {
 	return e.Digest
 }
 
-// assert applies a claim without verifying it.
-func (b *bench) assert(commit signing.Hash, edit func(*cluster.Claim)) {
+// applyClaim applies a claim without verifying it.
+func (b *bench) applyClaim(commit signing.Hash, edit func(*cluster.Claim)) {
 	b.t.Helper()
 	last, _ := b.state.Read().LastClaim()
 	claim := cluster.Claim{Number: last.Number + 1, From: b.anchor, Commit: commit}
@@ -101,7 +101,7 @@ func (b *bench) install(from *bench) {
 		b.t.Fatal(err)
 	}
 	b.index, b.log = from.index, append([][]byte(nil), from.log...)
-	b.judgeAll()
+	b.verifyAll()
 }
 
 // reopen simulates a daemon restart. The state is empty until the log is replayed.
@@ -110,7 +110,7 @@ func (b *bench) reopen() {
 	b.state = rig.Must[*cluster.State](b.t)(cluster.NewState(b.objects, b.audit))
 	b.index, b.log = 0, nil
 	b.open()
-	b.judgeAll()
+	b.verifyAll()
 }
 
 // lastEntry returns the newest journal entry and the number of entries.

@@ -28,10 +28,10 @@ func (b *bench) change(files map[string]string) signing.Hash {
 	return b.commit(b.alice, files)
 }
 
-// TestOneFolder checks that a folder that cannot be deployed makes only its own deployment invalid,
-// also after a restart. Its running revision stays, other deployments still update, and the next
-// commit can fix it.
-func TestOneFolder(t *testing.T) {
+// TestInvalidFolderAffectsOnlyItself checks that a folder that cannot be deployed makes only its
+// own deployment invalid, also after a restart. Its running revision stays, other deployments still
+// update, and the next commit can fix it.
+func TestInvalidFolderAffectsOnlyItself(t *testing.T) {
 	deep := "deployments/shop/" + strings.Repeat("d/", 32) + "f"
 	for _, test := range []struct {
 		name       string
@@ -55,7 +55,7 @@ func TestOneFolder(t *testing.T) {
 					t.Fatalf("%s %s is %+v", when, test.unit, d)
 				}
 				b.open()
-				b.judgeAll()
+				b.verifyAll()
 			}
 			b.claim(b.deploy(b.alice, "blog", "blog:2"), nil)
 			if b.image("shop") != "web:1" || b.image("blog") != "blog:2" {

@@ -18,7 +18,7 @@ func (b *bench) restartWith(edit func(*Record)) {
 		b.t.Fatal(err)
 	}
 	b.open()
-	b.judgeAll()
+	b.verifyAll()
 }
 
 // TestRevisionKeepsItsPrivileges checks that each revision has the privileges of the trust.yaml
@@ -26,9 +26,9 @@ func (b *bench) restartWith(edit func(*Record)) {
 func TestRevisionKeepsItsPrivileges(t *testing.T) {
 	b := newBench(t)
 	b.claim(b.deploy(b.alice, "shop", "web:0"), nil)
-	b.claim(b.trusts(2, "allow:\n  - {deployment: shop, privileges: [privileged, \"bind:/srv/**\"]}\n"), nil)
+	b.claim(b.commitTrust(2, "allow:\n  - {deployment: shop, privileges: [privileged, \"bind:/srv/**\"]}\n"), nil)
 	b.claim(b.commit(b.alice, map[string]string{"deployments/shop/compose.yaml": privilegedFile + "    volumes: [\"/srv/a\\tb:/m\"]\n"}), nil)
-	b.claim(b.trusts(3, "allow:\n  - {deployment: shop, privileges: [devices]}\n"), nil)
+	b.claim(b.commitTrust(3, "allow:\n  - {deployment: shop, privileges: [devices]}\n"), nil)
 	b.restartWith(func(*Record) {})
 	shop := b.View().Deployments["shop"]
 	if !slices.Equal(shop.Privileges, []string{"bind:/srv/**", "privileged"}) || shop.HostRoots["/srv/a\tb"] != "/srv" {
@@ -64,7 +64,7 @@ func TestNewlyGatedFeatureKeepsRunning(t *testing.T) {
 	if shop.Outdated == nil || !strings.Contains(shop.Outdated.Reason, `privileges: ["`+privilege+`"]`) {
 		t.Errorf("warning %+v, want the entry of allow", shop.Outdated)
 	}
-	b.claim(b.trusts(2, "allow:\n  - {deployment: shop, privileges: [\""+privilege+"\"]}\n"), nil)
+	b.claim(b.commitTrust(2, "allow:\n  - {deployment: shop, privileges: [\""+privilege+"\"]}\n"), nil)
 	if outdated := b.View().Deployments["shop"].Outdated; outdated != nil {
 		t.Errorf("warning %+v after the privilege was granted", outdated)
 	}

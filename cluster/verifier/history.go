@@ -44,49 +44,49 @@ func (m Mark) in(snapshot *cluster.Snapshot) bool {
 	return found && markOf(claim) == m
 }
 
-// follow compares the state with the claims that this node has already processed, and reports
+// checkHistory compares the state with the claims that this node has already processed, and reports
 // whether the state's claims may be verified.
 //
 // The log only grows, so an honest state either continues the previous state or is catching up
 // after a restart. Any other state means that the current leader or an earlier leader has lied, and
 // the node cannot tell which. It then returns to its last accepted claim and verifies the claims
 // that are new to it. The accepted position still only moves forward.
-func (v *Verifier) follow(snapshot *cluster.Snapshot) (bool, error) {
+func (v *Verifier) checkHistory(snapshot *cluster.Snapshot) (bool, error) {
 	meta := snapshot.Meta()
 	if meta == nil {
 		v.setProblem(fmt.Errorf("%w: nothing of it has arrived", ErrWaiting))
 		if v.seen() == 0 {
 			return false, nil
 		}
-		v.changedHistory()
-		return false, v.misled(JournalEntry{Reason: ReasonHistory, Detail: "the state is empty: what this node followed was taken away"})
+		v.markDiverged()
+		return false, v.reportLogProblem(JournalEntry{Reason: ReasonHistory, Detail: "the state is empty: what this node followed was taken away"})
 	}
 	record := v.Record()
-	if foreign := record.foreign(meta); foreign != "" {
-		v.changedHistory()
+	if foreign := record.foreignReason(meta); foreign != "" {
+		v.markDiverged()
 		v.setProblem(fmt.Errorf("%w: %s", ErrReplaced, foreign))
-		return false, v.misled(JournalEntry{Reason: ReasonHistory, Detail: foreign})
+		return false, v.reportLogProblem(JournalEntry{Reason: ReasonHistory, Detail: foreign})
 	}
 	if snapshot.Index() < v.seen() {
-		v.changedHistory()
+		v.markDiverged()
 	}
-	if record.adopt(snapshot) {
+	if record.fillMarks(snapshot) {
 		v.setRecord(record)
 	}
 	accepted := record.Accepted.in(snapshot)
 	switch {
 	case accepted && record.Diverged: // the original log is back
 		record.Diverged = false
-		if err := v.realign(record, record.Accepted); err != nil {
+		if err := v.rewindTo(record, record.Accepted); err != nil {
 			return false, err
 		}
 	case record.Judged.in(snapshot):
-	case v.behind(snapshot, &record):
+	case v.catchingUp(snapshot, &record):
 		v.setProblem(fmt.Errorf("%w: it is at entry %d, and claim %d, which this node judged, at entry %d",
 			ErrWaiting, snapshot.Index(), record.Claim, record.Judged.Index))
 		return false, nil
 	default:
-		if err := v.replaced(snapshot, record, accepted); err != nil {
+		if err := v.handleReplacedLog(snapshot, record, accepted); err != nil {
 			return false, err
 		}
 	}
@@ -112,7 +112,7 @@ func (v *Verifier) Follows(snapshot *cluster.Snapshot) error {
 	if meta == nil {
 		return fmt.Errorf("%w: nothing of it has arrived", ErrWaiting)
 	}
-	if foreign := record.foreign(meta); foreign != "" {
+	if foreign := record.foreignReason(meta); foreign != "" {
 		return fmt.Errorf("%w: %s", ErrReplaced, foreign)
 	}
 	if _, there := snapshot.Claim(record.Accepted.Number); !there && record.Accepted.Number != 0 {
@@ -122,42 +122,43 @@ func (v *Verifier) Follows(snapshot *cluster.Snapshot) error {
 	return nil
 }
 
-// replaced reports that the log differs from the log whose claims were processed, and rewinds the
-// record to the claim that resumeMark chooses.
-func (v *Verifier) replaced(snapshot *cluster.Snapshot, record Record, accepted bool) error {
+// handleReplacedLog reports that the log differs from the log whose claims were processed, and
+// rewinds the record to the claim that resumeMark chooses.
+func (v *Verifier) handleReplacedLog(snapshot *cluster.Snapshot, record Record, accepted bool) error {
 	detail := fmt.Sprintf("claim %d, which this node judged, is another one now", record.Claim)
 	if last, _ := snapshot.LastClaim(); last.Number < record.Claim {
 		detail = fmt.Sprintf("the log ends with claim %d at entry %d; this node judged claim %d", last.Number, snapshot.Index(), record.Claim)
 	}
-	err := v.misled(JournalEntry{Claim: record.Claim, Commit: record.Position.Commit, Reason: ReasonHistory, Detail: detail})
+	err := v.reportLogProblem(JournalEntry{Claim: record.Claim, Commit: record.Position.Commit, Reason: ReasonHistory, Detail: detail})
 	if err != nil {
 		return err
 	}
 	record.Diverged = !accepted
-	return v.realign(record, base(snapshot, &record, accepted))
+	return v.rewindTo(record, resumeMark(snapshot, &record, accepted))
 }
 
-// judgedAgain is the number of most recent claims that are verified in a log that lacks this node's
-// last accepted claim. The newest claim is enough to continue, because it implies all earlier
-// claims.
-const judgedAgain = 64
+// maxReverifiedClaims is the number of most recent claims that are verified in a log that lacks
+// this node's last accepted claim. The newest claim is enough to continue, because it implies all
+// earlier claims.
+const maxReverifiedClaims = 64
 
-// base returns the claim after which verification resumes in a replaced log. accepted is true if
-// that log contains the last accepted claim.
-func base(snapshot *cluster.Snapshot, record *Record, accepted bool) Mark {
+// resumeMark returns the claim after which verification resumes in a replaced log. accepted is true
+// if that log contains the last accepted claim.
+func resumeMark(snapshot *cluster.Snapshot, record *Record, accepted bool) Mark {
 	if accepted {
 		return record.Accepted
 	}
 	last, _ := snapshot.LastClaim()
-	if last.Number <= judgedAgain {
+	if last.Number <= maxReverifiedClaims {
 		return Mark{}
 	}
-	claim, _ := snapshot.Claim(last.Number - judgedAgain)
+	claim, _ := snapshot.Claim(last.Number - maxReverifiedClaims)
 	return markOf(claim)
 }
 
-// foreign returns the reason why a state does not belong to this node's cluster, or "" if it does.
-func (r *Record) foreign(meta *cluster.Meta) string {
+// foreignReason returns the reason why a state does not belong to this node's cluster, or "" if it
+// does.
+func (r *Record) foreignReason(meta *cluster.Meta) string {
 	switch {
 	case meta.ID != r.ClusterID:
 		return fmt.Sprintf("the state is that of cluster %s; this node belongs to %s", meta.ID, r.ClusterID)
@@ -167,9 +168,9 @@ func (r *Record) foreign(meta *cluster.Meta) string {
 	return ""
 }
 
-// adopt fills in Judged and Accepted in a record from an older version, once the state contains
+// fillMarks fills in Judged and Accepted in a record from an older version, once the state contains
 // those claims. It reports whether it has done so.
-func (r *Record) adopt(snapshot *cluster.Snapshot) bool {
+func (r *Record) fillMarks(snapshot *cluster.Snapshot) bool {
 	if r.Judged.Number != 0 {
 		return false
 	}
@@ -188,46 +189,47 @@ func (r *Record) adopt(snapshot *cluster.Snapshot) bool {
 	return true
 }
 
-// behind reports whether the state is merely catching up with the last processed claim, as after a
-// restart. That requires that no other claim has that number, that the state has not reached it
-// before in this process, and that no leader contact shows the log to be complete. It stores the
-// result in v.lagging.
-func (v *Verifier) behind(snapshot *cluster.Snapshot, record *Record) bool {
+// catchingUp reports whether the state is merely catching up with the last processed claim, as
+// after a restart. That requires that no other claim has that number, that the state has not
+// reached it before in this process, and that no leader contact shows the log to be complete. It
+// stores the result in v.lagging.
+func (v *Verifier) catchingUp(snapshot *cluster.Snapshot, record *Record) bool {
 	_, another := snapshot.Claim(record.Claim)
 	unknown := record.Judged.Index == 0
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	v.lagging = !another && (unknown || snapshot.Index() < record.Judged.Index && v.live.seen < record.Judged.Index) &&
-		!v.live.ends(snapshot.Index(), v.live.changed)
+	v.lagging = !another && (unknown || snapshot.Index() < record.Judged.Index && v.contacts.seen < record.Judged.Index) &&
+		!v.contacts.confirmsEnd(snapshot.Index(), v.contacts.divergedAt)
 	return v.lagging
 }
 
-// realign rewinds the record so that verification resumes after base, and saves it.
-func (v *Verifier) realign(record Record, base Mark) error {
-	v.changedHistory()
+// rewindTo rewinds the record so that verification resumes after base, and saves it.
+func (v *Verifier) rewindTo(record Record, base Mark) error {
+	v.markDiverged()
 	record.Claim, record.Judged, record.Refusal = base.Number, base, nil
 	return v.save(record, nil)
 }
 
-// passOver reports whether a claim should be skipped, because the log lacks this node's last
+// shouldSkip reports whether a claim should be skipped, because the log lacks this node's last
 // accepted claim and the claim is for an ancestor of the accepted commit. An honest leader may
 // simply be behind this node, so such a claim is not refused.
-func (v *Verifier) passOver(snapshot *cluster.Snapshot, record *Record, claim cluster.Claim) (bool, error) {
+func (v *Verifier) shouldSkip(snapshot *cluster.Snapshot, record *Record, claim cluster.Claim) (bool, error) {
 	if record.Accepted.in(snapshot) || claim.Commit == record.Position.Commit {
 		return false, nil
 	}
-	if v.pastOf != record.Position.Commit {
-		past, err := behind(v.config.Objects, record.Position.Commit, record.Anchor)
+	if v.ancestorsOf != record.Position.Commit {
+		past, err := readAncestors(v.config.Objects, record.Position.Commit, record.Anchor)
 		if err != nil {
 			return false, err
 		}
-		v.past, v.pastOf = past, record.Position.Commit
+		v.ancestors, v.ancestorsOf = past, record.Position.Commit
 	}
-	return v.past[claim.Commit], nil
+	return v.ancestors[claim.Commit], nil
 }
 
-// behind returns the ancestors of commit, back to the anchor or as far as objects are available.
-func behind(src signing.Source, commit, anchor signing.Hash) (map[signing.Hash]bool, error) {
+// readAncestors returns the ancestors of commit, back to the anchor or as far as objects are
+// available.
+func readAncestors(src signing.Source, commit, anchor signing.Hash) (map[signing.Hash]bool, error) {
 	past := map[signing.Hash]bool{}
 	for open := []signing.Hash{commit}; len(open) > 0; {
 		id := open[len(open)-1]
@@ -252,17 +254,17 @@ func behind(src signing.Source, commit, anchor signing.Hash) (map[signing.Hash]b
 	return past, nil
 }
 
-func (v *Verifier) changedHistory() {
+func (v *Verifier) markDiverged() {
 	now := v.config.Now()
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	v.live.changed = now
+	v.contacts.divergedAt = now
 }
 
 func (v *Verifier) seen() uint64 {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	return v.live.seen
+	return v.contacts.seen
 }
 
 func (v *Verifier) setLagging(lagging bool) {

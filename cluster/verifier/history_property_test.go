@@ -13,8 +13,8 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// treatment is a property-test model of one node under alternating honest and dishonest leaders.
-type treatment struct {
+// leaderModel is a property-test model of one node under alternating honest and dishonest leaders.
+type leaderModel struct {
 	*rapid.T
 	base    *bench                    // its log is the common prefix of all logs
 	good    []signing.Hash            // a chain of commits that alice signed
@@ -28,7 +28,7 @@ type treatment struct {
 }
 
 // member returns a node with its own trust store in dir, which has caught up with the base log.
-func (w *treatment) member(dir string) *bench {
+func (w *leaderModel) member(dir string) *bench {
 	n := w.base.node(w.base.t)
 	n.dir, n.now = dir, w.base.now
 	if _, err := PinAnchor(n.dir, testCluster, w.base.objects, w.base.anchor); err != nil {
@@ -41,11 +41,11 @@ func (w *treatment) member(dir string) *bench {
 
 // claims appends a claim for commit with the given time. Its digest is correct if the commit is
 // good.
-func (w *treatment) claims(b *bench, commit signing.Hash, at time.Time) {
-	b.assert(commit, func(c *cluster.Claim) { c.Digest, c.Time = w.digests[commit], at })
+func (w *leaderModel) claims(b *bench, commit signing.Hash, at time.Time) {
+	b.applyClaim(commit, func(c *cluster.Claim) { c.Digest, c.Time = w.digests[commit], at })
 }
 
-func (w *treatment) actions() map[string]func(*rapid.T) {
+func (w *leaderModel) actions() map[string]func(*rapid.T) {
 	return map[string]func(*rapid.T){
 		"honest claim": func(t *rapid.T) {
 			if w.claimed == len(w.good)-1 { // reserve the last commit for the final check
@@ -78,7 +78,7 @@ func (w *treatment) actions() map[string]func(*rapid.T) {
 			entries := w.node.log
 			w.node.reopen()
 			w.node.replay(entries[:rapid.IntRange(0, len(entries)).Draw(t, "replayed")]...)
-			w.node.judgeAll()
+			w.node.verifyAll()
 		},
 		"time": func(t *rapid.T) {
 			w.node.now = w.node.now.Add(time.Duration(rapid.IntRange(1, 40).Draw(t, "minutes")) * time.Minute)
@@ -89,7 +89,7 @@ func (w *treatment) actions() map[string]func(*rapid.T) {
 
 // deliver sends the node the rest of from's log, or a snapshot if the node's log may not be a
 // prefix of it.
-func (w *treatment) deliver(from *bench) {
+func (w *leaderModel) deliver(from *bench) {
 	if w.follows != w.leader && w.follows != from || len(w.node.log) > len(from.log) {
 		w.install(from)
 		return
@@ -98,14 +98,14 @@ func (w *treatment) deliver(from *bench) {
 	w.follows = from
 }
 
-func (w *treatment) install(from *bench) {
+func (w *leaderModel) install(from *bench) {
 	w.node.install(from)
 	w.follows = from
 }
 
 // check asserts that the accepted commit is on the good chain and never moves backwards, and that
 // the view and the disk match it.
-func (w *treatment) check(t *rapid.T) {
+func (w *leaderModel) check(t *rapid.T) {
 	record, view := w.node.Record(), w.node.View()
 	at := 0
 	if record.Position.Commit != w.base.anchor {
@@ -130,7 +130,7 @@ func (w *treatment) check(t *rapid.T) {
 // backwards, or stop it from accepting the next valid claim of an honest leader.
 func TestNeverBackwardsNeverWedged(t *testing.T) {
 	base := newBench(t)
-	w := &treatment{base: base, digests: map[signing.Hash][32]byte{}}
+	w := &leaderModel{base: base, digests: map[signing.Hash][32]byte{}}
 	for i := range 6 {
 		if i%2 == 0 {
 			w.bad = append(w.bad, base.deploy(base.mallory, "shop", "evil:1"))
@@ -168,7 +168,7 @@ func TestNeverBackwardsNeverWedged(t *testing.T) {
 		// After a restart the node cannot tell a truncated log from a log that is catching up,
 		// until a leader contact confirms its end.
 		w.node.FollowSince(w.leader.index, w.node.now)
-		w.node.judgeAll()
+		w.node.verifyAll()
 		record := w.node.Record()
 		if record.Position.Commit != last || record.Refusal != nil || w.node.Problem() != nil {
 			rt.Fatalf("the node is at %s with %+v, problem %v", record.Position.Commit, record.Refusal, w.node.Problem())

@@ -34,14 +34,14 @@ func TestAStateThatIsReplaced(t *testing.T) {
 	}{
 		{"the last claim is another", func(_ *testing.T, leader *bench, commits []signing.Hash) *bench {
 			liar := leader.fork(leader.index - 1)
-			liar.assert(commits[0], nil)
+			liar.applyClaim(commits[0], nil)
 			return liar
 		}, "claim 3, which this node judged, is another one now"},
 		{"all claims are others", func(_ *testing.T, leader *bench, commits []signing.Hash) *bench {
 			liar := leader.fork(2) // keep only InitCluster and the anchor's objects
 			liar.load()
 			for range 4 {
-				liar.assert(commits[0], nil)
+				liar.applyClaim(commits[0], nil)
 			}
 			return liar
 		}, "claim 3, which this node judged, is another one now"},
@@ -92,7 +92,7 @@ func TestAStateThatIsReplaced(t *testing.T) {
 			if len(node.events) != len(entries) || node.events[0].Type != cluster.EventLeaderMisbehaviour {
 				t.Errorf("events %+v", node.events)
 			}
-			node.judgeAll()
+			node.verifyAll()
 			if _, again := node.lastEntry(); again != len(entries) {
 				t.Errorf("%d entries for one lie, then %d", len(entries), again)
 			}
@@ -131,7 +131,7 @@ func TestAForgedClaimThatIsReplaced(t *testing.T) {
 	good := leader.deploy(leader.alice, "shop", "web:3")
 	liar := leader.fork(leader.index)
 	liar.load()
-	liar.assert(good, func(c *cluster.Claim) { c.Digest[0] = 1 })
+	liar.applyClaim(good, func(c *cluster.Claim) { c.Digest[0] = 1 })
 	node.catchUp(liar)
 	if refusal := node.Record().Refusal; refusal == nil || refusal.Reason != ReasonDigest || node.Record().Claim != 3 {
 		t.Fatalf("the forged claim: %+v", refusal)
@@ -156,7 +156,7 @@ func TestAnAcceptedClaimThatIsReplaced(t *testing.T) {
 	liar := leader.fork(leader.index)
 	liar.load()
 	for _, commit := range commits[1:] {
-		liar.assert(commit, func(c *cluster.Claim) { c.Digest = node.digestOf(commit) })
+		liar.applyClaim(commit, func(c *cluster.Claim) { c.Digest = node.digestOf(commit) })
 	}
 	node.catchUp(liar)
 	if node.image("shop") != "web:3" {
@@ -187,9 +187,9 @@ func TestAnAcceptedClaimThatIsReplaced(t *testing.T) {
 	}
 }
 
-// TestAStateOnItsWay checks that a state that is catching up after a restart is not reported as a
-// lie, and that no claim is verified twice.
-func TestAStateOnItsWay(t *testing.T) {
+// TestStateCatchesUpAfterRestart checks that a state that is catching up after a restart is not
+// reported as a lie, and that no claim is verified twice.
+func TestStateCatchesUpAfterRestart(t *testing.T) {
 	leader, node, _ := chain(t, "web:1", "web:2")
 	leader.claim(leader.deploy(leader.mallory, "shop", "evil:1"), nil)
 	node.catchUp(leader)
@@ -203,7 +203,7 @@ func TestAStateOnItsWay(t *testing.T) {
 			t.Fatalf("at entry %d: %v", node.index, node.Problem())
 		}
 		node.replay(leader.log[node.index])
-		node.judgeAll()
+		node.verifyAll()
 	}
 	if node.Problem() != nil || node.image("shop") != "web:2" {
 		t.Errorf("problem %v, image %s", node.Problem(), node.image("shop"))
@@ -225,23 +225,23 @@ func TestACutLogAfterARestart(t *testing.T) {
 		t.Fatalf("problem %v", node.Problem())
 	}
 	node.FollowLive(recovered.index + 9)
-	node.judgeAll()
+	node.verifyAll()
 	if !errors.Is(node.Problem(), ErrWaiting) {
 		t.Fatalf("while the leader has more: %v", node.Problem())
 	}
 	node.FollowLive(recovered.index)
 	select {
-	case <-node.poke:
+	case <-node.wake:
 	default:
 		t.Error("nobody looks again")
 	}
-	node.judgeAll()
+	node.verifyAll()
 	if entry, _ := node.lastEntry(); !errors.Is(node.Problem(), ErrReplaced) || entry.Reason != ReasonHistory {
 		t.Errorf("problem %v, journal %+v", node.Problem(), entry)
 	}
 	for _, commit := range []signing.Hash{commits[2], leader.deploy(leader.alice, "shop", "web:4")} {
 		recovered.load()
-		recovered.assert(commit, func(c *cluster.Claim) { c.Digest = node.digestOf(commit) })
+		recovered.applyClaim(commit, func(c *cluster.Claim) { c.Digest = node.digestOf(commit) })
 		node.catchUp(recovered)
 	}
 	if node.image("shop") != "web:4" || node.Problem() != nil {
@@ -249,21 +249,21 @@ func TestACutLogAfterARestart(t *testing.T) {
 	}
 }
 
-// TestOldLogsAreNotJudgedWhole checks that only the newest claims are verified in a log that lacks
-// the node's last accepted claim.
-func TestOldLogsAreNotJudgedWhole(t *testing.T) {
+// TestOnlyRecentClaimsOfReplacedLogAreVerified checks that only the newest claims are verified in a
+// log that lacks the node's last accepted claim.
+func TestOnlyRecentClaimsOfReplacedLogAreVerified(t *testing.T) {
 	leader, node, commits := chain(t, "web:1")
 	bad := leader.deploy(leader.mallory, "shop", "evil:1")
 	liar := leader.fork(2)
 	liar.load()
-	for range judgedAgain + 20 {
-		liar.assert(bad, nil)
+	for range maxReverifiedClaims + 20 {
+		liar.applyClaim(bad, nil)
 	}
 	node.install(liar)
-	if _, entries := node.lastEntry(); entries != judgedAgain+1 { // one more for the log as a whole
+	if _, entries := node.lastEntry(); entries != maxReverifiedClaims+1 { // one more for the log as a whole
 		t.Errorf("%d entries", entries)
 	}
-	if node.Record().Position.Commit != commits[0] || node.Record().Claim != judgedAgain+20 {
+	if node.Record().Position.Commit != commits[0] || node.Record().Claim != maxReverifiedClaims+20 {
 		t.Errorf("record %+v", node.Record())
 	}
 }
@@ -282,7 +282,7 @@ func TestAdoptsTheRecordOfAnEarlierBuild(t *testing.T) {
 	}
 	node.reopen()
 	node.replay(leader.log[:leader.index-1]...)
-	node.judgeAll()
+	node.verifyAll()
 	if !errors.Is(node.Problem(), ErrWaiting) {
 		t.Fatalf("before the claims are there: %v", node.Problem())
 	}

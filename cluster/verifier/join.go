@@ -21,11 +21,11 @@ func (p *Pinned) problem() error {
 	return fmt.Errorf("%w: %s", ErrForeignHistory, p.Problem)
 }
 
-// joined reports whether this node may act on the state. That is true on the cluster's first node,
-// and on other nodes once the state has matched their checkpoint. joined performs that check as
-// soon as the state has reached the checkpoint, and saves the result. It returns false with a nil
-// error while it waits, and permanently after a mismatch.
-func (v *Verifier) joined(snapshot *cluster.Snapshot) (bool, error) {
+// checkJoined reports whether this node may act on the state. That is true on the cluster's first
+// node, and on other nodes once the state has matched their checkpoint. joined performs that check
+// as soon as the state has reached the checkpoint, and saves the result. It returns false with a
+// nil error while it waits, and permanently after a mismatch.
+func (v *Verifier) checkJoined(snapshot *cluster.Snapshot) (bool, error) {
 	record := v.Record()
 	pinned := record.Checkpoint
 	switch {
@@ -45,7 +45,7 @@ func (v *Verifier) joined(snapshot *cluster.Snapshot) (bool, error) {
 	checked := Pinned{Audit: pinned.Audit, Done: wrong == "", Problem: wrong}
 	record.Checkpoint = &checked
 	if wrong != "" {
-		err := v.misled(JournalEntry{Claim: record.Claim, Commit: record.Position.Commit, Reason: ReasonForeign, Detail: wrong})
+		err := v.reportLogProblem(JournalEntry{Claim: record.Claim, Commit: record.Position.Commit, Reason: ReasonForeign, Detail: wrong})
 		if err != nil {
 			return false, err
 		}
@@ -54,7 +54,7 @@ func (v *Verifier) joined(snapshot *cluster.Snapshot) (bool, error) {
 		return false, err
 	}
 	v.setRecord(record)
-	v.unkept = false
+	v.unsaved = false
 	v.setProblem(checked.problem())
 	return checked.Done, nil
 }
@@ -62,7 +62,7 @@ func (v *Verifier) joined(snapshot *cluster.Snapshot) (bool, error) {
 // checkPinned compares the state with the node's checkpoint. It returns a description of the
 // mismatch, or "" if they match. An error means that the check must be retried.
 func (v *Verifier) checkPinned(snapshot *cluster.Snapshot, record *Record) (wrong string, err error) {
-	if foreign := record.foreign(snapshot.Meta()); foreign != "" {
+	if foreign := record.foreignReason(snapshot.Meta()); foreign != "" {
 		return foreign, nil
 	}
 	pinned := record.Checkpoint

@@ -28,7 +28,7 @@ func (b *bench) join(t *testing.T, data []byte) *bench {
 		t.Fatalf("pinned %+v", record)
 	}
 	n.open()
-	n.judgeAll()
+	n.verifyAll()
 	return n
 }
 
@@ -38,7 +38,7 @@ func TestJoin(t *testing.T) {
 		"by the log": func(node, leader *bench) {
 			for node.index < leader.index {
 				node.replay(leader.log[node.index])
-				node.judgeAll()
+				node.verifyAll()
 				if passed := node.state.Read().AuditHead().Number >= node.Record().Checkpoint.Audit.Number; (node.View() != nil) != passed {
 					t.Fatalf("at entry %d there is a view: %v", node.index, node.View() != nil)
 				}
@@ -94,7 +94,7 @@ func TestJoin(t *testing.T) {
 // TestJoinRightAfterInit joins a cluster that has no claims yet.
 func TestJoinRightAfterInit(t *testing.T) {
 	leader := newBench(t)
-	leader.judgeAll()
+	leader.verifyAll()
 	node := leader.join(t, leader.checkpoint())
 	node.install(leader)
 	leader.claim(leader.deploy(leader.alice, "shop", "web:1"), nil)
@@ -288,7 +288,7 @@ func TestJoinWaitsForAWholeSegment(t *testing.T) {
 	if err := node.audit.PutSegment(s, body); err != nil {
 		t.Fatal(err)
 	}
-	node.judgeAll()
+	node.verifyAll()
 	if node.image("shop") != "web:1" {
 		t.Errorf("problem %v", node.Problem())
 	}

@@ -15,40 +15,39 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// journalFile is the local memory of what this node refused: a leader that
-// drops the report cannot drop this.
+// journalFile is this node's local record of its refusals. A leader can drop the node's reports,
+// but cannot change this file.
 const (
 	journalFile    = "refused.jsonl"
 	journalOldFile = "refused.old.jsonl"
-	// journalLimit is the size in bytes at which the file becomes the old one.
+	// journalLimit is the size in bytes at which journalFile is rotated to journalOldFile.
 	journalLimit = 1 << 20
 )
 
-// journalVersion is that of each line; one without is of the first.
+// journalVersion is the version written on each line. Lines without a version are version 1.
 const journalVersion = 1
 
-// journalLine is an entry as it stands in the file.
+// journalLine is the stored form of a JournalEntry.
 type journalLine struct {
 	Version int `json:"version"`
 	JournalEntry
 }
 
-// JournalEntry is one thing that this node refused: a claim, an assignment, or a
-// log that is not the one that it followed; or that its operator moved its pin. Fields are added, never renamed.
+// JournalEntry records that this node refused a claim, an assignment or a whole log. It can also
+// record a retracted clock refusal, or a call of Reanchor. Fields may be added, but never renamed.
 type JournalEntry struct {
 	Time   time.Time      `json:"time"`
 	Claim  uint64         `json:"claim,omitempty"`
 	Commit signing.Hash   `json:"commit"`
 	Reason signing.Reason `json:"reason"`
 	Detail string         `json:"detail"`
-	// Of an assignment:
+	// These fields are set for a refused assignment.
 	Deployment string `json:"deployment,omitempty"`
 	Service    string `json:"service,omitempty"`
 	Replica    string `json:"replica,omitempty"`
 }
 
-// Event is the report on the entry, as the audit log and Config.Misbehaviour get
-// it.
+// Event converts the entry to the event that the audit log and Config.Misbehaviour receive.
 func (e JournalEntry) Event() cluster.Event {
 	event := cluster.Event{
 		Type: cluster.EventLeaderMisbehaviour, Deployment: e.Deployment, Service: e.Service, Replica: e.Replica, Revision: e.Commit,
@@ -69,46 +68,47 @@ func (e JournalEntry) Event() cluster.Event {
 	return event
 }
 
-// NoteMisbehaviour writes to the journal what another part of this node refused,
-// and then tells Config.Misbehaviour of it, also when it could not be written.
+// NoteMisbehaviour writes an assignment that another component has refused to the journal. It then
+// calls Config.Misbehaviour, even if the write failed.
 func (v *Verifier) NoteMisbehaviour(event cluster.Event) error {
-	return v.note(JournalEntry{
+	return v.reportEntry(JournalEntry{
 		Commit: event.Revision, Reason: ReasonAssignment, Detail: event.Message,
 		Deployment: event.Deployment, Service: event.Service, Replica: event.Replica,
 	})
 }
 
-// misled notes, once in the life of the process, what is wrong with the log as a
-// whole.
-func (v *Verifier) misled(entry JournalEntry) error {
-	if v.told[entry.Detail] {
+// reportLogProblem reports a problem with the log as a whole. It skips problems that this process
+// has already reported.
+func (v *Verifier) reportLogProblem(entry JournalEntry) error {
+	if v.reported[entry.Detail] {
 		return nil
 	}
 	v.config.Logger.Error("log refused", "reason", string(entry.Reason), "detail", entry.Detail)
-	if err := v.note(entry); err != nil {
+	if err := v.reportEntry(entry); err != nil {
 		return err
 	}
-	if len(v.told) >= maxTold {
-		clear(v.told)
+	if len(v.reported) >= maxReported {
+		clear(v.reported)
 	}
-	v.told[entry.Detail] = true
+	v.reported[entry.Detail] = true
 	return nil
 }
 
-// maxTold bounds the memory of what was reported.
-const maxTold = 256
+// maxReported limits the number of reported problems that are remembered.
+const maxReported = 256
 
-// note writes an entry to the journal, with the time by this node's clock, and
-// then tells of it, also when it could not be written. But a refusal for its time has to be
-// there: it is taken back by what is, when this node's clock was wrong.
-func (v *Verifier) note(entry JournalEntry) error {
+// reportEntry timestamps an entry with this node's clock, writes it to the journal, and calls
+// Config.Misbehaviour even if the write failed. The exception is a ReasonClock refusal, which is
+// reported only once it is on disk. The node needs the journal entry to retract that refusal if its
+// own clock was wrong.
+func (v *Verifier) reportEntry(entry JournalEntry) error {
 	entry.Time = v.config.Now().UTC()
-	err := v.write(entry)
+	err := v.appendToJournal(entry)
 	if err != nil && entry.Reason == ReasonClock {
 		return err
 	}
 	v.mu.Lock()
-	v.recallRefused(&entry)
+	v.updateLastRefused(&entry)
 	v.mu.Unlock()
 	if v.config.Misbehaviour != nil {
 		v.config.Misbehaviour(entry.Event())
@@ -116,52 +116,53 @@ func (v *Verifier) note(entry JournalEntry) error {
 	return err
 }
 
-// recallRefused has an entry be the newest refusal, if it is one. The caller holds the mutex,
-// or is Open.
-func (v *Verifier) recallRefused(entry *JournalEntry) {
+// updateLastRefused updates v.lastRefused for a journal entry. Callers other than Open must hold
+// v.mu.
+func (v *Verifier) updateLastRefused(entry *JournalEntry) {
 	switch entry.Reason {
 	case ReasonReanchored:
 	case ReasonClockRight:
-		if v.refused != nil && v.refused.Claim <= entry.Claim { // a later one may still stand
-			v.refused = nil
+		if v.lastRefused != nil && v.lastRefused.Claim <= entry.Claim { // the refusal of a later claim may still be valid
+			v.lastRefused = nil
 		}
 	default:
-		v.refused = entry
+		v.lastRefused = entry
 	}
 }
 
-// write appends an entry to the journal.
-func (v *Verifier) write(entry JournalEntry) error {
-	v.writing.Lock()
-	defer v.writing.Unlock()
+// appendToJournal appends an entry to the journal.
+func (v *Verifier) appendToJournal(entry JournalEntry) error {
+	v.journalMu.Lock()
+	defer v.journalMu.Unlock()
 	return v.journal.Append(entry)
 }
 
-// LastRefused is the newest refusal in the journal, nil when it has none.
+// LastRefused returns the newest refusal in the journal. It returns nil if there is none, or it has
+// been retracted.
 func (v *Verifier) LastRefused() *JournalEntry {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	return v.refused
+	return v.lastRefused
 }
 
-// Refused returns the journal, oldest first.
+// Refused returns all journal entries, oldest first.
 func (v *Verifier) Refused() ([]JournalEntry, error) {
-	v.writing.Lock()
-	defer v.writing.Unlock()
+	v.journalMu.Lock()
+	defer v.journalMu.Unlock()
 	return v.journal.Read()
 }
 
-// Journal appends to the file in the trust store's directory. It is not safe
-// for concurrent use.
+// Journal is an append-only log of refusals in the trust store's directory. It is not safe for
+// concurrent use.
 type Journal struct {
 	directory string
 	disk      atomicfile.Disk
 }
 
-// OpenJournal returns the journal of a directory that exists.
+// OpenJournal returns the journal in directory, which must exist.
 func OpenJournal(directory string) *Journal { return &Journal{directory: directory} }
 
-// Append writes one entry; it is on disk when Append returns nil.
+// Append writes one entry. If it returns nil, the entry is on disk.
 func (j *Journal) Append(entry JournalEntry) error {
 	path := filepath.Join(j.directory, journalFile)
 	if info, err := os.Stat(path); err == nil && info.Size() >= journalLimit {
@@ -175,22 +176,22 @@ func (j *Journal) Append(entry JournalEntry) error {
 	}
 	file, err := os.OpenFile(path, os.O_APPEND|os.O_CREATE|os.O_RDWR, 0o600)
 	if err != nil {
-		return fmt.Errorf("open journal: %w", advise(j.directory, err))
+		return fmt.Errorf("open journal: %w", withAdvice(j.directory, err))
 	}
 	line = append(line, '\n')
-	if cutShort(file) {
+	if endsMidLine(file) {
 		line = append([]byte("\n"), line...)
 	}
 	_, err = file.Write(line)
 	if err := errors.Join(err, j.disk.SyncFile(file), file.Close(), j.disk.SyncDirectory(j.directory)); err != nil {
-		return fmt.Errorf("write journal: %w", advise(j.directory, err))
+		return fmt.Errorf("write journal: %w", withAdvice(j.directory, err))
 	}
 	return nil
 }
 
-// cutShort reports whether a crash or a full disk left the last line without
-// its end: what follows must not be appended to it and be lost with it.
-func cutShort(file *os.File) bool {
+// endsMidLine reports whether the file's last line lacks its newline, after a crash or a full disk.
+// The next entry must then start a new line, or it would be unreadable too.
+func endsMidLine(file *os.File) bool {
 	info, err := file.Stat()
 	if err != nil || info.Size() == 0 {
 		return false
@@ -200,8 +201,8 @@ func cutShort(file *os.File) bool {
 	return err == nil && last[0] != '\n'
 }
 
-// Read returns the entries, oldest first. A line that a crash cut short is
-// left out.
+// Read returns the entries, oldest first. It skips lines that cannot be parsed, such as a line
+// truncated by a crash.
 func (j *Journal) Read() ([]JournalEntry, error) {
 	var entries []JournalEntry
 	for _, name := range []string{journalOldFile, journalFile} {

@@ -24,15 +24,15 @@ type Reanchored struct {
 	By     string       `json:"by"` // the operator, such as "uid:0"
 }
 
-// reanchorOrder passes a call of Reanchor to Run's goroutine.
-type reanchorOrder struct {
+// reanchorRequest passes a call of Reanchor to Run's goroutine.
+type reanchorRequest struct {
 	src    signing.Source
 	commit signing.Hash
 	by     string
-	done   chan reanchorAnswer
+	done   chan reanchorResult
 }
 
-type reanchorAnswer struct {
+type reanchorResult struct {
 	trust *signing.Trust
 	err   error
 }
@@ -46,9 +46,9 @@ type reanchorAnswer struct {
 // written to the journal first, with by as the operator's name. Reanchor blocks until Run has
 // handled it.
 func (v *Verifier) Reanchor(ctx context.Context, src signing.Source, commit signing.Hash, by string) (*signing.Trust, error) {
-	order := reanchorOrder{src: src, commit: commit, by: by, done: make(chan reanchorAnswer, 1)}
+	order := reanchorRequest{src: src, commit: commit, by: by, done: make(chan reanchorResult, 1)}
 	select {
-	case v.orders <- order:
+	case v.reanchorRequests <- order:
 	case <-ctx.Done():
 		return nil, fmt.Errorf("reanchor at %s: %w", commit.Short(), ctx.Err())
 	}
@@ -61,7 +61,7 @@ func (v *Verifier) Reanchor(ctx context.Context, src signing.Source, commit sign
 }
 
 // reanchor implements Reanchor on Run's goroutine.
-func (v *Verifier) reanchor(order reanchorOrder) (*signing.Trust, error) {
+func (v *Verifier) reanchor(order reanchorRequest) (*signing.Trust, error) {
 	trust, err := v.moveAnchor(order)
 	if err != nil {
 		return nil, fmt.Errorf("reanchor at %s: %w", order.commit.Short(), err)
@@ -69,7 +69,7 @@ func (v *Verifier) reanchor(order reanchorOrder) (*signing.Trust, error) {
 	return trust, nil
 }
 
-func (v *Verifier) moveAnchor(order reanchorOrder) (*signing.Trust, error) {
+func (v *Verifier) moveAnchor(order reanchorRequest) (*signing.Trust, error) {
 	record := v.Record()
 	if order.commit == record.Position.Commit {
 		return nil, fmt.Errorf("this node has accepted that commit: there is nothing to move")
@@ -90,7 +90,7 @@ func (v *Verifier) moveAnchor(order reanchorOrder) (*signing.Trust, error) {
 		Detail: fmt.Sprintf("operator %s moved the pin of this node from %s to %s, with version %d of its trust.yaml",
 			moved.By, moved.From, moved.Commit, trust.Version),
 	}
-	if err := v.write(entry); err != nil {
+	if err := v.appendToJournal(entry); err != nil {
 		return nil, err
 	}
 	v.config.Logger.Warn("the operator moved this node's pin", "operator", moved.By,
@@ -98,11 +98,11 @@ func (v *Verifier) moveAnchor(order reanchorOrder) (*signing.Trust, error) {
 	record.Owners = nextOwners(v.owners(&record), trust, v.config.State.Read().Index())
 	record.Position, record.Digest, record.TrustVersion, record.MaxAge = position, digest, trust.Version, trust.MaxAge
 	record.Signers, record.Pending = nil, nil
-	record.Units = judgeAgain(record.Units, trust, v.compiledOf(nil))
+	record.Units = recomputeStandings(record.Units, trust, v.compiledOf(nil))
 	record.Reanchors = append(record.Reanchors[:len(record.Reanchors):len(record.Reanchors)], moved)
 	// Verify the claims since the last accepted claim again. They may have been refused because
 	// they belong to the rewritten history.
-	if err := v.realign(record, record.Accepted); err != nil {
+	if err := v.rewindTo(record, record.Accepted); err != nil {
 		return nil, err
 	}
 	if v.config.Misbehaviour != nil { // report it like any other journal entry

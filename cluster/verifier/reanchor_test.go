@@ -48,8 +48,8 @@ func TestReanchorByTheOperator(t *testing.T) {
 	anchor := b.rewritten(b.mallory)
 	tip := b.deploy(b.mallory, "shop", "nginx:2")
 	b.load()
-	b.assert(tip, nil)
-	b.judgeAll()
+	b.applyClaim(tip, nil)
+	b.verifyAll()
 	other.catchUp(b)
 	for _, node := range []*bench{b, other} {
 		if record := node.Record(); record.Position.Commit != old || record.Refusal == nil || record.Refusal.Reason != signing.ReasonRewritten {
@@ -58,7 +58,7 @@ func TestReanchorByTheOperator(t *testing.T) {
 	}
 
 	order := func(commit signing.Hash) (*signing.Trust, error) {
-		return b.reanchor(reanchorOrder{src: b.objects, commit: commit, by: "uid:7"})
+		return b.reanchor(reanchorRequest{src: b.objects, commit: commit, by: "uid:7"})
 	}
 	trust, err := order(anchor)
 	if err != nil {
@@ -90,7 +90,7 @@ func TestReanchorByTheOperator(t *testing.T) {
 
 	// The refused claim is verified again from the new position, and now fails only on its digest.
 	// The next claim is accepted. The other node refuses both.
-	b.judgeAll()
+	b.verifyAll()
 	if refusal := b.Record().Refusal; refusal == nil || refusal.Reason != ReasonDigest {
 		t.Errorf("refusal %+v", refusal)
 	}
@@ -103,8 +103,8 @@ func TestReanchorByTheOperator(t *testing.T) {
 		t.Fatal(err)
 	}
 	b.load()
-	b.assert(next, func(c *cluster.Claim) { c.Digest = e.Digest })
-	b.judgeAll()
+	b.applyClaim(next, func(c *cluster.Claim) { c.Digest = e.Digest })
+	b.verifyAll()
 	other.catchUp(b)
 	if b.Record().Position.Commit != next {
 		t.Fatalf("accepted %s: %+v", b.Record().Position.Commit, b.Record().Refusal)

@@ -35,7 +35,7 @@ func (e *Evaluation) applyReapprovals() {
 func (e *Evaluation) updateStanding(units map[string]UnitRecord, claim uint64, content func(string, *Pin) *desired.Deployment) {
 	for name, unit := range units {
 		if unit.Active != nil && (unit.Active.Claim == claim || slices.Contains(e.Verdict.Reapproved, name)) {
-			unit.Active = unit.Active.judgedAgain(name, e.Trust, content(name, unit.Active))
+			unit.Active = unit.Active.withStanding(name, e.Trust, content(name, unit.Active))
 			units[name] = unit
 		}
 	}

@@ -21,7 +21,8 @@ rules:
   - {paths: ["cluster.yaml"], signers: [bob], approvals: 1}
 `
 
-// clusterFile returns a cluster.yaml with a node label and, unless version is empty, both guarded sections.
+// clusterFile returns a cluster.yaml with a node label and, unless version is empty, both guarded
+// sections.
 func clusterFile(zone, version string) map[string]string {
 	text := fmt.Sprintf("nodes: {n1: {labels: {zone: %q}}}\n", zone)
 	if version != "" {
@@ -44,14 +45,14 @@ func (b *bench) withOldRules() *bench {
 
 func (b *bench) delegate() (bob *rig.Key) {
 	b.t.Helper()
-	b.evidence(b.commit(b.alice, map[string]string{"keys/bob.pub": b.mallory.Public, "trust.yaml": delegating}))
+	b.claimWithEvidence(b.commit(b.alice, map[string]string{"keys/bob.pub": b.mallory.Public, "trust.yaml": delegating}))
 	return b.mallory
 }
 
 func (b *bench) raiseFormat() {
 	b.t.Helper()
 	b.apply(b.now, &cluster.SetFormat{Format: cluster.FormatRevocation})
-	b.judgeAll()
+	b.verifyAll()
 }
 
 // wantCluster checks the cluster.yaml in force, and that the node followed the last claim.
@@ -73,9 +74,9 @@ func (b *bench) status() *cluster.Status {
 func TestDelegatedClusterFile(t *testing.T) {
 	b := newBench(t)
 	bob := b.delegate()
-	b.evidence(b.commit(bob, clusterFile("a", "")))
+	b.claimWithEvidence(b.commit(bob, clusterFile("a", "")))
 	change := b.commit(bob, clusterFile("b", "v9"))
-	b.evidence(change)
+	b.claimWithEvidence(change)
 	b.wantCluster("a", "")
 	if !b.View().GuardBackupSecrets {
 		t.Error("the secrets of backup are not guarded against the delegate")
@@ -84,9 +85,9 @@ func TestDelegatedClusterFile(t *testing.T) {
 		t.Errorf("pending: %+v", p)
 	}
 	b.tag(b.alice, "approve/cluster/1", change)
-	b.evidence(change)
+	b.claimWithEvidence(change)
 	b.wantCluster("b", "v9")
-	b.evidence(b.commit(bob, clusterFile("c", "v9")))
+	b.claimWithEvidence(b.commit(bob, clusterFile("c", "v9")))
 	b.wantCluster("c", "v9")
 	b.follower(t).wantCluster("c", "v9")
 }
@@ -96,7 +97,7 @@ func TestSectionsAfterUpgrade(t *testing.T) {
 	lagging := b.follower(t).withOldRules()
 	bob := b.delegate()
 	old := b.commit(bob, clusterFile("a", "v1"))
-	b.evidence(old)
+	b.claimWithEvidence(old)
 	b.wantCluster("a", "v1")
 	if w := strings.Join(b.status().Cluster.Warnings, "\n"); !strings.Contains(w, "also covers the sections upgrade and backup") {
 		t.Errorf("warnings before the format is raised: %q", w)
@@ -109,10 +110,10 @@ func TestSectionsAfterUpgrade(t *testing.T) {
 	if !strings.Contains(w, "cluster.yaml needs a new approval") || !strings.Contains(w, "approve/cluster/") || strings.Contains(w, "also covers") {
 		t.Errorf("warnings after the format is raised: %q", w)
 	}
-	b.evidence(b.commit(bob, clusterFile("b", "v1")))
+	b.claimWithEvidence(b.commit(bob, clusterFile("b", "v1")))
 	b.tag(b.alice, "approve/cluster/1", b.Record().Position.Commit)
-	b.evidence(b.Record().Position.Commit)
-	b.evidence(b.commit(bob, clusterFile("c", "v2")))
+	b.claimWithEvidence(b.Record().Position.Commit)
+	b.claimWithEvidence(b.commit(bob, clusterFile("c", "v2")))
 
 	late := b.join(t, rig.Must[[]byte](t)(b.Checkpoint(b.state.Read())))
 	for _, node := range []*bench{lagging, early, late} {
@@ -129,7 +130,7 @@ func TestSectionsAfterUpgrade(t *testing.T) {
 // TestLeaderCannotChooseOldRules offers a node a claim that is valid only under the old rules.
 func TestLeaderCannotChooseOldRules(t *testing.T) {
 	for name, offer := range map[string]func(node, leader *bench){
-		"in the log": func(node, leader *bench) { node.replay(leader.log[len(leader.log)-2:]...); node.judgeAll() },
+		"in the log": func(node, leader *bench) { node.replay(leader.log[len(leader.log)-2:]...); node.verifyAll() },
 		"in a snapshot without the format, after a restart": func(node, leader *bench) { node.reopen(); node.install(leader) },
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -153,17 +154,17 @@ func TestLeaderCannotChooseOldRules(t *testing.T) {
 func TestSectionOfInvalidFile(t *testing.T) {
 	b := newBench(t).withOldRules()
 	bob := b.delegate()
-	b.evidence(b.commit(bob, clusterFile("a", "")))
-	b.evidence(b.commit(bob, clusterFile("not a label", "v9")))
+	b.claimWithEvidence(b.commit(bob, clusterFile("a", "")))
+	b.claimWithEvidence(b.commit(bob, clusterFile("not a label", "v9")))
 	b.raiseFormat()
 	fixed := b.commit(bob, clusterFile("b", "v9"))
-	b.evidence(fixed)
+	b.claimWithEvidence(fixed)
 	b.wantCluster("a", "")
 	if view := b.View(); view.ClusterInvalid == nil || len(view.Outdated) != 1 || view.Outdated[0].Command == "" {
 		t.Fatalf("invalid %+v, outdated %+v", view.ClusterInvalid, view.Outdated)
 	}
 	b.tag(b.alice, "approve/cluster/1", fixed)
-	b.evidence(fixed)
+	b.claimWithEvidence(fixed)
 	b.wantCluster("b", "v9")
 }
 
@@ -171,12 +172,12 @@ func TestTagClearsStanding(t *testing.T) {
 	for axis, compromised := range map[cluster.SyncAxis]bool{cluster.AxisPolicyOutdated: false, cluster.AxisSuspect: true} {
 		t.Run(string(axis), func(t *testing.T) {
 			b, bob := withTeam(t)
-			b.evidence(b.deploy(bob, "blog", "nginx:1"))
+			b.claimWithEvidence(b.deploy(bob, "blog", "nginx:1"))
 			before := b.View().Deployments["blog"]
 			revoked := fmt.Sprintf("revoked: [{key: %q, compromised: %t}]\n", before.Signers[0].Key, compromised)
 			tip := b.commit(b.alice, map[string]string{"trust.yaml": strings.Replace(team, "version: 2", "version: 3", 1) + revoked})
 			b.tag(bob, "approve/blog/1", tip)
-			b.evidence(tip)
+			b.claimWithEvidence(tip)
 			status := b.status()
 			if d, o := status.Deployments[0], status.Sync.Outdated; d.Sync != axis || len(o) != 1 || o[0].Sync != axis ||
 				!strings.Contains(o[0].Command, tip.String()) || !strings.HasSuffix(d.Reason, "\n"+o[0].Command) {
@@ -187,7 +188,7 @@ func TestTagClearsStanding(t *testing.T) {
 			if e, err := b.Evaluate(b.objectsOf(), tip, b.tags); err != nil || !e.Moved() {
 				t.Fatalf("the tag gives nothing to claim (%v)", err)
 			}
-			b.evidence(tip)
+			b.claimWithEvidence(tip)
 			for _, node := range []*bench{b, b.follower(t)} {
 				after := node.View().Deployments["blog"]
 				if after.Outdated != nil || len(node.View().Outdated) > 0 || after.Signers[0].Signer != "alice" ||
@@ -204,10 +205,10 @@ func TestTagClearsStanding(t *testing.T) {
 
 func TestSuspectSurvivesChangeOfAnotherFile(t *testing.T) {
 	b, bob := withTeam(t)
-	b.evidence(b.deploy(bob, "blog", "nginx:1"))
+	b.claimWithEvidence(b.deploy(bob, "blog", "nginx:1"))
 	revoked := fmt.Sprintf("revoked: [{key: %q, compromised: true}]\n", b.View().Deployments["blog"].Signers[0].Key)
-	b.evidence(b.commit(b.alice, map[string]string{"trust.yaml": strings.Replace(team, "version: 2", "version: 3", 1) + revoked}))
-	b.evidence(b.commit(b.alice, map[string]string{"deployments/blog/README": "unrelated"}))
+	b.claimWithEvidence(b.commit(b.alice, map[string]string{"trust.yaml": strings.Replace(team, "version: 2", "version: 3", 1) + revoked}))
+	b.claimWithEvidence(b.commit(b.alice, map[string]string{"deployments/blog/README": "unrelated"}))
 	if o := b.View().Outdated; len(o) != 1 || !o[0].Suspect || o[0].Command == "" {
 		t.Errorf("outdated: %+v", o)
 	}
@@ -216,11 +217,11 @@ func TestSuspectSurvivesChangeOfAnotherFile(t *testing.T) {
 func TestTagDoesNotRestorePrivilege(t *testing.T) {
 	b := newBench(t)
 	allow := "allow: [{deployment: blog, privileges: [privileged]}]\n"
-	b.evidence(b.commit(b.alice, map[string]string{"trust.yaml": strings.Replace(trustText, "version: 1", "version: 2", 1) + allow}))
-	b.evidence(b.deploy(b.alice, "blog", "nginx:1\n    privileged: true"))
+	b.claimWithEvidence(b.commit(b.alice, map[string]string{"trust.yaml": strings.Replace(trustText, "version: 1", "version: 2", 1) + allow}))
+	b.claimWithEvidence(b.deploy(b.alice, "blog", "nginx:1\n    privileged: true"))
 	tip := b.commit(b.alice, map[string]string{"trust.yaml": strings.Replace(trustText, "version: 1", "version: 3", 1)})
 	b.tag(b.alice, "approve/blog/1", tip)
-	b.evidence(tip)
+	b.claimWithEvidence(tip)
 	d := b.status().Deployments[0]
 	if d.Sync != cluster.AxisPolicyOutdated || strings.Contains(d.Reason, "git tag") ||
 		!strings.Contains(d.Reason, "entry of `allow`") || !strings.Contains(d.Reason, "an approval does not lift") {

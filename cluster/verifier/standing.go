@@ -31,9 +31,9 @@ func (p *Pin) unit() signing.Unit {
 	return signing.Unit{Revision: p.Revision, Tree: p.Tree, At: p.At, Signers: p.Signers, Grounds: p.Grounds}
 }
 
-// judgedAgain returns a copy of the pin with its Standing and HostGateway recomputed under trust.
+// withStanding returns a copy of the pin with its Standing and HostGateway recomputed under trust.
 // content is the pin's compiled content, or nil if that is not available.
-func (p *Pin) judgedAgain(name string, trust *signing.Trust, content *desired.Deployment) *Pin {
+func (p *Pin) withStanding(name string, trust *signing.Trust, content *desired.Deployment) *Pin {
 	if p == nil {
 		return nil
 	}
@@ -52,16 +52,16 @@ func (p *Pin) judgedAgain(name string, trust *signing.Trust, content *desired.De
 	return &judged
 }
 
-// judgeAgain returns a copy of units in which the standing of every pin is recomputed under a new
-// trust policy. That stops no deployment. content returns the compiled content of a pin.
-func judgeAgain(units map[string]UnitRecord, trust *signing.Trust, content func(name string, pin *Pin) *desired.Deployment) map[string]UnitRecord {
+// recomputeStandings returns a copy of units in which the standing of every pin is recomputed under
+// a new trust policy. That stops no deployment. content returns the compiled content of a pin.
+func recomputeStandings(units map[string]UnitRecord, trust *signing.Trust, content func(name string, pin *Pin) *desired.Deployment) map[string]UnitRecord {
 	judged := maps.Clone(units)
 	for name, unit := range judged {
-		unit.Active = unit.Active.judgedAgain(name, trust, content(name, unit.Active))
-		unit.Previous = unit.Previous.judgedAgain(name, trust, content(name, unit.Previous))
+		unit.Active = unit.Active.withStanding(name, trust, content(name, unit.Active))
+		unit.Previous = unit.Previous.withStanding(name, trust, content(name, unit.Previous))
 		unit.Earlier = slices.Clone(unit.Earlier)
 		for i, pin := range unit.Earlier {
-			unit.Earlier[i] = pin.judgedAgain(name, trust, content(name, pin))
+			unit.Earlier[i] = pin.withStanding(name, trust, content(name, pin))
 		}
 		judged[name] = unit
 	}
@@ -82,8 +82,9 @@ func (p *Pin) outdated() *cluster.Outdated {
 	return &cluster.Outdated{Suspect: p.Standing.Suspect, Reason: p.Standing.Reason}
 }
 
-// noReturn returns the reason why a rollback to the pin is forbidden, or "" if it is allowed.
-func (r *Record) noReturn(p *Pin) string {
+// rollbackBlocker returns the reason why a rollback to the pin is forbidden, or "" if it is
+// allowed.
+func (r *Record) rollbackBlocker(p *Pin) string {
 	switch {
 	case p.Standing != nil:
 		return p.Standing.Reason

@@ -214,10 +214,10 @@ const (
 // and removes temporary files left by a crash.
 func OpenStore(directory string) (*Store, error) {
 	if err := os.MkdirAll(directory, 0o700); err != nil {
-		return nil, fmt.Errorf("open trust store: %w", advise(directory, err))
+		return nil, fmt.Errorf("open trust store: %w", withAdvice(directory, err))
 	}
 	if err := atomicfile.Clean(filepath.Join(directory, storeFile)); err != nil {
-		return nil, fmt.Errorf("open trust store: %w", advise(directory, err))
+		return nil, fmt.Errorf("open trust store: %w", withAdvice(directory, err))
 	}
 	return &Store{directory: directory}, nil
 }
@@ -231,7 +231,7 @@ func (s *Store) Load() (*Record, error) {
 		return nil, ErrNoTrust
 	}
 	if err != nil {
-		return nil, fmt.Errorf("read trust store: %w", advise(s.directory, err))
+		return nil, fmt.Errorf("read trust store: %w", withAdvice(s.directory, err))
 	}
 	header, body, _ := bytes.Cut(data, []byte("\n"))
 	sum := sha256.Sum256(body)
@@ -265,7 +265,7 @@ func (s *Store) Save(record *Record) error {
 	s.version = max(s.version, 1)
 	data := append([]byte(headerOf(s.version, sum)+"\n"), body...)
 	if err := s.disk.Write(filepath.Join(s.directory, storeFile), data); err != nil {
-		return fmt.Errorf("write trust store: %w", advise(s.directory, err))
+		return fmt.Errorf("write trust store: %w", withAdvice(s.directory, err))
 	}
 	return nil
 }
@@ -280,12 +280,12 @@ func (s *Store) Raise(version int) error {
 	}
 	data, err := os.ReadFile(filepath.Join(s.directory, storeFile))
 	if err != nil {
-		return fmt.Errorf("read trust store: %w", advise(s.directory, err))
+		return fmt.Errorf("read trust store: %w", withAdvice(s.directory, err))
 	}
 	_, body, _ := bytes.Cut(data, []byte("\n"))
 	data = append([]byte(headerOf(version, sha256.Sum256(body))+"\n"), body...)
 	if err := s.disk.Write(filepath.Join(s.directory, storeFile), data); err != nil {
-		return fmt.Errorf("write trust store: %w", advise(s.directory, err))
+		return fmt.Errorf("write trust store: %w", withAdvice(s.directory, err))
 	}
 	s.version = version
 	return nil
@@ -307,8 +307,8 @@ func versionOf(header []byte) int {
 	return int(version)
 }
 
-// advise appends advice for the operator to a disk error, if there is any for that error.
-func advise(directory string, err error) error {
+// withAdvice appends advice for the operator to a disk error, if there is any for that error.
+func withAdvice(directory string, err error) error {
 	if advice := cluster.DiskAdvice(directory, err); advice != "" {
 		return fmt.Errorf("%w: %s", err, advice)
 	}

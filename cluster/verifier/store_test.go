@@ -428,7 +428,7 @@ func TestNoteMisbehaviour(t *testing.T) {
 	if err := node.NoteMisbehaviour(event); err == nil || len(node.events) != 3 {
 		t.Errorf("without a disk: error %v, %d events; it is to be reported all the same", err, len(node.events))
 	}
-	if err := node.note(JournalEntry{Claim: 9, Reason: ReasonClock}); err == nil || len(node.events) != 3 {
+	if err := node.reportEntry(JournalEntry{Claim: 9, Reason: ReasonClock}); err == nil || len(node.events) != 3 {
 		t.Errorf("without a disk: error %v, %d events; nobody could take back what was said of a claim's time", err, len(node.events))
 	}
 }

@@ -14,13 +14,13 @@ func TestTagOfARefusedClaim(t *testing.T) {
 			b, bob := withTeam(t)
 			node := b.follower(t)
 			change := b.deploy(b.alice, "shop", "nginx:1")
-			b.evidence(change)
+			b.claimWithEvidence(change)
 			node.catchUp(b)
 			right := node.now
 			node.now = right.Add(time.Hour)
 			node.FollowSince(b.index, node.now)
 			b.tag(bob, "approve/shop/1", change)
-			b.evidence(change)
+			b.claimWithEvidence(change)
 			node.catchUp(b)
 			if r := node.Record().Refusal; r == nil || r.Reason != ReasonClock || b.image("shop") != "nginx:1" || node.image("shop") != "" {
 				t.Fatalf("with a wrong clock: refusal %+v; shop runs %q and %q", r, b.image("shop"), node.image("shop"))
@@ -29,7 +29,7 @@ func TestTagOfARefusedClaim(t *testing.T) {
 			if restarted {
 				node.reopen()
 			}
-			b.evidence(b.deploy(b.alice, "blog", "nginx:1"))
+			b.claimWithEvidence(b.deploy(b.alice, "blog", "nginx:1"))
 			node.catchUp(b)
 			if node.image("shop") != "nginx:1" || node.image("blog") != "nginx:1" || node.Record().Refusal != nil {
 				t.Errorf("shop runs %q, blog %q: %+v", node.image("shop"), node.image("blog"), node.Record().Refusal)

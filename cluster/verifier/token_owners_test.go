@@ -53,7 +53,7 @@ func TestRemovingSignerRevokesTokensForGood(t *testing.T) {
 	b.claim(b.commitSigners(4, bobAsSigner), nil)
 	fresh := b.issueToken("bob")
 	b.open() // a restart
-	b.judgeAll()
+	b.verifyAll()
 	b.wantToken(ofBob, "bob was removed")
 	b.wantToken(fresh, "")
 	b.wantToken(ofAlice, "")
@@ -63,7 +63,7 @@ func TestSignerRemovedAndAddedInOnePush(t *testing.T) {
 	b, _ := withTeam(t)
 	ofAlice, ofBob := b.issueToken("alice"), b.issueToken("bob")
 	b.commitSigners(3, "")
-	b.evidence(b.commitSigners(4, bobAsSigner))
+	b.claimWithEvidence(b.commitSigners(4, bobAsSigner))
 	b.wantToken(ofBob, "bob was removed")
 	b.wantToken(ofAlice, "")
 }

@@ -8,20 +8,20 @@ import (
 )
 
 const (
-	// reportLast is the number of most recent journal entries that are reported. Older entries
-	// would add no information.
-	reportLast = 64
+	// maxReportedEntries is the number of most recent journal entries that are reported. Older
+	// entries would add no information.
+	maxReportedEntries = 64
 	// reportSlack is how far this node's clock may have been ahead of the audit log's timestamps.
 	reportSlack = time.Hour
-	// misledFor is how long status shows a refusal.
-	misledFor = 24 * time.Hour
+	// refusalDisplayPeriod is how long status shows a refusal.
+	refusalDisplayPeriod = 24 * time.Hour
 )
 
 // Unreported returns the events for a node's journal entries that are missing from the audit log,
 // oldest first. The two must be compared, because a dishonest leader may drop a report even after
 // acknowledging it, and a node may stop before its report arrives.
 func Unreported(s *cluster.Snapshot, node string, journal []JournalEntry) ([]cluster.Event, error) {
-	journal = journal[max(0, len(journal)-reportLast):]
+	journal = journal[max(0, len(journal)-maxReportedEntries):]
 	if len(journal) == 0 {
 		return nil, nil
 	}
@@ -37,15 +37,15 @@ func Unreported(s *cluster.Snapshot, node string, journal []JournalEntry) ([]clu
 			reported[reportKey{record.Revision, record.Message}]++
 		}
 	}
-	return notIn(reported, journal), nil
+	return missingReports(reported, journal), nil
 }
 
 // reportKey identifies a report by the fields that the audit log shows.
 type reportKey struct{ revision, message string }
 
-// notIn returns the events for the journal entries that occur more often in the journal than in
-// reported.
-func notIn(reported map[reportKey]int, journal []JournalEntry) []cluster.Event {
+// missingReports returns the events for the journal entries that occur more often in the journal
+// than in reported.
+func missingReports(reported map[reportKey]int, journal []JournalEntry) []cluster.Event {
 	var left []cluster.Event
 	for i := range journal {
 		event := journal[i].Event()
@@ -64,7 +64,7 @@ func notIn(reported map[reportKey]int, journal []JournalEntry) []cluster.Event {
 // none in the last 24 hours.
 func (v *Verifier) Misled() string {
 	last := v.LastRefused()
-	if last == nil || v.config.Now().Sub(last.Time) > misledFor {
+	if last == nil || v.config.Now().Sub(last.Time) > refusalDisplayPeriod {
 		return ""
 	}
 	return fmt.Sprintf("%s (%s)", last.Event().Message, last.Time.Format(time.RFC3339))

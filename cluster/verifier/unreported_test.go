@@ -10,7 +10,7 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-func TestNotIn(t *testing.T) {
+func TestMissingReports(t *testing.T) {
 	commit := signing.Hash{1}
 	claim := JournalEntry{Claim: 4, Commit: commit, Reason: signing.ReasonUnsigned, Detail: "no signature"}
 	log := JournalEntry{Claim: 4, Reason: ReasonHistory, Detail: "another claim"}
@@ -32,7 +32,7 @@ func TestNotIn(t *testing.T) {
 		"an older one too":    {map[reportKey]int{key: 3}, []JournalEntry{claim}, nil},
 	} {
 		t.Run(name, func(t *testing.T) {
-			if diff := cmp.Diff(test.want, notIn(test.reported, test.journal)); diff != "" {
+			if diff := cmp.Diff(test.want, missingReports(test.reported, test.journal)); diff != "" {
 				t.Errorf("reports (-want +got):\n%s", diff)
 			}
 		})
@@ -42,9 +42,9 @@ func TestNotIn(t *testing.T) {
 // TestMisled checks that status shows a refusal for one day.
 func TestMisled(t *testing.T) {
 	at := time.Date(2026, 11, 23, 12, 0, 0, 0, time.UTC)
-	v := &Verifier{refused: &JournalEntry{Time: at, Claim: 4, Reason: signing.ReasonUnsigned, Detail: "no signature"}}
+	v := &Verifier{lastRefused: &JournalEntry{Time: at, Claim: 4, Reason: signing.ReasonUnsigned, Detail: "no signature"}}
 	for after, want := range map[time.Duration]string{
-		misledFor: "claim 4 refused (unsigned): no signature (2026-11-23T12:00:00Z)", misledFor + 1: "",
+		refusalDisplayPeriod: "claim 4 refused (unsigned): no signature (2026-11-23T12:00:00Z)", refusalDisplayPeriod + 1: "",
 	} {
 		v.config.Now = func() time.Time { return at.Add(after) }
 		if got := v.Misled(); got != want {

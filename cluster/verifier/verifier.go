@@ -60,32 +60,32 @@ const retryDelay = time.Second
 
 // Verifier verifies claims and publishes this node's view. Create it with Open, then call Run.
 type Verifier struct {
-	config  Config
-	store   *Store
-	poke    chan struct{} // wakes Run for a reason other than a state change
-	orders  chan reanchorOrder
-	journal *Journal
-	writing sync.Mutex // serializes access to journal
+	config           Config
+	store            *Store
+	wake             chan struct{} // wakes Run for a reason other than a state change
+	reanchorRequests chan reanchorRequest
+	journal          *Journal
+	journalMu        sync.Mutex // serializes access to journal
 
 	// Only Run's goroutine uses these fields.
-	told   map[string]bool       // problems with the whole log that were already reported
-	pastOf signing.Hash          // the commit for which ancestors was computed
-	past   map[signing.Hash]bool // all ancestors of that commit, back to the anchor
-	unkept bool                  // the record in memory has changes that are not on disk
+	reported    map[string]bool       // problems with the whole log that were already reported
+	ancestorsOf signing.Hash          // the commit for which ancestors was computed
+	ancestors   map[signing.Hash]bool // all ancestors of that commit, back to the anchor
+	unsaved     bool                  // the record in memory has changes that are not on disk
 	// untimely lists the claims since the last accepted claim that were refused because of their
 	// timestamp.
 	untimely []untimely
 
-	mu       sync.Mutex // guards the fields below
-	record   *Record
-	view     *cluster.View
-	changed  chan struct{} // closed when view is replaced
-	compiled map[contentKey]*compiled
-	problem  error
-	lagging  bool // the state seems to be catching up; a leader contact may disprove that
-	live     liveness
-	accepted *time.Duration // Uptime when this process last accepted a claim
-	refused  *JournalEntry  // the newest refusal in the journal
+	mu          sync.Mutex // guards the fields below
+	record      *Record
+	view        *cluster.View
+	changed     chan struct{} // closed when view is replaced
+	compiled    map[contentKey]*compiled
+	problem     error
+	lagging     bool // the state seems to be catching up; a leader contact may disprove that
+	contacts    contactLog
+	acceptedAt  *time.Duration // Uptime when this process last accepted a claim
+	lastRefused *JournalEntry  // the newest refusal in the journal
 }
 
 // PinAnchor creates the trust store of a cluster's first node. It pins the trust policy at the
@@ -134,18 +134,18 @@ func Open(config Config) (*Verifier, error) {
 	}
 	v := &Verifier{
 		config: config, store: store, journal: &Journal{config.Directory, config.Disk}, record: record,
-		poke: make(chan struct{}, 1), orders: make(chan reanchorOrder), told: map[string]bool{},
+		wake: make(chan struct{}, 1), reanchorRequests: make(chan reanchorRequest), reported: map[string]bool{},
 		changed: make(chan struct{}), compiled: map[contentKey]*compiled{}, problem: record.Checkpoint.problem(),
 	}
-	v.live.recall(record.Heard, config.Now())
+	v.contacts.restore(record.Heard, config.Now())
 	refused, err := v.journal.Read()
 	if err != nil { // not fatal, because verification does not depend on the journal
 		config.Logger.Warn("cannot read what this node refused", "error", err)
 	}
 	for i := range refused {
-		v.recallRefused(&refused[i])
+		v.updateLastRefused(&refused[i])
 	}
-	v.untimely = recallUntimely(record, refused)
+	v.untimely = loadUntimely(record, refused)
 	return v, nil
 }
 
@@ -195,7 +195,7 @@ func (v *Verifier) setProblem(err error) {
 
 // setRecord replaces the record in memory only. Use save to persist it.
 func (v *Verifier) setRecord(record Record) {
-	v.unkept = true
+	v.unsaved = true
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	v.record = &record
@@ -241,7 +241,7 @@ func (v *Verifier) Run(ctx context.Context) error {
 		var retry <-chan time.Time
 		switch {
 		case err == nil && len(v.untimely) > 0:
-			retry = time.After(reconsiderAfter)
+			retry = time.After(reconsiderInterval)
 		case err == nil:
 		case errors.Is(err, errBusy), errors.Is(err, signing.ErrNotFound), errors.Is(err, errUnchecked):
 			v.config.Logger.Warn("cannot judge yet", "error", err)
@@ -253,10 +253,10 @@ func (v *Verifier) Run(ctx context.Context) error {
 		case <-ctx.Done():
 			return nil
 		case <-changed:
-		case <-v.poke:
-		case order := <-v.orders:
+		case <-v.wake:
+		case order := <-v.reanchorRequests:
 			trust, err := v.reanchor(order)
-			order.done <- reanchorAnswer{trust, err}
+			order.done <- reanchorResult{trust, err}
 		case <-retry:
 		}
 	}
@@ -265,7 +265,7 @@ func (v *Verifier) Run(ctx context.Context) error {
 // step publishes the first view if there is none yet, and verifies any new claims.
 func (v *Verifier) step() error {
 	snapshot := v.config.State.Read()
-	if joined, err := v.joined(snapshot); err != nil || !joined {
+	if joined, err := v.checkJoined(snapshot); err != nil || !joined {
 		return err
 	}
 	if v.View() == nil {
@@ -273,11 +273,11 @@ func (v *Verifier) step() error {
 			return err
 		}
 	}
-	if follows, err := v.follow(snapshot); err != nil || !follows {
+	if follows, err := v.checkHistory(snapshot); err != nil || !follows {
 		return err
 	}
 	for _, claim := range snapshot.ClaimsAfter(v.Record().Claim) {
-		if err := v.judge(snapshot, claim); err != nil {
+		if err := v.verifyClaim(snapshot, claim); err != nil {
 			return fmt.Errorf("claim %d: %w", claim.Number, err)
 		}
 	}
@@ -289,21 +289,21 @@ func (v *Verifier) step() error {
 		record.Rules = rules
 		v.setRecord(record)
 	}
-	if v.unkept {
+	if v.unsaved {
 		if err := v.save(v.Record(), nil); err != nil {
 			return err
 		}
 	}
-	return v.reach(snapshot.Index())
+	return v.markVerified(snapshot.Index())
 }
 
-// reach records that all claims up to a raft index have been verified, and persists the latest
-// leader contact that this index covers. It does not change the view.
-func (v *Verifier) reach(index uint64) error {
+// markVerified records that all claims up to a raft index have been verified, and persists the
+// latest leader contact that this index covers. It does not change the view.
+func (v *Verifier) markVerified(index uint64) error {
 	v.mu.Lock()
-	v.live.reached(index)
+	v.contacts.markVerified(index)
 	record := *v.record
-	heard := v.live.latest(record.Heard)
+	heard := v.contacts.contactToSave(record.Heard)
 	v.mu.Unlock()
 	if heard == nil {
 		return nil
@@ -313,7 +313,7 @@ func (v *Verifier) reach(index uint64) error {
 		return err
 	}
 	v.setRecord(record)
-	v.unkept = false
+	v.unsaved = false
 	return nil
 }
 
@@ -323,6 +323,6 @@ func (v *Verifier) save(record Record, fresh map[contentKey]*compiled) error {
 		return err
 	}
 	v.setRecord(record)
-	v.unkept = false
+	v.unsaved = false
 	return v.publish(record, fresh)
 }

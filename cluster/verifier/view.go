@@ -39,7 +39,7 @@ func (v *Verifier) publish(record Record, fresh map[contentKey]*compiled) error 
 			if previous.Desired == nil {
 				break
 			}
-			previous.NoReturn = record.noReturn(before[0])
+			previous.NoReturn = record.rollbackBlocker(before[0])
 			last.Previous, last = previous, previous
 		}
 		if unit.Invalid != nil {
@@ -50,7 +50,7 @@ func (v *Verifier) publish(record Record, fresh map[contentKey]*compiled) error 
 	v.warnOfAssumedGrants(view, &record)
 	viewBlocked(view, record.Position.Units)
 	v.viewOutdated(view, &record)
-	handedOn(view)
+	blockRollbacksAfterTakeOver(view)
 	for _, left := range record.LeftVolumes {
 		if a := view.Deployments[left.Deployment]; a != nil && a.Desired != nil {
 			view.LeftVolumes = append(view.LeftVolumes, left)

@@ -11,9 +11,9 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// noteVolumes updates the record's volume lists for an accepted claim. It compares the old and new
-// revisions, so it must be called before record.Units is replaced.
-func (v *Verifier) noteVolumes(record *Record, e *Evaluation, claim cluster.Claim, at time.Time) {
+// updateVolumes updates the record's volume lists for an accepted claim. It compares the old and
+// new revisions, so it must be called before record.Units is replaced.
+func (v *Verifier) updateVolumes(record *Record, e *Evaluation, claim cluster.Claim, at time.Time) {
 	renaming := cluster.Renaming{
 		Before: e.From.Units, After: e.Verdict.Position.Units, Commit: claim.Commit,
 		Old: func(name string) *desired.Deployment { return v.deploymentOf(name, record.Units[name].Active, nil) },
@@ -21,15 +21,15 @@ func (v *Verifier) noteVolumes(record *Record, e *Evaluation, claim cluster.Clai
 	}
 	record.Prune = v.prunable(*record, e, renaming)
 	record.LeftVolumes = renaming.Left(record.LeftVolumes)
-	record.noteGiveUps(e.Verdict, claim.Index, at)
+	record.addGiveUps(e.Verdict, claim.Index, at)
 }
 
 // maxGiveUps limits the length of Record.GiveUps. The oldest entries are dropped.
 const maxGiveUps = 1000
 
-// noteGiveUps adds the Give-Up trailers of a claim's commits to the record. It keeps only the
+// addGiveUps adds the Give-Up trailers of a claim's commits to the record. It keeps only the
 // newest entry for each node and volume, which covers the older entries.
-func (r *Record) noteGiveUps(verdict *signing.Verdict, index uint64, at time.Time) {
+func (r *Record) addGiveUps(verdict *signing.Verdict, index uint64, at time.Time) {
 	given := slices.Clone(r.GiveUps)
 	for _, g := range verdict.GiveUps {
 		given = slices.DeleteFunc(given, func(old cluster.GiveUp) bool { return old.Node == g.Node && old.Volume == g.Volume })
@@ -45,9 +45,9 @@ func (r *Record) noteGiveUps(verdict *signing.Verdict, index uint64, at time.Tim
 	}
 }
 
-// handedOn forbids rollbacks to a revision that declares a volume that another deployment has since
-// taken over. Otherwise two deployments would write to the volume.
-func handedOn(view *cluster.View) {
+// blockRollbacksAfterTakeOver forbids rollbacks to a revision that declares a volume that another
+// deployment has since taken over. Otherwise two deployments would write to the volume.
+func blockRollbacksAfterTakeOver(view *cluster.View) {
 	holders := map[string]string{} // deployment names by Docker volume name
 	for name, a := range view.Deployments {
 		if a.Desired == nil {

@@ -81,7 +81,7 @@ func TestTakeOver(t *testing.T) {
 	}
 	b.claim(b.commit(b.alice, map[string]string{"trust.yaml": fmt.Sprintf(twoTeams, 3)}), nil)
 	b.open()
-	b.judgeAll()
+	b.verifyAll()
 	if a := b.View().Deployments["new"]; a.Outdated != nil || b.volumeOf("new") != "jaco_old_data" {
 		t.Errorf("after a trust change and a restart new is %+v", a)
 	}
@@ -133,9 +133,9 @@ func TestTakeOverOnward(t *testing.T) {
 	b.wantVolume("by its first name", "new", "jaco_old_data")
 }
 
-// TestNoWayBackToAVolumeHandedOn checks that a failed rollout cannot roll back to a revision whose
+// TestNoRollbackToTakenOverVolume checks that a failed rollout cannot roll back to a revision whose
 // volume another deployment now uses.
-func TestNoWayBackToAVolumeHandedOn(t *testing.T) {
+func TestNoRollbackToTakenOverVolume(t *testing.T) {
 	b, _ := newTeams(t)
 	b.claim(b.commit(b.alice, map[string]string{
 		"deployments/old/compose.yaml": "services: {web: {image: \"web:2\"}}\n", "deployments/new/compose.yaml": volumeFile("x-jaco-from: old/data"),
@@ -196,7 +196,7 @@ func TestLeftVolumes(t *testing.T) {
 					t.Errorf("%s: left %q, want %q; pruned %q, want %q", when, left, c.left, pruned, c.pruned)
 				}
 				b.open()
-				b.judgeAll()
+				b.verifyAll()
 			}
 		})
 	}
@@ -219,8 +219,8 @@ func TestPruneOfATakenVolume(t *testing.T) {
 	}
 }
 
-// says creates a signed commit with the given message.
-func (b *bench) says(key *rig.Key, message string) signing.Hash {
+// commitMessage creates a signed commit with the given message.
+func (b *bench) commitMessage(key *rig.Key, message string) signing.Hash {
 	b.t.Helper()
 	text := rig.Must[string](b.t)(b.repo.CommitFiles(b.t.Context(), map[string]string{"README": message}, rig.CommitOptions{Message: message, Key: key}))
 	return rig.Must[signing.Hash](b.t)(signing.ParseHash(text))
@@ -230,10 +230,10 @@ func (b *bench) says(key *rig.Key, message string) signing.Hash {
 // checkpoints, and that an ineffective Give-Up trailer is reported.
 func TestGiveUps(t *testing.T) {
 	b, bob := newTeams(t)
-	first := b.says(b.alice, "Give up\n\nGive-Up: n3/old_data n3/keep_data")
+	first := b.commitMessage(b.alice, "Give up\n\nGive-Up: n3/old_data n3/keep_data")
 	b.claim(first, nil)
 	index := b.View().ClaimIndex
-	second := b.says(b.alice, "Again\n\nGive-Up: n3/jaco_old_data")
+	second := b.commitMessage(b.alice, "Again\n\nGive-Up: n3/jaco_old_data")
 	b.claim(second, nil)
 	want := []cluster.GiveUp{
 		{Node: "n3", Volume: "jaco_keep_data", Commit: first, ClaimIndex: index},
@@ -242,7 +242,7 @@ func TestGiveUps(t *testing.T) {
 	if index == b.View().ClaimIndex {
 		t.Fatal("both claims have one index")
 	}
-	wrong := b.says(bob, "Mine\n\nGive-Up: n3/old_data")
+	wrong := b.commitMessage(bob, "Mine\n\nGive-Up: n3/old_data")
 	b.claim(wrong, nil)
 	for _, when := range []string{"at once", "after a restart"} {
 		if diff := cmp.Diff(want, b.View().GiveUps); diff != "" {
@@ -253,13 +253,13 @@ func TestGiveUps(t *testing.T) {
 			t.Errorf("%s problems %+v", when, problems)
 		}
 		b.open()
-		b.judgeAll()
+		b.verifyAll()
 	}
 	checkpoint := rig.Must[[]byte](t)(b.Checkpoint(b.state.Read()))
 	if c, err := decodeCheckpoint(checkpoint, CheckpointHash(checkpoint)); err != nil || len(c.Record.GiveUps) != 2 || c.Record.GiveUpProblems != nil {
 		t.Errorf("a node that joins knows %+v, %v", c, err)
 	}
-	b.claim(b.says(b.alice, "Better\n\nGive-Up: n4/old_data"), nil)
+	b.claim(b.commitMessage(b.alice, "Better\n\nGive-Up: n4/old_data"), nil)
 	if len(b.View().GiveUpProblems) != 0 || len(b.View().GiveUps) != 3 {
 		t.Errorf("after the right word: %+v, %+v", b.View().GiveUpProblems, b.View().GiveUps)
 	}
@@ -269,16 +269,16 @@ func TestGiveUps(t *testing.T) {
 func TestGiveUpsAreBounded(t *testing.T) {
 	r := &Record{}
 	for i := range maxGiveUps + 5 {
-		r.noteGiveUps(&signing.Verdict{GiveUps: []signing.GiveUp{{Node: "n1", Volume: fmt.Sprint("v", i)}}}, uint64(i), time.Time{})
+		r.addGiveUps(&signing.Verdict{GiveUps: []signing.GiveUp{{Node: "n1", Volume: fmt.Sprint("v", i)}}}, uint64(i), time.Time{})
 	}
 	if len(r.GiveUps) != maxGiveUps || r.GiveUps[0].Volume != "v5" || r.GiveUps[maxGiveUps-1].ClaimIndex != maxGiveUps+4 {
 		t.Errorf("%d, from %+v", len(r.GiveUps), r.GiveUps[0])
 	}
 }
 
-// TestRecordAsBefore checks that empty volume lists are omitted from the encoded record, so that
-// older versions can read its checkpoint.
-func TestRecordAsBefore(t *testing.T) {
+// TestRecordOmitsEmptyVolumeLists checks that empty volume lists are omitted from the encoded
+// record, so that older versions can read its checkpoint.
+func TestRecordOmitsEmptyVolumeLists(t *testing.T) {
 	record := sampleRecord()
 	record.GiveUps, record.GiveUpProblems, record.LeftVolumes = nil, nil, nil
 	text := string(rig.Must[[]byte](t)(json.Marshal(record)))

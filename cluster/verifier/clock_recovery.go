@@ -24,13 +24,13 @@ type untimely struct {
 	uptime *time.Duration
 }
 
-// reconsiderAfter is how often this node checks whether its clock has been corrected, while any
+// reconsiderInterval is how often this node checks whether its clock has been corrected, while any
 // claims are refused because of their timestamp.
-const reconsiderAfter = 10 * time.Second
+const reconsiderInterval = 10 * time.Second
 
-// setSince is how far the clock must have jumped forward for Misdated to count it as corrected.
+// minClockJump is how far the clock must have jumped forward for Misdated to count it as corrected.
 // Well-synchronized clocks differ by less.
-const setSince = time.Minute
+const minClockJump = time.Minute
 
 // Misdated reports whether the last accepted claim should be proposed again with a new timestamp.
 // That is the case if this node's clock has been changed since, and another node has not accepted
@@ -39,11 +39,11 @@ const setSince = time.Minute
 func (v *Verifier) Misdated(others func() map[string]cluster.NodeSoft) bool {
 	record, now := v.Record(), v.config.Now()
 	v.mu.Lock()
-	accepted := v.accepted
+	accepted := v.acceptedAt
 	v.mu.Unlock()
 	// If an earlier process accepted the claim, the elapsed time is unknown, so assume that the
 	// clock has changed.
-	behind := accepted == nil || record.Time.Before(now.Add(*accepted-v.config.Uptime()-setSince))
+	behind := accepted == nil || record.Time.Before(now.Add(*accepted-v.config.Uptime()-minClockJump))
 	if !behind && !record.Time.After(now.Add(cluster.ClockTolerance)) {
 		return false
 	}
@@ -56,9 +56,9 @@ func (v *Verifier) Misdated(others func() map[string]cluster.NodeSoft) bool {
 	return false
 }
 
-// recallUntimely recovers the timestamp refusals of an earlier process from the journal, sorted by
+// loadUntimely recovers the timestamp refusals of an earlier process from the journal, sorted by
 // claim number.
-func recallUntimely(record *Record, journal []JournalEntry) []untimely {
+func loadUntimely(record *Record, journal []JournalEntry) []untimely {
 	found := map[uint64]untimely{}
 	for _, e := range journal {
 		switch {
@@ -89,10 +89,10 @@ func (v *Verifier) reconsider(snapshot *cluster.Snapshot) error {
 		}
 		claim, _ := snapshot.Claim(v.untimely[i].claim)
 		v.untimely = slices.Delete(v.untimely, i, i+1)
-		if err := v.noteClockRight(claim); err != nil {
+		if err := v.retractClockRefusal(claim); err != nil {
 			return err
 		}
-		if err := v.judgeAt(snapshot, last, claim, claim.Time); err != nil {
+		if err := v.verifyClaimAt(snapshot, last, claim, claim.Time); err != nil {
 			return err
 		}
 		if claim.Number == last.Claim {
@@ -107,9 +107,9 @@ func (v *Verifier) reconsider(snapshot *cluster.Snapshot) error {
 	}
 }
 
-// noteClockRight writes the journal entry that retracts a claim's timestamp refusal.
-func (v *Verifier) noteClockRight(claim cluster.Claim) error {
-	return v.note(JournalEntry{Claim: claim.Number, Commit: claim.Commit, Reason: ReasonClockRight, Detail: "the clock of this node was wrong, and is right now"})
+// retractClockRefusal writes the journal entry that retracts a claim's timestamp refusal.
+func (v *Verifier) retractClockRefusal(claim cluster.Claim) error {
+	return v.reportEntry(JournalEntry{Claim: claim.Number, Commit: claim.Commit, Reason: ReasonClockRight, Detail: "the clock of this node was wrong, and is right now"})
 }
 
 // wasTimely reports whether, by the current clock, the claim's timestamp was right when the claim

@@ -9,17 +9,18 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// judge accepts, refuses or skips one claim. If it returns an error, the claim is still undecided.
-func (v *Verifier) judge(snapshot *cluster.Snapshot, claim cluster.Claim) error {
+// verifyClaim accepts, refuses or skips one claim. If it returns an error, the claim is still
+// undecided.
+func (v *Verifier) verifyClaim(snapshot *cluster.Snapshot, claim cluster.Claim) error {
 	record := v.Record()
-	switch over, err := v.passOver(snapshot, &record, claim); {
+	switch over, err := v.shouldSkip(snapshot, &record, claim); {
 	case err != nil:
 		return err
 	case over:
 		v.skip(record, claim)
 		return nil
 	}
-	at, problem := v.judgingTime(&record, claim)
+	at, problem := v.verificationTime(&record, claim)
 	if problem != "" {
 		uptime := v.config.Uptime()
 		v.untimely = append(v.untimely, untimely{claim: claim.Number, at: v.config.Now(), uptime: &uptime})
@@ -28,15 +29,15 @@ func (v *Verifier) judge(snapshot *cluster.Snapshot, claim cluster.Claim) error 
 	// An earlier process may have stopped after it journaled a clock refusal, but before it saved
 	// the record. Retract that refusal.
 	if said := v.LastRefused(); said != nil && said.Reason == ReasonClock && said.Claim == claim.Number && said.Commit == claim.Commit {
-		if err := v.noteClockRight(claim); err != nil {
+		if err := v.retractClockRefusal(claim); err != nil {
 			return err
 		}
 	}
-	return v.judgeAt(snapshot, record, claim, at)
+	return v.verifyClaimAt(snapshot, record, claim, at)
 }
 
-// judgeAt accepts or refuses a claim, checking its signatures as of the given time.
-func (v *Verifier) judgeAt(snapshot *cluster.Snapshot, record Record, claim cluster.Claim, at time.Time) error {
+// verifyClaimAt accepts or refuses a claim, checking its signatures as of the given time.
+func (v *Verifier) verifyClaimAt(snapshot *cluster.Snapshot, record Record, claim cluster.Claim, at time.Time) error {
 	record.Rules = max(record.Rules, claim.Rules)
 	evaluation, err := evaluate(v.config.Objects, &record, claim.Commit, v.options(record.Rules, at, claim.Tags), v.compiledOf(nil))
 	if errors.Is(err, signing.ErrNotFound) {
@@ -110,7 +111,7 @@ func disagreement(e *Evaluation, claim cluster.Claim) *signing.Refusal {
 func (v *Verifier) refuse(record Record, claim cluster.Claim, refusal *signing.Refusal) error {
 	v.config.Logger.Error("claim refused", "claim", claim.Number, "commit", claim.Commit.String(),
 		"reason", string(refusal.Reason), "detail", refusal.Detail)
-	err := v.note(JournalEntry{Claim: claim.Number, Commit: claim.Commit, Reason: refusal.Reason, Detail: refusal.Detail})
+	err := v.reportEntry(JournalEntry{Claim: claim.Number, Commit: claim.Commit, Reason: refusal.Reason, Detail: refusal.Detail})
 	if err != nil {
 		return err
 	}
@@ -137,7 +138,7 @@ func (v *Verifier) accept(record Record, claim cluster.Claim, e *Evaluation, at 
 			record.Signers = []string{commit.Signer}
 		}
 	}
-	v.noteVolumes(&record, e, claim, at)
+	v.updateVolumes(&record, e, claim, at)
 	record.Units = e.Units
 	for _, unit := range record.Units { // not only the newly approved units: a new policy can activate a unit that it refused before
 		if unit.Active != nil && unit.Active.Claim == 0 {
@@ -145,7 +146,7 @@ func (v *Verifier) accept(record Record, claim cluster.Claim, e *Evaluation, at 
 		}
 	}
 	if newTrust {
-		record.Units = judgeAgain(record.Units, e.Trust, v.compiledOf(e.compiled))
+		record.Units = recomputeStandings(record.Units, e.Trust, v.compiledOf(e.compiled))
 	} else if e.guarded {
 		e.updateStanding(record.Units, claim.Number, v.compiledOf(e.compiled))
 	}
@@ -155,7 +156,7 @@ func (v *Verifier) accept(record Record, claim cluster.Claim, e *Evaluation, at 
 	v.setProblem(nil)
 	uptime := v.config.Uptime()
 	v.mu.Lock()
-	v.accepted = &uptime
+	v.acceptedAt = &uptime
 	v.mu.Unlock()
 	v.config.Logger.Info("claim accepted", "claim", claim.Number, "commit", claim.Commit.String(), "approved", e.Verdict.Approved)
 	return nil

@@ -17,9 +17,9 @@ var (
 	ErrTooEarly = errors.New("the tag is from the future")
 )
 
-// runDepth is the number of accepted commits that are searched for a tag's commit. No more than
-// that are expected within cluster.RunRequestAge.
-const runDepth = 1000
+// maxRunTagDepth is the number of accepted commits that are searched for a tag's commit. No more
+// than that are expected within cluster.RunRequestAge.
+const maxRunTagDepth = 1000
 
 // JudgeRun verifies a run or backup tag under this node's trust policy, and returns its signer.
 // Errors include the remedy. The tag must point to an accepted commit, which prevents its replay
@@ -51,13 +51,13 @@ func (v *Verifier) JudgeRun(tag *signing.RunTag, slack time.Duration) (signer st
 	}
 	if !acceptedBefore(v.config.Objects, record.Position.Commit, tag.Commit) {
 		return "", fmt.Errorf("commit %s is not among the last %d that are accepted: tag one that is, such as %s",
-			tag.Commit.Short(), runDepth, record.Position.Commit.Short())
+			tag.Commit.Short(), maxRunTagDepth, record.Position.Commit.Short())
 	}
 	return signer, nil
 }
 
 // acceptedBefore reports whether wanted is from or one of its ancestors. It searches the nearest
-// runDepth commits, breadth first.
+// maxRunTagDepth commits, breadth first.
 func acceptedBefore(src signing.Source, from, wanted signing.Hash) bool {
 	seen := map[signing.Hash]bool{from: true}
 	for open := []signing.Hash{from}; len(open) > 0; open = open[1:] {
@@ -69,7 +69,7 @@ func acceptedBefore(src signing.Source, from, wanted signing.Hash) bool {
 			continue // this commit was not needed as evidence
 		}
 		for _, parent := range commit.Parents {
-			if !seen[parent] && len(seen) < runDepth {
+			if !seen[parent] && len(seen) < maxRunTagDepth {
 				seen[parent] = true
 				open = append(open, parent)
 			}

@@ -11,27 +11,27 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// signedBy applies a claim for commit that is valid for node, but is dated at the given time.
-func (b *bench) signedBy(node *bench, commit signing.Hash, at time.Time) {
+// applyClaimAt applies a claim for commit that is valid for node, but is dated at the given time.
+func (b *bench) applyClaimAt(node *bench, commit signing.Hash, at time.Time) {
 	b.t.Helper()
 	b.load()
 	digest := node.digestOf(commit)
-	b.assert(commit, func(c *cluster.Claim) { c.Digest, c.Time = digest, at })
+	b.applyClaim(commit, func(c *cluster.Claim) { c.Digest, c.Time = digest, at })
 }
 
 // accepts makes leader claim a new image, dated at the given time, and reports whether b accepts
 // it.
 func (b *bench) accepts(leader *bench, image string, at time.Time) bool {
 	b.t.Helper()
-	leader.signedBy(b, leader.deploy(leader.alice, "shop", image), at)
+	leader.applyClaimAt(b, leader.deploy(leader.alice, "shop", image), at)
 	b.catchUp(leader)
 	return b.image("shop") == image
 }
 
-// TestAwayForAnHour checks that a follower accepts the claims that were made while it had no
-// contact with the leader, whatever the cause. Once contact is restored, it refuses backdated
-// claims.
-func TestAwayForAnHour(t *testing.T) {
+// TestClaimsMadeWhileDisconnected checks that a follower accepts the claims that were made while it
+// had no contact with the leader, whatever the cause. Once contact is restored, it refuses
+// backdated claims.
+func TestClaimsMadeWhileDisconnected(t *testing.T) {
 	for name, back := range map[string]func(node, leader *bench, last time.Time){
 		"stopped and started": func(node, leader *bench, _ time.Time) {
 			node.reopen()
@@ -47,7 +47,7 @@ func TestAwayForAnHour(t *testing.T) {
 			node.FollowSince(leader.index, node.now)
 			left := node.now
 			commit := leader.deploy(leader.alice, "shop", "web:2")
-			leader.signedBy(node, commit, left.Add(20*time.Minute))
+			leader.applyClaimAt(node, commit, left.Add(20*time.Minute))
 			node.now = left.Add(time.Hour)
 			back(node, leader, left)
 			node.catchUp(leader)
@@ -76,7 +76,7 @@ func TestARestartForgetsNoContact(t *testing.T) {
 		node.now = node.now.Add(2 * time.Hour)
 		node.FollowSince(node.index, node.now)
 		node.FollowSince(1<<60, node.now) // a useless contact, which must not displace the previous one
-		node.judgeAll()
+		node.verifyAll()
 		node.reopen()
 		return leader, node
 	}
@@ -106,14 +106,14 @@ func TestARestartForgetsNoContact(t *testing.T) {
 	})
 }
 
-// TestContactsAreKeptSeldom checks that an idle node does not save every contact to disk.
-func TestContactsAreKeptSeldom(t *testing.T) {
+// TestContactsAreSavedRarely checks that an idle node does not save every contact to disk.
+func TestContactsAreSavedRarely(t *testing.T) {
 	_, node, _ := chain(t, "web:1")
 	kept := map[Heard]bool{}
 	for range 601 {
 		node.now = node.now.Add(time.Second)
 		node.FollowSince(node.index, node.now)
-		node.judgeAll()
+		node.verifyAll()
 		kept[*node.Record().Heard] = true
 	}
 	if len(kept) != 3 {
@@ -121,9 +121,9 @@ func TestContactsAreKeptSeldom(t *testing.T) {
 	}
 }
 
-// TestWhatALeaderSaysDoesNotWiden checks that a leader cannot get an earlier time accepted by
+// TestLeaderCannotWidenTimeWindow checks that a leader cannot get an earlier time accepted by
 // overstating its log or by rewinding the state.
-func TestWhatALeaderSaysDoesNotWiden(t *testing.T) {
+func TestLeaderCannotWidenTimeWindow(t *testing.T) {
 	for name, lie := range map[string]func(node, leader *bench){
 		"a log that is far ahead": func(node, _ *bench) { node.FollowSince(1<<60, node.now) },
 		"a log that is far ahead, again and again": func(node, _ *bench) {
@@ -157,9 +157,9 @@ func TestWhatALeaderSaysDoesNotWiden(t *testing.T) {
 	}
 }
 
-// TestAClaimBelowWhatWasSeen checks that a claim that was missing from an earlier state counts as
+// TestNewClaimWithOldIndex checks that a claim that was missing from an earlier state counts as
 // new, whatever index it has.
-func TestAClaimBelowWhatWasSeen(t *testing.T) {
+func TestNewClaimWithOldIndex(t *testing.T) {
 	leader, node, _ := chain(t, "web:1")
 	forked := leader.index
 	for range 6 {
@@ -169,7 +169,7 @@ func TestAClaimBelowWhatWasSeen(t *testing.T) {
 	node.now = node.now.Add(2 * time.Hour)
 	node.FollowSince(node.index, node.now)
 	liar := leader.fork(forked)
-	liar.signedBy(node, leader.deploy(leader.alice, "shop", "web:2"), node.now.Add(-time.Hour))
+	liar.applyClaimAt(node, leader.deploy(leader.alice, "shop", "web:2"), node.now.Add(-time.Hour))
 	for liar.index <= node.index {
 		liar.apply(liar.now, &cluster.SetSync{State: cluster.SyncSynced})
 	}
@@ -196,7 +196,7 @@ func TestNoLogRevivesAKey(t *testing.T) {
 	leader.claim(trust, nil)
 	forked := leader.index
 	other := leader.deploy(leader.alice, "shop", "web:2")
-	leader.signedBy(leader, other, leader.now.Add(time.Minute))
+	leader.applyClaimAt(leader, other, leader.now.Add(time.Minute))
 	node.now = node.now.Add(2 * time.Minute)
 	node.catchUp(leader)
 	if node.image("shop") != "web:2" {
@@ -207,7 +207,7 @@ func TestNoLogRevivesAKey(t *testing.T) {
 
 	late := leader.deploy(leader.alice, "shop", "evil:1")
 	liar := leader.fork(forked)
-	liar.signedBy(node, late, liar.now.Add(10*time.Minute))
+	liar.applyClaimAt(node, late, liar.now.Add(10*time.Minute))
 	node.install(liar)
 	if node.image("shop") != "web:2" {
 		t.Errorf("the node runs %s", node.image("shop"))
@@ -228,12 +228,12 @@ func TestHonestLogAfterALie(t *testing.T) {
 	}
 	forged := leader.deploy(leader.mallory, "blog", "evil:1")
 	liar.load()
-	liar.assert(forged, nil)
+	liar.applyClaim(forged, nil)
 	if err := leader.repo.Reset(t.Context(), "HEAD~1"); err != nil {
 		t.Fatal(err)
 	}
 	node.catchUp(liar)
-	leader.signedBy(leader, leader.deploy(leader.alice, "shop", "web:2"), leader.now.Add(10*time.Minute))
+	leader.applyClaimAt(leader, leader.deploy(leader.alice, "shop", "web:2"), leader.now.Add(10*time.Minute))
 	node.now = node.now.Add(time.Hour)
 	node.FollowSince(node.index, node.now)
 
@@ -246,7 +246,7 @@ func TestHonestLogAfterALie(t *testing.T) {
 	}
 	// Once a leader contact confirms the end of the log, timestamps are checked normally again.
 	node.FollowSince(leader.index, node.now)
-	node.judgeAll()
+	node.verifyAll()
 	if node.accepts(leader, "web:3", node.now.Add(-time.Hour)) {
 		t.Error("a back-dated claim was taken")
 	}
@@ -292,11 +292,11 @@ func TestClockSetBackAfterAccepting(t *testing.T) {
 	}
 }
 
-// TestContactsAreSound checks that madeAfter never returns a time later than an entry's true
+// TestContactsAreSound checks that createdAfter never returns a time later than an entry's true
 // creation time, for any sequence of contacts with a growing log.
 func TestContactsAreSound(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		var l liveness
+		var l contactLog
 		now := time.Unix(1_000_000, 0)
 		made := []time.Time{now} // creation times by index
 		seen := uint64(0)
@@ -306,26 +306,26 @@ func TestContactsAreSound(t *testing.T) {
 			case 0, 1:
 				made = append(made, now)
 			case 2: // a leader contact without delay
-				l.hear(uint64(len(made)-1), now)
+				l.add(uint64(len(made)-1), now)
 			case 3: // verify a part of the log
 				upTo := rapid.Uint64Range(seen, uint64(len(made)-1)).Draw(t, "to")
 				for i := seen + 1; i <= upTo; i++ {
-					if after := l.madeAfter(i, now); after.After(made[i]) {
+					if after := l.createdAfter(i, now); after.After(made[i]) {
 						t.Fatalf("entry %d was made at %v, said to be after %v", i, made[i], after)
 					}
 				}
 				seen = upTo
-				l.reached(seen)
+				l.markVerified(seen)
 			}
-			if len(l.contacts) > maxContacts {
-				t.Fatalf("%d contacts are kept", len(l.contacts))
+			if len(l.recent) > maxContacts {
+				t.Fatalf("%d contacts are kept", len(l.recent))
 			}
 		}
 		// Once all entries are verified, only the last contact matters for new entries.
-		l.hear(uint64(len(made)-1), now)
-		l.reached(uint64(len(made) - 1))
-		if after := l.madeAfter(uint64(len(made)), now); !after.Equal(now) || len(l.contacts) != 1 {
-			t.Fatalf("the next entry is said to be after %v at %v, by %d contacts", after, now, len(l.contacts))
+		l.add(uint64(len(made)-1), now)
+		l.markVerified(uint64(len(made) - 1))
+		if after := l.createdAfter(uint64(len(made)), now); !after.Equal(now) || len(l.recent) != 1 {
+			t.Fatalf("the next entry is said to be after %v at %v, by %d contacts", after, now, len(l.recent))
 		}
 	})
 }

@@ -11,14 +11,15 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// TestClockSetRight: what a node refused because its clock was wrong it judges again once
-// the clock was set, though no other claim comes, and says so.
+// TestClockSetRight checks that a claim that was refused because of the node's wrong clock is
+// verified again once the clock is corrected, without a new claim. The node must also retract its
+// refusal.
 func TestClockSetRight(t *testing.T) {
 	for _, test := range []struct {
 		name      string
-		ahead     time.Duration // of the node's clock
+		ahead     time.Duration // offset of the node's clock
 		restarted bool
-		later     time.Duration // when it was set
+		later     time.Duration // time until the clock is corrected
 		taken     bool
 	}{
 		{"behind", -time.Hour, false, time.Minute, true},
@@ -27,7 +28,7 @@ func TestClockSetRight(t *testing.T) {
 		{"ahead", time.Hour, false, time.Minute, true},
 		{"ahead, for long", time.Hour, false, 3 * time.Hour, true},
 		{"ahead, and restarted", time.Hour, true, time.Minute, true},
-		// Nothing shows any more what its clock was when the claim came.
+		// Nothing is left to show that the clock was wrong when the claim arrived.
 		{"ahead, and restarted after long", time.Hour, true, 3 * time.Hour, false},
 	} {
 		t.Run(test.name, func(t *testing.T) {
@@ -38,7 +39,7 @@ func TestClockSetRight(t *testing.T) {
 			if node.accepts(leader, "web:2", right) {
 				t.Fatal("the claim was taken by a wrong clock")
 			}
-			node.judgeAll()
+			node.verifyAll()
 			if node.image("shop") != "web:1" {
 				t.Error("the claim was taken though the clock is as wrong as before")
 			}
@@ -59,7 +60,8 @@ func TestClockSetRight(t *testing.T) {
 	}
 }
 
-// TestClockSetRightMissesNoRevision: the cluster may be rolled back to one that came in between.
+// TestClockSetRightMissesNoRevision checks that the node also accepts intermediate revisions,
+// because the cluster may roll back to them.
 func TestClockSetRightMissesNoRevision(t *testing.T) {
 	leader, node, _ := chain(t, "web:1")
 	right := node.now
@@ -75,9 +77,10 @@ func TestClockSetRightMissesNoRevision(t *testing.T) {
 	}
 }
 
-// TestStoppedBeforeItKept: a node that said that a claim's time is wrong, and was stopped before
-// it kept that, takes it back when it judges the claim with a clock that is right.
-func TestStoppedBeforeItKept(t *testing.T) {
+// TestCrashBetweenJournalAndRecord covers a node that stopped after it journaled a clock refusal,
+// but before it saved its record. It must retract the refusal when it verifies the claim with a
+// correct clock.
+func TestCrashBetweenJournalAndRecord(t *testing.T) {
 	leader, node, _ := chain(t, "web:1")
 	right := node.now
 	node.now = right.Add(-time.Hour)
@@ -96,8 +99,8 @@ func TestStoppedBeforeItKept(t *testing.T) {
 	}
 	node.now = right
 	node.reopen()
-	// The log is read again from an earlier state, which has the first of the two alone.
-	if err := node.noteClockRight(cluster.Claim{Number: 2}); err != nil {
+	// The log is replayed from an earlier state, which contains only the first of the two claims.
+	if err := node.retractClockRefusal(cluster.Claim{Number: 2}); err != nil {
 		t.Fatal(err)
 	}
 	node.catchUp(leader)
@@ -112,7 +115,8 @@ func TestStoppedBeforeItKept(t *testing.T) {
 	}
 }
 
-// TestBackDatedStaysRefused: neither time nor a restart brings a claim in that was dated back.
+// TestBackDatedStaysRefused checks that a backdated claim stays refused as time passes, and after a
+// restart.
 func TestBackDatedStaysRefused(t *testing.T) {
 	for name, restarted := range map[string]bool{"running on": false, "restarted": true} {
 		t.Run(name, func(t *testing.T) {
@@ -137,8 +141,9 @@ func TestBackDatedStaysRefused(t *testing.T) {
 	}
 }
 
-// TestClockSetRightBeforeAForgery has a node refuse a good claim and a forged one for their
-// time. Once its clock is right it follows the good one, and is done with the other.
+// TestClockSetRightBeforeAForgery makes a node refuse valid claims and a forged claim because of
+// their time. Once its clock is corrected, it must accept the valid claims and refuse the forged
+// claim permanently.
 func TestClockSetRightBeforeAForgery(t *testing.T) {
 	for name, restarted := range map[string]bool{"runs on": false, "restarted": true} {
 		t.Run(name, func(t *testing.T) {
@@ -150,7 +155,7 @@ func TestClockSetRightBeforeAForgery(t *testing.T) {
 				t.Fatal("a claim was taken by a wrong clock")
 			}
 			forged := leader.deploy(leader.mallory, "shop", "evil:1")
-			leader.signedBy(node, forged, right)
+			leader.applyClaimAt(node, forged, right)
 			node.catchUp(leader)
 			node.uptime += time.Minute
 			node.now = right.Add(time.Minute)
@@ -163,11 +168,11 @@ func TestClockSetRightBeforeAForgery(t *testing.T) {
 				t.Fatalf("runs %s; claim %d, refusal %+v", node.image("shop"), record.Claim, record.Refusal)
 			}
 			said := len(node.events)
-			node.judgeAll()
+			node.verifyAll()
 			if len(node.untimely) > 0 || len(node.events) != said {
 				t.Errorf("%v is still looked at, and said %v", node.untimely, node.events[said:])
 			}
-			if err := leader.repo.Reset(t.Context(), "HEAD~1"); err != nil { // what was forged is none's history
+			if err := leader.repo.Reset(t.Context(), "HEAD~1"); err != nil { // drop the forged commit from the branch
 				t.Fatal(err)
 			}
 			if !node.accepts(leader, "web:4", node.now) {
@@ -177,19 +182,19 @@ func TestClockSetRightBeforeAForgery(t *testing.T) {
 	}
 }
 
-// TestMisdated: a leader claims again what another node refused for its time, once its own
-// clock was set, and nothing because its clock is wrong.
+// TestMisdated checks that a leader repeats a claim that another node refused because of its time,
+// but only after the leader's own clock has been changed.
 func TestMisdated(t *testing.T) {
 	leader, _, _ := chain(t, "web:1")
 	claim, refused := leader.Record().Claim, string(ReasonClock)+": its time is wrong"
 	began, dated := leader.uptime, leader.Record().Time
 	for name, test := range map[string]struct {
-		set    time.Duration // by how much the leader's clock was
-		passed time.Duration // since the claim
+		set    time.Duration // change of the leader's clock
+		passed time.Duration // time since the claim
 		claim  uint64
 		said   string
 		want   bool
-		commit signing.Hash // that the other node accepted; zero: the same
+		commit signing.Hash // commit that the other node has accepted; zero means the leader's
 	}{
 		"was ahead":                     {-time.Hour, time.Second, claim, refused, true, signing.Hash{}},
 		"was behind":                    {time.Hour, time.Second, claim, refused, true, signing.Hash{}},

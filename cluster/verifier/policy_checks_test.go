@@ -10,8 +10,8 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// trusts commits the default trust.yaml with the given version, followed by more.
-func (b *bench) trusts(version int, more string) signing.Hash {
+// commitTrust commits the default trust.yaml with the given version, followed by more.
+func (b *bench) commitTrust(version int, more string) signing.Hash {
 	b.t.Helper()
 	return b.commit(b.alice, map[string]string{"trust.yaml": strings.Replace(trustText, "version: 1", fmt.Sprintf("version: %d", version), 1) + more})
 }
@@ -35,7 +35,7 @@ func TestPrivilegeComesAndGoes(t *testing.T) {
 		t.Fatalf("without the privilege shop is %+v, %+v", shop, shop.Invalid)
 	}
 
-	b.claim(b.trusts(2, allowShop), nil)
+	b.claim(b.commitTrust(2, allowShop), nil)
 	shop = b.View().Deployments["shop"]
 	if b.image("shop") != "web:1" || shop.Invalid != nil || shop.Revision != wish || shop.Claim != 3 || len(shop.Signers) != 1 {
 		t.Fatalf("once allowed shop is %+v, %+v", shop, shop.Invalid)
@@ -44,7 +44,7 @@ func TestPrivilegeComesAndGoes(t *testing.T) {
 		t.Errorf("the revision before is %+v", shop.Previous)
 	}
 
-	gone := b.trusts(3, "")
+	gone := b.commitTrust(3, "")
 	b.claim(gone, nil)
 	for _, when := range []string{"after the policy changed", "after a restart"} {
 		if shop = b.View().Deployments["shop"]; b.image("shop") != "web:1" || shop.Invalid != nil || shop.Desired == nil {
@@ -61,7 +61,7 @@ func TestPrivilegeComesAndGoes(t *testing.T) {
 			t.Errorf("%s the policy has nothing against shop: %v", when, err)
 		}
 		b.open()
-		b.judgeAll()
+		b.verifyAll()
 	}
 
 	b.claim(b.commit(b.alice, map[string]string{"deployments/shop/compose.yaml": privilegedFile + "    user: root\n"}), nil)
@@ -74,7 +74,7 @@ func TestPrivilegeComesAndGoes(t *testing.T) {
 func TestImagesPinned(t *testing.T) {
 	b := newBench(t)
 	b.claim(b.deploy(b.alice, "shop", "web:1"), nil)
-	b.claim(b.trusts(2, "images: pinned\n"), nil)
+	b.claim(b.commitTrust(2, "images: pinned\n"), nil)
 	b.claim(b.deploy(b.alice, "shop", "web:2"), nil)
 	if shop := b.View().Deployments["shop"]; b.image("shop") != "web:1" || shop.Invalid == nil || !strings.Contains(shop.Invalid.Reason, "compose.yaml:3: services.web.image") {
 		t.Errorf("shop is %+v, %+v", shop, shop.Invalid)
@@ -90,7 +90,7 @@ func volumeFile(more string) string {
 // and gets it once the holder releases it.
 func TestNamesAreHeldOnce(t *testing.T) {
 	b := newBench(t)
-	b.claim(b.trusts(2, "allow:\n  - {deployment: a, privileges: [\"volume:x\"]}\n  - {deployment: b, privileges: [\"volume:x\"]}\n"), nil)
+	b.claim(b.commitTrust(2, "allow:\n  - {deployment: a, privileges: [\"volume:x\"]}\n  - {deployment: b, privileges: [\"volume:x\"]}\n"), nil)
 	b.claim(b.commit(b.alice, map[string]string{"deployments/b/compose.yaml": volumeFile("name: x")}), nil)
 	b.claim(b.commit(b.alice, map[string]string{"deployments/a/compose.yaml": volumeFile("name: x")}), nil)
 	a := b.View().Deployments["a"]
@@ -103,11 +103,11 @@ func TestNamesAreHeldOnce(t *testing.T) {
 	}
 }
 
-// TestNamesByTheBranch checks that if two revisions in one claim want the same name, the earlier
-// commit gets it, whatever the deployments are called.
-func TestNamesByTheBranch(t *testing.T) {
+// TestNameConflictFollowsCommitOrder checks that if two revisions in one claim want the same name,
+// the earlier commit gets it, whatever the deployments are called.
+func TestNameConflictFollowsCommitOrder(t *testing.T) {
 	b := newBench(t)
-	b.claim(b.trusts(2, "allow:\n  - {deployment: a, privileges: [\"volume:x\"]}\n  - {deployment: b, privileges: [\"volume:x\"]}\n"), nil)
+	b.claim(b.commitTrust(2, "allow:\n  - {deployment: a, privileges: [\"volume:x\"]}\n  - {deployment: b, privileges: [\"volume:x\"]}\n"), nil)
 	b.commit(b.alice, map[string]string{"deployments/b/compose.yaml": volumeFile("name: x")})
 	b.claim(b.commit(b.alice, map[string]string{"deployments/a/compose.yaml": volumeFile("name: x")}), nil)
 	first, second := b.View().Deployments["b"], b.View().Deployments["a"]
@@ -142,7 +142,7 @@ func TestPrune(t *testing.T) {
 	b.claim(b.deploy(b.alice, "shop", "web:2"), nil) // this revision also drops shop's volume
 	prunes("gone data jaco_gone_data", "shop data jaco_shop_data")
 	b.open()
-	b.judgeAll()
+	b.verifyAll()
 	prunes("gone data jaco_gone_data", "shop data jaco_shop_data")
 	b.claim(b.commit(b.alice, map[string]string{"deployments/gone/compose.yaml": volumeFile("")}), nil)
 	prunes("shop data jaco_shop_data")
@@ -169,7 +169,7 @@ func (b *bench) remove(folders ...string) {
 // that directory, under later policies and across a restart.
 func TestHostRoots(t *testing.T) {
 	b := newBench(t)
-	b.claim(b.trusts(2, "allow:\n  - {deployment: \"*\", privileges: [\"bind:/srv/{deployment}/**\"]}\n"), nil)
+	b.claim(b.commitTrust(2, "allow:\n  - {deployment: \"*\", privileges: [\"bind:/srv/{deployment}/**\"]}\n"), nil)
 	b.claim(b.commit(b.alice, map[string]string{
 		"deployments/shop/compose.yaml": "services:\n  web:\n    image: web:1\n    volumes: [\"/srv/shop/media:/media\"]\n",
 		"deployments/blog/compose.yaml": "services:\n  web:\n    image: web:1\n    volumes: [\"/srv/shop/media:/media\"]\n",
@@ -183,10 +183,10 @@ func TestHostRoots(t *testing.T) {
 			t.Errorf("%s: %v, %+v", when, shop.HostRoots, shop.Invalid)
 		}
 		if when == "at first" {
-			b.claim(b.trusts(3, "allow:\n  - {deployment: shop, privileges: [\"bind:/srv/shop/media\"]}\n"), nil)
+			b.claim(b.commitTrust(3, "allow:\n  - {deployment: shop, privileges: [\"bind:/srv/shop/media\"]}\n"), nil)
 		} else {
 			b.open()
-			b.judgeAll()
+			b.verifyAll()
 		}
 	}
 }

@@ -18,40 +18,40 @@ type contact struct {
 	at    time.Time
 }
 
-// liveness tracks when log entries were created, by this node's own clock, so that backdated claims
-// can be detected. Callers must hold Verifier.mu.
-type liveness struct {
-	// contacts is sorted by both index and time. A later contact with the same or a lower index
+// contactLog tracks when log entries were created, by this node's own clock, so that backdated
+// claims can be detected. Callers must hold Verifier.mu.
+type contactLog struct {
+	// recent is sorted by both index and time. A later contact with the same or a lower index
 	// implies the earlier contacts, and replaces them.
-	contacts []contact
+	recent []contact
 	// seen is the index of the latest state whose claims have all been processed. A claim that
 	// first appears in a later state was created after this index, whatever index it states.
 	seen uint64
-	// changed is when the state was last found not to continue the previous state. It is zero while
-	// indexes belong to a single growing log. While it is set, old entries may arrive under any
-	// index. It is cleared once the state has caught up with a later leader contact.
-	changed time.Time
-	// before is a contact saved by an earlier process. It bounds the creation time of later
+	// divergedAt is when the state was last found not to continue the previous state. It is zero
+	// while indexes belong to a single growing log. While it is set, old entries may arrive under
+	// any index. It is cleared once the state has caught up with a later leader contact.
+	divergedAt time.Time
+	// restored is a contact saved by an earlier process. It bounds the creation time of later
 	// entries, but does not show that the log replay is complete.
-	before *contact
+	restored *contact
 }
 
-// recall restores the contact that an earlier process saved. It ignores a contact in the future,
+// restore restores the contact that an earlier process saved. It ignores a contact in the future,
 // which means that the clock was set back.
-func (l *liveness) recall(heard *Heard, now time.Time) {
+func (l *contactLog) restore(heard *Heard, now time.Time) {
 	if heard != nil && !heard.At.After(now) {
-		l.before = &contact{heard.Index, heard.At}
+		l.restored = &contact{heard.Index, heard.At}
 	}
 }
 
-// latest returns the newest contact that the state has caught up with, if it should replace kept on
-// disk, and nil otherwise. Saving one contact per cluster.ClockTolerance is enough, because an
-// older contact only relaxes the time check by that much.
-func (l *liveness) latest(kept *Heard) *Heard {
-	if len(l.contacts) == 0 || l.contacts[0].index > l.seen {
+// contactToSave returns the newest contact that the state has caught up with, if it should replace
+// kept on disk, and nil otherwise. Saving one contact per cluster.ClockTolerance is enough, because
+// an older contact only relaxes the time check by that much.
+func (l *contactLog) contactToSave(kept *Heard) *Heard {
+	if len(l.recent) == 0 || l.recent[0].index > l.seen {
 		return nil
 	}
-	c := l.contacts[0]
+	c := l.recent[0]
 	if kept != nil && c.at.Sub(kept.At) < cluster.ClockTolerance && c.at.After(kept.At) {
 		return nil
 	}
@@ -61,45 +61,45 @@ func (l *liveness) latest(kept *Heard) *Heard {
 	return &Heard{c.index, c.at}
 }
 
-// hear adds a contact.
-func (l *liveness) hear(index uint64, at time.Time) {
-	l.contacts = slices.DeleteFunc(l.contacts, func(c contact) bool { return c.index >= index })
-	l.contacts = append(l.contacts, contact{index, at})
-	if n := len(l.contacts); n > maxContacts {
-		l.contacts = slices.Delete(l.contacts, n-2, n-1)
+// add adds a contact.
+func (l *contactLog) add(index uint64, at time.Time) {
+	l.recent = slices.DeleteFunc(l.recent, func(c contact) bool { return c.index >= index })
+	l.recent = append(l.recent, contact{index, at})
+	if n := len(l.recent); n > maxContacts {
+		l.recent = slices.Delete(l.recent, n-2, n-1)
 	}
 }
 
-// reached records that all claims in the state at index have been processed. Of the contacts up to
-// that index, it keeps only the newest.
-func (l *liveness) reached(index uint64) {
+// markVerified records that all claims in the state at index have been processed. Of the contacts
+// up to that index, it keeps only the newest.
+func (l *contactLog) markVerified(index uint64) {
 	l.seen = index
-	for len(l.contacts) > 1 && l.contacts[1].index <= index {
-		l.contacts = slices.Delete(l.contacts, 0, 1)
+	for len(l.recent) > 1 && l.recent[1].index <= index {
+		l.recent = slices.Delete(l.recent, 0, 1)
 	}
-	if l.ends(index, l.changed) {
-		l.changed = time.Time{}
+	if l.confirmsEnd(index, l.divergedAt) {
+		l.divergedAt = time.Time{}
 	}
 }
 
-// ends reports whether a contact at or after since shows that the leader's log ended at or before
-// index.
-func (l *liveness) ends(index uint64, since time.Time) bool {
-	return slices.ContainsFunc(l.contacts, func(c contact) bool { return c.index <= index && !c.at.Before(since) })
+// confirmsEnd reports whether a contact at or after since shows that the leader's log ended at or
+// before index.
+func (l *contactLog) confirmsEnd(index uint64, since time.Time) bool {
+	return slices.ContainsFunc(l.recent, func(c contact) bool { return c.index <= index && !c.at.Before(since) })
 }
 
-// madeAfter returns the latest known time before which the entry at index cannot have been created,
-// or the zero time if none is known. The result is capped at now, so that setting the clock back
-// does not make the entry look backdated.
-func (l *liveness) madeAfter(index uint64, now time.Time) time.Time {
+// createdAfter returns the latest known time before which the entry at index cannot have been
+// created, or the zero time if none is known. The result is capped at now, so that setting the
+// clock back does not make the entry look backdated.
+func (l *contactLog) createdAfter(index uint64, now time.Time) time.Time {
 	index = max(index, l.seen+1)
 	var after time.Time
-	contacts := l.contacts
-	if l.before != nil {
-		contacts = append(slices.Clone(contacts), *l.before)
+	contacts := l.recent
+	if l.restored != nil {
+		contacts = append(slices.Clone(contacts), *l.restored)
 	}
 	for _, c := range contacts {
-		if (c.index < index || !l.changed.IsZero()) && c.at.After(after) {
+		if (c.index < index || !l.divergedAt.IsZero()) && c.at.After(after) {
 			after = c.at
 		}
 	}
@@ -124,25 +124,25 @@ func (v *Verifier) FollowLive(index uint64) { v.FollowSince(index, v.config.Now(
 func (v *Verifier) FollowSince(index uint64, asked time.Time) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	v.live.hear(index, asked)
-	if v.lagging || v.live.latest(v.record.Heard) != nil {
+	v.contacts.add(index, asked)
+	if v.lagging || v.contacts.contactToSave(v.record.Heard) != nil {
 		select { // wake Run, because the state may be complete although it ends before the record
-		case v.poke <- struct{}{}:
+		case v.wake <- struct{}{}:
 		default:
 		}
 	}
 }
 
-// judgingTime returns the time at which a claim's signatures are checked, or a description of why
-// the claim's timestamp is unacceptable.
+// verificationTime returns the time at which a claim's signatures are checked, or a description of
+// why the claim's timestamp is unacceptable.
 //
 // While the state's indexes are unreliable, no claim is refused for being too old. The returned
 // time is then at least the earliest time that this node can vouch for, so that an expired key
 // cannot become valid again.
-func (v *Verifier) judgingTime(record *Record, claim cluster.Claim) (time.Time, string) {
+func (v *Verifier) verificationTime(record *Record, claim cluster.Claim) (time.Time, string) {
 	now := v.config.Now()
 	v.mu.Lock()
-	after, changed := v.live.madeAfter(claim.Index, now), !v.live.changed.IsZero()
+	after, changed := v.contacts.createdAfter(claim.Index, now), !v.contacts.divergedAt.IsZero()
 	v.mu.Unlock()
 	floor := after
 	if !after.IsZero() {
