@@ -192,7 +192,7 @@ func TestRestore(t *testing.T) {
 				w.archive.mu.Unlock()
 				w.state.assign(next)
 				w.pass(90 * time.Second)
-				if r := w.state.get("b"); !strings.HasPrefix(r.Reason, cluster.Restoring) {
+				if r := w.state.get("b"); r.Code() != cluster.ReplicaRestoring {
 					t.Errorf("while it is restored: %s %q", r.Phase, r.Reason)
 				}
 				if mark := w.mark("jaco_shop_data.latest"); !mark.Partial || !mark.Restoring {

@@ -112,7 +112,8 @@ func (d *differ) replica(r cluster.Replica) {
 			return
 		}
 		d.report(r, cluster.ReplicaReport{
-			ID: r.ID, Phase: m.reached.phase, ContainerID: m.reached.container, ImageDigest: m.digest, Reason: m.reached.reason,
+			ID: r.ID, Phase: m.reached.phase, ContainerID: m.reached.container, ImageDigest: m.digest,
+			Reason: m.reached.reason, ReasonCode: m.reached.code,
 		})
 	case m.unseen != "" && (c == nil || c.Status == StatusCreated && m.failed == ""):
 		// Its start may have made one, or has started it: the next look decides, which the
@@ -416,7 +417,8 @@ func (d *differ) decide(r cluster.Replica, c *Container, o outcome) {
 // over reports an outcome that is fixed.
 func (d *differ) over(r cluster.Replica, c *Container, o outcome) {
 	rep := cluster.ReplicaReport{
-		ID: r.ID, Phase: o.phase, Reason: o.reason, ExitCode: o.exitCode, Drift: o.blameless || o.event == cluster.EventDriftCorrected, StartedAt: d.memory[r.ID].startedAt,
+		ID: r.ID, Phase: o.phase, Reason: o.reason, ReasonCode: o.code, ExitCode: o.exitCode,
+		Drift: o.blameless || o.event == cluster.EventDriftCorrected, StartedAt: d.memory[r.ID].startedAt,
 	}
 	if c != nil {
 		rep.ContainerID = c.ID
@@ -428,6 +430,7 @@ func (d *differ) over(r cluster.Replica, c *Container, o outcome) {
 
 // report asks for rep unless the state says as much already.
 func (d *differ) report(r cluster.Replica, rep cluster.ReplicaReport) {
+	rep = rep.ForFormat(d.format)
 	if rep.Phase != "" && isNews(r, rep) {
 		d.plan.reports = append(d.plan.reports, rep)
 	}

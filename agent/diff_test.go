@@ -78,7 +78,7 @@ func TestDiffStart(t *testing.T) {
 			start a`},
 		{"start under way is left alone", func(s *scene) {
 			s.assign(replica("a", cluster.Assigned))
-			s.remember("a", memory{busy: actStart, reached: progress{cluster.Starting, "c-a", ""}})
+			s.remember("a", memory{busy: actStart, reached: progress{phase: cluster.Starting, container: "c-a"}})
 		}, `
 			report a Starting container=c-a`},
 		{"running as recorded is no news", func(s *scene) {

@@ -84,9 +84,10 @@ type memory struct {
 
 // progress is how far a start has come.
 type progress struct {
-	phase     cluster.Phase // Preparing or Starting
-	container string        // id, once there is one
-	reason    string        // what takes long, for people
+	phase     cluster.Phase         // Preparing or Starting
+	container string                // id, once there is one
+	reason    string                // what takes long, for people
+	code      cluster.ReplicaReason // the kind of reason; may be empty
 }
 
 // sightings are the events of a replica's container that nobody here caused.
@@ -109,6 +110,7 @@ type sightings struct {
 type outcome struct {
 	phase     cluster.Phase
 	reason    string
+	code      cluster.ReplicaReason // the kind of reason; may be empty
 	exitCode  int
 	event     cluster.EventType // to be audited; "" for none
 	blameless bool              // it ended for something else's sake, and may start again at once

@@ -75,7 +75,7 @@ func (x *executor) restoreVolume(ctx context.Context, a *action, v *Volume, reco
 		return nil, err
 	}
 	report := func(what string) {
-		x.put(progressed{key: a.key, progress: progress{phase: cluster.Preparing, reason: cluster.Restoring + what}})
+		x.put(progressed{key: a.key, progress: progress{phase: cluster.Preparing, reason: "restores " + what, code: cluster.ReplicaRestoring}})
 	}
 	report(name.String() + " from a backup")
 	target, saved, err := x.chooseBackup(ctx, a, v.declared, record)

@@ -112,7 +112,7 @@ func (d *differ) reject(r cluster.Replica, reason string, wrong bool) {
 	o := outcome{phase: cluster.Rejected, reason: reason}
 	switch {
 	case d.view.Untimely():
-		o.reason = cluster.ClocksDiffer + reason
+		o.reason, o.code = "the node refused the newest claim for its time, see to the clocks: "+reason, cluster.ReplicaClockSkew
 	case wrong:
 		o.event = cluster.EventLeaderMisbehaviour
 	}

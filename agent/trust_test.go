@@ -103,7 +103,7 @@ func TestDiffBlamesForWhatIsWrong(t *testing.T) {
 		{"the claim that may have brought it was refused for its time", func(s *scene) {
 			s.view.Refusal = &signing.Refusal{Reason: cluster.ReasonWrongTime}
 			s.assign(unknown(cluster.Assigned))
-		}, strings.NewReplacer("leader-misbehaviour", "", "this node", cluster.ClocksDiffer+"this node").Replace(rejected)},
+		}, strings.NewReplacer("leader-misbehaviour", "", "this node", "the node refused the newest claim for its time, see to the clocks: this node").Replace(rejected)},
 		{"that claim was refused for its signature", func(s *scene) {
 			s.view.Refusal = &signing.Refusal{Reason: signing.ReasonUnsigned}
 			s.assign(unknown(cluster.Assigned))

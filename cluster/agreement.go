@@ -1,9 +1,6 @@
 package cluster
 
-import (
-	"strings"
-	"time"
-)
+import "time"
 
 // A leader that refused the newest claim cannot tell by itself who is wrong. Where the claim is
 // forged, or dated by a wrong clock, the others refused it too, and the cluster goes on from what
@@ -74,11 +71,8 @@ func (v *View) Untimely() bool {
 	return v != nil && v.Refusal != nil && v.Refusal.Reason == ReasonWrongTime
 }
 
-// ClocksDiffer begins the reason of a replica that its node rejected while its view was Untimely.
-// The text is in the log: never change it.
-const ClocksDiffer = "the node refused the newest claim for its time, see to the clocks: "
-
-// RejectedForTime reports whether r ended for a wrong clock, which says nothing of its revision.
+// RejectedForTime reports whether r was rejected because of clock skew. Such a rejection does not
+// count against its revision.
 func (r *Replica) RejectedForTime() bool {
-	return r.Phase == Rejected && strings.HasPrefix(r.Reason, ClocksDiffer)
+	return r.Phase == Rejected && r.Code() == ReplicaClockSkew
 }

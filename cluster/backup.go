@@ -12,9 +12,6 @@ import (
 // the node's name. No deployment can have this name.
 const StateBackup = signing.ClusterUnit
 
-// Restoring is the prefix of a replica's reason while its data is restored. No deadline applies then.
-const Restoring = "restores "
-
 // Backup is the backup record of one volume, or of one node's copy of the cluster's state
 // (StateBackup). It serves status, failover, and the next node that holds the volume.
 type Backup struct {

@@ -115,7 +115,7 @@ func (w *encoder) replica(v Replica) *jacov1.Replica {
 		Id: v.ID, Deployment: v.Deployment, Service: v.Service, Slot: int64(v.Slot), Serial: v.Serial,
 		Node: v.Node, Revision: w.hash(v.Revision), SpecHash: v.SpecHash, Stop: v.Stop,
 		Attempt: int64(v.Attempt), CreatedAt: w.time(v.CreatedAt), Phase: w.phase(v.Phase),
-		Reason: w.text(v.Reason), ContainerId: v.ContainerID, ImageDigest: v.ImageDigest, Address: v.Address,
+		Reason: w.text(v.Reason), ReasonCode: string(v.ReasonCode), ContainerId: v.ContainerID, ImageDigest: v.ImageDigest, Address: v.Address,
 		ExitCode: int64(v.ExitCode), Drift: v.Drift, StartedAt: w.time(v.StartedAt), HealthyAt: w.time(v.HealthyAt),
 		FinishedAt: w.time(v.FinishedAt), CreateIndex: v.CreateIndex, ModifyIndex: v.ModifyIndex,
 		Addresses: string(v.Addresses), StopIndex: v.StopIndex, Due: w.time(v.Due), Request: w.digest(v.Request), Restarts: w.restarts(v.Restarts),
@@ -127,7 +127,7 @@ func (r *decoder) replica(m *jacov1.Replica) Replica {
 		ID: m.GetId(), Deployment: m.GetDeployment(), Service: m.GetService(), Slot: int(m.GetSlot()), Serial: m.GetSerial(),
 		Node: m.GetNode(), Revision: r.hash(m.GetRevision()), SpecHash: m.GetSpecHash(), Stop: m.GetStop(),
 		Attempt: int(m.GetAttempt()), CreatedAt: r.time(m.GetCreatedAt()), Phase: r.phase(m.GetPhase()),
-		Reason: m.GetReason(), ContainerID: m.GetContainerId(), ImageDigest: m.GetImageDigest(), Address: m.GetAddress(),
+		Reason: m.GetReason(), ReasonCode: ReplicaReason(m.GetReasonCode()), ContainerID: m.GetContainerId(), ImageDigest: m.GetImageDigest(), Address: m.GetAddress(),
 		ExitCode: int(m.GetExitCode()), Drift: m.GetDrift(), StartedAt: r.time(m.GetStartedAt()), HealthyAt: r.time(m.GetHealthyAt()),
 		FinishedAt: r.time(m.GetFinishedAt()), CreateIndex: m.GetCreateIndex(), ModifyIndex: m.GetModifyIndex(),
 		Addresses: NetworkAddresses(m.GetAddresses()), StopIndex: m.GetStopIndex(), Due: r.time(m.GetDue()), Request: r.digest(m.GetRequest()), Restarts: r.restarts(m.GetRestarts()),
@@ -151,9 +151,9 @@ func (w *encoder) service(v Service) *jacov1.Service {
 		Rollout: &jacov1.Rollout{
 			State: string(v.Rollout.State), Revision: w.hash(v.Rollout.Revision), SpecHash: v.Rollout.SpecHash,
 			Reason: w.text(v.Rollout.Reason), Failures: int64(v.Rollout.Failures),
-			StartedAt: w.time(v.Rollout.StartedAt), StepAt: w.time(v.Rollout.StepAt),
+			StartedAt: w.time(v.Rollout.StartedAt), StepAt: w.time(v.Rollout.StepAt), Move: w.slotMove(v.Rollout.SlotMove),
 		},
-		Reason: w.text(v.Reason), CreateIndex: v.CreateIndex, ModifyIndex: v.ModifyIndex,
+		Reason: w.text(v.Reason), ReasonCode: string(v.ReasonCode), CreateIndex: v.CreateIndex, ModifyIndex: v.ModifyIndex,
 		Decided: w.time(v.Decided), Schedule: v.Schedule, RerunFrom: v.RerunFrom,
 		GateData: each(v.GateData, func(d DataBranch) *jacov1.DataBranch {
 			return &jacov1.DataBranch{Engine: d.Engine, Branch: d.Branch}
@@ -168,9 +168,9 @@ func (r *decoder) service(m *jacov1.Service) Service {
 		Rollout: Rollout{
 			State: RolloutState(ro.GetState()), Revision: r.hash(ro.GetRevision()), SpecHash: ro.GetSpecHash(),
 			Reason: ro.GetReason(), Failures: int(ro.GetFailures()),
-			StartedAt: r.time(ro.GetStartedAt()), StepAt: r.time(ro.GetStepAt()),
+			StartedAt: r.time(ro.GetStartedAt()), StepAt: r.time(ro.GetStepAt()), SlotMove: r.slotMove(ro.GetMove()),
 		},
-		Reason: m.GetReason(), CreateIndex: m.GetCreateIndex(), ModifyIndex: m.GetModifyIndex(),
+		Reason: m.GetReason(), ReasonCode: ServiceReason(m.GetReasonCode()), CreateIndex: m.GetCreateIndex(), ModifyIndex: m.GetModifyIndex(),
 		Decided: r.time(m.GetDecided()), Schedule: m.GetSchedule(), RerunFrom: m.GetRerunFrom(),
 		GateData: each(m.GetGateData(), func(d *jacov1.DataBranch) DataBranch {
 			return DataBranch{Engine: d.GetEngine(), Branch: d.GetBranch()}
@@ -178,10 +178,25 @@ func (r *decoder) service(m *jacov1.Service) Service {
 	}
 }
 
+// slotMove returns nil for the zero move, which keeps the record readable before FormatTypedReasons.
+func (w *encoder) slotMove(v SlotMove) *jacov1.SlotMove {
+	if v == (SlotMove{}) {
+		return nil
+	}
+	return &jacov1.SlotMove{State: string(v.State), Slot: int64(v.Slot), From: v.From, To: v.To, Why: w.text(v.Why), ForPressure: v.ForPressure}
+}
+
+func (r *decoder) slotMove(m *jacov1.SlotMove) SlotMove {
+	return SlotMove{
+		State: MoveState(m.GetState()), Slot: int(m.GetSlot()), From: m.GetFrom(), To: m.GetTo(), Why: m.GetWhy(), ForPressure: m.GetForPressure(),
+	}
+}
+
 func (w *encoder) deployment(v DeploymentStatus) *jacov1.DeploymentStatus {
 	return &jacov1.DeploymentStatus{
 		Name: v.Name, Converged: w.hash(v.Converged), ConvergedAt: w.time(v.ConvergedAt),
 		CreateIndex: v.CreateIndex, ModifyIndex: v.ModifyIndex, TakenBack: w.hash(v.TakenBack), Failure: w.text(v.Failure),
+		FailedService: v.FailedService,
 		Kept: each(v.Kept, func(k KeptService) *jacov1.KeptService {
 			return &jacov1.KeptService{Service: k.Service, Healthy: w.hash(k.Healthy), Starting: w.hash(k.Starting)}
 		}),
@@ -192,6 +207,7 @@ func (r *decoder) deployment(m *jacov1.DeploymentStatus) DeploymentStatus {
 	return DeploymentStatus{
 		Name: m.GetName(), Converged: r.hash(m.GetConverged()), ConvergedAt: r.time(m.GetConvergedAt()),
 		CreateIndex: m.GetCreateIndex(), ModifyIndex: m.GetModifyIndex(), TakenBack: r.hash(m.GetTakenBack()), Failure: m.GetFailure(),
+		FailedService: m.GetFailedService(),
 		Kept: each(m.GetKept(), func(k *jacov1.KeptService) KeptService {
 			return KeptService{Service: k.GetService(), Healthy: r.hash(k.GetHealthy()), Starting: r.hash(k.GetStarting())}
 		}),

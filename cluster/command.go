@@ -241,6 +241,7 @@ type ReplicaReport struct {
 	ID          string
 	Phase       Phase
 	Reason      string
+	ReasonCode  ReplicaReason // the kind of Reason; see ForFormat
 	ContainerID string
 	ImageDigest string
 	Address     string

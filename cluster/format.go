@@ -148,7 +148,14 @@ func FormatOf(c Command) uint32 {
 			return FormatCopies
 		}
 		return FormatVolumes
+	case *ReportReplicas:
+		if c.hasTypedReasons() {
+			return FormatTypedReasons
+		}
 	case *ApplyPlan:
+		if c.hasTypedReasons() {
+			return FormatTypedReasons
+		}
 		if c.hasRollbackData() || slices.ContainsFunc(c.Volumes, func(v Volume) bool { return v.Lineage != Lineage{} }) {
 			return FormatLineage
 		}

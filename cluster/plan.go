@@ -13,6 +13,11 @@ func (t *tx) applyPlan(p *ApplyPlan) error {
 	if err := t.initialized(); err != nil {
 		return err
 	}
+	if p.hasTypedReasons() {
+		if err := t.needFormat(FormatTypedReasons); err != nil {
+			return err
+		}
+	}
 	for _, e := range p.Expect {
 		if err := t.expect(e); err != nil {
 			return err

@@ -2,7 +2,6 @@ package cluster
 
 import (
 	"math"
-	"strings"
 	"time"
 )
 
@@ -19,15 +18,6 @@ const (
 	ShortOfCPU    = "CPU"
 	ShortOfMemory = "memory"
 )
-
-// underPressure is in the reason of every move for the sake of a node under pressure.
-const underPressure = " was short of "
-
-// PressureReason says why a replica leaves a node.
-func PressureReason(node, short string) string { return node + underPressure + short }
-
-// ForPressure reports whether the replica moved because its node was under pressure.
-func (m *SlotMove) ForPressure() bool { return strings.HasPrefix(m.Why, m.From+underPressure) }
 
 const (
 	// pressureKnown is for how long a node has to be heard before anything is said of it.

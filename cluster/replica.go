@@ -136,7 +136,7 @@ func (t *tx) lose(old *Replica, reason string) error {
 		return nil
 	}
 	r := *old
-	r.Phase, r.Reason, r.FinishedAt, r.ModifyIndex = Lost, reason, t.now, t.index
+	r.Phase, r.Reason, r.ReasonCode, r.FinishedAt, r.ModifyIndex = Lost, reason, "", t.now, t.index
 	t.changed = true
 	return firstError(
 		func() error { return t.markUnclean(r.Node) },
@@ -160,6 +160,11 @@ func (t *tx) removeReplica(id string) error {
 func (t *tx) reportReplicas(c *ReportReplicas) error {
 	if err := t.initialized(); err != nil {
 		return err
+	}
+	if c.hasTypedReasons() {
+		if err := t.needFormat(FormatTypedReasons); err != nil {
+			return err
+		}
 	}
 	for _, report := range c.Reports {
 		old := replicas().get(t.Txn, report.ID)
@@ -188,10 +193,11 @@ func (t *tx) reportReplicas(c *ReportReplicas) error {
 // withReport returns r as a report of the time now leaves it.
 func withReport(r Replica, p ReplicaReport, now time.Time) Replica {
 	said := p.Over(ReplicaReport{
-		Phase: r.Phase, Reason: r.Reason, ContainerID: r.ContainerID, ImageDigest: r.ImageDigest, Address: r.Address,
+		Phase: r.Phase, Reason: r.Reason, ReasonCode: r.ReasonCode, ContainerID: r.ContainerID, ImageDigest: r.ImageDigest, Address: r.Address,
 		Addresses: r.Addresses, ExitCode: r.ExitCode, StartedAt: r.StartedAt, Drift: r.Drift,
 	})
-	r.Phase, r.Reason, r.ExitCode, r.StartedAt, r.Drift = said.Phase, said.Reason, said.ExitCode, said.StartedAt, said.Drift
+	r.Phase, r.Reason, r.ReasonCode = said.Phase, said.Reason, said.ReasonCode
+	r.ExitCode, r.StartedAt, r.Drift = said.ExitCode, said.StartedAt, said.Drift
 	r.ContainerID, r.ImageDigest, r.Address, r.Addresses = said.ContainerID, said.ImageDigest, said.Address, said.Addresses
 	healthy := r.Phase == Healthy || r.Phase == Running && said.NoHealthcheck
 	if healthy && r.HealthyAt.IsZero() {
@@ -209,9 +215,12 @@ func withReport(r Replica, p ReplicaReport, now time.Time) Replica {
 func (p ReplicaReport) Over(earlier ReplicaReport) ReplicaReport {
 	switch {
 	case p.Phase == "" || p.Phase == earlier.Phase:
-		p.Phase, p.Reason = earlier.Phase, cmp.Or(p.Reason, earlier.Reason)
+		p.Phase = earlier.Phase
+		if p.Reason == "" {
+			p.Reason, p.ReasonCode = earlier.Reason, earlier.ReasonCode
+		}
 	case earlier.Phase != "" && !earlier.Phase.precedes(p.Phase):
-		p.Phase, p.Reason = earlier.Phase, earlier.Reason
+		p.Phase, p.Reason, p.ReasonCode = earlier.Phase, earlier.Reason, earlier.ReasonCode
 	}
 	p.ContainerID = cmp.Or(p.ContainerID, earlier.ContainerID)
 	p.ImageDigest = cmp.Or(p.ImageDigest, earlier.ImageDigest)

@@ -12,7 +12,7 @@ import (
 func fullReport(t *testing.T) ReplicaReport {
 	t.Helper()
 	full := ReplicaReport{
-		ID: "r1", Phase: Failed, Reason: "exit 3", ContainerID: "c1", ImageDigest: "shop@sha256:1", Address: "10.64.0.19",
+		ID: "r1", Phase: Failed, Reason: "exit 3", ReasonCode: ReplicaOther, ContainerID: "c1", ImageDigest: "shop@sha256:1", Address: "10.64.0.19",
 		Addresses: "shop_back=10.64.0.19", ExitCode: 3, StartedAt: start, NoHealthcheck: true, Drift: true,
 	}
 	for fields, i := reflect.ValueOf(full), 0; i < fields.NumField(); i++ {

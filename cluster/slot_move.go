@@ -1,41 +1,50 @@
 package cluster
 
-import (
-	"fmt"
-	"strconv"
-	"strings"
-)
+import "fmt"
 
-// SlotMove is what happens to a replica that leaves its node although it may stay there: for
-// the sake of the spread, or because its node is under pressure. It also says where a replica
-// goes that has to stop first, so that the image is there by then. It is the Reason of the
-// service's rollout. So a new leader goes on where the last one was, the node that gets the
-// replica knows of it, status says why, and members of earlier builds can read the record.
+// SlotMove describes a replica that leaves a node on which it could stay, to even out the spread or
+// to relieve a node under pressure. It also names the destination of a replica that must stop
+// before its replacement starts, so that the image can be pulled there first.
+//
+// The move is stored in the service's Rollout. A new leader resumes it from there, the destination
+// node learns of it, and status displays it.
 type SlotMove struct {
 	State    MoveState
 	Slot     int
-	From, To string // nodes
-	Why      string
+	From, To string // node names
+	// Why is the cause of the move, or of its failure, for display.
+	Why string
+	// ForPressure is set if the move relieves a node under pressure. A failed move clears it.
+	ForPressure bool
 }
 
-// MoveState is how a SlotMove stands. Its words are in the log: never change them.
+// MoveState is the progress of a SlotMove. The values are stored in the log and must not change.
 type MoveState string
 
 // The states of a move.
 const (
-	Moving     MoveState = "moves"
+	Moving     MoveState = "moving"
 	Moved      MoveState = "moved"
-	MovingBack MoveState = "moves back" // it did not run on the other node
-	MovedBack  MoveState = "moved back"
-	NotMoved   MoveState = "did not move" // its replacement did not come up, and it runs on
-	// Prepares is before an update, or a node that is drained, stops the replica: the other node
-	// fetches the image of what follows it.
-	Prepares MoveState = "is to go"
+	MovingBack MoveState = "moving-back" // the replica failed on the new node
+	MovedBack  MoveState = "moved-back"
+	NotMoved   MoveState = "not-moved" // the replacement did not start, and the old replica keeps running
+	// Prepares means that the destination pulls the image before an update or a drain stops the replica.
+	Prepares MoveState = "preparing"
 )
 
-// String is the text that is recorded: "slot 2 moves from n1 to n3: why".
+// moveVerbs has the display text of each state.
+var moveVerbs = map[MoveState]string{
+	Moving:     "moves",
+	Moved:      "moved",
+	MovingBack: "moves back",
+	MovedBack:  "moved back",
+	NotMoved:   "did not move",
+	Prepares:   "is to go",
+}
+
+// String describes the move for display: "slot 2 moves from n1 to n3: why".
 func (m SlotMove) String() string {
-	return fmt.Sprintf("slot %d %s from %s to %s: %s", m.Slot, m.State, m.From, m.To, m.Why)
+	return fmt.Sprintf("slot %d %s from %s to %s: %s", m.Slot, moveVerbs[m.State], m.From, m.To, m.Why)
 }
 
 // Active reports whether the replica is on its way.
@@ -43,23 +52,25 @@ func (m *SlotMove) Active() bool {
 	return m != nil && (m.State == Moving || m.State == MovingBack || m.State == Prepares)
 }
 
-// Move is the last move of a replica of the service; nil when its rollout was for another reason.
+// Move returns a copy of the service's current or last move, or nil if the rollout is not about a move.
 func (r *Rollout) Move() *SlotMove {
-	text, isMove := strings.CutPrefix(r.Reason, "slot ")
-	if !isMove || r.State != RolloutProgressing && r.State != RolloutDone {
+	m := r.SlotMove
+	if m == (SlotMove{}) {
+		m = parseLegacySlotMove(r.Reason)
+	}
+	active := m.Active()
+	if m.State == "" || active && r.State != RolloutProgressing || !active && r.State != RolloutDone {
 		return nil
 	}
-	number, text, _ := strings.Cut(text, " ")
-	state, text, _ := strings.Cut(text, " from ")
-	from, text, _ := strings.Cut(text, " to ")
-	to, why, complete := strings.Cut(text, ": ")
-	slot, err := strconv.Atoi(number)
-	m := SlotMove{MoveState(state), slot, from, to, why}
-	if err != nil || !complete || m.Active() != (r.State == RolloutProgressing) {
-		return nil
-	}
-	return &m
+	move := m // allocates only if there is a move
+	return &move
 }
+
+// SetMove records a move, and its description as the rollout's reason.
+func (r *Rollout) SetMove(m SlotMove) { r.Reason, r.SlotMove = m.String(), m }
+
+// SetReason replaces the rollout's reason, and clears its move.
+func (r *Rollout) SetReason(text string) { r.Reason, r.SlotMove = text, SlotMove{} }
 
 // MovesTo lists the services of which a replica is on its way to a node.
 func (s *Snapshot) MovesTo(node string) []Service {
@@ -79,9 +90,9 @@ func (r *Rollout) moveOf(replica *Replica) string {
 	switch {
 	case m == nil || m.Slot != replica.Slot || r.SpecHash != replica.SpecHash || replica.Phase.Final():
 	case replica.Node == m.To && m.State != NotMoved:
-		return fmt.Sprintf("%s from %s: %s", m.State, m.From, m.Why)
+		return fmt.Sprintf("%s from %s: %s", moveVerbs[m.State], m.From, m.Why)
 	case replica.Node == m.From:
-		return fmt.Sprintf("%s to %s: %s", m.State, m.To, m.Why)
+		return fmt.Sprintf("%s to %s: %s", moveVerbs[m.State], m.To, m.Why)
 	}
 	return ""
 }

@@ -222,7 +222,8 @@ type Replica struct {
 
 	// What its node reported:
 	Phase       Phase
-	Reason      string // of Phase, for people; the last log lines of a failed start
+	Reason      string        // of Phase, for people; the last log lines of a failed start
+	ReasonCode  ReplicaReason // empty before FormatTypedReasons; read it with Code
 	ContainerID string
 	ImageDigest string // the image that runs: repo digest, or image id when it has none
 	Address     string // in its first network
@@ -247,6 +248,8 @@ type Service struct {
 	Rollout    Rollout
 	// Reason says why the service is short of replicas: "no node: 2 lack label ssd=true".
 	Reason string
+	// ReasonCode is empty in records from before FormatTypedReasons. Read it with Code.
+	ReasonCode ServiceReason
 	// Decided is, of a job with a schedule, the time up to which is decided what runs, and
 	// Schedule the one by which it was. From FormatJobs on.
 	Decided  time.Time
@@ -277,11 +280,13 @@ type Rollout struct {
 	State     RolloutState
 	Revision  signing.Hash // that brought the spec
 	SpecHash  string
-	Reason    string // why it is paused, or what moves (SlotMove)
+	Reason    string // for display: why the rollout is paused, or which replica moves
 	Failures  int    // replicas of the new spec that failed within monitor
 	StartedAt time.Time
 	// StepAt is when a move ended; in logs of earlier builds, when the last batch became healthy.
 	StepAt time.Time
+	// SlotMove is zero in records from before FormatTypedReasons. Read it with Move.
+	SlotMove SlotMove
 }
 
 // DeploymentStatus is what is recorded of a deployment as a whole.
@@ -294,6 +299,8 @@ type DeploymentStatus struct {
 	// as it is the newest; Failure is why. From FormatTakeBack on.
 	TakenBack signing.Hash
 	Failure   string
+	// FailedService is empty in records from before FormatTypedReasons. Read it with BlamedService.
+	FailedService string
 	// Kept lists, sorted by name, the services that a rollback must not return to Converged. It is
 	// written from FormatLineage on.
 	Kept []KeptService

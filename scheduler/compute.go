@@ -131,7 +131,7 @@ func Compute(in Input) Result {
 	}
 	p.exchange()
 	for _, s := range decided {
-		s.rec.Reason = s.reason()
+		s.setReason(s.topReason())
 		p.out.record(s)
 	}
 	p.growMesh()
@@ -174,7 +174,7 @@ func (p *pass) reconcile(s *service) bool {
 	p.leaveBehind(s)
 	p.followMove(s)
 	if why := p.missingAddresses(s); why != "" {
-		s.say(reasonAddresses, noAddress+why)
+		s.addReason(reasonAddresses, reasonf(cluster.ServiceNoAddress, "no address: %s", why))
 	}
 	p.removeSurplus(s)
 	p.advanceRollout(s)

@@ -2,7 +2,6 @@ package scheduler
 
 import (
 	"slices"
-	"strings"
 
 	"github.com/jaco-sh/jaco/cluster"
 )
@@ -96,7 +95,7 @@ func (p *pass) whole(s *service) bool {
 	if s.triggered() { // it waits for its time, and nothing waits for it
 		return !slices.ContainsFunc(s.replicas, func(r *cluster.Replica) bool { return r.Due.IsZero() && p.remains(r) })
 	}
-	if strings.HasPrefix(s.rec.Reason, movesVolume) || strings.HasPrefix(s.rec.Reason, stuckVolume) {
+	if code := s.rec.Code(); code == cluster.ServiceVolumeMoving || code == cluster.ServiceVolumeStuck {
 		return false // its data is not yet where it is to be
 	}
 	if state := s.rec.Rollout.State; state == cluster.RolloutProgressing || state == cluster.RolloutPaused {

@@ -20,12 +20,8 @@ import (
 // Who may write is decided by the order of the log: a node's word that all is there counts only
 // for the attempt that it is about, and one that is called off is another attempt from then on.
 
-const (
-	movesVolume = "moves its volume "       // begins the reason of a service whose data is on its way
-	stuckVolume = "cannot move its volume " // the same, where something has to be mended
-	// moveLasts is how long a service waits for the last difference, before it goes on where it was.
-	moveLasts = 10 * time.Minute
-)
+// moveLasts is how long a service waits for the last difference, before it goes on where it was.
+const moveLasts = 10 * time.Minute
 
 // dataMove is what goes to another node together: all that those services have which share any of it.
 type dataMove struct {
@@ -50,14 +46,15 @@ func (d *dataSet) lastPass() bool {
 	return d.Follows() && (d.Step == cluster.CopyLast || d.Step == cluster.CopyWhole)
 }
 
-// handover says that a slot waits for the last difference of its data; "" when it does not.
-func (p *pass) handover(homes []*dataSet) string {
+// handover returns the reason of a slot that waits for the final pass of a volume move, or the zero
+// reason if it does not.
+func (p *pass) handover(homes []*dataSet) reason {
 	for _, d := range homes {
 		if c := p.copyOf(d); c != nil && c.lastPass() {
-			return fmt.Sprintf("%s%s to node %s: the last difference is copied", movesVolume, d.Engine, c.Node)
+			return movingReason(d.Engine, c.Node, "the last difference is copied")
 		}
 	}
-	return ""
+	return reason{}
 }
 
 // nextGeneration is above that of all copies so far.
@@ -145,9 +142,9 @@ func (p *pass) moveData(services []*service) {
 		switch why := p.cannotMove(m); {
 		case why != "":
 			p.callOff(m)
-			m.say(stuckVolume, why)
+			m.reportStuck(why)
 		case p.beginCopies(m):
-			m.say(movesVolume, "it is copied while the service runs")
+			m.reportProgress("it is copied while the service runs")
 		default:
 			p.advanceMove(m)
 		}
@@ -234,11 +231,25 @@ func (p *pass) onNode(engine, node string) *dataSet {
 	return setOf(p.all(engine), node)
 }
 
-// say notes how the data of all its services get on.
-func (m *dataMove) say(what, text string) {
+// reportProgress adds a reason with the progress of the move to each of its services.
+func (m *dataMove) reportProgress(text string) {
+	m.addReason(movingReason(m.sets[0].Engine, m.to, text))
+}
+
+// reportStuck adds a reason with the obstacle to the move to each of its services.
+func (m *dataMove) reportStuck(text string) {
+	m.addReason(reasonf(cluster.ServiceVolumeStuck, "cannot move its volume %s to node %s: %s", m.sets[0].Engine, m.to, text))
+}
+
+func (m *dataMove) addReason(r reason) {
 	for _, s := range m.services {
-		s.say(reasonVolume, fmt.Sprintf("%s%s to node %s: %s", what, m.sets[0].Engine, m.to, text))
+		s.addReason(reasonVolume, r)
 	}
+}
+
+// movingReason returns the reason of a service whose volume is being moved to a node.
+func movingReason(volume, node, progress string) reason {
+	return reasonf(cluster.ServiceVolumeMoving, "moves its volume %s to node %s: %s", volume, node, progress)
 }
 
 // cannotMove says what has to be mended first; "" when the data can be copied.
@@ -364,20 +375,20 @@ func (p *pass) advanceMove(m *dataMove) {
 	switch {
 	case last == all && p.acts(m.to) && p.now.Before(since.Add(moveLasts)):
 		p.out.wakeAt(since.Add(moveLasts))
-		m.say(movesVolume, "the last difference is copied")
+		m.reportProgress("the last difference is copied")
 	case last > 0:
 		p.callOff(m)
-		m.say(movesVolume, "the last difference could not be copied, and it goes on where it was")
+		m.reportProgress("the last difference could not be copied, and it goes on where it was")
 	case slices.ContainsFunc(m.copies, func(c *dataSet) bool { return c.Problem != "" }):
 		i := slices.IndexFunc(m.copies, func(c *dataSet) bool { return c.Problem != "" })
-		m.say(stuckVolume, m.copies[i].Problem+"; it is tried again")
+		m.reportStuck(m.copies[i].Problem + "; it is tried again")
 	case !p.acts(m.to):
-		m.say(stuckVolume, "that node is "+p.node(m.to).stateText())
+		m.reportStuck("that node is " + p.node(m.to).stateText())
 	case ready < all:
-		m.say(movesVolume, "it is copied while the service runs")
+		m.reportProgress("it is copied while the service runs")
 	default:
 		if why := p.refusesMove(m); why != "" {
-			m.say(stuckVolume, why)
+			m.reportStuck(why)
 			return
 		}
 		if !p.moveWaitsForJob(m) {

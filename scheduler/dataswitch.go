@@ -3,7 +3,6 @@ package scheduler
 import (
 	"cmp"
 	"fmt"
-	"strings"
 	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
@@ -29,7 +28,7 @@ func (p *pass) unintendedSwitch(s *service, spec *desired.Service, uses []volume
 			why = cmp.Or(p.replacedMount(s, u), p.missingBackup(s, u))
 		}
 		if why != "" {
-			return itsVolume + u.Name + " " + why
+			return "volume " + u.Name + " " + why
 		}
 	}
 	return ""
@@ -168,9 +167,10 @@ func (p *pass) declaration(engine string) *desired.Volume {
 // earlier revision can stay in force, the slots wait instead.
 func (p *pass) refuseSwitch(s *service, why string) {
 	s.refused = true
-	s.say(reasonVolume, why) // also for a service that is scaled to zero
-	p.takeBack(s, strings.TrimPrefix(why, "its "))
+	r := volumeReason("its " + why)
+	s.addReason(reasonVolume, r) // also for a service that is scaled to zero
+	p.takeBack(s, why)
 	for i := range s.slots {
-		s.slots[i].waits, s.slots[i].why = true, why
+		s.slots[i].waits, s.slots[i].why = true, r
 	}
 }

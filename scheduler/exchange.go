@@ -126,7 +126,7 @@ func (p *pass) exchangeFor(first mover, others *movers) bool {
 			}
 		}
 		for _, m := range group {
-			m.slot.stuck, m.service.reasons[reasonUnplaced] = false, ""
+			m.slot.stuck, m.service.reasons[reasonUnplaced] = false, reason{}
 			if m.slot.old != nil {
 				others.moved(m)
 				p.makeRoom(m.service, m.slot)

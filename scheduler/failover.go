@@ -52,7 +52,7 @@ func (p *pass) failOver(services []*service) {
 		for _, o := range l.services {
 			for i := range o.slots {
 				if sl := &o.slots[i]; sl.waits && sl.home != nil && sl.home.node == l.node {
-					sl.why += ": " + why
+					sl.why.text += ": " + why
 				}
 			}
 		}
@@ -220,7 +220,7 @@ func (p *pass) noOtherNode(l *stranded) string {
 			if p.refuse(q, i).kind == fits {
 				return false
 			}
-			why = cmp.Or(why, "no other node can take "+s.key.Service+": "+strings.TrimPrefix(p.refusals(q, l.node.name), noNode))
+			why = cmp.Or(why, "no other node can take "+s.key.Service+": "+p.refusals(q, l.node.name))
 			return true
 		}); fit {
 			return ""

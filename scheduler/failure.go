@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
@@ -80,7 +79,7 @@ func (p *pass) judge(s *service) {
 	ro := &s.rec.Rollout
 	ro.State = cluster.RolloutPaused
 	ro.Failures += failed
-	ro.Reason = first
+	ro.SetReason(first)
 	if s.spec.Update.FailureAction == desired.Rollback {
 		p.takeBack(s, first)
 	}
@@ -99,8 +98,8 @@ func (p *pass) takeBack(s *service, why string) {
 	if a.Revision == status.Converged || !a.CanRollBack(status) || p.in.Format < cluster.FormatLineage && len(p.kept[a.Name]) > 0 {
 		return
 	}
-	status.TakenBack, status.Failure = a.Revision, s.key.Service+": "+why
-	p.out.plan.Deployments = append(p.out.plan.Deployments, status)
+	status.TakenBack, status.FailedService, status.Failure = a.Revision, s.key.Service, s.key.Service+": "+why
+	p.out.plan.Deployments = append(p.out.plan.Deployments, status.ForFormat(p.in.Format))
 	p.expectStatus(a.Name, &p.in.Deployments[i])
 	p.recordRollbackEvent(a, status, "")
 }
@@ -114,7 +113,7 @@ func blamedServices(in Input) map[cluster.ServiceKey]string {
 		if !a.TakenBack(s) || a.Desired == nil {
 			continue
 		}
-		name, _, _ := strings.Cut(s.Failure, ": ")
+		name := s.BlamedService()
 		if spec := a.Desired.Service(name); spec != nil {
 			blamed[cluster.ServiceKey{Deployment: s.Name, Service: name}] = spec.SpecHash
 		}
@@ -175,7 +174,7 @@ const progressDeadline = 15 * time.Minute
 // overdue says that the slot's replica, which this rollout made, has had its time.
 func (p *pass) overdue(s *service, sl *slot) string {
 	r := sl.current
-	if r.Reason == "" || strings.HasPrefix(r.Reason, cluster.Restoring) || r.Phase.Live() || !p.acts(r.Node) || s.rec.Rollout.State != cluster.RolloutProgressing || r.CreatedAt.Before(s.rec.Rollout.StartedAt) {
+	if r.Reason == "" || r.Code() == cluster.ReplicaRestoring || r.Phase.Live() || !p.acts(r.Node) || s.rec.Rollout.State != cluster.RolloutProgressing || r.CreatedAt.Before(s.rec.Rollout.StartedAt) {
 		return ""
 	}
 	if at := p.deadline(r.CreatedAt, progressDeadline); p.now.Before(at) {

@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/desired"
 )
 
@@ -130,7 +131,9 @@ func maxRefusal(q *request, n *node) refusal {
 
 // explain tells why no node can take a replica, each node counted under the
 // first filter that refused it. States come first, as they pass by themselves.
-func (p *pass) explain(q *request) string { return noNode + p.refusals(q, "") }
+func (p *pass) explain(q *request) reason {
+	return reason{code: cluster.ServiceNoNode, text: "no node: " + p.refusals(q, "")}
+}
 
 // refusals counts the reasons of all nodes but one.
 func (p *pass) refusals(q *request, but string) string {
@@ -170,13 +173,6 @@ func (p *pass) refusals(q *request, but string) string {
 	}
 	return text
 }
-
-// What begins every reason that says that a replica has no place, and that a
-// running one has no address.
-const (
-	noNode    = "no node: "
-	noAddress = "no address: "
-)
 
 // describe says what a refusal is about, to follow the number of nodes.
 func describe(spec *desired.Service, r refusal, nodes int) string {

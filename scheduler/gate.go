@@ -10,40 +10,6 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// reasonKind orders what a service may have to say; the first one that it has
-// is recorded.
-type reasonKind int
-
-const (
-	reasonPause reasonKind = iota
-	reasonVolume
-	reasonAddresses
-	reasonUnplaced
-	reasonGaveUp
-	reasonLimit
-	reasonGate
-	reasonSilent
-	reasonRun
-	reasonKinds
-)
-
-// say notes a reason; of several of one kind the first stands.
-func (s *service) say(kind reasonKind, text string) {
-	if s.reasons[kind] == "" {
-		s.reasons[kind] = text
-	}
-}
-
-// reason is what is recorded.
-func (s *service) reason() string {
-	for _, text := range s.reasons {
-		if text != "" {
-			return text
-		}
-	}
-	return ""
-}
-
 // revisionOf returns the revision that contains spec, which must be s.spec or s.previous.
 func (s *service) revisionOf(spec *desired.Service) signing.Hash {
 	if spec == s.previous {

@@ -3,7 +3,6 @@ package scheduler
 import (
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/jaco-sh/jaco/cluster"
 )
@@ -28,6 +27,8 @@ type ServiceHealth struct {
 	// Running, Healthy and Updated count slots, not containers: those with a
 	// live replica, with a healthy one, and with a live one of the present spec.
 	Running, Healthy, Updated int
+
+	code cluster.ServiceReason // the kind of Reason, if the service is Missing
 }
 
 // Health judges every deployment of the view, and those that are still being
@@ -80,30 +81,30 @@ func Health(in Input) []DeploymentHealth {
 // missing beside something that runs is on its way, unless it waits for a node.
 func combine(services []ServiceHealth) (cluster.HealthAxis, string) {
 	count := map[cluster.HealthAxis]int{}
-	reason := map[cluster.HealthAxis]string{}
+	reasons := map[cluster.HealthAxis]string{}
 	stuck := ""
 	for _, s := range services {
 		count[s.State]++
-		if s.State == cluster.HealthMissing && lasting(s.Reason) && stuck == "" {
+		if s.State == cluster.HealthMissing && lasting(s.code) && stuck == "" {
 			stuck = s.Service + ": " + s.Reason
 		}
-		if _, ok := reason[s.State]; !ok && s.Reason != "" {
-			reason[s.State] = s.Service + ": " + s.Reason
+		if _, ok := reasons[s.State]; !ok && s.Reason != "" {
+			reasons[s.State] = s.Service + ": " + s.Reason
 		}
 	}
 	switch {
 	case len(services) == 0:
 		return cluster.HealthMissing, "nothing of it is known"
 	case count[cluster.HealthDegraded] > 0:
-		return cluster.HealthDegraded, reason[cluster.HealthDegraded]
+		return cluster.HealthDegraded, reasons[cluster.HealthDegraded]
 	case count[cluster.HealthMissing] == len(services)-count[cluster.HealthSuspended] && count[cluster.HealthMissing] > 0:
-		return cluster.HealthMissing, reason[cluster.HealthMissing]
+		return cluster.HealthMissing, reasons[cluster.HealthMissing]
 	case stuck != "":
 		return cluster.HealthDegraded, stuck
 	case count[cluster.HealthProgressing] > 0:
-		return cluster.HealthProgressing, reason[cluster.HealthProgressing]
+		return cluster.HealthProgressing, reasons[cluster.HealthProgressing]
 	case count[cluster.HealthMissing] > 0:
-		return cluster.HealthProgressing, reason[cluster.HealthMissing]
+		return cluster.HealthProgressing, reasons[cluster.HealthMissing]
 	case count[cluster.HealthSuspended] == len(services):
 		return cluster.HealthSuspended, ""
 	}
@@ -127,17 +128,17 @@ func (p *pass) serviceHealth(s *service) ServiceHealth {
 	}
 	if s.triggered() {
 		h.Desired, h.State = 0, cluster.HealthSuspended
-		if lasting(s.rec.Reason) {
+		if lasting(s.rec.Code()) {
 			h.State, h.Reason = cluster.HealthDegraded, s.rec.Reason
 		}
 		return h
 	}
 	whole := p.count(s, &h)
 	switch trouble := p.trouble(s); {
-	case trouble != "" && h.Running == 0 && s.bereft():
-		h.State, h.Reason = cluster.HealthMissing, trouble
-	case trouble != "":
-		h.State, h.Reason = cluster.HealthDegraded, trouble
+	case trouble.text != "" && h.Running == 0 && s.bereft():
+		h.State, h.Reason, h.code = cluster.HealthMissing, trouble.text, trouble.code
+	case trouble.text != "":
+		h.State, h.Reason = cluster.HealthDegraded, trouble.text
 	case h.Desired == 0 && whole:
 		h.State = cluster.HealthSuspended
 	case whole && s.rec.Rollout.SpecHash == s.spec.SpecHash, s.move != nil && h.Healthy == h.Desired:
@@ -175,38 +176,39 @@ func (p *pass) count(s *service, h *ServiceHealth) bool {
 	return p.whole(s)
 }
 
-// trouble says why the service is degraded, or "".
-func (p *pass) trouble(s *service) string {
+// trouble returns why the service is degraded, or the zero reason if it is not.
+func (p *pass) trouble(s *service) reason {
 	if ro := &s.rec.Rollout; ro.State == cluster.RolloutPaused && ro.SpecHash == s.spec.SpecHash && ro.Revision == s.revisionOf(s.spec) {
-		return "rollout paused: " + s.rec.Rollout.Reason
+		return otherReason("rollout paused: " + s.rec.Rollout.Reason)
 	}
-	if lasting(s.rec.Reason) {
-		return s.rec.Reason
+	switch recorded := s.recordedReason(); {
+	case lasting(recorded.code):
+		return recorded
+	case recorded.code == cluster.ServiceVolumeMoving:
+		return reason{}
 	}
-	if strings.HasPrefix(s.rec.Reason, movesVolume) {
-		return ""
-	}
-	if p.noteWaits(s); s.reason() != "" {
-		return s.reason()
+	p.noteWaits(s)
+	if r := s.topReason(); r.text != "" {
+		return r
 	}
 	for i := range s.slots {
 		sl := &s.slots[i]
 		for _, r := range []*cluster.Replica{sl.current, sl.old} {
 			if r != nil && r.Phase == cluster.Unhealthy {
-				return fmt.Sprintf("slot %d on %s is unhealthy%s", sl.number, r.Node, because(r))
+				return reasonf(cluster.ServiceOther, "slot %d on %s is unhealthy%s", sl.number, r.Node, because(r))
 			}
 		}
 		if r := sl.last; sl.current == nil && r != nil && !r.Stop && r.Phase != cluster.Lost && r.SpecHash == s.spec.SpecHash && !s.completed(sl) {
-			return fmt.Sprintf("slot %d on %s failed%s", sl.number, r.Node, because(r))
+			return reasonf(cluster.ServiceOther, "slot %d on %s failed%s", sl.number, r.Node, because(r))
 		}
 	}
-	return ""
+	return reason{}
 }
 
 // bereft reports whether the service is short because nodes are away: the rest
 // of what Missing takes is that nothing of it runs.
 func (s *service) bereft() bool {
-	return awaitsNode(s.rec.Reason) || slices.ContainsFunc(s.slots, func(sl slot) bool {
+	return awaitsNode(s.rec.Code()) || slices.ContainsFunc(s.slots, func(sl slot) bool {
 		return sl.waits || sl.current == nil && sl.old == nil && sl.last != nil && sl.last.Phase == cluster.Lost
 	})
 }

@@ -60,10 +60,10 @@ func (p *pass) house(s *service) {
 		if len(homes) == 0 && sl.pin == "" {
 			sl.pin = p.namedNode(uses)
 		}
-		if sl.why == "" {
-			sl.why = cmp.Or(missing, p.awaitFence(sl, uses))
+		if sl.why.text == "" {
+			sl.why = volumeReason(cmp.Or(missing, p.awaitFence(sl, uses)))
 		}
-		sl.waits = sl.why != ""
+		sl.waits = sl.why.text != ""
 	}
 }
 
@@ -99,17 +99,17 @@ func (p *pass) housed(s *service) bool {
 // settle makes the node of a slot's data its only one.
 func (p *pass) settle(s *service, sl *slot, homes []*dataSet) {
 	home := homes[0]
-	sl.home, sl.data, sl.pin, sl.why = home, homes, home.Node, ""
+	sl.home, sl.data, sl.pin, sl.why = home, homes, home.Node, reason{}
 	for _, d := range homes {
 		switch {
 		case d.Node != home.Node:
-			sl.why = fmt.Sprintf("%s%s is on node %s, and %s on node %s: name one node for both with x-jaco-node, or %s",
+			sl.why = reasonf(cluster.ServiceVolumeUnavailable, "%s%s is on node %s, and %s on node %s: name one node for both with x-jaco-node, or %s",
 				itsVolume, home.Engine, home.Node, d.Engine, d.Node, d.GiveUpAdvice())
-		case sl.why == "":
-			sl.why = p.awayReason(d)
+		case sl.why.text == "":
+			sl.why = volumeReason(p.awayReason(d))
 		}
 	}
-	if why := p.handover(homes); why != "" {
+	if why := p.handover(homes); why.text != "" {
 		sl.why = why
 	}
 	for _, r := range sl.replicas {
@@ -312,9 +312,6 @@ func sinceText(t time.Time) string {
 	return " since " + t.UTC().Format(time.DateTime)
 }
 
-// itsVolume begins every reason that says that a slot waits for its data.
-const itsVolume = "its volume "
-
 // leaveBehind stops what runs on a node that a commit removes when its data stays
 // there: whoever moves the data finds it whole. Likewise what writes to data of which the last
 // difference is copied to another node.
@@ -325,7 +322,7 @@ func (p *pass) leaveBehind(s *service) {
 		if !sl.waits || sl.home == nil || sl.home.node == nil {
 			continue
 		}
-		why := p.handover(sl.data)
+		why := p.handover(sl.data).text
 		if why == "" && sl.home.node.standing == nodeLeaves {
 			why = "its node leaves, and its data stays there"
 		}
@@ -353,7 +350,7 @@ func (p *pass) misfit(s *service) {
 			continue
 		}
 		r := fixedRefusal(s.spec, &p.nodes[at])
-		s.say(reasonVolume, fmt.Sprintf("%s%s is on node %s, which placement excludes (%s): change placement, or name another node with x-jaco-node, which moves the data there",
+		s.addReason(reasonVolume, reasonf(cluster.ServiceVolumeUnavailable, "%s%s is on node %s, which placement excludes (%s): change placement, or name another node with x-jaco-node, which moves the data there",
 			itsVolume, sl.home.Engine, sl.home.Node, describe(s.spec, r, 1)))
 		return
 	}
@@ -385,7 +382,7 @@ func (p *pass) findHome(s *service, sl *slot, spec *desired.Service) bool {
 		return true
 	}
 	if why := p.mayHaveData(sl); why != "" {
-		s.say(reasonVolume, why)
+		s.addReason(reasonVolume, volumeReason(why))
 		return false
 	}
 	var homes []*dataSet
@@ -401,10 +398,10 @@ func (p *pass) findHome(s *service, sl *slot, spec *desired.Service) bool {
 	if len(homes) > 0 {
 		p.settle(s, sl, homes)
 	}
-	if sl.why != "" {
-		s.say(reasonVolume, sl.why)
+	if sl.why.text != "" {
+		s.addReason(reasonVolume, sl.why)
 	}
-	return sl.why == ""
+	return sl.why.text == ""
 }
 
 // mayHaveData says which node has still to tell whether a slot that is new here ran there

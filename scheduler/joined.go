@@ -1,7 +1,6 @@
 package scheduler
 
 import (
-	"fmt"
 	"slices"
 
 	"github.com/jaco-sh/jaco/cluster"
@@ -64,10 +63,10 @@ func (p *pass) follow(s *service, sl *slot, on *service) {
 	switch {
 	case sl.waits: // for its data
 	case at == "" && s.opener() != nil:
-		sl.waits, sl.why, sl.follows = true, fmt.Sprintf("waits for %s, whose network it has", on.key.Service), true
+		sl.waits, sl.why, sl.follows = true, reasonf(cluster.ServiceOther, "waits for %s, whose network it has", on.key.Service), true
 	case at == "":
 	case sl.home != nil && sl.home.Node != at:
-		sl.waits, sl.why = true, fmt.Sprintf("%s%s is on node %s, and %s, whose network it has, on node %s: copy the data there and name that with x-jaco-home, or %s",
+		sl.waits, sl.why = true, reasonf(cluster.ServiceVolumeUnavailable, "%s%s is on node %s, and %s, whose network it has, on node %s: copy the data there and name that with x-jaco-home, or %s",
 			itsVolume, sl.home.Engine, sl.home.Node, on.key.Service, at, sl.home.GiveUpAdvice())
 	default:
 		sl.pin = at
@@ -115,7 +114,7 @@ func (p *pass) followPlaced(s *service) {
 	}
 	for i := range s.slots {
 		if sl := &s.slots[i]; sl.follows {
-			sl.waits, sl.why, sl.follows = false, "", false
+			sl.waits, sl.why, sl.follows = false, reason{}, false
 			sl.pin = on.placed
 		}
 	}

@@ -178,7 +178,7 @@ func (p *pass) hasServed(r *cluster.Replica, spec *desired.Service) bool {
 
 // cannotStart reports whether a replica's node reports an obstacle to starting its container.
 func cannotStart(r *cluster.Replica) bool {
-	return r.StartedAt.IsZero() && r.Reason != "" && !strings.HasPrefix(r.Reason, cluster.Restoring)
+	return r.StartedAt.IsZero() && r.Reason != "" && r.Code() != cluster.ReplicaRestoring
 }
 
 func laterReplica(a, b *cluster.Replica) *cluster.Replica {

@@ -116,7 +116,7 @@ func (p *pass) migrationWait(r *cluster.Replica) string {
 // keepsForMigration reports whether r must keep running, and gives s the reason.
 func (p *pass) keepsForMigration(s *service, r *cluster.Replica) bool {
 	why := p.migrationWait(r)
-	s.say(reasonGate, why)
+	s.addReason(reasonGate, otherReason(why))
 	return why != ""
 }
 

@@ -42,7 +42,8 @@ func (p *pass) followMove(s *service) {
 			continue
 		}
 		if sl.drains { // it leaves by a commit now, for whichever node has room
-			s.move, s.rec.Rollout.Reason = nil, ""
+			s.move = nil
+			s.rec.Rollout.SetReason("")
 			return
 		}
 		if why := p.moveFails(s, sl); why != "" {
@@ -100,7 +101,7 @@ func (p *pass) takes(s *service, sl *slot, name string) bool {
 // back to its node, and if it does not run there either, the move is not to blame.
 func (p *pass) endMove(s *service, sl *slot, why string) {
 	ro, m := &s.rec.Rollout, *s.move
-	m.Why = why
+	m.Why, m.ForPressure = why, false
 	switch {
 	case sl.old != nil:
 		if sl.current != nil {
@@ -110,26 +111,29 @@ func (p *pass) endMove(s *service, sl *slot, why string) {
 		m.State = cluster.NotMoved
 	case m.State == cluster.Moving:
 		m = cluster.SlotMove{State: cluster.MovingBack, Slot: m.Slot, From: m.To, To: m.From, Why: why}
-		ro.Reason, ro.StartedAt, s.move = m.String(), p.begins(), &m
+		ro.SetMove(m)
+		ro.StartedAt, s.move = p.begins(), &m
 		sl.current, sl.old = nil, sl.current
 		return
 	default:
 		m.State = cluster.MovedBack
 	}
-	ro.State, ro.Reason, ro.StepAt, s.move = cluster.RolloutDone, m.String(), p.now, nil
+	ro.SetMove(m)
+	ro.State, ro.StepAt, s.move = cluster.RolloutDone, p.now, nil
 }
 
-// finishMove returns what is recorded of a move once the rollout is over, "" when there was
-// none, or something came between.
-func (p *pass) finishMove(s *service) string {
+// finishMove records the result of the move at the end of a rollout. It clears the rollout's reason
+// if there was no move, or if the replica ended up on another node.
+func (p *pass) finishMove(s *service) {
 	i := slices.IndexFunc(s.slots, func(sl slot) bool { return s.moves(&sl) && sl.current != nil && sl.current.Node == s.move.To })
 	if i < 0 {
-		return ""
+		s.rec.Rollout.SetReason("")
+		return
 	}
 	m := *s.move
 	if m.State = cluster.Moved; s.move.State == cluster.MovingBack {
 		m.State = cluster.MovedBack
 	}
 	s.rec.Rollout.StepAt = p.now
-	return m.String()
+	s.rec.Rollout.SetMove(m)
 }

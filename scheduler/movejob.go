@@ -16,7 +16,7 @@ func (p *pass) moveWaitsForJob(m *dataMove) bool {
 	if run == nil {
 		return false
 	}
-	m.say(movesVolume, fmt.Sprintf("waiting for job %s/%s to finish on %s; services keep running, and no new run starts",
+	m.reportProgress(fmt.Sprintf("waiting for job %s/%s to finish on %s; services keep running, and no new run starts",
 		run.Deployment, run.Service, run.Node))
 	for _, s := range m.services {
 		for i := range s.slots {

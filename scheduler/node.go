@@ -72,11 +72,8 @@ func (p *pass) pauseReason() string {
 		are = "nodes is"
 	}
 	until := p.in.MassLossUntil.UTC().Format("15:04:05")
-	return fmt.Sprintf("%d of %d %s down: waiting until %s%s", p.down, members, are, until, beforeMoving)
+	return fmt.Sprintf("%d of %d %s down: waiting until %s before moving replicas", p.down, members, are, until)
 }
-
-// beforeMoving ends the reason of a pause.
-const beforeMoving = " before moving replicas"
 
 // down reports whether n is Down and still to come back: one that is removed
 // is waited for by nobody.
@@ -199,7 +196,7 @@ func (p *pass) isLost(s *service, r *cluster.Replica, n *node) bool {
 // markLost returns r as it is once the plan has ended it.
 func (p *pass) markLost(r *cluster.Replica, n *node) *cluster.Replica {
 	c := *r
-	c.Phase, c.FinishedAt, c.Reason = cluster.Lost, p.now, lossReason(r.Node, n)
+	c.Phase, c.FinishedAt, c.Reason, c.ReasonCode = cluster.Lost, p.now, lossReason(r.Node, n), cluster.ReplicaOther
 	if p.lost == nil {
 		p.lost = map[*cluster.Replica]bool{}
 	}
@@ -231,11 +228,11 @@ func (p *pass) noteWaits(s *service) {
 	if s.uprooted && p.paused() && slices.ContainsFunc(s.replicas, func(r *cluster.Replica) bool {
 		return active(r) && p.isDown(r.Node) && !p.pinned(s, r)
 	}) {
-		s.say(reasonPause, p.pauseReason())
+		s.addReason(reasonPause, reason{code: cluster.ServiceMassLossPause, text: p.pauseReason()})
 	}
 	for i := range s.slots {
 		if sl := &s.slots[i]; sl.waits {
-			s.say(reasonVolume, sl.why)
+			s.addReason(reasonVolume, sl.why)
 			return
 		}
 	}

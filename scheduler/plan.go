@@ -96,6 +96,7 @@ type builder struct {
 	events  []cluster.Event
 	explain []Decision
 	limit   int
+	format  uint32 // of the log
 	more    bool
 }
 
@@ -104,8 +105,8 @@ type expectKey struct {
 	key  string
 }
 
-func newBuilder(limit int) builder {
-	return builder{expect: map[expectKey]uint64{}, limit: limit}
+func newBuilder(limit int, format uint32) builder {
+	return builder{expect: map[expectKey]uint64{}, limit: limit, format: format}
 }
 
 // full reports whether the plan may create no more; it is then to be continued.
@@ -210,14 +211,15 @@ func decide(a Action, r *cluster.Replica, why string) Decision {
 // record writes the service's record when it changed, and tells of the
 // transitions that it makes.
 func (b *builder) record(s *service) {
-	if s.old != nil && sameRecord(*s.old, s.rec) {
+	stored := s.rec.ForFormat(b.format)
+	if s.old != nil && sameRecord(*s.old, stored) {
 		return
 	}
 	var was cluster.Service
 	if s.old != nil {
 		was = *s.old
 	}
-	b.plan.Services = append(b.plan.Services, s.rec)
+	b.plan.Services = append(b.plan.Services, stored)
 	b.dependOnService(s)
 	if was.Rollout.State != s.rec.Rollout.State {
 		why := string(s.rec.Rollout.State)
@@ -226,14 +228,14 @@ func (b *builder) record(s *service) {
 		}
 		b.note(Decision{Action: ActionRollout, Deployment: s.key.Deployment, Service: s.key.Service, Why: why})
 	}
-	if was.Reason != s.rec.Reason && s.rec.Reason != "" {
+	if was.Reason != stored.Reason && s.rec.Reason != "" {
 		b.note(Decision{Action: ActionWait, Deployment: s.key.Deployment, Service: s.key.Service, Why: s.rec.Reason})
 	}
 	told := slices.ContainsFunc(b.events, func(e cluster.Event) bool {
 		return e.Type == cluster.EventTakenBack && e.Deployment == s.key.Deployment
 	})
 	kind, msg := cluster.EventDegraded, degradation(was, s.rec)
-	if about := runEvent(s.rec.Reason); about != "" && was.Reason != s.rec.Reason {
+	if about := runEvent(s.rec.Code()); about != "" && was.Reason != stored.Reason {
 		kind, msg = about, s.rec.Reason
 	}
 	if msg != "" && !told {
@@ -249,31 +251,29 @@ func degradation(was, is cluster.Service) string {
 	switch {
 	case is.Rollout.State == cluster.RolloutPaused && was.Rollout.State != cluster.RolloutPaused:
 		return is.Rollout.Reason
-	case lasting(is.Reason) && !lasting(was.Reason):
+	case lasting(is.Code()) && !lasting(was.Code()):
 		return is.Reason
 	}
 	return ""
 }
 
-// lasting reports whether a reason means trouble and not merely patience.
-func lasting(reason string) bool {
-	return strings.HasPrefix(reason, noNode) || strings.HasPrefix(reason, gaveUp) || strings.HasPrefix(reason, planRefused) ||
-		strings.HasPrefix(reason, noAddress) || strings.HasPrefix(reason, stuckVolume) || awaitsNode(reason)
-}
-
-// awaitsNode reports whether a reason says that a node must come back.
-func awaitsNode(reason string) bool {
-	return strings.HasSuffix(reason, beforeMoving) || strings.HasPrefix(reason, itsVolume)
-}
-
-// sameRecord compares what the scheduler writes.
+// sameRecord compares the fields that the scheduler writes. A record from before
+// cluster.FormatTypedReasons equals its typed form, so raising the format rewrites no record.
 func sameRecord(a, b cluster.Service) bool {
 	x, y := a.Rollout, b.Rollout
+	x.SlotMove, y.SlotMove = moveOrZero(&x), moveOrZero(&y)
 	times := x.StartedAt.Equal(y.StartedAt) && x.StepAt.Equal(y.StepAt)
 	x.StartedAt, x.StepAt, y.StartedAt, y.StepAt = time.Time{}, time.Time{}, time.Time{}, time.Time{}
 	times = times && a.Decided.Equal(b.Decided) && a.Schedule == b.Schedule
 	gate := a.RerunFrom == b.RerunFrom && slices.Equal(a.GateData, b.GateData)
-	return times && gate && x == y && a.NextSerial == b.NextSerial && a.Reason == b.Reason
+	return times && gate && x == y && a.NextSerial == b.NextSerial && a.Reason == b.Reason && a.Code() == b.Code()
+}
+
+func moveOrZero(ro *cluster.Rollout) cluster.SlotMove {
+	if m := ro.Move(); m != nil {
+		return *m
+	}
+	return cluster.SlotMove{}
 }
 
 // result closes the plan.

@@ -51,7 +51,7 @@ func (p *pass) prepare(s *service, sl *slot, to string) string {
 	}
 	if s.prepared(sl) != to {
 		ro := &s.rec.Rollout
-		ro.Reason = cluster.SlotMove{State: cluster.Prepares, Slot: sl.number, From: sl.old.Node, To: to, Why: "its image is fetched there first"}.String()
+		ro.SetMove(cluster.SlotMove{State: cluster.Prepares, Slot: sl.number, From: sl.old.Node, To: to, Why: "its image is fetched there first"})
 		ro.StepAt = p.now
 	}
 	why, _ := p.elsewhereAwaits(s, to)

@@ -1,15 +1,11 @@
 package scheduler
 
 import (
-	"fmt"
 	"slices"
 	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
 )
-
-// planRefused starts the reason of a service whose deployment is quarantined.
-const planRefused = "the cluster state refuses the scheduler's plan"
 
 // quarantine contains the effect of a scheduler bug. A plan that is refused by the very state that
 // it was computed from is not stale: proposing it again cannot succeed, and since a plan covers all
@@ -134,11 +130,12 @@ func touchedDeployments(in Input, plan *cluster.ApplyPlan) []string {
 func (q *quarantine) report(in Input) Result {
 	p := newPass(in)
 	for _, name := range sortedKeys(q.errors) {
-		out := newBuilder(0)
+		out := newBuilder(0, in.Format)
 		for _, s := range p.services {
 			if s.key.Deployment == name && s.spec != nil {
-				s.rec.Reason = fmt.Sprintf("%s for this deployment (%v), so its replicas are not changed or restarted; "+
-					"this is a bug in JACO: revert the last change to the deployment, and report it", planRefused, q.errors[name])
+				s.setReason(reasonf(cluster.ServicePlanRefused, "the cluster state refuses the scheduler's plan for this deployment (%v), "+
+					"so its replicas are not changed or restarted; "+
+					"this is a bug in JACO: revert the last change to the deployment, and report it", q.errors[name]))
 				out.record(s)
 			}
 		}

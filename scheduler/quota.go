@@ -1,8 +1,6 @@
 package scheduler
 
 import (
-	"fmt"
-
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/desired"
 )
@@ -72,10 +70,10 @@ func (p *pass) admits(s *service, sl *slot) bool {
 	}
 	switch {
 	case have >= q.limit.Replicas:
-		s.say(reasonLimit, fmt.Sprintf("slot %d waits for other replicas to end: %d of at most %d are assigned%s",
+		s.addReason(reasonLimit, reasonf(cluster.ServiceOther, "slot %d waits for other replicas to end: %d of at most %d are assigned%s",
 			sl.number, have, q.limit.Replicas, where))
 	case sl.old != nil && q.pairs >= q.surge:
-		s.say(reasonLimit, fmt.Sprintf("slot %d waits for others: %d of at most %d are being replaced",
+		s.addReason(reasonLimit, reasonf(cluster.ServiceOther, "slot %d waits for others: %d of at most %d are being replaced",
 			sl.number, q.pairs, q.surge))
 	default:
 		return true

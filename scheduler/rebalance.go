@@ -31,10 +31,11 @@ const (
 
 // relocation is a move that would be worth it.
 type relocation struct {
-	service  *service
-	replica  *cluster.Replica
-	from, to int // nodes
-	why      string
+	service     *service
+	replica     *cluster.Replica
+	from, to    int // nodes
+	why         string
+	forPressure bool
 }
 
 // rebalance begins the next move, when it is time for one.
@@ -79,7 +80,7 @@ func (p *pass) atRest() bool {
 // so for ever, and nothing waits for it.
 func (p *pass) rolls(s *service) bool {
 	ro := &s.rec.Rollout
-	if ro.State != cluster.RolloutProgressing || lasting(s.rec.Reason) {
+	if ro.State != cluster.RolloutProgressing || lasting(s.rec.Code()) {
 		return false
 	}
 	m := ro.Move()
@@ -122,7 +123,7 @@ func (p *pass) quietFrom() time.Time {
 		after(ro.StartedAt, spreadPause)
 		switch m := ro.Move(); {
 		case m == nil:
-		case m.ForPressure():
+		case m.ForPressure:
 			after(ro.StepAt, pressurePause)
 		default:
 			after(ro.StepAt, spreadPause)
@@ -149,7 +150,7 @@ func (p *pass) free(s *service) bool {
 	case m.State != cluster.Moved:
 		return !p.now.Before(s.rec.Rollout.StepAt.Add(failedMovePause))
 	default:
-		return !m.ForPressure()
+		return !m.ForPressure
 	}
 	return true
 }
@@ -216,7 +217,7 @@ func (p *pass) betterPlace() *relocation {
 			r.shift(from, -1)
 			if to := r.best(); to >= 0 {
 				if why := r.gain(from, to); why != "" {
-					best = &relocation{s, replica, from, to, why}
+					best = &relocation{service: s, replica: replica, from: from, to: to, why: why}
 				}
 			}
 			r.shift(from, 1)
@@ -256,10 +257,11 @@ func (p *pass) rankMoves(s *service, suits func(*node) bool) *ranking {
 // new spec.
 func (p *pass) beginMove(m *relocation) {
 	s, to := m.service, &p.nodes[m.to]
-	move := cluster.SlotMove{State: cluster.Moving, Slot: m.replica.Slot, From: m.replica.Node, To: to.name, Why: m.why}
+	move := cluster.SlotMove{State: cluster.Moving, Slot: m.replica.Slot, From: m.replica.Node, To: to.name, Why: m.why, ForPressure: m.forPressure}
 	s.rec.Rollout = cluster.Rollout{
-		State: cluster.RolloutProgressing, Revision: s.accepted.Revision, SpecHash: s.spec.SpecHash, StartedAt: p.begins(), Reason: move.String(),
+		State: cluster.RolloutProgressing, Revision: s.accepted.Revision, SpecHash: s.spec.SpecHash, StartedAt: p.begins(),
 	}
+	s.rec.Rollout.SetMove(move)
 	p.out.record(s)
 	p.out.dependOn(m.replica)
 	p.out.dependOnNode(to.name, to)

@@ -222,7 +222,7 @@ func (m *sim) placement() string {
 	for _, key := range sortedKeys(m.services) {
 		s := m.services[key]
 		move := s.Rollout.Move()
-		fmt.Fprintf(&b, "%s %t", key, move != nil && move.ForPressure())
+		fmt.Fprintf(&b, "%s %t", key, move != nil && move.ForPressure)
 		for _, node := range sortedKeys(m.nodes) {
 			n := 0
 			for _, r := range m.replicas {

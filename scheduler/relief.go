@@ -39,7 +39,8 @@ func (p *pass) relief() *relocation {
 			r.shift(from, -1)
 			if to := r.best(); to >= 0 {
 				if there, here, _ := r.compare(to, from); there <= here {
-					best, most = &relocation{s, replica, from, to, cluster.PressureReason(n.name, n.pressure.Short)}, reserved
+					why := n.name + " was short of " + n.pressure.Short
+					best, most = &relocation{service: s, replica: replica, from: from, to: to, why: why, forPressure: true}, reserved
 				}
 			}
 			r.shift(from, 1)

@@ -1,7 +1,6 @@
 package scheduler
 
 import (
-	"fmt"
 	"slices"
 	"time"
 
@@ -20,9 +19,6 @@ const (
 	// start. By then the leader has heard that the node does not follow.
 	clockBackOff = 10 * time.Second
 )
-
-// gaveUp starts every reason that says that a slot is not started again.
-const gaveUp = "gave up on "
 
 // verdict says whether and when a slot gets its next replica.
 type verdict struct {
@@ -50,7 +46,7 @@ func (p *pass) fill(s *service) {
 		}
 		spec := p.specToFill(s, sl, gate)
 		if spec == nil {
-			s.say(reasonGate, gate)
+			s.addReason(reasonGate, otherReason(gate))
 			continue
 		}
 		if slices.ContainsFunc(sl.replicas, s.didWork(spec)) {
@@ -60,7 +56,7 @@ func (p *pass) fill(s *service) {
 		switch {
 		case v.never:
 			if !sl.last.Succeeded() {
-				s.say(reasonGaveUp, fmt.Sprintf("%sslot %d after %d restarts%s", gaveUp, sl.number, sl.last.Attempt, because(sl.last)))
+				s.addReason(reasonGaveUp, reasonf(cluster.ServiceGaveUp, "gave up on slot %d after %d restarts%s", sl.number, sl.last.Attempt, because(sl.last)))
 			}
 		case p.now.Before(v.at):
 			p.out.wakeAt(v.at)

@@ -36,7 +36,7 @@ func (p *pass) rollOut(s *service) {
 		return
 	}
 	if why := p.unreadyDependency(s); why != "" {
-		s.say(reasonGate, why)
+		s.addReason(reasonGate, otherReason(why))
 		return
 	}
 	p.retry(s)
@@ -250,7 +250,7 @@ func (p *pass) progress(s *service) progress {
 // silent says that a slot waits to hear from the node of r.
 func (p *pass) silent(s *service, sl *slot, r *cluster.Replica) {
 	if n := p.node(r.Node); n != nil {
-		s.say(reasonSilent, fmt.Sprintf("slot %d waits for %s, which is %s", sl.number, n.name, n.stateText()))
+		s.addReason(reasonSilent, reasonf(cluster.ServiceOther, "slot %d waits for %s, which is %s", sl.number, n.name, n.stateText()))
 	}
 }
 
@@ -349,7 +349,7 @@ func (p *pass) wouldFit(s *service, sl *slot) bool {
 		default:
 			why = p.prepare(s, sl, p.nodes[i].name)
 		}
-		s.say(reasonGate, why)
+		s.addReason(reasonGate, otherReason(why))
 		return why == ""
 	}
 	p.noPlace(s, q)
@@ -407,6 +407,7 @@ func (p *pass) finishRollout(s *service) {
 		passed++
 	}
 	if away == 0 || passed > 0 {
-		ro.State, ro.Reason = cluster.RolloutDone, p.finishMove(s)
+		ro.State = cluster.RolloutDone
+		p.finishMove(s)
 	}
 }

@@ -1,9 +1,7 @@
 package scheduler
 
 import (
-	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/desired"
@@ -184,7 +182,7 @@ func (p *pass) fitsLater(q *request) bool {
 func (p *pass) noPlace(s *service, q *request) {
 	sl := q.slot
 	if sl.drains || s.moves(sl) && sl.old != nil { // another one took the room; it runs on where it is
-		s.say(reasonLimit, fmt.Sprintf("slot %d waits for room on another node", sl.number))
+		s.addReason(reasonLimit, reasonf(cluster.ServiceOther, "slot %d waits for room on another node", sl.number))
 		return
 	}
 	if p.fitsLater(q) || sl.old != nil && !q.frees && !p.fitsWithout(q, sl.old, false) && p.fitsWithout(q, sl.old, true) {
@@ -199,8 +197,8 @@ func (p *pass) noPlace(s *service, q *request) {
 	}
 	sl.stuck = !inTheWay
 	p.unplaced(s, q)
-	if text := s.reasons[reasonUnplaced]; inTheWay && text != "" && !strings.HasSuffix(text, orderAdvice) {
-		s.reasons[reasonUnplaced] = text + orderAdvice
+	if r := &s.reasons[reasonUnplaced]; inTheWay && r.text != "" && !r.hasAdvice {
+		r.text, r.hasAdvice = r.text+orderAdvice, true
 	}
 }
 
@@ -213,13 +211,13 @@ func (p *pass) roomComes(s *service, sl *slot) bool {
 	if !p.fitsLater(q) && (sl.old == nil || !p.fitsWithout(q, sl.old, true)) {
 		return false
 	}
-	sl.stuck, s.reasons[reasonUnplaced] = false, ""
+	sl.stuck, s.reasons[reasonUnplaced] = false, reason{}
 	s.sayRoomComes(sl)
 	return true
 }
 
 func (s *service) sayRoomComes(sl *slot) {
-	s.say(reasonLimit, fmt.Sprintf("slot %d waits for replicas that are ending to make room", sl.number))
+	s.addReason(reasonLimit, reasonf(cluster.ServiceOther, "slot %d waits for replicas that are ending to make room", sl.number))
 }
 
 // orderAdvice follows the reason of a replica that has no room beside the old one.
@@ -240,16 +238,16 @@ func (p *pass) fitsWithout(q *request, old *cluster.Replica, later bool) bool {
 // unplaced says why a slot has no node, for the first such slot of a service.
 func (p *pass) unplaced(s *service, q *request) {
 	if home := q.slot.home; home != nil && !p.acts(home.Node) {
-		s.say(reasonVolume, fmt.Sprintf("%s%s is on node %s, which is %s", itsVolume, home.Engine, home.Node, p.node(home.Node).stateText()))
+		s.addReason(reasonVolume, reasonf(cluster.ServiceVolumeUnavailable, "%s%s is on node %s, which is %s", itsVolume, home.Engine, home.Node, p.node(home.Node).stateText()))
 		return
 	}
 	if home := q.slot.home; home != nil {
 		if d := p.othersData(q, p.node(home.Node)); d != nil && !d.GivenUp.IsZero() {
-			s.say(reasonVolume, p.awayReason(d)) // beside data that were not
+			s.addReason(reasonVolume, volumeReason(p.awayReason(d))) // beside data that were not
 			return
 		}
 	}
-	if s.reasons[reasonUnplaced] == "" {
-		s.say(reasonUnplaced, p.explain(q))
+	if s.reasons[reasonUnplaced].text == "" {
+		s.addReason(reasonUnplaced, p.explain(q))
 	}
 }

@@ -23,9 +23,6 @@ const (
 	// missedAfter is how late a run starts without being called missed: another leader may have
 	// to be found first.
 	missedAfter = time.Minute
-	// runLeftOut and runFailed begin the reasons that say so.
-	runLeftOut = "left out the run of "
-	runFailed  = "failed: the run "
 )
 
 // triggered reports whether s is a job with triggers.
@@ -34,17 +31,6 @@ func (s *service) triggered() bool { return s.spec != nil && s.spec.Triggered() 
 // hasTriggers reports whether a deployment has such a job.
 func (p *pass) hasTriggers(deployment string) bool {
 	return slices.ContainsFunc(p.services, func(s *service) bool { return s.key.Deployment == deployment && s.triggered() })
-}
-
-// runEvent is the event that a reason is worth, "" for none.
-func runEvent(reason string) cluster.EventType {
-	switch {
-	case strings.HasPrefix(reason, runFailed):
-		return cluster.EventJobFailed
-	case strings.HasPrefix(reason, runLeftOut):
-		return cluster.EventJobLeftOut
-	}
-	return ""
 }
 
 // runJob starts the run that is due, and reports the result of the previous run.
@@ -60,7 +46,7 @@ func (p *pass) runJob(s *service) {
 		return
 	}
 	if p.in.Format < cluster.FormatJobs && !p.in.Still {
-		s.say(reasonGate, "waits until every node has a version that knows schedules")
+		s.addReason(reasonGate, otherReason("waits until every node has a version that knows schedules"))
 		return
 	}
 	if p.in.Still {
@@ -163,14 +149,14 @@ func ran(sl *slot, due time.Time) bool {
 // startRun places a run, unless something that it needs is missing, which it says.
 func (p *pass) startRun(s *service, sl *slot, v verdict) bool {
 	if why := p.unreadyDependency(s); why != "" {
-		s.say(reasonGate, why)
+		s.addReason(reasonGate, otherReason(why))
 		return false
 	}
 	if why := p.missingAddresses(s); why != "" {
-		s.say(reasonAddresses, noAddress+why)
+		s.addReason(reasonAddresses, reasonf(cluster.ServiceNoAddress, "no address: %s", why))
 	}
 	if sl.waits {
-		s.say(reasonVolume, sl.why)
+		s.addReason(reasonVolume, sl.why)
 		return false
 	}
 	return p.create(s, sl, s.spec, v)
@@ -203,7 +189,7 @@ func (p *pass) repeatRun(s *service, sl *slot) {
 	if last.Stop {
 		why = fmt.Sprintf(": it did not start within %s", progressDeadline)
 	}
-	s.say(reasonRun, fmt.Sprintf("%s%s on %s%s", runFailed, runText(last), last.Node, why))
+	s.addReason(reasonRun, reasonf(cluster.ServiceRunFailed, "failed: the run %s on %s%s", runText(last), last.Node, why))
 }
 
 // watchRun gives up a run that cannot start, and says what was left out because of it.
@@ -221,7 +207,7 @@ func (p *pass) watchRun(s *service, sl *slot, r *cluster.Replica) {
 	}
 	due := func(schedule desired.Schedule) bool { return schedule.Next(at.Add(-time.Nanosecond)).Equal(at) }
 	if at.After(since) && slices.ContainsFunc(s.spec.Schedules, due) {
-		s.say(reasonRun, fmt.Sprintf("%s%s: that %s still runs on %s", runLeftOut, clockText(at), runText(r), r.Node))
+		s.addReason(reasonRun, reasonf(cluster.ServiceRunSkipped, "left out the run of %s: that %s still runs on %s", clockText(at), runText(r), r.Node))
 	}
 }
 

@@ -167,6 +167,9 @@ func (m *sim) plan() Result {
 
 // apply does what the state machine does, and refuses what it refuses.
 func (m *sim) apply(p *cluster.ApplyPlan) error {
+	if need := cluster.FormatOf(p); need == cluster.FormatTypedReasons && m.volumes.format < need {
+		return fmt.Errorf("the plan has typed reasons in format %d", m.volumes.format)
+	}
 	m.index++
 	if !m.now.After(m.logged) {
 		m.logged = m.logged.Add(time.Nanosecond)
@@ -276,7 +279,7 @@ func (m *sim) modifyIndex(e cluster.Expectation) uint64 {
 // report sets a replica's phase as its node would.
 func (m *sim) report(r *cluster.Replica, phase cluster.Phase, reason string, exit int) {
 	m.index++
-	r.Phase, r.Reason, r.ExitCode, r.ModifyIndex = phase, reason, exit, m.index
+	r.Phase, r.Reason, r.ReasonCode, r.ExitCode, r.ModifyIndex = phase, reason, "", exit, m.index
 	spec, _ := m.spec(r.Deployment, r.Service, r.SpecHash)
 	if phase.Live() && r.StartedAt.IsZero() {
 		r.StartedAt = m.entryTime()

@@ -26,7 +26,7 @@ type slot struct {
 	// waits is set when the slot cannot run for want of its data, for the reason why.
 	// Nothing is done about such a slot, and nothing waits for it.
 	waits bool
-	why   string
+	why   reason
 	// follows says that it waits for the owner of its network.
 	follows bool
 	// keeper is the record that alone says where the data is; nil once that is

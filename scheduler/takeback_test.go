@@ -84,7 +84,8 @@ func TestWrongClockTakesNothingBack(t *testing.T) {
 			case r.Stop && !r.Phase.Final():
 				m.report(r, cluster.Stopped, "", 0)
 			case r.Phase == cluster.Assigned:
-				m.report(r, cluster.Rejected, cluster.ClocksDiffer+"no such spec", 0)
+				m.report(r, cluster.Rejected, "no such spec", 0)
+				r.ReasonCode = cluster.ReplicaClockSkew
 				rejected++
 			}
 		}

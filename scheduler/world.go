@@ -121,7 +121,7 @@ type service struct {
 
 	quota    quota      // of a service that is wanted
 	requests []*request // at most one for each of spec and previous
-	reasons  [reasonKinds]string
+	reasons  [reasonKinds]reason
 }
 
 func newPass(in Input) *pass {
@@ -134,7 +134,7 @@ func newPass(in Input) *pass {
 		byKey:      make(map[cluster.ServiceKey]*service, len(in.Services)),
 		eligible:   map[string][]bool{},
 		topologies: map[string]*topology{},
-		out:        newBuilder(in.Limit),
+		out:        newBuilder(in.Limit, in.Format),
 	}
 	p.findKept()
 	p.blamed, p.backupHolds = blamedServices(in), activeHolds(in)

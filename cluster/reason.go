@@ -1,0 +1,109 @@
+package cluster
+
+import "slices"
+
+// The Reason and Failure strings of replicas, services and deployments are for display. Code acts
+// on the typed fields next to them, which the log carries from FormatTypedReasons on.
+//
+// A writer always sets both, and calls ForFormat before it proposes the record. A reader calls
+// Code, Rollout.Move or BlamedService, which also understand records without the typed fields.
+
+// ServiceReason classifies Service.Reason. The values are stored in the log and must not change.
+type ServiceReason string
+
+// The kinds of Service.Reason.
+const (
+	ServiceNoNode            ServiceReason = "no-node"            // no node can take a replica
+	ServiceNoAddress         ServiceReason = "no-address"         // a network has no address for a replica
+	ServiceGaveUp            ServiceReason = "gave-up"            // the restart policy allows no further start
+	ServicePlanRefused       ServiceReason = "plan-refused"       // the scheduler has quarantined the deployment
+	ServiceMassLossPause     ServiceReason = "mass-loss-pause"    // replicas stay in place because many nodes went down at once
+	ServiceVolumeUnavailable ServiceReason = "volume-unavailable" // a slot cannot use its volume
+	ServiceVolumeMoving      ServiceReason = "volume-moving"      // a volume is being moved to another node
+	ServiceVolumeStuck       ServiceReason = "volume-stuck"       // something blocks the move of a volume
+	ServiceRunFailed         ServiceReason = "run-failed"         // the job's last run failed
+	ServiceRunSkipped        ServiceReason = "run-skipped"        // a run was due while the previous run was in progress
+	ServiceOther             ServiceReason = "other"              // any reason that code does not act on
+)
+
+// ReplicaReason classifies Replica.Reason. The values are stored in the log and must not change.
+type ReplicaReason string
+
+// The kinds of Replica.Reason.
+const (
+	// ReplicaRestoring means that a volume is being restored. No start deadline applies meanwhile.
+	ReplicaRestoring ReplicaReason = "restoring"
+	// ReplicaClockSkew means that the node rejected the replica while its view was Untimely.
+	ReplicaClockSkew ReplicaReason = "clock-skew"
+	// ReplicaOther is any reason that code does not act on.
+	ReplicaOther ReplicaReason = "other"
+)
+
+// Code returns the kind of the service's reason, or "" if it has no reason.
+func (s Service) Code() ServiceReason {
+	if s.ReasonCode != "" || s.Reason == "" {
+		return s.ReasonCode
+	}
+	return parseLegacyServiceReason(s.Reason)
+}
+
+// Code returns the kind of the replica's reason, or "" if it has no reason.
+func (r *Replica) Code() ReplicaReason {
+	if r.ReasonCode != "" || r.Reason == "" {
+		return r.ReasonCode
+	}
+	return parseLegacyReplicaReason(r.Reason)
+}
+
+// BlamedService returns the service whose failure caused the last rollback, or "" if there was none.
+func (d DeploymentStatus) BlamedService() string {
+	if d.FailedService != "" {
+		return d.FailedService
+	}
+	return parseLegacyFailure(d.Failure)
+}
+
+// ForFormat returns the record to write to a log of the given format. Before FormatTypedReasons,
+// the typed fields are cleared and the texts have the spelling that older nodes parse.
+func (s Service) ForFormat(format uint32) Service {
+	if format >= FormatTypedReasons {
+		return s
+	}
+	s.Reason, s.ReasonCode = legacyServiceReason(s.ReasonCode, s.Reason), ""
+	if m := s.Rollout.SlotMove; m != (SlotMove{}) {
+		s.Rollout.Reason, s.Rollout.SlotMove = legacySlotMove(m), SlotMove{}
+	}
+	return s
+}
+
+// ForFormat returns the report to write to a log of the given format; see Service.ForFormat. From
+// FormatTypedReasons on, a reason without a code gets ReplicaOther, so its text is never parsed.
+func (p ReplicaReport) ForFormat(format uint32) ReplicaReport {
+	switch {
+	case format < FormatTypedReasons:
+		p.Reason, p.ReasonCode = legacyReplicaReason(p.ReasonCode, p.Reason), ""
+	case p.Reason != "" && p.ReasonCode == "":
+		p.ReasonCode = ReplicaOther
+	}
+	return p
+}
+
+// ForFormat returns the status to write to a log of the given format; see Service.ForFormat.
+func (d DeploymentStatus) ForFormat(format uint32) DeploymentStatus {
+	if format < FormatTypedReasons && d.FailedService != "" {
+		d.Failure, d.FailedService = legacyFailure(d.FailedService, d.Failure), ""
+	}
+	return d
+}
+
+// hasTypedReasons reports whether the plan has a field that needs FormatTypedReasons.
+func (c *ApplyPlan) hasTypedReasons() bool {
+	return slices.ContainsFunc(c.Services, func(s Service) bool { return s.ReasonCode != "" || s.Rollout.SlotMove != SlotMove{} }) ||
+		slices.ContainsFunc(c.Create, func(r Replica) bool { return r.ReasonCode != "" }) ||
+		slices.ContainsFunc(c.Deployments, func(d DeploymentStatus) bool { return d.FailedService != "" })
+}
+
+// hasTypedReasons reports whether a report has a field that needs FormatTypedReasons.
+func (c *ReportReplicas) hasTypedReasons() bool {
+	return slices.ContainsFunc(c.Reports, func(p ReplicaReport) bool { return p.ReasonCode != "" })
+}

@@ -1,0 +1,98 @@
+package scheduler
+
+import (
+	"fmt"
+
+	"github.com/jaco-sh/jaco/cluster"
+)
+
+// reason explains why a service or slot is not running as desired. Decisions depend only on the
+// code; the text is for display. A reason with an empty text means that there is none.
+type reason struct {
+	code cluster.ServiceReason
+	text string
+	// hasAdvice is set once orderAdvice has been appended to the text.
+	hasAdvice bool
+}
+
+// reasonf returns a reason with a formatted text.
+func reasonf(code cluster.ServiceReason, format string, args ...any) reason {
+	return reason{code: code, text: fmt.Sprintf(format, args...)}
+}
+
+// otherReason returns a reason that no decision depends on.
+func otherReason(text string) reason { return reason{code: cluster.ServiceOther, text: text} }
+
+// volumeReason returns the reason of a slot that cannot use its volume.
+func volumeReason(text string) reason {
+	return reason{code: cluster.ServiceVolumeUnavailable, text: text}
+}
+
+// itsVolume starts the texts that are passed to volumeReason.
+const itsVolume = "its volume "
+
+// reasonKind ranks the reasons of a service. Only the reason of the lowest kind is recorded.
+type reasonKind int
+
+const (
+	reasonPause reasonKind = iota
+	reasonVolume
+	reasonAddresses
+	reasonUnplaced
+	reasonGaveUp
+	reasonLimit
+	reasonGate
+	reasonSilent
+	reasonRun
+	reasonKinds
+)
+
+// addReason notes a reason, unless the service already has a reason of that kind.
+func (s *service) addReason(kind reasonKind, r reason) {
+	if s.reasons[kind].text == "" {
+		s.reasons[kind] = r
+	}
+}
+
+// topReason returns the reason to record, or the zero reason if the service has none.
+func (s *service) topReason() reason {
+	for _, r := range s.reasons {
+		if r.text != "" {
+			return r
+		}
+	}
+	return reason{}
+}
+
+// recordedReason returns the reason in the service's record.
+func (s *service) recordedReason() reason { return reason{code: s.rec.Code(), text: s.rec.Reason} }
+
+// setReason stores a reason in the service's record.
+func (s *service) setReason(r reason) { s.rec.ReasonCode, s.rec.Reason = r.code, r.text }
+
+// lasting reports whether a reason is a fault, as opposed to a wait that is part of normal progress.
+func lasting(code cluster.ServiceReason) bool {
+	switch code {
+	case cluster.ServiceNoNode, cluster.ServiceNoAddress, cluster.ServiceGaveUp, cluster.ServicePlanRefused, cluster.ServiceVolumeStuck:
+		return true
+	default:
+		return awaitsNode(code)
+	}
+}
+
+// awaitsNode reports whether a service with this reason may be waiting for a node to return.
+func awaitsNode(code cluster.ServiceReason) bool {
+	return code == cluster.ServiceMassLossPause || code == cluster.ServiceVolumeUnavailable
+}
+
+// runEvent returns the type of the event that reports a job's reason, or "" if there is none.
+func runEvent(code cluster.ServiceReason) cluster.EventType {
+	switch code {
+	case cluster.ServiceRunFailed:
+		return cluster.EventJobFailed
+	case cluster.ServiceRunSkipped:
+		return cluster.EventJobLeftOut
+	default:
+		return ""
+	}
+}
