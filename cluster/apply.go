@@ -113,7 +113,7 @@ func (t *tx) record(e Entry, received []byte, refusal error, store AuditStore) e
 		Number: p.Audit.Number + 1, Index: t.index, Time: t.now, Received: received, Previous: p.Audit.Hash,
 	}
 	if refusal != nil {
-		entry.Outcome = refusal.Error()
+		entry.Outcome = t.outcome(refusal)
 	}
 	entry.Hash = entry.sum()
 	if err := auditEntries().put(t.Txn, entry); err != nil {

@@ -16,7 +16,8 @@ type AuditEntry struct {
 	// Received is the log entry as it was received. For PutObjects it is the
 	// same entry with the size and SHA-256 of each body in the body's place.
 	Received []byte
-	// Outcome is "" when the command was applied, else why it was refused.
+	// Outcome is empty if the command was applied. For a refused command it is a refusalCode, or
+	// the error's text before FormatTypedReasons.
 	Outcome string
 	// Previous is the Hash of the entry before, zero for the first.
 	Previous [32]byte

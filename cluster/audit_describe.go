@@ -40,7 +40,7 @@ const listSeparator = ","
 // Describe reads an audit entry for people. With an error (a newer build wrote
 // the entry) it still returns what is known of it.
 func Describe(e AuditEntry) (AuditRecord, error) {
-	r := AuditRecord{Number: e.Number, Index: e.Index, Time: e.Time, Outcome: e.Outcome}
+	r := AuditRecord{Number: e.Number, Index: e.Index, Time: e.Time, Outcome: describeOutcome(e.Outcome)}
 	entry, err := decodeAudited(e.Received)
 	switch {
 	case Stops(err):

@@ -235,8 +235,8 @@ func (t *tx) writeCertificates(c *WriteCertificates) error {
 		}
 	}
 	if totals.Values > MaxCertificates || totals.Bytes > MaxCertificateTotal {
-		return fmt.Errorf("%w: the certificate storage is full: %d values of %d bytes, at most %d of %d",
-			ErrConflict, totals.Values, totals.Bytes, MaxCertificates, MaxCertificateTotal)
+		return withCode(codeCertificateLimit, fmt.Errorf("%w: the certificate storage is full: %d values of %d bytes, at most %d of %d",
+			ErrConflict, totals.Values, totals.Bytes, MaxCertificates, MaxCertificateTotal))
 	}
 	return certificateSums().put(t.Txn, totals)
 }

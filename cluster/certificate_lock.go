@@ -137,7 +137,7 @@ func (t *tx) renewLocks(c *LockCertificates) error {
 func (t *tx) acquireLock(c *LockCertificates) error {
 	if old := certificateLocks().get(t.Txn, c.Acquire); old != nil {
 		if t.blocks(old, c) {
-			return fmt.Errorf("%w: certificate lock %s is held by node %s", ErrConflict, old.Name, old.Node)
+			return withCode(codeLockHeld, fmt.Errorf("%w: certificate lock %s is held by node %s", ErrConflict, old.Name, old.Node))
 		}
 	} else if len(certificateLocks().list(t.Txn, "node", c.Node)) >= maxCertificateLocks {
 		return fmt.Errorf("%w: node %s holds %d certificate locks", ErrConflict, c.Node, maxCertificateLocks)

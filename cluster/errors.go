@@ -2,9 +2,9 @@ package cluster
 
 import "errors"
 
-// Why a command was refused or applying stopped. A refusal changes nothing but
-// the audit log. Its text is hashed into the audit chain on every node, so
-// texts never change once released.
+// The errors of applying a command and of reading the state. A refused command changes nothing but
+// the audit log. Before FormatTypedReasons, the audit chain hashes the text of the refusal, so the
+// texts in testdata/apply_errors.txt must not change. Later formats hash a refusalCode.
 var (
 	// ErrUnknownCommand is returned when an entry holds a command, field or
 	// value that this build does not know. The caller must stop applying: a

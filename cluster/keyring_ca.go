@@ -196,7 +196,7 @@ func (t *tx) checkNoCARotation() error {
 	if metas().get(t.Txn, single).Keys.NextCA.Generation == 0 {
 		return nil
 	}
-	return fmt.Errorf("%w: the cluster CA is being rotated; wait until jaco status keys shows that it has finished, then join with a new token", ErrInvalid)
+	return withCode(codeCARotating, fmt.Errorf("%w: the cluster CA is being rotated; wait until jaco status keys shows that it has finished, then join with a new token", ErrInvalid))
 }
 
 // CheckEndorsement returns an error unless the CA previous has endorsed the CA next.

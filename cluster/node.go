@@ -28,23 +28,23 @@ func (t *tx) admitNode(c *AdmitNode) error {
 	}
 	token := tokens().get(t.Txn, c.Token)
 	if token == nil || token.Kind != TokenJoin {
-		return fmt.Errorf("%w: there is no join token %q", ErrToken, c.Token)
+		return withCode(codeTokenUnknown, fmt.Errorf("%w: there is no join token %q", ErrToken, c.Token))
 	}
 	old := nodes().get(t.Txn, c.Node.Name)
 	if token.UsedBy != "" {
 		if token.UsedBy == c.Node.Name && old != nil && old.sameMember(&c.Node) {
 			return nil // its answer was lost
 		}
-		return fmt.Errorf("%w: token %s was used by node %s", ErrToken, token.ID, token.UsedBy)
+		return withCode(codeTokenUsed, fmt.Errorf("%w: token %s was used by node %s", ErrToken, token.ID, token.UsedBy))
 	}
 	if token.RevokeReason != "" || token.issuerRemoved(nodes().get(t.Txn, token.Node)) {
-		return fmt.Errorf("%w: token %s", ErrTokenRevoked, token.ID)
+		return withCode(codeTokenRevoked, fmt.Errorf("%w: token %s", ErrTokenRevoked, token.ID))
 	}
 	if !t.proposed.Before(token.ExpiresAt) {
-		return fmt.Errorf("%w: token %s expired at %s", ErrToken, token.ID, token.ExpiresAt.UTC().Format(time.RFC3339))
+		return withCode(codeTokenExpired, fmt.Errorf("%w: token %s expired at %s", ErrToken, token.ID, token.ExpiresAt.UTC().Format(time.RFC3339)))
 	}
 	if old != nil && old.State != NodeDown {
-		return fmt.Errorf("%w: node %s is a member and %s; choose another name, or stop that one first", ErrExists, old.Name, old.State)
+		return withCode(codeNodeNameInUse, fmt.Errorf("%w: node %s is a member and %s; choose another name, or stop that one first", ErrExists, old.Name, old.State))
 	}
 	if err := t.checkNoCARotation(); err != nil {
 		return err
@@ -99,9 +99,9 @@ func (t *tx) checkNewcomer(node *Node) error {
 		switch {
 		case n.Name == node.Name:
 		case n.CertificateKey == node.CertificateKey, n.Rotation.NextKey == node.CertificateKey:
-			return fmt.Errorf("%w: node %s has the certificate key of node %s", ErrInvalid, node.Name, n.Name)
+			return withCode(codeNodeKeyInUse, fmt.Errorf("%w: node %s has the certificate key of node %s", ErrInvalid, node.Name, n.Name))
 		case n.Address == node.Address:
-			return fmt.Errorf("%w: node %s has the address of node %s, %s", ErrInvalid, node.Name, n.Name, n.Address)
+			return withCode(codeNodeAddressInUse, fmt.Errorf("%w: node %s has the address of node %s, %s", ErrInvalid, node.Name, n.Name, n.Address))
 		}
 	}
 	return nil
@@ -115,7 +115,7 @@ func (t *tx) removeNode(c *RemoveNode) error {
 		return nil
 	}
 	if len(nodes().list(t.Txn, keyIndex)) == 1 {
-		return fmt.Errorf("%w: node %s is the last one", ErrInvalid, c.Name)
+		return withCode(codeLastNode, fmt.Errorf("%w: node %s is the last one", ErrInvalid, c.Name))
 	}
 	t.changed = true
 	if err := nodes().drop(t.Txn, c.Name); err != nil {

@@ -188,14 +188,14 @@ func (t *tx) checkTokenDetails(k *Token) error {
 			continue
 		}
 		if other.DisplayName() == k.Name {
-			return fmt.Errorf("an active token named %s %w: choose another name, or revoke token %s", k.Name, ErrExists, other.ID)
+			return withCode(codeTokenNameInUse, fmt.Errorf("an active token named %s %w: choose another name, or revoke token %s", k.Name, ErrExists, other.ID))
 		}
 		if other.Node == k.Node {
 			active++
 		}
 	}
 	if active >= MaxTokensPerNode {
-		return fmt.Errorf("%w: node %s has reached the limit of %d active tokens: revoke tokens that are no longer needed", ErrConflict, k.Node, MaxTokensPerNode)
+		return withCode(codeTokenLimit, fmt.Errorf("%w: node %s has reached the limit of %d active tokens: revoke tokens that are no longer needed", ErrConflict, k.Node, MaxTokensPerNode))
 	}
 	return nil
 }

@@ -36,7 +36,7 @@ func (t *tx) revokeToken(c *RevokeToken) error {
 	case stored == nil:
 		return fmt.Errorf("%w: token %q does not exist", ErrConflict, c.ID)
 	case stored.UsedBy != "":
-		return fmt.Errorf("%w: token %s was already used by node %s: remove that node in cluster.yaml instead", ErrConflict, c.ID, stored.UsedBy)
+		return withCode(codeTokenUsed, fmt.Errorf("%w: token %s was already used by node %s: remove that node in cluster.yaml instead", ErrConflict, c.ID, stored.UsedBy))
 	case stored.RevokeReason != "":
 		return nil
 	}
