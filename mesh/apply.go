@@ -66,7 +66,7 @@ func (m *Mesh) syncHost(ctx context.Context) {
 			continue
 		}
 		pause = min(max(2*pause, minRetryBackoff), maxRetryBackoff)
-		m.deps.Logger.Warn("the network is not as it should be; trying again", "error", err, "after", pause)
+		m.deps.Logger.Warn("cannot apply the network configuration; retrying", "error", err, "after", pause)
 		timer.Reset(pause)
 	}
 }
@@ -140,7 +140,7 @@ func (f *hostSync) reconcile(ctx context.Context, force bool) error {
 		return f.reapplyAll(ctx, force)
 	case err != nil:
 		if f.refusedReason() != err.Error() {
-			f.deps.Logger.Error("the state is refused; the network stays as it is", "index", state.Index, "error", err)
+			f.deps.Logger.Error("refusing an inconsistent state; the network is left unchanged", "index", state.Index, "error", err)
 		}
 		f.update(func(s *status) { s.waiting, s.refused = "", err.Error() })
 		return f.reapplyAll(ctx, force)
@@ -288,7 +288,7 @@ func (m *Mesh) setBridges(ctx context.Context, config bridge.Config) (bool, erro
 	}
 	if result.Changed || len(result.Repaired) > 0 {
 		if _, _, err := m.firewall.reapply(ctx); err != nil {
-			m.deps.Logger.Warn("the firewall is not right after the bridges were changed", "error", err)
+			m.deps.Logger.Warn("cannot verify the firewall after changing the bridges", "error", err)
 		}
 	}
 	subnets := make(map[string]netip.Prefix, len(config.Networks))

@@ -25,7 +25,7 @@ func TestCachedReplicas(t *testing.T) {
 			t.Helper()
 			synctest.Wait()
 			if r := tr.mesh.Report(); r.Names != index || !slices.Equal(r.Named, named) {
-				t.Errorf("names follow %d, clients know %v; want %d, %v", r.Names, r.Named, index, named)
+				t.Errorf("DNS index %d, cached replicas %v; want %d, %v", r.Names, r.Named, index, named)
 			}
 		}
 		tr.mesh.Update(shop())
@@ -44,7 +44,7 @@ func TestCachedReplicas(t *testing.T) {
 		select {
 		case <-changed:
 		default:
-			t.Error("nobody was told")
+			t.Error("Changed was not signaled")
 		}
 	})
 }

@@ -49,7 +49,7 @@ func (m *Mesh) probeDownNodes(ctx context.Context) {
 	defer cancel()
 	probes, err := m.deps.Prober.Probe(ctx, old.down, mtu)
 	if err != nil || len(probes) != len(old.down) {
-		m.deps.Logger.Warn("cannot ask the nodes that are down", "error", err)
+		m.deps.Logger.Warn("cannot probe the nodes that are down", "error", err)
 		return // keep the previous result
 	}
 	next := &downNodes{down: old.down}

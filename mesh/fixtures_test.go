@@ -14,7 +14,7 @@ import (
 	"github.com/jaco-sh/jaco/mesh/wireguard"
 )
 
-var update = flag.Bool("update", false, "write the golden files anew")
+var update = flag.Bool("update", false, "rewrite the golden files")
 
 // golden compares got with the file testdata/name.
 func golden(t *testing.T, name, got string) {

@@ -195,7 +195,7 @@ func (j *journal) write(pacer *pacer, last bool) (held bool) {
 	}
 	// Store the events before publishing them, so that no number is reused after a restart.
 	if err := j.deps.Keep(memory); err != nil {
-		j.deps.Logger.Warn("cannot keep what was repaired; it may be told again after a restart", "error", err)
+		j.deps.Logger.Warn("cannot store repair events; they may be reported again after a restart", "error", err)
 	}
 	j.mu.Lock()
 	j.memory = memory
@@ -211,7 +211,7 @@ func truncateEvents(events []cluster.EdgeEvent) []cluster.EdgeEvent {
 		return events
 	}
 	last := events[len(events)-1] // keeps its number, so the dropped numbers are skipped
-	last.Event.Message = message([]string{last.Event.Message, "there were more before it than are kept"})
+	last.Event.Message = message([]string{last.Event.Message, "some earlier events were dropped"})
 	return append(events[:maxEvents-1:maxEvents-1], last)
 }
 
@@ -309,12 +309,12 @@ func (p *pacer) hold(h heldRepair) {
 	p.held = append(p.held, h)
 }
 
-const tooMany = "more kinds of differences than are kept apart"
+const tooMany = "other repairs, too many to list"
 
 // withCount returns the event, with the number of occurrences added to its message.
 func (h heldRepair) withCount() repair {
 	if h.times > 1 {
-		h.message = message([]string{h.message, fmt.Sprintf("%d times since it was told last", h.times)})
+		h.message = message([]string{h.message, fmt.Sprintf("%d times since the last report", h.times)})
 	}
 	return h.repair
 }

@@ -30,7 +30,7 @@ func TestPace(t *testing.T) {
 	want := func(got []string, messages ...string) {
 		t.Helper()
 		if diff := cmp.Diff(messages, got); diff != "" {
-			t.Errorf("told (-want +got):\n%s", diff)
+			t.Errorf("events (-want +got):\n%s", diff)
 		}
 	}
 	for i := range sameBurst {
@@ -40,7 +40,7 @@ func TestPace(t *testing.T) {
 	want(tell(2*time.Second, other(0)), "rule 0") // a different message is not held back by the repeated one
 	want(tell(3*time.Second, fight))
 	want(tell(19 * time.Second))
-	want(tell(21*time.Second), "the table is gone; 3 times since it was told last")
+	want(tell(21*time.Second), "the table is gone; 3 times since the last report")
 	want(tell(22*time.Second, fight))
 	want(tell(41*time.Second), fight.message)
 	want(tell(10*time.Minute, fight, fight), fight.message, fight.message)
@@ -54,15 +54,15 @@ func TestPace(t *testing.T) {
 	at := 2 * time.Hour
 	first := tell(at, many...)
 	if len(first) != totalBurst || !p.hasHeld() {
-		t.Errorf("%d told at once, want %d and some held", len(first), totalBurst)
+		t.Errorf("%d events reported immediately, want %d and some held back", len(first), totalBurst)
 	}
 	var later []string
 	for range 200 {
 		at += totalInterval
 		later = append(later, tell(at)...)
 	}
-	if len(later) != maxHeld+1 || later[len(later)-1] != tooMany+"; 10 times since it was told last" || p.hasHeld() {
-		t.Errorf("told later: %d, the last %q; want %d", len(later), later[len(later)-1], maxHeld+1)
+	if len(later) != maxHeld+1 || later[len(later)-1] != tooMany+"; 10 times since the last report" || p.hasHeld() {
+		t.Errorf("%d events reported later, the last %q; want %d", len(later), later[len(later)-1], maxHeld+1)
 	}
 	if len(p.same) > 2*maxHeld {
 		t.Errorf("%d differences are remembered", len(p.same))
@@ -142,17 +142,17 @@ func TestDriftIsReportedOnceRepaired(t *testing.T) {
 	j.recordDrift(cluster.EventMeshRepaired, nil, true)
 	j.write(p, false)
 	if got := j.events(); got != "" {
-		t.Errorf("told %q before it is right", got)
+		t.Errorf("reported %q before it was repaired", got)
 	}
 	j.recordDrift(cluster.EventFirewallRepaired, nil, true)
 	j.write(p, false)
 	if got := j.events(); got != "1 a; b" { // reported even though it could not be stored
-		t.Errorf("told %q", got)
+		t.Errorf("reported %q", got)
 	}
 	j.recordDrift(cluster.EventFirewallRepaired, nil, true)
 	j.write(p, false)
 	if got := j.events(); got != "1 a; b" {
-		t.Errorf("told %q", got)
+		t.Errorf("reported %q", got)
 	}
 }
 
@@ -183,7 +183,7 @@ func TestBounds(t *testing.T) {
 	}
 	all := j.pending()
 	last := all[len(all)-1]
-	if len(all) != maxEvents || last.Number != maxEvents+50 || last.Event.Message != fmt.Sprintf("d%d; there were more before it than are kept", maxEvents+49) {
+	if len(all) != maxEvents || last.Number != maxEvents+50 || last.Event.Message != fmt.Sprintf("d%d; some earlier events were dropped", maxEvents+49) {
 		t.Errorf("%d kept, the last %+v", len(all), last)
 	}
 	if all[0].Event.Message != "d0" {

@@ -20,12 +20,12 @@ func TestOrder(t *testing.T) {
 		tr.mesh.Update(shop())
 		tr.pass(900 * time.Millisecond)
 		tr.logReport()
-		tr.step("a replica is not ready any more: names alone follow")
+		tr.step("a replica is no longer ready: only DNS changes")
 		s := at(41, shop())
 		s.Services[1].Endpoints[0].Ready = false
 		tr.mesh.Update(s)
 		tr.logReport()
-		tr.step("nothing but the index")
+		tr.step("only the index changes")
 		s = at(42, shop())
 		s.Services[1].Endpoints[0].Ready = false
 		tr.mesh.Update(s)
@@ -35,11 +35,11 @@ func TestOrder(t *testing.T) {
 		tr.mesh.Update(s)
 		tr.pass(900 * time.Millisecond)
 		tr.logReport()
-		tr.step("a network goes")
+		tr.step("a network is removed")
 		tr.mesh.Update(only(at(44, shop()), "front"))
 		tr.pass(900 * time.Millisecond)
 		tr.logReport()
-		tr.step("its subnet is given to another one at once, and front moves")
+		tr.step("front is removed, and its subnet is immediately given to a new network")
 		s = shop()
 		back := s.Networks[0]
 		back.Name, back.Network, back.Internal = "jaco_shop_new", "new", false
@@ -49,7 +49,7 @@ func TestOrder(t *testing.T) {
 		tr.mesh.Update(at(45, s))
 		tr.pass(900 * time.Millisecond)
 		tr.logReport()
-		tr.step("a look at everything after 30 s")
+		tr.step("full pass after 30 s")
 		tr.pass(30 * time.Second)
 	})
 }
@@ -77,13 +77,13 @@ func TestFirewallFails(t *testing.T) {
 		tr.mesh.Update(shop())
 		tr.pass(4 * time.Second)
 		tr.logReport()
-		tr.step("names follow")
+		tr.step("DNS is still updated")
 		s := at(41, shop())
 		s.Services[1].Endpoints[0].Ready = false
 		tr.mesh.Update(s)
 		tr.pass(900 * time.Millisecond)
 		tr.logReport()
-		tr.step("whoever was in the way is gone")
+		tr.step("the firewall can be loaded again")
 		tr.changeExternally("firewall", func(h *fakeHost) { h.firewallErr = nil })
 		tr.pass(900 * time.Millisecond)
 		tr.logReport()
@@ -91,7 +91,7 @@ func TestFirewallFails(t *testing.T) {
 		tr.changeExternally("firewall", func(h *fakeHost) { h.firewallErr, h.drift = errFake, []string{"table is gone"} })
 		tr.pass(100 * time.Millisecond)
 		tr.logReport()
-		tr.step("and comes back, with nobody telling")
+		tr.step("it recovers without a notification")
 		tr.set(func(h *fakeHost) { h.firewallErr = nil })
 		tr.pass(30 * time.Second)
 		tr.logReport()
@@ -101,7 +101,7 @@ func TestFirewallFails(t *testing.T) {
 // TestEngineFails covers an engine that is temporarily unreachable.
 func TestEngineFails(t *testing.T) {
 	inBubble(t, "engine-fails", Memory{}, func(tr *trial) {
-		tr.set(func(h *fakeHost) { h.bridgesErr = errors.New("the engine does not answer") })
+		tr.set(func(h *fakeHost) { h.bridgesErr = errors.New("the Docker Engine does not respond") })
 		tr.mesh.Update(shop())
 		tr.pass(900 * time.Millisecond)
 		tr.logReport()
@@ -109,7 +109,7 @@ func TestEngineFails(t *testing.T) {
 		tr.changeExternally("bridges", func(h *fakeHost) { h.bridgesErr = nil })
 		tr.pass(100 * time.Millisecond)
 		tr.logReport()
-		tr.step("one network cannot be made")
+		tr.step("one network cannot be created")
 		tr.changeExternally("bridges", func(h *fakeHost) {
 			h.refuse["jaco_shop_back"] = "10.64.16.32/28 is network lan's"
 			h.bridgeDrift = []string{"network jaco_shop_back was gone"}
@@ -130,7 +130,7 @@ func TestWireGuardFails(t *testing.T) {
 		tr.set(func(h *fakeHost) { h.wireguardErr = nil })
 		tr.pass(2 * time.Second)
 		tr.logReport()
-		tr.step("the interface goes and does not come back")
+		tr.step("the interface is deleted and cannot be recreated")
 		tr.changeExternally("wireguard", func(h *fakeHost) { h.wireguardErr = errFake })
 		tr.pass(20 * time.Millisecond)
 		tr.logReport()
@@ -150,16 +150,16 @@ func TestDrift(t *testing.T) {
 		tr.step("the interface is deleted")
 		tr.changeExternally("wireguard", func(h *fakeHost) { h.meshDrift = []string{"interface jaco0 was gone"} })
 		tr.pass(20 * time.Millisecond)
-		tr.step("a bridge is deleted: made anew, it counts once the rules were read back")
+		tr.step("a bridge is deleted and recreated; it is ready once the rules were read back")
 		tr.changeExternally("bridges", func(h *fakeHost) { h.bridgeDrift = []string{"bridge of jaco_shop_back was gone"} })
 		tr.pass(20 * time.Millisecond)
 		tr.logReport()
-		tr.step("jacod has the first two")
+		tr.step("jacod acknowledges the first two events")
 		s := shop()
 		s.EventsSeen = 8
 		tr.mesh.Update(s)
 		tr.logReport()
-		tr.step("what nobody told of is found by the next look")
+		tr.step("drift without a notification is found by the next full pass")
 		tr.set(func(h *fakeHost) { h.drift = []string{"rule 3 of chain input differs"} })
 		tr.pass(30 * time.Second)
 		tr.logReport()
@@ -184,10 +184,10 @@ func TestDriftWhileBusy(t *testing.T) {
 		tr.mesh.Update(s)
 		synctest.Wait()
 		if len(tr.names().Services[1].Endpoints) != 0 {
-			t.Error("names do not follow at once while the engine is busy")
+			t.Error("DNS is not updated immediately while the engine is busy")
 		}
 		if r := tr.mesh.Report(); r.Applied != 0 {
-			t.Errorf("state %d is said to be applied, with no bridge there", r.Applied)
+			t.Errorf("state %d is reported as applied before any bridge exists", r.Applied)
 		}
 		close(block)
 		tr.set(func(h *fakeHost) { h.block = nil })
@@ -210,7 +210,7 @@ func TestSpuriousNotifications(t *testing.T) {
 			tr.pass(time.Millisecond)
 		}
 		if looks := tr.firewallSets() - before; looks < 90 || looks > 130 {
-			t.Errorf("10 s of noise made it look %d times, want about 100", looks)
+			t.Errorf("10 s of spurious notifications caused %d passes, want about 100", looks)
 		}
 		tr.pass(2 * repairDelayResetInterval)
 		tr.changeExternally("firewall", func(h *fakeHost) { h.drift = []string{"x"} })
@@ -247,16 +247,16 @@ func TestRefused(t *testing.T) {
 		tr.pass(900 * time.Millisecond)
 		bad := at(41, shop())
 		bad.Networks[0].Members = append(bad.Networks[0].Members, prefix("10.64.32.16/28"))
-		tr.step("one address for two")
+		tr.step("two networks share an address")
 		tr.mesh.Update(bad)
 		tr.pass(900 * time.Millisecond)
 		tr.logReport()
-		tr.step("drift is put right")
+		tr.step("drift is still repaired")
 		tr.changeExternally("firewall", func(h *fakeHost) { h.drift = []string{"the table is gone"} })
 		tr.pass(20 * time.Millisecond)
-		tr.step("and looked for")
+		tr.step("the periodic pass still runs")
 		tr.pass(30 * time.Second)
-		tr.step("the state is right again")
+		tr.step("the state is valid again")
 		tr.mesh.Update(at(42, shop()))
 		tr.pass(900 * time.Millisecond)
 		tr.logReport()
@@ -309,13 +309,13 @@ func TestReadBackAfterBridges(t *testing.T) {
 		})
 		tr.mesh.Update(only(shop(), "back"))
 		tr.pass(900 * time.Millisecond)
-		if r := tr.mesh.Report(); r.Networks[0].Ready || r.Networks[0].Reason != "its firewall was not read back yet" || r.Applied != 0 {
+		if r := tr.mesh.Report(); r.Networks[0].Ready || r.Networks[0].Reason != "the firewall rules have not been verified yet" || r.Applied != 0 {
 			t.Errorf("before the firewall is read back the report is %+v", r)
 		}
 		close(hold)
 		synctest.Wait()
 		if r := tr.mesh.Report(); !r.Networks[0].Ready || r.Applied != 40 {
-			t.Errorf("after it the report is %+v", r)
+			t.Errorf("after the read-back the report is %+v", r)
 		}
 	})
 }
@@ -331,12 +331,12 @@ func TestWatchFails(t *testing.T) {
 		tr.set(func(h *fakeHost) { h.drift = []string{"changed while nobody looked"} })
 		tr.pass(watchRetryDelay + 2*repairDelay)
 		if tr.drifted() != nil || tr.firewallSets() != before+1 {
-			t.Errorf("%d looks after a watch that failed, drift %q; want one, and it repaired", tr.firewallSets()-before, tr.drifted())
+			t.Errorf("%d passes after a failed watch, drift %q; want one pass and no drift", tr.firewallSets()-before, tr.drifted())
 		}
 		tr.changeExternally("firewall", func(h *fakeHost) { h.drift = []string{"x"} })
 		tr.pass(2 * repairDelay)
 		if tr.drifted() != nil {
-			t.Error("nobody watches any more")
+			t.Error("the watch was not restarted")
 		}
 	})
 }
@@ -387,10 +387,10 @@ func TestDown(t *testing.T) {
 		tr.step("it loses power")
 		answers(false)
 		tr.pass(25 * time.Second)
-		tr.step("it has power, and jacod is not there yet")
+		tr.step("it has power, but jacod has not started yet")
 		answers(true)
 		tr.pass(31 * time.Second)
-		tr.step("jacod is there")
+		tr.step("jacod has started")
 		state(42, false)
 		tr.pass(5 * time.Second)
 		tr.step("it loses power again")
@@ -448,7 +448,7 @@ func TestChanged(t *testing.T) {
 			// The report changed because of a round of probes, and because the fake firewall
 			// increments its generation on every Set.
 		default:
-			t.Error("nobody is told of a round of probes")
+			t.Error("Changed was not signaled after a round of probes")
 		}
 		changed = tr.mesh.Changed()
 		tr.mesh.Update(at(41, shop()))
@@ -456,14 +456,14 @@ func TestChanged(t *testing.T) {
 		select {
 		case <-changed:
 		default:
-			t.Error("nobody is told that a newer state is in force")
+			t.Error("Changed was not signaled after a newer state was applied")
 		}
 		changed = tr.mesh.Changed()
 		tr.mesh.Update(at(41, shop()))
 		tr.pass(10 * time.Millisecond)
 		select {
 		case <-changed:
-			t.Error("the same state again is said to be news")
+			t.Error("Changed was signaled for an unchanged state")
 		default:
 		}
 	})

@@ -20,10 +20,10 @@ import (
 var (
 	// ErrNoBlock is returned by Build when the node has joined the cluster but the leader has not
 	// assigned it addresses yet.
-	ErrNoBlock = errors.New("the cluster has not given this node its block of addresses yet")
+	ErrNoBlock = errors.New("the cluster has not assigned an address block to this node yet")
 	// ErrConflict is returned by Build when the state is inconsistent, for example because
 	// addresses overlap or lie outside the pool.
-	ErrConflict = errors.New("the state's addresses contradict each other")
+	ErrConflict = errors.New("conflicting addresses in the cluster state")
 )
 
 // Labels of engine networks. Package agent puts the same labels on the other objects that JACO

@@ -69,7 +69,7 @@ func TestBuildProperty(t *testing.T) {
 			for _, p := range plan.WireGuard.Peers {
 				for _, allowed := range p.Allowed {
 					if owner, known := owners[allowed]; known && owner != p.Name {
-						t.Errorf("%s is %s's for some and %s's for others", allowed, owner, p.Name)
+						t.Errorf("%s belongs to %s on some nodes and to %s on others", allowed, owner, p.Name)
 					}
 					owners[allowed] = p.Name
 				}

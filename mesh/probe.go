@@ -105,7 +105,7 @@ func (m *Mesh) probePeers(ctx context.Context, targets []wireguard.Target, mtu i
 	now := m.deps.Clock()
 	peers := make([]cluster.PeerStatus, 0, len(targets))
 	for i, t := range targets {
-		peer := cluster.PeerStatus{Node: t.Name, HandshakeAge: noHandshake, Reason: "it could not be probed"}
+		peer := cluster.PeerStatus{Node: t.Name, HandshakeAge: noHandshake, Reason: "the node could not be probed"}
 		if at := handshakes[t.Name]; !at.IsZero() {
 			peer.HandshakeAge = math.Max(0, math.Round(now.Sub(at).Seconds()))
 		}
@@ -113,7 +113,7 @@ func (m *Mesh) probePeers(ctx context.Context, targets []wireguard.Target, mtu i
 			p := probes[i]
 			peer.RTT, peer.MTU, peer.Reason = float64(p.RTT.Microseconds())/1000, p.MTU, p.Reason
 			if !p.Answered && peer.Reason == "" {
-				peer.Reason = "it does not answer"
+				peer.Reason = "the node does not reply to probes"
 			}
 			if peer.Reason == "" && found[t.Name] && previous[t.Name] {
 				peer.Reason = blockedForwardingMessage

@@ -39,8 +39,8 @@ const maxLookouts = 4
 
 // Messages for traffic that another firewall blocks.
 const (
-	blockedDNSMessage        = "another firewall of this machine drops the names that containers ask for: let UDP and TCP port 53 in from the interfaces jb*"
-	blockedForwardingMessage = "the nodes reach each other, and their containers do not: another firewall of one of the two machines drops what is forwarded between jb* and the mesh's interface"
+	blockedDNSMessage        = "another firewall on this machine drops DNS queries from containers: allow UDP and TCP port 53 from the interfaces jb*"
+	blockedForwardingMessage = "the nodes can reach each other but their containers cannot: another firewall on one of the two machines drops the traffic; allow forwarding between jb* and the mesh interface"
 )
 
 // lookouts chooses up to maxLookouts local containers to probe from. Together they cover as many as
@@ -121,7 +121,7 @@ func (m *Mesh) probeFromContainers(ctx context.Context, mtu int) blocked {
 	found := blocked{}
 	for i := range from {
 		if failed[i] != nil {
-			m.deps.Logger.Debug("cannot look from within a container's network", "network", from[i].Network, "address", from[i].Address, "error", failed[i])
+			m.deps.Logger.Debug("cannot probe from inside a container", "network", from[i].Network, "address", from[i].Address, "error", failed[i])
 			continue
 		}
 		if !seen[i].Named {

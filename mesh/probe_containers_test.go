@@ -50,7 +50,7 @@ func TestProbesFromContainers(t *testing.T) {
 		tr.set(func(h *fakeHost) { h.nameless, h.unreached = true, map[string]bool{"n2": true} })
 		tr.pass(35 * time.Second)
 		tr.logReport()
-		tr.step("it is mended")
+		tr.step("the other firewall is fixed")
 		tr.set(func(h *fakeHost) { h.nameless, h.unreached = false, nil })
 		tr.pass(31 * time.Second)
 		tr.logReport()
@@ -80,13 +80,13 @@ func TestLookouts(t *testing.T) {
 		t.Fatalf("%d containers, want %d", len(got), maxLookouts)
 	}
 	if text := fmt.Sprint(got[0], got[1]); text != "{w0 10.64.16.18 10.64.16.17 [{n2 10.64.32.2} {n-w0 10.64.48.2}]} {w1 10.64.16.34 10.64.16.33 [{n-w1 10.64.48.2}]}" {
-		t.Errorf("looks from %s", text)
+		t.Errorf("lookouts = %s", text)
 	}
 	// A network without a local container is skipped. A network without remote containers still
 	// tests DNS.
 	state.Services[0].Endpoints = state.Services[0].Endpoints[1:]
 	state.Services[1].Endpoints = state.Services[1].Endpoints[:1]
 	if text := fmt.Sprint(lookouts(state, here[:2])); text != "[{w1 10.64.16.34 10.64.16.33 []}]" {
-		t.Errorf("looks from %s", text)
+		t.Errorf("lookouts = %s", text)
 	}
 }

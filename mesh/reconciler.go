@@ -107,7 +107,7 @@ func (f *reconciler[C]) repairLoop(m *Mesh) func(context.Context) {
 				pause = min(2*pause, maxRepairDelay)
 			}
 			if err != nil && ctx.Err() == nil {
-				m.deps.Logger.Warn("cannot put right what somebody changed", "facility", f.name, "error", err)
+				m.deps.Logger.Warn("cannot repair an external change", "facility", f.name, "error", err)
 			}
 		}
 	}
@@ -121,7 +121,7 @@ func (f *reconciler[C]) watchChanges(ctx context.Context, m *Mesh, wakeup chan s
 		if ctx.Err() != nil {
 			return
 		}
-		m.deps.Logger.Warn("cannot watch for changes; looking again", "facility", f.name, "error", err)
+		m.deps.Logger.Warn("cannot watch for changes; retrying", "facility", f.name, "error", err)
 		if !wait(ctx, watchRetryDelay) {
 			return
 		}

@@ -45,7 +45,7 @@ type status struct {
 func newStatus(config Config) status {
 	return status{
 		mode: config.Mode, generation: config.Memory.Generation,
-		waiting:      "jacod has not said yet what this node's network is",
+		waiting:      "jacod has not sent this node's network configuration yet",
 		wireguardErr: "wireguard: not set up yet", firewallErr: "not loaded yet",
 	}
 }
@@ -110,11 +110,11 @@ func (s *status) notReadyReason(slice slice, listeners map[netip.Addr]string) st
 	case s.bridgesErr != "":
 		return s.bridgesErr
 	case !known || s.subnets[slice.engine] != slice.prefix:
-		return "its bridge was not made yet"
+		return "the bridge has not been created yet"
 	case bridge != "":
 		return bridge
 	case s.isolated[slice.bridge] != slice.prefix:
-		return "its firewall was not read back yet"
+		return "the firewall rules have not been verified yet"
 	}
 	return listeners[slice.prefix.Addr().Next()]
 }
@@ -124,7 +124,7 @@ func listenerProblems(status dns.Status) map[netip.Addr]string {
 	problems := map[netip.Addr]string{}
 	for _, l := range status.Listeners {
 		if !l.Serving {
-			problems[l.Address] = "its names are not answered: " + l.Problem
+			problems[l.Address] = "DNS is unavailable: " + l.Problem
 		}
 	}
 	return problems

@@ -12,7 +12,7 @@ import (
 // which networks could not be isolated from each other.
 func check(state *cluster.EdgeState) (*cluster.EdgeNode, error) {
 	if !state.Pool.IsValid() || !state.Pool.Addr().Is4() {
-		return nil, fmt.Errorf("%w: the pool %s is not a prefix of IPv4", ErrConflict, state.Pool)
+		return nil, fmt.Errorf("%w: the pool %s is not an IPv4 prefix", ErrConflict, state.Pool)
 	}
 	var self *cluster.EdgeNode
 	var blocks []owned
@@ -24,7 +24,7 @@ func check(state *cluster.EdgeState) (*cluster.EdgeNode, error) {
 		}
 		key := wireguard.Key(n.PublicKey)
 		if other, taken := keys[key]; taken || names[n.Name] {
-			return nil, fmt.Errorf("%w: node %s is there twice, or has the key of %q", ErrConflict, n.Name, other)
+			return nil, fmt.Errorf("%w: node %s is listed twice, or has the key of %q", ErrConflict, n.Name, other)
 		}
 		names[n.Name], keys[key] = true, n.Name
 		for _, b := range n.Blocks {
@@ -76,7 +76,7 @@ func checkNetworks(state *cluster.EdgeState, self *cluster.EdgeNode) error {
 			name := cluster.SliceNetwork(n.Name, s.Serial)
 			switch {
 			case engine[name]:
-				return fmt.Errorf("%w: network %s is there twice", ErrConflict, name)
+				return fmt.Errorf("%w: network %s is listed twice", ErrConflict, name)
 			case !withinAny(self.Blocks, s.Prefix):
 				return fmt.Errorf("%w: %s of network %s is in none of this node's blocks", ErrConflict, s.Prefix, name)
 			case !withinAny(n.Members, s.Prefix):

@@ -80,9 +80,9 @@ func (c *Config) validate() error {
 	case c.Cluster == "":
 		return errors.New("no cluster id")
 	case c.Mesh == "" || len(c.Mesh) > maxName:
-		return fmt.Errorf("mesh interface %q: 1 to %d bytes are wanted", c.Mesh, maxName)
+		return fmt.Errorf("mesh interface name %q must be 1 to %d bytes long", c.Mesh, maxName)
 	case c.MTU < minMTU || c.MTU > maxMTU:
-		return fmt.Errorf("mtu %d: %d to %d is wanted", c.MTU, minMTU, maxMTU)
+		return fmt.Errorf("mtu %d must be between %d and %d", c.MTU, minMTU, maxMTU)
 	}
 	names, bridges := map[string]bool{}, map[string]string{}
 	for i := range c.Networks {
@@ -91,10 +91,10 @@ func (c *Config) validate() error {
 			return fmt.Errorf("network %q: %w", n.Name, err)
 		}
 		if names[n.Name] {
-			return fmt.Errorf("network %q is there twice", n.Name)
+			return fmt.Errorf("duplicate network %q", n.Name)
 		}
 		if other, taken := bridges[n.Bridge]; taken {
-			return fmt.Errorf("networks %q and %q have one bridge, %s", other, n.Name, n.Bridge)
+			return fmt.Errorf("networks %q and %q have the same bridge %s", other, n.Name, n.Bridge)
 		}
 		for _, other := range c.Networks[:i] {
 			if other.Subnet.Overlaps(n.Subnet) {
@@ -109,9 +109,9 @@ func (c *Config) validate() error {
 func (n *Network) validate() error {
 	switch {
 	case n.Name == "":
-		return errors.New("it has no name")
+		return errors.New("the name is empty")
 	case n.Bridge == "" || len(n.Bridge) > maxName:
-		return fmt.Errorf("bridge %q: 1 to %d bytes are wanted", n.Bridge, maxName)
+		return fmt.Errorf("bridge name %q must be 1 to %d bytes long", n.Bridge, maxName)
 	case !n.Subnet.IsValid() || !n.Subnet.Addr().Is4() || n.Subnet != n.Subnet.Masked():
 		return fmt.Errorf("subnet %s is not a masked IPv4 prefix", n.Subnet)
 	case !n.Subnet.Contains(n.Gateway):

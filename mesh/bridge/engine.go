@@ -168,11 +168,11 @@ func findConflict(n *Network, present []network.Network) string {
 		other := &present[i]
 		for _, p := range subnets(other) {
 			if p.Overlaps(n.Subnet) {
-				return fmt.Sprintf("its addresses %s overlap with %s of the engine's network %s: remove that, or give the cluster another pool", n.Subnet, p, other.Name)
+				return fmt.Sprintf("subnet %s overlaps %s of Docker network %s: remove that network, or give the cluster another pool", n.Subnet, p, other.Name)
 			}
 		}
 		if bridgeOf(other) == n.Bridge {
-			return fmt.Sprintf("its bridge %s is that of the engine's network %s: remove that", n.Bridge, other.Name)
+			return fmt.Sprintf("bridge %s is used by Docker network %s: remove that network", n.Bridge, other.Name)
 		}
 	}
 	return ""

@@ -62,7 +62,7 @@ func TestOptionsByVersion(t *testing.T) {
 		}
 		made := network.Network{Name: n.Name, Driver: "bridge", Options: options.Options, Labels: n.Labels, IPAM: *options.IPAM}
 		if hard, soft := differences(v, 1420, &n, &made); len(hard)+len(soft) > 0 {
-			t.Errorf("engine %s: what it was asked for differs from itself: %v %v", text, hard, soft)
+			t.Errorf("engine %s: a newly created network has differences: %v %v", text, hard, soft)
 		}
 	}
 }
@@ -118,10 +118,10 @@ func TestFindConflict(t *testing.T) {
 		want    string
 	}{
 		"far":           {other("10.64.16.48/28", ""), ""},
-		"around":        {other("10.64.0.0/10", ""), "overlap with 10.64.0.0/10 of the engine's network lan"},
-		"inside":        {other("10.64.16.40/29", ""), "overlap with 10.64.16.40/29"},
-		"not masked":    {other("10.64.16.33/28", ""), "overlap with 10.64.16.32/28"},
-		"bridge":        {other("192.168.0.0/24", n.Bridge), "bridge " + n.Bridge + " is that of the engine's network lan"},
+		"around":        {other("10.64.0.0/10", ""), "overlaps 10.64.0.0/10 of Docker network lan"},
+		"inside":        {other("10.64.16.40/29", ""), "overlaps 10.64.16.40/29"},
+		"not masked":    {other("10.64.16.33/28", ""), "overlaps 10.64.16.32/28"},
+		"bridge":        {other("192.168.0.0/24", n.Bridge), "bridge " + n.Bridge + " is used by Docker network lan"},
 		"without IPAM":  {network.Network{Name: "host", Driver: "host"}, ""},
 		"another kind":  {network.Network{Name: "m", Driver: "macvlan", Options: map[string]string{optionBridge: n.Bridge}}, ""},
 		"another's IP6": {other("fd00::/64", ""), ""},
@@ -159,12 +159,12 @@ func TestValidate(t *testing.T) {
 		"no cluster id":         func(c *Config) { c.Cluster = "" },
 		"mesh interface":        func(c *Config) { c.Mesh = "sixteen-bytes-ab" },
 		"mtu 0":                 func(c *Config) { c.MTU = 0 },
-		"it has no name":        func(c *Config) { c.Networks[0].Name = "" },
-		"bridge \"\"":           func(c *Config) { c.Networks[0].Bridge = "" },
+		"the name is empty":     func(c *Config) { c.Networks[0].Name = "" },
+		"bridge name \"\"":      func(c *Config) { c.Networks[0].Bridge = "" },
 		"not a masked IPv4":     func(c *Config) { c.Networks[0].Subnet = netip.MustParsePrefix("10.64.16.33/28") },
 		"is not in":             func(c *Config) { c.Networks[0].Gateway = netip.MustParseAddr("10.64.16.48") },
-		"is there twice":        func(c *Config) { c.Networks = append(c.Networks, sample()) },
-		"have one bridge":       func(c *Config) { c.Networks = append(c.Networks, twin) },
+		"duplicate network":     func(c *Config) { c.Networks = append(c.Networks, sample()) },
+		"have the same bridge":  func(c *Config) { c.Networks = append(c.Networks, twin) },
 		"overlap: 10.64.16.32/": func(c *Config) { other := twin; other.Bridge = "jb2"; c.Networks = append(c.Networks, other) },
 	} {
 		c := ok

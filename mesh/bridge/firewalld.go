@@ -21,7 +21,7 @@ import (
 const trustedZone = "trusted"
 
 // errNoZones is returned when firewalld is not running.
-var errNoZones = errors.New("firewalld does not run")
+var errNoZones = errors.New("firewalld is not running")
 
 // zones accesses the runtime configuration of firewalld's zones. Changes are lost when firewalld
 // reloads.
@@ -55,7 +55,7 @@ func (p *pass) addToTrustedZone(ctx context.Context) (missing []string, err erro
 		if err := p.zones.add(ctx, trustedZone, name); err != nil {
 			return missing, err
 		}
-		missing = append(missing, fmt.Sprintf("interface %s was in no zone of firewalld", name))
+		missing = append(missing, fmt.Sprintf("interface %s was not in any firewalld zone", name))
 	}
 	return missing, nil
 }
@@ -154,7 +154,7 @@ func (f firewalldBus) watch(ctx context.Context, changed func()) error {
 		{dbus.WithMatchSender(busName), dbus.WithMatchMember("NameOwnerChanged"), dbus.WithMatchArg(0, firewalldName)},
 	} {
 		if err := conn.AddMatchSignalContext(ctx, match...); err != nil {
-			return fmt.Errorf("listen to firewalld: %w", err)
+			return fmt.Errorf("subscribe to firewalld signals: %w", err)
 		}
 	}
 	changed() // earlier changes are not signaled
@@ -164,7 +164,7 @@ func (f firewalldBus) watch(ctx context.Context, changed func()) error {
 			return nil
 		case _, open := <-signals:
 			if !open {
-				return errors.New("the message bus has gone")
+				return errors.New("lost the connection to D-Bus")
 			}
 			changed()
 		}

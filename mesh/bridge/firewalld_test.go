@@ -53,14 +53,14 @@ func TestTrust(t *testing.T) {
 		return p.result.Repaired
 	}
 	if repaired := pass(); len(repaired) > 0 {
-		t.Errorf("repaired at first: %q", repaired)
+		t.Errorf("the first pass reported repairs: %q", repaired)
 	}
 	want := map[string]string{"eth0": "public", "jb2": "docker", "jb1": "trusted", "jaco0": "trusted"}
 	if diff := cmp.Diff(want, f.zoned); diff != "" {
 		t.Errorf("zones (-want +got):\n%s", diff)
 	}
 	delete(f.zoned, "jaco0")
-	if repaired := pass(); !slices.Equal(repaired, []string{"interface jaco0 was in no zone of firewalld"}) {
+	if repaired := pass(); !slices.Equal(repaired, []string{"interface jaco0 was not in any firewalld zone"}) {
 		t.Errorf("repaired %q", repaired)
 	}
 	if err := b.removeRules(t.Context(), "c0ffee"); err != nil {
@@ -71,6 +71,6 @@ func TestTrust(t *testing.T) {
 	}
 	f.err = errors.New("no answer")
 	if err := newPass(b).openHostFirewall(t.Context()); !errors.Is(err, f.err) {
-		t.Errorf("an error of firewalld: %v", err)
+		t.Errorf("got %v, want firewalld's error", err)
 	}
 }

@@ -357,6 +357,6 @@ func (h *host) await(changed <-chan struct{}) {
 	select {
 	case <-changed:
 	case <-time.After(5 * time.Second):
-		h.t.Fatal("nothing was told")
+		h.t.Fatal("Watch did not call changed")
 	}
 }

@@ -241,7 +241,7 @@ func (l *listing) changes(cluster string, wanted ruleSet) change {
 		for _, w := range slices.Backward(rules[chain]) {
 			if !inPlace[chain+" "+joinWords(w)] {
 				c.lines = append(c.lines, "-I "+chain+" 1 "+joinWords(w))
-				c.missing = append(c.missing, fmt.Sprintf("rule %q of chain %s was gone", strings.Join(w[:slices.Index(w, "comment")-1], " "), chain))
+				c.missing = append(c.missing, fmt.Sprintf("rule %q was missing from chain %s", strings.Join(w[:slices.Index(w, "comment")-1], " "), chain))
 			}
 		}
 	}
@@ -266,7 +266,7 @@ const (
 
 // errNoTables is returned when the program is not installed or cannot read the existing rules. The
 // engine then cannot have added rules through it either.
-var errNoTables = errors.New("no packet filter of the iptables kind")
+var errNoTables = errors.New("iptables is unavailable")
 
 // lockWaitSeconds is how long iptables waits for the xtables lock, which the engine takes for each
 // of its changes.
@@ -333,17 +333,17 @@ func (p *pass) openHostFirewall(ctx context.Context) error {
 		case errors.Is(err, errNoTables):
 			if !p.warnedNoTables {
 				p.warnedNoTables = true
-				p.logger.Warn("the engine's packet filter is not looked at", "error", err)
+				p.logger.Warn("skipping the iptables rules for the mesh", "error", err)
 			}
 		case err != nil:
-			return fmt.Errorf("the node's packet filter is not known to let the mesh's traffic pass: %w", err)
+			return fmt.Errorf("cannot allow mesh traffic in iptables: %w", err)
 		default:
 			missing = append(missing, lost...)
 		}
 	}
 	lost, err := p.addToTrustedZone(ctx)
 	if err != nil {
-		return fmt.Errorf("firewalld is not known to let the mesh's traffic pass: %w", err)
+		return fmt.Errorf("cannot allow mesh traffic in firewalld: %w", err)
 	}
 	missing = append(missing, lost...)
 	if p.last.hadRules {
@@ -375,7 +375,7 @@ func (b *Bridges) syncRules(ctx context.Context, program, cluster string, wanted
 func (b *Bridges) removeRules(ctx context.Context, cluster string) error {
 	for _, program := range b.programs() {
 		if _, err := b.syncRules(ctx, program, cluster, ruleSet{}); err != nil && !errors.Is(err, errNoTables) {
-			return fmt.Errorf("remove the rules of the mesh: %w", err)
+			return fmt.Errorf("remove the mesh's iptables rules: %w", err)
 		}
 	}
 	return b.removeFromTrustedZone(ctx)

@@ -70,11 +70,11 @@ func TestRuleChanges(t *testing.T) {
 		want    []string
 		missing int
 	}{
-		"an engine's":          {user(), all("DOCKER-USER"), 3},
-		"right":                {user(ruleIn, ruleOut, ruleBetween), nil, 0},
-		"one is gone":          {user(ruleIn, ruleBetween), insert("DOCKER-USER", ruleOut), 1},
-		"one is twice":         {user(ruleIn, ruleOut, ruleOut, ruleBetween), []string{"-D DOCKER-USER " + ruleOut}, 0},
-		"behind others' rules": {user(`-s 192.0.2.0/24 -j DROP`, ruleIn, ruleOut, ruleBetween), nil, 0},
+		"an engine's":               {user(), all("DOCKER-USER"), 3},
+		"right":                     {user(ruleIn, ruleOut, ruleBetween), nil, 0},
+		"the second listener stops": {user(ruleIn, ruleBetween), insert("DOCKER-USER", ruleOut), 1},
+		"one is twice":              {user(ruleIn, ruleOut, ruleOut, ruleBetween), []string{"-D DOCKER-USER " + ruleOut}, 0},
+		"behind others' rules":      {user(`-s 192.0.2.0/24 -j DROP`, ruleIn, ruleOut, ruleBetween), nil, 0},
 		"behind one that ends the chain": {user("-j RETURN", ruleIn, ruleOut, ruleBetween),
 			append([]string{"-D DOCKER-USER " + ruleIn, "-D DOCKER-USER " + ruleOut, "-D DOCKER-USER " + ruleBetween}, all("DOCKER-USER")...), 3},
 		"another cluster's": {user(strings.ReplaceAll(ruleIn, "c0ffee", "beef")), all("DOCKER-USER"), 3},
@@ -189,7 +189,7 @@ func TestOpenHostFirewall(t *testing.T) {
 		return p
 	}
 	if p := pass(); len(p.result.Repaired) > 0 {
-		t.Errorf("repaired at first: %q", p.result.Repaired)
+		t.Errorf("the first pass reported repairs: %q", p.result.Repaired)
 	}
 	want := []string{"-A DOCKER-USER " + ruleIn, "-A DOCKER-USER " + ruleOut, "-A DOCKER-USER " + ruleBetween, "-A DOCKER-USER -j RETURN"}
 	if got := f.lines[len(f.lines)-4:]; !slices.Equal(got, want) {
@@ -200,7 +200,7 @@ func TestOpenHostFirewall(t *testing.T) {
 		t.Errorf("the second pass: %+v in %d calls", p.result, f.calls-calls)
 	}
 	f.lines = slices.DeleteFunc(f.lines, func(l string) bool { return strings.Contains(l, "-i jaco0") })
-	if p := pass(); len(p.result.Repaired) != 1 || p.result.Repaired[0] != `rule "-i jaco0 -o jb+" of chain DOCKER-USER was gone` {
+	if p := pass(); len(p.result.Repaired) != 1 || p.result.Repaired[0] != `rule "-i jaco0 -o jb+" was missing from chain DOCKER-USER` {
 		t.Errorf("repaired %q", p.result.Repaired)
 	}
 	if err := b.removeRules(t.Context(), "c0ffee"); err != nil || !slices.Equal(f.lines, before) {
@@ -214,7 +214,7 @@ func TestOpenHostFirewall(t *testing.T) {
 	f.err = errors.New("another app is currently holding the lock")
 	p := newPass(b)
 	if err := p.openHostFirewall(t.Context()); err == nil || !strings.Contains(err.Error(), "holding the lock") {
-		t.Errorf("an error of the tables: %v", err)
+		t.Errorf("got %v, want the iptables error", err)
 	}
 }
 

@@ -25,7 +25,7 @@ type linkState struct {
 func (s *linkState) problem() string {
 	switch {
 	case !s.exists:
-		return "gone"
+		return "missing"
 	case !s.addressed:
 		return "without its address"
 	case !s.up:
@@ -42,7 +42,7 @@ func readLink(n *Network) (linkState, error) {
 		return linkState{}, err
 	}
 	if link.Type() != "bridge" {
-		return linkState{}, fmt.Errorf("interface %s is a %s and no bridge: remove or rename it", n.Bridge, link.Type())
+		return linkState{}, fmt.Errorf("interface %s is a %s, not a bridge: remove or rename it", n.Bridge, link.Type())
 	}
 	attrs := link.Attrs()
 	state := linkState{
@@ -67,7 +67,7 @@ func linkByName(name string) (netlink.Link, error) {
 	case errors.As(err, &missing):
 		return nil, nil
 	case err != nil:
-		return nil, fmt.Errorf("look at interface %s: %w", name, err)
+		return nil, fmt.Errorf("read interface %s: %w", name, err)
 	}
 	return link, nil
 }
@@ -93,17 +93,17 @@ func removeOrphanBridge(name string) error {
 		return err
 	}
 	if link.Type() != "bridge" {
-		return fmt.Errorf("interface %s is a %s and none of the engine's: remove or rename it", name, link.Type())
+		return fmt.Errorf("interface %s is a %s, not a Docker bridge: remove or rename it", name, link.Type())
 	}
 	links, err := netlink.LinkList()
 	if err != nil {
 		return fmt.Errorf("list interfaces: %w", err)
 	}
 	if slices.ContainsFunc(links, func(l netlink.Link) bool { return l.Attrs().MasterIndex == link.Attrs().Index }) {
-		return fmt.Errorf("bridge %s is in use, and none of this engine's: remove it", name)
+		return fmt.Errorf("bridge %s is in use but does not belong to this Docker Engine: remove it", name)
 	}
 	if err := netlink.LinkDel(link); err != nil {
-		return fmt.Errorf("remove bridge %s, which was left behind: %w", name, err)
+		return fmt.Errorf("remove orphaned bridge %s: %w", name, err)
 	}
 	return nil
 }
@@ -118,7 +118,7 @@ func (p *pass) repairBridge(ctx context.Context, n *Network, id string) (reason 
 	before, known := p.last.ports[n.Bridge]
 	if what := link.problem(); what != "" {
 		if err := restore(n, &link, before.hardware); err != nil {
-			return fmt.Sprintf("its bridge %s is %s, and is not mended: %v", n.Bridge, what, err)
+			return fmt.Sprintf("bridge %s is %s and cannot be repaired: %v", n.Bridge, what, err)
 		}
 		p.repaired(fmt.Sprintf("bridge %s of network %s was %s", n.Bridge, n.Name, what))
 	}
@@ -127,7 +127,7 @@ func (p *pass) repairBridge(ctx context.Context, n *Network, id string) (reason 
 	if !known || before.index != link.index {
 		back, err := p.attach(ctx, id, link.index)
 		if err != nil {
-			return fmt.Sprintf("containers are not attached to bridge %s again: %v", n.Bridge, err)
+			return fmt.Sprintf("cannot reattach containers to bridge %s: %v", n.Bridge, err)
 		}
 		if back > 0 {
 			p.repaired(fmt.Sprintf("bridge %s of network %s had lost %d containers", n.Bridge, n.Name, back))
@@ -150,18 +150,18 @@ func restore(n *Network, state *linkState, hardware net.HardwareAddr) error {
 		attrs := netlink.NewLinkAttrs()
 		attrs.Name, attrs.HardwareAddr = n.Bridge, hardware
 		if err := netlink.LinkAdd(&netlink.Bridge{LinkAttrs: attrs}); err != nil {
-			return fmt.Errorf("make it: %w", err)
+			return fmt.Errorf("create the bridge: %w", err)
 		}
 	}
 	link, err := netlink.LinkByName(n.Bridge)
 	if err != nil {
-		return fmt.Errorf("look at it: %w", err)
+		return fmt.Errorf("read the bridge: %w", err)
 	}
 	if err := netlink.AddrReplace(link, &netlink.Addr{IPNet: netOf(n.address()), Broadcast: broadcast(n.Subnet)}); err != nil {
-		return fmt.Errorf("give it the address %s: %w", n.address(), err)
+		return fmt.Errorf("add address %s: %w", n.address(), err)
 	}
 	if err := netlink.LinkSetUp(link); err != nil {
-		return fmt.Errorf("set it up: %w", err)
+		return fmt.Errorf("bring the bridge up: %w", err)
 	}
 	state.port = port{index: link.Attrs().Index, hardware: link.Attrs().HardwareAddr}
 	return nil
@@ -181,7 +181,7 @@ func broadcast(p netip.Prefix) net.IP {
 func (p *pass) attach(ctx context.Context, id string, bridge int) (back int, err error) {
 	seen, err := p.api.NetworkInspect(ctx, id, client.NetworkInspectOptions{})
 	if err != nil {
-		return 0, fmt.Errorf("ask the engine for them: %w", err)
+		return 0, fmt.Errorf("inspect the network: %w", err)
 	}
 	var errs []error
 	for container, endpoint := range seen.Network.Containers {
@@ -203,7 +203,7 @@ func (p *pass) attach(ctx context.Context, id string, bridge int) (back int, err
 func (p *pass) peerOf(ctx context.Context, container string, hardware net.HardwareAddr) (netlink.Link, error) {
 	seen, err := p.api.ContainerInspect(ctx, container, client.ContainerInspectOptions{})
 	if err != nil {
-		return nil, fmt.Errorf("look at it: %w", err)
+		return nil, fmt.Errorf("inspect the container: %w", err)
 	}
 	state := seen.Container.State
 	if state == nil || state.Pid == 0 || len(hardware) == 0 {
@@ -211,26 +211,26 @@ func (p *pass) peerOf(ctx context.Context, container string, hardware net.Hardwa
 	}
 	space, err := netns.GetFromPid(state.Pid)
 	if err != nil {
-		return nil, fmt.Errorf("open its network: %w", err)
+		return nil, fmt.Errorf("open the network namespace: %w", err)
 	}
 	defer func() { _ = space.Close() }()
 	inside, err := netlink.NewHandleAt(space)
 	if err != nil {
-		return nil, fmt.Errorf("look into its network: %w", err)
+		return nil, fmt.Errorf("open netlink in the network namespace: %w", err)
 	}
 	defer inside.Close()
 	links, err := inside.LinkList()
 	if err != nil {
-		return nil, fmt.Errorf("list its interfaces: %w", err)
+		return nil, fmt.Errorf("list the container's interfaces: %w", err)
 	}
 	for _, l := range links {
 		if l.Type() == "veth" && slices.Equal(l.Attrs().HardwareAddr, hardware) {
 			peer, err := netlink.LinkByIndex(l.Attrs().ParentIndex)
 			if err != nil {
-				return nil, fmt.Errorf("find the other end of its %s: %w", l.Attrs().Name, err)
+				return nil, fmt.Errorf("find the veth peer of %s: %w", l.Attrs().Name, err)
 			}
 			return peer, nil
 		}
 	}
-	return nil, fmt.Errorf("none of its interfaces has the address %s", hardware)
+	return nil, fmt.Errorf("no interface has the MAC address %s", hardware)
 }

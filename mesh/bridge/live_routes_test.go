@@ -151,7 +151,7 @@ func (h *host) asks(b *box, source, target netip.Addr, to *box) {
 	defer c.Close()
 	h.echo(c)
 	if caller := <-callers; caller != source {
-		h.t.Errorf("%s asks %s as %s, want %s", b.name, target, caller, source)
+		h.t.Errorf("%s connects to %s from %s, want %s", b.name, target, caller, source)
 	}
 }
 
@@ -173,7 +173,7 @@ func TestLiveRoutes(t *testing.T) {
 	single, stranger := h.runOn("single", labels, a.Name), h.runOn("stranger", nil, a.Name, b.Name)
 	sibling := h.runOn("sibling", labels, b2.Name)
 	both := h.runOn("both", labels, b.Name, a.Name)
-	t.Logf("%s after its start", both.has(memberB, true))
+	t.Logf("routes installed %s after the start", both.has(memberB, true))
 
 	onA, onB := both.on(a.Name), both.on(b.Name)
 	everywhere := func() {
@@ -191,7 +191,7 @@ func TestLiveRoutes(t *testing.T) {
 	everywhere()
 	for _, box := range []*box{single, stranger, sibling} {
 		if w := box.routing(); len(w.routes)+len(w.rules) > 0 {
-			t.Errorf("%s needs nothing, and has\n%s", box.name, w.lines())
+			t.Errorf("%s needs no routes, but has\n%s", box.name, w.lines())
 		}
 	}
 
@@ -215,12 +215,12 @@ func TestLiveRoutes(t *testing.T) {
 	defer handle.Close()
 	w := both.routing()
 	h.must(handle.RouteDel(lookup(w.routes, memberB.Addr()).netlink()))
-	if result := h.set(h.config(a, b, b2)); len(result.Repaired) != 1 || !strings.Contains(result.Repaired[0], both.name+" had lost its ways to "+memberB.String()) {
+	if result := h.set(h.config(a, b, b2)); len(result.Repaired) != 1 || !strings.Contains(result.Repaired[0], both.name+" was missing routes for "+memberB.String()) {
 		t.Errorf("repaired %q", result.Repaired)
 	}
 	everywhere()
 	if result := h.set(h.config(a, b, b2)); result.Changed || len(result.Repaired) > 0 {
-		t.Errorf("and then: %+v", result)
+		t.Errorf("Set after the repair: %+v", result)
 	}
 }
 
@@ -244,10 +244,10 @@ func TestLiveRoutesAfterRestart(t *testing.T) {
 	_, err := h.api.ContainerRestart(t.Context(), both.id, client.ContainerRestartOptions{Timeout: &quick})
 	h.must(err)
 	both = h.seen(both.id, both.name)
-	t.Logf("%s after it began anew", both.has(memberB, true))
+	t.Logf("routes installed %s after the restart", both.has(memberB, true))
 	h.asks(both, both.on(b.Name), remoteB, nil)
 	if result := h.set(h.config(a, b)); len(result.Repaired) > 0 {
-		t.Errorf("what began anew was repaired: %q", result.Repaired)
+		t.Errorf("a restart was reported as a repair: %q", result.Repaired)
 	}
 
 	_, err = h.api.NetworkDisconnect(t.Context(), b.Name, client.NetworkDisconnectOptions{Container: both.id})

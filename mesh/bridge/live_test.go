@@ -86,7 +86,7 @@ func TestLiveDamage(t *testing.T) {
 	}{
 		{"down", []string{"link", "set", a.Bridge, "down"}, "was down"},
 		{"address", []string{"addr", "del", a.address().String(), "dev", a.Bridge}, "was without its address"},
-		{"link", []string{"link", "del", a.Bridge}, "was gone"},
+		{"link", []string{"link", "del", a.Bridge}, "was missing"},
 	} {
 		for len(changed) > 0 {
 			<-changed
@@ -97,18 +97,18 @@ func TestLiveDamage(t *testing.T) {
 		began := time.Now()
 		result := h.set(config)
 		if took := time.Since(began); took > 2*time.Second {
-			t.Errorf("%s: mended in %v", damage.name, took)
+			t.Errorf("%s: the repair took %v", damage.name, took)
 		}
 		if !strings.Contains(strings.Join(result.Repaired, "\n"), damage.want) {
 			t.Errorf("%s: repaired %q", damage.name, result.Repaired)
 		}
 		h.echo(c)
 		if again := h.set(config); again.Changed {
-			t.Errorf("%s: not mended at once: %+v", damage.name, again)
+			t.Errorf("%s: the first Set did not repair everything: %+v", damage.name, again)
 		}
 	}
 	if after := hardware(); after != before {
-		t.Errorf("hardware address %s became %s: containers would look for the old one", before, after)
+		t.Errorf("hardware address changed from %s to %s, which invalidates ARP caches", before, after)
 	}
 	// A new process detects detached containers too.
 	h.ip("link", "del", a.Bridge)
@@ -123,7 +123,7 @@ func TestLiveDamage(t *testing.T) {
 	one.stop()
 	h.set(h.config())
 	if link, err := netlink.LinkByName(a.Bridge); err == nil {
-		t.Errorf("the network is gone, and its bridge is not: %v", link.Attrs())
+		t.Errorf("the network was removed, but its bridge remains: %v", link.Attrs())
 	}
 }
 
@@ -139,11 +139,11 @@ func TestLiveNetworkRemoved(t *testing.T) {
 	_, err := h.api.NetworkRemove(t.Context(), a.Name, client.NetworkRemoveOptions{})
 	h.must(err)
 	h.await(changed)
-	if result := h.set(h.config(a)); len(result.Repaired) != 1 || !strings.Contains(result.Repaired[0], "was gone") {
+	if result := h.set(h.config(a)); len(result.Repaired) != 1 || !strings.Contains(result.Repaired[0], "was missing") {
 		t.Errorf("repaired %q", result.Repaired)
 	}
 	if got := h.find(a.Name); got == nil {
-		t.Error("it is not there")
+		t.Error("the network was not recreated")
 	}
 }
 
@@ -160,7 +160,7 @@ func TestLiveFlush(t *testing.T) {
 	}
 	defer h.restore(saved)
 	if result := h.set(h.config(a)); len(result.Repaired) > 0 {
-		t.Errorf("repaired %q where nothing is to be gone ahead of", result.Repaired)
+		t.Errorf("repaired %q although nothing blocks traffic", result.Repaired)
 	}
 	h.reaches(h.remote, remoteAddress, one.space, one.address)
 	// With the policy DROP and no engine chains, the rules go directly into FORWARD.
@@ -200,7 +200,7 @@ func TestLiveMove(t *testing.T) {
 	}
 	want := sent()
 	if got := received(want); want == 0 || got != want {
-		t.Errorf("%d of %d datagrams came", got, want)
+		t.Errorf("%d of %d datagrams arrived", got, want)
 	}
 }
 
@@ -230,7 +230,7 @@ func TestLiveReplace(t *testing.T) {
 	stranger := h.make("stranger_"+h.id, client.NetworkCreateOptions{Driver: "bridge"})
 	h.refused(h.config(a), a.Name, "subnet "+wrong.Subnet.String(), "in use by "+one.name)
 	if got := h.find(a.Name); got == nil || subnetsText(got) != wrong.Subnet.String() {
-		t.Error("it was replaced under a container")
+		t.Error("the network was replaced while in use")
 	}
 	changed := h.watch()
 	for len(changed) > 0 {
@@ -246,15 +246,15 @@ func TestLiveReplace(t *testing.T) {
 	other.MTU = 1280
 	h.set(other)
 	if got := h.find(a.Name).Options[optionMTU]; got != "1420" {
-		t.Errorf("mtu %s under a container", got)
+		t.Errorf("mtu changed to %s while the network was in use", got)
 	}
 	two.stop()
 	h.set(other)
 	if got := h.find(a.Name).Options[optionMTU]; got != "1280" {
-		t.Errorf("mtu %s when nobody is there", got)
+		t.Errorf("mtu is still %s although the network is unused", got)
 	}
 	if got := h.find("stranger_" + h.id); got == nil || got.ID != stranger {
-		t.Errorf("somebody else's network was touched: %+v", got)
+		t.Errorf("a foreign network was changed: %+v", got)
 	}
 }
 
@@ -272,12 +272,12 @@ func TestLiveForeign(t *testing.T) {
 	h.ip("link", "add", e.Bridge, "type", "bridge") // as if left behind by a crashed engine
 	defer h.ip("link", "del", d.Bridge)
 	config := h.config(a, b, d, e)
-	h.refused(config, a.Name, "not this cluster's")
+	h.refused(config, a.Name, "does not belong to this cluster")
 	h.refused(config, b.Name, "overlap", "lan_"+h.id)
 	h.refused(config, d.Name, d.Bridge, "is a veth")
 	result, err := h.Set(t.Context(), config)
 	if h.must(err); result.Ready[e.Name] != "" {
-		t.Errorf("over a link that was left behind: %s", result.Ready[e.Name])
+		t.Errorf("an orphaned bridge blocked the network: %s", result.Ready[e.Name])
 	}
 	for name, id := range foreign {
 		if got := h.find(name); got == nil || got.ID != id {
@@ -303,10 +303,10 @@ func TestLiveRetire(t *testing.T) {
 	changed := h.watch()
 	h.set(h.config())
 	if h.find(a.Name) != nil || h.find(b.Name) == nil {
-		t.Error("want the one without containers gone, and the other not")
+		t.Error("want the unused network removed and the used network kept")
 	}
 	if err := h.CleanUp(t.Context(), h.id); err == nil || !strings.Contains(err.Error(), b.Name) || !strings.Contains(err.Error(), one.name) {
-		t.Errorf("clean up under a container: %v", err)
+		t.Errorf("CleanUp with a running container: %v", err)
 	}
 	h.set(h.config())
 	for len(changed) > 0 {
@@ -316,7 +316,7 @@ func TestLiveRetire(t *testing.T) {
 	h.await(changed)
 	h.set(h.config(a))
 	if h.find(b.Name) != nil {
-		t.Error("it is still there when nobody uses it")
+		t.Error("the unused network was not removed")
 	}
 	h.must(h.CleanUp(t.Context(), h.id))
 	if h.find(a.Name) != nil {

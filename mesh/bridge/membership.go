@@ -105,7 +105,7 @@ func (r *router) inspect(ctx context.Context, api *client.Client, id string) (*g
 	case cerrdefs.IsNotFound(err):
 		return nil, nil
 	case err != nil:
-		return nil, fmt.Errorf("ask the engine about it: %w", err)
+		return nil, fmt.Errorf("inspect the container: %w", err)
 	}
 	c := &seen.Container
 	g := guestOf(c)

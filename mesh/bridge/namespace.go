@@ -14,10 +14,10 @@ import (
 var (
 	// errGone is returned when a container's network namespace no longer exists, or no longer
 	// belongs to that container.
-	errGone = errors.New("the container's network is gone")
+	errGone = errors.New("the container's network namespace no longer exists")
 	// errIncomplete is returned when a container's interface on a configured network is missing or
 	// down.
-	errIncomplete = errors.New("not all of the container's interfaces are there and up")
+	errIncomplete = errors.New("an interface of the container is missing or down")
 )
 
 // openNamespace opens the network namespace of a container. It prefers the engine's sandbox file,
@@ -42,7 +42,7 @@ func openNamespace(sandbox string, pid int) (netns.NsHandle, error) {
 	case errors.Is(err, os.ErrNotExist), errors.Is(err, unix.ESRCH):
 		return netns.None(), errGone
 	case err != nil:
-		return netns.None(), fmt.Errorf("open the container's network: %w", err)
+		return netns.None(), fmt.Errorf("open the container's network namespace: %w", err)
 	}
 	return space, nil
 }
@@ -131,7 +131,7 @@ func (in *namespaceState) readRules(h *netlink.Handle) error {
 		return nil
 	}
 	if err != nil {
-		return fmt.Errorf("list the container's rules of routing: %w", err)
+		return fmt.Errorf("list the container's routing rules: %w", err)
 	}
 	for _, r := range rules {
 		if r.Priority >= priorityAnswer && r.Priority <= priorityOutward {
@@ -243,7 +243,7 @@ func (g *guest) syncRoutes(wanted map[string]*Network) (lost routing, err error)
 func checkNotHostNamespace(space netns.NsHandle) error {
 	own, err := netns.Get()
 	if err != nil {
-		return fmt.Errorf("open the own network: %w", err)
+		return fmt.Errorf("open the host's network namespace: %w", err)
 	}
 	defer func() { _ = own.Close() }()
 	if own.Equal(space) {

@@ -114,7 +114,7 @@ func (c *cell) goes(to string, from netip.Addr, by string, source netip.Addr) {
 		got = from // the kernel omits the source if the query had one
 	}
 	if want := c.link(by).Attrs().Index; routes[0].LinkIndex != want || got.Unmap() != source {
-		c.t.Errorf("%s from %s goes by %d from %s, want %d from %s", to, from, routes[0].LinkIndex, got, want, source)
+		c.t.Errorf("to %s from %s: got interface %d and source %s, want %d and %s", to, from, routes[0].LinkIndex, got, want, source)
 	}
 }
 
@@ -150,7 +150,7 @@ func TestSyncRoutes(t *testing.T) {
 			c.must(c.RuleDel(&rules[i]))
 		}
 	}
-	c.syncRoutes("10.64.17.0/28, answers from "+here.String(), back, front)
+	c.syncRoutes("10.64.17.0/28, replies from "+here.String(), back, front)
 	all()
 	after, err := c.RouteListFiltered(netlink.FAMILY_V4, &netlink.Route{Table: unix.RT_TABLE_UNSPEC}, netlink.RT_FILTER_TABLE)
 	c.must(err)
@@ -172,7 +172,7 @@ func TestSyncRoutes(t *testing.T) {
 	in, err := readNamespace(c.Handle, c.guest.attachments)
 	c.must(err)
 	if len(in.have.routes)+len(in.have.rules) > 0 || in.defaultLink != c.link("eth0").Attrs().Index {
-		t.Errorf("left are\n%sand the default route by %d", in.have.lines(), in.defaultLink)
+		t.Errorf("remaining routes:\n%sdefault route on interface %d", in.have.lines(), in.defaultLink)
 	}
 }
 
@@ -192,7 +192,7 @@ func TestSyncRoutesOutward(t *testing.T) {
 			c.must(c.RuleDel(&rules[i]))
 		}
 	}
-	c.syncRoutes("the outside", back, front)
+	c.syncRoutes("outbound traffic", back, front)
 	c.goes("192.0.2.9", netip.Addr{}, "eth1", front.Gateway.Next())
 	in, err := readNamespace(c.Handle, c.guest.attachments)
 	c.must(err)
@@ -236,13 +236,13 @@ func TestSyncRoutesWrongNamespace(t *testing.T) {
 	c.must(err)
 	defer own.Close()
 	if err := checkNotHostNamespace(own); !errors.Is(err, errGone) {
-		t.Errorf("the own namespace is foreign: %v", err)
+		t.Errorf("the host's namespace was not rejected: %v", err)
 	}
 	for _, c := range []*cell{c, other} {
 		in, err := readNamespace(c.Handle, c.guest.attachments)
 		c.must(err)
 		if len(in.have.routes)+len(in.have.rules) > 0 {
-			t.Errorf("it was touched:\n%s", in.have.lines())
+			t.Errorf("the namespace was modified:\n%s", in.have.lines())
 		}
 	}
 }

@@ -104,7 +104,7 @@ func (r *router) syncContainerLocked(id string) {
 	}
 	lost, err := g.syncRoutes(r.wanted)
 	if len(lost.routes)+len(lost.rules) > 0 {
-		line := fmt.Sprintf("container %s had lost its ways to %s", g.name, lost.text())
+		line := fmt.Sprintf("container %s was missing routes for %s", g.name, lost.text())
 		r.lost = append(r.lost, line)
 		r.logger.Warn("repaired", "what", line)
 	}
@@ -131,7 +131,7 @@ func (r *router) scheduleRetryLocked(id, name string, err error) {
 	again.at = time.Now().Add(again.pause)
 	if text := err.Error(); text != again.loggedErr {
 		again.loggedErr = text
-		r.logger.Warn("a container cannot be given its routes; trying again", "container", name, "error", err)
+		r.logger.Warn("cannot set the routes of a container; retrying", "container", name, "error", err)
 	}
 	r.wake()
 }
@@ -254,7 +254,7 @@ func (r *router) syncAll(ctx context.Context, api *client.Client) error {
 		Filters: client.Filters{}.Add("label", LabelCluster+"="+cluster),
 	})
 	if err != nil {
-		return fmt.Errorf("list containers for their routes: %w", err)
+		return fmt.Errorf("list containers to check their routes: %w", err)
 	}
 	there := map[string]bool{}
 	for i := range listed.Items {

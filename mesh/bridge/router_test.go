@@ -213,7 +213,7 @@ func TestSyncAll(t *testing.T) {
 	check()
 	e.wants("containers/json")
 	both.must(both.RouteDel(&netlink.Route{LinkIndex: both.link("eth1").Attrs().Index, Dst: netOf(front.Members[1])}))
-	check("container shop.api.1 had lost its ways to 10.64.17.0/28")
+	check("container shop.api.1 was missing routes for 10.64.17.0/28")
 	both.goes("10.64.17.2", netip.Addr{}, "eth1", front.Gateway.Next())
 	e.wants("containers/json")
 
@@ -232,7 +232,7 @@ func TestSyncAll(t *testing.T) {
 	both.goes("10.64.33.2", netip.Addr{}, "eth1", front.Gateway.Next())
 	e.wants("containers/json", "containers/both/json")
 	if in, err := readNamespace(one.Handle, one.guest.attachments); err != nil || len(in.have.routes) > 0 {
-		t.Errorf("the one with one network has\n%s%v", in.have.lines(), err)
+		t.Errorf("a container with one network has routes:\n%s%v", in.have.lines(), err)
 	}
 
 	// The container exits and is forgotten.
@@ -260,7 +260,7 @@ func TestListedLate(t *testing.T) {
 	}
 	r.handleEvent(leaves("1", "front"))
 	if r.recordListed("1", map[string]*network.EndpointSettings{"back": {NetworkID: "id-back"}, "front": {NetworkID: "id-front"}}, began) || len(r.memberships["1"].networks) != 1 {
-		t.Errorf("an old listing is believed: %v", r.memberships["1"])
+		t.Errorf("a stale listing overrode newer events: %v", r.memberships["1"])
 	}
 	r.forgetUnlisted(map[string]bool{}, r.events)
 	if len(r.memberships)+len(r.due) > 0 {
@@ -302,7 +302,7 @@ func TestRouterRun(t *testing.T) {
 				select {
 				case <-poll.C:
 				case <-deadline:
-					t.Fatal("it is not looked at")
+					t.Fatal("the container's routes were not installed")
 				}
 			}
 			both.goes("10.64.17.2", netip.Addr{}, "eth1", front.Gateway.Next())
@@ -332,11 +332,11 @@ func TestRestartDuringInspect(t *testing.T) {
 	e.mu.Unlock()
 	r.syncContainer(t.Context(), e.api, "both")
 	if r.guests["both"] != nil || r.due["both"] == nil {
-		t.Error("an answer of before it began anew is believed")
+		t.Error("a response from before the restart was used")
 	}
 	r.syncContainer(t.Context(), e.api, "both")
 	if r.guests["both"] == nil || r.due["both"] != nil {
-		t.Error("it is not known")
+		t.Error("the container is not known after the second inspection")
 	}
 	e.wants("containers/both/json", "containers/both/json")
 }

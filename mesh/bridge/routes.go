@@ -185,14 +185,14 @@ func (w *routing) text() string {
 		if r.table == unix.RT_TABLE_MAIN {
 			add(r.destination.String())
 		} else {
-			add("answers from " + r.source.String())
+			add("replies from " + r.source.String())
 		}
 	}
 	for _, r := range w.rules {
 		if r.source.IsValid() {
-			add("answers from " + r.source.String())
+			add("replies from " + r.source.String())
 		} else {
-			add("the outside")
+			add("outbound traffic")
 		}
 	}
 	const few = 3

@@ -130,7 +130,7 @@ func TestOutward(t *testing.T) {
 			}
 		}
 		if got != c.want {
-			t.Errorf("%s: by %d, want %d", c.name, got, c.want)
+			t.Errorf("%s: outbound interface %d, want %d", c.name, got, c.want)
 		}
 	}
 }
@@ -163,17 +163,17 @@ func TestRoutingProperty(t *testing.T) {
 			for _, m := range n.Members {
 				r := lookup(w.routes, m.Addr().Next())
 				if m != n.Subnet && (r == nil || r.gateway != n.Gateway || r.source != a.address || r.link != links[a.network]) {
-					t.Errorf("%s of %s goes by %+v", m, a.network, r)
+					t.Errorf("member %s of %s has the route %+v", m, a.network, r)
 				}
 				if m == n.Subnet && r != nil {
-					t.Errorf("%s's own subnet goes by %+v", a.network, r)
+					t.Errorf("the local subnet of %s has the route %+v", a.network, r)
 				}
 			}
 		}
 		for i, r := range w.routes {
 			for _, other := range w.routes[:i] {
 				if other.table == r.table && other.destination == r.destination {
-					t.Errorf("%s is there twice", r.destination)
+					t.Errorf("duplicate route to %s", r.destination)
 				}
 			}
 		}
@@ -199,12 +199,12 @@ func TestRoutingText(t *testing.T) {
 		},
 		rules: []lookupRule{{priorityAnswer, home, 7410}, {priorityAnswer, netip.MustParseAddr("10.64.2.2"), 7412}},
 	}
-	if got, want := w.text(), "10.64.16.0/28, answers from 10.64.1.2, answers from 10.64.2.2"; got != want {
+	if got, want := w.text(), "10.64.16.0/28, replies from 10.64.1.2, replies from 10.64.2.2"; got != want {
 		t.Errorf("%q, want %q", got, want)
 	}
 	w.routes = append(w.routes, route{table: unix.RT_TABLE_MAIN, destination: netip.MustParsePrefix("10.64.17.0/28")})
 	w.rules = append(w.rules, lookupRule{priority: priorityMain, table: unix.RT_TABLE_MAIN})
-	if got, want := w.text(), "10.64.16.0/28, answers from 10.64.1.2, 10.64.17.0/28 and 2 more"; got != want {
+	if got, want := w.text(), "10.64.16.0/28, replies from 10.64.1.2, 10.64.17.0/28 and 2 more"; got != want {
 		t.Errorf("%q, want %q", got, want)
 	}
 }

@@ -44,7 +44,7 @@ func (b *Bridges) Set(ctx context.Context, config Config) (Result, error) {
 		b.last = p.next
 		if err := b.routes.syncAll(ctx, b.api); err != nil {
 			b.dirty.Store(true) // makes the next Set query the engine again
-			b.logger.Warn("not all containers are known to have their routes", "error", err)
+			b.logger.Warn("cannot check the routes of containers", "error", err)
 		}
 	}
 	p.result.Repaired = append(p.result.Repaired, b.routes.takeLost()...)
@@ -91,13 +91,13 @@ func (p *pass) observe(ctx context.Context) error {
 	if p.next.stream == 0 || p.next.stream != p.last.stream {
 		said, err := p.api.ServerVersion(ctx, client.ServerVersionOptions{})
 		if err != nil {
-			return fmt.Errorf("the engine does not answer: %w", err)
+			return fmt.Errorf("the Docker Engine does not respond: %w", err)
 		}
 		p.next.version = parseVersion(said.Version)
 	}
 	listed, err := p.api.NetworkList(ctx, client.NetworkListOptions{})
 	if err != nil {
-		return fmt.Errorf("the engine does not list its networks: %w", err)
+		return fmt.Errorf("list Docker networks: %w", err)
 	}
 	for i := range listed.Items {
 		p.present = append(p.present, listed.Items[i].Network)
@@ -125,10 +125,10 @@ func (p *pass) removeUnwanted(ctx context.Context) error {
 			return fmt.Errorf("remove network %s: %w", n.Name, err)
 		case err != nil:
 			p.next.unsettled = true
-			p.logger.Warn("a network that is no longer wanted stays", "network", n.Name, "error", err)
+			p.logger.Warn("cannot remove an obsolete network", "network", n.Name, "error", err)
 		case users != "":
 			p.next.unsettled = true
-			p.logger.Debug("a network that is no longer wanted is in use", "network", n.Name, "containers", users)
+			p.logger.Debug("an obsolete network is still in use", "network", n.Name, "containers", users)
 		}
 	}
 	return nil
@@ -146,7 +146,7 @@ func (p *pass) remove(ctx context.Context, n *network.Network) (users string, er
 		// recreated.
 		if bridge := bridgeOf(n); strings.HasPrefix(bridge, interfacePrefix) {
 			if err := removeOrphanBridge(bridge); err != nil {
-				p.logger.Warn("the bridge of a network that was removed stays", "network", n.Name, "error", err)
+				p.logger.Warn("cannot delete the bridge of a removed network", "network", n.Name, "error", err)
 			}
 		}
 		return "", nil
@@ -208,7 +208,7 @@ func (p *pass) find(ctx context.Context, n *Network) (found *network.Network, re
 	for i := range named {
 		other := &named[i]
 		if !p.ours(other) {
-			return nil, "the engine has a network of that name that is not this cluster's: remove or rename it", nil
+			return nil, "a Docker network with this name exists and does not belong to this cluster: remove it", nil
 		}
 		hard, soft := differences(p.next.version, p.config.MTU, n, other)
 		if len(hard)+len(soft) == 0 && found == nil {
@@ -216,21 +216,21 @@ func (p *pass) find(ctx context.Context, n *Network) (found *network.Network, re
 			continue
 		}
 		if found != nil { // engines before 25 allow duplicate names
-			hard = append(hard, "the name of another one")
+			hard = append(hard, "a duplicate name")
 		}
 		users, err := p.remove(ctx, other)
 		switch {
 		case fatal(ctx, err):
 			return nil, "", fmt.Errorf("replace network %s: %w", n.Name, err)
 		case err == nil && users == "":
-			p.logger.Info("network is made anew", "network", n.Name, "had", strings.Join(append(hard, soft...), ", "))
+			p.logger.Info("recreating network", "network", n.Name, "had", strings.Join(append(hard, soft...), ", "))
 		case len(hard) == 0:
 			found = other
 			p.next.outdated = true
 		case err != nil:
-			return nil, fmt.Sprintf("it has %s, and the engine does not remove it: %v", strings.Join(hard, ", "), engineMessage(err)), nil
+			return nil, fmt.Sprintf("the Docker network has %s and cannot be removed: %v", strings.Join(hard, ", "), engineMessage(err)), nil
 		default:
-			return nil, fmt.Sprintf("it has %s, and is in use by %s: it is made anew when that ends", strings.Join(hard, ", "), users), nil
+			return nil, fmt.Sprintf("the Docker network has %s and is in use by %s; it will be recreated once it is unused", strings.Join(hard, ", "), users), nil
 		}
 	}
 	return found, "", nil
@@ -249,22 +249,22 @@ func (p *pass) create(ctx context.Context, n *Network) (reason string, err error
 	options := createOptions(p.next.version, p.config.MTU, n)
 	made, err := p.api.NetworkCreate(ctx, n.Name, options)
 	if fatal(ctx, err) {
-		return "", fmt.Errorf("make network %s: %w", n.Name, err)
+		return "", fmt.Errorf("create network %s: %w", n.Name, err)
 	}
 	if err != nil {
-		return "the engine does not make it: " + engineMessage(err), nil
+		return "cannot create the Docker network: " + engineMessage(err), nil
 	}
 	p.result.Changed = true
 	if p.last.ids[n.Name] != "" && p.last.hasNetwork(n) {
-		p.result.Repaired = append(p.result.Repaired, fmt.Sprintf("network %s was gone", n.Name))
+		p.result.Repaired = append(p.result.Repaired, fmt.Sprintf("network %s was missing", n.Name))
 	}
-	p.logger.Info("network made", "network", n.Name, "bridge", n.Bridge, "subnet", n.Subnet.String())
+	p.logger.Info("network created", "network", n.Name, "bridge", n.Bridge, "subnet", n.Subnet.String())
 	p.present = append(p.present, network.Network{
 		ID: made.ID, Name: n.Name, Driver: options.Driver, Labels: maps.Clone(n.Labels), Options: options.Options, IPAM: *options.IPAM,
 	})
 	link, err := readLink(n)
 	if err == nil && link.problem() != "" {
-		err = fmt.Errorf("its bridge %s is %s right after it was made", n.Bridge, link.problem())
+		err = fmt.Errorf("bridge %s is %s immediately after its network was created", n.Bridge, link.problem())
 	}
 	if err != nil {
 		return err.Error(), nil

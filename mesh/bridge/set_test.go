@@ -43,7 +43,7 @@ func TestVersionIsAskedOnce(t *testing.T) {
 			t.Fatal(err)
 		}
 		if got := b.last.version.major; got != step.want {
-			t.Errorf("Set %d, in stream %d, goes by answer %d, want %d", i+1, step.stream, got, step.want)
+			t.Errorf("Set %d in stream %d uses version response %d, want %d", i+1, step.stream, got, step.want)
 		}
 	}
 }

@@ -30,7 +30,7 @@ func (b *Bridges) Visit(ctx context.Context, network string, address netip.Addr,
 	defer func() { _ = space.Close() }()
 	defer h.Close()
 	if in, err := readNamespace(h, g.attachments); err != nil || in.links[network] == 0 {
-		return fmt.Errorf("look into the container's network: %w", errGone)
+		return fmt.Errorf("inspect the container's network namespace: %w", errGone)
 	}
 	done := make(chan error)
 	go func() {
@@ -38,7 +38,7 @@ func (b *Bridges) Visit(ctx context.Context, network string, address netip.Addr,
 		// wrong namespace.
 		runtime.LockOSThread()
 		if err := netns.Set(space); err != nil {
-			done <- fmt.Errorf("enter the container's network: %w", err)
+			done <- fmt.Errorf("enter the container's network namespace: %w", err)
 			return
 		}
 		done <- do()
@@ -59,7 +59,7 @@ func guestAt(ctx context.Context, api *client.Client, network string, address ne
 		}
 		seen, err := api.ContainerInspect(ctx, c.ID, client.ContainerInspectOptions{})
 		if err != nil {
-			return nil, fmt.Errorf("ask the engine about a container: %w", err)
+			return nil, fmt.Errorf("inspect the container: %w", err)
 		}
 		if g := guestOf(&seen.Container); g != nil {
 			return g, nil
@@ -80,7 +80,7 @@ func (g *guest) open() (netns.NsHandle, *netlink.Handle, error) {
 	}
 	if err != nil {
 		_ = space.Close()
-		return netns.None(), nil, fmt.Errorf("look into the container's network: %w", err)
+		return netns.None(), nil, fmt.Errorf("inspect the container's network namespace: %w", err)
 	}
 	return space, h, nil
 }

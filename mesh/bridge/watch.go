@@ -207,7 +207,7 @@ func (b *Bridges) watchEngine(ctx context.Context, changed func()) {
 func (b *Bridges) watchHostFirewall(ctx context.Context, of string, watch func(ctx context.Context, changed func()) error, changed func()) {
 	for ctx.Err() == nil {
 		if err := watch(ctx, changed); err != nil && !errors.Is(err, errNoZones) && ctx.Err() == nil {
-			b.logger.Warn("cannot hear of changes; trying again", "of", of, "error", err, "after", watchRetryDelay)
+			b.logger.Warn("cannot watch the host firewall; retrying", "of", of, "error", err, "after", watchRetryDelay)
 		}
 		timer := time.NewTimer(watchRetryDelay)
 		select {
@@ -246,7 +246,7 @@ func (b *Bridges) stream(ctx context.Context, changed func()) (answered bool) {
 	stream := api.Events(ctx, client.EventsListOptions{Filters: eventFilters()})
 	select {
 	case err := <-stream.Err:
-		b.logger.Debug("no events of the engine", "error", err)
+		b.logger.Debug("cannot open the engine's event stream", "error", err)
 		return false
 	default:
 	}
@@ -267,7 +267,7 @@ func (b *Bridges) stream(ctx context.Context, changed func()) (answered bool) {
 		case <-ctx.Done():
 			return true
 		case err := <-stream.Err:
-			b.logger.Debug("the engine's events ended", "error", err)
+			b.logger.Debug("the engine's event stream ended", "error", err)
 			return true
 		case m := <-stream.Messages:
 			b.routes.handleEvent(&m)

@@ -49,19 +49,19 @@ func watching(t *testing.T, b *Bridges) (changed <-chan struct{}, stop func()) {
 // waits for it.
 func TestEngineAway(t *testing.T) {
 	b := newTest(t, filepath.Join(t.TempDir(), "none.sock"))
-	if _, err := b.Set(t.Context(), Config{Cluster: "c0ffee", Mesh: "jaco0", MTU: 1420}); err == nil || !strings.Contains(err.Error(), "the engine does not answer") {
+	if _, err := b.Set(t.Context(), Config{Cluster: "c0ffee", Mesh: "jaco0", MTU: 1420}); err == nil || !strings.Contains(err.Error(), "the Docker Engine does not respond") {
 		t.Errorf("Set: %v", err)
 	}
 	if err := b.CleanUp(t.Context(), "c0ffee"); err == nil {
-		t.Error("CleanUp of an engine that does not answer succeeded")
+		t.Error("CleanUp succeeded although the engine is unreachable")
 	}
 	if err := b.CleanUp(t.Context(), ""); err == nil {
-		t.Error("CleanUp of no cluster succeeded")
+		t.Error("CleanUp succeeded without a cluster ID")
 	}
 	changed, stop := watching(t, b)
 	select {
 	case <-changed:
-		t.Error("a change was told")
+		t.Error("Watch reported a change")
 	case <-time.After(300 * time.Millisecond):
 	}
 	stop()
@@ -128,7 +128,7 @@ func TestWatchReconnects(t *testing.T) {
 		select {
 		case <-changed:
 		case <-time.After(10 * time.Second):
-			t.Fatal("nothing was told of an engine that answers")
+			t.Fatal("Watch did not report that the engine is reachable")
 		}
 		if err := server.Close(); err != nil {
 			t.Fatal(err)

@@ -181,7 +181,7 @@ func TestRotation(t *testing.T) {
 			a := rr.(*dns.A).A.String()
 			seen[a]++
 			if local := strings.HasPrefix(a, "10.64.36.") || strings.HasPrefix(a, "10.64.40.") || strings.HasPrefix(a, "10.64.44."); local != (i < 3) {
-				t.Fatalf("place %d has %s", i, a)
+				t.Fatalf("position %d has %s", i, a)
 			}
 			if i == 0 || i == 3 {
 				firsts[a]++
@@ -189,7 +189,7 @@ func TestRotation(t *testing.T) {
 		}
 	}
 	if len(seen) != 12 || len(firsts) != 12 {
-		t.Errorf("answered %d of 12, first were %d", len(seen), len(firsts))
+		t.Errorf("%d of 12 endpoints appeared, and %d led their list", len(seen), len(firsts))
 	}
 }
 
@@ -241,7 +241,7 @@ func TestNoneReady(t *testing.T) {
 			}
 			for _, a := range got {
 				if s.Named(address(a)).IsZero() {
-					t.Errorf("%s was answered, and counts as never given away", a)
+					t.Errorf("%s was in an answer, but Named returns zero", a)
 				}
 			}
 		})
@@ -325,7 +325,7 @@ func TestPolicy(t *testing.T) {
 					}
 				}
 				if reply.Authoritative != shares {
-					t.Fatalf("%s.%s: ours is %v, wanted %v", name, d, reply.Authoritative, shares)
+					t.Fatalf("%s.%s: authoritative is %v, want %v", name, d, reply.Authoritative, shares)
 				}
 				for _, rr := range reply.Answer {
 					a, ok := rr.(*dns.A)
@@ -333,7 +333,7 @@ func TestPolicy(t *testing.T) {
 						continue // a forwarded answer
 					}
 					if !slices.ContainsFunc(client.Networks, func(n string) bool { return allowed[n][a.A.String()] }) {
-						t.Fatalf("%s.%s: %s is not the client's to know", name, d, a.A)
+						t.Fatalf("%s.%s: %s must not be visible to the client", name, d, a.A)
 					}
 				}
 			}

@@ -32,7 +32,7 @@ func TestCache(t *testing.T) {
 					<-time.After(test.kept - time.Second)
 					again := w.ask("EXAMPLE.com.")
 					if n := w.count("udp"); n != 1 || again.Rcode != first.Rcode {
-						w.Errorf("asked %d times within the time to live: %v", n, again)
+						w.Errorf("%d upstream queries within the TTL: %v", n, again)
 					}
 					if len(again.Answer) > 0 {
 						was, is := first.Answer[0].Header().Ttl, again.Answer[0].Header().Ttl
@@ -45,7 +45,7 @@ func TestCache(t *testing.T) {
 				w.count("")
 				w.ask("example.com.")
 				if n := w.count("udp"); n != 1 {
-					w.Errorf("asked %d times after it", n)
+					w.Errorf("%d upstream queries after the TTL", n)
 				}
 			})
 		})
@@ -66,7 +66,7 @@ func TestCacheIsBounded(t *testing.T) {
 			w.Errorf("%d entries", n)
 		}
 		if n := w.count("kept.example."); n != 1 {
-			w.Errorf("the one that is always used was asked for %d times", n)
+			w.Errorf("the most recently used name was sent upstream %d times", n)
 		}
 		w.set("192.0.2.9:53", answerWith("198.51.100.9", 60))
 		w.server.Set(Config{Listeners: []Listener{{address("10.64.0.17"), "front"}}, Clients: []Client{

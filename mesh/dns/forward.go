@@ -24,7 +24,7 @@ const (
 )
 
 // errMismatch is returned when a reply does not match the query.
-var errMismatch = errors.New("the answer is to another question")
+var errMismatch = errors.New("the reply does not match the query")
 
 // exchange sends one query to one upstream, over "udp" or "tcp". It returns early if ctx is done.
 type exchange func(ctx context.Context, protocol string, m *dns.Msg, upstream netip.AddrPort) (*dns.Msg, error)
@@ -241,14 +241,14 @@ func isTimeout(err error) bool {
 func exchangeSockets(ctx context.Context, protocol string, m *dns.Msg, upstream netip.AddrPort) (*dns.Msg, error) {
 	raw, err := new(net.Dialer).DialContext(ctx, protocol, upstream.String())
 	if err != nil {
-		return nil, fmt.Errorf("ask %s: %w", upstream, err)
+		return nil, fmt.Errorf("query %s: %w", upstream, err)
 	}
 	conn := &dns.Conn{Conn: raw, UDPSize: maxUDP}
 	defer conn.Close()
 	stop := context.AfterFunc(ctx, func() { _ = raw.SetDeadline(time.Unix(1, 0)) })
 	defer stop()
 	if err := conn.WriteMsg(m); err != nil {
-		return nil, fmt.Errorf("ask %s: %w", upstream, err)
+		return nil, fmt.Errorf("query %s: %w", upstream, err)
 	}
 	for {
 		answer, err := conn.ReadMsg()
@@ -258,9 +258,9 @@ func exchangeSockets(ctx context.Context, protocol string, m *dns.Msg, upstream 
 		var network net.Error
 		switch {
 		case err == nil && protocol == "tcp":
-			return nil, fmt.Errorf("ask %s: %w", upstream, errMismatch)
+			return nil, fmt.Errorf("query %s: %w", upstream, errMismatch)
 		case err != nil && (protocol == "tcp" || errors.As(err, &network)):
-			return nil, fmt.Errorf("ask %s: %w", upstream, err)
+			return nil, fmt.Errorf("query %s: %w", upstream, err)
 		}
 		// Ignore a stray or forged packet. The real answer may still arrive.
 	}

@@ -220,7 +220,7 @@ func TestUpstreamDown(t *testing.T) {
 		w.count("")
 		w.want("c.example.", "SERVFAIL", 0)
 		if n := w.count("c.example."); n != 0 {
-			w.Errorf("one that is down was asked %d times", n)
+			w.Errorf("an upstream that is down got %d queries", n)
 		}
 		w.set(one, answerWith("198.51.100.1", 60))
 		<-time.After(probeInterval + probeTimeout)
@@ -257,7 +257,7 @@ func TestProbesEnd(t *testing.T) {
 		w.count("")
 		<-time.After(2 * probeIdleTimeout)
 		if n := w.count(""); n != 0 {
-			w.Errorf("%d probes of what nobody asks", n)
+			w.Errorf("%d probes of an unused upstream", n)
 		}
 	})
 }
@@ -358,7 +358,7 @@ func TestTruncatedUpstream(t *testing.T) {
 			return reply, err
 		})
 		if reply := w.ask("short.example."); !reply.Truncated {
-			w.Error("what is missing is not said to be missing")
+			w.Error("the reply is not marked as truncated")
 		}
 	})
 }
@@ -388,11 +388,11 @@ func TestLimits(t *testing.T) {
 	l := &limiter{by: map[netip.Addr]int{}}
 	for i := range maxWaiting {
 		if _, ok := l.acquire(netip.AddrFrom4([4]byte{10, 64, byte(i >> 8), byte(i)})); !ok {
-			t.Fatalf("%d are too many", i)
+			t.Fatalf("query %d was rejected below the limit", i)
 		}
 	}
 	if _, ok := l.acquire(address("10.127.0.1")); ok {
-		t.Error("there is no end to them")
+		t.Error("a query above the total limit was accepted")
 	}
 }
 

@@ -62,7 +62,7 @@ func FuzzQuery(f *testing.F) {
 		}
 		out, err := r.reply.Pack()
 		if err != nil {
-			t.Fatalf("%v got what does not pack: %v", request, err)
+			t.Fatalf("the reply to %v cannot be packed: %v", request, err)
 		}
 		if len(out) > limit {
 			t.Fatalf("%d bytes, more than %d", len(out), limit)

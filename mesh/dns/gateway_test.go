@@ -61,7 +61,7 @@ func TestGateway(t *testing.T) {
 	c.Listeners = c.Listeners[:1]
 	s.Set(c)
 	start(t, s)
-	until(t, "it listens before the address is there", serving(s, "10.64.0.17"))
+	until(t, "the listener serves before its address exists", serving(s, "10.64.0.17"))
 	run(t, "ip", "link", "add", "jbtest", "type", "bridge")
 	run(t, "ip", "link", "set", "jbtest", "up")
 	run(t, "ip", "address", "add", "10.64.0.18/28", "dev", "jbtest")
@@ -103,7 +103,7 @@ func TestFirstAddress(t *testing.T) {
 	s := New(Options{})
 	s.Set(Config{Listeners: []Listener{{address("10.64.0.17"), "front"}}, Services: sample().Services})
 	start(t, s)
-	until(t, "it listens", serving(s, "10.64.0.17"))
+	until(t, "the listener serves", serving(s, "10.64.0.17"))
 	conn, err := net.ListenPacket("udp", "10.64.0.1:0")
 	if err != nil {
 		t.Fatal(err)

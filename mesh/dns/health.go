@@ -128,12 +128,12 @@ func (h *health) recordProbe(upstream netip.AddrPort, silent bool) bool {
 	switch {
 	case !silent:
 		if s.down {
-			h.logger.Info("upstream answers again", "upstream", upstream)
+			h.logger.Info("upstream DNS server is responding again", "upstream", upstream)
 		}
 	case h.clock().Sub(s.asked) > probeIdleTimeout:
 	default:
 		if !s.down {
-			h.logger.Warn("upstream does not answer", "upstream", upstream)
+			h.logger.Warn("upstream DNS server is not responding", "upstream", upstream)
 		}
 		s.down = true
 		return false

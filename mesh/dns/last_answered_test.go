@@ -42,13 +42,13 @@ func TestNamed(t *testing.T) {
 		at := s.Named(address)
 		if ago < 0 {
 			if !at.IsZero() {
-				t.Errorf("%s was named at %s, want never", address, at)
+				t.Errorf("%s was answered at %s, want never", address, at)
 			}
 			return
 		}
 		// The recorded time may be too late, but never too early.
 		if d := now.Sub(at); d > ago || d < ago-markResolution {
-			t.Errorf("%s was named %s ago, want %s", address, d, ago)
+			t.Errorf("%s was answered %s ago, want %s", address, d, ago)
 		}
 	}
 	want(one, -1)

@@ -130,7 +130,7 @@ func (s *Server) bind(ctx context.Context, address netip.Addr) (net.PacketConn, 
 	config := net.ListenConfig{Control: func(_, _ string, raw syscall.RawConn) error {
 		var set error
 		if err := raw.Control(func(fd uintptr) { set = unix.SetsockoptInt(int(fd), unix.IPPROTO_IP, unix.IP_FREEBIND, 1) }); err != nil {
-			return fmt.Errorf("reach the socket: %w", err)
+			return fmt.Errorf("access the socket: %w", err)
 		}
 		if set != nil {
 			return fmt.Errorf("set IP_FREEBIND: %w", set)

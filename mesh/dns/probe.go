@@ -22,7 +22,7 @@ const (
 func Answers(ctx context.Context, server netip.Addr) (bool, error) {
 	socket, err := net.DialUDP("udp4", nil, net.UDPAddrFromAddrPort(netip.AddrPortFrom(server, defaultPort)))
 	if err != nil {
-		return false, fmt.Errorf("ask %s: %w", server, err)
+		return false, fmt.Errorf("query %s: %w", server, err)
 	}
 	defer func() { _ = socket.Close() }()
 	conn := &dns.Conn{Conn: socket}
@@ -33,7 +33,7 @@ func Answers(ctx context.Context, server netip.Addr) (bool, error) {
 			return false, ctx.Err()
 		}
 		if err := conn.SetDeadline(time.Now().Add(askTimeout)); err != nil {
-			return false, fmt.Errorf("ask %s: %w", server, err)
+			return false, fmt.Errorf("query %s: %w", server, err)
 		}
 		if conn.WriteMsg(request) != nil {
 			continue // an ICMP error caused by an earlier packet

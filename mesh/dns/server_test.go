@@ -94,7 +94,7 @@ func TestServer(t *testing.T) {
 	s := newServer(Options{Port: port}, forwarded)
 	s.Set(local())
 	start(t, s)
-	until(t, "both listen", serving(s, "127.5.0.1", "127.5.1.1"))
+	until(t, "both listeners serve", serving(s, "127.5.0.1", "127.5.1.1"))
 	for _, protocol := range []string{"udp", "tcp"} {
 		for listener, name := range map[string]string{"127.5.0.1": "web.", "127.5.1.1": "db."} {
 			reply, err := query(protocol, "127.5.9.9", netip.AddrPortFrom(address(listener), port), question4(name))
@@ -111,7 +111,7 @@ func TestMalformed(t *testing.T) {
 	s := newServer(Options{Port: port}, forwarded)
 	s.Set(local())
 	start(t, s)
-	until(t, "both listen", serving(s, "127.5.0.1", "127.5.1.1"))
+	until(t, "both listeners serve", serving(s, "127.5.0.1", "127.5.1.1"))
 	at := netip.AddrPortFrom(address("127.5.0.1"), port)
 	for _, test := range []struct {
 		name   string
@@ -188,7 +188,7 @@ func TestListenersFollow(t *testing.T) {
 	c := local()
 	s.Set(c)
 	start(t, s)
-	until(t, "both listen", serving(s, "127.5.0.1", "127.5.1.1"))
+	until(t, "both listeners serve", serving(s, "127.5.0.1", "127.5.1.1"))
 	stop := make(chan struct{})
 	var asking sync.WaitGroup
 	asking.Go(func() {
@@ -206,18 +206,18 @@ func TestListenersFollow(t *testing.T) {
 	for range 20 {
 		c.Listeners = local().Listeners[:1]
 		s.Set(c)
-		until(t, "one is gone", serving(s, "127.5.0.1"))
+		until(t, "the second listener stops", serving(s, "127.5.0.1"))
 		c.Listeners = slices.Concat(local().Listeners, []Listener{{address("127.5.2.1"), "third"}})
 		s.Set(c)
-		until(t, "it is back", serving(s, "127.5.0.1", "127.5.1.1"))
+		until(t, "the second listener serves again", serving(s, "127.5.0.1", "127.5.1.1"))
 	}
-	until(t, "the third says why not", func() bool {
+	until(t, "the third listener reports its problem", func() bool {
 		third := s.Status().Listeners[2]
 		return strings.Contains(third.Problem, fmt.Sprintf("address in use by %s (%d)", comm(t), os.Getpid())) && third.Network == "third"
 	})
 	<-time.After(20 * minBindBackoff) // several attempts
 	other.Close()
-	until(t, "all listen", serving(s, "127.5.0.1", "127.5.1.1", "127.5.2.1"))
+	until(t, "all listeners serve", serving(s, "127.5.0.1", "127.5.1.1", "127.5.2.1"))
 	close(stop)
 	asking.Wait()
 }
@@ -237,7 +237,7 @@ func TestListenerComesBackAtOnce(t *testing.T) {
 			t.Fatal(err)
 		}
 		s.Set(both)
-		until(t, "the second is refused", func() bool { return strings.Contains(s.Status().Listeners[1].Problem, "in use") })
+		until(t, "the second listener fails to bind", func() bool { return strings.Contains(s.Status().Listeners[1].Problem, "in use") })
 		<-time.After(minBindBackoff + time.Duration(i)*200*time.Microsecond) // aim at the next attempt to bind
 		s.Set(one)
 		for len(s.changed) > 0 {
@@ -245,13 +245,13 @@ func TestListenerComesBackAtOnce(t *testing.T) {
 		}
 		other.Close()
 		s.Set(both)
-		until(t, "both listen", serving(s, "127.5.0.1", "127.5.1.1"))
+		until(t, "both listeners serve", serving(s, "127.5.0.1", "127.5.1.1"))
 		<-time.After(minBindBackoff) // let the old listener finish
 		if !serving(s, "127.5.0.1", "127.5.1.1")() {
-			t.Fatalf("it listens, and its status is %+v", s.Status().Listeners[1])
+			t.Fatalf("the listener is serving, but its status is %+v", s.Status().Listeners[1])
 		}
 		s.Set(one)
-		until(t, "the second is closed", func() bool {
+		until(t, "the second listener's socket is closed", func() bool {
 			again, err := net.ListenPacket("udp", netip.AddrPortFrom(address("127.5.1.1"), port).String())
 			return err == nil && again.Close() == nil
 		})
@@ -284,7 +284,7 @@ func TestSetDuringQueries(t *testing.T) {
 	}
 	s.Set(config(0))
 	start(t, s)
-	until(t, "it listens", serving(s, "127.5.0.1"))
+	until(t, "the listener serves", serving(s, "127.5.0.1"))
 	stop := make(chan struct{})
 	var setting, asking sync.WaitGroup
 	setting.Go(func() {

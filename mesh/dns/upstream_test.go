@@ -78,7 +78,7 @@ func TestForwardOverSockets(t *testing.T) {
 	c.Upstreams = []netip.AddrPort{upstream}
 	s.Set(c)
 	start(t, s)
-	until(t, "both listen", serving(s, "127.5.0.1", "127.5.1.1"))
+	until(t, "both listeners serve", serving(s, "127.5.0.1", "127.5.1.1"))
 	ask := func(protocol string, size int, edns uint16) *dns.Msg {
 		m := new(dns.Msg)
 		m.SetQuestion(fmt.Sprintf("n%d.example.", size), dns.TypeTXT)
@@ -113,7 +113,7 @@ func TestForwardOverSockets(t *testing.T) {
 			got += len(rr.(*dns.TXT).Txt[0])
 		}
 		if reply.Truncated != test.cut || (got == test.size) == test.cut || (reply.IsEdns0() != nil) != (test.edns > 0) || reply.Rcode != dns.RcodeSuccess {
-			t.Errorf("%+v: %d bytes, cut is %v", test, got, reply.Truncated)
+			t.Errorf("%+v: %d bytes, truncated is %v", test, got, reply.Truncated)
 		}
 	}
 	stop()
@@ -123,7 +123,7 @@ func TestForwardOverSockets(t *testing.T) {
 	}
 	startUpstream(t, upstream)
 	if reply := ask("udp", 11, 0); reply.Rcode != dns.RcodeSuccess {
-		t.Errorf("after it is back %v", reply)
+		t.Errorf("after the upstream recovered: %v", reply)
 	}
 }
 
@@ -178,6 +178,6 @@ func TestForgedAnswers(t *testing.T) {
 	soon, stop := context.WithTimeout(t.Context(), 20*time.Millisecond)
 	defer stop()
 	if _, err := exchangeSockets(soon, "udp", question4("silent.example."), upstream.LocalAddr().(*net.UDPAddr).AddrPort()); err == nil || !isTimeout(err) {
-		t.Errorf("silence is %v", err)
+		t.Errorf("got %v from a silent upstream, want a timeout", err)
 	}
 }

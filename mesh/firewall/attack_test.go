@@ -96,7 +96,7 @@ func TestConnectionsOfTheWindow(t *testing.T) {
 	w.untracked()
 	for range 3 { // advance the sequence numbers while conntrack is off
 		if !passes(t, kept.client, kept.server, arrivalTime) || !passes(t, kept.server, kept.client, arrivalTime) {
-			t.Fatal("a connection of the node's own does not pass in the window")
+			t.Fatal("a host connection fails while the table is missing")
 		}
 	}
 	type way struct{ from, at, to string }
@@ -108,18 +108,18 @@ func TestConnectionsOfTheWindow(t *testing.T) {
 			t.Fatal(way, err)
 		}
 		if !passes(t, s.client, s.server, arrivalTime) || !passes(t, s.server, s.client, arrivalTime) {
-			t.Fatalf("%v: does not pass in the window", way)
+			t.Fatalf("%v: fails while the table is missing", way)
 		}
 		streams[way] = s
 	}
 	mustSet(t, f, c)
 	if !passes(t, kept.server, kept.client, arrivalTime) || !passes(t, kept.client, kept.server, arrivalTime) {
-		t.Error("a connection of the node's own that began before the window has ended with it")
+		t.Error("an existing host connection did not survive the flush")
 	}
 	for way, s := range streams {
 		pushed := passes(t, s.server, s.client, attackTime)
 		if passes(t, s.client, s.server, attackTime) {
-			t.Errorf("what began in the window goes on, after a push that arrived (%t): %v", pushed, way)
+			t.Errorf("a connection opened without the table still works (push arrived: %t): %v", pushed, way)
 		}
 	}
 }
@@ -224,7 +224,7 @@ func TestLoopbackFromOutside(t *testing.T) {
 	for _, p := range []probe{direct, published} {
 		p.send(w, "bare", arrivalTime)
 		if w.await(p.at, p.name()+"|bare", arrivalTime) == "" {
-			t.Fatalf("without the table it does not arrive: %s", p.name())
+			t.Fatalf("probe did not arrive even without the table: %s", p.name())
 		}
 	}
 	mustSet(t, newFirewall(t), sample())
@@ -232,7 +232,7 @@ func TestLoopbackFromOutside(t *testing.T) {
 		p.source = "10.64.0.20" // a new source, to avoid the existing conntrack entry
 		p.send(w, "set", refusalTime)
 		if from := w.await(p.at, p.name()+"|set", attackTime); from != "" {
-			t.Errorf("it must not arrive, and came from %s: %s", from, p.name())
+			t.Errorf("forbidden probe arrived from %s: %s", from, p.name())
 		}
 	}
 }
@@ -374,7 +374,7 @@ ip addr add fd00:d::1/64 dev jaco0 nodad`)
 		return err == nil
 	}
 	if !talk(inside, "fd00:c::2", 9017, outside, arrivalTime) || !talk(outside, "fd00:a::2", 9016, inside, arrivalTime) {
-		t.Fatal("without the table nothing is answered")
+		t.Fatal("no reply even without the table")
 	}
 	ways := []struct {
 		from, to, at string
@@ -389,14 +389,14 @@ ip addr add fd00:d::1/64 dev jaco0 nodad`)
 			payload := phase + " " + way.from + " to " + way.to
 			send(way.from, way.to, payload)
 			if passes := phase == "bare" || way.passes; passes && w.await(way.at, payload, arrivalTime) == "" {
-				t.Errorf("it must arrive: %s", payload)
+				t.Errorf("allowed probe did not arrive: %s", payload)
 			} else if !passes && w.await(way.at, payload, attackTime/4) != "" {
-				t.Errorf("it must not arrive: %s", payload)
+				t.Errorf("forbidden probe arrived: %s", payload)
 			}
 		}
 		mustSet(t, newFirewall(t), sample())
 	}
 	if talk(outside, "fd00:a::2", 9016, inside, attackTime) {
-		t.Error("what a container began before the table was there is still answered")
+		t.Error("a flow opened without the table still gets replies")
 	}
 }

@@ -61,7 +61,7 @@ func BenchmarkRepair(b *testing.B) {
 		nft(b, "flush ruleset")
 		start := time.Now()
 		if !signaled(changed) {
-			b.Fatal("nothing is told")
+			b.Fatal("Watch reported no change")
 		}
 		mustSet(b, f, config)
 		ours = append(ours, time.Since(start))
@@ -69,7 +69,7 @@ func BenchmarkRepair(b *testing.B) {
 		nft(b, script)
 		theirs = append(theirs, time.Since(start))
 		if !signaled(changed) {
-			b.Fatal("nothing is told of what nft did")
+			b.Fatal("Watch did not report the change by nft")
 		}
 	}
 	b.ReportMetric(float64(median(ours).Nanoseconds()), "ns/repair")

@@ -66,10 +66,10 @@ func (c *Config) Validate() error {
 	var errs []error
 	addError := func(format string, args ...any) { errs = append(errs, fmt.Errorf(format, args...)) }
 	if !isInterface(c.Mesh) {
-		addError("%q is not the name of an interface", c.Mesh)
+		addError("%q is not a valid interface name", c.Mesh)
 	}
 	if !c.Pool.IsValid() || !c.Pool.Addr().Is4() || c.Pool.Bits() == 0 {
-		return errors.Join(append(errs, fmt.Errorf("the pool %s is not a prefix of IPv4", c.Pool))...)
+		return errors.Join(append(errs, fmt.Errorf("the pool %s is not an IPv4 prefix", c.Pool))...)
 	}
 	for _, a := range slices.Concat([]netip.Addr{c.MeshAddress}, c.Peers, c.Ingress) {
 		if !c.Pool.Contains(a) {
@@ -82,7 +82,7 @@ func (c *Config) Validate() error {
 		}
 	}
 	if slices.Contains(c.Peers, c.MeshAddress) {
-		addError("the node's own address %s is a peer's too", c.MeshAddress)
+		addError("the node's own address %s is also listed as a peer", c.MeshAddress)
 	}
 	for _, block := range c.Down {
 		switch {
@@ -91,14 +91,14 @@ func (c *Config) Validate() error {
 		case block.Bits() > BlockBits:
 			addError("the block %s is smaller than a /%d", block, BlockBits)
 		case block.Contains(c.MeshAddress):
-			addError("the block %s of a node that is gone has the node's own address", block)
+			addError("the block %s of an unreachable node contains this node's address", block)
 		}
 	}
 	names := map[string]bool{c.Mesh: true, loopback: true}
 	for i := range c.Bridges {
 		b := &c.Bridges[i]
 		if !isInterface(b.Name) || names[b.Name] {
-			addError("%q is not the name of an interface, or is given twice", b.Name)
+			addError("%q is an invalid or duplicate interface name", b.Name)
 		}
 		names[b.Name] = true
 		if err := b.validate(c.Pool); err != nil {
@@ -132,7 +132,7 @@ func (b *Bridge) validate(pool netip.Prefix) error {
 		own = own || within(b.Subnet, m)
 	}
 	if !own {
-		return fmt.Errorf("its own subnet %s is not among its members", b.Subnet)
+		return fmt.Errorf("the subnet %s is not among the network's members", b.Subnet)
 	}
 	return nil
 }

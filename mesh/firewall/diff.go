@@ -85,7 +85,7 @@ func (d *difference) chains(want *Table, have *snapshot) {
 			continue
 		}
 		if asked := c.state(); state != asked {
-			d.addStructural("chain %s is declared otherwise: %q instead of %q", c.name, state, asked)
+			d.addStructural("chain %s has a different declaration: %q instead of %q", c.name, state, asked)
 		}
 		d.rules(c, have.rules[c.name])
 	}
@@ -144,7 +144,7 @@ func (d *difference) rules(c *chain, have []string) {
 	}
 	slices.Reverse(found)
 	if whole || !slices.Equal(found, kept) {
-		d.addStructural("chain %s: the rules are in another order", c.name)
+		d.addStructural("chain %s: the rules were reordered", c.name)
 	}
 }
 
@@ -170,7 +170,7 @@ func (d *difference) sets(want *Table, have *snapshot) {
 			continue
 		}
 		if asked := s.shape(); state.shape != asked {
-			d.addStructural("set %s is declared otherwise: %q instead of %q", s.name, state.shape, asked)
+			d.addStructural("set %s has a different declaration: %q instead of %q", s.name, state.shape, asked)
 			continue
 		}
 		change := setChange{set: i}

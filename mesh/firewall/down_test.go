@@ -109,7 +109,7 @@ func TestDownEndsConnections(t *testing.T) {
 	ended(waits, waiting)
 	for _, way := range stays {
 		if s := streams[way]; !passes(t, s.client, s.server, arrivalTime) || !passes(t, s.server, s.client, arrivalTime) {
-			t.Errorf("%v: it ended, and nobody is gone there", way)
+			t.Errorf("%v: the connection broke although its node is up", way)
 		}
 	}
 }
@@ -149,7 +149,7 @@ func TestDownRefuses(t *testing.T) {
 		}
 		for _, p := range reached {
 			if err := try(p, arrivalTime); err != nil {
-				t.Errorf("%s: %v, and nobody is gone there", p.name(), err)
+				t.Errorf("%s: %v, although the node is up", p.name(), err)
 			}
 		}
 		// Pings to the node still pass, so that probes can detect its return.
@@ -157,7 +157,7 @@ func TestDownRefuses(t *testing.T) {
 		mustSet(t, f, well)
 		for _, p := range append(refused, reached...) {
 			if err := try(p, arrivalTime); err != nil {
-				t.Errorf("%s: %v, and it is back", p.name(), err)
+				t.Errorf("%s: %v, although the node is back", p.name(), err)
 			}
 		}
 	}
@@ -216,7 +216,7 @@ func TestDownAndBack(t *testing.T) {
 		mustSet(t, f, well)
 		again, err := connect()
 		if err != nil {
-			t.Errorf("%+v: it is back: %v", way, err)
+			t.Errorf("%+v: cannot reconnect after the node is back: %v", way, err)
 		} else {
 			again.Close()
 		}

@@ -54,24 +54,24 @@ var manualChanges = []struct {
 	{"rule that only counts", "insert rule inet jaco forward counter", []string{"chain forward: rule 1 was added: counter"}},
 	{"rule with a limit", "insert rule inet jaco input_mesh limit rate 5/second accept", []string{"chain input_mesh: rule 1 was added"}},
 	{"rule with a set of its own", "insert rule inet jaco input tcp dport { 22, 80 } accept", []string{"chain input: rule 1 was added", "set __set"}},
-	{"rules swapped", "delete rule inet jaco prerouting handle prerouting/iifname \"lo\"/\nadd rule inet jaco prerouting iifname \"lo\" accept", []string{"chain prerouting: the rules are in another order"}},
+	{"rules swapped", "delete rule inet jaco prerouting handle prerouting/iifname \"lo\"/\nadd rule inet jaco prerouting iifname \"lo\" accept", []string{"chain prerouting: the rules were reordered"}},
 	{"rule replaced", "replace rule inet jaco forward_mesh handle forward_mesh/counter drop/ counter accept", []string{"chain forward_mesh: rule 4 is missing: counter drop", "rule 4 was added: counter accept"}},
 	{"set of a rule replaced", "replace rule inet jaco forward_mesh handle forward_mesh/@members accept/ oifname . ip saddr & 255.255.255.240 @local accept", []string{"@members accept", "was added"}},
 	{"match inverted", "replace rule inet jaco forward_outside handle forward_outside/@internal/ oifname != @internal counter drop", []string{"rule 3 is missing: oifname @internal"}},
 	{"prefix narrowed", "replace rule inet jaco output handle output/ip daddr/ oifname != \"lo\" ip daddr 10.64.0.0/11 counter drop", []string{"chain output: rule 3"}},
-	{"policy changed", "add chain inet jaco forward { policy drop; }", []string{"chain forward is declared otherwise", "policy=drop"}},
-	{"policy of nat changed", "add chain inet jaco postrouting { policy drop; }", []string{"chain postrouting is declared otherwise"}},
+	{"policy changed", "add chain inet jaco forward { policy drop; }", []string{"chain forward has a different declaration", "policy=drop"}},
+	{"policy of nat changed", "add chain inet jaco postrouting { policy drop; }", []string{"chain postrouting has a different declaration"}},
 	{"chain added", "add chain inet jaco extra\nadd rule inet jaco extra accept", []string{"chain extra was added, with 1 rules"}},
 	{"hooked chain added", "add chain inet jaco early { type filter hook forward priority -400; policy accept; }", []string{"chain early was added"}},
 	{"chain removed", "delete chain inet jaco leave", []string{"chain leave is missing"}},
-	{"priority changed", "delete chain inet jaco prerouting\nadd chain inet jaco prerouting { type filter hook prerouting priority -299; policy accept; }\nadd rule inet jaco prerouting iifname \"lo\" accept", []string{"chain prerouting is declared otherwise", "hook.2="}},
-	{"hook changed", "delete chain inet jaco leave\nadd chain inet jaco leave { type filter hook input priority 110; policy accept; }", []string{"chain leave is declared otherwise"}},
+	{"priority changed", "delete chain inet jaco prerouting\nadd chain inet jaco prerouting { type filter hook prerouting priority -299; policy accept; }\nadd rule inet jaco prerouting iifname \"lo\" accept", []string{"chain prerouting has a different declaration", "hook.2="}},
+	{"hook changed", "delete chain inet jaco leave\nadd chain inet jaco leave { type filter hook input priority 110; policy accept; }", []string{"chain leave has a different declaration"}},
 	{"element removed", "delete element inet jaco members { \"jbA\" . 10.64.16.16 }", []string{`set members: "jbA" . 10.64.16.16/28 is missing`}},
 	{"element added", "add element inet jaco members { \"jbA\" . 10.64.0.48 }", []string{`set members: "jbA" . 10.64.0.48/28 was added`}},
 	{"element moved", "delete element inet jaco local { \"jbB\" . 10.64.0.48 }\nadd element inet jaco local { \"jbB\" . 10.64.0.49 }", []string{`"jbB" . 10.64.0.48/28 is missing`, `"jbB" . 10.64.0.49 was added`}},
 	{"prefix added", "add element inet jaco members { \"jbA\" . 10.64.32.0, \"jbA\" . 10.64.32.16, \"jbA\" . 10.64.32.32 }", []string{`"jbA" . 10.64.32.0/27 was added`, `"jbA" . 10.64.32.32/28 was added`}},
 	{"one address added", "add element inet jaco own { 192.0.2.7 }", []string{"set own: 192.0.2.7 was added"}},
-	{"set of ranges", "flush table inet jaco\ndelete set inet jaco own\nadd set inet jaco own { type ipv4_addr; flags interval; elements = { 10.64.0.0/20 }; }", []string{"set own is declared otherwise"}},
+	{"set of ranges", "flush table inet jaco\ndelete set inet jaco own\nadd set inet jaco own { type ipv4_addr; flags interval; elements = { 10.64.0.0/20 }; }", []string{"set own has a different declaration"}},
 	{"bridge removed", "delete element inet jaco bridges { \"jbB\" }", []string{`set bridges: "jbB" is missing`}},
 	{"bridge added", "add element inet jaco bridges { \"docker0\" }", []string{`set bridges: "docker0" was added`}},
 	{"ingress added", "add element inet jaco ingress { 10.64.48.1 }", []string{"set ingress: 10.64.48.1 was added"}},
@@ -91,15 +91,15 @@ var manualChanges = []struct {
 	{"mask narrowed", "replace rule inet jaco forward_mesh handle forward_mesh/@members/ oifname . ip saddr & 255.255.255.0 @members accept", []string{"chain forward_mesh: rule 1 is missing", "rule 1 was added"}},
 	{"rule that logs", "insert rule inet jaco leave log prefix \"seen\"", []string{"chain leave: rule 1 was added"}},
 	{"masquerade at random", "replace rule inet jaco postrouting handle postrouting/!= 10.64.0.0/ ip saddr 10.64.0.0/10 oifname != @bridges oifname != \"jaco0\" ip daddr != 10.64.0.0/10 masquerade random", []string{"chain postrouting: rule 1"}},
-	{"two rules swapped", "replace rule inet jaco prerouting_mesh handle prerouting_mesh/@own counter drop/ ip saddr 10.64.0.0/10 ip daddr & 255.255.255.240 @own accept\nreplace rule inet jaco prerouting_mesh handle prerouting_mesh/@own accept/ ip saddr & 255.255.255.240 @own counter drop", []string{"chain prerouting_mesh: the rules are in another order"}},
+	{"two rules swapped", "replace rule inet jaco prerouting_mesh handle prerouting_mesh/@own counter drop/ ip saddr 10.64.0.0/10 ip daddr & 255.255.255.240 @own accept\nreplace rule inet jaco prerouting_mesh handle prerouting_mesh/@own accept/ ip saddr & 255.255.255.240 @own counter drop", []string{"chain prerouting_mesh: the rules were reordered"}},
 	{"chain renamed", "rename chain inet jaco leave gone", []string{"chain leave is missing", "chain gone was added"}},
-	{"hook taken off", "delete chain inet jaco leave\nadd chain inet jaco leave", []string{"chain leave is declared otherwise", "all 2 rules are missing"}},
-	{"type changed", "delete chain inet jaco output\nadd chain inet jaco output { type route hook output priority 0; }", []string{"chain output is declared otherwise"}},
-	{"set that counts", "flush table inet jaco\ndelete set inet jaco peers\nadd set inet jaco peers { type ipv4_addr; counter; }", []string{"set peers is declared otherwise"}},
+	{"hook taken off", "delete chain inet jaco leave\nadd chain inet jaco leave", []string{"chain leave has a different declaration", "all 2 rules are missing"}},
+	{"type changed", "delete chain inet jaco output\nadd chain inet jaco output { type route hook output priority 0; }", []string{"chain output has a different declaration"}},
+	{"set that counts", "flush table inet jaco\ndelete set inet jaco peers\nadd set inet jaco peers { type ipv4_addr; counter; }", []string{"set peers has a different declaration"}},
 	{"every address", "add element inet jaco ingress { * }", []string{"set ingress: "}},
-	{"set of another shape", "flush table inet jaco\ndelete set inet jaco peers\nadd set inet jaco peers { type ipv4_addr; timeout 1h; }", []string{"set peers is declared otherwise"}},
-	{"set of a size", "flush table inet jaco\ndelete set inet jaco peers\nadd set inet jaco peers { type ipv4_addr; size 9; }", []string{"set peers is declared otherwise"}},
-	{"parts of a key swapped", "flush table inet jaco\ndelete set inet jaco local\nadd set inet jaco local { type ipv4_addr . ifname; }", []string{"set local is declared otherwise"}},
+	{"set of another shape", "flush table inet jaco\ndelete set inet jaco peers\nadd set inet jaco peers { type ipv4_addr; timeout 1h; }", []string{"set peers has a different declaration"}},
+	{"set of a size", "flush table inet jaco\ndelete set inet jaco peers\nadd set inet jaco peers { type ipv4_addr; size 9; }", []string{"set peers has a different declaration"}},
+	{"parts of a key swapped", "flush table inet jaco\ndelete set inet jaco local\nadd set inet jaco local { type ipv4_addr . ifname; }", []string{"set local has a different declaration"}},
 	{"reset became an error", "replace rule inet jaco refuse handle refuse/tcp reset/ meta l4proto tcp reject", []string{"chain refuse: rule 1 is missing: meta l4proto tcp reject with tcp reset"}},
 	{"another error", "replace rule inet jaco refuse handle refuse/\treject #/ reject with icmpx type no-route", []string{"chain refuse: rule 2 is missing: reject"}},
 	{"node said to be gone", "add element inet jaco down { 10.64.16.0, 10.64.32.0, 10.64.48.0 }", []string{"set down: 10.64.16.0/20 was added", "set down: 10.64.32.0/19 was added"}},
@@ -148,11 +148,11 @@ func TestManualChanges(t *testing.T) {
 		}
 		for _, words := range test.told {
 			if !strings.Contains(strings.Join(drift, "\n"), words) {
-				t.Errorf("%s: %q is not said of it:\n%s", test.name, words, strings.Join(drift, "\n"))
+				t.Errorf("%s: the drift does not contain %q:\n%s", test.name, words, strings.Join(drift, "\n"))
 			}
 		}
 		if diff := cmp.Diff(plain(want), plain(listing(t))); diff != "" {
-			t.Errorf("%s: is not put right:\n%s", test.name, diff)
+			t.Errorf("%s: not repaired:\n%s", test.name, diff)
 		}
 		if other, err := exec.Command("nft", "list", "table", "ip", "other").Output(); test.name != "everything flushed" && (err != nil || string(other) != foreign) {
 			t.Errorf("%s: another table is now\n%s%v", test.name, other, err)
@@ -191,7 +191,7 @@ func TestFieldsOfAKey(t *testing.T) {
 		t.Fatal(err)
 	}
 	drift, err := f.Check(t.Context())
-	if want := "set local is declared otherwise"; err != nil || !strings.Contains(strings.Join(drift, "\n"), want) {
+	if want := "set local has a different declaration"; err != nil || !strings.Contains(strings.Join(drift, "\n"), want) {
 		t.Errorf("%q, %v; want %s", drift, err, want)
 	}
 }
@@ -226,7 +226,7 @@ add element inet jaco bridges { "jbA" comment "the first" }
 	}
 	// A new process finds nothing to change.
 	if other := mustSet(t, newFirewall(t), sample()); other.Changed || other.Generation != 0 || other.Drift != nil {
-		t.Errorf("another one: %+v", other)
+		t.Errorf("a new Firewall: %+v", other)
 	}
 }
 
@@ -269,7 +269,7 @@ func TestElementChangeKeepsTable(t *testing.T) {
 	mustSet(t, f, c)
 	mustSet(t, f, sample())
 	if after := number(); after != before {
-		t.Errorf("it was %s and is %s: the table was replaced", before, after)
+		t.Errorf("the table was replaced: %s became %s", before, after)
 	}
 	c.Mesh = "jaco1"
 	mustSet(t, f, c)
@@ -286,7 +286,7 @@ func TestReadBackNeverMatches(t *testing.T) {
 	want.chains[0].rules[0].normal += "?"
 	var result Result
 	err := f.convergeLocked(t.Context(), &want, &result)
-	if err == nil || !strings.Contains(err.Error(), "different at once") || f.Generation() != setAttempts {
+	if err == nil || !strings.Contains(err.Error(), "differs immediately after it was written") || f.Generation() != setAttempts {
 		t.Errorf("%v, after %d changes", err, f.Generation())
 	}
 }
@@ -319,7 +319,7 @@ func TestOwnedTable(t *testing.T) {
 		t.Fatalf("%+v, %v", result, err)
 	}
 	if drift := strings.Join(result.Drift, "\n"); !strings.Contains(drift, "belongs to another program") || !strings.Contains(drift, "has flags 0x2") {
-		t.Errorf("it says of it: %s", drift)
+		t.Errorf("unexpected drift: %s", drift)
 	}
 	if err := f.CleanUp(t.Context()); !errors.Is(err, unix.EPERM) {
 		t.Errorf("CleanUp: %v", err)
@@ -339,7 +339,7 @@ func await(t testing.TB, what string, done func() bool) {
 		select {
 		case <-tick.C:
 		case <-deadline.C:
-			t.Fatalf("waited for %s in vain", what)
+			t.Fatalf("timed out waiting for %s", what)
 		}
 	}
 }
@@ -355,7 +355,7 @@ func TestInvalidConfig(t *testing.T) {
 		t.Error(err)
 	}
 	if after := listing(t); after != before {
-		t.Errorf("it has changed the table:\n%s", after)
+		t.Errorf("an invalid Config changed the table:\n%s", after)
 	}
 	ended, cancel := context.WithCancel(t.Context())
 	cancel()
@@ -380,7 +380,7 @@ func TestCleanUp(t *testing.T) {
 			t.Fatal(err)
 		}
 		if after := run(t, "nft list ruleset"); after != before {
-			t.Errorf("it leaves\n%s", after)
+			t.Errorf("ruleset after CleanUp:\n%s", after)
 		}
 	}
 }

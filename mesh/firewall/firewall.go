@@ -105,7 +105,7 @@ func (f *Firewall) convergeLocked(ctx context.Context, want *Table, result *Resu
 		case attempt == setAttempts && failed != nil:
 			return failed
 		case attempt == setAttempts:
-			return fmt.Errorf("table inet %s was written and is different at once: %s", tableName, left.lines[0])
+			return fmt.Errorf("table inet %s differs immediately after it was written; check whether another program changes it: %s", tableName, left.lines[0])
 		}
 		failed = err // possibly a conflict with another program's transaction, so retry
 	}

@@ -127,7 +127,7 @@ func (l *link) generation() (uint32, error) {
 			}
 		}
 	}
-	return 0, errors.New("read the generation: the kernel does not say it")
+	return 0, errors.New("read the generation: missing from the kernel's reply")
 }
 
 func kernelTable() *nftables.Table {

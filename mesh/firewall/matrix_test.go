@@ -280,14 +280,14 @@ func matrix(t *testing.T, filtered int) {
 	if filtered != 0 {
 		shut = append(shut, probe{"forge", "a1", "10.64.0.51", "10.64.0.19", 9000, "a2"})
 	}
-	t.Logf("%d ways are open, %d shut", len(open), len(shut))
+	t.Logf("%d allowed probes, %d forbidden", len(open), len(shut))
 	f := newFirewall(t)
 
 	sendAll(w, open, "bare", arrivalTime)
 	sendAll(w, shut, "bare", arrivalTime)
 	for _, p := range append(open, shut...) {
 		if w.await(p.at, p.name()+"|bare", arrivalTime) == "" {
-			t.Errorf("without the table it does not arrive, so that nothing is tested: %s", p.name())
+			t.Errorf("probe did not arrive even without the table, so it tests nothing: %s", p.name())
 		}
 	}
 	if t.Failed() {
@@ -300,11 +300,11 @@ func matrix(t *testing.T, filtered int) {
 	sendAll(w, shut, "gone", arrivalTime)
 	for _, p := range shut {
 		if w.await(p.at, p.name()+"|gone", arrivalTime) == "" {
-			t.Errorf("with the table gone it does not arrive: %s", p.name())
+			t.Errorf("probe did not arrive after the table was deleted: %s", p.name())
 		}
 	}
 	if result := mustSet(t, f, sample()); len(result.Drift) == 0 {
-		t.Error("nothing is said of the table that was gone")
+		t.Error("the deleted table was not reported as drift")
 	}
 	checkMatrix(t, w, open, shut, "again")
 }
@@ -318,18 +318,18 @@ func checkMatrix(t *testing.T, w *world, open, shut []probe, mark string) {
 	for _, p := range open {
 		payload := p.name() + "|" + mark
 		if w.await(p.at, payload, arrivalTime) == "" {
-			t.Errorf("%s: it must arrive: %s", mark, p.name())
+			t.Errorf("%s: allowed probe did not arrive: %s", mark, p.name())
 		}
 		if p.proto != "udp" && p.proto != "ping" {
 			continue // a TCP payload arrives only if the handshake got a reply
 		}
 		if w.await(p.from, "re:"+payload, arrivalTime) == "" {
-			t.Errorf("%s: it must be answered: %s", mark, p.name())
+			t.Errorf("%s: allowed probe got no reply: %s", mark, p.name())
 		}
 	}
 	for _, p := range shut {
 		if from := w.came(p.at, p.name()+"|"+mark); from != "" {
-			t.Errorf("%s: it must not arrive, and came from %s: %s", mark, from, p.name())
+			t.Errorf("%s: forbidden probe arrived from %s: %s", mark, from, p.name())
 		}
 	}
 }
@@ -376,15 +376,15 @@ func TestFlowsOfTheWindow(t *testing.T) {
 	sendAll(w, fence, "fence", arrivalTime)
 	for _, p := range fence {
 		if w.await(p.at, p.name()+"|fence", arrivalTime) == "" {
-			t.Errorf("it must arrive: %s", p.name())
+			t.Errorf("allowed probe did not arrive: %s", p.name())
 		}
 	}
 	for _, l := range shut {
 		if w.came(l.at, l.probe.name()+"|after") != "" {
-			t.Errorf("what began in the window still arrives: %s", l.probe.name())
+			t.Errorf("a flow opened without the table still arrives: %s", l.probe.name())
 		}
 		if w.came(l.from, l.probe.name()+"|pushed") != "" && (l.from[1] != '1' && l.from != "a2" || !may[l.at+" "+l.to]) {
-			t.Errorf("what began in the window is still answered: %s", l.probe.name())
+			t.Errorf("a flow opened without the table still gets replies: %s", l.probe.name())
 		}
 	}
 }

@@ -73,7 +73,7 @@ func TestAnyConfig(t *testing.T) {
 				rt.Fatal(drift, err)
 			}
 			if fresh, err := other.Set(t.Context(), c); err != nil || fresh.Changed {
-				rt.Fatalf("another process has to change it: %+v, %v", fresh, err)
+				rt.Fatalf("a fresh Firewall changed the table: %+v, %v", fresh, err)
 			}
 			if diff := gocmp.Diff(plain(Render(c).String()), plain(listing(t))); diff != "" {
 				rt.Fatal(diff)
@@ -108,12 +108,12 @@ func TestPieces(t *testing.T) {
 			want := slices.ContainsFunc(prefixes, has)
 			asked := element{key: nameKey("jb") + addressKey(netip.PrefixFrom(a, PieceBits).Masked().Addr())}
 			if slices.Contains(members.elements, asked) != want || slices.ContainsFunc(told, has) != want {
-				rt.Fatalf("%s: %v became %v, told as %v", a, prefixes, members.elements, told)
+				rt.Fatalf("%s: %v became %v, reported as %v", a, prefixes, members.elements, told)
 			}
 		}
 		for i, p := range told {
 			if i > 0 && told[i-1].Overlaps(p) {
-				rt.Fatalf("%v was told as %v", prefixes, told)
+				rt.Fatalf("%v was reported as %v", prefixes, told)
 			}
 		}
 	})

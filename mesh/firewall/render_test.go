@@ -12,7 +12,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-var update = flag.Bool("update", false, "write the golden files anew")
+var update = flag.Bool("update", false, "rewrite the golden files")
 
 // configs returns the configurations of the golden files.
 func configs() map[string]Config {
@@ -145,27 +145,27 @@ func TestValidate(t *testing.T) {
 		change     func(*Config)
 	}{
 		{"right", "", func(*Config) {}},
-		{"no mesh", `"" is not the name`, func(c *Config) { c.Mesh = "" }},
-		{"long name", "is not the name", func(c *Config) { c.Bridges[0].Name = "jb0123456789abcd" }},
-		{"name with a star", "is not the name", func(c *Config) { c.Bridges[0].Name = "jb*" }},
-		{"name twice", "given twice", func(c *Config) { c.Bridges[1].Name = c.Bridges[0].Name }},
-		{"bridge is the mesh", "given twice", func(c *Config) { c.Bridges[1].Name = c.Mesh }},
-		{"bridge is loopback", "given twice", func(c *Config) { c.Bridges[1].Name = "lo" }},
-		{"no pool", "not a prefix of IPv4", func(c *Config) { c.Pool = netip.Prefix{} }},
-		{"pool of IPv6", "not a prefix of IPv4", func(c *Config) { c.Pool = prefix("fd00::/8") }},
-		{"pool of everything", "not a prefix of IPv4", func(c *Config) { c.Pool = prefix("0.0.0.0/0") }},
+		{"no mesh", `"" is not a valid interface name`, func(c *Config) { c.Mesh = "" }},
+		{"long name", "is an invalid or duplicate interface name", func(c *Config) { c.Bridges[0].Name = "jb0123456789abcd" }},
+		{"name with a star", "is an invalid or duplicate interface name", func(c *Config) { c.Bridges[0].Name = "jb*" }},
+		{"name twice", "duplicate interface name", func(c *Config) { c.Bridges[1].Name = c.Bridges[0].Name }},
+		{"bridge is the mesh", "duplicate interface name", func(c *Config) { c.Bridges[1].Name = c.Mesh }},
+		{"bridge is loopback", "duplicate interface name", func(c *Config) { c.Bridges[1].Name = "lo" }},
+		{"no pool", "not an IPv4 prefix", func(c *Config) { c.Pool = netip.Prefix{} }},
+		{"pool of IPv6", "not an IPv4 prefix", func(c *Config) { c.Pool = prefix("fd00::/8") }},
+		{"pool of everything", "not an IPv4 prefix", func(c *Config) { c.Pool = prefix("0.0.0.0/0") }},
 		{"no mesh address", "invalid IP is not in the pool", func(c *Config) { c.MeshAddress = netip.Addr{} }},
 		{"peer outside", "192.0.2.1 is not in the pool", func(c *Config) { c.Peers[0] = addr("192.0.2.1") }},
 		{"ingress outside", "192.0.2.1 is not in the pool", func(c *Config) { c.Ingress[0] = addr("192.0.2.1") }},
-		{"peer is oneself", "is a peer's too", func(c *Config) { c.Peers[0] = c.MeshAddress }},
+		{"peer is oneself", "is also listed as a peer", func(c *Config) { c.Peers[0] = c.MeshAddress }},
 		{"subnet outside", "the subnet 192.0.2.0/28 is not in", func(c *Config) { c.Bridges[2].Subnet = prefix("192.0.2.0/28") }},
 		{"subnet wider than the pool", "is not in the pool", func(c *Config) { c.Bridges[2].Subnet = prefix("10.0.0.0/8") }},
 		{"gone outside", "the block 192.0.2.0/20 is not in", func(c *Config) { c.Down = prefixes("192.0.2.0/20") }},
 		{"gone in part", "the block 10.64.16.0/24 is smaller than a /20", func(c *Config) { c.Down = prefixes("10.64.16.0/24") }},
-		{"gone is oneself", "has the node's own address", func(c *Config) { c.Down = prefixes("10.64.0.0/19") }},
+		{"gone is oneself", "contains this node's address", func(c *Config) { c.Down = prefixes("10.64.0.0/19") }},
 		{"gateway elsewhere", "the gateway 10.64.0.17 is not in", func(c *Config) { c.Bridges[2].Gateway = addr("10.64.0.17") }},
 		{"member outside", "the member 192.0.2.0/28", func(c *Config) { c.Bridges[2].Members[1] = prefix("192.0.2.0/28") }},
-		{"not its own member", "is not among its members", func(c *Config) { c.Bridges[2].Members = c.Bridges[2].Members[1:] }},
+		{"not its own member", "is not among the network's members", func(c *Config) { c.Bridges[2].Members = c.Bridges[2].Members[1:] }},
 		{"subnet smaller than a piece", "the subnet 10.64.0.48/29 is smaller than a /28", func(c *Config) { c.Bridges[2].Subnet = prefix("10.64.0.48/29") }},
 		{"member smaller than a piece", "the member 10.64.16.32/29 is smaller than a /28", func(c *Config) { c.Bridges[2].Members[1] = prefix("10.64.16.32/29") }},
 		{"member is one address", "the member 10.64.16.32/32 is smaller than a /28", func(c *Config) { c.Bridges[2].Members[1] = prefix("10.64.16.32/32") }},

@@ -43,7 +43,7 @@ func watching(t testing.TB, watch func(ctx context.Context, changed func()) erro
 		}
 	})
 	if !signaled(changed) {
-		t.Fatal("nothing is told at the beginning")
+		t.Fatal("the watch did not call changed at the start")
 	}
 	return changed
 }
@@ -78,12 +78,12 @@ func TestWatch(t *testing.T) {
 	mustSet(t, f, sample())
 	mustSet(t, f, manyNetworks(100))
 	if !quiet(changed) {
-		t.Error("our own transactions are told of")
+		t.Error("Watch reported our own transactions")
 	}
 	nft(t, foreign)
 	nft(t, "delete table ip other\nadd table ip jaco\ndelete table ip jaco")
 	if !quiet(changed) {
-		t.Error("changes of other tables are told of")
+		t.Error("Watch reported changes to other tables")
 	}
 	for _, script := range []string{
 		"insert rule inet jaco forward accept", `add element inet jaco bridges { "jbZ" }`, "add chain inet jaco forward { policy drop; }",
@@ -93,11 +93,11 @@ func TestWatch(t *testing.T) {
 		mustSet(t, f, sample())
 		nft(t, script)
 		if !signaled(changed) {
-			t.Errorf("nothing is told of: %s", script)
+			t.Errorf("Watch did not report: %s", script)
 		}
 		mustSet(t, f, sample())
 		if !quiet(changed) {
-			t.Errorf("the repair of it is told of: %s", script)
+			t.Errorf("Watch reported the repair of: %s", script)
 		}
 	}
 	// A change by another Firewall counts as external too.
@@ -105,7 +105,7 @@ func TestWatch(t *testing.T) {
 		t.Fatal(err)
 	}
 	if !signaled(changed) {
-		t.Error("nothing is told of what another process did")
+		t.Error("Watch did not report a change by another Firewall")
 	}
 }
 
@@ -119,7 +119,7 @@ func TestWatchRepairs(t *testing.T) {
 	for range 10 {
 		nft(t, "flush ruleset")
 		if !signaled(changed) {
-			t.Fatal("nothing is told")
+			t.Fatal("Watch reported no change")
 		}
 		if result := mustSet(t, f, config); len(result.Drift) != 1 {
 			t.Errorf("%+v", result)
@@ -151,10 +151,10 @@ func TestWatchHost(t *testing.T) {
 	} {
 		run(t, step.command)
 		if step.heard && !signaled(changed) {
-			t.Errorf("nothing is told of %s", step.command)
+			t.Errorf("WatchHost did not report %s", step.command)
 		}
 		if !step.heard && !quiet(changed) {
-			t.Errorf("told of %s", step.command)
+			t.Errorf("WatchHost reported %s", step.command)
 		}
 	}
 }

@@ -28,29 +28,29 @@ func TestValidate(t *testing.T) {
 		t.Fatal(err)
 	}
 	for want, spoil := range map[string]func(*Config){
-		"wireguard.interface":               func(c *Config) { c.Interface = "" },
-		"1 to 15 bytes":                     func(c *Config) { c.Interface = "sixteen-letters-" },
-		"without blanks and slashes":        func(c *Config) { c.Interface = "../x" },
-		"wireguard.mode":                    func(c *Config) { c.Mode = "both" },
-		"no private key":                    func(c *Config) { c.PrivateKey = Key{} },
-		"wireguard.port":                    func(c *Config) { c.Port = 65536 },
-		"not an IPv4 address":               func(c *Config) { c.Address = netip.MustParseAddr("fd00::1") },
-		"wireguard.mtu":                     func(c *Config) { c.MTU = 500 },
-		"mtu 65500":                         func(c *Config) { c.MTU = 65500 },
-		"pool fd00::/8":                     func(c *Config) { c.Pool = netip.MustParsePrefix("fd00::/8") },
-		"the public key of this node":       func(c *Config) { c.Peers[0].PublicKey = c.PrivateKey.Public() },
-		"peer n3 has the public key of n2":  func(c *Config) { c.Peers[1].PublicKey = c.Peers[0].PublicKey },
-		"keepalive 1.5s":                    func(c *Config) { c.Peers[0].Keepalive = 1500 * time.Millisecond },
-		"keepalive -1s":                     func(c *Config) { c.Peers[0].Keepalive = -time.Second },
-		`"10.64.16.1/20" is not an IPv4`:    func(c *Config) { c.Peers[0].Allowed[0] = netip.MustParsePrefix("10.64.16.1/20") },
-		"n2 and n3 both have addresses of ": func(c *Config) { c.Peers[1].Allowed[1] = netip.MustParsePrefix("10.64.16.1/32") },
-		"both have addresses of 10.64.17.":  func(c *Config) { c.Peers[1].Allowed[1] = netip.MustParsePrefix("10.64.17.0/24") },
-		"both have addresses of 10.64.16.0": func(c *Config) { c.Peers[1].Allowed[1] = netip.MustParsePrefix("10.64.0.0/16") },
+		"wireguard.interface":              func(c *Config) { c.Interface = "" },
+		"1 to 15 bytes":                    func(c *Config) { c.Interface = "sixteen-letters-" },
+		"without spaces or slashes":        func(c *Config) { c.Interface = "../x" },
+		"wireguard.mode":                   func(c *Config) { c.Mode = "both" },
+		"no private key":                   func(c *Config) { c.PrivateKey = Key{} },
+		"wireguard.port":                   func(c *Config) { c.Port = 65536 },
+		"not an IPv4 address":              func(c *Config) { c.Address = netip.MustParseAddr("fd00::1") },
+		"wireguard.mtu":                    func(c *Config) { c.MTU = 500 },
+		"mtu 65500":                        func(c *Config) { c.MTU = 65500 },
+		"pool fd00::/8":                    func(c *Config) { c.Pool = netip.MustParsePrefix("fd00::/8") },
+		"the public key of this node":      func(c *Config) { c.Peers[0].PublicKey = c.PrivateKey.Public() },
+		"peer n3 has the public key of n2": func(c *Config) { c.Peers[1].PublicKey = c.Peers[0].PublicKey },
+		"keepalive 1.5s":                   func(c *Config) { c.Peers[0].Keepalive = 1500 * time.Millisecond },
+		"keepalive -1s":                    func(c *Config) { c.Peers[0].Keepalive = -time.Second },
+		`"10.64.16.1/20" is not an IPv4`:   func(c *Config) { c.Peers[0].Allowed[0] = netip.MustParsePrefix("10.64.16.1/20") },
+		"peers n2 and n3 overlap at ":      func(c *Config) { c.Peers[1].Allowed[1] = netip.MustParsePrefix("10.64.16.1/32") },
+		"overlap at 10.64.17.":             func(c *Config) { c.Peers[1].Allowed[1] = netip.MustParsePrefix("10.64.17.0/24") },
+		"overlap at 10.64.16.0":            func(c *Config) { c.Peers[1].Allowed[1] = netip.MustParsePrefix("10.64.0.0/16") },
 	} {
 		c := validConfig()
 		spoil(&c)
 		if err := c.validate(); err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("%v does not say %q", err, want)
+			t.Errorf("error %v does not contain %q", err, want)
 		}
 	}
 }
@@ -73,7 +73,7 @@ func simulateChange(t *rapid.T, on tunnel, change wgtypes.Config) tunnel {
 			continue
 		}
 		if p.UpdateOnly && !found {
-			t.Fatalf("peer %s is updated and not there", key)
+			t.Fatalf("update of nonexistent peer %s", key)
 		}
 		if p.ReplaceAllowedIPs {
 			have.allowed = nil
@@ -142,10 +142,10 @@ func TestTunnelChange(t *testing.T) {
 			old, found := have.peers[p.PublicKey]
 			right := found && slices.Equal(old.allowed, want.peers[p.PublicKey].allowed) && old.keepalive == p.Keepalive && endpoints[p.PublicKey] == p.Endpoint
 			if right && mentioned[p.PublicKey] {
-				t.Fatalf("peer %s was right and is touched", p.PublicKey)
+				t.Fatalf("peer %s was correct but is in the change", p.PublicKey)
 			}
 			if moved := found && endpoints[p.PublicKey] != p.Endpoint; moved && !mentioned[p.PublicKey] {
-				t.Fatalf("peer %s moved and is not told", p.PublicKey)
+				t.Fatalf("peer %s moved but is not in the change", p.PublicKey)
 			}
 			endpoints[p.PublicKey] = p.Endpoint
 		}

@@ -107,7 +107,7 @@ func (d *Device) Set(ctx context.Context, config Config) (Result, error) {
 	defer d.mu.Unlock()
 	d.tasks.Wait() // startHandshakes changes keepalives briefly, which would look like drift
 	if d.name != "" && d.last != nil && d.name != config.Interface {
-		return Result{}, fmt.Errorf("mesh interface: it is %s until this program ends, not %s", d.name, config.Interface)
+		return Result{}, fmt.Errorf("mesh interface: cannot rename %s to %s without a restart", d.name, config.Interface)
 	}
 	d.name = config.Interface
 	var result Result
@@ -165,7 +165,7 @@ func (d *Device) set(ctx context.Context, config *Config, result *Result) error 
 	if made {
 		d.tasks.Go(func() {
 			if err := startHandshakes(next.config.Interface, next.config.Peers); err != nil {
-				d.logger.Warn("the mesh's peers will notice the new interface late", "error", err)
+				d.logger.Warn("cannot start handshakes; peers may take longer to reconnect", "error", err)
 			}
 		})
 	}
@@ -222,7 +222,7 @@ func (d *Device) Read(context.Context) (Status, error) {
 	}
 	device, err := d.client.Device(d.name)
 	if err != nil {
-		return Status{}, fmt.Errorf("read WireGuard of %s: %w", d.name, err)
+		return Status{}, fmt.Errorf("read the WireGuard configuration of %s: %w", d.name, err)
 	}
 	status := Status{Interface: d.name, Mode: d.mode(), MTU: d.last.network.mtu, PublicKey: Key(device.PublicKey), Port: device.ListenPort}
 	at := make(map[Key]int, len(device.Peers))

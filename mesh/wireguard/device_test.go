@@ -54,7 +54,7 @@ func TestTwoNodes(t *testing.T) {
 		// route.
 		m.hosts[0].run("ip route add default via 10.99.0.2")
 		if out, err := m.hosts[0].try("ip route get 10.65.1.1"); err == nil || !strings.Contains(out, "No route to host") {
-			t.Errorf("an address that nobody has: %s, %v", out, err)
+			t.Errorf("route to an unassigned address: %s, %v", out, err)
 		}
 		if out := m.hosts[0].run("ip route get 10.64.16.9"); !strings.Contains(out, "dev "+m.configs[0].Interface+" src 10.64.0.1") {
 			t.Error(out)
@@ -82,7 +82,7 @@ func TestPeersChange(t *testing.T) {
 			t.Helper()
 			before := from.must(order{Do: "flowed"}).Count
 			if err := until(3*time.Second, func() bool { return from.must(order{Do: "flowed"}).Count > before+20 }); err != nil {
-				t.Errorf("%s the connection stands still: %v", when, err)
+				t.Errorf("%s the connection stalled: %v", when, err)
 			}
 		}
 		flows("at first")
@@ -111,7 +111,7 @@ func TestPeersChange(t *testing.T) {
 			flows(step.when)
 		}
 		if again := m.nodes[0].must(order{Do: "read"}).Status.Peers[0].Handshake; !again.Equal(handshake) {
-			t.Errorf("the session did not live on: handshakes at %s and %s", handshake, again)
+			t.Errorf("the session was not kept: handshakes at %s and %s", handshake, again)
 		}
 	})
 }
@@ -139,24 +139,24 @@ func TestRepair(t *testing.T) {
 			meddle string
 			want   string
 		}{
-			{by: "ip link del IF", want: "interface IF was gone"},
+			{by: "ip link del IF", want: "interface IF was missing"},
 			{by: "ip link set IF down", want: "interface IF was down\nroute 10.64.16.0/20 was missing"},
 			{by: "ip link set IF mtu 1300", want: "mtu of IF was 1300, not 1420"},
 			{by: "ip addr del 10.64.0.1/32 dev IF", want: "address 10.64.0.1/32 of IF was missing\nroute 10.64.16.0/20 was missing"},
-			{by: "ip addr add 10.64.0.77/24 dev IF", want: "address 10.64.0.77/24 of IF was there"},
+			{by: "ip addr add 10.64.0.77/24 dev IF", want: "address 10.64.0.77/24 was added to IF"},
 			{by: "ip addr flush dev IF", want: "address 10.64.0.1/32 of IF was missing\nroute 10.64.16.0/20 was missing"},
 			{by: "ip route del 10.64.16.0/20", want: "route 10.64.16.0/20 was missing"},
 			{by: "ip route replace 10.64.16.0/20 dev eth0", want: "route 10.64.16.0/20 was missing"},
-			{by: "ip route replace 10.64.16.0/20 dev eth0 proto 74", want: `route 10.64.16.0/20 was "another way", not "from 10.64.0.1"`},
+			{by: "ip route replace 10.64.16.0/20 dev eth0 proto 74", want: `route 10.64.16.0/20 was "via another next hop", not "from 10.64.0.1"`},
 			{by: "ip route del unreachable 10.64.0.0/10", want: "route 10.64.0.0/10 was missing"},
-			{by: "ip route add 10.64.48.0/20 dev IF proto 74", want: "route 10.64.48.0/20 was there"},
-			{by: "ip route add 10.64.64.0/20 dev eth0 proto 74", want: "route 10.64.64.0/20 was there"},
+			{by: "ip route add 10.64.48.0/20 dev IF proto 74", want: "route 10.64.48.0/20 was added"},
+			{by: "ip route add 10.64.64.0/20 dev eth0 proto 74", want: "route 10.64.64.0/20 was added"},
 			{by: "ip route flush proto 74", want: "route 10.64.0.0/10 was missing\nroute 10.64.16.0/20 was missing"},
 			{meddle: "remove peer", want: "peer n2 was missing"},
-			{meddle: "add peer", want: "peer " + testKey(9).Public().String() + " was there"},
+			{meddle: "add peer", want: "peer " + testKey(9).Public().String() + " was added"},
 			{meddle: "allow more", want: "peer n2 had the addresses 10.64.16.0/20 10.64.224.0/20, not 10.64.16.0/20"},
 			{meddle: "change port", want: "the port was 4711, not 51820"},
-			{meddle: "change key", want: "the key was another"},
+			{meddle: "change key", want: "the key was changed"},
 		} {
 			t.Run(change.by+change.meddle, func(t *testing.T) {
 				before := n.must(order{Do: "changes"}).Count
@@ -231,14 +231,14 @@ func TestRoaming(t *testing.T) {
 		start := time.Now()
 		m.reach(1, 0, 12*time.Second)
 		if took := time.Since(start); took > 5*time.Second {
-			t.Errorf("the node was heard from its new address only after %s", took)
+			t.Errorf("the node was reachable at its new address only after %s", took)
 		}
 		endpoint := func() string { return m.nodes[0].must(order{Do: "read"}).Status.Peers[0].Endpoint.String() }
 		if e := endpoint(); e != "10.99.0.102:51820" {
-			t.Fatalf("the peer is taken to be at %s", e)
+			t.Fatalf("the peer's endpoint is %s", e)
 		}
 		if r := m.set(0); r.Changed || len(r.Repaired) > 0 {
-			t.Errorf("a peer that moved was held for a change: %+v", r)
+			t.Errorf("a roaming peer was treated as a change: %+v", r)
 		}
 		if e := endpoint(); e != "10.99.0.102:51820" {
 			t.Errorf("a Set moved the peer back to %s", e)
@@ -285,7 +285,7 @@ func TestCleanUp(t *testing.T) {
 		before := m.hosts[0].snapshot()
 		m.set(0)
 		if m.hosts[0].snapshot() == before {
-			t.Fatal("the picture does not show the interface")
+			t.Fatal("the snapshot does not show the interface")
 		}
 		m.nodes[0].must(order{Do: "cleanup"})
 		if diff := lineDiff(before, m.hosts[0].snapshot()); diff != "" {
@@ -345,7 +345,7 @@ func TestConflicts(t *testing.T) {
 		a := n.call(order{Do: "set", Config: c})
 		for _, part := range parts {
 			if !strings.Contains(a.Error, part) {
-				t.Errorf("error %q does not say %q", a.Error, part)
+				t.Errorf("error %q does not contain %q", a.Error, part)
 			}
 		}
 	}
@@ -387,7 +387,7 @@ func TestConflicts(t *testing.T) {
 		other.set(m.configs[0])
 		// Delete the other process's socket, so that only the interface conflicts.
 		m.hosts[0].run("rm " + socketPath(m.configs[0].Interface))
-		expect(t, m.nodes[0], m.configs[0], "another process works", "wireguard.interface")
+		expect(t, m.nodes[0], m.configs[0], "another process uses", "wireguard.interface")
 		if r := other.set(m.configs[0]); len(r.Repaired) > 0 || r.Mode != Userspace {
 			t.Errorf("a removed socket: %+v", r)
 		}

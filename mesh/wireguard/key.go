@@ -37,7 +37,7 @@ func (k Key) Public() Key {
 func NewKey(random io.Reader) (Key, error) {
 	var k Key
 	if _, err := io.ReadFull(random, k[:]); err != nil {
-		return Key{}, fmt.Errorf("make WireGuard key: %w", err)
+		return Key{}, fmt.Errorf("create WireGuard key: %w", err)
 	}
 	// Clamp the scalar (RFC 7748, section 5). The kernel does the same, so the key reads back
 	// unchanged.
@@ -74,10 +74,10 @@ func readKey(path string) (Key, error) {
 	defer f.Close()
 	info, err := f.Stat()
 	if err != nil {
-		return Key{}, fmt.Errorf("look at WireGuard key: %w", err)
+		return Key{}, fmt.Errorf("stat WireGuard key: %w", err)
 	}
 	if mode := info.Mode().Perm(); mode&0o077 != 0 {
-		return Key{}, fmt.Errorf("WireGuard key %s has mode %04o, others may have read it: delete it and a new one is made (or chmod 600 it, if nobody has)", path, mode)
+		return Key{}, fmt.Errorf("WireGuard key %s has mode %04o, so other users may have read it: delete the file to generate a new key, or run chmod 600 on it if you are sure that the key is still secret", path, mode)
 	}
 	data, err := io.ReadAll(io.LimitReader(f, 1024))
 	if err != nil {
@@ -85,7 +85,7 @@ func readKey(path string) (Key, error) {
 	}
 	raw, err := base64.StdEncoding.DecodeString(strings.TrimSpace(string(data)))
 	if err != nil || len(raw) != len(Key{}) {
-		return Key{}, fmt.Errorf("WireGuard key %s is not 32 bytes in base64: delete it and a new one is made", path)
+		return Key{}, fmt.Errorf("WireGuard key %s is not 32 bytes in base64: delete the file to generate a new key", path)
 	}
 	return Key(raw), nil
 }
@@ -94,7 +94,7 @@ func readKey(path string) (Key, error) {
 func writeKey(path string, k Key) error {
 	temporary, err := os.CreateTemp(filepath.Dir(path), ".wireguard-*") // mode 0600
 	if err != nil {
-		return fmt.Errorf("make WireGuard key: %w", err)
+		return fmt.Errorf("create WireGuard key: %w", err)
 	}
 	defer os.Remove(temporary.Name())
 	_, err = temporary.WriteString(k.Base64() + "\n")
@@ -106,15 +106,15 @@ func writeKey(path string, k Key) error {
 	}
 	// Unlike Rename, Link does not replace an existing file.
 	if err := os.Link(temporary.Name(), path); err != nil {
-		return fmt.Errorf("keep WireGuard key: %w", err)
+		return fmt.Errorf("store WireGuard key: %w", err)
 	}
 	directory, err := os.Open(filepath.Dir(path))
 	if err != nil {
-		return fmt.Errorf("keep WireGuard key: %w", err)
+		return fmt.Errorf("store WireGuard key: %w", err)
 	}
 	defer directory.Close()
 	if err := directory.Sync(); err != nil {
-		return fmt.Errorf("keep WireGuard key: %w", err)
+		return fmt.Errorf("store WireGuard key: %w", err)
 	}
 	return nil
 }

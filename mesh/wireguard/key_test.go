@@ -23,13 +23,13 @@ func TestNewKey(t *testing.T) {
 		t.Errorf("public key %s, wgctrl says %s", k.Public().Base64(), other)
 	}
 	if k[0]&7 != 0 || k[31]&192 != 64 {
-		t.Errorf("the bits of X25519 are not fixed: %x", k)
+		t.Errorf("the key is not clamped: %x", k)
 	}
 	if _, err := NewKey(bytes.NewReader(make([]byte, 31))); err == nil {
-		t.Error("a key was made of too little")
+		t.Error("NewKey accepted too few random bytes")
 	}
 	if text := fmt.Sprintf("%v %s", k, k); strings.Contains(text, k.Base64()[9:]) {
-		t.Errorf("printing gives the key away: %s", text)
+		t.Errorf("formatting discloses the key: %s", text)
 	}
 }
 

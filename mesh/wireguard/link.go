@@ -28,13 +28,13 @@ func (d *Device) ensureLink(ctx context.Context, config *Config, found *network,
 	// created.
 	if made && d.client != nil {
 		if err := d.client.Close(); err != nil {
-			return false, fmt.Errorf("close WireGuard: %w", err)
+			return false, fmt.Errorf("close the WireGuard client: %w", err)
 		}
 		d.client = nil
 	}
 	if d.client == nil {
 		if d.client, err = wgctrl.New(); err != nil {
-			return false, fmt.Errorf("open WireGuard: %w", err)
+			return false, fmt.Errorf("open a WireGuard client: %w", err)
 		}
 	}
 	return made, nil
@@ -63,7 +63,7 @@ func (d *Device) chooseLink(ctx context.Context, config *Config, found *network,
 		// A TUN device that we did not create. Taking it over fails if another process has it open.
 		return true, d.makeUserspace(ctx, config, result)
 	default:
-		return false, fmt.Errorf("interface %s is there and of kind %q, not JACO's: delete it (ip link del %s), or set wireguard.interface", name, found.kind, name)
+		return false, fmt.Errorf("interface %s already exists and is of kind %q: delete it (ip link del %s), or set wireguard.interface to another name", name, found.kind, name)
 	}
 	if config.Mode != Userspace {
 		err := d.handle.LinkAdd(&netlink.Wireguard{LinkAttrs: netlink.LinkAttrs{Name: name, MTU: result.MTU}})
@@ -71,11 +71,11 @@ func (d *Device) chooseLink(ctx context.Context, config *Config, found *network,
 		case err == nil:
 			return true, nil
 		case errors.Is(err, unix.EPERM):
-			return false, fmt.Errorf("make interface %s: the right CAP_NET_ADMIN is missing; run as root: %w", name, err)
+			return false, fmt.Errorf("create interface %s: CAP_NET_ADMIN is required; run as root: %w", name, err)
 		case !errors.Is(err, unix.EOPNOTSUPP):
-			return false, fmt.Errorf("make interface %s: %w", name, err)
+			return false, fmt.Errorf("create interface %s: %w", name, err)
 		case config.Mode == Kernel:
-			return false, fmt.Errorf("make interface %s: this kernel has no WireGuard (modprobe wireguard; or set wireguard.mode to auto or userspace): %w", name, err)
+			return false, fmt.Errorf("create interface %s: this kernel has no WireGuard (run modprobe wireguard, or set wireguard.mode to auto or userspace): %w", name, err)
 		}
 	}
 	return true, d.makeUserspace(ctx, config, result)

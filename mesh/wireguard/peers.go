@@ -80,9 +80,9 @@ func configure(client *wgctrl.Client, c *Config, change wgtypes.Config) error {
 	case portTaken(err):
 		return portError(c.Port, err)
 	case errors.Is(err, os.ErrNotExist):
-		return fmt.Errorf("configure WireGuard of %s: it is gone: %w", c.Interface, err)
+		return fmt.Errorf("configure WireGuard on %s: the interface no longer exists: %w", c.Interface, err)
 	}
-	return fmt.Errorf("configure WireGuard of %s: %w", c.Interface, err)
+	return fmt.Errorf("configure WireGuard on %s: %w", c.Interface, err)
 }
 
 // portTaken reports whether err means that the UDP port is in use. Errors from wireguard-go arrive
@@ -92,7 +92,7 @@ func portTaken(err error) bool {
 }
 
 func portError(port int, err error) error {
-	return fmt.Errorf("listen on UDP port %d: another program has it; end it, or set wireguard.port: %w", port, err)
+	return fmt.Errorf("listen on UDP port %d: another program uses the port; stop that program, or set wireguard.port: %w", port, err)
 }
 
 // handshakeKeepalive is an arbitrary non-zero keepalive interval. Enabling keepalives sends a
@@ -106,7 +106,7 @@ const handshakeKeepalive = 25 * time.Second
 func startHandshakes(name string, peers []Peer) (err error) {
 	client, err := wgctrl.New()
 	if err != nil {
-		return fmt.Errorf("open WireGuard: %w", err)
+		return fmt.Errorf("open a WireGuard client: %w", err)
 	}
 	defer func() { err = errors.Join(err, client.Close()) }()
 	var on, off wgtypes.Config
@@ -122,10 +122,10 @@ func startHandshakes(name string, peers []Peer) (err error) {
 		return nil
 	}
 	if err := client.ConfigureDevice(name, on); err != nil {
-		return fmt.Errorf("greet peers: %w", err)
+		return fmt.Errorf("start handshakes with peers: %w", err)
 	}
 	if err := client.ConfigureDevice(name, off); err != nil {
-		return fmt.Errorf("greet peers: %w", err)
+		return fmt.Errorf("start handshakes with peers: %w", err)
 	}
 	return nil
 }

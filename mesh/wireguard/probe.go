@@ -42,9 +42,9 @@ type Finding struct {
 func (f *Finding) Problem(mtu int) string {
 	switch {
 	case f.Lost:
-		return f.Name + ": no packet comes back over the mesh (is WireGuard's UDP port let through both ways?)"
+		return f.Name + ": no reply over the mesh; check that WireGuard's UDP port is open in both directions"
 	case f.MTU < mtu:
-		return fmt.Sprintf("%s: packets of %d bytes are lost, those of %d pass; set wireguard.mtu to %d on all nodes", f.Name, mtu, f.MTU, f.MTU)
+		return fmt.Sprintf("%s: packets of %d bytes are lost, but packets of %d bytes arrive; set wireguard.mtu to %d on all nodes", f.Name, mtu, f.MTU, f.MTU)
 	}
 	return ""
 }
@@ -188,7 +188,7 @@ func exchange(ctx context.Context, socket net.PacketConn, echoes []*echo) error 
 	}
 	x := &exchangeState{echoes: echoes, missing: len(echoes), all: make(chan struct{})}
 	if _, err := rand.Read(x.cookie[:]); err != nil {
-		return fmt.Errorf("make probes: %w", err)
+		return fmt.Errorf("generate a probe cookie: %w", err)
 	}
 	if err := socket.SetReadDeadline(time.Time{}); err != nil {
 		return fmt.Errorf("wait for probes: %w", err)
@@ -274,7 +274,7 @@ func (x *exchangeState) packet(index, attempt, size int) ([]byte, error) {
 	}}
 	packet, err := message.Marshal(nil)
 	if err != nil {
-		return nil, fmt.Errorf("make probe: %w", err)
+		return nil, fmt.Errorf("encode probe: %w", err)
 	}
 	return packet, nil
 }

@@ -118,7 +118,7 @@ func readRoutes(h *netlink.Handle, ours int) (map[netip.Prefix]string, error) {
 	for i := range all {
 		prefix, text := routeText(&all[i], ours)
 		if _, twice := routes[prefix]; twice {
-			text = "there twice"
+			text = "duplicate"
 		}
 		routes[prefix] = text
 	}
@@ -182,7 +182,7 @@ func routeText(r *netlink.Route, ours int) (netip.Prefix, string) {
 	case ours != 0 && r.LinkIndex == ours && r.Type == unix.RTN_UNICAST && r.Gw == nil && r.Scope == netlink.SCOPE_LINK:
 		return prefix, routeMesh + r.Src.String()
 	}
-	return prefix, "another way"
+	return prefix, "via another next hop"
 }
 
 func prefixOf(n *net.IPNet) netip.Prefix {
@@ -205,7 +205,7 @@ func readTunnel(client *wgctrl.Client, name string) (tunnel, error) {
 		return t, nil
 	}
 	if err != nil {
-		return t, fmt.Errorf("read WireGuard of %s: %w", name, err)
+		return t, fmt.Errorf("read the WireGuard configuration of %s: %w", name, err)
 	}
 	if device.PrivateKey != [32]byte{} {
 		t.key = Key(device.PublicKey)
@@ -225,7 +225,7 @@ func readTunnel(client *wgctrl.Client, name string) (tunnel, error) {
 // differences returns a human-readable line for each way in which got differs from n.
 func (n *network) differences(got *network) []string {
 	if got.index == 0 {
-		return []string{"interface " + n.name + " was gone"}
+		return []string{"interface " + n.name + " was missing"}
 	}
 	if got.kind != n.kind {
 		return []string{fmt.Sprintf("interface %s was of kind %s, not %s", n.name, got.kind, n.kind)}
@@ -250,7 +250,7 @@ func (n *network) differences(got *network) []string {
 	}
 	for _, a := range got.addresses {
 		if !slices.Contains(n.addresses, a) {
-			lines = append(lines, fmt.Sprintf("address %s of %s was there", a, n.name))
+			lines = append(lines, fmt.Sprintf("address %s was added to %s", a, n.name))
 		}
 	}
 	return append(lines, n.routeDifferences(got)...)
@@ -268,7 +268,7 @@ func (n *network) routeDifferences(got *network) []string {
 	}
 	for prefix := range got.routes {
 		if _, found := n.routes[prefix]; !found {
-			lines = append(lines, fmt.Sprintf("route %s was there", prefix))
+			lines = append(lines, fmt.Sprintf("route %s was added", prefix))
 		}
 	}
 	slices.Sort(lines)
@@ -279,7 +279,7 @@ func (n *network) routeDifferences(got *network) []string {
 func (t *tunnel) differences(got *tunnel) []string {
 	var lines []string
 	if got.key != t.key {
-		lines = append(lines, "the key was another")
+		lines = append(lines, "the key was changed")
 	}
 	if got.port != t.port {
 		lines = append(lines, fmt.Sprintf("the port was %d, not %d", got.port, t.port))
@@ -297,7 +297,7 @@ func (t *tunnel) differences(got *tunnel) []string {
 	}
 	for key := range got.peers {
 		if _, found := t.peers[key]; !found {
-			lines = append(lines, fmt.Sprintf("peer %s was there", key))
+			lines = append(lines, fmt.Sprintf("peer %s was added", key))
 		}
 	}
 	slices.Sort(lines)

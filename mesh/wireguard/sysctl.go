@@ -34,14 +34,14 @@ func readSetting(file string) (bool, error) {
 		return true, nil
 	}
 	if err != nil {
-		return false, fmt.Errorf("read setting: %w", err)
+		return false, fmt.Errorf("read sysctl: %w", err)
 	}
 	return strings.TrimSpace(string(data)) != "0", nil
 }
 
 func enableSetting(file string) error {
 	if err := os.WriteFile(file, []byte("1"), 0o644); err != nil {
-		return fmt.Errorf("change setting (is /proc/sys writable?): %w", err)
+		return fmt.Errorf("write sysctl (is /proc/sys writable?): %w", err)
 	}
 	return nil
 }

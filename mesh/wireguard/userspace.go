@@ -54,13 +54,13 @@ func (d *Device) startUserspace(ctx context.Context, name string, mtu int) (*use
 	wire, err := tun.CreateTUN(name, mtu)
 	switch {
 	case errors.Is(err, unix.EBUSY):
-		return nil, fmt.Errorf("make interface %s: another process works an interface of this name; end it, or set wireguard.interface: %w", name, err)
+		return nil, fmt.Errorf("create interface %s: another process uses an interface with this name; stop that process, or set wireguard.interface: %w", name, err)
 	case errors.Is(err, fs.ErrNotExist), errors.Is(err, unix.ENODEV), err != nil && strings.Contains(err.Error(), "does not exist"):
-		return nil, fmt.Errorf("make interface %s: the kernel has no tun devices (modprobe tun; in a container, give it /dev/net/tun): %w", name, err)
+		return nil, fmt.Errorf("create interface %s: the kernel has no TUN support (run modprobe tun; a container also needs /dev/net/tun): %w", name, err)
 	case errors.Is(err, unix.EPERM):
-		return nil, fmt.Errorf("make interface %s: the right CAP_NET_ADMIN is missing; run as root: %w", name, err)
+		return nil, fmt.Errorf("create interface %s: CAP_NET_ADMIN is required; run as root: %w", name, err)
 	case err != nil:
-		return nil, fmt.Errorf("make interface %s: %w", name, err)
+		return nil, fmt.Errorf("create interface %s: %w", name, err)
 	}
 	link, err := d.handle.LinkByName(name)
 	if err != nil {
@@ -120,10 +120,10 @@ func removeStaleSocket(ctx context.Context, name string) error {
 		}
 		return nil
 	case err != nil:
-		return fmt.Errorf("look at socket %s: %w", path, err)
+		return fmt.Errorf("connect to socket %s: %w", path, err)
 	}
 	defer c.Close()
-	return fmt.Errorf("socket %s belongs to %s: WireGuard's sockets are one set for the whole machine, in whatever network namespace; end that process, or set wireguard.interface", path, socketOwner(c))
+	return fmt.Errorf("socket %s belongs to %s, and all network namespaces share WireGuard's sockets: stop that process, or set wireguard.interface", path, socketOwner(c))
 }
 
 // socketOwner describes the process at the other end of a Unix socket.
@@ -164,11 +164,11 @@ func (u *userspace) serve() error {
 	}
 	listener, err := listenPrivately(path)
 	if err != nil {
-		return fmt.Errorf("listen for WireGuard's configuration: %w", err)
+		return fmt.Errorf("listen on the WireGuard control socket: %w", err)
 	}
 	if u.inode, err = inodeOf(path); err != nil {
 		listener.Close()
-		return fmt.Errorf("listen for WireGuard's configuration: %w", err)
+		return fmt.Errorf("listen on the WireGuard control socket: %w", err)
 	}
 	u.listener = listener
 	u.tasks.Go(func() { u.accept(listener) })
@@ -206,7 +206,7 @@ func listenPrivately(path string) (*net.UnixListener, error) {
 func inodeOf(path string) (uint64, error) {
 	var st unix.Stat_t
 	if err := unix.Lstat(path, &st); err != nil {
-		return 0, fmt.Errorf("look at %s: %w", path, err)
+		return 0, fmt.Errorf("stat %s: %w", path, err)
 	}
 	return st.Ino, nil
 }

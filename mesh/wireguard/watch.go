@@ -44,7 +44,7 @@ func (d *Device) Watch(ctx context.Context, changed func()) error {
 	}
 	defer socket.Close()
 	if err := socket.SetReceiveBufferSize(watchBuffer, true); err != nil {
-		d.logger.Warn("the mesh's event buffer is small: the right CAP_NET_ADMIN is missing", "error", err)
+		d.logger.Warn("cannot enlarge the netlink event buffer; CAP_NET_ADMIN is required", "error", err)
 	}
 	events := make(chan struct{}, 1)
 	failed := make(chan error, 1)
@@ -159,7 +159,7 @@ func (d *Device) checkDrift(changed func()) {
 	lines, err := d.compare()
 	d.mu.Unlock()
 	if err != nil {
-		d.logger.Warn("the mesh interface could not be compared; it is set again", "error", err)
+		d.logger.Warn("cannot check the mesh interface for drift; reapplying its configuration", "error", err)
 	}
 	if err != nil || len(lines) > 0 {
 		changed()

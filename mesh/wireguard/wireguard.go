@@ -80,17 +80,17 @@ const (
 func (c *Config) validate() error {
 	switch {
 	case c.Interface == "" || len(c.Interface) > maxName || strings.ContainsAny(c.Interface, "/ \t\n") || c.Interface == "." || c.Interface == "..":
-		return fmt.Errorf("interface name %q: 1 to %d bytes without blanks and slashes are wanted (wireguard.interface)", c.Interface, maxName)
+		return fmt.Errorf("interface name %q must be 1 to %d bytes without spaces or slashes (wireguard.interface)", c.Interface, maxName)
 	case c.Mode != "" && c.Mode != Auto && c.Mode != Kernel && c.Mode != Userspace:
-		return fmt.Errorf("mode %q: one of auto, kernel, userspace is wanted (wireguard.mode)", c.Mode)
+		return fmt.Errorf("mode %q must be auto, kernel or userspace (wireguard.mode)", c.Mode)
 	case c.PrivateKey == Key{}:
 		return errors.New("no private key")
 	case c.Port < 1 || c.Port > 65535:
-		return fmt.Errorf("port %d: 1 to 65535 is wanted (wireguard.port)", c.Port)
+		return fmt.Errorf("port %d must be between 1 and 65535 (wireguard.port)", c.Port)
 	case !c.Address.Is4():
 		return fmt.Errorf("mesh address %q is not an IPv4 address", c.Address)
 	case c.MTU != 0 && (c.MTU < minMTU || c.MTU > maxMTU):
-		return fmt.Errorf("mtu %d: 0 or %d to %d is wanted (wireguard.mtu)", c.MTU, minMTU, maxMTU)
+		return fmt.Errorf("mtu %d must be 0, or between %d and %d (wireguard.mtu)", c.MTU, minMTU, maxMTU)
 	case c.Pool.IsValid() && !c.Pool.Addr().Is4():
 		return fmt.Errorf("pool %s is not IPv4", c.Pool)
 	}
@@ -111,7 +111,7 @@ func (c *Config) validatePeers() error {
 		}
 		names[p.PublicKey] = p.Name
 		if p.Keepalive < 0 || p.Keepalive > 65535*time.Second || p.Keepalive%time.Second != 0 {
-			return fmt.Errorf("peer %s: keepalive %s: whole seconds up to 65535 are wanted", p.Name, p.Keepalive)
+			return fmt.Errorf("peer %s: keepalive %s must be a whole number of seconds up to 65535", p.Name, p.Keepalive)
 		}
 		for _, prefix := range p.Allowed {
 			if !prefix.IsValid() || !prefix.Addr().Is4() || prefix.Masked() != prefix {
@@ -135,7 +135,7 @@ func (c *Config) validatePeers() error {
 			continue
 		}
 		if open.peer != o.peer {
-			return fmt.Errorf("peers %s and %s both have addresses of %s", c.Peers[open.peer].Name, c.Peers[o.peer].Name, o.prefix)
+			return fmt.Errorf("the allowed IPs of peers %s and %s overlap at %s", c.Peers[open.peer].Name, c.Peers[o.peer].Name, o.prefix)
 		}
 	}
 	return nil
