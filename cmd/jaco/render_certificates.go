@@ -11,7 +11,7 @@ import (
 // renderCertificates prints the certificates of the routes' domains.
 func renderCertificates(out io.Writer, status *cluster.Status, _ bool) error {
 	if len(status.Certificates) == 0 {
-		_, err := fmt.Fprintln(out, "No certificate: no route has one (docs/ingress.md).")
+		_, err := fmt.Fprintln(out, "No certificate: no route has one (docs/certificates.md).")
 		return err
 	}
 	t := newTable(out, "DOMAIN", "STATE", "EXPIRES", "ISSUER", "REASON")
