@@ -20,15 +20,15 @@ func checkEngine(ctx context.Context, host *Host, node *Node) []Finding {
 	e, err := host.Engine(ctx, node.Engine)
 	switch {
 	case errors.Is(err, fs.ErrNotExist) && !engineInstalled(host):
-		return newFindings(check, Fault, "apt-get install docker.io", "there is no Docker Engine on this machine; install one, on Debian and Ubuntu with")
+		return newFindings(check, Fault, "apt-get install docker.io", "Docker Engine is not installed; on Debian and Ubuntu, run")
 	case errors.Is(err, fs.ErrPermission):
-		return newFindings(check, Fault, "", "%s may not be opened by this user: run this as root", node.Engine)
+		return newFindings(check, Fault, "", "permission denied for the Docker socket %s: run this as root", node.Engine)
 	case err != nil:
-		return newFindings(check, Fault, "systemctl enable --now docker", "the engine does not answer at %s (%v); start it", node.Engine, err)
+		return newFindings(check, Fault, "systemctl enable --now docker", "Docker Engine does not respond at %s (%v); to start it, run", node.Engine, err)
 	case engineTooOld(e.Version):
-		return newFindings(check, Fault, "", "Docker Engine %s is older than %d.%d: install a newer one", e.Version, engineMajor, engineMinor)
+		return newFindings(check, Fault, "", "Docker Engine %s is older than %d.%d: install a newer version", e.Version, engineMajor, engineMinor)
 	}
-	all := newFindings(check, OK, "", "Docker Engine %s answers at %s", e.Version, node.Engine)
+	all := newFindings(check, OK, "", "Docker Engine %s is running at %s", e.Version, node.Engine)
 	if e.LiveRestore || e.Swarm.LocalNodeState == "active" { // swarm mode is incompatible with live-restore
 		return all
 	}
@@ -36,10 +36,10 @@ func checkEngine(ctx context.Context, host *Host, node *Node) []Finding {
 	text, err := fs.ReadFile(host.Files, strings.TrimPrefix(file, "/"))
 	if err == nil && strings.TrimSpace(string(text)) != "" {
 		return append(all, newFindings(check, Warning, "systemctl reload docker",
-			`a restart of the engine stops all containers, as live-restore is off; add "live-restore": true to %s, and run`, file)...)
+			`restarting Docker will stop all containers, because live-restore is off; add "live-restore": true to %s, and run`, file)...)
 	}
 	return append(all, newFindings(check, Warning, `echo '{"live-restore": true}' > `+file+` && systemctl reload docker`,
-		"a restart of the engine stops all containers, as live-restore is off; run")...)
+		"restarting Docker will stop all containers, because live-restore is off; run")...)
 }
 
 // engineInstalled reports whether dockerd exists in one of its usual locations.

@@ -41,12 +41,12 @@ func blockedPortFindings(name string, node *Node, open portAllowed, command func
 		for _, port := range ports[from] {
 			texts = append(texts, portSpec(port))
 		}
-		finding := newFindings("firewall", Warning, command(ports[from]), "%s is active and does not let %s in at %s; run", name, from, strings.Join(texts, ", "))
+		finding := newFindings("firewall", Warning, command(ports[from]), "%s blocks connections from %s to %s; run", name, from, strings.Join(texts, ", "))
 		finding[0].Others = from == OtherNodes
 		all = append(all, finding...)
 	}
 	if len(all) == 0 {
-		return newFindings("firewall", OK, "", "%s is active and lets in what the node needs", name)
+		return newFindings("firewall", OK, "", "%s is active and allows the node's ports", name)
 	}
 	return all
 }
@@ -70,11 +70,11 @@ func checkUFW(host *Host, node *Node) []Finding {
 		return nil
 	}
 	if defaults, err := fs.ReadFile(host.Files, "etc/default/ufw"); err == nil && ufwAccepts.Match(defaults) {
-		return newFindings("firewall", OK, "", "ufw is active and lets in whatever no rule denies")
+		return newFindings("firewall", OK, "", "ufw is active and allows incoming connections by default")
 	}
 	rules, err := fs.ReadFile(host.Files, "etc/ufw/user.rules")
 	if err != nil {
-		return newFindings("firewall", Warning, "ufw status", "ufw is active, and its rules cannot be read (%v); look at them with", err)
+		return newFindings("firewall", Warning, "ufw status", "ufw is active, but its rules cannot be read (%v); to check them, run", err)
 	}
 	tuples := ufwTuple.FindAllStringSubmatch(string(rules), -1)
 	open := func(port Port) bool {
@@ -130,7 +130,7 @@ func checkFirewalld(ctx context.Context, host *Host, node *Node) []Finding {
 	}
 	zone, err := host.Command(ctx, "firewall-cmd", "--list-all")
 	if err != nil {
-		return newFindings("firewall", Warning, "firewall-cmd --list-all", "firewalld is active, and does not say what it lets in (%v); see", err)
+		return newFindings("firewall", Warning, "firewall-cmd --list-all", "firewalld is active, but its rules cannot be listed (%v); to check them, run", err)
 	}
 	fields := map[string]string{}
 	for line := range strings.Lines(zone) {

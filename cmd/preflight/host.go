@@ -50,19 +50,19 @@ func queryEngine(ctx context.Context, address string) (Engine, error) {
 	defer transport.CloseIdleConnections()
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://engine/info", nil)
 	if err != nil {
-		return Engine{}, fmt.Errorf("ask the engine: %w", err)
+		return Engine{}, fmt.Errorf("query Docker Engine: %w", err)
 	}
 	response, err := (&http.Client{Transport: transport}).Do(request)
 	if err != nil {
-		return Engine{}, fmt.Errorf("ask the engine: %w", err)
+		return Engine{}, fmt.Errorf("query Docker Engine: %w", err)
 	}
 	defer response.Body.Close()
 	var engine Engine
 	if response.StatusCode != http.StatusOK {
-		return engine, fmt.Errorf("ask the engine: it answers %s", response.Status)
+		return engine, fmt.Errorf("query Docker Engine: unexpected status %s", response.Status)
 	}
 	if err := json.NewDecoder(response.Body).Decode(&engine); err != nil {
-		return engine, fmt.Errorf("ask the engine: %w", err)
+		return engine, fmt.Errorf("query Docker Engine: %w", err)
 	}
 	return engine, nil
 }
@@ -72,7 +72,7 @@ func queryEngine(ctx context.Context, address string) (Engine, error) {
 func clockSynced() (bool, error) {
 	var state unix.Timex
 	if _, err := unix.Adjtimex(&state); err != nil {
-		return false, fmt.Errorf("ask the kernel for its clock: %w", err)
+		return false, fmt.Errorf("read the kernel's clock status: %w", err)
 	}
 	return state.Status&unix.STA_UNSYNC == 0, nil
 }

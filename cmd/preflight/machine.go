@@ -25,7 +25,7 @@ func checkRights(_ context.Context, host *Host, _ *Node) []Finding {
 	const check = "rights"
 	status, err := fs.ReadFile(host.Files, "proc/self/status")
 	if err != nil {
-		return newFindings(check, Warning, "", "not known: %v", err)
+		return newFindings(check, Warning, "", "cannot read the privileges of this process: %v", err)
 	}
 	fields := map[string][]string{}
 	for line := range strings.Lines(string(status)) {
@@ -34,7 +34,7 @@ func checkRights(_ context.Context, host *Host, _ *Node) []Finding {
 		}
 	}
 	if uid := fields["Uid"]; len(uid) > 1 && uid[1] != "0" {
-		return newFindings(check, Fault, "sudo jaco bootstrap check", "jacod runs as root, and this is user %s, who does not see everything either; run", uid[1])
+		return newFindings(check, Fault, "sudo jaco bootstrap check", "jacod and this check need root, but the current user ID is %s; run", uid[1])
 	}
 	var missing []string
 	if effective := fields["CapEff"]; len(effective) == 1 {
@@ -46,9 +46,9 @@ func checkRights(_ context.Context, host *Host, _ *Node) []Finding {
 		}
 	}
 	if len(missing) > 0 {
-		return newFindings(check, Warning, "", "root has no %s here, which the network of containers needs: run jacod edge on the machine itself, or in a container with --privileged", strings.Join(missing, ", "))
+		return newFindings(check, Warning, "", "container networking needs the missing capabilities %s: run jacod edge directly on the host, or in a container with --privileged", strings.Join(missing, ", "))
 	}
-	return newFindings(check, OK, "", "root, with the capabilities that a node needs")
+	return newFindings(check, OK, "", "running as root with the required capabilities")
 }
 
 // checkData checks that this version can read the data directory.
@@ -56,7 +56,7 @@ func checkData(_ context.Context, _ *Host, node *Node) []Finding {
 	if node.Data != nil {
 		return newFindings("data", Fault, "", "%v", node.Data)
 	}
-	return newFindings("data", OK, "", "this version can work with %s", node.DataDir)
+	return newFindings("data", OK, "", "the data directory %s is compatible with this version", node.DataDir)
 }
 
 // checkAddress checks the address at which other nodes reach this node.
@@ -64,14 +64,14 @@ func checkAddress(_ context.Context, _ *Host, node *Node) []Finding {
 	const check = "address"
 	if node.Known.IsValid() {
 		if !node.Here {
-			return newFindings(check, Fault, "", "the cluster knows this node by %s, and no interface has that address: give it back to the machine, or replace the node (docs/operations.md)", node.Known)
+			return newFindings(check, Fault, "", "the cluster knows this node by %s, but no interface has that address: restore the address, or replace the node (docs/operations.md)", node.Known)
 		}
-		return newFindings(check, OK, "", "other nodes reach this one at %s", node.Known)
+		return newFindings(check, OK, "", "other nodes reach this node at %s", node.Known)
 	}
 	if node.AddressProblem != nil {
 		return newFindings(check, Fault, "", "%v", node.AddressProblem)
 	}
-	return newFindings(check, OK, "", "other nodes are to reach this one at %s; set advertise_address in %s for another", node.Address, node.ConfigFile)
+	return newFindings(check, OK, "", "this node will advertise %s; to use another address, set advertise_address in %s", node.Address, node.ConfigFile)
 }
 
 // pools are the candidates that FreePool tries, in order.
@@ -94,16 +94,16 @@ func checkPool(_ context.Context, host *Host, node *Node) []Finding {
 	const check = "pool"
 	conflicts, err := host.Routes(node.Pool)
 	if err != nil {
-		return newFindings(check, Warning, "", "the routes of this machine are not known: %v", err)
+		return newFindings(check, Warning, "", "cannot list this machine's routes: %v", err)
 	}
 	if len(conflicts) == 0 {
-		return newFindings(check, OK, "", "containers get addresses of %s, which nothing else here uses", node.Pool)
+		return newFindings(check, OK, "", "the container address pool %s overlaps no route on this machine", node.Pool)
 	}
-	text := "the addresses of containers, " + node.Pool.String() + ", are used here otherwise: " + strings.Join(conflicts, ", ")
+	text := "the container address pool " + node.Pool.String() + " overlaps existing routes: " + strings.Join(conflicts, ", ")
 	if free, ok := FreePool(host.Routes); ok && !node.Fixed {
-		return newFindings(check, Warning, "jaco bootstrap init --pool "+free.String(), "%s; init takes a free pool by itself, which is", text)
+		return newFindings(check, Warning, "jaco bootstrap init --pool "+free.String(), "%s; init will pick a free pool automatically, equivalent to", text)
 	}
-	return newFindings(check, Fault, "", "%s; take these routes away, or form the cluster with another --pool", text)
+	return newFindings(check, Fault, "", "%s; remove these routes, or create the cluster with another --pool", text)
 }
 
 // checkClock checks that the clock is synchronized, because claims are verified against it.
@@ -111,11 +111,11 @@ func checkClock(_ context.Context, host *Host, _ *Node) []Finding {
 	const check = "clock"
 	switch synced, err := host.ClockSynced(); {
 	case err != nil:
-		return newFindings(check, Warning, "", "not known whether something keeps the clock right: %v", err)
+		return newFindings(check, Warning, "", "cannot tell whether the clock is synchronized: %v", err)
 	case !synced:
-		return newFindings(check, Warning, "timedatectl set-ntp true", "nothing keeps this machine's clock right, and a node that is 5 minutes off refuses honest commits; run")
+		return newFindings(check, Warning, "timedatectl set-ntp true", "the clock is not synchronized, and a node whose clock is 5 minutes off refuses valid commits; run")
 	}
-	return newFindings(check, OK, "", "synchronised")
+	return newFindings(check, OK, "", "synchronized")
 }
 
 // checkPorts checks that no other process uses the node's ports.
@@ -140,14 +140,14 @@ func checkPorts(_ context.Context, host *Host, node *Node) []Finding {
 			free = append(free, name) // used by this node itself
 			continue
 		}
-		text := name + ": address already in use by " + cmp.Or(owner, "another process (as root, ss -tulnp says which)") + ", and " + port.For + " needs it: stop that one"
+		text := name + ": address already in use by " + cmp.Or(owner, "another process (find it with sudo ss -tulnp)") + ", but needed for " + port.For + ": stop that process"
 		if port.Setting != "" {
 			text += ", or set " + port.Setting + " in " + node.ConfigFile
 		}
 		all = append(all, newFindings(check, port.Need, "", "%s", text)...)
 	}
 	if len(free) > 0 {
-		all = append(all, newFindings(check, OK, "", "free, or this node's own: %s", strings.Join(free, ", "))...)
+		all = append(all, newFindings(check, OK, "", "free or already used by this node: %s", strings.Join(free, ", "))...)
 	}
 	return all
 }

@@ -91,16 +91,16 @@ func TestFindings(t *testing.T) {
 		change func(*Host, *Node)
 		want   string // one "level check: text: command" per line; … matches anything
 	}{
-		{"not root", put("proc/self/status", "Uid:\t1000\t1000\t1000\t1000\n"), "error rights: …user 1000…: sudo jaco bootstrap check"},
-		{"root of a container", put("proc/self/status", "Uid:\t0\t0\t0\t0\nCapEff:\t00000000a80425fb\n"), "warning rights: root has no CAP_NET_ADMIN, CAP_SYS_PTRACE, CAP_SYS_ADMIN here…"},
+		{"not root", put("proc/self/status", "Uid:\t1000\t1000\t1000\t1000\n"), "error rights: …user ID is 1000…: sudo jaco bootstrap check"},
+		{"root of a container", put("proc/self/status", "Uid:\t0\t0\t0\t0\nCapEff:\t00000000a80425fb\n"), "warning rights: container networking needs the missing capabilities CAP_NET_ADMIN, CAP_SYS_PTRACE, CAP_SYS_ADMIN:…"},
 		{"newer data", func(_ *Host, n *Node) { n.Data = errors.New("written by jacod v9") }, "error data: written by jacod v9"},
 
-		{"no engine", withEngine(Engine{}, fs.ErrNotExist), "error engine: there is no Docker Engine…: apt-get install docker.io"},
-		{"engine is down", func(h *Host, n *Node) { withEngine(Engine{}, fs.ErrNotExist)(h, n); put("usr/sbin/dockerd", "")(h, n) }, "error engine: the engine does not answer…: systemctl enable --now docker"},
-		{"engine of others", withEngine(Engine{}, fs.ErrPermission), "error engine: …run this as root"},
+		{"no engine", withEngine(Engine{}, fs.ErrNotExist), "error engine: Docker Engine is not installed…: apt-get install docker.io"},
+		{"engine is down", func(h *Host, n *Node) { withEngine(Engine{}, fs.ErrNotExist)(h, n); put("usr/sbin/dockerd", "")(h, n) }, "error engine: Docker Engine does not respond…: systemctl enable --now docker"},
+		{"no permission for the engine", withEngine(Engine{}, fs.ErrPermission), "error engine: …run this as root"},
 		{"old engine", withEngine(Engine{Version: "19.03.15", LiveRestore: true}, nil), "error engine: Docker Engine 19.03.15 is older than 20.10…"},
 		{"live-restore is off", withEngine(Engine{Version: "20.10.24+dfsg1"}, nil), `warning engine: …live-restore is off; run: echo '{"live-restore": true}' > /etc/docker/daemon.json && systemctl reload docker`},
-		{"other settings are there", func(h *Host, n *Node) {
+		{"daemon.json has other settings", func(h *Host, n *Node) {
 			withEngine(Engine{Version: "20.10.24"}, nil)(h, n)
 			put("etc/docker/daemon.json", `{"log-driver": "journald"}`)(h, n)
 		}, `warning engine: …add "live-restore": true to /etc/docker/daemon.json, and run: systemctl reload docker`},
@@ -108,8 +108,8 @@ func TestFindings(t *testing.T) {
 		{"control port is taken", func(h *Host, n *Node) {
 			put("proc/net/tcp", tcpHead+socketLine("00000000:1B58", "0A", "77"), "proc/312/comm", "nc\n")(h, n)
 			h.Files.(fstest.MapFS)["proc/312/fd/3"] = &fstest.MapFile{Mode: fs.ModeSymlink, Data: []byte("socket:[77]")}
-		}, "error port: tcp 0.0.0.0:7000: address already in use by nc, and the cluster needs it: stop that one, or set listen in /etc/jaco/jacod.yaml"},
-		{"taken on IPv6 too", put("proc/net/tcp6", tcpHead+socketLine("00000000000000000000000000000000:0050", "0A", "78")), "warning port: tcp 0.0.0.0:80: address already in use by another process…the ingress needs it: stop that one"},
+		}, "error port: tcp 0.0.0.0:7000: address already in use by nc, but needed for the cluster: stop that process, or set listen in /etc/jaco/jacod.yaml"},
+		{"taken on IPv6 too", put("proc/net/tcp6", tcpHead+socketLine("00000000000000000000000000000000:0050", "0A", "78")), "warning port: tcp 0.0.0.0:80: address already in use by another process…needed for the ingress: stop that process"},
 		{"another address has the port", put("proc/net/tcp", tcpHead+socketLine("0200007F:1BA8", "0A", "79")), ""},
 		{"a connection is no listener", put("proc/net/tcp", tcpHead+socketLine("0100007F:1BA8", "01", "79")), ""},
 		{"jacod runs", func(h *Host, n *Node) {
@@ -124,24 +124,24 @@ func TestFindings(t *testing.T) {
 		{"another WireGuard", put("proc/net/udp", tcpHead+socketLine("00000000:CA6C", "07", "0")), "error port: udp 0.0.0.0:51820: …set wireguard.port…"},
 
 		{"no address", func(_ *Host, n *Node) { n.AddressProblem = errors.New("set advertise_address") }, "error address: set advertise_address"},
-		{"the address went", func(_ *Host, n *Node) { n.Known = netip.MustParseAddr("10.0.0.9") }, "error address: the cluster knows this node by 10.0.0.9, and no interface has that address…"},
-		{"routes in the pool", func(h *Host, _ *Node) { h.Routes = routesTo("10.64.0.0/16 via eth0", "10.130.0.0/24 via eth1") }, "warning pool: …10.64.0.0/16 via eth0; init takes a free pool…: jaco bootstrap init --pool 10.192.0.0/10"},
-		{"routes in the cluster's pool", func(h *Host, n *Node) { h.Routes, n.Fixed = routesTo("10.64.0.0/16 via eth0"), true }, "error pool: …10.64.0.0/16 via eth0; take these routes away…"},
+		{"the address is gone", func(_ *Host, n *Node) { n.Known = netip.MustParseAddr("10.0.0.9") }, "error address: the cluster knows this node by 10.0.0.9, but no interface has that address…"},
+		{"routes in the pool", func(h *Host, _ *Node) { h.Routes = routesTo("10.64.0.0/16 via eth0", "10.130.0.0/24 via eth1") }, "warning pool: …10.64.0.0/16 via eth0; init will pick a free pool…: jaco bootstrap init --pool 10.192.0.0/10"},
+		{"routes in the cluster's pool", func(h *Host, n *Node) { h.Routes, n.Fixed = routesTo("10.64.0.0/16 via eth0"), true }, "error pool: …10.64.0.0/16 via eth0; remove these routes…"},
 		{"clock", func(h *Host, _ *Node) { h.ClockSynced = func() (bool, error) { return false, nil } }, "warning clock: …: timedatectl set-ntp true"},
 
 		{"no member there", toServer(Server{Problem: errors.New("10.0.0.1:7000: does not answer")}), "error server: 10.0.0.1:7000: does not answer"},
 		{"a member, without a token", toServer(Server{}), ""},
 		{"both ways", toServer(Server{Asked: true, Seen: "10.0.0.5", Behind: time.Second}), ""},
-		{"no way back", toServer(Server{Asked: true, Seen: "10.0.0.5", Unreached: "i/o timeout"}), "error server: 10.0.0.1:7000 does not reach the control port of this machine at 10.0.0.5 (i/o timeout)…"},
-		{"seen by another address", toServer(Server{Asked: true, Seen: "10.9.0.1"}), "warning server: …as 10.9.0.1, and the node is to advertise 10.0.0.5…"},
+		{"no way back", toServer(Server{Asked: true, Seen: "10.0.0.5", Unreached: "i/o timeout"}), "error server: 10.0.0.1:7000 cannot reach this machine's control port at 10.0.0.5 (i/o timeout)…"},
+		{"seen by another address", toServer(Server{Asked: true, Seen: "10.9.0.1"}), "warning server: …as 10.9.0.1, but the node will advertise 10.0.0.5…"},
 		{"an older member", toServer(Server{Asked: true}), "warning server: …too old…"},
-		{"clocks apart", toServer(Server{Asked: true, Seen: "10.0.0.5", Behind: -20 * time.Second}), "warning clock: this machine's clock is 20s ahead of that of…: timedatectl set-ntp true"},
-		{"clocks far apart", toServer(Server{Asked: true, Seen: "10.0.0.5", Behind: time.Hour}), "error clock: this machine's clock is 1h0m0s behind that of…"},
+		{"clocks apart", toServer(Server{Asked: true, Seen: "10.0.0.5", Behind: -20 * time.Second}), "warning clock: this machine's clock is 20s ahead of the clock of…: timedatectl set-ntp true"},
+		{"clocks far apart", toServer(Server{Asked: true, Seen: "10.0.0.5", Behind: time.Hour}), "error clock: this machine's clock is 1h0m0s behind the clock of…"},
 
 		{"ufw is off", put("etc/ufw/ufw.conf", "ENABLED=no\n", "etc/ufw/user.rules", ""), ""},
 		{"ufw", put("etc/ufw/ufw.conf", "ENABLED=yes\n", "etc/ufw/user.rules", tuple+"tcp 22 0.0.0.0/0 any 0.0.0.0/0 OpenSSH - in\n"),
-			"warning firewall: ufw is active and does not let other nodes in at 7000/tcp, 51820/udp; run: ufw allow 7000/tcp && ufw allow 51820/udp\n" +
-				"warning firewall: ufw is active and does not let clients in at 80/tcp; run: ufw allow 80/tcp"},
+			"warning firewall: ufw blocks connections from other nodes to 7000/tcp, 51820/udp; run: ufw allow 7000/tcp && ufw allow 51820/udp\n" +
+				"warning firewall: ufw blocks connections from clients to 80/tcp; run: ufw allow 80/tcp"},
 		{"ufw lets them in", put("etc/ufw/ufw.conf", "ENABLED=yes\n", "etc/ufw/user.rules",
 			tuple+"any 7000 0.0.0.0/0 any 10.0.0.0/8 in\n"+tuple+"udp 51000:52000 0.0.0.0/0 any 0.0.0.0/0 in_eth0 comment=6d657368\n### tuple ### limit tcp 80,443 0.0.0.0/0 any 0.0.0.0/0 in\n"), ""},
 		{"ufw forwards, and denies", put("etc/ufw/ufw.conf", "ENABLED=yes\n", "etc/ufw/user.rules",
@@ -149,7 +149,7 @@ func TestFindings(t *testing.T) {
 			"warning firewall: ufw …51820/udp; run: ufw allow 51820/udp"},
 		{"ufw accepts by default", put("etc/ufw/ufw.conf", "ENABLED=yes\n", "etc/default/ufw", "DEFAULT_INPUT_POLICY=\"ACCEPT\"\n"), ""},
 		{"firewalld", withFirewalld("  services: ssh http\n  ports: 7000/tcp\n"),
-			"warning firewall: firewalld is active and does not let other nodes in at 51820/udp; run: firewall-cmd --permanent --add-port=51820/udp && firewall-cmd --reload"},
+			"warning firewall: firewalld blocks connections from other nodes to 51820/udp; run: firewall-cmd --permanent --add-port=51820/udp && firewall-cmd --reload"},
 		{"firewalld lets them in", withFirewalld("  target: default\n  ports: 7000/tcp 50000-60000/udp 80/tcp\n"), ""},
 	} {
 		t.Run(test.name, func(t *testing.T) {
@@ -212,13 +212,13 @@ func withFirewalld(zone string) func(*Host, *Node) {
 func TestForOthers(t *testing.T) {
 	host, node := goodHost()
 	if text := ForOthers(Run(t.Context(), host, node)); text != "" {
-		t.Errorf("of a good machine: %s", text)
+		t.Errorf("findings for a good machine: %s", text)
 	}
 	host.Files.(fstest.MapFS)["etc/ufw/ufw.conf"], host.Files.(fstest.MapFS)["etc/ufw/user.rules"] = file("ENABLED=yes\n"), file("")
 	host.Engine = func(context.Context, string) (Engine, error) { return Engine{}, fs.ErrPermission }
 	host.ClockSynced = func() (bool, error) { return false, nil }
 	node.Data = errors.New("written by jacod v9")
-	const want = "written by jacod v9; ufw is active and does not let other nodes in at 7000/tcp, 51820/udp; run: ufw allow 7000/tcp && ufw allow 51820/udp"
+	const want = "written by jacod v9; ufw blocks connections from other nodes to 7000/tcp, 51820/udp; run: ufw allow 7000/tcp && ufw allow 51820/udp"
 	if text := ForOthers(Run(t.Context(), host, node)); text != want {
 		t.Errorf("have %s\nwant %s", text, want)
 	}

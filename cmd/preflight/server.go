@@ -24,9 +24,9 @@ func checkServer(_ context.Context, _ *Host, node *Node) []Finding {
 		return newFindings(check, Fault, "", "%v", s.Problem)
 	}
 	if !s.Asked {
-		return newFindings(check, OK, "", "%s answers; with --token-file it is asked for the way back and for its clock", s.Address)
+		return newFindings(check, OK, "", "%s is reachable; add --token-file to also check its clock and the connection back to this machine", s.Address)
 	}
-	all := newFindings(check, OK, "", "%s answers", s.Address)
+	all := newFindings(check, OK, "", "%s is reachable", s.Address)
 	off := s.Behind.Abs().Round(time.Second)
 	how := "behind"
 	if s.Behind < 0 {
@@ -34,18 +34,18 @@ func checkServer(_ context.Context, _ *Host, node *Node) []Finding {
 	}
 	switch {
 	case off >= clockFault:
-		all = append(all, newFindings("clock", Fault, "timedatectl set-ntp true", "this machine's clock is %s %s that of %s, and the node would refuse honest commits; set it right, or run", off, how, s.Address)...)
+		all = append(all, newFindings("clock", Fault, "timedatectl set-ntp true", "this machine's clock is %s %s the clock of %s, so the node would refuse valid commits; correct it, or run", off, how, s.Address)...)
 	case off >= clockWarning:
-		all = append(all, newFindings("clock", Warning, "timedatectl set-ntp true", "this machine's clock is %s %s that of %s; run", off, how, s.Address)...)
+		all = append(all, newFindings("clock", Warning, "timedatectl set-ntp true", "this machine's clock is %s %s the clock of %s; run", off, how, s.Address)...)
 	}
 	switch {
 	case s.Seen == "":
-		return append(all, newFindings(check, Warning, "", "%s is too old to say whether it reaches this machine", s.Address)...)
+		return append(all, newFindings(check, Warning, "", "the jacod at %s is too old to test the connection back to this machine", s.Address)...)
 	case s.Unreached != "":
-		return append(all, newFindings(check, Fault, "", "%s does not reach the control port of this machine at %s (%s): open it in the firewalls between the two", s.Address, s.Seen, s.Unreached)...)
+		return append(all, newFindings(check, Fault, "", "%s cannot reach this machine's control port at %s (%s): open the port in all firewalls between them", s.Address, s.Seen, s.Unreached)...)
 	case s.Seen != node.Address.String():
-		return append(all, newFindings(check, Warning, "", "%s sees this machine as %s, and the node is to advertise %s: check that the other nodes reach that, or set advertise_address in %s",
+		return append(all, newFindings(check, Warning, "", "%s sees this machine as %s, but the node will advertise %s: check that other nodes can reach that address, or set advertise_address in %s",
 			s.Address, s.Seen, node.Address, node.ConfigFile)...)
 	}
-	return append(all, newFindings(check, OK, "", "%s reaches this machine at %s", s.Address, s.Seen)...)
+	return append(all, newFindings(check, OK, "", "%s can reach this machine at %s", s.Address, s.Seen)...)
 }
