@@ -11,7 +11,7 @@ import (
 var (
 	// ErrAway means that the backend was unreachable or did not respond. A write may or may not
 	// have been applied.
-	ErrAway = errors.New("the certificate storage does not answer")
+	ErrAway = errors.New("the certificate storage is unavailable")
 	// ErrHeld is returned by a non-blocking attempt to take a lock that is already held.
 	ErrHeld = errors.New("the lock is held")
 	// ErrLost is returned for a write whose protecting lock has passed to another node.

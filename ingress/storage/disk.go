@@ -67,23 +67,23 @@ const cacheFileVersion = 1
 // that it cannot parse.
 func OpenDisk(directory string, sealer Sealer, logger *slog.Logger) (*Disk, error) {
 	if err := os.Mkdir(directory, 0o700); err != nil && !errors.Is(err, fs.ErrExist) {
-		return nil, fmt.Errorf("keep certificates: %w", err)
+		return nil, fmt.Errorf("open the certificate cache: %w", err)
 	}
 	d := &Disk{directory: directory, sealer: sealer, logger: logger, entries: map[string]*cacheEntry{}}
 	files, err := os.ReadDir(directory)
 	if err != nil {
-		return nil, fmt.Errorf("keep certificates: %w", err)
+		return nil, fmt.Errorf("open the certificate cache: %w", err)
 	}
 	for _, file := range files {
 		path := filepath.Join(directory, file.Name())
 		content, err := readCacheFile(path)
 		if err == nil && file.Name() != cacheFileName(content.Key) {
-			err = errors.New("it has another file's content")
+			err = errors.New("the file name does not match its key")
 		}
 		if err != nil {
-			logger.Warn("a certificate that was kept cannot be read", "file", path, "error", err)
+			logger.Warn("removing an unreadable file from the certificate cache", "file", path, "error", err)
 			if err := os.RemoveAll(path); err != nil {
-				return nil, fmt.Errorf("keep certificates: %w", err)
+				return nil, fmt.Errorf("open the certificate cache: %w", err)
 			}
 			continue
 		}
@@ -109,7 +109,7 @@ func readCacheFile(path string) (*cacheFile, error) {
 		return nil, err
 	}
 	if content.Version > cacheFileVersion {
-		return nil, fmt.Errorf("it is of version %d, and this build reads %d", content.Version, cacheFileVersion)
+		return nil, fmt.Errorf("the file has version %d, but this build reads version %d", content.Version, cacheFileVersion)
 	}
 	return content, nil
 }
@@ -130,7 +130,7 @@ func (d *Disk) Keep(key string, value Value) {
 	content := &cacheFile{Version: cacheFileVersion, Key: key, Modified: value.Modified, Size: int64(len(value.Data))}
 	err := d.write(content, value.Data)
 	if err != nil {
-		d.logger.Warn("a certificate is not kept: without jacod it cannot be served after a restart", "key", key, "error", err)
+		d.logger.Warn("cannot cache a certificate; after a restart the edge will need jacod to serve it", "key", key, "error", err)
 		return
 	}
 	d.entries[key] = &cacheEntry{entry: content.entry(), sum: sum}
@@ -157,7 +157,7 @@ func (d *Disk) Forget(path string) {
 			continue
 		}
 		if err := os.Remove(filepath.Join(d.directory, cacheFileName(key))); err != nil && !errors.Is(err, fs.ErrNotExist) {
-			d.logger.Warn("a certificate that is not needed stays on disk, sealed", "key", key, "error", err)
+			d.logger.Warn("cannot remove an unused certificate from the encrypted cache", "key", key, "error", err)
 			continue
 		}
 		delete(d.entries, key)
@@ -177,7 +177,7 @@ func (d *Disk) Load(key string) (Value, error) {
 	}
 	data, err := d.sealer.Open(content.Key, content.Ciphertext)
 	if err != nil {
-		return Value{}, fmt.Errorf("%w: what was kept does not open: %w", fs.ErrNotExist, err)
+		return Value{}, fmt.Errorf("%w: decrypt the cached value: %w", fs.ErrNotExist, err)
 	}
 	return Value{Data: bytes.Clone(data), Modified: content.Modified}, nil
 }

@@ -46,7 +46,7 @@ func (s *Storage) Unlock(ctx context.Context, name string) error {
 	h := s.held[name]
 	s.mu.Unlock()
 	if h == nil {
-		return fmt.Errorf("unlock %s: it is not locked", name)
+		return fmt.Errorf("unlock %s: the lock is not held", name)
 	}
 	defer s.unlockLocal(name, h)
 	if h.token == 0 {

@@ -50,7 +50,7 @@ var (
 // tests.
 func New(backend Backend, cache Cache, random io.Reader, logger *slog.Logger, config Config) (*Storage, error) {
 	if config.Patience <= 0 || config.Prune <= 0 {
-		return nil, fmt.Errorf("certificate storage: patience %s, prune %s: both must be given", config.Patience, config.Prune)
+		return nil, fmt.Errorf("certificate storage: patience %s, prune %s: both must be positive", config.Patience, config.Prune)
 	}
 	return &Storage{config: config, backend: backend, cache: cache, random: random, logger: logger, held: map[string]*localLock{}}, nil
 }
@@ -59,7 +59,7 @@ func New(backend Backend, cache Cache, random io.Reader, logger *slog.Logger, co
 func (s *Storage) newRequestID() (RequestID, error) {
 	var id RequestID
 	if _, err := io.ReadFull(s.random, id[:]); err != nil {
-		return id, fmt.Errorf("certificate storage: draw a request: %w", err)
+		return id, fmt.Errorf("certificate storage: generate a request ID: %w", err)
 	}
 	return id, nil
 }
@@ -76,7 +76,7 @@ func (s *Storage) Load(ctx context.Context, key string) ([]byte, error) {
 	case ctx.Err() == nil:
 		kept, keptErr := s.cache.Load(key)
 		if keptErr == nil {
-			s.logger.Debug("certificate storage: the kept value is used", "key", key, "error", err)
+			s.logger.Debug("certificate storage: using the cached value", "key", key, "error", err)
 			return kept.Data, nil
 		}
 	}
@@ -172,7 +172,7 @@ func (s *Storage) prune(ctx context.Context) {
 	}
 	there, err := s.backend.List(ctx, "", true)
 	if err != nil {
-		s.logger.Debug("certificate storage: what is kept is not compared", "error", err)
+		s.logger.Debug("certificate storage: cannot prune the cache", "error", err)
 		return
 	}
 	known := make(map[string]bool, len(there))

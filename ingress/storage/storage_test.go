@@ -155,7 +155,7 @@ func Conform(t *testing.T, s certmagic.Storage) {
 		missing(key)
 	}
 	if got, err := s.Load(ctx, "acme/cab"); err != nil || len(got) == 0 {
-		t.Errorf("beside what was deleted: %q, %v", got, err)
+		t.Errorf("sibling of the deleted directory: %q, %v", got, err)
 	}
 }
 
@@ -173,7 +173,7 @@ func TestLockIsExclusive(t *testing.T) {
 						return
 					}
 					if inside.Add(1) != 1 {
-						t.Error("two hold one lock")
+						t.Error("two goroutines hold the same lock")
 					}
 					entered.Add(1)
 					inside.Add(-1)
@@ -210,7 +210,7 @@ func TestLockHonoursItsContext(t *testing.T) {
 		}
 	}
 	if err := two.Unlock(t.Context(), "l"); err == nil {
-		t.Error("unlocked what it does not hold")
+		t.Error("Unlock succeeded for a lock that is not held")
 	}
 	if err := one.Unlock(t.Context(), "l"); err != nil {
 		t.Fatal(err)
@@ -273,7 +273,7 @@ func TestChangeHappensOnce(t *testing.T) {
 		var waits sync.WaitGroup
 		waits.Go(func() {
 			if err := s.Store(t.Context(), "k", []byte("w")); err != nil {
-				t.Errorf("store while it was away for a moment: %v", err)
+				t.Errorf("store during a brief outage: %v", err)
 			}
 		})
 		synctest.Wait()
@@ -282,7 +282,7 @@ func TestChangeHappensOnce(t *testing.T) {
 		backend.set(func() { backend.away = true })
 		begun := time.Now()
 		if err := s.Store(t.Context(), "k", []byte("x")); !errors.Is(err, ErrAway) || time.Since(begun) != s.config.Patience {
-			t.Errorf("store while it is away: %v after %v", err, time.Since(begun))
+			t.Errorf("store during an outage: %v after %v", err, time.Since(begun))
 		}
 	})
 }
@@ -326,25 +326,25 @@ func TestReadsWhileBackendIsUnavailable(t *testing.T) {
 	}
 	s = newStorageWithCache(t, backend, newDisk(t, directory, sealer))
 	if got, err := s.Load(ctx, "c/i/d/d.key"); err != nil || string(got) != secret {
-		t.Errorf("load what was kept: %q, %v", got, err)
+		t.Errorf("load from the cache: %q, %v", got, err)
 	}
 	for _, key := range []string{"never-loaded", "c/i/e/e.crt"} {
 		if got, err := s.Load(ctx, key); !errors.Is(err, ErrAway) || errors.Is(err, fs.ErrNotExist) {
-			t.Errorf("load %s, which may be there: %q, %v", key, got, err)
+			t.Errorf("load %s, which is not cached: %q, %v", key, got, err)
 		}
 	}
 	if got, err := s.List(ctx, "c/i", false); err != nil || !slices.Equal(got, []string{"c/i/d"}) {
-		t.Errorf("list what was kept: %q, %v", got, err)
+		t.Errorf("list from the cache: %q, %v", got, err)
 	}
 	if info, err := s.Stat(ctx, "c/i/d/d.crt"); err != nil || info.Size != int64(len(secret)) || info.Modified.IsZero() || !s.Exists(ctx, "c/i/d") {
-		t.Errorf("stat what was kept: %+v, %v", info, err)
+		t.Errorf("stat from the cache: %+v, %v", info, err)
 	}
 	if _, err := os.Stat(filepath.Join(directory, "damaged")); !errors.Is(err, fs.ErrNotExist) {
 		t.Errorf("the damaged file: %v", err)
 	}
 	sealer.refuse.Store(true)
 	if got, err := s.Load(ctx, "c/i/d/d.key"); !errors.Is(err, ErrAway) {
-		t.Errorf("load what another key sealed: %q, %v", got, err)
+		t.Errorf("load a value encrypted with another key: %q, %v", got, err)
 	}
 }
 
