@@ -264,7 +264,7 @@ func (a *acmeEnv) wait(what string, holds func() bool) {
 		select {
 		case <-tick.C:
 		case <-a.ctx.Done():
-			a.t.Fatalf("waited for: %s", what)
+			a.t.Fatalf("timed out waiting for %s", what)
 		}
 	}
 }

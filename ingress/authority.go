@@ -99,7 +99,7 @@ func (s *Server) readPair(ctx context.Context, certificate, key string) (*x509.C
 			return nil, nil //nolint:nilnil // a missing pair is created
 		}
 		if err != nil {
-			return nil, fmt.Errorf("read the cluster's authority: %w", err)
+			return nil, fmt.Errorf("read the internal CA: %w", err)
 		}
 		parts[i] = value
 	}
@@ -125,20 +125,20 @@ func (s *Server) prepareAuthority(ctx context.Context, plan Plan) (unlock func()
 	defer cancel()
 	if err := s.options.Storage.Lock(waiting, authorityLock); err != nil {
 		if state.usable {
-			s.options.Log.Warn("the cluster's authority is renewed later", "error", err)
+			s.options.Log.Warn("cannot lock the internal CA; postponing its renewal", "error", err)
 			return nothing, nil
 		}
-		return nothing, fmt.Errorf("make the cluster's authority: %w", err)
+		return nothing, fmt.Errorf("lock the internal CA to create it: %w", err)
 	}
 	unlock = func() {
 		if err := s.options.Storage.Unlock(context.WithoutCancel(ctx), authorityLock); err != nil {
-			s.options.Log.Warn("the lock of the cluster's authority ends by itself", "error", err)
+			s.options.Log.Warn("cannot release the lock on the internal CA; it will expire", "error", err)
 		}
 	}
 	if state, err = s.readAuthority(ctx); err == nil { // another node may have renewed it meanwhile
 		for _, key := range state.remove {
 			if err = s.options.Storage.Delete(ctx, key); err != nil && !errors.Is(err, fs.ErrNotExist) {
-				err = fmt.Errorf("make the cluster's authority anew: %w", err)
+				err = fmt.Errorf("delete the outdated parts of the internal CA: %w", err)
 				break
 			}
 			err = nil

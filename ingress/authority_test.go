@@ -185,7 +185,7 @@ func TestAuthorityIsCreatedByOneNode(t *testing.T) {
 			s.waitSigned(w, name)
 			for part, value := range s.parts() {
 				if value != want[part] {
-					t.Errorf("%s was made anew", part)
+					t.Errorf("%s was recreated", part)
 				}
 			}
 		})
@@ -205,7 +205,7 @@ func TestAuthorityIsRenewedInTime(t *testing.T) {
 	ahead.Store(int64(5 * 24 * time.Hour))
 	s.waitSigned(w, "second.internal")
 	if s.read("intermediate.crt") != first["intermediate.crt"] {
-		t.Error("renewed before its time")
+		t.Error("renewed too early")
 	}
 	ahead.Store(int64(6 * 24 * time.Hour))
 	w.server.mu.Lock()

@@ -44,7 +44,7 @@ func withoutDomain(routes []Route, domain, field string) (others []Route, err er
 	others = make([]Route, 0, len(routes)+2)
 	for i := range routes {
 		if r := &routes[i]; r.Domain == domain {
-			errs = append(errs, fmt.Errorf("the route %s%s of deployment %s is not served: cluster.yaml has that name as %s; give one of the two another name",
+			errs = append(errs, fmt.Errorf("the route %s%s of deployment %s is not served: cluster.yaml reserves that domain as %s; change one of the two domains",
 				r.Domain, r.Path, r.Deployment, field))
 			continue
 		}

@@ -114,7 +114,7 @@ func (c *caddyStorage) Load(ctx context.Context, key string) ([]byte, error) {
 	}
 	name := strings.TrimSuffix(path.Base(token), ".json")
 	if !c.server.usesACME(name) {
-		return nil, fmt.Errorf("%s is no name that is ordered: %w", name, fs.ErrNotExist)
+		return nil, fmt.Errorf("no route uses tls: auto for %s: %w", name, fs.ErrNotExist)
 	}
 	c.mu.Lock()
 	r := c.reads[token]
@@ -164,7 +164,7 @@ func (r *sharedRead) read(ctx context.Context, load func() ([]byte, error)) ([]b
 func (c *caddyStorage) TryLock(ctx context.Context, name string) (bool, error) {
 	locker, ok := c.Storage.(certmagic.TryLocker)
 	if !ok {
-		return false, fmt.Errorf("the storage cannot try to lock %s: %w", name, errors.ErrUnsupported)
+		return false, fmt.Errorf("try to lock %s: %w", name, errors.ErrUnsupported)
 	}
 	return locker.TryLock(ctx, name)
 }

@@ -40,9 +40,9 @@ func TestOrderWithoutProbes(t *testing.T) {
 	route := plain("shop.example.com", "/", dead(t, "a"))
 	route.TLS = desired.TLSAuto
 	w.set(Config{ACME: ACME{Disabled: true}, Routes: []Route{route}})
-	eventually(t, "an order that was refused", func() bool { return strings.Contains(w.log.String(), "no certificate is ordered here") })
+	eventually(t, "an order that was refused", func() bool { return strings.Contains(w.log.String(), "certificate ordering is disabled") })
 	if len(probed) > 0 {
-		t.Errorf("the storage was tried with %s", <-probed)
+		t.Errorf("the test key %s reached the storage", <-probed)
 	}
 }
 
@@ -81,6 +81,6 @@ func TestChallengesForUnknownNames(t *testing.T) {
 		}
 	}
 	if asked, kept := storage.loads.Load(), len(server.caddyStorage.reads); asked != 1 || kept != 1 {
-		t.Errorf("the storage was asked %d times, and %d reads are remembered: shop.example alone is ordered", asked, kept)
+		t.Errorf("%d storage reads and %d sharedReads, want 1 each, for shop.example", asked, kept)
 	}
 }

@@ -42,7 +42,7 @@ func (l *certificateLoader) LoadCertificates() ([]caddytls.Certificate, error) {
 	for _, c := range certificates {
 		pair, err := tls.X509KeyPair(c.Chain, c.Key)
 		if err != nil {
-			l.server.options.Log.Error("a certificate of a secret cannot be used", "secret", c.Secret, "error", fmt.Errorf("read key pair: %w", err))
+			l.server.options.Log.Error("cannot load a user-supplied certificate", "secret", c.Secret, "error", fmt.Errorf("read key pair: %w", err))
 			continue
 		}
 		chain := string(bytes.Join(pair.Certificate, nil))
@@ -101,7 +101,7 @@ func (s *Server) decryptAccountKey(ctx context.Context, plan Plan) (Plan, error)
 	key, err := s.options.Secret(ctx, plan.ACME.MACKey)
 	if err != nil {
 		plan.ACME.Disabled, plan.ACME.MACKey = true, ""
-		return plan, fmt.Errorf("no certificate is ordered: open the key of the account: %w", err)
+		return plan, fmt.Errorf("cannot order certificates: decrypt the ACME account's MAC key: %w", err)
 	}
 	plan.ACME.MACKey = strings.TrimSpace(string(key))
 	return plan, nil

@@ -27,7 +27,7 @@ func runDepartures(t *testing.T, w *testServer) *Departures {
 func (d *Departures) wants(t *testing.T, replicas ...string) {
 	t.Helper()
 	if busy, _ := d.Busy(); !slices.Equal(busy, replicas) {
-		t.Errorf("busy are %v, want %v", busy, replicas)
+		t.Errorf("busy replicas are %v, want %v", busy, replicas)
 	}
 }
 
@@ -107,7 +107,7 @@ func TestDepartureOfRequests(t *testing.T) {
 	select {
 	case <-changed:
 	case <-time.After(waitTimeout):
-		t.Fatal("nobody was told of its end")
+		t.Fatal("the Busy channel was not closed after the request ended")
 	}
 	d.wants(t)
 }

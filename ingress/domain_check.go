@@ -60,6 +60,9 @@ func (s *Server) greet(w http.ResponseWriter, r *http.Request) bool {
 
 // checkDomain returns the reason why name does not point to this cluster. It returns "" if name
 // does, or if this node cannot tell.
+//
+// Do not reword the reasons. They are stored in Order.Reason, and retries.queueDue compares them
+// with the reasons that other nodes, possibly of another version, have stored.
 func (s *Server) checkDomain(ctx context.Context, name string) string {
 	ctx, cancel := context.WithTimeout(ctx, domainCheckTimeout)
 	defer cancel()
@@ -118,7 +121,7 @@ func (s *Server) fetchGreeting(ctx context.Context, name string, addresses []net
 	}
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+host+greetingPath, nil)
 	if err != nil {
-		return 0, "", fmt.Errorf("ask %s for its greeting: %w", name, err)
+		return 0, "", fmt.Errorf("probe %s: %w", name, err)
 	}
 	client := http.Client{
 		CheckRedirect: func(next *http.Request, via []*http.Request) error {
@@ -144,12 +147,12 @@ func (s *Server) fetchGreeting(ctx context.Context, name string, addresses []net
 	}
 	response, err := client.Do(request)
 	if err != nil {
-		return 0, "", fmt.Errorf("ask %s for its greeting: %w", name, err)
+		return 0, "", fmt.Errorf("probe %s: %w", name, err)
 	}
 	defer response.Body.Close()
 	body, err := io.ReadAll(io.LimitReader(response.Body, 4*sha256.Size))
 	if err != nil {
-		return 0, "", fmt.Errorf("read the greeting of %s: %w", name, err)
+		return 0, "", fmt.Errorf("read the probe response from %s: %w", name, err)
 	}
 	return response.StatusCode, strings.TrimSpace(string(body)), nil
 }

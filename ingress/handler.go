@@ -47,7 +47,7 @@ func (h *handler) Provision(ctx caddy.Context) error {
 		LoadBalancing:    &reverseproxy.LoadBalancing{SelectionPolicy: selectFirst{}, Retries: maxAttempts - 1},
 	}
 	if err := h.proxy.Provision(ctx); err != nil {
-		return fmt.Errorf("make proxy: %w", err)
+		return fmt.Errorf("create the reverse proxy: %w", err)
 	}
 	h.proxy.LoadBalancing.RetryMatch = caddyhttp.MatcherSets{{repeatable{}}}
 	return h.server.recordApps(ctx)
@@ -95,7 +95,7 @@ func (h *handler) serve(w http.ResponseWriter, r *http.Request, next caddyhttp.H
 		return nil
 	}
 	if !m.allows(r) {
-		return caddyhttp.Error(http.StatusForbidden, errors.New("the route is not open to this address"))
+		return caddyhttp.Error(http.StatusForbidden, errors.New("the client's address is not in the route's allow list"))
 	}
 	x := &exchange{route: found}
 	if config.MaxBody > 0 {

@@ -106,9 +106,9 @@ func TestOptionsOfRoutes(t *testing.T) {
 		{"a body that fits", "body.example", "/", post(strings.NewReader("1234567890")), 200, "10 bytes"},
 		{"a body that is announced too long", "body.example", "/", long, 413, ""},
 		{"a body that turns out too long", "body.example", "/", post(strings.NewReader("12345678901")), 413, ""},
-		{"an address that may not", "closed.example", "/", nil, 403, ""},
+		{"a forbidden address", "closed.example", "/", nil, 403, ""},
 		{"a header that lies about the address", "closed.example", "/", func(r *http.Request) { r.Header.Set("X-Forwarded-For", "192.0.2.1") }, 403, ""},
-		{"an address that may", "open.example", "/", nil, 200, "0 bytes"},
+		{"an allowed address", "open.example", "/", nil, 200, "0 bytes"},
 		{"a header that does not come", "slow.example", "/header", nil, 504, ""},
 		{"a body that is slow", "slow.example", "/body", nil, 200, "done"},
 	} {
@@ -166,7 +166,7 @@ func TestForwardedHeaders(t *testing.T) {
 			t.Errorf("got  %d %s\nwant %s", got.status, got.body, want)
 		}
 		if got := w.get("b.example", "/", trust); got.status != 403 {
-			t.Errorf("an address that the client wrote itself was let in: %d", got.status)
+			t.Errorf("a forged client address was allowed: %d", got.status)
 		}
 	})
 }

@@ -122,7 +122,7 @@ func TestPortsAreClosed(t *testing.T) {
 		return err != nil
 	}
 	next.set(Config{})
-	eventually(t, "a port that nobody needs to be closed", refused)
+	eventually(t, "the unused port to be closed", refused)
 	next.set(Config{Routes: []Route{plain("a.example", "/", replica(t, "a", identify("a")))}})
 	next.end()
 	eventually(t, "the port to be closed", refused)

@@ -85,17 +85,17 @@ func (i *issuer) GetRenewalInfo(ctx context.Context, certificate certmagic.Certi
 // Issue implements certmagic.Issuer. It places at most one order with the production CA.
 func (i *issuer) Issue(ctx context.Context, request *x509.CertificateRequest) (*certmagic.IssuedCertificate, error) {
 	if i.Disabled {
-		return nil, certmagic.ErrNoRetry{Err: errors.New("no certificate is ordered here")}
+		return nil, certmagic.ErrNoRetry{Err: errors.New("certificate ordering is disabled")}
 	}
 	if ctx.Err() != nil || i.ctx.Err() != nil {
-		return nil, certmagic.ErrNoRetry{Err: errors.New("the ingress was configured anew")}
+		return nil, certmagic.ErrNoRetry{Err: errors.New("the ingress was reconfigured")}
 	}
 	ctx, end := withGracePeriod(ctx, i.ctx)
 	defer end()
 	ctx, cancel := context.WithTimeout(ctx, OrderTime)
 	defer cancel()
 	if len(request.DNSNames) != 1 {
-		return nil, certmagic.ErrNoRetry{Err: fmt.Errorf("an order for %q: one name each", request.DNSNames)}
+		return nil, certmagic.ErrNoRetry{Err: fmt.Errorf("order for %q: want exactly one name", request.DNSNames)}
 	}
 	name := request.DNSNames[0]
 	before, err := i.loadOrder(ctx, name)
@@ -145,7 +145,7 @@ func isRejection(err error) bool {
 func (i *issuer) tryOrder(ctx context.Context, request *x509.CertificateRequest, order Order) (Order, *certmagic.IssuedCertificate, error) {
 	name, options := request.DNSNames[0], &i.server.options
 	if !i.server.caddyStorage.mayOrder(name) {
-		return order, nil, errors.New("another node has just tried to order it")
+		return order, nil, errors.New("another node has just tried to order the certificate")
 	}
 	due := !options.Now().Before(order.Next)
 	if !due && !order.Held {
@@ -161,14 +161,14 @@ func (i *issuer) tryOrder(ctx context.Context, request *x509.CertificateRequest,
 	// Only a rejection fails the order. If staging is unavailable, continue with the production CA.
 	if i.stagingIssuer != nil && !order.Staged && (order.Failures > 0 || !i.hasCertificate(ctx, name)) {
 		if err := i.issueStaging(ctx, request); err != nil && isRejection(err) {
-			options.Log.Warn("the staging directory issues no certificate", "domain", name, "error", reasonOf(err))
+			options.Log.Warn("the staging CA did not issue a certificate", "domain", name, "error", reasonOf(err))
 			return order.fail(options.Now(), true, err), nil, fmt.Errorf("staging: %w", err)
 		}
 		order.Staged = true
 	}
 	certificate, err := i.ACMEIssuer.Issue(asFirstAttempt(ctx), request)
 	if err != nil {
-		options.Log.Warn("the CA issues no certificate", "domain", name, "error", reasonOf(err))
+		options.Log.Warn("the CA did not issue a certificate", "domain", name, "error", reasonOf(err))
 		return order.fail(options.Now(), false, err), nil, err
 	}
 	options.Log.Info("a certificate was issued", "domain", name)
@@ -212,7 +212,7 @@ func (i *issuer) loadOrder(ctx context.Context, name string) (Order, error) {
 		return fresh, nil
 	}
 	if err != nil {
-		return fresh, fmt.Errorf("read how it stands with %s: %w", name, err)
+		return fresh, fmt.Errorf("read the order state of %s: %w", name, err)
 	}
 	var order Order
 	if err := json.Unmarshal(data, &order); err != nil || order.CA != fresh.CA {
@@ -240,7 +240,7 @@ func (i *issuer) saveOrder(ctx context.Context, name string, before, order Order
 		}
 	}
 	if err != nil {
-		i.server.options.Log.Warn("how it stands with a certificate is known to this node alone", "domain", name, "error", err)
+		i.server.options.Log.Warn("cannot store the state of a certificate order; other nodes will not see it", "domain", name, "error", err)
 	}
 }
 

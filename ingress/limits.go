@@ -194,6 +194,6 @@ func (l *limits) logRefusal(status int, client netip.Addr) {
 		return
 	}
 	l.lastLogged = now
-	l.server.options.Log.Warn("clients are refused: they have too many connections or requests; see ingress_limits in jacod.yaml", "status", status,
+	l.server.options.Log.Warn("refusing clients: too many connections or requests; see ingress_limits in jacod.yaml", "status", status,
 		"client", client.String(), "connections", l.connections.count(), "requests", l.requests.count(), "limit", l.connections.maxTotal, "limit_per_client", l.connections.maxPerClient)
 }

@@ -82,8 +82,8 @@ func TestConnectionLimits(t *testing.T) {
 			if got := w.visit().get(); got != http.StatusOK {
 				t.Errorf("with room again, it is answered with %d", got)
 			}
-			if !strings.Contains(w.log.String(), "clients are refused") {
-				t.Error("the operator is told nothing")
+			if !strings.Contains(w.log.String(), "refusing clients") {
+				t.Error("no warning was logged")
 			}
 		})
 	}
@@ -107,7 +107,7 @@ func TestFlood(t *testing.T) {
 	for range 16 {
 		w.visit()
 	}
-	eventually(t, "all to be there", func() bool { return w.server.limits.connections.count() == 16 })
+	eventually(t, "all connections", func() bool { return w.server.limits.connections.count() == 16 })
 	w.visit() // uses up the allowance for error responses
 	eventually(t, "one more", func() bool { return w.server.limits.connections.count() == 17 })
 	if got := w.visit().get(); got != 0 {

@@ -48,7 +48,7 @@ type socket struct {
 	switched              chan struct{}
 }
 
-// require opens those of ports that are not open yet. It returns the ports that it could not open,
+// require opens the given ports unless they are open. It returns the ports that it could not open,
 // and an error for each.
 func (s *sockets) require(ctx context.Context, ports []uint16) (lost []uint16, err error) {
 	var errs []error

@@ -49,7 +49,7 @@ func TestSocketSurvivesEMFILE(t *testing.T) {
 	conn.Close()
 	all.closeExcept(nil) // waits for the accept loop
 	if _, err := v.Accept(); err == nil {
-		t.Error("a port that was given up accepts")
+		t.Error("a released port accepts")
 	}
 }
 
@@ -87,7 +87,7 @@ func TestSocketReleasedWhileAccepting(t *testing.T) {
 	go s.accept()
 	all.closeExcept(nil)
 	if _, err := client.Read(make([]byte, 1)); err != io.EOF {
-		t.Errorf("read from a port that was given up: %v, want EOF", err)
+		t.Errorf("read from a released port: %v, want EOF", err)
 	}
 	if ports := all.ports(); len(ports) > 0 {
 		t.Errorf("ports %d are open", ports)

@@ -29,6 +29,6 @@ func TestLogOmitsPointerContents(t *testing.T) {
 		}
 	}
 	if strings.Contains(line, "rw_test_1") {
-		t.Errorf("its content is read: %s", line)
+		t.Errorf("the object's content was logged: %s", line)
 	}
 }

@@ -46,7 +46,7 @@ func (s *Server) register() error {
 	}
 	for _, m := range modules {
 		if _, err := caddy.GetModule(m.id); err == nil {
-			return fmt.Errorf("caddy has a module %s already: each server of a process needs its own name", m.id)
+			return fmt.Errorf("caddy module %s is already registered: each server in a process needs a unique name", m.id)
 		}
 	}
 	for _, m := range modules {

@@ -24,7 +24,7 @@ func (f *recordingCollector) add(line string) {
 
 func (f *recordingCollector) Request(l Labels, status int, took time.Duration) {
 	if took < 0 {
-		f.add("took less than nothing")
+		f.add("negative duration")
 	}
 	f.add(fmt.Sprintf("%s %s %s%s %d", l.Deployment, l.Service, l.Domain, l.Path, status))
 }
@@ -46,7 +46,7 @@ func TestAccessLogAndMetrics(t *testing.T) {
 	w.get("c.example", "/")
 	w.get("unknown.example", "/")
 	want := []string{"shop web a.example/x 418", "shop web b.example/ 502", "shop web b.example/ failed r2", "shop web c.example/ 503"}
-	eventually(t, "the figures", func() bool {
+	eventually(t, "the metrics", func() bool {
 		f.mu.Lock()
 		defer f.mu.Unlock()
 		got := slices.Sorted(slices.Values(f.lines))

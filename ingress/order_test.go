@@ -107,7 +107,7 @@ func TestCheckDomain(t *testing.T) {
 		}
 	}
 	if asked.Load() > 0 {
-		t.Error("a private address was asked")
+		t.Error("a private address was probed")
 	}
 }
 
@@ -145,13 +145,13 @@ func TestChallengesAreFoundUnderAnyCA(t *testing.T) {
 		t.Errorf("%q, %v, %d reads", got, err, asked)
 	}
 	if _, err := c.Load(t.Context(), "acme/ca/challenge_tokens/b.example.json"); err == nil || asked != 1 {
-		t.Errorf("a name that is none of ours: %v, %d reads", err, asked)
+		t.Errorf("a name without a route: %v, %d reads", err, asked)
 	}
 	if err := c.Delete(t.Context(), "acme/staging/challenge_tokens/a.example.json"); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := c.Load(t.Context(), "acme/ca/challenge_tokens/a.example.json"); err == nil {
-		t.Error("what was deleted is found")
+		t.Error("a deleted token was found")
 	}
 }
 

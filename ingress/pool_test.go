@@ -85,7 +85,7 @@ func TestPoolIsNeverEmptied(t *testing.T) {
 			if rapid.Bool().Draw(t, "fails") {
 				p.failed(b, now)
 			} else if b.succeeded(); b.ejectedUntil.Load() != 0 {
-				t.Fatal("a backend that answered is left out")
+				t.Fatal("a backend that answered is ejected")
 			}
 			out := 0
 			for _, b := range p.backends {
@@ -94,11 +94,11 @@ func TestPoolIsNeverEmptied(t *testing.T) {
 					out++
 				}
 				if until > now.Add(maxEjection).UnixNano() {
-					t.Fatal("left out for too long")
+					t.Fatal("ejected for too long")
 				}
 			}
 			if 2*out > n {
-				t.Fatalf("%d of %d are left out", out, n)
+				t.Fatalf("%d of %d are ejected", out, n)
 			}
 		}
 	})
@@ -122,21 +122,21 @@ func TestEjection(t *testing.T) {
 	}
 	fail(now, ejectAfter-1)
 	if !chosen(now) {
-		t.Error("left out too early")
+		t.Error("ejected too early")
 	}
 	fail(now, 1)
 	if chosen(now) || chosen(now.Add(minEjection-1)) || !chosen(now.Add(minEjection)) {
-		t.Error("not left out for the first time's length")
+		t.Error("not ejected for the first time's length")
 	}
 	later := now.Add(minEjection)
 	fail(later, ejectAfter)
 	if chosen(later.Add(2*minEjection-1)) || !chosen(later.Add(2*minEjection)) {
-		t.Error("not left out for twice as long the second time")
+		t.Error("not ejected for twice as long the second time")
 	}
 	bad.succeeded()
 	fail(later, ejectAfter)
 	if !chosen(later.Add(minEjection)) {
-		t.Error("an answer did not forget the times before")
+		t.Error("a success did not reset the ejection backoff")
 	}
 }
 
@@ -160,7 +160,7 @@ func TestTablesShareBackends(t *testing.T) {
 	config.Routes = []Route{{Target: shared, Domain: "a.example", Path: "/"}, {Target: shared, Domain: "b.example", Path: "/"}}
 	two := newTable(config, one, live)
 	if live[config.Routes[0].Backends[0].key()] != before || len(live) != 2 {
-		t.Error("the backend was made anew")
+		t.Error("the backend was recreated")
 	}
 	if r, _ := two.lookup("a.example", &url.URL{Path: "/"}); len(r.route.pool.backends) != 1 {
 		t.Error("the pool is the old one")
@@ -187,7 +187,7 @@ func TestRetries(t *testing.T) {
 	method := func(m string) func(*http.Request) { return func(r *http.Request) { r.Method = m } }
 	for range 4 { // start at each backend in turn
 		if got := w.get("refused.example", "/", method("POST")); got.status != 200 {
-			t.Errorf("a POST that nobody got was not tried again: %d", got.status)
+			t.Errorf("a POST was not retried after a refused connection: %d", got.status)
 		}
 		if got := w.get("cut.example", "/"); got.status != 200 {
 			t.Errorf("a GET was not tried again: %d", got.status)

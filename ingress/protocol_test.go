@@ -168,7 +168,7 @@ func TestWebsocketSurvives(t *testing.T) {
 		Routes:       []Route{plain("a.example", "/", young), encrypted("b.example", young)},
 		Certificates: []Certificate{w.certificate("b.example")},
 	})
-	eventually(t, "Caddy's reload", func() bool { return strings.Count(w.log.String(), "the ingress listens") == 2 })
+	eventually(t, "Caddy's reload", func() bool { return strings.Count(w.log.String(), "ingress listening") == 2 })
 	w.echo(c, "four")
 	if n := w.server.InFlight("old"); n != 1 {
 		t.Errorf("%d in flight to the old replica, want 1", n)
@@ -274,7 +274,7 @@ func TestOwnCertificates(t *testing.T) {
 	own := shared
 	own.Secret, own.Domains = "blog/own", []string{"b.example"}
 	w.set(Config{Routes: []Route{encrypted("a.example", a), other}, Certificates: []Certificate{shared, own}})
-	eventually(t, "both domains to have it", func() bool { return ask("a.example") == nil && ask("b.example") == nil })
+	eventually(t, "both domains to get the certificate", func() bool { return ask("a.example") == nil && ask("b.example") == nil })
 }
 
 // Requests for the dashboard's domain go to jacod's socket and never to a deployment. The
@@ -305,7 +305,7 @@ func TestDashboard(t *testing.T) {
 	config.Dashboard = &desired.Dashboard{Domain: "status.example", TLS: desired.TLSInternal, Allow: []netip.Prefix{netip.MustParsePrefix("10.0.0.0/8")}}
 	w.set(config)
 	if got := w.get("status.example", "/nodes", secure); got.status != http.StatusForbidden {
-		t.Errorf("who may not come gets %d %q", got.status, got.body)
+		t.Errorf("a client outside the allow list gets %d %q", got.status, got.body)
 	}
 }
 
@@ -326,7 +326,7 @@ func TestWebhookDomain(t *testing.T) {
 	if got := w.get("a.example", "/"); got.body != "thief GET /" {
 		t.Errorf("another domain: %d %q", got.status, got.body)
 	}
-	eventually(t, "the status to say so", func() bool {
+	eventually(t, "the status to report the conflict", func() bool {
 		problem := w.server.Problem()
 		return problem != nil && strings.Contains(problem.Error(), "hook.example/webhook of deployment shop is not served")
 	})

@@ -53,7 +53,7 @@ func TestReloadLosesNothing(t *testing.T) {
 		if err := w.server.Set(ctx, config); err != nil {
 			t.Fatal(err)
 		}
-		eventually(t, "a load", func() bool { return strings.Count(w.log.String(), "the ingress listens") == i+2 })
+		eventually(t, "a load", func() bool { return strings.Count(w.log.String(), "ingress listening") == i+2 })
 		before := asked.Load()
 		eventually(t, "requests", func() bool { return asked.Load() > before+20 })
 	}

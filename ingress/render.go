@@ -181,7 +181,7 @@ func Render(o Options, p Plan) ([]byte, error) {
 	encoder.SetIndent("", "  ")
 	encoder.SetEscapeHTML(false)
 	if err := encoder.Encode(config); err != nil {
-		return nil, fmt.Errorf("write configuration of caddy: %w", err)
+		return nil, fmt.Errorf("encode the caddy configuration: %w", err)
 	}
 	return out.Bytes(), nil
 }

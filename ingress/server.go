@@ -136,7 +136,7 @@ func (s *Server) Run(ctx context.Context) error {
 		var retry <-chan time.Time
 		switch {
 		case err != nil:
-			s.options.Log.Error("the ingress goes on with its last configuration", "error", err)
+			s.options.Log.Error("cannot fully apply the ingress configuration; will retry", "error", err)
 			retry = time.After(retryInterval)
 		case !loop.renewal.IsZero():
 			retry = time.After(loop.renewal.Sub(s.options.Now()))
@@ -293,7 +293,7 @@ func (a *applier) load(ctx context.Context, plan Plan, certificates []Certificat
 		return fmt.Errorf("load caddy: %w", err)
 	}
 	a.running, a.current, a.renewal = true, plan, nextRenewal(a.apps.authority, s.options.Now())
-	s.options.Log.Info("the ingress listens", "http", plan.HTTP, "https", plan.HTTPS, "tcp", plan.Streams)
+	s.options.Log.Info("ingress listening", "http", plan.HTTP, "https", plan.HTTPS, "tcp", plan.Streams)
 	return keyErr
 }
 

@@ -63,7 +63,7 @@ func (h *streamHandler) Handle(cx *layer4.Connection, _ layer4.Handler) error {
 	return nil
 }
 
-var errNoReplica = errors.New("no replica takes connections")
+var errNoReplica = errors.New("no replica accepts connections")
 
 // dial connects to the first backend that accepts.
 func (h *streamHandler) dial(ctx context.Context, s *stream) (net.Conn, *backend, error) {

@@ -91,10 +91,10 @@ func TestStreams(t *testing.T) {
 	t.Run("PROXY v2", func(t *testing.T) {
 		c := w.dialStream(ports[1])
 		if got, err := io.ReadAll(c); err != nil || string(got) != c.LocalAddr().String() {
-			t.Errorf("the replica was told %q, %v; the client is %s", got, err, c.LocalAddr())
+			t.Errorf("the replica received %q, %v; the client is %s", got, err, c.LocalAddr())
 		}
 	})
-	t.Run("an address that may not", func(t *testing.T) {
+	t.Run("a forbidden address", func(t *testing.T) {
 		if got, err := io.ReadAll(w.dialStream(ports[2])); len(got) > 0 || errors.Is(err, io.ErrUnexpectedEOF) {
 			t.Errorf("got %q, %v", got, err)
 		}
@@ -164,7 +164,7 @@ func TestStreamSurvives(t *testing.T) {
 	}
 	w.server.Close("old")
 	if _, err := c.Read(make([]byte, 1)); err == nil {
-		t.Error("the connection goes on")
+		t.Error("the connection is still open")
 	}
 	eventually(t, "nothing in flight", func() bool { return w.server.InFlight("old") == 0 })
 }

@@ -15,7 +15,7 @@ type table struct {
 	streams   map[uint16]*stream
 
 	cluster   string
-	addresses []netip.Addr   // of the ingress nodes
+	addresses []netip.Addr   // addresses of the ingress nodes
 	proxies   []netip.Prefix // trusted proxies
 }
 

@@ -153,7 +153,7 @@ func (t *transport) close() {
 // route's timeout. It reports itself as a timeout, so Caddy responds with 504.
 type responseTimeoutError struct{ limit time.Duration }
 
-func (e responseTimeoutError) Error() string { return "no answer within " + e.limit.String() }
+func (e responseTimeoutError) Error() string { return "no response within " + e.limit.String() }
 func (responseTimeoutError) Timeout() bool   { return true }
 func (responseTimeoutError) Temporary() bool { return false }
 
@@ -223,7 +223,7 @@ func (t *transport) recordFailure(ctx context.Context, x *exchange, r *http.Requ
 	}
 	x.route.pool.failed(x.last, t.server.options.Now())
 	t.server.options.Metrics.UpstreamError(x.route.labels(), x.last.replica)
-	t.server.options.Log.Debug("a replica did not answer", "deployment", x.route.config.Deployment,
+	t.server.options.Log.Debug("request to a replica failed", "deployment", x.route.config.Deployment,
 		"service", x.route.config.Service, "replica", x.last.replica, "error", err)
 	return err
 }

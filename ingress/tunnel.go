@@ -36,7 +36,7 @@ var goingAway = [...]byte{0x88, 2, 0x03, 0xe9}
 const closeReplyTimeout = time.Second
 
 // errEnded makes Caddy close both sides of a tunnel, which io.EOF does not.
-var errEnded = errors.New("the replica stops")
+var errEnded = errors.New("the replica is stopping")
 
 func newTunnel(b *backend, conn io.ReadWriteCloser, websocket bool, release func()) *tunnel {
 	t := &tunnel{ReadWriteCloser: conn, backend: b, websocket: websocket, release: release, clientDone: make(chan struct{})}

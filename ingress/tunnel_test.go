@@ -18,13 +18,13 @@ func masked(opcode byte) []byte { return []byte{0x80 | opcode, 0x80, 0, 0, 0, 0}
 // stays open until the client replies or closeReplyTimeout passes.
 func TestTunnelCloseHandshake(t *testing.T) {
 	for name, c := range map[string]struct {
-		says []byte
-		wait time.Duration
+		sends []byte
+		wait  time.Duration
 	}{
-		"an answer":      {append(masked(1), masked(8)...), 0},
-		"another word":   {masked(1), closeReplyTimeout},
-		"part of a word": {masked(1)[:3], closeReplyTimeout},
-		"nothing":        {nil, closeReplyTimeout},
+		"close frame":   {append(masked(1), masked(8)...), 0},
+		"text frame":    {masked(1), closeReplyTimeout},
+		"partial frame": {masked(1)[:3], closeReplyTimeout},
+		"nothing":       {nil, closeReplyTimeout},
 	} {
 		t.Run(name, func(t *testing.T) {
 			bubble.Test(t, func(t *testing.T) {
@@ -33,8 +33,8 @@ func TestTunnelCloseHandshake(t *testing.T) {
 				tunnel := newTunnel(&backend{}, front, true, func() {})
 				defer tunnel.Close()
 				tunnel.end()
-				if n, err := tunnel.Write(c.says); n != len(c.says) || err != nil {
-					t.Errorf("the client could not say %x: %d, %v", c.says, n, err)
+				if n, err := tunnel.Write(c.sends); n != len(c.sends) || err != nil {
+					t.Errorf("the client could not send %x: %d, %v", c.sends, n, err)
 				}
 				frame := make([]byte, 64)
 				n, err := tunnel.Read(frame)
@@ -77,6 +77,6 @@ func TestTunnelClosedByReplica(t *testing.T) {
 		t.Errorf("read %v, want the end", err)
 	}
 	if _, err := tunnel.Write(masked(1)); err == nil {
-		t.Error("what the client says is lost without a word")
+		t.Error("Write succeeded after the replica closed the connection")
 	}
 }

@@ -161,7 +161,7 @@ func (o *OwnCertificates) Run(ctx context.Context, serve func() error) {
 		got, left := o.fetch(ctx)
 		if got {
 			if err := serve(); err != nil && ctx.Err() == nil {
-				o.logger.Error("a certificate of your own is not served", "error", err)
+				o.logger.Error("cannot apply a user-supplied certificate", "error", err)
 			}
 		}
 		if left {
@@ -232,7 +232,7 @@ func (o *OwnCertificates) setProblemLocked(c cluster.EdgeCertificate, err error)
 		return
 	}
 	if o.problems[c] = why; why != "" {
-		o.logger.Warn("a certificate of your own does not serve", "deployment", c.Deployment, "secret", c.Secret, "error", err)
+		o.logger.Warn("a user-supplied certificate is unavailable or invalid", "deployment", c.Deployment, "secret", c.Secret, "error", err)
 	}
 	close(o.problemsChanged)
 	o.problemsChanged = make(chan struct{})

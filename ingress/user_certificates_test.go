@@ -54,7 +54,7 @@ func TestEndingCertificates(t *testing.T) {
 	}
 	own.Want(&cluster.EdgeState{})
 	if left := own.Ending(now); len(left) != 0 {
-		t.Errorf("after the routes went: %v", left)
+		t.Errorf("after the routes were removed: %v", left)
 	}
 }
 
@@ -93,9 +93,9 @@ func TestOwnCertificateIsReplaced(t *testing.T) {
 	want("bb")
 	serves("while the next one is missing", "aa")
 	own.fetch(t.Context())
-	serves("when it cannot be had", "aa")
+	serves("when the replacement cannot be fetched", "aa")
 	if own.Problem() == nil {
-		t.Error("nothing says that the next one is missing")
+		t.Error("the missing replacement is not reported")
 	}
 	content["bb"] = ownPEM(t, "own.example.com", time.Now().Add(time.Hour))
 	own.fetch(t.Context())
