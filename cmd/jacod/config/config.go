@@ -137,11 +137,11 @@ type SavedLogs struct {
 func (l SavedLogs) validate() error {
 	const most = 1 << 20 // 1 TiB
 	if l.Age < 0 {
-		return fmt.Errorf("saved_logs.age: %s is below 0; 0 keeps no logs", l.Age)
+		return fmt.Errorf("saved_logs.age: %s is negative; use 0 to save no logs", l.Age)
 	}
 	for key, size := range map[string]int64{"replica_mib": l.ReplicaMiB, "total_mib": l.TotalMiB} {
 		if size < 0 || size > most {
-			return fmt.Errorf("saved_logs.%s: %d is not from 0 to %d", key, size, most)
+			return fmt.Errorf("saved_logs.%s: %d must be between 0 and %d", key, size, most)
 		}
 	}
 	return nil
@@ -234,7 +234,7 @@ var nodeNamePattern = regexp.MustCompile(`^[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?$`)
 // Validate checks all values that can be checked without accessing the system.
 func (c Config) Validate() error {
 	if !nodeNamePattern.MatchString(c.Name) {
-		return fmt.Errorf("name: %q is not a node name (lower-case letters, digits and dashes, at most 63); set name", c.Name)
+		return fmt.Errorf("name: %q is not a node name (lower-case letters, digits and dashes, at most 63 characters); set name in jacod.yaml", c.Name)
 	}
 	for key, path := range map[string]string{"data_dir": c.DataDir, "socket": c.Socket, "edge.socket": c.Edge.Socket} {
 		if !filepath.IsAbs(path) {
@@ -245,10 +245,10 @@ func (c Config) Validate() error {
 		return fmt.Errorf("ingress.acme_roots: %q is not an absolute path", c.Ingress.ACMERoots)
 	}
 	if c.IngressLimits.Connections < 0 || c.IngressLimits.PerClient < 0 {
-		return errors.New("ingress_limits: a limit is below 0; leave it away for the default")
+		return errors.New("ingress_limits: limits must not be negative; omit a limit to use its default")
 	}
 	if filepath.Clean(c.Edge.Socket) == filepath.Clean(c.Socket) {
-		return fmt.Errorf("edge.socket: %q is the operator's socket; each needs its own", c.Edge.Socket)
+		return fmt.Errorf("edge.socket: %q is the same path as socket; the two must differ", c.Edge.Socket)
 	}
 	if err := c.WireGuard.validate(); err != nil {
 		return err
@@ -264,19 +264,19 @@ func (c Config) Validate() error {
 		return fmt.Errorf("http_listen: %w", err)
 	}
 	if ip := net.ParseIP(host); ip == nil || !ip.IsLoopback() {
-		return fmt.Errorf("http_listen: %q is not a loopback address; metrics and health are not for the network", c.HTTPListen)
+		return fmt.Errorf("http_listen: %q is not a loopback address; metrics and health checks must not be exposed to the network", c.HTTPListen)
 	}
 	if c.Webhook.Listen != "" {
 		if _, _, err := net.SplitHostPort(c.Webhook.Listen); err != nil {
 			return fmt.Errorf("webhook.listen: %w", err)
 		}
 		if c.Webhook.SecretFile == "" {
-			return errors.New("webhook.listen needs webhook.secret_file: a receiver without a secret refuses every delivery")
+			return errors.New("webhook.listen needs webhook.secret_file: without a secret, every delivery is rejected")
 		}
 	}
 	for name, path := range c.SecretFiles {
 		if !nodeNamePattern.MatchString(name) {
-			return fmt.Errorf("secret_files: %q is not the name of a secret (lower-case letters, digits and dashes, at most 63)", name)
+			return fmt.Errorf("secret_files: %q is not a valid secret name (lower-case letters, digits and dashes, at most 63 characters)", name)
 		}
 		if !filepath.IsAbs(path) {
 			return fmt.Errorf("secret_files.%s: %q is not an absolute path", name, path)
@@ -304,17 +304,17 @@ func (c WireGuard) validate() error {
 	switch c.Mode {
 	case "auto", "kernel", "userspace":
 	default:
-		return fmt.Errorf("wireguard.mode: %q is none of auto, kernel, userspace", c.Mode)
+		return fmt.Errorf("wireguard.mode: %q must be one of auto, kernel, userspace", c.Mode)
 	}
 	switch {
 	case !interfacePattern.MatchString(c.Interface):
-		return fmt.Errorf("wireguard.interface: %q is not the name of an interface (letters, digits, _ . -, at most 15)", c.Interface)
+		return fmt.Errorf("wireguard.interface: %q is not a valid interface name (letters, digits, _ . -, at most 15 characters)", c.Interface)
 	case strings.HasPrefix(c.Interface, "jb"):
-		return fmt.Errorf("wireguard.interface: %q: names that begin with jb are those of JACO's bridges", c.Interface)
+		return fmt.Errorf("wireguard.interface: %q: names that begin with jb are reserved for JACO's bridges", c.Interface)
 	case c.Port < 1 || c.Port > math.MaxUint16:
 		return fmt.Errorf("wireguard.port: %d is not a port (1 to 65535)", c.Port)
 	case c.MTU != 0 && (c.MTU < minMTU || c.MTU > maxMTU):
-		return fmt.Errorf("wireguard.mtu: %d is neither 0 nor from %d to %d", c.MTU, minMTU, maxMTU)
+		return fmt.Errorf("wireguard.mtu: %d must be 0 or between %d and %d", c.MTU, minMTU, maxMTU)
 	}
 	return nil
 }
@@ -323,12 +323,12 @@ func (c Log) validate() error {
 	switch c.Format {
 	case "auto", "journal", "json", "text":
 	default:
-		return fmt.Errorf("log.format: %q is none of auto, journal, json, text", c.Format)
+		return fmt.Errorf("log.format: %q must be one of auto, journal, json, text", c.Format)
 	}
 	switch c.Level {
 	case "debug", "info", "warn", "error":
 	default:
-		return fmt.Errorf("log.level: %q is none of debug, info, warn, error", c.Level)
+		return fmt.Errorf("log.level: %q must be one of debug, info, warn, error", c.Level)
 	}
 	return nil
 }

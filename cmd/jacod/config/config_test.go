@@ -27,7 +27,7 @@ func TestLoadConfig(t *testing.T) {
 		{"two documents", "name: n1\n---\nname: n2\n", nil, "more than one YAML document"},
 		{"bad name", "name: Node_1\n", nil, "is not a node name"},
 		{"relative directory", "data_dir: var\n", nil, "data_dir: \"var\" is not an absolute path"},
-		{"metrics for the world", "http_listen: 0.0.0.0:7080\n", nil, "not a loopback address"},
+		{"public metrics address", "http_listen: 0.0.0.0:7080\n", nil, "not a loopback address"},
 		{"host name as address", "advertise_address: example.com\n", nil, "not an IP address"},
 		{"webhook without secret", "webhook: {listen: ':9000'}\n", nil, "needs webhook.secret_file"},
 		{"unknown log format", "log: {format: xml}\n", nil, "log.format"},
@@ -36,7 +36,7 @@ func TestLoadConfig(t *testing.T) {
 			return c.SecretFiles["forge-token"] == "/etc/jaco/forge-token"
 		}, ""},
 		{"relative secret file", "secret_files: {forge-token: forge-token}\n", nil, "secret_files.forge-token: \"forge-token\" is not an absolute path"},
-		{"bad secret name", "secret_files: {Forge Token: /x}\n", nil, "secret_files: \"Forge Token\" is not the name of a secret"},
+		{"bad secret name", "secret_files: {Forge Token: /x}\n", nil, "secret_files: \"Forge Token\" is not a valid secret name"},
 		{"wireguard and edge", "wireguard: {mode: kernel, interface: wg-jaco, port: 5000, mtu: 1380}\nedge: {socket: /run/e.sock, start: true}\n", func(c Config) bool {
 			return c.WireGuard == WireGuard{"kernel", "wg-jaco", 5000, 1380} && c.Edge == Edge{"/run/e.sock", true}
 		}, ""},
@@ -44,14 +44,14 @@ func TestLoadConfig(t *testing.T) {
 			return c.WireGuard == WireGuard{"auto", "jaco0", 5000, 0} && c.Edge == Edge{"/run/jaco/edge.sock", true}
 		}, ""},
 		{"unknown mode", "wireguard: {mode: none}\n", nil, "wireguard.mode"},
-		{"long interface", "wireguard: {interface: abcdefghijklmnop}\n", nil, "wireguard.interface: \"abcdefghijklmnop\" is not the name"},
+		{"long interface", "wireguard: {interface: abcdefghijklmnop}\n", nil, "wireguard.interface: \"abcdefghijklmnop\" is not a valid interface name"},
 		{"interface that is a path", "wireguard: {interface: ../wg}\n", nil, "wireguard.interface"},
-		{"interface like a bridge", "wireguard: {interface: jb0}\n", nil, "those of JACO's bridges"},
+		{"interface like a bridge", "wireguard: {interface: jb0}\n", nil, "reserved for JACO's bridges"},
 		{"port out of range", "wireguard: {port: 65536}\n", nil, "wireguard.port"},
 		{"no port", "wireguard: {port: 0}\n", nil, "wireguard.port"},
 		{"tiny MTU", "wireguard: {mtu: 500}\n", nil, "wireguard.mtu"},
 		{"relative edge socket", "edge: {socket: edge.sock}\n", nil, "edge.socket: \"edge.sock\" is not an absolute path"},
-		{"one socket for both", "socket: /run/a\nedge: {socket: /run/./a}\n", nil, "each needs its own"},
+		{"one socket for both", "socket: /run/a\nedge: {socket: /run/./a}\n", nil, "the two must differ"},
 		{"ingress", "ingress: {acme_roots: /etc/jaco/roots.pem, access_log: true}\n", func(c Config) bool {
 			return c.Ingress == Ingress{ACMERoots: "/etc/jaco/roots.pem", AccessLog: true}
 		}, ""},
@@ -97,7 +97,7 @@ func TestPackagedConfig(t *testing.T) {
 	check(t, err)
 	want.Name, want.AdvertiseAddress, want.Webhook = "node-1", "10.0.0.5", Webhook{Listen: ":9000", SecretFile: "/etc/jaco/webhook.secret"}
 	if !reflect.DeepEqual(config, want) {
-		t.Errorf("what stands in comments gives\n%+v\nwant\n%+v", config, want)
+		t.Errorf("the uncommented settings give\n%+v\nwant\n%+v", config, want)
 	}
 }
 
