@@ -35,7 +35,7 @@ func LoadFormat(dataDir, version string) (Format, error) {
 		return f, fmt.Errorf("read the data directory's format: %w", err)
 	}
 	if err := json.Unmarshal(data, &f); err != nil || f.Format < cluster.FormatFirst {
-		return f, fmt.Errorf("%s is damaged: if the jacod that ran here last was not newer than this one (%s), remove the file; containers run on", path, version)
+		return f, fmt.Errorf("%s is damaged: remove the file, unless a jacod newer than %s has run on this node; containers keep running", path, version)
 	}
 	return f, nil
 }
@@ -46,7 +46,7 @@ func CheckFormat(dataDir, version string) error {
 	if err != nil || f.Format <= cluster.FormatNewest {
 		return err
 	}
-	return fmt.Errorf("the data directory %s was written by jacod %s, and this jacod (%s) cannot read it: install jacod %s or newer; containers run on",
+	return fmt.Errorf("the data directory %s was written by jacod %s, and this jacod (%s) cannot read it: install jacod %s or newer; containers keep running",
 		dataDir, f.Jacod, version, f.Jacod)
 }
 
@@ -83,10 +83,10 @@ func CheckVersion(object []byte) error {
 		return err
 	}
 	if file.Version > fileVersion {
-		return fmt.Errorf("%w: version %d, and this one reads %d", ErrNewerFile, file.Version, fileVersion)
+		return fmt.Errorf("%w (file version %d, supported version %d)", ErrNewerFile, file.Version, fileVersion)
 	}
 	return nil
 }
 
 // ErrNewerFile is returned for a file that this build cannot read.
-var ErrNewerFile = errors.New("it was written by a newer jacod: install that one or a newer one")
+var ErrNewerFile = errors.New("the file was written by a newer jacod: install that version or a later one")

@@ -11,7 +11,7 @@ import (
 func Lock(path string) (unlock func(), err error) {
 	// Mode 0711 lets other users reach the embedded repository without listing the directory.
 	if err := os.MkdirAll(path, 0o711); err != nil {
-		return nil, fmt.Errorf("make data directory: %w", err)
+		return nil, fmt.Errorf("create data directory: %w", err)
 	}
 	file, err := os.OpenFile(filepath.Join(path, "lock"), os.O_CREATE|os.O_RDWR, 0o600)
 	if err != nil {
