@@ -140,7 +140,7 @@ func (b linkBackend) Stat(ctx context.Context, key string) (storage.Entry, error
 		return storage.Entry{}, err
 	}
 	if len(answer.Entries) != 1 {
-		return storage.Entry{}, fmt.Errorf("jacod describes %s by %d entries", key, len(answer.Entries))
+		return storage.Entry{}, fmt.Errorf("stat %s: jacod returned %d entries, want 1", key, len(answer.Entries))
 	}
 	return toStorageEntry(answer.Entries[0]), nil
 }

@@ -24,7 +24,7 @@ const cleanUpTimeout = 2 * time.Minute
 func CleanUp(ctx context.Context, config config.Config, logger *slog.Logger, out io.Writer) (err error) {
 	directory, held, err := lock(config.DataDir, nil)
 	if errors.Is(err, errAlreadyRunning) {
-		return fmt.Errorf("%w; stop it first, and jacod where that starts it (systemctl stop jacod jacod-edge)", err)
+		return fmt.Errorf("%w; stop it first, and also jacod if that starts the edge (systemctl stop jacod jacod-edge)", err)
 	}
 	if err != nil {
 		return err
@@ -46,17 +46,17 @@ func CleanUp(ctx context.Context, config config.Config, logger *slog.Logger, out
 // cleanUpHost removes the Docker networks, the WireGuard interface and the firewall rules.
 func cleanUpHost(ctx context.Context, host *facilities, cluster string, out io.Writer) error {
 	if err := host.bridges.CleanUp(ctx, cluster); err != nil {
-		return fmt.Errorf("the engine's networks stay, and so does the firewall that isolates them: %w", err)
+		return fmt.Errorf("cannot remove the Docker networks, so the firewall that isolates them stays in place: %w", err)
 	}
-	fmt.Fprintln(out, "gone: the engine's networks of JACO, and the engine's rules for them")
+	fmt.Fprintln(out, "removed JACO's Docker networks and Docker's firewall rules for them")
 	if err := host.wireguard.CleanUp(ctx); err != nil {
-		return fmt.Errorf("the firewall stays: %w", err)
+		return fmt.Errorf("cannot remove the WireGuard interface, so the firewall stays in place: %w", err)
 	}
-	fmt.Fprintf(out, "gone: interface %s with its addresses, routes and settings\n", host.name)
+	fmt.Fprintf(out, "removed interface %s with its addresses, routes and settings\n", host.name)
 	if err := host.firewall.CleanUp(ctx); err != nil {
 		return err
 	}
-	fmt.Fprintln(out, "gone: table inet jaco")
+	fmt.Fprintln(out, "removed nftables table inet jaco")
 	return nil
 }
 
@@ -65,20 +65,20 @@ func cleanUpHost(ctx context.Context, host *facilities, cluster string, out io.W
 func removeEdgeFiles(directory, socket string, out io.Writer) error {
 	entries, err := os.ReadDir(directory)
 	if err != nil {
-		return fmt.Errorf("forget what the edge kept: %w", err)
+		return fmt.Errorf("remove the edge's files: %w", err)
 	}
 	for _, entry := range entries {
 		if entry.Name() == lockFile {
 			continue
 		}
 		if err := os.RemoveAll(filepath.Join(directory, entry.Name())); err != nil {
-			return fmt.Errorf("forget what the edge kept: %w", err)
+			return fmt.Errorf("remove the edge's files: %w", err)
 		}
 	}
 	if err := os.Remove(socket); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("remove the edge's socket: %w", err)
 	}
-	fmt.Fprintf(out, "gone: the WireGuard key and what was kept in %s\n", directory)
+	fmt.Fprintf(out, "removed the WireGuard key and the saved state in %s\n", directory)
 	return nil
 }
 

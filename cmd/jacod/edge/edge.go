@@ -128,7 +128,7 @@ func (e *process) resume(ctx context.Context) error {
 	if state == nil {
 		return nil
 	}
-	e.logger.Info("working from what jacod said last", "index", state.Index)
+	e.logger.Info("resuming from the saved state", "index", state.Index)
 	return e.apply(ctx, state)
 }
 
@@ -175,7 +175,7 @@ func (e *process) serve(ending context.Context, listener net.Listener, socket st
 		return nil
 	})
 	err := group.Wait()
-	e.logger.Info("edge stopped; the firewall and the bridges stay")
+	e.logger.Info("edge stopped; the firewall and the bridges remain in place")
 	return err
 }
 
@@ -200,7 +200,7 @@ func (e *process) Feed(ctx context.Context, states <-chan *cluster.EdgeState, re
 			return nil
 		case state := <-states:
 			if state.Node != e.name {
-				return fmt.Errorf("this is the edge of %s, not of %s: name and edge.socket do not go together", e.name, state.Node)
+				return fmt.Errorf("this is the edge of %s, not of %s: check name and edge.socket in jacod.yaml", e.name, state.Node)
 			}
 			if err := e.apply(ctx, state); err != nil {
 				return err
@@ -219,11 +219,11 @@ func (e *process) Feed(ctx context.Context, states <-chan *cluster.EdgeState, re
 func lock(dataDir string, held *os.File) (directory string, file *os.File, err error) {
 	// jacod manages the mode of the data directory. The edge's subdirectory is for root only.
 	if err := os.MkdirAll(dataDir, 0o711); err != nil {
-		return "", nil, fmt.Errorf("make data directory: %w", err)
+		return "", nil, fmt.Errorf("create data directory: %w", err)
 	}
 	directory = filepath.Join(dataDir, datadir.EdgeDirectory)
 	if err := os.Mkdir(directory, 0o700); err != nil && !errors.Is(err, fs.ErrExist) {
-		return "", nil, fmt.Errorf("make the edge's directory: %w", err)
+		return "", nil, fmt.Errorf("create the edge's directory: %w", err)
 	}
 	if held != nil {
 		return directory, held, nil
@@ -240,4 +240,4 @@ func lock(dataDir string, held *os.File) (directory string, file *os.File, err e
 }
 
 // errAlreadyRunning is returned by lock if another process holds the lock.
-var errAlreadyRunning = errors.New("another jacod edge is at work on it")
+var errAlreadyRunning = errors.New("another jacod edge is using this directory")

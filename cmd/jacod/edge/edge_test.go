@@ -221,7 +221,7 @@ func TestEdgeFeed(t *testing.T) {
 		t.Fatal(err)
 	}
 	if first.Applied != 0 || first.ResumedFrom != nil || first.Version != "v" || first.PID != os.Getpid() || !bytes.Equal(first.PublicKey[:1], []byte{2}) || first.Port != 51820 || first.Mode != "userspace" || first.Firewall.Ready {
-		t.Errorf("an edge that knows nothing says %+v", first)
+		t.Errorf("an edge without a state reports %+v", first)
 	}
 	if err := stream.Send(edgeState(7)); err != nil {
 		t.Fatal(err)
@@ -233,10 +233,10 @@ func TestEdgeFeed(t *testing.T) {
 
 	second := dialEdge(t, socket)
 	if report, err = second.Recv(); err != nil || report.Applied != 7 { // before this connection has sent a state
-		t.Fatalf("the second feeder hears %+v (%v)", report, err)
+		t.Fatalf("the second connection receives %+v (%v)", report, err)
 	}
 	if k := report.ResumedFrom; k == nil || k.Index != 7 || k.Cluster == "" || k.Node != "n1" || len(k.Networks) != 1 || len(k.Networks[0].Slices) != 1 || k.Networks[0].Members != nil {
-		t.Errorf("the second feeder is told that the edge has %+v", k)
+		t.Errorf("the second connection gets ResumedFrom %+v", k)
 	}
 	for { // the first stream delivers its pending reports and then ends
 		if _, err := stream.Recv(); err != nil {
@@ -247,14 +247,14 @@ func TestEdgeFeed(t *testing.T) {
 		t.Fatal(err)
 	}
 	if report = awaitReport(t, second, applied(8)); report.ResumedFrom != nil {
-		t.Error("what the edge had is told more than once")
+		t.Error("ResumedFrom was sent more than once")
 	}
 	stop()
 
 	socket, _ = runTestEdge(t, directory, testIngress{})
 	stream = dialEdge(t, socket)
 	if report, err = stream.Recv(); err != nil || report.ResumedFrom == nil || report.ResumedFrom.Index != 8 {
-		t.Errorf("an edge that was started anew says %+v (%v)", report, err)
+		t.Errorf("a restarted edge reports %+v (%v)", report, err)
 	}
 	if !applied(8)(report) {
 		awaitReport(t, stream, applied(8)) // from the saved state
@@ -290,8 +290,8 @@ func TestEdgeStore(t *testing.T) {
 		{"cut off", `{"node": "n1", "index": 7, "po`, 0, true},
 		{"zeros, as after a power cut", strings.Repeat("\x00", 512), 0, true},
 		{"another type", `{"node": "n1", "index": "seven"}`, 0, true},
-		{"a prefix that is none", `{"node": "n1", "pool": "10.64.0.0/99"}`, 0, true},
-		{"of nobody", `{}`, 0, false},
+		{"invalid prefix", `{"node": "n1", "pool": "10.64.0.0/99"}`, 0, true},
+		{"no node name", `{}`, 0, false},
 		{"null", `null`, 0, false},
 	} {
 		t.Run(test.name, func(t *testing.T) {
@@ -317,7 +317,7 @@ func TestEdgeStore(t *testing.T) {
 			}
 			data, err := os.ReadFile(path + corruptSuffix)
 			if aside := err == nil; aside != test.aside || aside && string(data) != test.file {
-				t.Errorf("set aside: %t with %q, want %t with what was there", aside, data, test.aside)
+				t.Errorf("set aside: %t with %q, want %t with the original content", aside, data, test.aside)
 			}
 			if _, err := os.Stat(path); test.aside && !errors.Is(err, fs.ErrNotExist) {
 				t.Error("the damaged file is still there")
@@ -345,7 +345,7 @@ func TestEdgeMemory(t *testing.T) {
 	}
 	s.directory = filepath.Join(s.directory, "none")
 	if err := s.saveMemory(want); err == nil {
-		t.Error("what cannot be written is said to be kept")
+		t.Error("saveMemory succeeded although the directory is missing")
 	}
 }
 
@@ -367,7 +367,7 @@ func TestEdgeLock(t *testing.T) {
 	}
 	err = CleanUp(t.Context(), config, slog.New(slog.DiscardHandler), io.Discard)
 	if !errors.Is(err, errAlreadyRunning) || !strings.Contains(err.Error(), "stop it first") {
-		t.Errorf("a cleanup beside an edge gets %v", err)
+		t.Errorf("CleanUp while an edge runs returned %v", err)
 	}
 	held.Close()
 	if _, held, err = lock(config.DataDir, nil); err != nil {

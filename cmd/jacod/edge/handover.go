@@ -35,7 +35,7 @@ func leaveOpen(name string, file *os.File, logger *slog.Logger) {
 		err = os.Setenv(inheritEnv, fmt.Sprintf("%s %s=%d", os.Getenv(inheritEnv), name, descriptor))
 	}
 	if err != nil {
-		logger.Warn("the next version does not get what this one has open", "name", name, "error", err)
+		logger.Warn("cannot pass an open file to the next version", "name", name, "error", err)
 	}
 }
 

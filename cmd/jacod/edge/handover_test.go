@@ -30,11 +30,11 @@ func TestNextVersionInheritsFiles(t *testing.T) {
 	held.Close()
 
 	if _, _, err := lock(dataDir, nil); !errors.Is(err, errAlreadyRunning) {
-		t.Errorf("another edge begins in between: %v", err)
+		t.Errorf("another edge could take the lock during the handover: %v", err)
 	}
 	client, err := net.Dial("tcp", address)
 	if err != nil {
-		t.Fatalf("while nobody accepts: %v", err)
+		t.Fatalf("dial during the handover: %v", err)
 	}
 	defer client.Close()
 	files := inheritedFiles()
@@ -59,7 +59,7 @@ func TestNextVersionInheritsFiles(t *testing.T) {
 	conn.Close()
 	held.Close()
 	if _, held, err = lock(dataDir, nil); err != nil {
-		t.Errorf("after its end: %v", err)
+		t.Errorf("lock after the edge exited: %v", err)
 	} else {
 		held.Close()
 	}

@@ -110,14 +110,14 @@ func TestEdgeServes(t *testing.T) {
 	socket, stop := runTestEdge(t, directory, at)
 	stream := dialEdge(t, socket)
 	if first, err := stream.Recv(); err != nil || first.Ingress != nil {
-		t.Errorf("an edge without routes says of its ingress %+v, %v", first.Ingress, err)
+		t.Errorf("an edge without routes reports ingress status %+v, %v", first.Ingress, err)
 	}
 	check(t, stream.Send(routedState(7, address)))
 	report := awaitReport(t, stream, func(r *cluster.EdgeReport) bool {
 		return r.Ingress != nil && r.Ingress.Ready && len(r.Ingress.Ports) == 2
 	})
 	if !slices.Contains(report.Ingress.Ports, at.http) || !slices.Contains(report.Ingress.Ports, at.https) {
-		t.Errorf("the ingress says it is at %d, want %d and %d", report.Ingress.Ports, at.http, at.https)
+		t.Errorf("the ingress reports ports %d, want %d and %d", report.Ingress.Ports, at.http, at.https)
 	}
 	served := func() {
 		t.Helper()
@@ -128,9 +128,9 @@ func TestEdgeServes(t *testing.T) {
 		}
 	}
 	served()
-	const figure = `jaco_route_requests_total{code="200",deployment="shop",domain="plain.example.com",path="/",service="web"}`
-	if page := scrape(t, socket); !strings.Contains(page, figure) {
-		t.Errorf("the figures have no %s:\n%s", figure, page)
+	const metric = `jaco_route_requests_total{code="200",deployment="shop",domain="plain.example.com",path="/",service="web"}`
+	if page := scrape(t, socket); !strings.Contains(page, metric) {
+		t.Errorf("the metrics lack %s:\n%s", metric, page)
 	}
 
 	// Removing a route also removes its metrics.
@@ -139,7 +139,7 @@ func TestEdgeServes(t *testing.T) {
 	check(t, stream.Send(one))
 	awaitReport(t, stream, applied(8))
 	if page := scrape(t, socket); strings.Contains(page, "plain.example.com") || !strings.Contains(page, "own.example.com") {
-		t.Errorf("the figures after a route went:\n%s", page)
+		t.Errorf("the metrics after a route was removed:\n%s", page)
 	}
 	check(t, stream.Send(routedState(9, address)))
 	awaitReport(t, stream, applied(9))
@@ -152,7 +152,7 @@ func TestEdgeServes(t *testing.T) {
 	socket, _ = runTestEdge(t, directory, at)
 	report = awaitReport(t, dialEdge(t, socket), func(r *cluster.EdgeReport) bool { return r.Ingress != nil && r.Ingress.Reason != "" })
 	if want := "certificate own of shop: no such certificate"; report.Ingress.Ready || report.Ingress.Reason != want {
-		t.Errorf("without the certificate the ingress says %+v, want %q", report.Ingress, want)
+		t.Errorf("without the certificate the ingress reports %+v, want %q", report.Ingress, want)
 	}
 }
 
@@ -185,6 +185,6 @@ func TestIngressLimits(t *testing.T) {
 	}
 	c.IngressLimits.PerClient = -1
 	if err := c.Validate(); err == nil {
-		t.Error("a limit below 0 is taken")
+		t.Error("a negative limit was accepted")
 	}
 }

@@ -34,14 +34,14 @@ func newRouteMetrics() *routeMetrics {
 	m := &routeMetrics{
 		registry: prometheus.NewRegistry(),
 		requests: prometheus.NewCounterVec(prometheus.CounterOpts{
-			Name: "jaco_route_requests_total", Help: "The requests that a route was asked, by the status of the answer; 0: the client left before.",
+			Name: "jaco_route_requests_total", Help: "Number of requests to a route, by response status. Code 0 means that the client disconnected first.",
 		}, append(routeLabels[:len(routeLabels):len(routeLabels)], "code")),
 		duration: prometheus.NewHistogramVec(prometheus.HistogramOpts{
-			Name: "jaco_route_request_duration_seconds", Help: "How long requests took, from their header to the end of the answer.",
+			Name: "jaco_route_request_duration_seconds", Help: "Request duration, from the request header to the end of the response.",
 			Buckets: []float64{.005, .01, .025, .05, .1, .25, .5, 1, 2.5, 5, 10, 30},
 		}, routeLabels),
 		failures: prometheus.NewCounterVec(prometheus.CounterOpts{
-			Name: "jaco_route_upstream_errors_total", Help: "The attempts to have a replica answer that failed; a request may have several.",
+			Name: "jaco_route_upstream_errors_total", Help: "Number of failed attempts to reach a replica. One request can have several attempts.",
 		}, routeLabels),
 	}
 	m.registry.MustRegister(m.requests, m.duration, m.failures)
@@ -69,12 +69,12 @@ func (m *routeMetrics) text() ([]byte, error) {
 	m.prune()
 	families, err := m.registry.Gather()
 	if err != nil {
-		return nil, fmt.Errorf("gather the figures of routes: %w", err)
+		return nil, fmt.Errorf("gather route metrics: %w", err)
 	}
 	var out bytes.Buffer
 	for _, family := range families {
 		if _, err := expfmt.MetricFamilyToText(&out, family); err != nil {
-			return nil, fmt.Errorf("write the figures of routes: %w", err)
+			return nil, fmt.Errorf("encode route metrics: %w", err)
 		}
 	}
 	return out.Bytes(), nil

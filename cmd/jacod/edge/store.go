@@ -70,7 +70,7 @@ func (s *store) load(name string, into any) bool {
 		err = datadir.CheckVersion(data)
 	}
 	if errors.Is(err, datadir.ErrNewerFile) {
-		s.logger.Error("what the edge kept is not used; what is there stays until jacod answers", "file", path, "error", err)
+		s.logger.Error("ignoring a state file from a newer version; the network stays unchanged until jacod connects", "file", path, "error", err)
 		return false
 	}
 	if err == nil {
@@ -80,9 +80,9 @@ func (s *store) load(name string, into any) bool {
 		return true
 	}
 	aside := path + corruptSuffix
-	s.logger.Error("what the edge kept cannot be read, and is set aside", "file", path, "aside", aside, "error", err)
+	s.logger.Error("cannot read a state file; renaming it", "file", path, "aside", aside, "error", err)
 	if err := os.Rename(path, aside); err != nil {
-		s.logger.Error("cannot set it aside", "file", path, "error", err)
+		s.logger.Error("cannot rename the unreadable state file", "file", path, "error", err)
 	}
 	return false
 }
@@ -123,7 +123,7 @@ func (s *store) writeState() {
 		return
 	}
 	if err := s.write(datadir.EdgeStateFile, state); err != nil {
-		s.logger.Error("cannot keep what jacod said; a restart of the edge would go back to what it said before", "error", err)
+		s.logger.Error("cannot save the state; after a restart the edge would resume from an older state", "error", err)
 	}
 }
 
