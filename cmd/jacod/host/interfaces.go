@@ -15,7 +15,7 @@ import (
 // ErrNoPrivateAddress is returned when advertise_address is not set and the host has no private
 // address to advertise.
 var ErrNoPrivateAddress = errors.New("no private address found; set advertise_address in the configuration " +
-	"(a public one is never chosen by itself: the control port and the mesh would face the internet)")
+	"(a public address is never chosen automatically, because it would expose the control port and the mesh to the internet)")
 
 // Address is an IP address of a network interface.
 type Address struct {

@@ -50,7 +50,7 @@ type Launcher struct {
 func NewLauncher(configFile, version string, clock func() time.Time, logger *slog.Logger) (*Launcher, error) {
 	program, err := os.Executable()
 	if err != nil {
-		return nil, fmt.Errorf("find this program: %w", err)
+		return nil, fmt.Errorf("find the jacod executable: %w", err)
 	}
 	l := &Launcher{program: program, args: []string{EdgeCommand}, version: version, output: os.Stderr, clock: clock, logger: logger, restartDelay: minRestartDelay}
 	if configFile != "" {
@@ -78,7 +78,7 @@ func (l *Launcher) Ensure(ctx context.Context) {
 	command.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
 	if err := command.Start(); err != nil {
 		l.restartDelay = min(2*l.restartDelay, maxRestartDelay)
-		l.logger.Error("the edge cannot be started", "program", l.program, "error", err)
+		l.logger.Error("cannot start the edge", "program", l.program, "error", err)
 		return
 	}
 	l.running = true
@@ -98,7 +98,7 @@ func (l *Launcher) reap(command *exec.Cmd) {
 	} else {
 		l.restartDelay = min(2*l.restartDelay, maxRestartDelay)
 	}
-	l.logger.Warn("the edge ended", "pid", command.Process.Pid, "error", err)
+	l.logger.Warn("the edge exited", "pid", command.Process.Pid, "error", err)
 }
 
 // errNotOurEdge is returned for a process that is not the edge of this node.
@@ -116,9 +116,9 @@ func (l *Launcher) Replace(ctx context.Context, pid int, other string) error {
 	if err := l.checkIsEdge(pid); err != nil {
 		return err
 	}
-	l.logger.Info("the edge is replaced", "pid", pid, "version", other, "by", l.version)
+	l.logger.Info("replacing an edge of another version", "pid", pid, "version", other, "by", l.version)
 	if err := unix.PidfdSendSignal(process, unix.SIGTERM, nil, 0); err != nil {
-		return fmt.Errorf("end process %d: %w", pid, err)
+		return fmt.Errorf("stop process %d: %w", pid, err)
 	}
 	ctx, cancel := context.WithTimeout(ctx, stopTimeout)
 	defer cancel()
@@ -135,7 +135,7 @@ func (l *Launcher) Replace(ctx context.Context, pid int, other string) error {
 			return nil
 		}
 		if !pause(ctx, 20*time.Millisecond) {
-			return fmt.Errorf("process %d did not end within %s of SIGTERM", pid, stopTimeout)
+			return fmt.Errorf("process %d did not exit within %s of SIGTERM", pid, stopTimeout)
 		}
 	}
 }

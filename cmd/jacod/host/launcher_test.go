@@ -91,7 +91,7 @@ func TestLauncherBacksOff(t *testing.T) {
 	pass := func(d time.Duration) { mu.Lock(); defer mu.Unlock(); now = now.Add(d) }
 	ended := func(n int) {
 		t.Helper()
-		until(t, "the end", func() bool { return len(started()) == n && !l.runs() })
+		until(t, "the process to exit", func() bool { return len(started()) == n && !l.runs() })
 	}
 	l.Ensure(t.Context())
 	ended(1)
@@ -104,7 +104,7 @@ func TestLauncherBacksOff(t *testing.T) {
 	l.Ensure(t.Context())
 	ended(2)
 	if l.restartDelay != 4*minRestartDelay {
-		t.Errorf("the third waits %s, want %s", l.restartDelay, 4*minRestartDelay)
+		t.Errorf("the third start is delayed by %s, want %s", l.restartDelay, 4*minRestartDelay)
 	}
 	l.program = "/nonexistent"
 	for range 10 {
@@ -112,7 +112,7 @@ func TestLauncherBacksOff(t *testing.T) {
 		l.Ensure(t.Context())
 	}
 	if l.restartDelay != maxRestartDelay || l.runs() {
-		t.Errorf("a program that is not there waits %s, want %s", l.restartDelay, maxRestartDelay)
+		t.Errorf("the delay for a missing program is %s, want %s", l.restartDelay, maxRestartDelay)
 	}
 }
 
@@ -134,14 +134,14 @@ func TestReplaceStopsOnlyOurEdge(t *testing.T) {
 	check(t, other.Process.Signal(syscall.Signal(0)))
 	check(t, other.Process.Kill())
 	if err := other.Wait(); err == nil {
-		t.Error("the other process ended by itself")
+		t.Error("the other process exited without being killed")
 	}
 	if err := l.Replace(t.Context(), other.Process.Pid, "v0"); err == nil {
 		t.Error("a process that is gone was replaced")
 	}
 
 	check(t, l.Replace(t.Context(), old, "v0"))
-	until(t, "its end", func() bool { return !l.runs() })
+	until(t, "the old edge to exit", func() bool { return !l.runs() })
 	l.Ensure(t.Context()) // starts without delay
-	until(t, "the next one", func() bool { return len(started()) == 2 })
+	until(t, "the new edge", func() bool { return len(started()) == 2 })
 }

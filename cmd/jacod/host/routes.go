@@ -82,7 +82,7 @@ func conflict(r *netlink.Route, pool netip.Prefix, names map[int]string) string 
 		if bits <= pool.Bits() {
 			return ""
 		}
-		how = "to nowhere"
+		how = "(reject route)"
 	case unix.RTN_UNICAST:
 		if strings.HasPrefix(names[r.LinkIndex], bridgePrefix) {
 			return ""

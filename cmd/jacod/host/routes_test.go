@@ -60,7 +60,7 @@ func TestRouteConflicts(t *testing.T) {
 		{[]string{"10.65.0.0/16 via 192.168.7.1 table 100"}, "10.65.0.0/16 via eth0 in table 100"},
 		{[]string{"10.65.0.0/16 nexthop via 192.168.7.1 nexthop via 192.168.8.1"}, "10.65.0.0/16 via eth0 and eth1"},
 		{[]string{"blackhole 10.0.0.0/8", "unreachable 10.64.0.0/10"}, ""},
-		{[]string{"prohibit 10.65.0.0/16"}, "10.65.0.0/16 to nowhere"},
+		{[]string{"prohibit 10.65.0.0/16"}, "10.65.0.0/16 (reject route)"},
 		{[]string{"10.64.16.0/20 dev jaco0 proto 74", "unreachable 10.64.0.0/10 proto 74", "10.64.0.16/28 dev jb0123456789"}, ""},
 		{[]string{"10.64.16.0/20 dev jaco0"}, "10.64.16.0/20 via jaco0"},
 	} {

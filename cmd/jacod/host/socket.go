@@ -22,13 +22,13 @@ func removeStale(ctx context.Context, path string) error {
 	case errors.Is(err, fs.ErrNotExist):
 		return nil
 	case err != nil:
-		return fmt.Errorf("look at the control socket: %w", err)
+		return fmt.Errorf("check the socket path: %w", err)
 	case info.Mode().Type() != fs.ModeSocket:
-		return fmt.Errorf("socket %s: there is something else than a socket; move it away, or set socket", path)
+		return fmt.Errorf("socket %s: the path exists and is not a socket; move it away, or configure another path in jacod.yaml", path)
 	}
 	if connection, err := (&net.Dialer{}).DialContext(ctx, "unix", path); err == nil {
 		connection.Close()
-		return fmt.Errorf("socket %s: another jacod answers on it; stop that one, or set socket", path)
+		return fmt.Errorf("socket %s: another jacod is listening on it; stop that process, or configure another path in jacod.yaml", path)
 	}
 	if err := os.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("remove the stale socket: %w", err)
@@ -40,7 +40,7 @@ func removeStale(ctx context.Context, path string) error {
 // "" or does not exist, only root has access. A stale socket is replaced.
 func ListenSocket(ctx context.Context, path, group string) (net.Listener, error) {
 	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
-		return nil, fmt.Errorf("make the socket's directory: %w", err)
+		return nil, fmt.Errorf("create the socket's directory: %w", err)
 	}
 	if err := removeStale(ctx, path); err != nil {
 		return nil, err
@@ -55,7 +55,7 @@ func ListenSocket(ctx context.Context, path, group string) (net.Listener, error)
 	if gid, found := groupID(group); found {
 		if err := os.Chown(path, -1, gid); err != nil {
 			listener.Close()
-			return nil, fmt.Errorf("give the socket to group %s: %w", group, err)
+			return nil, fmt.Errorf("set the socket's group to %s: %w", group, err)
 		}
 	}
 	mode := fs.FileMode(0o660)

@@ -38,7 +38,7 @@ func TestSocket(t *testing.T) {
 	check(t, err)
 	defer listener.Close()
 	if info, err := os.Stat(path); err != nil || info.Mode().Perm() != 0o600 {
-		t.Errorf("for root alone: mode %v, %v", info.Mode(), err)
+		t.Errorf("root-only socket: mode %v, %v", info.Mode(), err)
 	}
 }
 
@@ -46,8 +46,8 @@ func TestStaleSocket(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "jaco.sock")
 	first, err := ListenSocket(t.Context(), path, "")
 	check(t, err)
-	if _, err := ListenSocket(t.Context(), path, ""); err == nil || !strings.Contains(err.Error(), "another jacod answers") {
-		t.Errorf("over a socket that answers: %v", err)
+	if _, err := ListenSocket(t.Context(), path, ""); err == nil || !strings.Contains(err.Error(), "another jacod is listening") {
+		t.Errorf("over a socket in use: %v", err)
 	}
 	unix, ok := first.(*net.UnixListener)
 	if !ok {
@@ -59,7 +59,7 @@ func TestStaleSocket(t *testing.T) {
 	check(t, err)
 	second.Close()
 	check(t, os.WriteFile(path, []byte("precious"), 0o600))
-	if _, err := ListenSocket(t.Context(), path, ""); err == nil || !strings.Contains(err.Error(), "something else than a socket") {
+	if _, err := ListenSocket(t.Context(), path, ""); err == nil || !strings.Contains(err.Error(), "is not a socket") {
 		t.Errorf("over a file: %v", err)
 	}
 	if data, err := os.ReadFile(path); err != nil || string(data) != "precious" {

@@ -33,7 +33,7 @@ func Notify(ctx context.Context, state ...string) error {
 
 // ErrReplace is the cancellation cause of a context when the process is about to exec another jacod
 // version. From systemd's point of view, the service keeps running.
-var ErrReplace = errors.New("another version of jacod takes this one's place")
+var ErrReplace = errors.New("switching to another jacod version")
 
 // NotifyEnd sends STOPPING=1 to systemd, unless ctx was canceled with ErrReplace. In that case
 // systemd would wait for the process to exit, and then kill the new version.
