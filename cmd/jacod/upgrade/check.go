@@ -30,17 +30,17 @@ func CheckProgram(ctx context.Context, path, version string, format uint32) erro
 		return err
 	}
 	if want := "jacod " + version; text != want {
-		return fmt.Errorf("the program says that it is %q, and %q was asked for: name its version in upgrade.version", text, want)
+		return fmt.Errorf("the downloaded binary reports %q instead of %q: set upgrade.version to the binary's version", text, want)
 	}
 	reads, err := queryNumber(ctx, path, "--format")
 	if err != nil {
 		return err
 	}
 	if reads < uint64(format) {
-		return fmt.Errorf("jacod %s reads data up to format %d, and this node's is of format %d: name a newer version", version, reads, format)
+		return fmt.Errorf("jacod %s reads data up to format %d, but this node's data has format %d: choose a newer version", version, reads, format)
 	}
 	if _, err := queryNumber(ctx, path, "--choice"); err != nil {
-		return fmt.Errorf("jacod %s is from before upgrades by commit: install its package on each node instead: %w", version, err)
+		return fmt.Errorf("jacod %s does not support upgrades by commit: install its package on each node instead: %w", version, err)
 	}
 	return nil
 }
@@ -52,7 +52,7 @@ func queryNumber(ctx context.Context, path, flag string) (uint64, error) {
 	}
 	n, err := strconv.ParseUint(text, 10, 32)
 	if err != nil {
-		return 0, fmt.Errorf("%s version %s says no number: %w", path, flag, err)
+		return 0, fmt.Errorf("%s version %s did not print a number: %w", path, flag, err)
 	}
 	return n, nil
 }

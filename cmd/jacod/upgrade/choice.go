@@ -65,7 +65,7 @@ func (c *Choice) Begin(installed string) {
 	case since && !older(installed, c.Asked):
 		c.Version, c.Before, c.Trial, c.Overruled = "", "", nil, true
 	case c.Trial != nil && c.Trial.Starts >= maxStarts:
-		c.GiveUp(fmt.Sprintf("it ended %d times before it had proved itself: %s", c.Trial.Starts, cmp.Or(c.Trial.Problem, "its log says more")))
+		c.GiveUp(fmt.Sprintf("the new version exited %d times during its trial: %s", c.Trial.Starts, cmp.Or(c.Trial.Problem, "see the node's log")))
 	case c.Trial != nil:
 		c.Trial.Starts++
 	case since && c.Version != "" && !older(installed, c.Version):

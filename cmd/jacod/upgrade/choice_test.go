@@ -53,7 +53,7 @@ func TestPackages(t *testing.T) {
 		}
 		c.Ask("v1.5.0", test.installed) // a commit deliberately requests an older version
 		if c.done(running) || c.Overruled {
-			t.Errorf("a later commit says nothing to %+v", c)
+			t.Errorf("a later commit had no effect: %+v", c)
 		}
 	}
 }
@@ -79,6 +79,6 @@ func TestTrialIsGivenUp(t *testing.T) {
 		t.Error("the same version gets another chance")
 	}
 	if c.Ask("v3.0.1", "v1.0.0"); c.GivenUp != nil || c.done("v2.0.0") {
-		t.Errorf("another version gets none: %+v", c)
+		t.Errorf("another version is not tried: %+v", c)
 	}
 }

@@ -40,7 +40,7 @@ const maxRedirects = 10
 func (s *Store) Fetch(ctx context.Context, from Downloader, wanted *desired.Upgrade) (string, error) {
 	sum := wanted.SHA256[runtime.GOARCH]
 	if sum == "" {
-		return "", fmt.Errorf("upgrade.sha256 in %s has none for %s, which this node is: add it", desired.ClusterFile, runtime.GOARCH)
+		return "", fmt.Errorf("upgrade.sha256 in %s has no checksum for this node's architecture, %s: add one", desired.ClusterFile, runtime.GOARCH)
 	}
 	path := s.Program(wanted.Version)
 	if have, err := sumOf(path); err == nil && have == sum {
@@ -48,11 +48,11 @@ func (s *Store) Fetch(ctx context.Context, from Downloader, wanted *desired.Upgr
 	}
 	directory := filepath.Dir(path)
 	if err := os.MkdirAll(directory, 0o700); err != nil {
-		return "", fmt.Errorf("make room for version %s: %w", wanted.Version, err)
+		return "", fmt.Errorf("create the file for version %s: %w", wanted.Version, err)
 	}
 	file, err := os.CreateTemp(directory, programName+".*")
 	if err != nil {
-		return "", fmt.Errorf("make room for version %s: %w", wanted.Version, err)
+		return "", fmt.Errorf("create the file for version %s: %w", wanted.Version, err)
 	}
 	defer os.Remove(file.Name()) // no-op after a successful rename
 	err = errors.Join(from.download(ctx, wanted, sum, file), file.Chmod(0o700), s.disk.SyncFile(file), file.Close())
@@ -60,13 +60,13 @@ func (s *Store) Fetch(ctx context.Context, from Downloader, wanted *desired.Upgr
 		return "", err
 	}
 	if err := os.Rename(file.Name(), path); err != nil {
-		return "", fmt.Errorf("keep version %s: %w", wanted.Version, err)
+		return "", fmt.Errorf("store version %s: %w", wanted.Version, err)
 	}
 	// Make the binary durable now. Otherwise the Choice, which is written later, could refer to a
 	// missing file after a power loss.
 	for _, path := range []string{directory, s.directory} {
 		if err := s.disk.SyncDirectory(path); err != nil {
-			return "", fmt.Errorf("keep version %s: %w", wanted.Version, err)
+			return "", fmt.Errorf("store version %s: %w", wanted.Version, err)
 		}
 	}
 	return path, nil
@@ -74,7 +74,7 @@ func (s *Store) Fetch(ctx context.Context, from Downloader, wanted *desired.Upgr
 
 func (d Downloader) download(ctx context.Context, wanted *desired.Upgrade, sum string, to io.Writer) error {
 	url := strings.ReplaceAll(wanted.URL, desired.ArchMark, runtime.GOARCH)
-	ctx, cancel := context.WithTimeoutCause(ctx, d.Timeout, fmt.Errorf("it takes longer than %s", d.Timeout))
+	ctx, cancel := context.WithTimeoutCause(ctx, d.Timeout, fmt.Errorf("timed out after %s", d.Timeout))
 	defer cancel()
 	fail := func(err error) error {
 		if cause := context.Cause(ctx); cause != nil {
@@ -98,7 +98,7 @@ func (d Downloader) download(ctx context.Context, wanted *desired.Upgrade, sum s
 	}
 	defer response.Body.Close()
 	if response.StatusCode != http.StatusOK {
-		return fail(fmt.Errorf("the server answers %s", response.Status))
+		return fail(fmt.Errorf("the server responded with %s", response.Status))
 	}
 	digest := sha256.New()
 	size, err := io.Copy(io.MultiWriter(to, digest), io.LimitReader(response.Body, d.MaxSize+1))
@@ -106,10 +106,10 @@ func (d Downloader) download(ctx context.Context, wanted *desired.Upgrade, sum s
 	case err != nil:
 		return fail(err)
 	case size > d.MaxSize:
-		return fail(fmt.Errorf("it has more than %d bytes, which is too large for jacod", d.MaxSize))
+		return fail(fmt.Errorf("the file exceeds the limit of %d bytes", d.MaxSize))
 	}
 	if have := hex.EncodeToString(digest.Sum(nil)); have != sum {
-		return fail(fmt.Errorf("its SHA-256 is %s, and %s names %s: correct upgrade.sha256.%s, or look who changed the file", have, desired.ClusterFile, sum, runtime.GOARCH))
+		return fail(fmt.Errorf("the file's SHA-256 is %s, but %s expects %s: correct upgrade.sha256.%s, or find out why the file changed", have, desired.ClusterFile, sum, runtime.GOARCH))
 	}
 	return nil
 }

@@ -15,12 +15,12 @@ func (p *Process) EnterEdge() {
 	}
 	choice, err := p.Store.Load()
 	if err != nil {
-		p.Logger.Error("the choice of a version cannot be read: the installed edge runs", "error", err)
+		p.Logger.Error("cannot read the selected version; running the installed edge", "error", err)
 		return
 	}
 	choice.Begin(p.Self.Version) // in memory only; jacod persists the change
 	if err := p.execVersion(choice.Settled()); err != nil {
-		p.Logger.Error("a chosen version cannot be started", "version", choice.Settled(), "error", err)
+		p.Logger.Error("cannot start the selected version", "version", choice.Settled(), "error", err)
 	}
 }
 

@@ -32,7 +32,7 @@ func StartGuard(ctx context.Context, program string, args ...string) error {
 	// The pidfd refers to this process across exec, and never to another process.
 	self, err := unix.PidfdOpen(os.Getpid(), 0)
 	if err != nil {
-		return fmt.Errorf("open this process: %w", err)
+		return fmt.Errorf("open a pidfd for this process: %w", err)
 	}
 	file := os.NewFile(uintptr(self), "self")
 	defer file.Close()
@@ -76,7 +76,7 @@ func (s *Store) guard(process int, version string, patience time.Duration) error
 	late := false
 	if _, err := s.Change(func(c *Choice) {
 		if late = tried(c); late {
-			c.GiveUp(fmt.Sprintf("it had not proved itself after %s, and was ended", patience))
+			c.GiveUp(fmt.Sprintf("the new version did not pass its trial within %s and was stopped", patience))
 		}
 	}); err != nil || !late {
 		return err
@@ -92,7 +92,7 @@ func (s *Store) guard(process int, version string, patience time.Duration) error
 
 func signal(process int, s unix.Signal) error {
 	if err := unix.PidfdSendSignal(process, s, nil, 0); err != nil && !errors.Is(err, unix.ESRCH) {
-		return fmt.Errorf("end the version on trial: %w", err)
+		return fmt.Errorf("stop the version on trial: %w", err)
 	}
 	return nil
 }

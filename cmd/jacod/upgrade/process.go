@@ -35,7 +35,7 @@ type Process struct {
 func ThisProcess(dataDir, version string, logger *slog.Logger) (*Process, error) {
 	path, err := os.Executable()
 	if err != nil {
-		return nil, fmt.Errorf("find this program: %w", err)
+		return nil, fmt.Errorf("find the jacod executable: %w", err)
 	}
 	p := &Process{Store: NewStore(dataDir, atomicfile.Disk{}), Self: Program{version, path}, Exec: syscall.Exec, Logger: logger, args: os.Args[1:]}
 	p.Installed = p.Self
@@ -64,17 +64,17 @@ func (p *Process) Enter() {
 		return
 	}
 	if err != nil {
-		p.Logger.Error("the choice of a version cannot be read: the installed jacod runs; remove the file to choose anew", "error", err)
+		p.Logger.Error("cannot read the selected version; running the installed jacod; remove the file to reset the selection", "error", err)
 		return
 	}
 	settled := choice.Settled()
 	choice, err = p.Store.Change(func(c *Choice) { c.Begin(p.Self.Version) })
 	if err != nil { // do not run a trial whose start cannot be counted
-		p.Logger.Error("no version is tried", "error", err)
+		p.Logger.Error("cannot update the selected version; skipping any trial", "error", err)
 		choice = Choice{Version: settled}
 	}
 	if err := p.execChoice(&choice); err != nil {
-		p.Logger.Error("a chosen version cannot be started", "version", choice.Version, "error", err)
+		p.Logger.Error("cannot start the selected version", "version", choice.Version, "error", err)
 		if choice.Trial == nil {
 			return
 		}
@@ -83,7 +83,7 @@ func (p *Process) Enter() {
 			err = p.execChoice(&choice)
 		}
 		if err != nil {
-			p.Logger.Error("the installed jacod runs", "error", err)
+			p.Logger.Error("cannot roll back to the previous version; running the installed jacod", "error", err)
 		}
 	}
 }
@@ -93,7 +93,7 @@ func (p *Process) Enter() {
 func (p *Process) execChoice(choice *Choice) error {
 	if choice.Trial != nil && p.Guard != nil {
 		if err := p.Guard(choice.Version); err != nil {
-			p.Logger.Warn("nobody ends the version on trial if it hangs", "version", choice.Version, "error", err)
+			p.Logger.Warn("cannot start the guard; the version on trial will not be stopped if it hangs", "version", choice.Version, "error", err)
 		}
 	}
 	return p.execVersion(choice.Version)
@@ -105,7 +105,7 @@ func (p *Process) execVersion(version string) error {
 		return nil
 	}
 	path := p.Store.Program(version)
-	p.Logger.Info("a chosen version takes over", "version", version, "installed", p.Self.Version)
+	p.Logger.Info("switching to the selected version", "version", version, "installed", p.Self.Version)
 	env := append(os.Environ(), installedEnv+"="+p.Installed.Version+" "+p.Installed.Path)
 	return fmt.Errorf("start %s: %w", path, p.Exec(path, append([]string{path}, p.args...), env))
 }
@@ -128,7 +128,7 @@ func (p *Process) NoteEnd(ended error) {
 			c.Trial.Problem = ended.Error()
 		}
 	}); err != nil {
-		p.Logger.Warn("not noted why the version on trial ended", "error", err)
+		p.Logger.Warn("cannot record why the version on trial exited", "error", err)
 	}
 }
 

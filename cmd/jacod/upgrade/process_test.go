@@ -95,7 +95,7 @@ func TestProgramIsFine(t *testing.T) {
 	for range 2 * maxStarts {
 		output, failed := start(t, dataDir)
 		if want := store.Program("v2") + " " + asInstalled + " v1 /"; failed != nil || !strings.HasPrefix(output, want) {
-			t.Fatalf("it says %q, want %q: %v", output, want, failed)
+			t.Fatalf("output is %q, want %q: %v", output, want, failed)
 		}
 	}
 }
@@ -107,7 +107,7 @@ func TestProgramExits(t *testing.T) {
 			t.Fatalf("on trial: %q, %v", output, failed)
 		}
 	}
-	checkRolledBack(t, dataDir, store, "it ended 4 times")
+	checkRolledBack(t, dataDir, store, "exited 4 times")
 }
 
 func TestProgramCannotBeStarted(t *testing.T) {
@@ -118,9 +118,9 @@ func TestProgramCannotBeStarted(t *testing.T) {
 func TestProgramHangs(t *testing.T) {
 	dataDir, store := putOnTrial(t, "v2", "#!/bin/sh\nexec sleep 1000\n")
 	if output, failed := start(t, dataDir); output != "" || failed == nil || !strings.Contains(failed.Error(), "terminated") {
-		t.Fatalf("it was not ended: %q, %v", output, failed)
+		t.Fatalf("the hanging program was not killed: %q, %v", output, failed)
 	}
-	checkRolledBack(t, dataDir, store, "it had not proved itself after 300ms")
+	checkRolledBack(t, dataDir, store, "did not pass its trial within 300ms")
 }
 
 // checkRolledBack checks that the installed binary runs and that v2 was rolled back for the given
@@ -134,7 +134,7 @@ func checkRolledBack(t *testing.T, dataDir string, store *Store, reason string) 
 	}
 	choice, err := store.Load()
 	if err != nil || choice.GivenUp == nil || choice.GivenUp.Version != "v2" || !strings.Contains(choice.GivenUp.Reason, reason) {
-		t.Errorf("remembered is %+v, %+v, %v; want %q", choice, choice.GivenUp, err, reason)
+		t.Errorf("the stored choice is %+v, %+v, %v; want %q", choice, choice.GivenUp, err, reason)
 	}
 }
 
@@ -153,9 +153,9 @@ func TestCheckProgram(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "jacod")
 	for _, test := range []struct{ program, want string }{
 		{`case "$2" in --format) echo 6;; --choice) echo 1;; *) echo jacod v2;; esac`, ""},
-		{`case "$2" in --format) echo 5;; --choice) echo 1;; *) echo jacod v2;; esac`, "reads data up to format 5, and this node's is of format 6"},
-		{`case "$2" in --format) echo 6;; --choice) echo unknown flag >&2; exit 1;; *) echo jacod v2;; esac`, "is from before upgrades by commit"},
-		{`echo jacod v3`, `the program says that it is "jacod v3"`},
+		{`case "$2" in --format) echo 5;; --choice) echo 1;; *) echo jacod v2;; esac`, "reads data up to format 5, but this node's data has format 6"},
+		{`case "$2" in --format) echo 6;; --choice) echo unknown flag >&2; exit 1;; *) echo jacod v2;; esac`, "does not support upgrades by commit"},
+		{`echo jacod v3`, `the downloaded binary reports "jacod v3"`},
 		{`echo broken >&2; exit 1`, "exit status 1: broken"},
 	} {
 		check(t, os.WriteFile(path, []byte("#!/bin/sh\n"+test.program+"\n"), 0o700))

@@ -53,15 +53,15 @@ func (s *Store) Load() (Choice, error) {
 // changed.
 func (s *Store) Change(change func(*Choice)) (Choice, error) {
 	if err := os.MkdirAll(s.directory, 0o700); err != nil {
-		return Choice{}, fmt.Errorf("make the directory of versions: %w", err)
+		return Choice{}, fmt.Errorf("create the versions directory: %w", err)
 	}
 	lock, err := os.OpenFile(filepath.Join(s.directory, lockFile), os.O_CREATE|os.O_RDWR, 0o600)
 	if err != nil {
-		return Choice{}, fmt.Errorf("open the directory of versions: %w", err)
+		return Choice{}, fmt.Errorf("open the versions directory: %w", err)
 	}
 	defer lock.Close()
 	if err := syscall.Flock(int(lock.Fd()), syscall.LOCK_EX); err != nil {
-		return Choice{}, fmt.Errorf("lock the directory of versions: %w", err)
+		return Choice{}, fmt.Errorf("lock the versions directory: %w", err)
 	}
 	choice, err := s.Load()
 	if err != nil {
@@ -69,12 +69,12 @@ func (s *Store) Change(change func(*Choice)) (Choice, error) {
 	}
 	before, err := json.Marshal(choice)
 	if err != nil {
-		return choice, fmt.Errorf("encode the choice of a version: %w", err)
+		return choice, fmt.Errorf("encode the version selection: %w", err)
 	}
 	change(&choice)
 	after, err := json.Marshal(choice)
 	if err != nil {
-		return choice, fmt.Errorf("encode the choice of a version: %w", err)
+		return choice, fmt.Errorf("encode the version selection: %w", err)
 	}
 	if string(before) == string(after) {
 		return choice, nil

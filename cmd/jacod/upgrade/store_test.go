@@ -67,7 +67,7 @@ func TestFetch(t *testing.T) {
 		t.Fatalf("%s has %q, %v", path, data, err)
 	}
 	if _, err := store.Fetch(t.Context(), from, release("v1", url, program)); err != nil || asked != 1 {
-		t.Errorf("what is there is fetched again: %d requests, %v", asked, err)
+		t.Errorf("a stored binary was downloaded again: %d requests, %v", asked, err)
 	}
 	small, hasty := from, from
 	small.MaxSize, hasty.Timeout = int64(len(program))-1, 50*time.Millisecond
@@ -78,13 +78,13 @@ func TestFetch(t *testing.T) {
 		from       Downloader
 		release    *desired.Upgrade
 	}{
-		{"a wrong sum", "its SHA-256 is ", from, release("v2", url, "another program")},
-		{"too large", "it has more than 8 bytes", small, release("v2", url, program)},
-		{"slow", "it takes longer than 50ms", hasty, release("v2", url+"/slow", program)},
-		{"not there", "the server answers 404 Not Found", from, release("v2", url+"/none", program)},
+		{"a wrong sum", "the file's SHA-256 is ", from, release("v2", url, "another program")},
+		{"too large", "exceeds the limit of 8 bytes", small, release("v2", url, program)},
+		{"slow", "timed out after 50ms", hasty, release("v2", url+"/slow", program)},
+		{"not there", "the server responded with 404 Not Found", from, release("v2", url+"/none", program)},
 		{"to http elsewhere", "must be https", from, release("v2", url+"/away", program)},
-		{"in a circle", "more than 10 redirects", from, release("v2", url+"/round", program)},
-		{"another architecture", "has none for " + runtime.GOARCH, from, other},
+		{"redirect loop", "more than 10 redirects", from, release("v2", url+"/round", program)},
+		{"another architecture", "has no checksum for this node's architecture, " + runtime.GOARCH, from, other},
 	} {
 		if _, err := store.Fetch(t.Context(), test.from, test.release); err == nil || !strings.Contains(err.Error(), test.want) {
 			t.Errorf("%s: %v, want %q", test.name, err, test.want)
@@ -133,7 +133,7 @@ func TestPowerIsLost(t *testing.T) {
 		choice, err := store.Load()
 		check(t, err)
 		if have, err := sumOf(store.Program("v2")); choice.Version != "" && (err != nil || have != wanted.SHA256[runtime.GOARCH]) {
-			t.Fatalf("after %d writes %+v is chosen, and is not there: %v", last-1, choice, err)
+			t.Fatalf("after %d writes %+v is selected, but its binary is missing: %v", last-1, choice, err)
 		}
 		if failed == nil {
 			if last < 8 {

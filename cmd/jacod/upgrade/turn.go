@@ -55,9 +55,9 @@ func Turn(in Situation, version string) (node, why string) {
 		}
 		switch {
 		case beat == nil || beat.Version != version:
-			return "", fmt.Sprintf("node %s has not accepted the commit, or runs a jacod from before upgrades by commit", n.Name)
+			return "", fmt.Sprintf("node %s has not accepted the commit, or its jacod does not support upgrades by commit", n.Name)
 		case beat.GivenUp:
-			return "", fmt.Sprintf("node %s has given it up", n.Name)
+			return "", fmt.Sprintf("the new version failed its trial on node %s", n.Name)
 		case beat.Trial:
 			trials = append(trials, n.Name)
 		}
@@ -69,7 +69,7 @@ func Turn(in Situation, version string) (node, why string) {
 	case len(pending) == 0:
 		return "", ""
 	case len(trials) > 0:
-		return "", fmt.Sprintf("it is on trial on node %s", trials[0])
+		return "", fmt.Sprintf("the new version is on trial on node %s", trials[0])
 	case len(troubled) == 1 && slices.Contains(pending, troubled[0]):
 		node = troubled[0]
 	case len(troubled) > 0:
@@ -90,9 +90,9 @@ func healthProblem(n *cluster.Node, status *cluster.NodeSoft, index uint64) stri
 	case n.State != cluster.NodeReady:
 		return fmt.Sprintf("node %s is %s", n.Name, n.State)
 	case status.Age > maxSilence:
-		return fmt.Sprintf("node %s is silent", n.Name)
+		return fmt.Sprintf("node %s has sent no recent heartbeat", n.Name)
 	case status.Index+maxLag < index:
-		return fmt.Sprintf("node %s is %d entries behind", n.Name, index-status.Index)
+		return fmt.Sprintf("node %s is %d log entries behind", n.Name, index-status.Index)
 	}
 	return ""
 }

@@ -60,15 +60,15 @@ func TestTurn(t *testing.T) {
 		{"the leader, once all others are done", situation("a", "a b c", "a", "b done", "c done"), "a", ""},
 		{"the next one", situation("c", "a b c", "a done", "b", "c"), "b", ""},
 		{"all done", situation("c", "a b c", "a done", "b done", "c done"), "", ""},
-		{"a trial", situation("a", "a b c", "a trial", "b", "c"), "", "it is on trial on node a"},
-		{"given up", situation("c", "a b c", "a", "b given-up", "c"), "", "node b has given it up"},
-		{"another commit", situation("c", "a b c", "a", "b other", "c"), "", "node b has not accepted the commit, or runs a jacod from before upgrades by commit"},
-		{"an older build", situation("c", "a b c", "a", "b old", "c"), "", "node b has not accepted the commit, or runs a jacod from before upgrades by commit"},
+		{"a trial", situation("a", "a b c", "a trial", "b", "c"), "", "the new version is on trial on node a"},
+		{"given up", situation("c", "a b c", "a", "b given-up", "c"), "", "the new version failed its trial on node b"},
+		{"another commit", situation("c", "a b c", "a", "b other", "c"), "", "node b has not accepted the commit, or its jacod does not support upgrades by commit"},
+		{"an older build", situation("c", "a b c", "a", "b old", "c"), "", "node b has not accepted the commit, or its jacod does not support upgrades by commit"},
 		{"another one is down", situation("c", "a b c", "a", "b done "+down, "c"), "", "node b is " + down},
-		{"one is behind", situation("c", "a b c", "a done behind", "b", "c"), "", "node a is 999 entries behind"},
-		{"one is silent", situation("c", "a b c", "a done silent", "b", "c"), "", "node a is silent"},
-		{"who is in trouble comes first", situation("c", "a b c", "a", "b "+notReady, "c"), "b", ""},
-		{"two are in trouble", situation("c", "a b c d e", "a "+notReady, "b "+notReady, "c", "d", "e"), "", "node b is " + notReady},
+		{"one is behind", situation("c", "a b c", "a done behind", "b", "c"), "", "node a is 999 log entries behind"},
+		{"one is silent", situation("c", "a b c", "a done silent", "b", "c"), "", "node a has sent no recent heartbeat"},
+		{"an unhealthy node goes first", situation("c", "a b c", "a", "b "+notReady, "c"), "b", ""},
+		{"two unhealthy nodes", situation("c", "a b c d e", "a "+notReady, "b "+notReady, "c", "d", "e"), "", "node b is " + notReady},
 		{"voters that are no members", situation("c", "a b c x y", "a", "b", "c"), "", "without node a only 2 of 5 voters would be left, and 3 are needed"},
 		{"without a vote", situation("c", "b c x", "a", "b", "c"), "a", ""},
 		{"a single node", situation("a", "a", "a"), "a", ""},
@@ -108,7 +108,7 @@ func TestTurnIsSafe(t *testing.T) {
 		output := strings.Join(lines, "; ")
 		if node == "" {
 			if why == "" && slices.ContainsFunc(lines, func(l string) bool { return !strings.Contains(l, "done") }) {
-				t.Fatalf("nobody is next, for no reason: %s", output)
+				t.Fatalf("no node is next, and no reason is given: %s", output)
 			}
 			return
 		}
@@ -118,7 +118,7 @@ func TestTurnIsSafe(t *testing.T) {
 				continue
 			}
 			if state := strings.TrimPrefix(lines[i], name+" "); state != "" && state != "done" {
-				t.Fatalf("%s is stopped beside %s", node, lines[i])
+				t.Fatalf("%s is stopped although another node is %q", node, lines[i])
 			}
 			if slices.Contains(voters, name) {
 				left++

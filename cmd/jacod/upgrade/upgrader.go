@@ -15,7 +15,7 @@ const (
 	// Patience is how long one start of a version may take to pass its trial.
 	Patience = 5 * time.Minute
 	// trialPeriod is how long a new version must stay Ready and keep up with the raft log.
-	// edgeTrialPeriod is how long it must do so again after the edge is told to switch. That tests
+	// edgeTrialPeriod is how long it must do so again while the edge switches too. That tests
 	// the edge, because a node without a working edge is not Ready.
 	trialPeriod     = 30 * time.Second
 	edgeTrialPeriod = 20 * time.Second
@@ -168,7 +168,7 @@ func (u *Upgrader) advance(ctx context.Context, wanted *desired.Upgrade) (why st
 	if _, err := p.Store.Change(func(c *Choice) { c.Try(p.choiceName(wanted.Version), p.choiceName(p.Self.Version)) }); err != nil {
 		return err.Error(), true
 	}
-	u.deps.Logger.Info("another version takes over; containers run on", "version", wanted.Version, "own", p.Self.Version)
+	u.deps.Logger.Info("switching to another version; containers keep running", "version", wanted.Version, "own", p.Self.Version)
 	u.deps.Replace()
 	<-ctx.Done()
 	return "", false
@@ -195,7 +195,7 @@ func (u *Upgrader) prepare(ctx context.Context, wanted *desired.Upgrade) string 
 	if err := u.fetch(ctx, wanted); err != nil {
 		u.failed, u.retryAt = wanted, u.deps.Clock().Add(u.retryDelay)
 		u.retryDelay = min(2*u.retryDelay, maxRetryDelay)
-		u.deps.Logger.Warn("the version is not tried", "version", wanted.Version, "error", err, "again", u.retryAt)
+		u.deps.Logger.Warn("cannot download or verify the new version", "version", wanted.Version, "error", err, "again", u.retryAt)
 		return err.Error()
 	}
 	u.prepared, u.failed, u.confirmations = wanted, nil, 0
@@ -221,7 +221,7 @@ func (u *Upgrader) fetch(ctx context.Context, wanted *desired.Upgrade) error {
 // runTrial runs the trial of the current process. It returns when the trial ends or ctx is done.
 func (u *Upgrader) runTrial(ctx context.Context, version string) {
 	u.setStatus(&cluster.UpgradeBeat{Version: version, Trial: true})
-	begun, problem := u.deps.Clock(), "it was not Ready yet"
+	begun, problem := u.deps.Clock(), "the node was not Ready yet"
 	since, edge := begun, false // since is the start of the current healthy period
 	for {
 		now := u.deps.Clock()
@@ -258,7 +258,7 @@ func (u *Upgrader) updateTrial(change func(*Choice)) bool {
 		}
 	})
 	if err != nil {
-		u.deps.Logger.Error("the trial of this version cannot go on", "error", err)
+		u.deps.Logger.Error("cannot update the state of the trial", "error", err)
 	}
 	return err == nil
 }
@@ -267,9 +267,9 @@ func (u *Upgrader) passTrial(ctx context.Context, version string) {
 	if !u.updateTrial((*Choice).Settle) {
 		return
 	}
-	u.deps.Logger.Info("this version has proved itself", "version", version)
+	u.deps.Logger.Info("this version passed its trial", "version", version)
 	u.prune()
-	u.record(ctx, cluster.EventUpgraded, "jacod "+version+" runs, as a commit asked for")
+	u.record(ctx, cluster.EventUpgraded, "upgraded to jacod "+version+", as requested in cluster.yaml")
 }
 
 // prune removes the binaries that this node no longer needs.
@@ -280,10 +280,12 @@ func (u *Upgrader) prune(keep ...string) {
 }
 
 func (u *Upgrader) failTrial(ctx context.Context, version, problem string) {
-	if !u.updateTrial(func(c *Choice) { c.GiveUp(fmt.Sprintf("it had not proved itself after %s: %s", Patience, problem)) }) {
+	if !u.updateTrial(func(c *Choice) {
+		c.GiveUp(fmt.Sprintf("the new version did not pass its trial within %s: %s", Patience, problem))
+	}) {
 		return
 	}
-	u.deps.Logger.Error("this version is given up, and the one before takes over", "version", version, "reason", problem)
+	u.deps.Logger.Error("this version failed its trial; rolling back to the previous version", "version", version, "reason", problem)
 	u.deps.Replace()
 	<-ctx.Done()
 }
@@ -296,7 +298,7 @@ func (u *Upgrader) recordFailure(ctx context.Context, choice *Choice) time.Durat
 		return 0
 	}
 	u.prune()
-	if !u.record(ctx, cluster.EventUpgradeFailed, fmt.Sprintf("jacod %s was given up: %s", failure.Version, failure.Reason)) {
+	if !u.record(ctx, cluster.EventUpgradeFailed, fmt.Sprintf("the upgrade to jacod %s was rolled back: %s", failure.Version, failure.Reason)) {
 		return minRetryDelay
 	}
 	if _, err := u.deps.Process.Store.Change(func(c *Choice) {
@@ -312,7 +314,7 @@ func (u *Upgrader) recordFailure(ctx context.Context, choice *Choice) time.Durat
 func (u *Upgrader) record(ctx context.Context, kind cluster.EventType, message string) bool {
 	err := u.deps.Record(ctx, []cluster.Event{{Type: kind, Node: u.deps.Node, Message: message}})
 	if err != nil && ctx.Err() == nil {
-		u.deps.Logger.Warn("not recorded in the audit log", "event", string(kind), "error", err)
+		u.deps.Logger.Warn("cannot record the event in the audit log", "event", string(kind), "error", err)
 	}
 	return err == nil
 }

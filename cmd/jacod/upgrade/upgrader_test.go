@@ -81,11 +81,11 @@ func TestUpgrader(t *testing.T) {
 		want := release("v2.0.0", "https://example.com", fakeJacod)
 		old := newNode(t, store, "v1.0.0", want)
 		if old.run(t, time.Hour); !old.replaced {
-			t.Fatalf("the node stays: %+v", old.upgrader.Status())
+			t.Fatalf("the node did not switch versions: %+v", old.upgrader.Status())
 		}
 		choice, err := store.Load()
 		if err != nil || choice.Version != "v2.0.0" || choice.Trial == nil || choice.Settled() != "" {
-			t.Fatalf("chosen is %+v, %v", choice, err)
+			t.Fatalf("the choice is %+v, %v", choice, err)
 		}
 		if _, err := os.Stat(store.Program("v2.0.0")); err != nil {
 			t.Fatal(err)
@@ -93,7 +93,7 @@ func TestUpgrader(t *testing.T) {
 
 		next := newNode(t, store, "v2.0.0", nil) // cluster.yaml no longer requests a version
 		if !next.upgrader.Status().OnTrial() {
-			t.Error("the first heartbeat does not speak of the trial")
+			t.Error("the first heartbeat does not report the trial")
 		}
 		next.run(t, trialPeriod-time.Second)
 		if choice, _ := store.Load(); choice.Trial == nil {
@@ -105,7 +105,7 @@ func TestUpgrader(t *testing.T) {
 		}
 		settled := newNode(t, store, "v2.0.0", want)
 		if settled.run(t, time.Hour); settled.replaced || !settled.upgrader.Status().Done {
-			t.Errorf("a node that is there: %+v", settled.upgrader.Status())
+			t.Errorf("an upgraded node: %+v", settled.upgrader.Status())
 		}
 	})
 }
@@ -150,13 +150,13 @@ func TestUpgraderGivesUp(t *testing.T) {
 			}
 		}
 		if len(next.events) != 1 || next.events[0].Type != cluster.EventUpgradeFailed {
-			t.Errorf("recorded is %v", next.events)
+			t.Errorf("recorded events: %v", next.events)
 		}
 		if _, err := os.Stat(store.Program("v2.0.0")); !os.IsNotExist(err) {
 			t.Errorf("the program that was given up is still stored: %v", err)
 		}
 		again := newNode(t, store, "v1.0.0", release("v2.0.1", "https://example.com", "other"))
-		if again.run(t, time.Hour); again.replaced || !again.upgrader.Status().Failed || !strings.Contains(again.upgrader.Status().Text(), "its SHA-256 is") {
+		if again.run(t, time.Hour); again.replaced || !again.upgrader.Status().Failed || !strings.Contains(again.upgrader.Status().Text(), "the file's SHA-256 is") {
 			t.Errorf("with a wrong sum: %+v", again.upgrader.Status())
 		}
 	})
