@@ -18,7 +18,7 @@ func TestOf(t *testing.T) {
 	}{
 		{"installed from the module", Unknown, built("v1.2.3"), "v1.2.3"},
 		{"installed at a commit", "", built("v0.0.0-20261220160102-a81c55e0f1d2"), "v0.0.0-20261220160102-a81c55e0f1d2"},
-		{"the linker's word comes first", "v2.0.0", built("v1.2.3"), "v2.0.0"},
+		{"the linked version wins", "v2.0.0", built("v1.2.3"), "v2.0.0"},
 		{"a build without a version", Unknown, built("(devel)"), Unknown},
 		{"a test", Unknown, built(""), Unknown},
 		{"no record", "", func() (*debug.BuildInfo, bool) { return nil, false }, Unknown},

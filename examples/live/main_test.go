@@ -68,7 +68,7 @@ func TestStop(t *testing.T) {
 	}
 	var got message
 	if err := wsjson.Read(limited, conn, &got); err != nil || got.Replica != host {
-		t.Errorf("heard %+v, %v; want replica %s", got, err, host)
+		t.Errorf("got %+v, %v; want replica %s", got, err, host)
 	}
 	stop()
 	if err := wsjson.Read(limited, conn, &got); websocket.CloseStatus(err) != websocket.StatusGoingAway {
@@ -101,7 +101,7 @@ func TestPage(t *testing.T) {
 		}
 	}
 	if err := probe(t.Context(), "http://"+l.Addr().String()+"/none"); err == nil {
-		t.Error("a probe of nothing is content")
+		t.Error("the probe of a missing page succeeded")
 	}
 	stop()
 	if err := <-ended; err != nil {
