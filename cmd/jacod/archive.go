@@ -13,7 +13,7 @@ import (
 func newArchiveCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:    archive.Command,
-		Short:  "Save or restore the data of a volume, as jacod asks on standard input",
+		Short:  "Back up or restore a volume's data; jacod sends the request on standard input",
 		Args:   cobra.NoArgs,
 		Hidden: true,
 		RunE: func(cmd *cobra.Command, _ []string) error {

@@ -24,7 +24,7 @@ func newCheckCommand() *cobra.Command {
 	var flags checkFlags
 	command := &cobra.Command{
 		Use:   "check",
-		Short: "Look at this machine for what keeps a node from working, and name what mends it",
+		Short: "Check this machine for problems that keep a node from working, and suggest fixes",
 		Args:  cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			config, err := config.LoadHost(flags.config, cmd.Flags().Changed("config"))
@@ -47,14 +47,14 @@ func newCheckCommand() *cobra.Command {
 		},
 	}
 	command.Flags().StringVar(&flags.config, "config", config.DefaultFile, "the configuration file")
-	command.Flags().StringVar(&flags.server, "server", "", "HOST:PORT of a member that this node is to join by")
-	command.Flags().StringVar(&flags.tokenFile, "token-file", "", "with --server: the file that holds a join token, or - for standard input; it is not used up")
-	command.Flags().StringVarP(&flags.output, "output", "o", "table", "table or json")
+	command.Flags().StringVar(&flags.server, "server", "", "HOST:PORT of the cluster member that this node will join through")
+	command.Flags().StringVar(&flags.tokenFile, "token-file", "", "with --server: file that holds a join token, or - for standard input; the token is not consumed")
+	command.Flags().StringVarP(&flags.output, "output", "o", "table", "output format: table or json")
 	return command
 }
 
 // errChecksFailed makes "jacod check" exit with status 1.
-var errChecksFailed = errors.New("a node cannot work here before what is marked error is mended")
+var errChecksFailed = errors.New("this machine cannot run a node until the errors above are fixed")
 
 func printFindings(out io.Writer, format string, findings []preflight.Finding) error {
 	switch format {

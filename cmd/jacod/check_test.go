@@ -25,6 +25,6 @@ func TestPrintFindings(t *testing.T) {
 		}
 	}
 	if err := printFindings(new(bytes.Buffer), "xml", nil); err == nil {
-		t.Error("xml was taken")
+		t.Error("the format xml was accepted")
 	}
 }

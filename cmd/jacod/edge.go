@@ -25,8 +25,9 @@ func newEdgeCommand() *cobra.Command {
 	command := &cobra.Command{
 		Use:   host.EdgeCommand,
 		Short: "Run the node's network: WireGuard, firewall, bridges, DNS and ingress",
-		Long: "Run the node's network: WireGuard, firewall, bridges, DNS and ingress. It is told by\n" +
-			"jacod what there should be, and works from what it was told last while jacod is away.",
+		Long: "Run the node's network: WireGuard, firewall, bridges, DNS and ingress.\n\n" +
+			"The edge receives its desired state from jacod. While jacod is unavailable, it keeps\n" +
+			"working from the last state that it received.",
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			// If jacod started the edge, standard error may be a pipe to jacod. The edge must
@@ -41,14 +42,14 @@ func newEdgeCommand() *cobra.Command {
 			})
 		},
 	}
-	command.PersistentFlags().StringVar(&file, "config", config.DefaultFile, "the configuration file, jacod's own")
+	command.PersistentFlags().StringVar(&file, "config", config.DefaultFile, "the configuration file, shared with jacod")
 	command.AddCommand(&cobra.Command{
 		Use:   "cleanup",
-		Short: "Undo what the edge did to this machine",
-		Long: "Undo what the edge did to this machine: its engine networks, its WireGuard\n" +
-			"interface with routes and key, its firewall. It refuses while an edge runs, and\n" +
-			"stops before the firewall while containers use the networks. Nothing is undone\n" +
-			"that the edge did not do; to say it twice is no error.",
+		Short: "Remove the edge's network setup from this machine",
+		Long: "Remove the edge's Docker networks, its WireGuard interface with routes and key, and\n" +
+			"its firewall rules. Nothing else on the machine is changed.\n\n" +
+			"The command fails while an edge is running. If containers still use the networks,\n" +
+			"it stops and leaves the firewall in place. It is safe to run it more than once.",
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			// Switch to the version that the edge last ran, because it knows what it created.

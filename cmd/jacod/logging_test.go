@@ -50,6 +50,6 @@ func TestNotify(t *testing.T) {
 	buffer := make([]byte, 100)
 	n, err := listener.Read(buffer)
 	if err != nil || string(buffer[:n]) != "READY=1\nSTATUS=fine" {
-		t.Errorf("systemd was told %q, %v", buffer[:n], err)
+		t.Errorf("systemd received %q, %v", buffer[:n], err)
 	}
 }

@@ -37,7 +37,7 @@ func newClock(offset string) (func() time.Time, error) {
 	}
 	ahead, err := time.ParseDuration(offset)
 	if err != nil {
-		return nil, fmt.Errorf("clock offset of this build: %w", err)
+		return nil, fmt.Errorf("parse this build's clock offset: %w", err)
 	}
 	return func() time.Time { return time.Now().Add(ahead) }, nil
 }
@@ -98,7 +98,7 @@ func newVersionCommand() *cobra.Command {
 			}
 		},
 	}
-	command.Flags().BoolVar(&format, "format", false, "print the newest format of a data directory that this version reads")
-	command.Flags().BoolVar(&choice, "choice", false, "print the newest format of versions/choice.json that this version reads")
+	command.Flags().BoolVar(&format, "format", false, "print the newest data directory format that this version can read")
+	command.Flags().BoolVar(&choice, "choice", false, "print the newest versions/choice.json format that this version can read")
 	return command
 }

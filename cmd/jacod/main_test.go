@@ -16,9 +16,9 @@ func TestNewClock(t *testing.T) {
 		}
 	}
 	if _, err := newClock("soon"); err == nil {
-		t.Error("an offset that is none was taken")
+		t.Error("an invalid offset was accepted")
 	}
 	if clockOffset != "" {
-		t.Errorf("a build that nobody asked for it has the offset %q", clockOffset)
+		t.Errorf("a default build has the clock offset %q", clockOffset)
 	}
 }

@@ -75,7 +75,7 @@ func newGuardCommand() *cobra.Command {
 	var detach bool
 	command := &cobra.Command{
 		Use:    guardCommand + " DATA_DIR VERSION",
-		Short:  "End a version on trial that hangs; jacod starts this by itself",
+		Short:  "Kill a new version that hangs during its trial; jacod starts this automatically",
 		Hidden: true,
 		Args:   cobra.ExactArgs(2),
 		RunE: func(_ *cobra.Command, args []string) error {
@@ -88,6 +88,6 @@ func newGuardCommand() *cobra.Command {
 			return nil
 		},
 	}
-	command.Flags().BoolVar(&detach, "detach", false, "have a process of its own do it")
+	command.Flags().BoolVar(&detach, "detach", false, "run in a detached process")
 	return command
 }
