@@ -76,7 +76,7 @@ func TestUpgrade(t *testing.T) {
 	})
 	rig.Eventually(t, settleTime, "one audit entry", func(ctx context.Context) (bool, string) {
 		out, err := c.Any().Run(ctx, "audit", "--type", string(cluster.EventUpgradeFailed))
-		return err == nil && strings.Count(out, "jacod v1.2.0 was given up") == 1, fmt.Sprint(out, err)
+		return err == nil && strings.Count(out, "the upgrade to jacod v1.2.0 was rolled back") == 1, fmt.Sprint(out, err)
 	}, c)
 
 	outside.lostNothing(t)
