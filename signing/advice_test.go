@@ -18,8 +18,8 @@ import (
 	"golang.org/x/crypto/ssh"
 )
 
-// gitClone is a bare repository whose branch nobody may rewrite, and a clone of it, in which
-// bob works with the real git and signs with his key.
+// gitClone is a bare repository that rejects forced pushes, and a clone of it that is driven with
+// the real git. Commits are signed with bob's key by default.
 type gitClone struct {
 	tb     testing.TB
 	repo   *testRepo
@@ -28,8 +28,8 @@ type gitClone struct {
 	env    []string
 }
 
-// newGitClone puts the objects of a test repository where git finds them and
-// clones the branch at the tip.
+// newGitClone writes the objects of a test repository to a bare repository, and clones it with main
+// at tip.
 func newGitClone(tb testing.TB, r *testRepo, tip Hash) *gitClone {
 	tb.Helper()
 	for _, tool := range []string{"git", "ssh-keygen"} {
@@ -51,7 +51,7 @@ func newGitClone(tb testing.TB, r *testRepo, tip Hash) *gitClone {
 	return g
 }
 
-// signAs has somebody else work in the clone.
+// signAs switches the clone to another user and key.
 func (g *gitClone) signAs(name string) {
 	g.tb.Helper()
 	home := filepath.Dir(g.dir)
@@ -88,7 +88,7 @@ func (g *gitClone) run(dir string, stdin []byte, name string, args ...string) st
 	return strings.TrimSpace(string(output))
 }
 
-// shell runs a command line as people paste it, and returns the origin's tip.
+// shell runs a command line as a user would paste it, and returns the origin's tip.
 func (g *gitClone) shell(line string) Hash {
 	g.tb.Helper()
 	g.run(g.dir, nil, "sh", "-c", line)
@@ -119,7 +119,7 @@ func (g *gitClone) Object(id Hash) (Object, error) {
 	return Object{Type: kinds[fields[1]], Data: data[:len(data)-1]}, nil
 }
 
-// commandLines finds the commands in an advice.
+// commandLines extracts the commands from Refusal.Advice.
 func commandLines(advice string) []string {
 	var lines []string
 	for line := range strings.Lines(advice) {
@@ -130,16 +130,17 @@ func commandLines(advice string) []string {
 	return lines
 }
 
-// adviceCase is a refused branch, and the content of shop after each command of its advice.
+// adviceCase builds a refused branch. Want is the expected content of shop after each suggested
+// command.
 type adviceCase struct {
 	name   string
-	policy []string // lines of it
+	policy []string // extra lines for trust.yaml
 	by     string
 	build  func(r *testRepo, base Hash) (tip Hash)
 	want   []string
 }
 
-// nothing stands for a deployment that is not there.
+// nothing is the expected content of a deployment that does not exist.
 const nothing = "-"
 
 func adviceCases() []adviceCase {
@@ -189,7 +190,7 @@ func adviceCases() []adviceCase {
 	}
 }
 
-// undoCases have commits that "git revert" alone does not take back.
+// undoCases returns histories in which reverting the bad commit is not trivial.
 func undoCases() []adviceCase {
 	return []adviceCase{
 		{"changed again since", nil, "alice", func(r *testRepo, base Hash) Hash {
@@ -217,9 +218,8 @@ func undoCases() []adviceCase {
 	}
 }
 
-// TestAdviceWorks follows the advice of refusals with the real git, on a branch that nobody may
-// rewrite: each command leads to one that is accepted to its tip, with the content that it
-// says.
+// TestAdviceWorks runs each suggested command with the real git on a protected branch. Afterwards
+// the branch must be accepted up to its tip, with the expected content.
 func TestAdviceWorks(t *testing.T) {
 	for _, c := range slices.Concat(adviceCases(), undoCases()) {
 		t.Run(c.name, func(t *testing.T) {
@@ -234,14 +234,14 @@ func TestAdviceWorks(t *testing.T) {
 				t.Fatalf("%d commands in\n%s\nwant %d", len(lines), v.Refusal.Advice, len(c.want))
 			}
 			for i, line := range lines {
-				// The clone saw the accepted commit before the branch went wrong.
+				// Clone at the accepted commit, before the bad push.
 				g := newGitClone(t, r, from.Commit)
 				g.move(tip)
 				g.signAs(c.by)
 				switch {
 				case strings.Contains(line, "approve/reanchor"):
 					g.signAs("alice")
-				case strings.Contains(line, "--force-with-lease"): // it says that it may be rewritten
+				case strings.Contains(line, "--force-with-lease"): // this advice is for branches that can be rewritten
 					g.run(g.origin, nil, "git", "config", "receive.denyNonFastForwards", "false")
 				}
 				next := g.shell(line)
@@ -264,7 +264,7 @@ func TestAdviceWorks(t *testing.T) {
 	}
 }
 
-// TestPendingCommandWorks approves with the real git what waits.
+// TestPendingCommandWorks runs Pending.Command for a deployment with the real git.
 func TestPendingCommandWorks(t *testing.T) {
 	r, from := started(t)
 	tip := r.commit("carol", "Two", shop("2"), from.Commit)
@@ -285,7 +285,7 @@ func TestPendingCommandWorks(t *testing.T) {
 	}
 }
 
-// TestTrustCommandWorks approves with the real git a trust change that waits.
+// TestTrustCommandWorks runs Pending.Command for a trust change with the real git.
 func TestTrustCommandWorks(t *testing.T) {
 	r, from := rooted(t)
 	tip := r.commit("alice", "Policy", edits{"trust.yaml": r.rootText(2, 2, "alice", "bob", "carol")}, from.Commit)
@@ -304,7 +304,7 @@ func TestTrustCommandWorks(t *testing.T) {
 	}
 }
 
-// TestTargetCommandWorks says for which branch a commit is meant.
+// TestTargetCommandWorks runs the advice for ReasonNoTarget with the real git.
 func TestTargetCommandWorks(t *testing.T) {
 	r, from := rooted(t, "require_target: true")
 	tip := r.commit("alice", "Two", edits{"deployments/blog/compose.yaml": "2"}, from.Commit)
@@ -327,8 +327,7 @@ func TestTargetCommandWorks(t *testing.T) {
 	}
 }
 
-// TestReanchorCommandWorks goes to a rewritten history by the advice of its
-// refusal.
+// TestReanchorCommandWorks runs the reanchor command from the advice for ReasonRewritten.
 func TestReanchorCommandWorks(t *testing.T) {
 	r, from := rooted(t)
 	c, _ := ReadCommit(r, from.Commit)

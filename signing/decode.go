@@ -8,21 +8,21 @@ import (
 	"time"
 )
 
-// ErrMalformed is returned for bytes that the strict decoders refuse. It is a
-// verdict on the bytes: the same bytes are malformed everywhere and always.
+// ErrMalformed is returned for an object that the strict decoders reject. It depends only on the
+// object's bytes, so every node always gets the same result.
 var ErrMalformed = errors.New("malformed object")
 
-// ErrTampered is returned when a Source gives bytes that do not match the id
-// they were asked by, or an object of another type than the id is used as.
+// ErrTampered is returned when a Source returns an object that does not match the requested id or
+// type.
 var ErrTampered = errors.New("object does not match its id")
 
-// The sizes in bytes above which an object is refused before it is looked at.
-// They are far above what people write and keep a hostile object cheap.
+// Objects larger than these sizes, in bytes, are rejected without being parsed. The limits are far
+// above normal use, and bound the cost of a hostile object.
 const (
 	maxCommitSize = 1 << 20
 	maxTagSize    = 256 << 10
 	maxTreeSize   = 8 << 20
-	// maxParents bounds the parents of a merge; git's own octopus stops at 26.
+	// maxParents limits the number of parents of a merge. Real octopus merges rarely come close.
 	maxParents = 32
 )
 
@@ -30,9 +30,8 @@ const (
 type Ident struct {
 	Name  string
 	Email string
-	// Time is what the person's own clock said, in the zone the line gives,
-	// whose name is the four digits as written. It is chosen by the author and
-	// decides nothing.
+	// Time is the timestamp on the line, in the line's time zone. The zone's name is its offset as
+	// written. The author chooses this value, so it must not be trusted.
 	Time time.Time
 }
 
@@ -46,23 +45,25 @@ type Commit struct {
 	Committer Ident
 	// Encoding is the value of the encoding header, empty without one.
 	Encoding string
-	// MergeTags holds the raw tag objects of mergetag headers, unfolded. They
-	// are not decoded: DecodeTag judges each.
+	// MergeTags holds the raw tag objects of the mergetag headers, unfolded. Use DecodeTag to
+	// decode them.
 	MergeTags [][]byte
 	// Signature is the unfolded gpgsig header; nil when the commit has none.
 	Signature []byte
 	// Payload is what the signature covers: the raw object minus its gpgsig
 	// header.
 	Payload []byte
-	// Message is everything behind the headers.
+	// Message is the text after the headers.
 	Message string
 }
 
-// DecodeCommit decodes the raw content of a commit object. It accepts exactly
-// what git writes: tree, parents, author, committer, then encoding, mergetags
-// and one gpgsig, each in that order and each at most once but for parents and
-// mergetags; and beside the mergetags the change-id that Jujutsu writes. Anything else is refused with an error that wraps ErrMalformed, so
-// that no two readers of a commit can see different things in it.
+// DecodeCommit decodes the raw content of a commit object. It accepts only the headers that git
+// writes, in git's order: tree, parent, author, committer, encoding, mergetag and gpgsig. Only
+// parent and mergetag may repeat. One change-id header, which Jujutsu writes, may appear among the
+// mergetags.
+//
+// Any other input returns an error that wraps ErrMalformed. This ensures that two parsers cannot
+// interpret the same commit differently.
 func DecodeCommit(data []byte) (*Commit, error) {
 	if len(data) > maxCommitSize {
 		return nil, malformed("commit of %d bytes: more than %d", len(data), maxCommitSize)
@@ -79,7 +80,7 @@ func DecodeCommit(data []byte) (*Commit, error) {
 	return c, nil
 }
 
-// commitHeaders reads every header of a commit and the blank line behind them.
+// commitHeaders reads all headers of a commit and the blank line after them.
 func (r *headerReader) commitHeaders(c *Commit) error {
 	var err error
 	if c.Tree, err = r.hash("tree"); err != nil {
@@ -109,7 +110,7 @@ func (r *headerReader) commitHeaders(c *Commit) error {
 	return r.extraHeaders(c)
 }
 
-// extraHeaders reads what stands before the signature and is covered by it.
+// extraHeaders reads the mergetag and change-id headers, then the signature.
 func (r *headerReader) extraHeaders(c *Commit) error {
 	for changes := 0; ; {
 		switch {
@@ -163,7 +164,7 @@ func (c *Commit) Subject() string {
 	return strings.Join(words, " ")
 }
 
-// malformed makes an error that wraps ErrMalformed.
+// malformed returns an error that wraps ErrMalformed.
 func malformed(format string, args ...any) error {
 	return fmt.Errorf("%w: %s", ErrMalformed, fmt.Sprintf(format, args...))
 }

@@ -8,8 +8,8 @@ import (
 	"testing"
 )
 
-// The seeds of every target are the fixtures, committed under testdata/fuzz
-// by testdata/fixtures/make.sh.
+// The fuzz targets in this file are seeded with the fixtures, which testdata/fixtures/make.sh
+// copies to testdata/fuzz.
 
 func FuzzDecodeCommit(f *testing.F) {
 	f.Fuzz(func(t *testing.T, data []byte) {
@@ -97,7 +97,7 @@ func FuzzParseKeys(f *testing.F) {
 	})
 }
 
-// FuzzVerify looks for a second spelling of a good signature.
+// FuzzVerify searches for an alternative encoding of a valid signature that also verifies.
 func FuzzVerify(f *testing.F) {
 	ring := fixtureKeyring(f)
 	good := make(map[string][]byte)

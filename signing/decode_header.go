@@ -7,15 +7,14 @@ import (
 	"time"
 )
 
-// maxUnixTime is the last second of the year 9999: the last that the textual
-// time formats can carry.
+// maxUnixTime is the last second of the year 9999, the latest time that RFC 3339 can represent.
 const maxUnixTime = 253402300799
 
 // headerReader reads the headers of a commit or a tag, line by line.
 type headerReader struct {
 	data   []byte
 	offset int // start of the next unread line
-	line   int // number of the line read last, from 1
+	line   int // number of the last line read, starting at 1
 }
 
 // at reports whether the next line is a header of the given key.
@@ -84,8 +83,8 @@ func (r *headerReader) word(key string) (string, error) {
 	return string(value), nil
 }
 
-// folded reads a header whose further lines start with a space, and returns
-// its lines, each with its newline.
+// folded reads a multi-line header, whose continuation lines start with a space. It returns the
+// lines without that space, each with its newline.
 func (r *headerReader) folded(key string) ([]byte, error) {
 	first, err := r.value(key)
 	if err != nil {
@@ -117,7 +116,7 @@ func (r *headerReader) blank() error {
 	return nil
 }
 
-// rest returns what stands behind the lines read so far.
+// rest returns the unread input.
 func (r *headerReader) rest() []byte { return r.data[r.offset:] }
 
 // ident reads an author, committer or tagger line:
@@ -144,9 +143,9 @@ func (r *headerReader) ident(key string) (Ident, error) {
 	}, nil
 }
 
-// parseWhen reads " seconds +hhmm" in its one canonical form.
+// parseWhen parses " seconds +hhmm", and accepts only the canonical form.
 func parseWhen(raw []byte) (time.Time, error) {
-	// A space, one digit at least, a space and the five characters of a zone.
+	// The minimum is a space, one digit, a space and a five-character zone.
 	if len(raw) < 8 || raw[0] != ' ' || raw[len(raw)-6] != ' ' {
 		return time.Time{}, fmt.Errorf(`want " seconds +hhmm" behind the email`)
 	}
@@ -166,7 +165,7 @@ func parseWhen(raw []byte) (time.Time, error) {
 	return time.Unix(int64(seconds), 0).In(time.FixedZone(zone, east)), nil
 }
 
-// clip shortens bytes from an object for an error message.
+// clip truncates untrusted input for use in an error message.
 func clip(b []byte) []byte {
 	const most = 64
 	if len(b) > most {

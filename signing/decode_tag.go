@@ -5,7 +5,7 @@ import (
 	"fmt"
 )
 
-// The first and last lines of the two signature armors.
+// The first and last lines of armored OpenPGP and SSH signatures.
 const (
 	pgpBegin = "-----BEGIN PGP SIGNATURE-----\n"
 	pgpEnd   = "-----END PGP SIGNATURE-----\n"
@@ -17,13 +17,13 @@ const (
 type Tag struct {
 	Object Hash
 	Type   ObjectType
-	// Name is the tag's own name, without "refs/tags/". Whoever follows a ref
-	// must compare the two: a signature covers the name, never the ref.
+	// Name is the name in the tag object, without "refs/tags/". The signature covers this name but
+	// not the ref, so a caller that follows a ref must compare the two.
 	Name   string
 	Tagger Ident
 	// Signature is the armored block at the end of the tag; nil without one.
 	Signature []byte
-	// Payload is what the signature covers: the raw object up to it.
+	// Payload is the signed data: the raw object up to the signature.
 	Payload []byte
 	// Message is the text of the tag without its signature.
 	Message string
@@ -50,7 +50,7 @@ func DecodeTag(data []byte) (*Tag, error) {
 	return t, nil
 }
 
-// tagHeaders reads the four headers of a tag and the blank line behind them.
+// tagHeaders reads the four headers of a tag and the blank line after them.
 func (r *headerReader) tagHeaders(t *Tag) error {
 	var err error
 	if t.Object, err = r.hash("object"); err != nil {
@@ -81,7 +81,8 @@ func (r *headerReader) tagHeaders(t *Tag) error {
 	return r.blank()
 }
 
-// splitSignature finds the one armored block that ends the tag.
+// splitSignature sets Payload, Message and Signature by splitting the tag at its armored block.
+// More than one block is an error.
 func (t *Tag) splitSignature(data []byte, body int) error {
 	start := -1
 	for offset := body; offset < len(data); {

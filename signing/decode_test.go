@@ -56,8 +56,8 @@ func fold(key string, lines []byte) string {
 	return key + " " + strings.ReplaceAll(text, "\n", "\n ") + "\n"
 }
 
-// TestRoundTrip decodes every fixture that decodes and expects the same bytes
-// back: nothing in an object is overlooked.
+// TestRoundTrip decodes and re-encodes every valid fixture, to show that the decoders drop no
+// bytes.
 func TestRoundTrip(t *testing.T) {
 	decoded := 0
 	for _, name := range fixtureNames(t, "commits") {
@@ -122,7 +122,7 @@ func TestDecodeCommit(t *testing.T) {
 	}
 }
 
-// plainCommit is a commit that decodes, for tests that spoil it.
+// plainCommit is a valid commit for tests to corrupt.
 const plainCommit = `tree 4b825dc642cb6eb9a060e54bf8d69288fbee4904
 parent 1111111111111111111111111111111111111111
 author A U Thor <a@example.com> 1777636800 +0200

@@ -2,15 +2,15 @@ package signing
 
 import "strings"
 
-// Trailers returns the values of the message's trailers with the given key, in
-// their order; the key's case does not matter. The rules are git's
-// (git-interpret-trailers): only the last paragraph counts, never the first,
-// and it must consist of trailers, or hold one that git itself writes and be
-// trailers by a quarter. They come from the message alone, which the signature
-// covers.
+// Trailers returns the values of the trailers with the given key, in order. The key is
+// case-insensitive. Trailers are part of the message, so the signature covers them.
+//
+// The rules are those of git-interpret-trailers(1). Only the last paragraph counts, unless it is
+// also the first. That paragraph must consist only of trailers, or contain a git-generated trailer
+// and be at least 25% trailers.
 func (c *Commit) Trailers(key string) []string {
 	var values []string
-	matches := false // the last trailer seen has the key
+	matches := false // whether the previous trailer has the key
 	for _, line := range trailerBlock(c.Message) {
 		if isComment(line) {
 			matches = false
@@ -48,7 +48,7 @@ func trailerBlock(message string) []string {
 		start--
 	}
 	if start == title {
-		return nil // the message has one paragraph only: its title
+		return nil // the message has only a title paragraph
 	}
 	block := lines[start:end]
 	if !isTrailerBlock(block) {
@@ -57,11 +57,11 @@ func trailerBlock(message string) []string {
 	return block
 }
 
-// isTrailerBlock counts the lines of a paragraph as git does.
+// isTrailerBlock reports whether git would treat the paragraph as trailers.
 func isTrailerBlock(block []string) bool {
 	var trailers, others int
-	known := false        // a line that git itself writes
-	afterTrailer := false // a continuation here belongs to a trailer
+	known := false        // whether the block has a git-generated trailer
+	afterTrailer := false // whether an indented line would continue a trailer
 	for _, line := range block {
 		switch {
 		case isComment(line):
@@ -84,8 +84,8 @@ func isTrailerBlock(block []string) bool {
 	return trailers > 0 && others == 0
 }
 
-// trailerColon returns the position of the colon behind a trailer's key:
-// letters, digits and hyphens, then blanks; -1 when the line has none.
+// trailerColon returns the index of the colon after a trailer's key, or -1 if the line is not a
+// trailer. A key consists of letters, digits and hyphens, and may be followed by blanks.
 func trailerColon(line string) int {
 	gap := false
 	for i := range len(line) {
@@ -104,12 +104,12 @@ func trailerColon(line string) int {
 	return -1
 }
 
-// isKeyByte reports whether c may stand in a trailer's key.
+// isKeyByte reports whether c is valid in a trailer's key.
 func isKeyByte(c byte) bool {
 	return c == '-' || c >= '0' && c <= '9' || c >= 'A' && c <= 'Z' || c >= 'a' && c <= 'z'
 }
 
-// blanks are the bytes that git takes for white space within a line.
+// blanks are the bytes that git treats as white space within a line.
 const blanks = " \t\r"
 
 func trimBlanks(s string) string { return strings.Trim(s, blanks) }

@@ -51,7 +51,7 @@ func TestTrailers(t *testing.T) {
 	}
 }
 
-// TestTrailersLikeGit makes messages out of lines that matter and asks git.
+// TestTrailersLikeGit compares Trailers with git on random messages.
 func TestTrailersLikeGit(t *testing.T) {
 	lines := []string{
 		"Approves: x", "Approves: y", "approves :z", "Approves:", "Other: o", " Approves: in", "  more", "\ttab",
@@ -71,7 +71,8 @@ func TestTrailersLikeGit(t *testing.T) {
 	})
 }
 
-// gitTrailers asks git for the trailers with a key; false without git.
+// gitTrailers returns the trailer values that git finds for a key. It returns false if git is not
+// installed.
 func gitTrailers(t *testing.T, message, key string) ([]string, bool) {
 	t.Helper()
 	if _, err := exec.LookPath("git"); err != nil {

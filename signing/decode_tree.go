@@ -25,11 +25,10 @@ type TreeEntry struct {
 	ID   Hash
 }
 
-// DecodeTree decodes the raw content of a tree object. Entries must stand in
-// git's order without duplicates; names that git or a file system would read
-// as something else ("", ".", "..", ".git" and what HFS+ or NTFS take for it)
-// and non-canonical modes are refused with an error that wraps ErrMalformed.
-// Symlinks and submodules decode: callers refuse them where they matter.
+// DecodeTree decodes the raw content of a tree object. It returns an error that wraps ErrMalformed
+// for entries that are duplicated or not in git's order, for non-canonical modes, and for names
+// with a special meaning: "", ".", "..", ".git" and the aliases of ".git" on HFS+ and NTFS.
+// Symlinks and submodules are allowed; callers reject them where necessary.
 func DecodeTree(data []byte) ([]TreeEntry, error) {
 	if len(data) > maxTreeSize {
 		return nil, malformed("tree of %d bytes: more than %d", len(data), maxTreeSize)
@@ -51,8 +50,8 @@ func DecodeTree(data []byte) ([]TreeEntry, error) {
 	return entries, nil
 }
 
-// decodeEntry reads one entry, "mode name\x00" and 20 bytes of id, and returns
-// what stands behind it.
+// decodeEntry decodes one entry ("mode name\x00" followed by a 20-byte id) and returns the
+// remaining data.
 func decodeEntry(data []byte) (TreeEntry, []byte, error) {
 	space := bytes.IndexByte(data, ' ')
 	if space < 0 {
@@ -77,8 +76,7 @@ func decodeEntry(data []byte) (TreeEntry, []byte, error) {
 	return entry, rest[end+1+len(Hash{}):], nil
 }
 
-// parseMode accepts the five modes in git's own spelling: octal, no leading
-// zero.
+// parseMode parses one of the five modes as git writes them: in octal, without a leading zero.
 func parseMode(s string) (uint32, bool) {
 	switch s {
 	case "100644":
@@ -95,9 +93,9 @@ func parseMode(s string) (uint32, bool) {
 	return 0, false
 }
 
-// checkOrder refuses an entry that does not come after the ones before it, or
-// that has the name of one of them. Git orders a directory as if its name
-// ended in "/", so that a file "a" and a directory "a" need not be neighbours.
+// checkOrder returns an error if the entry is out of order or duplicates an earlier name. Git sorts
+// a directory as if its name ended in "/", so a file "a" and a directory "a" are not always
+// adjacent.
 func checkOrder(before []TreeEntry, entry TreeEntry) error {
 	last := before[len(before)-1]
 	if last.Name == entry.Name {
@@ -125,8 +123,8 @@ func compareEntries(a, b TreeEntry) int {
 	return int(a.orderByte(n)) - int(b.orderByte(n))
 }
 
-// orderByte is the byte at position i of the name that git sorts by: a
-// directory's ends in "/", any other's in NUL.
+// orderByte returns byte i of the entry's sort key. The key is the name, followed by "/" for a
+// directory and by NUL otherwise.
 func (e TreeEntry) orderByte(i int) byte {
 	switch {
 	case i < len(e.Name):
@@ -137,7 +135,7 @@ func (e TreeEntry) orderByte(i int) byte {
 	return 0
 }
 
-// badName says why a name is refused; empty when it is fine.
+// badName returns the reason why a name is invalid, or "" if it is valid.
 func badName(name string) string {
 	switch {
 	case name == "":
@@ -152,9 +150,9 @@ func badName(name string) string {
 	return ""
 }
 
-// isDotGit reports whether a file system may take the name for ".git": any
-// case, NTFS's short name "git~1", its trailing dots, spaces and streams, and
-// the code points that HFS+ ignores.
+// isDotGit reports whether some file system would treat the name as ".git". It accounts for case
+// folding, for NTFS's short name "git~1", trailing dots and spaces and alternate data streams, and
+// for the code points that HFS+ ignores.
 func isDotGit(name string) bool {
 	if name[0] != '.' && name[0] != 'g' && name[0] != 'G' && name[0] < 0x80 {
 		return false

@@ -76,8 +76,8 @@ func TestDecodeTreeRefuses(t *testing.T) {
 	}
 }
 
-// TestDecodeTreeOrder shuffles names that are prefixes of each other: a tree
-// decodes exactly when it is sorted as git sorts.
+// TestDecodeTreeOrder checks that a tree decodes if and only if it is in git's order. It uses names
+// that are often prefixes of each other.
 func TestDecodeTreeOrder(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		names := rapid.SliceOfNDistinct(rapid.StringMatching(`[ab.0-]{1,4}`).Filter(func(s string) bool {
@@ -88,7 +88,7 @@ func TestDecodeTreeOrder(t *testing.T) {
 			mode := rapid.SampledFrom([]uint32{ModeFile, ModeTree}).Draw(t, "mode")
 			entries = append(entries, TreeEntry{Mode: mode, Name: name, ID: Hash{1}})
 		}
-		// Git's rule, spelled otherwise: a directory's name ends in a slash.
+		// An independent implementation of git's order: append a slash to directory names.
 		key := func(e TreeEntry) string {
 			if e.Mode == ModeTree {
 				return e.Name + "/"

@@ -1,13 +1,18 @@
-// Package signing decides who signed what. It takes the raw bytes of git
-// objects and a trust policy, and returns a verdict; it never reads a clock, a
-// disk or the network, and it holds no state.
+// Package signing verifies the signatures in a git history against a trust policy, and decides
+// which changes are approved. It takes raw git objects and returns a verdict. It does not use the
+// clock, the disk or the network, and keeps no state between calls.
 //
-// Rules of the package:
-//   - Bytes are judged as received. An object is decoded strictly by our own
-//     decoder and never re-encoded; the signed payload is the raw object minus
-//     its signature.
-//   - Fail closed. What is not understood is refused with a reason, never
+// The package follows three rules:
+//   - Objects are verified exactly as received. They are decoded strictly and never re-encoded. The
+//     signed payload is the raw object without its signature.
+//   - Verification fails closed. Input that is not understood is refused with a reason, not
 //     skipped.
-//   - A verdict is final and the same on every node. An error is not a verdict:
-//     it says that evidence was missing, and means "try again".
+//   - A verdict is final and identical on every node. An error is not a verdict: it usually means
+//     that objects were missing, and the caller should retry.
+//
+// [Verify] walks the branch's mainline, which is the path of commits from the accepted commit to
+// the tip. It handles one step at a time: a mainline commit and, for a merge, the side branch
+// commits that it brings in. It requires a valid signature on each commit, then counts the
+// approvals of each unit (a deployment, or cluster.yaml). A bad commit stops the walk. A unit with
+// too few approvals is pending, and does not block other units.
 package signing

@@ -10,11 +10,11 @@ import (
 	"testing"
 )
 
-// The policies of testdata/first are those that `jaco bootstrap init` writes for each way in
-// which changes get onto the branch: cmd/jacod holds itself to these files.
+// testdata/first holds the policies that `jaco bootstrap init` writes, one for each git workflow.
+// Tests in cmd/jacod check that its output matches these files.
 
-// newFirstClone makes a repository whose first commit has one of these policies, and a clone
-// in which people work with the real git.
+// newFirstClone creates a repository whose first commit has one of these policies, and clones it
+// with the real git.
 func newFirstClone(t *testing.T, policy, forgeKey string) (*gitClone, Position) {
 	t.Helper()
 	text, err := os.ReadFile(filepath.Join("testdata/first", policy+".yaml"))
@@ -33,7 +33,8 @@ func newFirstClone(t *testing.T, policy, forgeKey string) (*gitClone, Position) 
 	return newGitClone(t, r, anchor), Position{Commit: anchor, Anchor: true}
 }
 
-// mergeButton makes the commit at the clone's head one that a forge signed.
+// mergeButton returns a function that replaces the clone's HEAD with a copy signed by press, as a
+// forge would sign it.
 func mergeButton(press func(payload []byte) (signature []byte)) func(g *gitClone) {
 	return func(g *gitClone) {
 		g.tb.Helper()
@@ -45,25 +46,27 @@ func mergeButton(press func(payload []byte) (signature []byte)) func(g *gitClone
 	}
 }
 
-// wayIn is how a change gets onto the branch: by command lines that people run, or that a forge
-// does, whose signature the last commit gets then.
-type wayIn struct {
+// workflow is a way to get a change onto the branch, as shell commands. If button is set, the forge
+// signs the last commit.
+type workflow struct {
 	name    string
 	lines   string
 	button  bool
-	refused Reason // "" where it is accepted and approved
+	refused Reason // "" if the change is accepted and approved
 }
 
-// begin makes a change on a branch of its own, signed or not, and goes back to main.
-func begin(sign string) string {
+// commitOnSide returns commands that commit a change on a side branch, with the given signing flag,
+// and switch back to main.
+func commitOnSide(sign string) string {
 	return "git switch -q -C side && " + deploy + sign + " -m Side && git switch -q main && "
 }
 
-// deploy changes a deployment, by a commit whose signature and message follow.
+// deploy is a command that commits a change to a deployment. Callers append the flags for the
+// signature and the message.
 const deploy = "mkdir -p deployments/blog && echo 2 > deployments/blog/compose.yaml && git add -A && git commit -q "
 
-// try has a change take its way to the branch and holds the policy to what it should say.
-func (w *wayIn) try(t *testing.T, g *gitClone, from Position, press func(g *gitClone)) {
+// try runs the workflow and checks the verdict.
+func (w *workflow) try(t *testing.T, g *gitClone, from Position, press func(g *gitClone)) {
 	t.Helper()
 	g.signAs("bob")
 	g.run(g.dir, nil, "sh", "-c", "git switch -q main && git reset -q --hard "+from.Commit.String()+" && "+w.lines)
@@ -80,7 +83,7 @@ func (w *wayIn) try(t *testing.T, g *gitClone, from Position, press func(g *gitC
 		t.Fatal(err)
 	}
 	if w.refused != "" {
-		// A forge that was not told to sign merges makes them like this.
+		// A forge that is not configured to sign merges produces this case.
 		if w.name == mergedUnsigned && v.Refusal != nil {
 			trust, err := LoadTrust(source, from.Commit)
 			if err != nil {
@@ -100,7 +103,7 @@ func (w *wayIn) try(t *testing.T, g *gitClone, from Position, press func(g *gitC
 	}
 }
 
-// objects reads all that the clone has, at once.
+// objects returns all objects of the clone.
 func (g *gitClone) objects() fixtureSource {
 	g.tb.Helper()
 	kinds := map[string]ObjectType{"commit": CommitObject, "tree": TreeObject, "blob": BlobObject, "tag": TagObject}
@@ -131,44 +134,45 @@ func (g *gitClone) objects() fixtureSource {
 
 const mergedUnsigned = "merged without signature"
 
-// What holds for each policy: what people sign is taken, what nobody signed is not.
-var everyWay = []wayIn{
+// commonWorkflows have the same result under every policy: commits signed by a person are accepted,
+// and unsigned commits are refused.
+var commonWorkflows = []workflow{
 	{"signed and pushed", deploy + "-S -m Two", false, ""},
-	{"signed and merged by signature", begin("-S") + "git merge -q -S --no-ff -m Merge side", false, ""},
-	{"squashed and signed by a person", begin("--no-gpg-sign") + "git merge -q --squash side && git commit -q -S -m Squash", false, ""},
+	{"signed and merged by signature", commitOnSide("-S") + "git merge -q -S --no-ff -m Merge side", false, ""},
+	{"squashed and signed by a person", commitOnSide("--no-gpg-sign") + "git merge -q --squash side && git commit -q -S -m Squash", false, ""},
 	{"pushed without signature", deploy + "-m Two", false, ReasonUnsigned},
-	{mergedUnsigned, begin("-S") + "git merge -q --no-ff -m Merge side", false, ReasonUnsigned},
-	{"rebased without signature", begin("-S") + "git cherry-pick side", false, ReasonUnsigned},
+	{mergedUnsigned, commitOnSide("-S") + "git merge -q --no-ff -m Merge side", false, ReasonUnsigned},
+	{"rebased without signature", commitOnSide("-S") + "git cherry-pick side", false, ReasonUnsigned},
 }
 
 func TestFirstPolicies(t *testing.T) {
-	vouched := wayIn{"unsigned, and merged by signature", begin("--no-gpg-sign") + "git merge -q -S --no-ff -m Merge side", false, ""}
+	vouched := workflow{"unsigned, and merged by signature", commitOnSide("--no-gpg-sign") + "git merge -q -S --no-ff -m Merge side", false, ""}
 	strict := vouched
 	strict.refused = ReasonUnsigned
-	for policy, more := range map[string]wayIn{"signed-commits": strict, "signed-merges": vouched, "merge-button": strict} {
+	for policy, more := range map[string]workflow{"signed-commits": strict, "signed-merges": vouched, "merge-button": strict} {
 		key := ""
 		if policy == "merge-button" {
 			key = newTestRepo(t).public("hub") + "\n"
 		}
 		g, from := newFirstClone(t, policy, key)
-		for _, way := range append([]wayIn{more}, everyWay...) {
+		for _, way := range append([]workflow{more}, commonWorkflows...) {
 			t.Run(policy+"/"+way.name, func(t *testing.T) { way.try(t, g, from, nil) })
 		}
 	}
 }
 
-// TestFirstPolicyOfButtons merges as each forge does, by git and with the forge's form of
-// signature.
-func TestFirstPolicyOfButtons(t *testing.T) {
-	ways := []wayIn{
-		{"merged", begin("-S") + "git merge -q --no-ff -m Merge side", true, ""},
-		{"unsigned, and merged", begin("--no-gpg-sign") + "git merge -q --no-ff -m Merge side", true, ReasonUnsigned},
-		{"squashed", begin("-S") + "git merge -q --squash side && git commit -q -m Squash", true, ReasonMerge},
-		{"rebased", begin("-S") + "git cherry-pick side", true, ReasonMerge},
-		{"merged with a change of its own", begin("-S") + "git merge -q --no-ff --no-commit side && echo 9 > deployments/blog/compose.yaml && git add -A && git commit -q -m Merge", true, ReasonMerge},
+// TestFirstPolicyWithForges simulates each forge's merge button, using git and that forge's
+// signature format.
+func TestFirstPolicyWithForges(t *testing.T) {
+	ways := []workflow{
+		{"merged", commitOnSide("-S") + "git merge -q --no-ff -m Merge side", true, ""},
+		{"unsigned, and merged", commitOnSide("--no-gpg-sign") + "git merge -q --no-ff -m Merge side", true, ReasonUnsigned},
+		{"squashed", commitOnSide("-S") + "git merge -q --squash side && git commit -q -m Squash", true, ReasonMerge},
+		{"rebased", commitOnSide("-S") + "git cherry-pick side", true, ReasonMerge},
+		{"merged with a change of its own", commitOnSide("-S") + "git merge -q --no-ff --no-commit side && echo 9 > deployments/blog/compose.yaml && git add -A && git commit -q -m Merge", true, ReasonMerge},
 	}
 	hubs := forges(t)
-	// Forgejo and Gitea have git itself sign.
+	// Forgejo and Gitea sign with git.
 	hubs["forgejo"] = forge{key: newTestRepo(t).public("hub") + "\n"}
 	for name, hub := range hubs {
 		press := mergeButton(hub.sign)

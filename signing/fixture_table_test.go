@@ -2,23 +2,23 @@ package signing
 
 import "slices"
 
-// fixture is one commit of testdata/fixtures: what we say of it, what git
-// says, and why the two differ where they do.
+// fixture describes a commit in testdata/fixtures, with the expected results of this package and of
+// git.
 type fixture struct {
 	name string
-	want error      // nil: accepted
+	want error      // nil if accepted
 	text string     // part of the error
-	git  gitVerdict // of git verify-commit
-	why  string     // where the verdicts differ, and only there
+	git  gitVerdict // the result of git verify-commit
+	why  string     // explains the difference; set only if the results differ
 }
 
-// fixtureTable lists every fixture. We are stricter than git on purpose, and
-// never more lenient.
+// fixtureTable lists every fixture. This package is deliberately stricter than git, and never more
+// lenient.
 func fixtureTable() []fixture {
 	return slices.Concat(agreedFixtures(), weakFixtures(), malleableFixtures(), malformedFixtures())
 }
 
-// agreedFixtures are those of which git says the same.
+// agreedFixtures returns the fixtures on which git and this package agree.
 func agreedFixtures() []fixture {
 	return []fixture{
 		{name: "openpgp-ed25519", git: gitAccepts},
@@ -48,7 +48,7 @@ func agreedFixtures() []fixture {
 	}
 }
 
-// weakFixtures carry an algorithm or a key that no longer proves who signed.
+// weakFixtures returns the fixtures with a weak algorithm, or a weak or expired key.
 func weakFixtures() []fixture {
 	const present = "older versions of git refuse an expired key, recent ones accept it; we judge by the present time, since the signature's own time is its maker's choice"
 	return []fixture{
@@ -64,8 +64,8 @@ func weakFixtures() []fixture {
 	}
 }
 
-// malleableFixtures carry a good signature in another spelling: the same signed
-// commit under another id, made without the key.
+// malleableFixtures returns the fixtures with a re-encoded valid signature. Each gives a signed
+// commit a new id without access to the key.
 func malleableFixtures() []fixture {
 	const id = "the id could be changed without the key: "
 	return []fixture{
@@ -98,8 +98,8 @@ func malleableFixtures() []fixture {
 	}
 }
 
-// malformedFixtures are well signed, but not a commit that git would write, or
-// of a tree that must not be deployed.
+// malformedFixtures returns the fixtures that are correctly signed, but have a malformed commit or
+// a tree that must not be deployed.
 func malformedFixtures() []fixture {
 	const anyBytes = "git verify-commit checks the signature over whatever bytes; readers of the commit may see different things in it"
 	const noTree = "git verify-commit does not look at the tree"

@@ -14,33 +14,32 @@ import (
 	"time"
 )
 
-// fixtureNow is when the fixtures are judged: all keys that expire are
-// expired, all commits are made.
+// fixtureNow is the time at which fixtures are verified. It is after every commit date and every
+// key expiry.
 var fixtureNow = time.Date(2026, 6, 1, 0, 0, 0, 0, time.UTC)
 
-// gitVerdict is what "git verify-commit" says of a fixture.
+// gitVerdict is the result of "git verify-commit" for a fixture.
 type gitVerdict string
 
 const (
 	gitAccepts gitVerdict = "accepts"
 	gitRefuses gitVerdict = "refuses"
-	// gitDiffers marks what versions of git or gpg see differently.
+	// gitDiffers means that the result depends on the version of git or gpg.
 	gitDiffers gitVerdict = "differs by version"
 )
 
-// TestFixtures compares, for every committed fixture, our verdict with git's.
-// Where the two differ the table says why; both are asserted, so that a
-// difference that comes or goes fails.
+// TestFixtures checks the results of this package and of git for every fixture. It asserts both, so
+// it fails if a difference appears or disappears.
 func TestFixtures(t *testing.T) {
 	src := loadObjects(t)
 	ring := fixtureKeyring(t)
-	git := newGitJudge(t)
+	git := newGitOracle(t)
 	var listed []string
 	for _, tt := range fixtureTable() {
 		listed = append(listed, tt.name)
 		t.Run(tt.name, func(t *testing.T) {
 			data := readFixture(t, "commits/"+tt.name)
-			key, err := judgeFixture(data, ring, src)
+			key, err := verifyFixture(data, ring, src)
 			switch {
 			case tt.want == nil && err != nil:
 				t.Errorf("we refuse it: %v", err)
@@ -70,9 +69,9 @@ func TestFixtures(t *testing.T) {
 	}
 }
 
-// judgeFixture is what a node does with a commit: decode it, check its signature,
-// read its whole tree.
-func judgeFixture(data []byte, ring *Keyring, src Source) (Key, error) {
+// verifyFixture does what a node does with a commit: it decodes it, verifies its signature and
+// reads its whole tree.
+func verifyFixture(data []byte, ring *Keyring, src Source) (Key, error) {
 	commit, err := DecodeCommit(data)
 	if err != nil {
 		return Key{}, err
@@ -91,8 +90,7 @@ func judgeFixture(data []byte, ring *Keyring, src Source) (Key, error) {
 	})
 }
 
-// fixtureSource is a Source in memory. It does not check ids, as a hostile one
-// would not.
+// fixtureSource is an in-memory Source. It does not check ids, so it can simulate a hostile source.
 type fixtureSource map[Hash]Object
 
 func (m fixtureSource) Object(id Hash) (Object, error) {
@@ -103,7 +101,7 @@ func (m fixtureSource) Object(id Hash) (Object, error) {
 	return object, nil
 }
 
-// loadObjects reads testdata/fixtures/objects under the ids in their names.
+// loadObjects loads testdata/fixtures/objects, taking each id from the file name.
 func loadObjects(t testing.TB) fixtureSource {
 	t.Helper()
 	src := fixtureSource{}
@@ -122,8 +120,7 @@ func loadObjects(t testing.TB) fixtureSource {
 	return src
 }
 
-// ringKeys names the public keys that the fixtures' keyring holds. The unknown
-// and the weak ones are left out.
+// ringKeys lists the key files of the fixture keyring. It omits the unknown and the weak keys.
 func ringKeys() []string {
 	return []string{
 		"openpgp-ed25519.asc", "openpgp-rsa3072.asc", "openpgp-nistp256.asc", "openpgp-subkey.asc",
@@ -172,19 +169,19 @@ func fixtureNames(t testing.TB, folder string) []string {
 	return names
 }
 
-// gitJudge runs the real git over raw commits, hermetically.
-type gitJudge struct {
+// gitOracle runs the real git on raw objects, in an isolated environment.
+type gitOracle struct {
 	env  []string
-	skip string // why it cannot run; empty mostly
+	skip string // if not empty, the reason why git cannot be used
 }
 
-// newGitJudge makes an empty repository whose git knows the keyring's keys,
-// the weak ones too: git refuses none for being weak.
-func newGitJudge(t testing.TB) *gitJudge {
+// newGitOracle creates an empty repository in which git trusts the fixture keys. That includes the
+// weak keys, which git does not reject.
+func newGitOracle(t testing.TB) *gitOracle {
 	t.Helper()
 	for _, tool := range []string{"git", "gpg", "ssh-keygen"} {
 		if _, err := exec.LookPath(tool); err != nil {
-			return &gitJudge{skip: tool + " is not installed: the comparison with git was left out"}
+			return &gitOracle{skip: tool + " is not installed: the comparison with git was left out"}
 		}
 	}
 	// Not t.TempDir: gpg's socket path must stay short.
@@ -204,7 +201,7 @@ func newGitJudge(t testing.TB) *gitJudge {
 	if err := os.Mkdir(filepath.Join(home, "gnupg"), 0o700); err != nil {
 		t.Fatal(err)
 	}
-	g := &gitJudge{env: []string{
+	g := &gitOracle{env: []string{
 		"PATH=" + os.Getenv("PATH"), "HOME=" + home, "LC_ALL=C", "TZ=UTC",
 		"GNUPGHOME=" + filepath.Join(home, "gnupg"), "GIT_DIR=" + filepath.Join(home, "repo.git"),
 		"GIT_CONFIG_GLOBAL=" + filepath.Join(home, "gitconfig"), "GIT_CONFIG_NOSYSTEM=1", "GIT_TERMINAL_PROMPT=0",
@@ -218,8 +215,8 @@ func newGitJudge(t testing.TB) *gitJudge {
 	return g
 }
 
-// verify stores a raw commit and asks git about its signature.
-func (g *gitJudge) verify(t testing.TB, commit []byte) (gitVerdict, string) {
+// verify stores a raw commit and runs git verify-commit on it.
+func (g *gitOracle) verify(t testing.TB, commit []byte) (gitVerdict, string) {
 	t.Helper()
 	if g.skip != "" {
 		t.Skip(g.skip)
@@ -237,7 +234,7 @@ func (g *gitJudge) verify(t testing.TB, commit []byte) (gitVerdict, string) {
 	return "", ""
 }
 
-func (g *gitJudge) run(t testing.TB, stdin []byte, name string, args ...string) (string, error) {
+func (g *gitOracle) run(t testing.TB, stdin []byte, name string, args ...string) (string, error) {
 	t.Helper()
 	cmd := exec.CommandContext(t.Context(), name, args...)
 	cmd.Env = g.env
@@ -246,7 +243,7 @@ func (g *gitJudge) run(t testing.TB, stdin []byte, name string, args ...string) 
 	return string(output), err
 }
 
-func (g *gitJudge) mustRun(t testing.TB, stdin []byte, name string, args ...string) string {
+func (g *gitOracle) mustRun(t testing.TB, stdin []byte, name string, args ...string) string {
 	t.Helper()
 	output, err := g.run(t, stdin, name, args...)
 	if err != nil {

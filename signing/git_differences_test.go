@@ -2,21 +2,19 @@ package signing
 
 import "regexp"
 
-// gitDifference is one known way in which git and we see the same bytes
-// differently, with an object that shows it. The differences over signatures
-// stand in fixtureTable.
+// gitDifference is a known case in which git fsck and the strict decoders disagree, with an
+// example. Differences in signature verification are in fixtureTable.
 type gitDifference struct {
-	// git is the name of what git fsck --strict says; "" for an object that it
-	// takes.
+	// git is the message id that git fsck --strict reports, or "" if git accepts the object.
 	git string
-	// ours matches our own refusal; nil: we take the object.
+	// ours matches this package's error. It is nil if this package accepts the object.
 	ours *regexp.Regexp
 	why  string
-	// example is an object of a kind that differs so.
+	// example is an object that shows the difference.
 	example Object
 }
 
-// Parts of examples: a commit's headers, and a tag's.
+// Valid headers for building examples.
 const (
 	anyTree   = "tree 4b825dc642cb6eb9a060e54bf8d69288fbee4904\n"
 	anyIdent  = "A <a@example.com> 1777636800 +0000\n"
@@ -64,17 +62,17 @@ var gitDifferences = []gitDifference{
 		exampleOf(TreeObject, "120000 .gitmodules\x00aaaaaaaaaaaaaaaaaaaa")},
 }
 
-// signatureDifference is one that no fixture shows: git takes the fixture's
-// signature in another spelling.
+// signatureDifference is a modification of a fixture's signature that git accepts and this package
+// rejects.
 type signatureDifference struct {
 	ours     *regexp.Regexp
 	why      string
 	fixture  string
-	old, new string // of the first place where old stands
+	old, new string // the first occurrence of old is replaced by new
 }
 
-// signatureDifferences are those between Keyring.Verify and git verify-commit
-// that are not in fixtureTable.
+// signatureDifferences lists the differences between Keyring.Verify and git verify-commit that
+// fixtureTable does not cover.
 var signatureDifferences = []signatureDifference{
 	{regexp.MustCompile(`illegal base64 data`), "ssh-keygen and gpg pass over what is no base64, such as blanks: the id could be changed without the key",
 		"ssh-ed25519", "\n U1NIU0lH", "\n U1NI\tU0lH"},

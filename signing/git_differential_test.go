@@ -15,8 +15,8 @@ import (
 	"testing"
 )
 
-// The inputs of both targets are seeds of a mutator, so that one run of git
-// judges many objects: git needs longer to start than to judge.
+// The input of both fuzz targets is a random seed, from which they generate a batch of objects.
+// Batching amortizes the cost of setting up and starting git.
 const (
 	objectsPerRun    = 150
 	signaturesPerRun = 12
@@ -25,9 +25,9 @@ const (
 // FuzzGitObjects compares our strict decoders with git fsck --strict over
 // mutated objects. Every difference is in gitDifferences.
 func FuzzGitObjects(f *testing.F) {
-	judge := newGitJudge(f)
-	if judge.skip != "" {
-		f.Skip(judge.skip)
+	oracle := newGitOracle(f)
+	if oracle.skip != "" {
+		f.Skip(oracle.skip)
 	}
 	seeds := differentialSeeds(f)
 	f.Fuzz(func(t *testing.T, seed uint64) {
@@ -37,26 +37,25 @@ func FuzzGitObjects(f *testing.F) {
 			o := m.mutate(seeds[m.IntN(len(seeds))])
 			objects[plainHash(t, o)] = o
 		}
-		complaints := judge.fsck(t, objects)
+		complaints := oracle.fsck(t, objects)
 		for id, o := range objects {
 			about := complaints[id]
 			if slices.Contains(about, unreadable) {
-				// Git takes a missing object for what the first link to it says:
-				// one object can make another unreadable.
-				about = judge.fsck(t, map[Hash]Object{id: o})[id]
+				// Git infers the type of a missing object from the first reference to it, so one
+				// object can make another unreadable. Check this object in isolation.
+				about = oracle.fsck(t, map[Hash]Object{id: o})[id]
 			}
 			compareWithFsck(t, o, about)
 		}
 	})
 }
 
-// FuzzGitSignatures compares our verdict with git verify-commit over mutated
-// signed commits. What we take git takes; where we are stricter
-// fixtureTable says why.
+// FuzzGitSignatures compares Keyring.Verify with git verify-commit on mutated signed commits. Git
+// must accept everything that this package accepts, and every other difference must be listed.
 func FuzzGitSignatures(f *testing.F) {
-	judge := newGitJudge(f)
-	if judge.skip != "" {
-		f.Skip(judge.skip)
+	oracle := newGitOracle(f)
+	if oracle.skip != "" {
+		f.Skip(oracle.skip)
 	}
 	ring := fixtureKeyring(f)
 	var seeds []Object
@@ -70,12 +69,12 @@ func FuzzGitSignatures(f *testing.F) {
 		objects := make(map[Hash]Object)
 		for range signaturesPerRun {
 			o := seeds[m.IntN(len(seeds))]
-			if m.IntN(8) > 0 { // some stay good
+			if m.IntN(8) > 0 { // leave some commits valid
 				o = m.mutateSigned(o)
 			}
 			objects[plainHash(t, o)] = o
 		}
-		good := judge.verifyAll(t, objects)
+		good := oracle.verifyAll(t, objects)
 		for id, o := range objects {
 			err := verifyRaw(ring, o.Data)
 			switch {
@@ -88,7 +87,7 @@ func FuzzGitSignatures(f *testing.F) {
 	})
 }
 
-// verifyRaw is our verdict on the bytes of a commit.
+// verifyRaw decodes a commit and verifies its signature.
 func verifyRaw(ring *Keyring, data []byte) error {
 	c, err := DecodeCommit(data)
 	if err != nil {
@@ -98,7 +97,7 @@ func verifyRaw(ring *Keyring, data []byte) error {
 	return err
 }
 
-// decodeStrictly is our verdict on an object.
+// decodeStrictly runs the decoder for the object's type.
 func decodeStrictly(o Object) error {
 	var err error
 	switch o.Type {
@@ -114,7 +113,7 @@ func decodeStrictly(o Object) error {
 	return err
 }
 
-// compareWithFsck fails for a difference that no table explains.
+// compareWithFsck fails the test if the results differ in a way that gitDifferences does not list.
 func compareWithFsck(t *testing.T, o Object, complaints []string) {
 	t.Helper()
 	err := decodeStrictly(o)
@@ -132,8 +131,8 @@ func compareWithFsck(t *testing.T, o Object, complaints []string) {
 	}
 }
 
-// explained reports whether a difference is known: our error alone, or git's
-// complaint alone.
+// explained reports whether gitDifferences lists the decoder's error or, if err is nil, git's
+// complaint.
 func explained(complaint string, err error) bool {
 	return slices.ContainsFunc(gitDifferences, func(d gitDifference) bool {
 		if err != nil {
@@ -143,8 +142,8 @@ func explained(complaint string, err error) bool {
 	})
 }
 
-// explainedSignature reports whether it is known that git takes a signature
-// which we refuse with this error: a fixture shows it and says why.
+// explainedSignature reports whether err is a known reason for rejecting a signature that git
+// accepts.
 func explainedSignature(err error) bool {
 	for _, d := range signatureDifferences {
 		if d.ours.MatchString(err.Error()) {
@@ -156,16 +155,16 @@ func explainedSignature(err error) bool {
 	})
 }
 
-// TestGitDifferences shows each known difference by its example, so that one
-// that goes, or whose words change, fails.
+// TestGitDifferences runs the example of each known difference, so that outdated entries are
+// detected.
 func TestGitDifferences(t *testing.T) {
-	judge := newGitJudge(t)
-	if judge.skip != "" {
-		t.Skip(judge.skip)
+	oracle := newGitOracle(t)
+	if oracle.skip != "" {
+		t.Skip(oracle.skip)
 	}
 	for _, d := range gitDifferences {
 		id := plainHash(t, d.example)
-		err, complaints := decodeStrictly(d.example), judge.fsck(t, map[Hash]Object{id: d.example})[id]
+		err, complaints := decodeStrictly(d.example), oracle.fsck(t, map[Hash]Object{id: d.example})[id]
 		switch {
 		case d.why == "":
 			t.Errorf("%q: no reason", d.example.Data)
@@ -177,16 +176,16 @@ func TestGitDifferences(t *testing.T) {
 	}
 }
 
-// TestSignatureDifferences does the same for signatures.
+// TestSignatureDifferences is like TestGitDifferences, for signatures.
 func TestSignatureDifferences(t *testing.T) {
-	judge, ring := newGitJudge(t), fixtureKeyring(t)
+	oracle, ring := newGitOracle(t), fixtureKeyring(t)
 	for _, d := range signatureDifferences {
 		data := []byte(strings.Replace(string(readFixture(t, "commits/"+d.fixture)), d.old, d.new, 1))
 		err := verifyRaw(ring, data)
 		if err == nil || !d.ours.MatchString(err.Error()) || d.why == "" {
 			t.Errorf("%s: we say %v, want %q", d.fixture, err, d.ours)
 		}
-		if verdict, out := judge.verify(t, data); verdict != gitAccepts {
+		if verdict, out := oracle.verify(t, data); verdict != gitAccepts {
 			t.Errorf("%s: git refuses it:\n%s", d.fixture, out)
 		}
 	}
@@ -201,7 +200,7 @@ func differentialSeeds(t testing.TB) []Object {
 	}
 	for _, name := range fixtureNames(t, "tags") {
 		o := Object{TagObject, readFixture(t, "tags/"+name)}
-		seeds = append(seeds, o, o, o, o) // there are few of them
+		seeds = append(seeds, o, o, o, o) // give the few tags more weight
 	}
 	for _, name := range fixtureNames(t, "objects") {
 		if strings.HasSuffix(name, ".tree") {
@@ -211,18 +210,17 @@ func differentialSeeds(t testing.TB) []Object {
 	return seeds
 }
 
-// plainHash is the id of an object, without looking for attacks on it.
+// plainHash returns the id of an object, and fails the test on an error.
 func plainHash(t testing.TB, o Object) Hash {
 	t.Helper()
 	id, err := HashObject(o)
 	if err != nil {
-		t.Fatal(err) // no mutation hits a collision
+		t.Fatal(err) // random mutations cannot produce a collision attack
 	}
 	return id
 }
 
-// writeLoose writes objects as git keeps them, with no check whatever, into an object
-// directory.
+// writeLoose writes loose objects to a git object directory, without validating them.
 func writeLoose(t testing.TB, dir string, objects map[Hash]Object) {
 	t.Helper()
 	for id, o := range objects {
@@ -244,20 +242,19 @@ func writeLoose(t testing.TB, dir string, objects map[Hash]Object) {
 	}
 }
 
-// holding is an environment in which git has these objects alone.
-func (g *gitJudge) holding(t testing.TB, objects map[Hash]Object) []string {
+// envWithObjects returns an environment in which git sees only these objects.
+func (g *gitOracle) envWithObjects(t testing.TB, objects map[Hash]Object) []string {
 	t.Helper()
 	dir := t.TempDir()
 	writeLoose(t, dir, objects)
 	return append(slices.Clone(g.env), "GIT_OBJECT_DIRECTORY="+dir)
 }
 
-// gitOutput runs git over loose objects; that it answers with a status is no
-// error.
-func (g *gitJudge) gitOutput(t testing.TB, objects map[Hash]Object, args ...string) string {
+// gitOutput runs git on the objects and returns its output. It ignores the exit status.
+func (g *gitOracle) gitOutput(t testing.TB, objects map[Hash]Object, args ...string) string {
 	t.Helper()
 	cmd := exec.CommandContext(t.Context(), "git", args...)
-	cmd.Env = g.holding(t, objects)
+	cmd.Env = g.envWithObjects(t, objects)
 	out, err := cmd.CombinedOutput()
 	var exit *exec.ExitError
 	if err != nil && !errors.As(err, &exit) {
@@ -266,7 +263,7 @@ func (g *gitJudge) gitOutput(t testing.TB, objects map[Hash]Object, args ...stri
 	return string(out)
 }
 
-// unreadable is what fsck names of an object that git cannot parse.
+// unreadable is the complaint that is recorded for an object that git fsck cannot parse.
 const unreadable = "unreadable"
 
 var (
@@ -274,9 +271,9 @@ var (
 	fsckUnreadable = regexp.MustCompile(`^error: ([0-9a-f]{40}): object (?:could not be parsed|corrupt)`)
 )
 
-// fsck returns git's complaints about each object, by the names of its messages.
-// Links to objects that are not there are none.
-func (g *gitJudge) fsck(t testing.TB, objects map[Hash]Object) map[Hash][]string {
+// fsck returns the ids of git fsck's messages for each object. It ignores references to missing
+// objects.
+func (g *gitOracle) fsck(t testing.TB, objects map[Hash]Object) map[Hash][]string {
 	t.Helper()
 	complaints := make(map[Hash][]string)
 	for line := range strings.Lines(g.gitOutput(t, objects, "fsck", "--strict", "--no-dangling", "--no-progress")) {
@@ -296,15 +293,15 @@ func (g *gitJudge) fsck(t testing.TB, objects map[Hash]Object) map[Hash][]string
 	return complaints
 }
 
-// verifyAll asks git verify-commit about each commit; of several at once it does
-// not say which was meant.
-func (g *gitJudge) verifyAll(t testing.TB, objects map[Hash]Object) map[Hash]bool {
+// verifyAll runs git verify-commit separately for each commit, because a single run does not report
+// which commit failed.
+func (g *gitOracle) verifyAll(t testing.TB, objects map[Hash]Object) map[Hash]bool {
 	t.Helper()
 	good := make(map[Hash]bool)
 	for id := range objects {
 		good[id] = false
 	}
-	env := g.holding(t, objects)
+	env := g.envWithObjects(t, objects)
 	for id := range objects {
 		cmd := exec.CommandContext(t.Context(), "git", "verify-commit", id.String())
 		cmd.Env = env
@@ -318,10 +315,10 @@ func (g *gitJudge) verifyAll(t testing.TB, objects map[Hash]Object) map[Hash]boo
 	return good
 }
 
-// mutator spoils objects.
+// mutator applies random changes to objects.
 type mutator struct{ *rand.Rand }
 
-// tokens are what mutations put in.
+// tokens are the strings that mutations insert.
 var tokens = []string{
 	"\n", " ", "\x00", "0", "<", ">", "-", "+0000", "\n\n", "\t", "é",
 	"tree 4b825dc642cb6eb9a060e54bf8d69288fbee4904\n", "parent 1111111111111111111111111111111111111111\n",
@@ -341,7 +338,7 @@ func (m mutator) mutate(o Object) Object {
 	return Object{Type: o.Type, Data: data}
 }
 
-// mutateSigned is mutate, mostly within the signature and the headers around it.
+// mutateSigned is like mutate, but usually changes the signature or the bytes next to it.
 func (m mutator) mutateSigned(o Object) Object {
 	start := bytes.Index(o.Data, []byte("gpgsig "))
 	end := start + bytes.Index(o.Data[max(start, 0):], []byte("-----END")) + 30
@@ -353,27 +350,27 @@ func (m mutator) mutateSigned(o Object) Object {
 	return Object{Type: o.Type, Data: slices.Concat(o.Data[:start], inside, o.Data[end:])}
 }
 
-// change makes one change.
+// change applies one random change.
 func (m mutator) change(data []byte) []byte {
 	if len(data) == 0 {
 		return []byte(tokens[m.IntN(len(tokens))])
 	}
 	at := m.IntN(len(data))
 	switch m.IntN(8) {
-	case 0: // another byte
+	case 0: // flip a bit
 		data[at] ^= byte(1 << m.IntN(8))
-	case 1: // without a byte
+	case 1: // delete a byte
 		return slices.Delete(data, at, at+1)
-	case 2: // cut short
+	case 2: // truncate
 		return data[:at]
-	case 3, 4: // something put in, at the start of a line or anywhere
+	case 3, 4: // insert a token, at the start of a line or anywhere
 		if m.IntN(2) == 0 {
 			at = bytes.LastIndexByte(data[:at], '\n') + 1
 		}
 		return slices.Insert(data, at, []byte(tokens[m.IntN(len(tokens))])...)
-	case 5: // a byte twice
+	case 5: // duplicate a byte
 		return slices.Insert(data, at, data[at])
-	default: // lines repeated, dropped or swapped
+	default: // duplicate, delete or swap lines
 		lines := bytes.SplitAfter(data, []byte("\n"))
 		i, j := m.IntN(len(lines)), m.IntN(len(lines))
 		switch m.IntN(3) {

@@ -6,44 +6,47 @@ import (
 	"strings"
 )
 
-// GiveUp is data on one node that a signed commit gives up, by the trailer
-// "Give-Up: NODE/VOLUME".
+// GiveUp identifies a copy of a volume that a signed commit discards with the trailer "Give-Up:
+// NODE/VOLUME".
 type GiveUp struct {
 	Commit Hash
 	Node   string
-	// Volume is its name on the engine, such as jaco_shop_data.
+	// Volume is the Docker volume name, such as jaco_shop_data.
 	Volume string
 }
 
-// String is the text behind "Give-Up:" that means this.
+// String returns the value of a Give-Up trailer that identifies this copy.
 func (g GiveUp) String() string {
 	if giveUpName(g.Volume) == g.Volume {
 		return g.Node + "/" + g.Volume
 	}
-	return g.Node + "/" + engineNameMark + g.Volume
+	return g.Node + "/" + literalNamePrefix + g.Volume
 }
 
-// GiveUpProblem is a trailer "Give-Up" that gives nothing up.
+// GiveUpProblem describes a Give-Up trailer that has no effect.
 type GiveUpProblem struct {
 	Commit Hash
-	Reason string // for people
+	Reason string // human-readable
 }
 
 const (
 	giveUpTrailer = "Give-Up"
-	// ownVolumes begins the engine's names of volumes that the files do not name.
-	ownVolumes = "jaco_"
-	// engineNameMark stands before a name that is the engine's whatever it looks
-	// like, as in the privilege "volume:NAME".
-	engineNameMark = "volume:"
-	// maxGiveUps bounds what one commit gives up.
+	// volumePrefix starts the Docker name of a volume that has no explicit name in its compose
+	// file.
+	volumePrefix = "jaco_"
+	// literalNamePrefix marks a Docker volume name that must not be expanded, as in the privilege
+	// "volume:NAME".
+	literalNamePrefix = "volume:"
+	// maxGiveUps limits the number of copies that one commit can give up, and the number of
+	// problems that are reported.
 	maxGiveUps = 100
 )
 
-// noteGiveUps remembers what a good commit gives up, if root signed it, and what is
-// wrong with its trailers: whoever wrote one relies on it.
-func (s *step) noteGiveUps(c *Commit, who Approval) {
-	found := &s.judge.giveUps
+// recordGiveUps records the Give-Up trailers of a verified commit. They take effect only if a root
+// signer signed it. Ineffective trailers are recorded as problems, because their author expects
+// them to work.
+func (s *step) recordGiveUps(c *Commit, who Approval) {
+	found := &s.verifier.giveUps
 	problem := func(format string, args ...any) {
 		if len(found.problems) < maxGiveUps {
 			found.problems = append(found.problems, GiveUpProblem{Commit: c.ID, Reason: fmt.Sprintf(format, args...)})
@@ -56,8 +59,8 @@ func (s *step) noteGiveUps(c *Commit, who Approval) {
 		}
 		return
 	}
-	if !s.judge.trust.isRoot(who.Signer) {
-		problem("%s signed it, and the word of a root signer is needed: %s", who.Signer, strings.Join(s.judge.trust.Root, ", "))
+	if !s.verifier.trust.isRoot(who.Signer) {
+		problem("%s signed it, and the word of a root signer is needed: %s", who.Signer, strings.Join(s.verifier.trust.Root, ", "))
 		return
 	}
 	given, wrong := parseGiveUps(values)
@@ -74,7 +77,7 @@ func (s *step) noteGiveUps(c *Commit, who Approval) {
 	}
 }
 
-// hasLine reports whether a line of the message begins with the text, in any case.
+// hasLine reports whether a line of the message starts with the given text, ignoring case.
 func hasLine(message, begin string) bool {
 	for line := range strings.SplitSeq(message, "\n") {
 		if len(line) >= len(begin) && strings.EqualFold(line[:len(begin)], begin) {
@@ -84,8 +87,8 @@ func hasLine(message, begin string) bool {
 	return false
 }
 
-// parseGiveUps reads the values of trailers, of which each may hold several texts
-// between spaces and commas. Wrong are those that name no volume, fit to be shown.
+// parseGiveUps parses trailer values. Each value may list several copies, separated by spaces or
+// commas. Invalid items are returned in wrong, quoted for display.
 func parseGiveUps(values []string) (given []GiveUp, wrong []string) {
 	for _, value := range values {
 		texts := strings.FieldsFunc(value, func(r rune) bool { return r == ' ' || r == '\t' || r == '\r' || r == ',' })
@@ -107,34 +110,34 @@ func parseGiveUps(values []string) (given []GiveUp, wrong []string) {
 	return given, wrong[:min(len(wrong), maxGiveUps)]
 }
 
-// giveUpName is the engine's name of a volume as a trailer writes it: shop_data is
+// giveUpName expands a volume name from a trailer to its Docker name. For example, shop_data is
 // short for jaco_shop_data.
 func giveUpName(text string) string {
-	if name, marked := strings.CutPrefix(text, engineNameMark); marked {
+	if name, marked := strings.CutPrefix(text, literalNamePrefix); marked {
 		return name
 	}
 	deployment, volume, short := strings.Cut(text, "_")
-	if short && volume != "" && !strings.HasPrefix(text, ownVolumes) && deploymentNameProblem(deployment) == "" {
-		return ownVolumes + text
+	if short && volume != "" && !strings.HasPrefix(text, volumePrefix) && deploymentNameProblem(deployment) == "" {
+		return volumePrefix + text
 	}
 	return text
 }
 
-// isNodeName reports whether cluster.yaml could have a node of that name.
+// isNodeName reports whether s is a valid node name in cluster.yaml.
 func isNodeName(s string) bool {
 	const first = lowerLetters + upperLetters + digits
 	return s != "" && len(s) <= 63 && strings.IndexByte(first, s[0]) >= 0 && strings.Trim(s, first+".-") == ""
 }
 
-// giveUps is what the commits of one judgement give up.
+// giveUps collects the Give-Up trailers that one verification finds.
 type giveUps struct {
 	given    []GiveUp
 	problems []GiveUpProblem
 }
 
-// of keeps those of the commits that were accepted: what was taken back with a
-// trust change that lacks approvals is not.
-func (g giveUps) of(commits []SignedCommit) (given []GiveUp, problems []GiveUpProblem) {
+// filter returns the entries that belong to the accepted commits. This drops the entries of commits
+// that were rolled back, for example after a trust change with too few approvals.
+func (g giveUps) filter(commits []SignedCommit) (given []GiveUp, problems []GiveUpProblem) {
 	accepted := make(map[Hash]bool, len(commits))
 	for i := range commits {
 		accepted[commits[i].Commit] = true

@@ -10,7 +10,8 @@ import (
 	"pgregory.net/rapid"
 )
 
-// TestGiveUps: root alone gives data up, and a word that does not count is told.
+// TestGiveUps checks that only root signers can give up copies, and that ineffective trailers are
+// reported.
 func TestGiveUps(t *testing.T) {
 	for _, c := range []struct {
 		by, message string
@@ -54,8 +55,8 @@ func TestGiveUps(t *testing.T) {
 	}
 }
 
-// TestGiveUpsOfARange: what is not accepted gives nothing up, and cutting the range
-// changes nothing.
+// TestGiveUpsOfARange checks that only accepted commits give up copies, and that splitting the
+// range does not change the result.
 func TestGiveUpsOfARange(t *testing.T) {
 	r, from := rooted(t)
 	one := r.commit("alice", "One\n\nGive-Up: n1/shop_a", edits{"README.md": "2"}, from.Commit)
@@ -78,7 +79,8 @@ func TestGiveUpsOfARange(t *testing.T) {
 	}
 }
 
-// TestTooManyGiveUps: one commit cannot fill the memory of every node.
+// TestTooManyGiveUps checks the limit that keeps one commit from exhausting the memory of every
+// node.
 func TestTooManyGiveUps(t *testing.T) {
 	r, from := rooted(t)
 	message := "Many\n\n"
@@ -91,8 +93,7 @@ func TestTooManyGiveUps(t *testing.T) {
 	}
 }
 
-// TestGiveUpText: what String writes is read as the same volume, and any text is
-// either a volume or told.
+// TestGiveUpText checks that GiveUp.String round-trips through parseGiveUps.
 func TestGiveUpText(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		g := GiveUp{
@@ -129,8 +130,8 @@ func FuzzGiveUp(f *testing.F) {
 	})
 }
 
-// TestAlsoApproves: only who approved that very file counts, and only as far as the
-// other path lets them.
+// TestAlsoApproves checks that a signer counts only if they approved that exact file and may also
+// approve the other path.
 func TestAlsoApproves(t *testing.T) {
 	r, from := rooted(t, `  - {paths: ["deployments/old/**"], signers: [alice, bob], approvals: 2}`)
 	const file, old = "deployments/new/compose.yaml", "deployments/old/compose.yaml"

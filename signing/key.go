@@ -10,25 +10,24 @@ import (
 	"golang.org/x/crypto/ssh"
 )
 
-// ErrWeakKey is returned by ParseKeys for a key of a kind or size that is
-// refused: DSA, RSA under 3072 bits, certificates, unusual curves.
+// ErrWeakKey is returned by ParseKeys for a key of an unsupported type or size: DSA, RSA under 3072
+// bits, certificates and unusual curves.
 var ErrWeakKey = errors.New("key refused")
 
-// minRSABits and maxRSABits bound RSA keys; the upper bound keeps the cost of
-// one check low.
+// minRSABits and maxRSABits limit the size of RSA keys. The upper limit bounds the cost of
+// verifying a signature.
 const (
 	minRSABits = 3072
 	maxRSABits = 8192
 )
 
-// maxKeyMaterial is the size in bytes of the largest key material that
-// ParseKeys reads.
+// maxKeyMaterial is the largest input, in bytes, that ParseKeys accepts.
 const maxKeyMaterial = 1 << 20
 
-// Key is one public key that may sign. The zero Key is none.
+// Key is a public signing key. The zero value is not a valid key.
 type Key struct {
-	// Fingerprint is "SHA256:…" for SSH, upper-case hexadecimal of the primary
-	// key for OpenPGP.
+	// Fingerprint is "SHA256:…" for SSH. For OpenPGP it is the primary key's fingerprint in
+	// upper-case hexadecimal.
 	Fingerprint string
 	// Kind is the SSH key type ("ssh-ed25519", "sk-ssh-ed25519@openssh.com",
 	// "ecdsa-sha2-nistp256", …) or "openpgp:" and the primary key's algorithm
@@ -36,15 +35,14 @@ type Key struct {
 	Kind string
 
 	ssh     ssh.PublicKey // nil for OpenPGP
-	rsaSize int           // bytes of an SSH RSA signature, 0 for other kinds
-	openpgp []*pgpKey     // the primary key and subkeys that were made to sign
-	// The first and the last instant of an allowed_signers line; zero: no end.
+	rsaSize int           // length in bytes of an SSH RSA signature; 0 for other kinds
+	openpgp []*pgpKey     // the primary key and subkeys that have the signing flag
+	// The validity period from an allowed_signers line, inclusive. Zero means no limit.
 	notBefore, notAfter time.Time
 }
 
-// Names reports whether a fingerprint, as it stands in trust.yaml's revoked
-// list, names this key: its own fingerprint or, for OpenPGP, that of one of
-// its signing subkeys, whatever the case and spacing of the digits.
+// Names reports whether a fingerprint from the revoked list in trust.yaml refers to this key. For
+// OpenPGP, the fingerprint of a signing subkey also matches, and case and spaces are ignored.
 func (k Key) Names(fingerprint string) bool {
 	if fingerprint == k.Fingerprint {
 		return true
@@ -58,12 +56,13 @@ func (k Key) Names(fingerprint string) bool {
 	return k.openpgp != nil && digits == k.Fingerprint
 }
 
-// ParseKeys reads the public keys in material: armored OpenPGP public key
-// blocks, and lines of "type base64 comment" as in an SSH public key file.
-// Blank lines and lines that start with "#" are skipped. At least one key must
-// be there, and every key must be one that can sign: weak keys are refused
-// with an error that wraps ErrWeakKey, and errors name the line. A key that is
-// expired or revoked by itself parses: Keyring.Verify refuses its signatures.
+// ParseKeys parses armored OpenPGP public key blocks and SSH public key lines ("type base64
+// comment"). It skips blank lines and lines that start with "#". There must be at least one key,
+// and every key must be a signing key. Errors include the line number, and wrap ErrWeakKey for a
+// weak key.
+//
+// A key that has expired or carries its own revocation parses successfully, but Keyring.Verify
+// rejects its signatures.
 func ParseKeys(material []byte) ([]Key, error) {
 	if len(material) > maxKeyMaterial {
 		return nil, fmt.Errorf("keys of %d bytes: more than %d", len(material), maxKeyMaterial)
@@ -101,8 +100,8 @@ func ParseKeys(material []byte) ([]Key, error) {
 	return keys, nil
 }
 
-// cutKeyBlock splits off the armored block that data starts with, and counts
-// its lines. A block without its last line is returned as it is.
+// cutKeyBlock splits off the armored block at the start of data, and counts its lines. If the END
+// line is missing, all of data is the block.
 func cutKeyBlock(data []byte) (block []byte, lines int, rest []byte) {
 	for offset := 0; offset < len(data); {
 		lines++

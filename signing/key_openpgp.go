@@ -20,16 +20,15 @@ const (
 	pgpKeyEnd   = "-----END PGP PUBLIC KEY BLOCK-----"
 )
 
-// pgpKey is one OpenPGP key or subkey that was made to sign. Everything the
-// block says about it is worked out once, without a clock: the block was
-// pinned as a whole by those who signed trust.yaml, so that its newest
-// self-signatures count, whenever they are read.
+// pgpKey is an OpenPGP primary key or subkey that has the signing flag. Its properties are computed
+// once, independently of the current time. The signers of trust.yaml approved the key block as a
+// whole, so its newest self-signatures always apply.
 type pgpKey struct {
 	fingerprint string // upper-case hexadecimal
 	public      *packet.PublicKey
 	created     time.Time
-	expires     time.Time // zero: never
-	refusal     error     // why its signatures are refused whatever they say; nil mostly
+	expires     time.Time // zero if the key does not expire
+	refusal     error     // if not nil, all signatures by this key are rejected for this reason
 }
 
 // parsePGPKeys reads the public keys of one armored block.
@@ -67,7 +66,7 @@ func parsePGPKeys(block []byte) ([]Key, error) {
 	return keys, nil
 }
 
-// newPGPKey works out what may sign of an entity.
+// newPGPKey converts an entity to a Key that holds its signing keys.
 func newPGPKey(entity *openpgp.Entity) (Key, error) {
 	primary := entity.PrimaryKey
 	if entity.PrivateKey != nil {
@@ -110,7 +109,7 @@ func newPGPKey(entity *openpgp.Entity) (Key, error) {
 	return Key{}, key.openpgp[0].refusal
 }
 
-// addSubkey adds a subkey that is bound to sign; others are left out.
+// addSubkey adds the subkey if its newest binding signature allows signing.
 func (k *Key) addSubkey(sub *openpgp.Subkey, expires time.Time, revoked bool) {
 	primary := sub.Primary.PrimaryKey
 	binding := newestValid(sub.Bindings, func(sig *packet.Signature) error {
@@ -129,8 +128,8 @@ func (k *Key) addSubkey(sub *openpgp.Subkey, expires time.Time, revoked bool) {
 	k.addPGP(sub.PublicKey, earlier(expires, pgpExpiry(sub.PublicKey, binding)), revoked, err)
 }
 
-// addPGP adds a key or subkey that may sign. A revoked one stays listed, so
-// that its signatures are refused for that reason.
+// addPGP adds a signing key or subkey. A revoked key is added too, so that its signatures are
+// reported as revoked and not as unknown.
 func (k *Key) addPGP(public *packet.PublicKey, expires time.Time, revoked bool, weak error) {
 	added := &pgpKey{
 		fingerprint: fmt.Sprintf("%X", public.Fingerprint),
@@ -145,15 +144,15 @@ func (k *Key) addPGP(public *packet.PublicKey, expires time.Time, revoked bool, 
 	k.openpgp = append(k.openpgp, added)
 }
 
-// revokesItself reports whether the key's own block revokes all of it that may
-// sign. Of a subkey alone it cannot be told afterwards what that one signed.
+// revokesItself reports whether the key block revokes all of its signing keys. A revocation of only
+// some subkeys does not count, because an Approval does not record which subkey signed.
 func (k Key) revokesItself() bool {
 	return len(k.openpgp) > 0 && !slices.ContainsFunc(k.openpgp, func(part *pgpKey) bool {
 		return !errors.Is(part.refusal, ErrKeyRevoked)
 	})
 }
 
-// pgpAlgorithm names the algorithm of a key, or refuses it.
+// pgpAlgorithm returns the name of the key's algorithm, or an error if it is weak or unsupported.
 func pgpAlgorithm(public *packet.PublicKey) (string, error) {
 	switch public.PubKeyAlgo {
 	case packet.PubKeyAlgoRSA, packet.PubKeyAlgoRSASignOnly:
@@ -188,9 +187,8 @@ func pgpAlgorithm(public *packet.PublicKey) (string, error) {
 	}
 }
 
-// newestSelfSignature returns the newest self-signature over a user id that is
-// not revoked, and of equally new ones that of the first user id in
-// alphabetical order; nil when there is none.
+// newestSelfSignature returns the newest self-signature on a user id that is not revoked, or nil if
+// there is none. Ties go to the user id that sorts first.
 func newestSelfSignature(entity *openpgp.Entity) *packet.Signature {
 	var newest *packet.Signature
 	for _, name := range slices.Sorted(maps.Keys(entity.Identities)) {
@@ -213,8 +211,7 @@ func newestSelfSignature(entity *openpgp.Entity) *packet.Signature {
 	return newest
 }
 
-// newestValid returns the newest of the signatures that verify; nil when none
-// does.
+// newestValid returns the newest signature that verifies, or nil.
 func newestValid(sigs []*packet.VerifiableSignature, verify func(*packet.Signature) error) *packet.Signature {
 	var newest *packet.Signature
 	for _, candidate := range sigs {
@@ -226,8 +223,9 @@ func newestValid(sigs []*packet.VerifiableSignature, verify func(*packet.Signatu
 	return newest
 }
 
-// checkSelfSignature refuses a self-signature that cannot be relied on. An
-// older one is no way out: what the newest one says would be forgotten.
+// checkSelfSignature rejects a self-signature with a weak hash or a critical notation. Falling back
+// to an older self-signature would be unsafe, because it would ignore the restrictions in the
+// newest.
 func checkSelfSignature(sig *packet.Signature) error {
 	if sig.EmbeddedSignature != nil && weakHash(sig.EmbeddedSignature.Hash) {
 		return fmt.Errorf("%w: a subkey's cross-signature is made with %s", ErrWeakKey, sig.EmbeddedSignature.Hash)
@@ -242,9 +240,8 @@ func checkSelfSignature(sig *packet.Signature) error {
 	return nil
 }
 
-// isRevoked reports whether one of the revocations verifies. Neither its time
-// nor its reason matters: a revoked key signs nothing new, whatever any clock
-// says. A weak hash does not save a key that revokes itself.
+// isRevoked reports whether any of the revocations verifies. The revocation's time, reason and hash
+// algorithm are ignored: no new signature by a revoked key is accepted.
 func isRevoked(revocations []*packet.VerifiableSignature, verify func(*packet.Signature) error) bool {
 	for _, revocation := range revocations {
 		if verify(revocation.Packet) == nil {
@@ -254,7 +251,7 @@ func isRevoked(revocations []*packet.VerifiableSignature, verify func(*packet.Si
 	return false
 }
 
-// weakHash reports whether signatures with the hash are refused.
+// weakHash reports whether signatures that use the hash are rejected.
 func weakHash(h crypto.Hash) bool {
 	switch h {
 	case crypto.SHA256, crypto.SHA384, crypto.SHA512, crypto.SHA3_256, crypto.SHA3_512:
@@ -264,8 +261,8 @@ func weakHash(h crypto.Hash) bool {
 	}
 }
 
-// hasCriticalNotation reports whether a signature demands to be understood in
-// a way that nothing here does.
+// hasCriticalNotation reports whether the signature has a notation that a verifier must understand.
+// This package understands none.
 func hasCriticalNotation(sig *packet.Signature) bool {
 	for _, notation := range sig.Notations {
 		if notation.IsCritical {
@@ -275,8 +272,8 @@ func hasCriticalNotation(sig *packet.Signature) bool {
 	return false
 }
 
-// pgpExpiry is the time until which a self-signature lets a key be used, by
-// the key's lifetime and by its own; zero for ever.
+// pgpExpiry returns the earlier of the key's expiry and the self-signature's expiry, or zero if
+// neither expires.
 func pgpExpiry(public *packet.PublicKey, self *packet.Signature) time.Time {
 	return earlier(
 		expiry(public.CreationTime, self.KeyLifetimeSecs),
@@ -284,7 +281,8 @@ func pgpExpiry(public *packet.PublicKey, self *packet.Signature) time.Time {
 	)
 }
 
-// expiry adds an OpenPGP lifetime to a time. None, like 0 s, means for ever.
+// expiry adds an OpenPGP lifetime to a time. It returns zero, meaning never, if the lifetime is nil
+// or 0.
 func expiry(from time.Time, seconds *uint32) time.Time {
 	if seconds == nil || *seconds == 0 {
 		return time.Time{}
@@ -292,7 +290,7 @@ func expiry(from time.Time, seconds *uint32) time.Time {
 	return from.Add(time.Duration(*seconds) * time.Second)
 }
 
-// earlier returns the earlier of two expiry times, of which zero means never.
+// earlier returns the earlier of two expiry times, where zero means never.
 func earlier(a, b time.Time) time.Time {
 	if a.IsZero() || (!b.IsZero() && b.Before(a)) {
 		return b

@@ -12,22 +12,21 @@ import (
 	openpgp "github.com/ProtonMail/go-crypto/openpgp/v2"
 )
 
-// The life of the keys in these tests.
+// The times at which the test keys are created, sign, and are verified.
 var (
 	keyMade    = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 	keySigned  = keyMade.Add(time.Hour)
 	keyPresent = keyMade.Add(2 * time.Hour)
 )
 
-// testConfig makes ed25519 keys and signatures at a time; lifetime is the
-// key's, in seconds.
+// testConfig returns a configuration for ed25519 keys and signatures created at the given time.
+// Lifetime is the key's lifetime in seconds.
 func testConfig(when time.Time, lifetime uint32) *packet.Config {
 	return &packet.Config{Algorithm: packet.PubKeyAlgoEd25519, Time: at(when), KeyLifetimeSecs: lifetime}
 }
 
-// plain keeps the library from adding a salt to signatures, which it cannot do
-// for the hashes that are refused.
-func plain() *packet.Config {
+// unsaltedConfig disables the library's signature salt, which it does not support for weak hashes.
+func unsaltedConfig() *packet.Config {
 	return &packet.Config{NonDeterministicSignaturesViaNotation: new(bool)}
 }
 
@@ -36,7 +35,7 @@ func entityKeys(t *testing.T, entity *openpgp.Entity) ([]Key, error) {
 	return ParseKeys(armoredKey(t, "PGP PUBLIC KEY BLOCK", func(w *bytes.Buffer) error { return entity.Serialize(w) }))
 }
 
-// signPacket signs with a given key, however old, revoked or expired it is.
+// signPacket signs with the given key, even if it is revoked or expired.
 func signPacket(t *testing.T, private *packet.PrivateKey, payload []byte, change func(*packet.Signature)) []byte {
 	t.Helper()
 	sig := &packet.Signature{
@@ -46,7 +45,7 @@ func signPacket(t *testing.T, private *packet.PrivateKey, payload []byte, change
 	change(sig)
 	hash := sig.Hash.New()
 	hash.Write(payload)
-	if err := sig.Sign(hash, private, plain()); err != nil {
+	if err := sig.Sign(hash, private, unsaltedConfig()); err != nil {
 		t.Fatal(err)
 	}
 	var raw bytes.Buffer
@@ -56,7 +55,7 @@ func signPacket(t *testing.T, private *packet.PrivateKey, payload []byte, change
 	return pgpArmor().encode(raw.Bytes())
 }
 
-// must fails the test on an error of the library, of which there should be none.
+// must fails the test if any error is not nil.
 func must(t *testing.T, errs ...error) {
 	t.Helper()
 	if err := errors.Join(errs...); err != nil {
@@ -64,8 +63,8 @@ func must(t *testing.T, errs ...error) {
 	}
 }
 
-// TestOpenPGPKeyLife changes one thing about a key with a signing subkey and
-// lets the primary key (false) or the subkey (true) sign.
+// TestOpenPGPKeyLife varies the expiry and revocation of a key with a signing subkey, and checks
+// signatures by both the primary key and the subkey.
 func TestOpenPGPKeyLife(t *testing.T) {
 	hour := uint32(3600)
 	direct := func(t *testing.T, e *openpgp.Entity) {
@@ -73,7 +72,7 @@ func TestOpenPGPKeyLife(t *testing.T) {
 			Version: 4, SigType: packet.SigTypeDirectSignature, PubKeyAlgo: e.PrimaryKey.PubKeyAlgo, Hash: crypto.SHA256,
 			CreationTime: keyMade, KeyLifetimeSecs: &hour, IssuerKeyId: &e.PrimaryKey.KeyId,
 		}
-		must(t, sig.SignDirectKeyBinding(e.PrimaryKey, e.PrivateKey, plain()))
+		must(t, sig.SignDirectKeyBinding(e.PrimaryKey, e.PrivateKey, unsaltedConfig()))
 		e.DirectSignatures = append(e.DirectSignatures, packet.NewVerifiableSig(sig))
 	}
 	// A newer self-signature that grants another lifetime.
@@ -82,7 +81,7 @@ func TestOpenPGPKeyLife(t *testing.T) {
 			for name, identity := range e.Identities {
 				newer := *identity.SelfCertifications[0].Packet
 				newer.CreationTime, newer.KeyLifetimeSecs = keySigned, &lifetime
-				must(t, newer.SignUserId(name, e.PrimaryKey, e.PrivateKey, plain()))
+				must(t, newer.SignUserId(name, e.PrimaryKey, e.PrivateKey, unsaltedConfig()))
 				identity.SelfCertifications = append([]*packet.VerifiableSignature{packet.NewVerifiableSig(&newer)}, identity.SelfCertifications...)
 			}
 		}
@@ -126,8 +125,8 @@ func TestOpenPGPKeyLife(t *testing.T) {
 			sub := &e.Subkeys[1]
 			binding := sub.Bindings[0].Packet
 			binding.EmbeddedSignature.Hash = crypto.SHA1
-			must(t, binding.EmbeddedSignature.CrossSignKey(sub.PublicKey, e.PrimaryKey, sub.PrivateKey, plain()),
-				binding.SignKey(sub.PublicKey, e.PrivateKey, plain()))
+			must(t, binding.EmbeddedSignature.CrossSignKey(sub.PublicKey, e.PrimaryKey, sub.PrivateKey, unsaltedConfig()),
+				binding.SignKey(sub.PublicKey, e.PrivateKey, unsaltedConfig()))
 		}, subkey: ErrWeakKey},
 	}
 	payload := []byte("payload")
@@ -156,8 +155,7 @@ func TestOpenPGPKeyLife(t *testing.T) {
 	}
 }
 
-// TestOpenPGPSignatureLife changes one thing about a signature by a key that
-// lives for a day.
+// TestOpenPGPSignatureLife varies the attributes of a signature by a key that is valid for one day.
 func TestOpenPGPSignatureLife(t *testing.T) {
 	entity := newEntity(t, testConfig(keyMade, 24*3600))
 	keys, err := entityKeys(t, entity)
@@ -196,14 +194,14 @@ func TestOpenPGPSignatureLife(t *testing.T) {
 	}
 }
 
-// TestParseKeysSelfSignatures refuses keys whose user ids say nothing usable.
+// TestParseKeysSelfSignatures checks that keys without a usable self-signature are rejected.
 func TestParseKeysSelfSignatures(t *testing.T) {
 	resign := func(change func(*packet.Signature)) func(*testing.T, *openpgp.Entity) {
 		return func(t *testing.T, e *openpgp.Entity) {
 			for name, identity := range e.Identities {
 				sig := identity.SelfCertifications[0].Packet
 				change(sig)
-				must(t, sig.SignUserId(name, e.PrimaryKey, e.PrivateKey, plain()))
+				must(t, sig.SignUserId(name, e.PrimaryKey, e.PrivateKey, unsaltedConfig()))
 			}
 		}
 	}
@@ -222,14 +220,14 @@ func TestParseKeysSelfSignatures(t *testing.T) {
 			for name, identity := range e.Identities {
 				gone := *identity.SelfCertifications[0].Packet
 				gone.SigType, gone.CreationTime = packet.SigTypeCertificationRevocation, keySigned
-				must(t, gone.SignUserId(name, e.PrimaryKey, e.PrivateKey, plain()))
+				must(t, gone.SignUserId(name, e.PrimaryKey, e.PrivateKey, unsaltedConfig()))
 				identity.Revocations = append(identity.Revocations, packet.NewVerifiableSig(&gone))
 			}
 		}, "no valid self-signature"},
 		{"forged self-signature", func(t *testing.T, e *openpgp.Entity) {
 			other := newEntity(t, testConfig(keyMade, 0))
 			for name, identity := range e.Identities {
-				must(t, identity.SelfCertifications[0].Packet.SignUserId(name, e.PrimaryKey, other.PrivateKey, plain()))
+				must(t, identity.SelfCertifications[0].Packet.SignUserId(name, e.PrimaryKey, other.PrivateKey, unsaltedConfig()))
 			}
 		}, "openpgp key"},
 	}

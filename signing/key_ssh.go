@@ -10,8 +10,7 @@ import (
 	"golang.org/x/crypto/ssh"
 )
 
-// skUserPresent is the flag in a security key's signature that says that
-// somebody touched it.
+// skUserPresent is the signature flag that a security key sets when the user has touched it.
 const skUserPresent = 0x01
 
 // parseSSHKey reads one line "type base64 comment".
@@ -50,7 +49,7 @@ func parseSSHKey(line string) (Key, error) {
 	return key, nil
 }
 
-// setRSASize checks the size of an SSH RSA key and remembers it.
+// setRSASize validates and records the size of an SSH RSA key.
 func (k *Key) setRSASize() error {
 	holder, ok := k.ssh.(ssh.CryptoPublicKey)
 	if !ok {
@@ -67,7 +66,7 @@ func (k *Key) setRSASize() error {
 	return nil
 }
 
-// checkRSABits refuses an RSA key by its size.
+// checkRSABits rejects an RSA key that is too small or too large.
 func checkRSABits(bits int) error {
 	if bits < minRSABits {
 		return fmt.Errorf("%w: RSA of %d bits, want %d at least", ErrWeakKey, bits, minRSABits)
@@ -78,7 +77,7 @@ func checkRSABits(bits int) error {
 	return nil
 }
 
-// isSSHType reports whether keys of the type may sign.
+// isSSHType reports whether kind is a supported SSH key type.
 func isSSHType(kind string) bool {
 	switch kind {
 	case ssh.KeyAlgoED25519, ssh.KeyAlgoSKED25519, ssh.KeyAlgoRSA, ssh.KeyAlgoSKECDSA256,
@@ -88,7 +87,7 @@ func isSSHType(kind string) bool {
 	return false
 }
 
-// refusedSSHType says why keys of a known type are refused; empty otherwise.
+// refusedSSHType returns the reason why a known key type is rejected, or "" for any other type.
 func refusedSSHType(kind string) string {
 	switch {
 	case kind == "ssh-dss":

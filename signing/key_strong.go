@@ -11,10 +11,9 @@ import (
 	openpgp "github.com/ProtonMail/go-crypto/openpgp/v2"
 )
 
-// StrongKeys returns key material without the OpenPGP keys that are too weak, for which
-// ParseKeys refuses all of it: forges publish the keys that they signed with long ago beside
-// the present one. Material without such keys is returned as it is. Where no key is good
-// enough, the error wraps ErrWeakKey.
+// StrongKeys removes weak OpenPGP keys from key material. Forges publish their old signing keys
+// together with the current key, and a single weak key makes ParseKeys fail. Material without weak
+// keys is returned unchanged. If no key remains, the error wraps ErrWeakKey.
 func StrongKeys(material []byte) ([]byte, error) {
 	_, refused := ParseKeys(material)
 	if !errors.Is(refused, ErrWeakKey) {
@@ -41,8 +40,8 @@ func StrongKeys(material []byte) ([]byte, error) {
 	return strong.Bytes(), err
 }
 
-// writeStrong writes an armored block of those keys of another that are not too weak; nothing
-// when there are none.
+// writeStrong writes a copy of an armored key block without its weak keys. It writes nothing if all
+// keys are weak.
 func writeStrong(to *bytes.Buffer, block []byte) error {
 	decoded, err := armor.Decode(bytes.NewReader(block))
 	if err != nil {

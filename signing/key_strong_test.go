@@ -10,8 +10,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// TestStrongKeys takes the present key of a forge out of a file that has an old one too, in the
-// same block or in one of its own.
+// TestStrongKeys checks that a forge's current key is extracted from a file that also has a weak
+// key, in the same block or a separate block.
 func TestStrongKeys(t *testing.T) {
 	entity := func(config *packet.Config) *openpgp.Entity {
 		e, err := openpgp.NewEntity("Hub", "", "hub@example.com", config)

@@ -92,7 +92,7 @@ func TestParseKeysRefuses(t *testing.T) {
 	rsa := strings.Fields(string(readFixture(t, "keys/ssh-rsa3072.pub")))
 	pgp := string(readFixture(t, "keys/openpgp-ed25519.asc"))
 	fixture := func(name string) string { return string(readFixture(t, "keys/"+name)) }
-	// The exponent 65537 with a zero in front.
+	// Add a leading zero to the exponent 65537.
 	padded, err := base64.StdEncoding.DecodeString(rsa[1])
 	if err != nil {
 		t.Fatal(err)

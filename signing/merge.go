@@ -8,35 +8,33 @@ import (
 	"slices"
 )
 
-// maxWalk is the number of commits that are looked at to find where a side
-// branch left the branch.
+// maxWalk limits the number of commits that are visited to find where a side branch forked.
 const maxWalk = 10_000
 
-// The marks that spread from a commit to its ancestors.
+// Marks that a painter propagates from a commit to its ancestors.
 const (
 	ours   uint8 = 1 << iota // reachable from the first side
-	theirs                   // reachable from the other
+	theirs                   // reachable from the second side
 	below                    // an ancestor of a merge base
 )
 
-// painter spreads marks from commits to their ancestors, newest first. Commits
-// are read as they are reached, so that only the history down to where the
-// sides meet is looked at.
+// painter propagates marks from commits to their ancestors, newest first, like git's merge-base
+// search. It reads commits on demand, so it only visits the history back to where the sides meet.
 type painter struct {
-	history *history
-	marks   map[Hash]uint8
-	queue   dateQueue
-	queued  map[Hash]bool
-	open    int                // queued commits that are still to be told apart
-	undone  func(m uint8) bool // which marks make a commit open
-	walked  int
+	history   *history
+	marks     map[Hash]uint8
+	queue     dateQueue
+	queued    map[Hash]bool
+	open      int                // number of queued commits that are undecided
+	undecided func(m uint8) bool // reports whether a commit with these marks is undecided
+	walked    int
 }
 
-func newPainter(h *history, undone func(m uint8) bool) *painter {
-	return &painter{history: h, marks: make(map[Hash]uint8), queued: make(map[Hash]bool), undone: undone}
+func newPainter(h *history, undecided func(m uint8) bool) *painter {
+	return &painter{history: h, marks: make(map[Hash]uint8), queued: make(map[Hash]bool), undecided: undecided}
 }
 
-// paint adds marks to a commit and queues it when they are new.
+// paint adds marks to a commit, and queues the commit if its marks changed.
 func (p *painter) paint(id Hash, add uint8) error {
 	before := p.marks[id]
 	after := before | add
@@ -45,7 +43,7 @@ func (p *painter) paint(id Hash, add uint8) error {
 	}
 	p.marks[id] = after
 	if p.queued[id] {
-		p.open += count(p.undone(after)) - count(p.undone(before))
+		p.open += count(p.undecided(after)) - count(p.undecided(before))
 		return nil
 	}
 	n, err := p.history.node(id)
@@ -53,12 +51,12 @@ func (p *painter) paint(id Hash, add uint8) error {
 		return blame(id, err)
 	}
 	p.queued[id] = true
-	p.open += count(p.undone(after))
+	p.open += count(p.undecided(after))
 	heap.Push(&p.queue, dated{id: id, date: n.date})
 	return nil
 }
 
-// next takes the newest queued commit.
+// next removes and returns the newest queued commit.
 func (p *painter) next() (dated, uint8, error) {
 	if p.walked++; p.walked > maxWalk {
 		return dated{}, 0, refuse(ReasonTooLarge,
@@ -67,11 +65,11 @@ func (p *painter) next() (dated, uint8, error) {
 	at := heap.Pop(&p.queue).(dated)
 	p.queued[at.id] = false
 	marks := p.marks[at.id]
-	p.open -= count(p.undone(marks))
+	p.open -= count(p.undecided(marks))
 	return at, marks, nil
 }
 
-// spread hands marks on to the parents.
+// spread adds the marks to the commit's parents.
 func (p *painter) spread(id Hash, marks uint8) error {
 	n, err := p.history.node(id)
 	if err != nil {
@@ -85,21 +83,21 @@ func (p *painter) spread(id Hash, marks uint8) error {
 	return nil
 }
 
-// newCommits returns the commits that the merge brings in besides itself:
-// reachable from its other parents and not from the one on the line (or several, where
-// that is not known). More than limit are refused.
+// newCommits returns the side branch commits that a merge brings in: those that are reachable from
+// its other parents but not from its mainline parent. If the mainline parent is unknown, line lists
+// all candidates. More than limit commits cause a refusal.
 func (h *history) newCommits(merge Hash, limit int, line ...Hash) ([]Hash, error) {
 	top, err := h.node(merge)
 	if err != nil {
 		return nil, blame(merge, err)
 	}
 	others := slices.DeleteFunc(slices.Clone(top.parents), func(parent Hash) bool { return slices.Contains(line, parent) })
-	return h.fresh(merge, others, line, limit)
+	return h.exclusiveAncestors(merge, others, line, limit)
 }
 
-// fresh returns the commits behind one that are reachable from some and not from others,
-// parents before children, in an order that depends on nothing but the commits.
-func (h *history) fresh(top Hash, some, others []Hash, limit int) ([]Hash, error) {
+// exclusiveAncestors returns the ancestors of top that are reachable from some but not from others,
+// like "git rev-list some --not others". The order is deterministic, with parents before children.
+func (h *history) exclusiveAncestors(top Hash, some, others []Hash, limit int) ([]Hash, error) {
 	p := newPainter(h, func(m uint8) bool { return m == theirs })
 	for _, id := range others {
 		if err := p.paint(id, ours); err != nil {
@@ -111,8 +109,8 @@ func (h *history) fresh(top Hash, some, others []Hash, limit int) ([]Hash, error
 			return nil, err
 		}
 	}
-	// A commit that only the side reached so far may yet turn out to be old,
-	// by way of any queued commit that is not older than it.
+	// A commit that is marked only as theirs may still be reachable from our side, through any
+	// queued commit that is at least as new. Keep walking until there is none.
 	side := make(map[Hash]bool)
 	var oldest int64
 	for len(p.queue) > 0 && (p.open > 0 || len(side) > 0 && p.queue[0].date >= oldest) {
@@ -139,11 +137,11 @@ func (h *history) fresh(top Hash, some, others []Hash, limit int) ([]Hash, error
 	return h.sorted(top, side), nil
 }
 
-// sorted orders the set topologically, following parents in their order.
+// sorted returns the set in topological order, visiting the parents of each commit in order.
 func (h *history) sorted(from Hash, set map[Hash]bool) []Hash {
 	type frame struct {
 		id   Hash
-		next int // parent to look at
+		next int // index of the next parent to visit
 	}
 	var order []Hash
 	seen := make(map[Hash]bool)
@@ -167,9 +165,9 @@ func (h *history) sorted(from Hash, set map[Hash]bool) []Hash {
 	return order
 }
 
-// mergeBases returns the newest common ancestors of one commit and of what the
-// others would be when merged, sorted by id. With clocks that run backwards it
-// may return older ones too: more bases only make the three-way rule stricter.
+// mergeBases returns the newest common ancestors of one and a hypothetical merge of others, sorted
+// by id. If commit dates are skewed, it may also return older ancestors. That is safe, because
+// extra bases only make threeWay stricter.
 func (h *history) mergeBases(others []Hash, one Hash) ([]Hash, error) {
 	p := newPainter(h, func(m uint8) bool { return m&below == 0 })
 	for _, id := range others {
@@ -214,7 +212,7 @@ type dated struct {
 	date int64
 }
 
-// dateQueue is a heap, the newest commit first.
+// dateQueue is a heap of commits, newest first.
 type dateQueue []dated
 
 func (q dateQueue) Len() int { return len(q) }
@@ -245,9 +243,9 @@ func count(yes bool) int {
 	return 0
 }
 
-// threeWay is the rule of git's merges for one path: what only one side
-// changed against the base is taken, what both sides changed alike too. It
-// reports false where they conflict, and where several bases disagree.
+// threeWay merges the versions of one path as git does: it takes a change that only one side made,
+// or that both sides made identically. It returns false if the sides conflict, or if they differ
+// and the bases do not all agree.
 func threeWay(bases []version, ours, theirs version) (version, bool) {
 	if ours == theirs {
 		return ours, true
@@ -264,17 +262,17 @@ func threeWay(bases []version, ours, theirs version) (version, bool) {
 	return version{}, false
 }
 
-// mergeShape says how the versions of one path of a merge are laid out: the
-// merge's own, its parents', then the bases of each parent after the first
-// with the ones before it.
+// mergeShape describes the layout of a slice of versions for one path of a merge. The merge's
+// version comes first, then those of its parents. Then, for each parent after the first, come its
+// merge bases with the preceding parents.
 type mergeShape struct {
 	parents int
-	bases   []int // one count for each parent after the first
+	bases   []int // number of merge bases for each parent after the first
 }
 
-// follows reports whether the merge's version is what the three-way rule gives.
-// What holds for the ids of trees holds for all that is below them.
-func (m mergeShape) follows(v []version) bool {
+// isAutomatic reports whether the merge's version equals the result of threeWay. If that is true
+// for a tree, it is also true for every path in the tree.
+func (m mergeShape) isAutomatic(v []version) bool {
 	result := v[1]
 	rest := v[1+m.parents:]
 	for i, n := range m.bases {
@@ -287,9 +285,9 @@ func (m mergeShape) follows(v []version) bool {
 	return result == v[0]
 }
 
-// checkForge refuses what a forge may not sign: everything but a merge of two
-// parents with one merge base that changes nothing by itself.
-func (j *judge) checkForge(c *Commit, who Approval) error {
+// checkForge refuses a commit signed by a forge unless it is a merge with two parents, one merge
+// base and no changes of its own.
+func (rv *rangeVerifier) checkForge(c *Commit, who Approval) error {
 	switch len(c.Parents) {
 	case 2:
 	case 0, 1:
@@ -298,7 +296,7 @@ func (j *judge) checkForge(c *Commit, who Approval) error {
 	default:
 		return refuse(ReasonMerge, "%s is a forge and may merge one branch at a time, this merge has %d parents", who.Signer, len(c.Parents))
 	}
-	bases, err := j.history.mergeBases(c.Parents[:1], c.Parents[1])
+	bases, err := rv.history.mergeBases(c.Parents[:1], c.Parents[1])
 	if err != nil {
 		return err
 	}
@@ -306,7 +304,7 @@ func (j *judge) checkForge(c *Commit, who Approval) error {
 		return refuse(ReasonMerge, "%s is a forge and may sign merges with one merge base only, this one has %d: merge and sign on your own machine",
 			who.Signer, len(bases))
 	}
-	own, err := j.history.ownChanges(c)
+	own, err := rv.history.ownChanges(c)
 	if err != nil {
 		return err
 	}

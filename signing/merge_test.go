@@ -7,10 +7,9 @@ import (
 	"time"
 )
 
-// longPast makes a repository with that many commits before the anchor, which
-// nobody signed. It returns the first commit and the anchor; all have the same
-// tree, in which shop stands.
-func longPast(tb testing.TB, commits int) (r *testRepo, first, anchor Hash) {
+// longHistory creates a repository with the given number of unsigned commits before the anchor. It
+// returns the first commit and the anchor. All commits have the same tree, which contains shop.
+func longHistory(tb testing.TB, commits int) (r *testRepo, first, anchor Hash) {
 	r = newTestRepo(tb)
 	first = r.commit("", "First", edits{
 		"trust.yaml": r.trustText(1), "keys/bob.pub": r.public("bob"), "deployments/shop/compose.yaml": "1",
@@ -30,9 +29,9 @@ func longPast(tb testing.TB, commits int) (r *testRepo, first, anchor Hash) {
 	return r, first, anchor
 }
 
-// TestApprovalReach lets an approval name the commit that brought what waits,
-// however long ago, and of those behind it the newest: what a bogus name costs
-// is bounded.
+// TestApprovalReach checks that an approval can point to the commit that introduced the pending
+// content, however old it is, or to a recent commit. Commits in between are out of reach, which
+// bounds the cost of a bogus approval.
 func TestApprovalReach(t *testing.T) {
 	r, from := started(t)
 	waiting := r.commit("carol", "Waiting", shop("2"), from.Commit)
@@ -51,15 +50,15 @@ func TestApprovalReach(t *testing.T) {
 	}
 }
 
-// TestOldSide merges a side branch that left the branch long ago: found as
-// long as the walk to it is bounded, refused beyond.
+// TestOldSide merges a side branch that forked long ago. It must be accepted within maxWalk
+// commits, and refused beyond that.
 func TestOldSide(t *testing.T) {
 	for _, c := range []struct {
 		commits int
 		refused bool
 	}{{maxWalk - 10, false}, {maxWalk, true}} {
-		r, first, anchor := longPast(t, c.commits)
-		r.clock = testNow.Unix() - 1_000_000 // as old as the first
+		r, first, anchor := longHistory(t, c.commits)
+		r.clock = testNow.Unix() - 1_000_000 // as old as the first commit
 		side := r.commit("bob", "Side", edits{"deployments/shop/compose.yaml": "2"}, first)
 		r.clock = testNow.Unix()
 		v := r.verify(Position{Commit: anchor, Anchor: true}, r.merge("bob", "Merge", nil, first, anchor, side))
@@ -73,9 +72,8 @@ func TestOldSide(t *testing.T) {
 	}
 }
 
-// TestSkewedClocks has commits whose dates run backwards from parent to child:
-// old commits that the side reaches may be looked at as new ones, then they
-// must be good, but no new commit may pass for an old one.
+// TestSkewedClocks uses commits that are dated before their parents. An old commit may then be
+// verified as if it were new, but a new commit must never be skipped as old.
 func TestSkewedClocks(t *testing.T) {
 	r, from := started(t)
 	main := from.Commit
@@ -95,8 +93,8 @@ func TestSkewedClocks(t *testing.T) {
 	}
 }
 
-// TestFanOut is a large change from which many lines of history go out, all of
-// them open until the last merge: it must not fill the memory of every node.
+// TestFanOut forks many branches from one large change. The step must be refused before it can
+// exhaust memory.
 func TestFanOut(t *testing.T) {
 	const paths, lines = 2_500, 240
 	r, from := rooted(t)
@@ -105,7 +103,7 @@ func TestFanOut(t *testing.T) {
 		large[fmt.Sprintf("deployments/blog/%d", i)] = "2"
 	}
 	start := r.commit("carol", "Start", large, from.Commit)
-	r.files[start] = nil // the trees of what follows are all the same
+	r.files[start] = nil // all following commits have the same tree
 	same := func(parents ...Hash) Hash {
 		r.clock++
 		c, err := ReadCommit(r, start)

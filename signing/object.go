@@ -11,12 +11,11 @@ import (
 // Hash is the id of a git object: the SHA-1 over "<type> <size>\x00<data>".
 type Hash [20]byte
 
-// ErrNotFound is returned by a Source that does not have an object. It means
-// that evidence is missing, and is never turned into a verdict.
+// ErrNotFound is returned by a Source that does not have an object. It means that evidence is
+// missing, and never results in a verdict.
 var ErrNotFound = errors.New("object not found")
 
-// ErrCollision is returned when the bytes of an object carry the marks of a
-// SHA-1 collision attack.
+// ErrCollision is returned for an object that looks like part of a SHA-1 collision attack.
 var ErrCollision = errors.New("object bytes look like a SHA-1 collision attack")
 
 // ParseHash reads the 40 lower-case hexadecimal digits of a full object id.
@@ -39,10 +38,10 @@ func ParseHash(s string) (Hash, error) {
 // String returns the 40 hexadecimal digits.
 func (h Hash) String() string { return hex.EncodeToString(h[:]) }
 
-// Short returns the first 12 digits, as status and messages show them.
+// Short returns the first 12 digits, for use in status output and messages.
 func (h Hash) Short() string { return h.String()[:12] }
 
-// IsZero reports whether h is the zero hash, which stands for "no object".
+// IsZero reports whether h is the zero hash, which means "no object".
 func (h Hash) IsZero() bool { return h == Hash{} }
 
 // MarshalText implements encoding.TextMarshaler; the zero hash is empty text.
@@ -67,8 +66,8 @@ func (h *Hash) UnmarshalText(text []byte) error {
 	return nil
 }
 
-// ObjectType is the kind of a git object, with git's own pack numbers. They
-// reach disk and wire: never renumber.
+// ObjectType is the type of a git object, numbered as in git's pack format. The values are stored
+// and transmitted: never renumber them.
 type ObjectType uint8
 
 // The four kinds of git objects.
@@ -79,7 +78,7 @@ const (
 	TagObject    ObjectType = 4
 )
 
-// String returns git's name of the type, as it stands in an object's header.
+// String returns git's name for the type, as used in an object's header.
 func (t ObjectType) String() string {
 	switch t {
 	case CommitObject:
@@ -100,15 +99,15 @@ type Object struct {
 	Data []byte
 }
 
-// Source gives objects by id. An implementation need not check that the bytes
-// match the id: everything in this package that reads from a Source does.
-// Object returns an error that wraps ErrNotFound when it has no such object.
+// Source provides objects by id. Object returns an error that wraps ErrNotFound if there is no such
+// object. An implementation need not check that the data matches the id, because this package
+// checks every object that it reads.
 type Source interface {
 	Object(id Hash) (Object, error)
 }
 
-// HashObject computes the id of an object with collision detection: it returns
-// ErrCollision for bytes that carry the marks of a known attack on SHA-1.
+// HashObject computes the id of an object. It returns ErrCollision if the data matches a known
+// collision attack on SHA-1.
 func HashObject(o Object) (Hash, error) {
 	digest := sha1cd.New().(sha1cd.CollisionResistantHash)
 	fmt.Fprintf(digest, "%s %d\x00", o.Type, len(o.Data))

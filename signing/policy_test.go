@@ -81,7 +81,7 @@ func mergesApproveCases() []tagCase {
 			"alice in Side\nshop", "alice in Merge, alice in Side\nshop", 1)},
 		{"by a forge", side("hub"), "at Merge\n  - Side by alice, 1 paths\n  - Merge by hub, 0 paths\nblog: Start by bob in Start\n" + waits},
 		{"of the branch into a side", func(r *testRepo, base Hash) (Hash, []Hash) {
-			// Bob takes over what waits on the branch; that approves nothing there.
+			// Bob merges the pending change into his side branch, which does not approve it.
 			two := r.commit("alice", "Side", shop("2"), base)
 			mine := r.commit("bob", "Mine", edits{"README.md": "2"}, base)
 			update := r.merge("bob", "Update", nil, base, mine, two)
@@ -205,7 +205,7 @@ func (r *testRepo) targetText(version int) string {
 	return r.rootText(version, 2, "alice", "bob") + "require_target: true\n"
 }
 
-// TestPolicies judges under each of the settings of trust.yaml.
+// TestPolicies runs the cases for each setting of trust.yaml.
 func TestPolicies(t *testing.T) {
 	for _, group := range []struct {
 		name, setting string
@@ -230,7 +230,8 @@ func TestPolicies(t *testing.T) {
 	}
 }
 
-// TestForgeDetail explains the forge's buttons.
+// TestForgeDetail checks that the refusal of a forge's squash merge explains which merge method to
+// use.
 func TestForgeDetail(t *testing.T) {
 	r, from := rooted(t)
 	v := r.verify(from, r.commit("hub", "Squash", shop("2"), from.Commit))
@@ -241,8 +242,8 @@ func TestForgeDetail(t *testing.T) {
 	}
 }
 
-// TestTargetOfAnchor: what the anchor holds counts as changed by the first
-// commit behind it, and needs a target as any change does.
+// TestTargetOfAnchor checks that the anchor's content needs a target, because it counts as changed
+// by the first descendant.
 func TestTargetOfAnchor(t *testing.T) {
 	for name, c := range map[string]struct {
 		message string
@@ -273,7 +274,7 @@ func TestTargetOfAnchor(t *testing.T) {
 	}
 }
 
-// TestTargetBranch takes the branch's name from the options.
+// TestTargetBranch checks that Deploy-Target is compared with Options.Branch.
 func TestTargetBranch(t *testing.T) {
 	r, from := rooted(t, "require_target: true")
 	tip := r.commit("alice", "Two\n\nDeploy-Target: prod", edits{"deployments/blog/compose.yaml": "2"}, from.Commit)
@@ -288,7 +289,7 @@ func TestTargetBranch(t *testing.T) {
 	}
 }
 
-// TestSignedTrailers are what others act on.
+// TestSignedTrailers checks the Rollback-Floor and Allow-Prune trailers.
 func TestSignedTrailers(t *testing.T) {
 	cases := []struct {
 		by, trailers string

@@ -2,10 +2,8 @@ package signing
 
 import "fmt"
 
-// ReadObject reads an object and checks that it has the wanted type and that
-// its bytes have the id. The error wraps ErrNotFound when the source does not
-// have it (evidence is missing: no verdict), or ErrTampered when what it gave
-// is something else.
+// ReadObject reads an object and checks its type and id. The error wraps ErrNotFound if the source
+// does not have the object, and ErrTampered if the type or id does not match.
 func ReadObject(src Source, id Hash, want ObjectType) ([]byte, error) {
 	object, err := src.Object(id)
 	if err != nil {

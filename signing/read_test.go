@@ -32,7 +32,7 @@ func TestRead(t *testing.T) {
 		if !errors.Is(err, tt.want) || !strings.Contains(err.Error(), tt.id.String()) {
 			t.Errorf("%s: %v, want one that wraps %v and names the id", name, err, tt.want)
 		}
-		// Missing evidence is never taken for a verdict, nor the reverse.
+		// Only a missing object wraps ErrNotFound.
 		if errors.Is(err, ErrNotFound) != errors.Is(tt.want, ErrNotFound) {
 			t.Errorf("%s: %v", name, err)
 		}

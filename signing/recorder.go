@@ -1,16 +1,15 @@
 package signing
 
-// Read is one object that a Recorder handed out.
+// Read describes an object that was read through a Recorder.
 type Read struct {
 	ID   Hash
 	Type ObjectType
 	Size int // bytes of content, without the header
 }
 
-// Recorder is a Source that remembers what was read through it. The leader
-// packs as evidence exactly what judging and compiling read, so that every
-// other node can do the same with nothing else at hand. It is not safe for
-// concurrent use.
+// Recorder is a Source that records which objects are read. The leader uses it to pack exactly the
+// objects that verification and compilation need, so that other nodes can repeat both from that
+// evidence alone. It is not safe for concurrent use.
 type Recorder struct {
 	src   Source
 	seen  map[Hash]bool
@@ -24,7 +23,7 @@ func NewRecorder(src Source) *Recorder {
 	return &Recorder{src: src, seen: make(map[Hash]bool)}
 }
 
-// Object implements Source. What the source does not have is not remembered.
+// Object implements Source. Failed reads are not recorded.
 func (r *Recorder) Object(id Hash) (Object, error) {
 	object, err := r.src.Object(id)
 	if err != nil {
@@ -37,7 +36,7 @@ func (r *Recorder) Object(id Hash) (Object, error) {
 	return object, nil
 }
 
-// Reads returns what was read, each object once, in the order of first reads.
+// Reads returns the objects that were read, without duplicates, in order of first access.
 func (r *Recorder) Reads() []Read { return r.reads }
 
 // IDs returns the ids of Reads.

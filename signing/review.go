@@ -10,61 +10,58 @@ import (
 	"time"
 )
 
-// Review says what the content of a tree would need before it is accepted. It
-// judges no signature: nobody has signed that content yet.
+// Review describes the approvals that a tree would need to be accepted. It is meant for content
+// that is not signed yet, and verifies no signatures.
 type Review struct {
-	// Units lists what differs from what was approved, sorted by name; trust.yaml
-	// and keys/ are the unit "trust".
+	// Units lists the units that differ from their approved content, sorted by name. The unit
+	// "trust" stands for trust.yaml and keys/.
 	Units []UnitReview
-	// Refused lists what no signature could make acceptable. What is wrong with one
-	// deployment or cluster.yaml, by its Unit, leaves that as it is and holds up
-	// nothing else.
+	// Refused lists the problems that no signature can fix. A problem in a deployment or in
+	// cluster.yaml blocks only that unit.
 	Refused []PathRefusal
 }
 
-// UnitReview is one unit that differs.
+// UnitReview describes a unit that differs from its approved content.
 type UnitReview struct {
 	Unit string
-	// Tree is its content: the folder's tree id, or the blob id of cluster.yaml.
-	// Zero: it is removed, or it is trust.
+	// Tree is the unit's content: the folder's tree id, or the blob id of cluster.yaml. It is zero
+	// for a removed unit and for TrustUnit.
 	Tree Hash
-	// Known says that something of it was approved before.
+	// Known is set if the unit has approved content.
 	Known bool
-	// Paths that differ, sorted.
+	// Paths lists the paths that differ, sorted.
 	Paths []string
-	// Needs lists who has to sign, the strictest first. Several entries must all
-	// be met.
+	// Needs lists the required approvals, strictest first. All of them must be met.
 	Needs []Requirement
 }
 
-// Requirement is a number of distinct people out of a list.
+// Requirement states that Need distinct signers from a list must approve some paths.
 type Requirement struct {
 	Need     int
-	Eligible []string // who may sign now; sorted
-	Have     []string // who signed this very content already; sorted
-	Paths    []string // that it is for; sorted
+	Eligible []string // signers who can approve now; sorted
+	Have     []string // signers who have already approved this exact content; sorted
+	Paths    []string // the paths that need the approvals; sorted
 }
 
-// Met reports whether those who signed already are enough.
+// Met reports whether enough signers have approved.
 func (r Requirement) Met() bool { return len(r.Have) >= r.Need }
 
 // PathRefusal is one path that cannot be accepted.
 type PathRefusal struct {
-	Unit   string // "" when it belongs to none
+	Unit   string // "" if the path belongs to no unit
 	Path   string
 	Reason Reason
 	Detail string
 }
 
-// Review compares a tree with what was approved. The policy is the one in force;
-// whatever trust.yaml stands in the tree decides nothing, its change included.
-// Base is the tree whose trust files are in force; with the zero hash they are
-// not compared. An error that wraps ErrNotFound says that content is missing.
+// Review compares a tree with the approved units. It applies the policy t, and never a trust.yaml
+// in the tree. Base is the tree that holds the trust files in force. If base is zero, the trust
+// files are not compared. The error wraps ErrNotFound if an object is missing.
 func (t *Trust) Review(src Source, base, tree Hash, units map[string]Unit, now time.Time) (*Review, error) {
 	return t.ReviewWith(src, base, tree, units, Options{Now: now})
 }
 
-// ReviewWith is Review under the time and the approval rules of opts.
+// ReviewWith is like Review, but takes the time and the approval rules from opts.
 func (t *Trust) ReviewWith(src Source, base, tree Hash, units map[string]Unit, opts Options) (*Review, error) {
 	r := &reviewer{trust: t, history: newHistory(src), now: opts.Now, review: &Review{}}
 	if opts.Guards(t) {
@@ -95,7 +92,7 @@ func (t *Trust) ReviewWith(src Source, base, tree Hash, units map[string]Unit, o
 	return r.review, nil
 }
 
-// reviewer makes one Review.
+// reviewer holds the state for building one Review.
 type reviewer struct {
 	trust         *Trust
 	history       *history
@@ -116,7 +113,7 @@ func (r *reviewer) surface(tree Hash) (surface, error) {
 	return surfaceOf(entries), nil
 }
 
-// names lists the units of both sides.
+// names returns the approved units and the units in the tree, sorted.
 func (r *reviewer) names(units map[string]Unit) ([]string, error) {
 	names := map[string]bool{}
 	for name := range units {
@@ -135,10 +132,10 @@ func (r *reviewer) names(units map[string]Unit) ([]string, error) {
 	return slices.Sorted(maps.Keys(names)), nil
 }
 
-// blocked notes what keeps a unit as it is, unless that was so before, and reports
-// whether anything does.
+// blocked reports whether the unit is blocked in the tree. It adds a refusal unless the base
+// already had the same problem.
 func (r *reviewer) blocked(unit string, approved Unit) (bool, error) {
-	find := faults{history: r.history, before: r.before, after: r.after}
+	find := faultFinder{history: r.history, before: r.before, after: r.after}
 	now, err := find.of(unit, !approved.Tree.IsZero(), approved.Blocked)
 	if err != nil || now == nil {
 		return false, err
@@ -181,7 +178,7 @@ func (r *reviewer) unit(name string, approved Unit) error {
 	visit := func(path string, now version) error {
 		var have []Approval
 		if v := vouched[path]; v.Content == now.id && v.Mode == now.mode {
-			have = r.trust.counting(path, v.Signers)
+			have = r.trust.validApprovals(path, v.Signers)
 		}
 		r.require(byRule, path, have)
 		u.Paths = append(u.Paths, path)
@@ -216,8 +213,8 @@ func (r *reviewer) unit(name string, approved Unit) error {
 	return nil
 }
 
-// require adds a path to the requirement of its rule. Of several paths, who
-// signed is who signed all of them.
+// require adds a path to the requirement for its rule. Have keeps only the signers who approved all
+// paths of the requirement.
 func (r *reviewer) require(byRule map[*rule]*Requirement, path string, have []Approval) {
 	var names []string
 	for _, a := range have {
@@ -235,8 +232,8 @@ func (r *reviewer) require(byRule map[*rule]*Requirement, path string, have []Ap
 	need.Have = slices.DeleteFunc(need.Have, func(n string) bool { return !slices.Contains(names, n) })
 }
 
-// trustFiles reviews a change of trust.yaml and keys/: by root of the policy in
-// force and of the new one.
+// trustFiles reviews a change of trust.yaml and keys/, which needs the root threshold of both the
+// current and the new policy.
 func (r *reviewer) trustFiles(src Source, tree Hash) error {
 	changes, err := r.history.changes([]surface{r.after, r.before}, same)
 	if err != nil {
@@ -260,9 +257,9 @@ func (r *reviewer) trustFiles(src Source, tree Hash) error {
 	case next.Version != r.trust.Version+1:
 		r.refuseTrust("trust.yaml: version is %d, want %d: one more than before", next.Version, r.trust.Version+1)
 	}
-	u.Needs = append(u.Needs, r.byRoot(r.trust, u.Paths))
+	u.Needs = append(u.Needs, r.rootRequirement(r.trust, u.Paths))
 	if next != nil && err == nil {
-		if after := r.byRoot(next, u.Paths); after.Need != u.Needs[0].Need || !slices.Equal(after.Eligible, u.Needs[0].Eligible) {
+		if after := r.rootRequirement(next, u.Paths); after.Need != u.Needs[0].Need || !slices.Equal(after.Eligible, u.Needs[0].Eligible) {
 			u.Needs = append(u.Needs, after)
 		}
 	}
@@ -274,13 +271,13 @@ func (r *reviewer) refuseTrust(format string, args ...any) {
 	r.review.Refused = append(r.review.Refused, PathRefusal{Unit: TrustUnit, Path: trustFile, Reason: ReasonTrust, Detail: fmt.Sprintf(format, args...)})
 }
 
-// byRoot is what a policy asks of its root.
-func (r *reviewer) byRoot(t *Trust, paths []string) Requirement {
+// rootRequirement returns the requirement that the policy's root signers approve the paths.
+func (r *reviewer) rootRequirement(t *Trust, paths []string) Requirement {
 	return Requirement{Need: t.RootThreshold, Eligible: t.usableRoot(r.now), Paths: paths}
 }
 
-// LoadTreeTrust reads the policy of a tree that is in no commit yet. An error
-// that wraps fs.ErrNotExist says that a file is missing.
+// LoadTreeTrust reads the trust policy from a tree, which need not be committed. The error wraps
+// fs.ErrNotExist if a file is missing.
 func LoadTreeTrust(src Source, tree Hash) (*Trust, error) {
 	trust, err := loadTrust(src, tree)
 	if err != nil {
@@ -289,8 +286,7 @@ func LoadTreeTrust(src Source, tree Hash) (*Trust, error) {
 	return trust, nil
 }
 
-// UnitsOfTree takes everything in a tree for approved: each deployment folder
-// and cluster.yaml by its content.
+// UnitsOfTree returns the units of a tree as if all were approved. It sets only Unit.Tree.
 func UnitsOfTree(src Source, tree Hash) (map[string]Unit, error) {
 	r := &reviewer{history: newHistory(src)}
 	at, err := r.surface(tree)

@@ -98,5 +98,5 @@ func composeFile(src Source, deployment string, folder Hash) (string, error) {
 			return deployDir + "/" + deployment + "/" + name, nil
 		}
 	}
-	return deployDir + "/" + deployment + "/" + composeNames()[0], nil // jaco.yaml names others
+	return deployDir + "/" + deployment + "/" + composeNames()[0], nil // the default; jaco.yaml may name other files
 }

@@ -8,9 +8,9 @@ import (
 	"time"
 )
 
-// runJudge is a rooted repository with the policy and the folder of shop at its tip. Its rules:
-// shop is approved by persons, images.env by ci.
-func runJudge(tb testing.TB) (r *testRepo, trust *Trust, tip, folder Hash) {
+// runTagRepo returns a rooted repository with its policy, its tip and the tree of shop. Any person
+// may approve shop, except images.env, which needs ci.
+func runTagRepo(tb testing.TB) (r *testRepo, trust *Trust, tip, folder Hash) {
 	r, from := rooted(tb)
 	trust, err := LoadTrust(r, from.Commit)
 	if err != nil {
@@ -19,16 +19,16 @@ func runJudge(tb testing.TB) (r *testRepo, trust *Trust, tip, folder Hash) {
 	return r, trust, from.Commit, from.Units["shop"].Tree
 }
 
-// TestSignedRun: one signature is enough for a run, though shop takes two for a change, if it
-// is that of somebody who could approve its compose file.
+// TestSignedRun checks that a run needs one signature by an approver of the compose file, even
+// though a change to shop needs two.
 func TestSignedRun(t *testing.T) {
-	r, trust, tip, folder := runJudge(t)
+	r, trust, tip, folder := runTagRepo(t)
 	const name = "run/shop/report/2026-12-21"
 	good := r.tagData("bob", name, tip, "why")
 	for _, tt := range []struct {
 		what string
 		data []byte
-		want string // of the error; "": bob asks
+		want string // part of the error, or "" if bob's request is accepted
 	}{
 		{"a person", good, ""},
 		{"a person with slashes behind the job", r.tagData("bob", "run/shop/report/a/b", tip, "why"), ""},
@@ -59,9 +59,9 @@ func TestSignedRun(t *testing.T) {
 	}
 }
 
-// TestRunTagIsOne: the id of a run is that of what was signed, however the signature is written.
-func TestRunTagIsOne(t *testing.T) {
-	r, _, tip, _ := runJudge(t)
+// TestRunTagID checks that a run's ID depends on the signed payload and not on the signature.
+func TestRunTagID(t *testing.T) {
+	r, _, tip, _ := runTagRepo(t)
 	first := r.tagData("bob", "run/shop/report/1", tip, "why")
 	payload, _, _ := bytes.Cut(first, []byte("-----BEGIN"))
 	read := func(data []byte) [32]byte {
@@ -80,9 +80,9 @@ func TestRunTagIsOne(t *testing.T) {
 	}
 }
 
-// FuzzRunTag offers any bytes as a tag: no panic, and only what bob signed asks for a run.
+// FuzzRunTag checks that only the payload that bob signed can request a run.
 func FuzzRunTag(f *testing.F) {
-	r, trust, tip, folder := runJudge(f)
+	r, trust, tip, folder := runTagRepo(f)
 	signed := r.tagData("bob", "run/shop/report/1", tip, "why")
 	payload, _, _ := bytes.Cut(signed, []byte("-----BEGIN"))
 	for _, name := range []string{"run/shop/report/1", "run/shop/report", "run///", "run/../report/1", "approve/shop/1"} {
@@ -109,7 +109,7 @@ func FuzzRunTag(f *testing.F) {
 }
 
 func TestSignedBackupTag(t *testing.T) {
-	r, trust, tip, folder := runJudge(t)
+	r, trust, tip, folder := runTagRepo(t)
 	for _, tt := range []struct{ signer, name, want string }{
 		{"bob", "backup/shop/monday", ""},
 		{"bob", "backup/shop/a/b", ""},

@@ -164,21 +164,21 @@ func (h *history) eachClusterDifference(read SectionReader, approved Hash, here 
 
 // ownSectionVouches records who vouches for the guarded sections that a commit changes itself.
 func (s *step) ownSectionVouches(held vouches, c *Commit, who Approval) error {
-	j := s.judge
+	rv := s.verifier
 	bases := []surface{{}}
 	switch {
-	case j.trust.FirstParent && len(c.Parents) > 1:
-		bases = []surface{j.surface}
+	case rv.trust.FirstParent && len(c.Parents) > 1:
+		bases = []surface{rv.surface}
 	case len(c.Parents) > 0:
 		bases = make([]surface, len(c.Parents))
 		for i, parent := range c.Parents {
 			var err error
-			if bases[i], err = j.history.surface(parent); err != nil {
+			if bases[i], err = rv.history.surface(parent); err != nil {
 				return err
 			}
 		}
 	}
-	own, err := j.history.surface(c.ID)
+	own, err := rv.history.surface(c.ID)
 	if err != nil {
 		return err
 	}
@@ -191,8 +191,8 @@ func (s *step) ownSectionVouches(held vouches, c *Commit, who Approval) error {
 // vouches for an edit only if it starts from approved content, or from content that the same signer
 // vouches for. Otherwise the edit would also approve lines that someone else wrote.
 func (s *step) editedSections(held vouches, own surface, bases []surface, who Approval) (vouches, error) {
-	j := s.judge
-	state := j.units[ClusterUnit]
+	rv := s.verifier
+	state := rv.units[ClusterUnit]
 	blobs := []Hash{state.tree}
 	for _, at := range slices.Concat([]surface{own}, bases) {
 		blobs = append(blobs, at[surfaceCluster].deployable(ClusterUnit).id)
@@ -200,19 +200,19 @@ func (s *step) editedSections(held vouches, own surface, bases []surface, who Ap
 	files := make([]*clusterSections, len(blobs))
 	for i, blob := range blobs {
 		var err error
-		if files[i], err = j.history.sectionsOf(blob, j.opts.Sections); err != nil {
+		if files[i], err = rv.history.sectionsOf(blob, rv.opts.Sections); err != nil {
 			return nil, err
 		}
 	}
 	approved, after, before := files[0], files[1], files[2:]
-	isSigner := func(a Approval) bool { return a.Signer == who.Signer && j.trust.stands(a) }
+	isSigner := func(a Approval) bool { return a.Signer == who.Signer && rv.trust.stillValid(a) }
 	edited := vouches{}
 	for _, path := range after.changedFrom(before[0]) {
 		now := after.at(path)
 		if slices.ContainsFunc(before, func(c *clusterSections) bool { return c.at(path) == now }) {
 			continue
 		}
-		signers := j.trust.vouchers(who)
+		signers := rv.trust.vouchers(who)
 		for _, base := range before {
 			was, waiting := base.at(path), state.vouched[path]
 			if was != approved.at(path) && !slices.ContainsFunc(held.of(path, was), isSigner) &&
@@ -226,13 +226,13 @@ func (s *step) editedSections(held vouches, own surface, bases []surface, who Ap
 }
 
 // addSectionGrounds converts the cluster unit to RulesSections, if those apply under the next policy.
-func (j *judge) addSectionGrounds(next *Trust) error {
-	state, found := j.units[ClusterUnit]
-	if !found || !j.opts.Guards(next) {
+func (rv *rangeVerifier) addSectionGrounds(next *Trust) error {
+	state, found := rv.units[ClusterUnit]
+	if !found || !rv.opts.Guards(next) {
 		return nil
 	}
-	state, err := j.history.withSectionGrounds(j.opts.Sections, j.trust, state)
-	j.units[ClusterUnit] = state
+	state, err := rv.history.withSectionGrounds(rv.opts.Sections, rv.trust, state)
+	rv.units[ClusterUnit] = state
 	return err
 }
 
@@ -253,7 +253,7 @@ func (h *history) withSectionGrounds(read SectionReader, trust *Trust, state uni
 			continue
 		}
 		g := Ground{Paths: []string{path}}
-		if !trust.ruleExceeds(path) && len(signerNames(trust.counting(path, approvals))) >= trust.needed(path) {
+		if !trust.ruleExceeds(path) && len(signerNames(trust.validApprovals(path, approvals))) >= trust.needed(path) {
 			g.Signers, g.Approvals, g.At = signerNames(approvals), approvals, at
 		}
 		state.grounds = append(slices.Clip(state.grounds), g)

@@ -5,21 +5,21 @@ import (
 	"encoding/base64"
 )
 
-// maxSignatureSize is the size in bytes of the largest armored signature that
-// is looked at; an RSA-8192 signature takes less than 4 KiB.
+// maxSignatureSize is the maximum size of an armored signature in bytes. An RSA-8192 signature
+// takes less than 4 KiB.
 const maxSignatureSize = 16 << 10
 
-// armorForm is the one canonical spelling of an armored signature.
+// armorForm defines the exact encoding of an armored signature.
 type armorForm struct {
 	begin, end string // first and last line, with their newline
 	columns    int    // length of every base64 line but the last
-	blankLine  bool   // a blank line stands behind the first line
-	closing    bool   // and one behind the last
-	checksum   bool   // a CRC-24 line stands before the last line
-	rule       string // the form in words
+	blankLine  bool   // a blank line follows the first line
+	closing    bool   // a blank line follows the last line
+	checksum   bool   // a CRC-24 line precedes the last line
+	rule       string // describes the form in error messages
 }
 
-// sshArmor is how ssh-keygen spells a signature.
+// sshArmor returns the form that ssh-keygen writes.
 func sshArmor() armorForm {
 	return armorForm{
 		begin: sshBegin, end: sshEnd, columns: 70,
@@ -27,7 +27,7 @@ func sshArmor() armorForm {
 	}
 }
 
-// gitlabArmor is how GitLab spells its SSH signatures.
+// gitlabArmor returns the form of GitLab's SSH signatures.
 func gitlabArmor() armorForm {
 	return armorForm{
 		begin: sshBegin, end: sshEnd, columns: 64, closing: true,
@@ -35,8 +35,7 @@ func gitlabArmor() armorForm {
 	}
 }
 
-// pgpArmor is how GnuPG spells a signature, without --comment and
-// --emit-version.
+// pgpArmor returns the form that GnuPG writes without --comment and --emit-version.
 func pgpArmor() armorForm {
 	return armorForm{
 		begin: pgpBegin, end: pgpEnd, columns: 64, blankLine: true, checksum: true,
@@ -44,20 +43,19 @@ func pgpArmor() armorForm {
 	}
 }
 
-// githubArmor is how GitHub spells its signatures.
+// githubArmor returns the form of GitHub's OpenPGP signatures.
 func githubArmor() armorForm {
 	f := pgpArmor()
 	f.closing, f.rule = true, "another behind the first line, lines of 64 characters and their right checksum, as GitHub writes"
 	return f
 }
 
-// closed reports whether a blank line stands at the end of an armored signature, which is
-// how those of forges are told from others.
-func closed(armored []byte) bool { return bytes.HasSuffix(armored, []byte("\n\n")) }
+// hasForgeArmor reports whether an armored signature ends with a blank line, which only forges
+// write.
+func hasForgeArmor(armored []byte) bool { return bytes.HasSuffix(armored, []byte("\n\n")) }
 
-// decode returns the bytes in the armor. It collects the base64 lines and then
-// compares the input with the one spelling of what they hold: whatever else a
-// lenient reader would skip is refused by that.
+// decode returns the data inside the armor. It re-encodes the data and compares the result with the
+// input, which rejects any variation that a lenient parser would ignore.
 func (f armorForm) decode(armored []byte) ([]byte, error) {
 	if len(armored) > maxSignatureSize {
 		return nil, badSignature("%d bytes of armor: more than %d", len(armored), maxSignatureSize)
@@ -100,7 +98,7 @@ func (f armorForm) decode(armored []byte) ([]byte, error) {
 	return data, nil
 }
 
-// encode spells data in the canonical form.
+// encode returns data armored in this form.
 func (f armorForm) encode(data []byte) []byte {
 	text := base64.StdEncoding.EncodeToString(data)
 	out := make([]byte, 0, len(f.begin)+len(text)+len(text)/f.columns+len(f.end)+8)

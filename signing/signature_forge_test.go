@@ -13,19 +13,20 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ProtonMail/go-crypto/openpgp" // its first version, as GitLab has
+	"github.com/ProtonMail/go-crypto/openpgp" // the original API, which GitLab uses
 	"github.com/ProtonMail/go-crypto/openpgp/packet"
 	"golang.org/x/crypto/ssh"
 )
 
-// forge signs as the merge buttons of one git host do.
+// forge simulates the signatures of a git host's merge button.
 type forge struct {
 	key  string // as in a key file
 	sign func(payload []byte) (signature []byte)
 	form armorForm
 }
 
-// forges are GitHub, GitLab with either kind of key, and Forgejo, which has git sign.
+// forges returns GitHub, GitLab with an SSH key, GitLab with an OpenPGP key, and Forgejo, which
+// signs with git.
 func forges(t *testing.T) map[string]forge {
 	t.Helper()
 	entity := func(config packet.Config) (*openpgp.Entity, string) {
@@ -70,7 +71,7 @@ func forges(t *testing.T) map[string]forge {
 	}
 }
 
-// githubPacket is a signature that names its key by the id alone.
+// githubPacket returns a signature packet that has a key id but no fingerprint.
 func githubPacket(t *testing.T, e *openpgp.Entity, payload []byte) []byte {
 	t.Helper()
 	signed := []byte{4, byte(packet.SigTypeBinary), byte(packet.PubKeyAlgoRSA), 8, 0, 16, 5, 2}
@@ -88,7 +89,7 @@ func githubPacket(t *testing.T, e *openpgp.Entity, payload []byte) []byte {
 	return append([]byte{pgpNewHeader, byte((len(body)-192)>>8 + 192), byte(len(body) - 192)}, body...)
 }
 
-// forgePolicy lists a forge's key as a signer of a class.
+// forgePolicy returns a policy that lists the key as the signer "hub" with the given class.
 func forgePolicy(t *testing.T, key, class string) *Trust {
 	t.Helper()
 	people, file := newTestRepo(t), "keys/hub.pub"
@@ -108,10 +109,10 @@ func forgePolicy(t *testing.T, key, class string) *Trust {
 	return trust
 }
 
-// TestForges takes each forge's own form from signers of its class, and no other spelling of
-// the same signature.
+// TestForges checks that forge-specific signature formats are accepted only from signers of class
+// forge, and only in their exact encoding.
 func TestForges(t *testing.T) {
-	payload, _ := fixtureSignature(t, "openpgp-ed25519") // the one that the fixture's key signed
+	payload, _ := fixtureSignature(t, "openpgp-ed25519") // the payload that the fixture key signed
 	for name, hub := range forges(t) {
 		t.Run(name, func(t *testing.T) {
 			signature := hub.sign(payload)
@@ -157,7 +158,7 @@ func TestForges(t *testing.T) {
 	}
 }
 
-// TestChangeID takes the header that Jujutsu writes, once.
+// TestChangeID checks that Jujutsu's change-id header is accepted at most once.
 func TestChangeID(t *testing.T) {
 	const header = "change-id qpvuntsmwlqtpsluzzsnyyzlmlwvmlnu\n"
 	with := strings.Replace(plainCommit, "gpgsig", header+"gpgsig", 1)

@@ -14,7 +14,7 @@ import (
 	"golang.org/x/crypto/ssh"
 )
 
-// newSSHRing makes a signer of a private key and a keyring of its public one.
+// newSSHRing returns a signer for a private key, and a keyring with its public key.
 func newSSHRing(t *testing.T, private any) (ssh.AlgorithmSigner, *Keyring) {
 	t.Helper()
 	signer, err := ssh.NewSignerFromKey(private)
@@ -28,7 +28,7 @@ func newSSHRing(t *testing.T, private any) (ssh.AlgorithmSigner, *Keyring) {
 	return signer.(ssh.AlgorithmSigner), ring
 }
 
-// signSSH signs for git; change may spoil the signature proper.
+// signSSH signs in the git namespace. Change can corrupt the inner signature.
 func signSSH(t *testing.T, signer ssh.AlgorithmSigner, algorithm string, payload []byte, change func(*ssh.Signature)) []byte {
 	t.Helper()
 	digest, err := sshDigest("sha512", payload)
@@ -67,7 +67,7 @@ func TestSSHForms(t *testing.T) {
 		private   any
 		algorithm string
 		change    func(*ssh.Signature)
-		want      string // empty: accepted
+		want      string // empty if accepted
 	}{
 		{"ecdsa", curve, ssh.KeyAlgoECDSA256, func(*ssh.Signature) {}, ""},
 		{"ecdsa padded", curve, ssh.KeyAlgoECDSA256, func(s *ssh.Signature) { s.Blob = paddedNumbers(s.Blob) }, "not canonical"},
@@ -94,8 +94,8 @@ func TestSSHForms(t *testing.T) {
 	}
 }
 
-// TestSSHShortRSA leaves the zero out that one RSA signature of 256 starts
-// with: the library takes it, and it would be a second spelling.
+// TestSSHShortRSA checks that an RSA signature must have its full length. One in 256 starts with a
+// zero byte, and the library also accepts it without that byte, which would be a second encoding.
 func TestSSHShortRSA(t *testing.T) {
 	keys, err := ParseKeys(readFixture(t, "keys/ssh-rsa3072.pub"))
 	if err != nil {
@@ -109,8 +109,7 @@ func TestSSHShortRSA(t *testing.T) {
 	}
 }
 
-// TestOpenPGPPacketForms spoils what no signature covers, or what a reader
-// could take in two ways, below the armor.
+// TestOpenPGPPacketForms corrupts the unsigned and the ambiguous parts of a signature packet.
 func TestOpenPGPPacketForms(t *testing.T) {
 	_, signature := fixtureSignature(t, "openpgp-ed25519")
 	raw, err := pgpArmor().decode(signature)

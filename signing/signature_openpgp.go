@@ -13,31 +13,32 @@ import (
 
 // OpenPGP packet, signature and subpacket numbers (RFC 9580).
 const (
-	pgpOldHeader       = 0x88 // signature packet, old format, one byte of length
-	pgpOldHeaderLong   = 0x89 // the same with two bytes of length
+	pgpOldHeader       = 0x88 // signature packet, old format, one-byte length
+	pgpOldHeaderLong   = 0x89 // signature packet, old format, two-byte length
 	pgpNewHeader       = 0xc2 // signature packet, new format
 	pgpSubIssuer       = 16
 	pgpSubFingerprint  = 33
 	pgpFingerprintSize = 20
 )
 
-// pgpSignature is one signature packet, taken apart.
+// pgpSignature is a parsed signature packet.
 type pgpSignature struct {
 	packet      *packet.Signature
-	fingerprint string // of the key or subkey that says it signed, or the end of it
-	tag         []byte // the two bytes of the digest that the packet repeats
+	fingerprint string // the issuer's fingerprint, or only its key id
+	tag         []byte // the first two bytes of the digest, as stored in the packet
 }
 
-// forged reports whether the signature is of a kind that only forges make: of a text, as
-// GitLab's, or without the key's fingerprint, as GitHub's.
-func (s *pgpSignature) forged() bool {
+// hasForgeFormat reports whether only a forge would produce this signature. GitLab makes text
+// signatures, and GitHub omits the issuer's fingerprint.
+func (s *pgpSignature) hasForgeFormat() bool {
 	return s.packet.SigType == packet.SigTypeText || len(s.fingerprint) < 2*pgpFingerprintSize
 }
 
-// verifyPGP checks an armored OpenPGP signature, and reports whether only forges make such.
-func (k *Keyring) verifyPGP(payload, signature []byte, now time.Time) (key Key, forged bool, err error) {
+// verifyPGP verifies an armored OpenPGP signature, and reports whether it has a format that only
+// forges produce.
+func (k *Keyring) verifyPGP(payload, signature []byte, now time.Time) (key Key, forgeFormat bool, err error) {
 	form := pgpArmor()
-	if closed(signature) {
+	if hasForgeArmor(signature) {
 		form = githubArmor()
 	}
 	raw, err := form.decode(signature)
@@ -64,10 +65,11 @@ func (k *Keyring) verifyPGP(payload, signature []byte, now time.Time) (key Key, 
 	if err := signer.part.checkTime(sig.packet, now); err != nil {
 		return Key{}, false, err
 	}
-	return signer.key, sig.forged(), nil
+	return signer.key, sig.hasForgeFormat(), nil
 }
 
-// signerOf finds the key that a signature names by its fingerprint, or by the end of that.
+// signerOf returns the key with the given fingerprint or key id. A key id is the suffix of a
+// fingerprint.
 func (k *Keyring) signerOf(fingerprint string) (signer pgpSigner, err error) {
 	if signer, known := k.pgp[fingerprint]; known {
 		return signer, nil
@@ -88,17 +90,16 @@ func (k *Keyring) signerOf(fingerprint string) (signer pgpSigner, err error) {
 	return signer, badSignature("it names its key by the id %s, which %d keys have", fingerprint, found)
 }
 
-// check verifies the signature proper. The two bytes of the digest that stand
-// in the packet are compared too: no signature covers them, and changing them
-// would change the commit's id.
+// check performs the cryptographic verification. It also compares the two digest bytes in the
+// packet. They are not signed, so an attacker could otherwise alter them to change the commit's id.
 func (s *pgpSignature) check(public *packet.PublicKey, payload []byte) error {
 	hash, err := s.packet.PrepareVerify()
 	if err != nil {
 		return badSignature("%v", err)
 	}
 	if s.packet.SigType == packet.SigTypeText {
-		// A text's lines end with CR and LF, so that one that has CRs could be written in
-		// two ways.
+		// A text signature normalizes line endings to CRLF, so different payloads with CRs could
+		// have the same signature.
 		if bytes.IndexByte(payload, '\r') >= 0 {
 			return badSignature("a text signature over carriage returns")
 		}
@@ -115,9 +116,9 @@ func (s *pgpSignature) check(public *packet.PublicKey, payload []byte) error {
 	return nil
 }
 
-// checkTime refuses a good signature by a key that is expired now or was when
-// it signed, and one that is older than its key or itself expired. Times in
-// the future are let be: a clock that is slightly ahead is no crime.
+// checkTime rejects a signature if its key has expired or had expired when it signed, if it
+// predates its key, or if the signature itself has expired. Future creation times are allowed, to
+// tolerate clock skew.
 func (p *pgpKey) checkTime(sig *packet.Signature, now time.Time) error {
 	if sig.CreationTime.Before(p.created) {
 		return badSignature("made at %s, before its key %s", stamp(sig.CreationTime), p.fingerprint)
@@ -133,7 +134,7 @@ func (p *pgpKey) checkTime(sig *packet.Signature, now time.Time) error {
 
 func stamp(t time.Time) string { return t.UTC().Format(time.RFC3339) }
 
-// parsePGPSignature takes apart the one signature packet that raw must be.
+// parsePGPSignature parses raw, which must be exactly one signature packet.
 func parsePGPSignature(raw []byte) (*pgpSignature, error) {
 	body, old, err := cutPGPHeader(raw)
 	if err != nil {
@@ -143,14 +144,15 @@ func parsePGPSignature(raw []byte) (*pgpSignature, error) {
 	if err != nil {
 		return nil, err
 	}
-	// The hash is looked at before the library does, for a readable reason.
+	// Check the hash before the library does, to give a clearer error.
 	if name := weakPGPHash(body[3]); name != "" {
 		return nil, badSignature("made with %s", name)
 	}
 	if algorithm := packet.PublicKeyAlgorithm(body[2]); algorithm == packet.PubKeyAlgoDSA {
 		return nil, badSignature("made with DSA")
 	}
-	// Only GitLab signs commits as texts, and it signs the key's id.
+	// Only GitLab makes text signatures for commits, and it puts the key id in the signed
+	// subpackets.
 	if kind := packet.SignatureType(body[1]); kind != packet.SigTypeBinary && (kind != packet.SigTypeText || !parts.issuerHashed) {
 		return nil, badSignature("OpenPGP signature type 0x%02x, want 0x00 (binary document)", body[1])
 	}
@@ -178,9 +180,8 @@ func parsePGPSignature(raw []byte) (*pgpSignature, error) {
 	}, nil
 }
 
-// cutPGPHeader returns the body of the one packet that raw consists of, and
-// whether its header is of the old format. Lengths must be in the shortest
-// form.
+// cutPGPHeader returns the body of the single packet in raw, and whether its header has the old
+// format. The length must use the shortest encoding.
 func cutPGPHeader(raw []byte) (body []byte, old bool, err error) {
 	if len(raw) < 3 {
 		return nil, false, badSignature("OpenPGP signature of %d bytes", len(raw))
@@ -214,15 +215,14 @@ func cutPGPHeader(raw []byte) (body []byte, old bool, err error) {
 
 // pgpParts are the parts of a version 4 signature packet's body.
 type pgpParts struct {
-	issuerHashed bool   // the signed subpackets name the issuer's key id
-	fingerprint  []byte // of the issuer, or the end of it, from the signed subpackets
-	unhashed     []byte // the subpackets that no signature covers
-	tag          []byte // two bytes of the digest
-	numbers      []byte // the signature proper
+	issuerHashed bool   // the signed subpackets include the issuer's key id
+	fingerprint  []byte // the issuer's fingerprint or key id, from the signed subpackets
+	unhashed     []byte // the unsigned subpackets
+	tag          []byte // the first two bytes of the digest
+	numbers      []byte // the signature values
 }
 
-// splitPGPBody finds the parts and what the signed subpackets say about the
-// issuer.
+// splitPGPBody splits a packet body into its parts and reads the issuer.
 func splitPGPBody(body []byte) (*pgpParts, error) {
 	cut := func(from int) (part []byte, next int, ok bool) {
 		if len(body) < from+2 {
@@ -252,7 +252,7 @@ func splitPGPBody(body []byte) (*pgpParts, error) {
 	return parts, parts.readIssuer(hashed)
 }
 
-// readIssuer walks the signed subpackets.
+// readIssuer reads the issuer's fingerprint and key id from the signed subpackets.
 func (p *pgpParts) readIssuer(hashed []byte) error {
 	var id []byte
 	for len(hashed) > 0 {
@@ -282,7 +282,7 @@ func (p *pgpParts) readIssuer(hashed []byte) error {
 		}
 	}
 	if p.fingerprint == nil {
-		p.fingerprint = id // the end of it: GitHub's
+		p.fingerprint = id // GitHub includes only the key id
 	}
 	if p.fingerprint == nil {
 		return badSignature("the signed part does not name the key's fingerprint")
@@ -290,11 +290,10 @@ func (p *pgpParts) readIssuer(hashed []byte) error {
 	return nil
 }
 
-// checkUnhashed refuses everything that could be changed in a packet without
-// the key. What no signature covers must follow from what it covers: GnuPG
-// leaves the key id out of the signed part, puts it, alone, into the unsigned
-// one, and writes an old-format header; Sequoia and Go's library sign the key
-// id, leave the unsigned part empty, and write a new-format header.
+// checkUnhashed requires the unsigned parts of a packet to be determined by the signed parts, so
+// that they cannot be altered without the key. It accepts two layouts. GnuPG writes an old-format
+// header and puts the key id, and nothing else, in the unsigned subpackets. Sequoia and Go's
+// library write a new-format header, sign the key id, and leave the unsigned subpackets empty.
 func checkUnhashed(p *pgpParts, oldHeader bool) error {
 	var want []byte
 	if !p.issuerHashed {
@@ -311,8 +310,8 @@ func checkUnhashed(p *pgpParts, oldHeader bool) error {
 	return nil
 }
 
-// checkNumbers refuses a signature proper that is not in its one encoding:
-// every number with its exact count of bits, and nothing behind them.
+// checkNumbers requires the signature values to be canonically encoded: each number has its exact
+// bit count, and there is no trailing data.
 func checkNumbers(algorithm packet.PublicKeyAlgorithm, raw []byte) error {
 	var count int
 	switch algorithm {
@@ -346,7 +345,7 @@ func checkNumbers(algorithm packet.PublicKeyAlgorithm, raw []byte) error {
 	return nil
 }
 
-// weakPGPHash names a hash that is refused; empty when it is fine.
+// weakPGPHash describes a rejected hash algorithm, or returns "" for an accepted one.
 func weakPGPHash(id byte) string {
 	switch id {
 	case 8, 9, 10, 12, 14: // SHA-256, SHA-384, SHA-512, SHA3-256, SHA3-512

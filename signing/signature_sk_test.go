@@ -50,8 +50,8 @@ func sshBlobWith(blob *sshBlob, change func(*sshBlob)) []byte {
 	return sshArmor().encode(append([]byte(sshMagic), ssh.Marshal(changed)...))
 }
 
-// securityKey is a security key in software: it signs what a real one signs
-// (OpenSSH's PROTOCOL.u2f) and says whatever the test wants about the touch.
+// securityKey simulates a hardware security key (OpenSSH's PROTOCOL.u2f). The test controls its
+// flags.
 type securityKey struct {
 	kind   string
 	public []byte // wire form
@@ -164,8 +164,8 @@ func TestSecurityKeys(t *testing.T) {
 	}
 }
 
-// checkWithOpenSSH asks ssh-keygen about a signature that must be good: our
-// generator makes what OpenSSH understands.
+// checkWithOpenSSH verifies a signature with ssh-keygen, to show that securityKey is compatible
+// with OpenSSH.
 func checkWithOpenSSH(t *testing.T, public ssh.PublicKey, payload, signature []byte) {
 	t.Helper()
 	if _, err := exec.LookPath("ssh-keygen"); err != nil {

@@ -17,7 +17,7 @@ const (
 	sshNamespace = "git"
 )
 
-// sshBlob is an SSH signature behind its magic.
+// sshBlob is the wire format of an SSH signature, after sshMagic.
 type sshBlob struct {
 	Version   uint32
 	PublicKey []byte
@@ -27,7 +27,7 @@ type sshBlob struct {
 	Signature []byte
 }
 
-// sshSigned is what an SSH signature signs, behind the same magic.
+// sshSigned is the wire format of the signed data, after sshMagic.
 type sshSigned struct {
 	Namespace string
 	Reserved  []byte
@@ -38,7 +38,7 @@ type sshSigned struct {
 // verifySSH checks an armored SSH signature.
 func (k *Keyring) verifySSH(payload, signature []byte) (Key, error) {
 	form := sshArmor()
-	if closed(signature) {
+	if hasForgeArmor(signature) {
 		form = gitlabArmor()
 	}
 	raw, err := form.decode(signature)
@@ -75,8 +75,8 @@ func (k *Keyring) verifySSH(payload, signature []byte) (Key, error) {
 	return key, nil
 }
 
-// parseSSHBlob reads the parts of a signature. Strings have one encoding, and
-// Unmarshal refuses data behind them.
+// parseSSHBlob parses an SSH signature. The encoding is canonical, because strings have only one
+// wire format and Unmarshal rejects trailing data.
 func parseSSHBlob(raw []byte) (*sshBlob, error) {
 	rest, ok := bytes.CutPrefix(raw, []byte(sshMagic))
 	if !ok {
@@ -109,8 +109,7 @@ func sshDigest(hash string, payload []byte) ([]byte, error) {
 	return nil, badSignature("SSH signature over hash %q, want sha512 or sha256", clip([]byte(hash)))
 }
 
-// parseSSHSignature reads the innermost part, the signature proper, and checks
-// that it is one that the key makes.
+// parseSSHSignature parses the inner signature and checks that its format matches the key.
 func parseSSHSignature(key Key, raw []byte) (*ssh.Signature, error) {
 	var sig ssh.Signature
 	if err := ssh.Unmarshal(raw, &sig); err != nil {
@@ -133,12 +132,12 @@ func parseSSHSignature(key Key, raw []byte) (*ssh.Signature, error) {
 	return &sig, checkSSHRest(key.Kind, &sig)
 }
 
-// checkSSHRest checks what stands behind a signature proper, which only
-// security keys write, and the numbers in ECDSA signatures.
+// checkSSHRest validates the data after the inner signature, which only security keys write. It
+// also requires ECDSA values to be canonically encoded.
 func checkSSHRest(kind string, sig *ssh.Signature) error {
 	switch kind {
 	case ssh.KeyAlgoSKED25519, ssh.KeyAlgoSKECDSA256:
-		// One byte of flags and four of a counter, both signed.
+		// One byte of flags and a four-byte counter, both signed.
 		if len(sig.Rest) != 5 {
 			return badSignature("security key signature without flags and counter")
 		}
@@ -163,7 +162,7 @@ func checkSSHRest(kind string, sig *ssh.Signature) error {
 	return nil
 }
 
-// unknownSSHKey names the key that a signature claims to be made by.
+// unknownSSHKey returns an error that identifies the unknown key in a signature.
 func unknownSSHKey(blob []byte) error {
 	public, err := ssh.ParsePublicKey(blob)
 	if err != nil {

@@ -24,8 +24,8 @@ func fixtureSignature(t testing.TB, name string) (payload, signature []byte) {
 	return commit.Payload, commit.Signature
 }
 
-// TestNoByteCanChange flips, drops and adds single bytes of good signatures:
-// none may verify, or a commit's id could be changed without the key.
+// TestNoByteCanChange flips, removes and inserts single bytes in valid signatures. No variant may
+// verify, because it would change the commit's id without the key.
 func TestNoByteCanChange(t *testing.T) {
 	ring := fixtureKeyring(t)
 	for _, name := range []string{"ssh-ed25519", "openpgp-ed25519", "openpgp-subkey"} {
@@ -52,7 +52,8 @@ func TestNoByteCanChange(t *testing.T) {
 	}
 }
 
-// TestNoPacketByteCanChange does the same below the armor, which is made anew.
+// TestNoPacketByteCanChange is like TestNoByteCanChange, but changes the data inside the armor and
+// re-encodes it.
 func TestNoPacketByteCanChange(t *testing.T) {
 	ring := fixtureKeyring(t)
 	for name, form := range map[string]armorForm{
@@ -130,8 +131,8 @@ func TestVerifyRefuses(t *testing.T) {
 	}
 }
 
-// TestSSHSig takes signatures as another implementation makes them, in our
-// armor; in its own, of 64 columns, they are refused.
+// TestSSHSig checks signatures by the sshsig package. They verify in ssh-keygen's armor, but not in
+// the package's own.
 func TestSSHSig(t *testing.T) {
 	signer, key := newSSHSigner(t)
 	ring, err := NewKeyring(key)
@@ -153,7 +154,7 @@ func TestSSHSig(t *testing.T) {
 	}
 }
 
-// pgpRing makes an OpenPGP key at a time, and a keyring of it.
+// pgpRing returns a new OpenPGP key and a keyring that contains it.
 func pgpRing(t *testing.T, config *packet.Config) (*openpgp.Entity, *Keyring) {
 	t.Helper()
 	entity := newEntity(t, config)
@@ -180,8 +181,8 @@ func signPGP(t *testing.T, entity *openpgp.Entity, payload []byte, config *packe
 
 func at(when time.Time) func() time.Time { return func() time.Time { return when } }
 
-// TestOpenPGPByAnotherSigner covers the form that Sequoia and Go's library
-// write, and the times that a signature and its key carry.
+// TestOpenPGPByAnotherSigner covers the packet layout of Sequoia and Go's library, and the expiry
+// of keys and signatures.
 func TestOpenPGPByAnotherSigner(t *testing.T) {
 	made := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 	expires := made.Add(24 * time.Hour)
@@ -217,8 +218,8 @@ func TestOpenPGPByAnotherSigner(t *testing.T) {
 	}
 }
 
-// TestVerifyIsConcurrent matters under -race: the library's own keyring
-// remembers verdicts without a lock.
+// TestVerifyIsConcurrent is meant for the race detector. The library's own keyring caches
+// verification results without a lock.
 func TestVerifyIsConcurrent(t *testing.T) {
 	ring := fixtureKeyring(t)
 	var wg sync.WaitGroup
@@ -236,7 +237,7 @@ func TestVerifyIsConcurrent(t *testing.T) {
 	wg.Wait()
 }
 
-// BenchmarkVerifyCommit is one commit all in: id, decoding, signature.
+// BenchmarkVerifyCommit measures hashing, decoding and verifying one commit.
 func BenchmarkVerifyCommit(b *testing.B) {
 	for _, name := range []string{"ssh-ed25519", "openpgp-ed25519", "ssh-rsa3072"} {
 		b.Run(name, func(b *testing.B) {

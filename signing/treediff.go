@@ -6,9 +6,9 @@ import (
 	"strings"
 )
 
-// The bounds of what a comparison of trees finds in one deployment's folder, and
-// those of all together. A tree of ten thousand files that is replaced by another
-// stays below; a tree that names itself ten times a level does not.
+// Limits of a tree comparison, for one deployment and in total. Paths count differing files, and
+// steps count tree entries. Replacing ten thousand files stays within the limits. A "git bomb",
+// whose trees reference the same subtree many times at each level, does not.
 const (
 	maxUnitPaths    = 20_000
 	maxUnitSteps    = 200_000
@@ -17,43 +17,41 @@ const (
 	maxPath         = 4_096 // bytes
 )
 
-// version is what one tree holds at a path: mode and object id, zero for
-// nothing.
+// version is the mode and object id at a path in a tree. It is zero if the path does not exist.
 type version struct {
 	mode uint32
 	id   Hash
 }
 
-// comparison walks several trees side by side. Read looks up a tree; settled
-// says, of the versions at one path, that there is nothing to see: what it
-// says of trees must hold for everything below them.
+// comparison walks several trees in parallel. The function read loads a tree. The function settled
+// reports whether a path can be skipped, given its versions. If it is true for a tree, it must be
+// true for every path in that tree.
 type comparison struct {
 	read    func(tree Hash) ([]TreeEntry, error)
 	settled func(versions []version) bool
-	steps   int    // entries looked at so far
+	steps   int    // tree entries compared so far
 	found   int    // paths visited so far
-	inUnit  budget // set while a deployment's folder is looked at
-	fault   string // why the last folder was not walked to its end
+	inUnit  budget // set while walking a deployment's folder
+	fault   string // why the most recent incomplete walk of a folder stopped
 }
 
-// budget bounds a part of a comparison: the steps and paths at which it ends. Zero
-// is none.
+// budget holds the values of steps and found at which part of a comparison stops. Zero means no
+// limit.
 type budget struct{ steps, found int }
 
-// place is a path at which every version is a tree or nothing, or every
-// version is a file or nothing.
-type place struct {
+// pathVersions is a path and its version in each compared tree. The versions that exist are either
+// all trees or all files.
+type pathVersions struct {
 	path     string
 	tree     bool
 	versions []version
 }
 
-// walk calls visit for every file below the places whose versions are not
-// settled, in the order of git's trees. It uses no recursion: how deep a tree
-// is, its author decides. A deployment's folder that cannot be walked to its end
-// is visited itself, as folder is described to do.
-func (c *comparison) walk(roots []place, visit func(path string, versions []version) error) error {
-	stack := make([]place, 0, len(roots)+8)
+// walk calls visit for every file below roots that is not settled, in git's tree order. It does not
+// recurse, because the depth of a tree is untrusted. See walkFolder for deployments that cannot be
+// walked completely.
+func (c *comparison) walk(roots []pathVersions, visit func(path string, versions []version) error) error {
+	stack := make([]pathVersions, 0, len(roots)+8)
 	for i := len(roots) - 1; i >= 0; i-- {
 		stack = append(stack, roots[i])
 	}
@@ -73,7 +71,7 @@ func (c *comparison) walk(roots []place, visit func(path string, versions []vers
 			continue
 		}
 		if c.inUnit == (budget{}) && isUnitFolder(at.path) {
-			if err := c.folder(at, visit); err != nil {
+			if err := c.walkFolder(at, visit); err != nil {
 				return err
 			}
 			continue
@@ -89,9 +87,9 @@ func (c *comparison) walk(roots []place, visit func(path string, versions []vers
 	return nil
 }
 
-// children merges the entries of a place's trees by name and returns those
-// that are not settled. A file and a tree of one name are two places.
-func (c *comparison) children(at place) ([]place, error) {
+// children returns the entries of a directory that are not settled. A file and a tree with the same
+// name are separate results.
+func (c *comparison) children(at pathVersions) ([]pathVersions, error) {
 	lists := make([][]TreeEntry, len(at.versions))
 	for i, v := range at.versions {
 		if v.id.IsZero() {
@@ -105,9 +103,9 @@ func (c *comparison) children(at place) ([]place, error) {
 	return c.merge(at, lists)
 }
 
-// merge lines up the entries of several trees at a place.
-func (c *comparison) merge(at place, lists [][]TreeEntry) ([]place, error) {
-	var unsettled []place
+// merge aligns the entries of several trees by name, and returns those that are not settled.
+func (c *comparison) merge(at pathVersions, lists [][]TreeEntry) ([]pathVersions, error) {
+	var unsettled []pathVersions
 	scratch := make([]version, len(lists))
 	for {
 		skipped := skipEqual(lists)
@@ -136,7 +134,7 @@ func (c *comparison) merge(at place, lists [][]TreeEntry) ([]place, error) {
 		if len(at.path)+1+len(name) > maxPath {
 			return nil, c.longPath()
 		}
-		unsettled = append(unsettled, place{
+		unsettled = append(unsettled, pathVersions{
 			path:     at.path + "/" + name,
 			tree:     entry.Mode == ModeTree,
 			versions: slices.Clone(scratch),
@@ -144,9 +142,8 @@ func (c *comparison) merge(at place, lists [][]TreeEntry) ([]place, error) {
 	}
 }
 
-// skipEqual drops the entries that all lists begin with, which nobody has to
-// look at, and counts them. A single list is left as it is: it stands for a
-// comparison with nothing.
+// skipEqual removes the common prefix of the lists and returns its length. A single list is left
+// unchanged, because it represents a comparison with an empty tree.
 func skipEqual(lists [][]TreeEntry) int {
 	n := 0
 	for len(lists) > 1 && headsEqual(lists, n) {
@@ -168,8 +165,8 @@ func headsEqual(lists [][]TreeEntry, n int) bool {
 	return true
 }
 
-// lowest returns the first entry, in git's order, that heads one of the lists;
-// nil when all are empty.
+// lowest returns the head entry of the lists that sorts first in git's order, or nil if all lists
+// are empty.
 func lowest(lists [][]TreeEntry) *TreeEntry {
 	var low *TreeEntry
 	for _, list := range lists {
@@ -180,7 +177,7 @@ func lowest(lists [][]TreeEntry) *TreeEntry {
 	return low
 }
 
-// same settles a place whose versions are all equal.
+// same reports whether all versions are equal.
 func same(versions []version) bool {
 	for _, v := range versions[1:] {
 		if v != versions[0] {
@@ -190,11 +187,11 @@ func same(versions []version) bool {
 	return true
 }
 
-// surface is the part of a commit's tree that is ever looked at: the versions
-// of surfaceNames. Nothing else is read, so that evidence stays small.
+// surface holds the versions of the root tree entries that JACO uses, indexed like surfaceNames.
+// Other entries are never read, which keeps the evidence small.
 type surface [len(surfaceNames)]version
 
-var surfaceNames = [...]string{clusterFile, deployDir, keysDir, trustFile} // never changed
+var surfaceNames = [...]string{clusterFile, deployDir, keysDir, trustFile} // read-only
 
 const (
 	surfaceCluster = iota
@@ -216,9 +213,10 @@ func surfaceOf(root []TreeEntry) surface {
 	return s
 }
 
-// places lines up the surfaces of several commits, where they are not settled.
-func places(surfaces []surface, settled func([]version) bool) []place {
-	var all []place
+// surfacePaths aligns the surfaces of several commits, and returns the entries that are not
+// settled.
+func surfacePaths(surfaces []surface, settled func([]version) bool) []pathVersions {
+	var all []pathVersions
 	files, trees := make([]version, len(surfaces)), make([]version, len(surfaces))
 	for i, name := range surfaceNames {
 		for j, s := range surfaces {
@@ -230,10 +228,10 @@ func places(surfaces []surface, settled func([]version) bool) []place {
 			}
 		}
 		if !settled(files) {
-			all = append(all, place{path: name, versions: slices.Clone(files)})
+			all = append(all, pathVersions{path: name, versions: slices.Clone(files)})
 		}
 		if !settled(trees) {
-			all = append(all, place{path: name, tree: true, versions: slices.Clone(trees)})
+			all = append(all, pathVersions{path: name, tree: true, versions: slices.Clone(trees)})
 		}
 	}
 	return all

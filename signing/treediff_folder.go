@@ -6,21 +6,21 @@ import (
 	"strings"
 )
 
-// maxShallow bounds the files that are told of a folder which is not walked to its
-// end, and maxShallowSteps the entries that are looked at for them.
+// Limits for a folder that cannot be walked completely: the number of files that are still
+// reported, and the number of entries that are compared to find them.
 const (
 	maxShallow      = 100
 	maxShallowSteps = 2_000
 )
 
-// isUnitFolder reports whether a path is that of a deployment's folder.
+// isUnitFolder reports whether path is a deployment's folder.
 func isUnitFolder(path string) bool {
 	name, found := strings.CutPrefix(path, deployDir+"/")
 	return found && !strings.Contains(name, "/")
 }
 
-// count adds to what was looked at, and refuses what is beyond a bound: that of the
-// folder where one is looked at, and that of the whole in any case.
+// count adds to the counters and enforces the limits. Exceeding a total limit returns a refusal.
+// Exceeding the current folder's limit returns a folderError.
 func (c *comparison) count(steps, found int) error {
 	c.steps += steps
 	c.found += found
@@ -37,7 +37,7 @@ func (c *comparison) count(steps, found int) error {
 	return nil
 }
 
-// longPath refuses a path that is longer than git and JSON should carry.
+// longPath returns the error for a path longer than maxPath.
 func (c *comparison) longPath() error {
 	if c.inUnit != (budget{}) {
 		return &folderError{fmt.Sprintf("it holds a path of more than %d bytes", maxPath)}
@@ -45,28 +45,27 @@ func (c *comparison) longPath() error {
 	return refuse(ReasonTooLarge, "a path of more than %d bytes", maxPath)
 }
 
-// folderError says why one deployment's folder cannot be walked to its end. It is
-// that deployment's fault alone.
+// folderError is the reason why a deployment's folder cannot be walked completely. It affects only
+// that deployment.
 type folderError struct{ reason string }
 
 func (e *folderError) Error() string { return e.reason }
 
-// folder walks the folder of one deployment. Where that cannot be done, because it is
-// too large or a tree in it is none, the folder itself is visited, with the versions
-// of its tree, and then the files nearest to its top: that somebody changed them is
-// true all the same.
-func (c *comparison) folder(at place, visit func(path string, versions []version) error) error {
+// walkFolder walks one deployment's folder. If the folder is too large or contains a malformed
+// tree, walkFolder visits the folder itself, with its tree versions, and then only the files
+// nearest to its top. Those files are still known to have changed.
+func (c *comparison) walkFolder(at pathVersions, visit func(path string, versions []version) error) error {
 	c.inUnit = budget{steps: c.steps + maxUnitSteps, found: c.found + maxUnitPaths}
 	defer func() { c.inUnit = budget{} }()
-	var files []place
-	err := c.walk([]place{at}, func(path string, versions []version) error {
-		files = append(files, place{path: path, versions: versions})
+	var files []pathVersions
+	err := c.walk([]pathVersions{at}, func(path string, versions []version) error {
+		files = append(files, pathVersions{path: path, versions: versions})
 		return nil
 	})
 	if fault := folderFault(err); fault != "" {
 		c.fault = fault
 		files, err = c.shallow(at)
-		files = append([]place{at}, files...)
+		files = append([]pathVersions{at}, files...)
 	}
 	if err != nil {
 		return err
@@ -79,8 +78,8 @@ func (c *comparison) folder(at place, visit func(path string, versions []version
 	return nil
 }
 
-// folderFault says what is wrong with a folder by the error of walking it; "" for an
-// error that is about more than the folder, and for none.
+// folderFault returns the message of an error that affects only one folder. It returns "" for nil
+// and for all other errors.
 func folderFault(err error) string {
 	var fault *folderError
 	var refusal *refusalError
@@ -97,13 +96,13 @@ func folderFault(err error) string {
 	return ""
 }
 
-// shallow returns the unsettled files of a folder that are nearest to its top, as
-// far as they can be read.
-func (c *comparison) shallow(at place) ([]place, error) {
-	var files []place
+// shallow returns the unsettled files nearest to the top of a folder, skipping subtrees that are
+// malformed or too large.
+func (c *comparison) shallow(at pathVersions) ([]pathVersions, error) {
+	var files []pathVersions
 	end := c.steps + maxShallowSteps
 	c.inUnit = budget{steps: end}
-	for queue := []place{at}; len(queue) > 0 && len(files) < maxShallow && c.steps < end; queue = queue[1:] {
+	for queue := []pathVersions{at}; len(queue) > 0 && len(files) < maxShallow && c.steps < end; queue = queue[1:] {
 		if !queue[0].tree {
 			files = append(files, queue[0])
 			continue

@@ -10,8 +10,8 @@ import (
 	"pgregory.net/rapid"
 )
 
-// randomFiles draws a small set of files below deployments/, in which names
-// are often shared, also between a file and a folder.
+// randomFiles generates a few files below deployments/. It uses few names, so that a path is often
+// a file in one set and a folder in another.
 func randomFiles(t *rapid.T) edits {
 	files := edits{}
 	segment := rapid.SampledFrom([]string{"a", "a-", "a0", "b"})
@@ -22,7 +22,7 @@ func randomFiles(t *rapid.T) edits {
 		}
 		files[path] = rapid.SampledFrom([]string{"1", "2", "3"}).Draw(t, "content")
 	}
-	// git can hold a file or a folder of a name, not both.
+	// Within one set, a path cannot be both a file and a folder.
 	for path := range files {
 		for other := range files {
 			if len(other) > len(path) && other[:len(path)+1] == path+"/" {
@@ -64,7 +64,7 @@ func walkFiles(t *rapid.T, r *testRepo, settled func([]version) bool, sets ...ed
 	return paths
 }
 
-// TestWalkIsADiff compares the walk over trees with the paths that differ.
+// TestWalkIsADiff checks that the tree walk finds exactly the paths that differ.
 func TestWalkIsADiff(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		r := newTestRepo(t)
@@ -87,13 +87,13 @@ func TestWalkIsADiff(t *testing.T) {
 	})
 }
 
-// TestWalkMerges applies the three-way rule to whole trees, which must be the
-// same as applying it path by path.
+// TestWalkMerges checks that applying threeWay to whole trees gives the same result as applying it
+// to each path.
 func TestWalkMerges(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		r := newTestRepo(t)
 		result, mine, other, base := randomFiles(rt), randomFiles(rt), randomFiles(rt), randomFiles(rt)
-		if rapid.Bool().Draw(rt, "clean") { // else hardly a path follows
+		if rapid.Bool().Draw(rt, "clean") { // fully random merges are almost never clean
 			mine, other, result = maps.Clone(base), maps.Clone(base), maps.Clone(base)
 			for path := range base {
 				content := rapid.SampledFrom([]string{"1", "9"}).Draw(rt, "new")
@@ -119,13 +119,13 @@ func TestWalkMerges(t *testing.T) {
 		}
 		slices.Sort(want)
 		shape := mergeShape{parents: 2, bases: []int{1}}
-		if got := walkFiles(rt, r, shape.follows, result, mine, other, base); !slices.Equal(got, want) {
+		if got := walkFiles(rt, r, shape.isAutomatic, result, mine, other, base); !slices.Equal(got, want) {
 			rt.Fatalf("base %v, ours %v, theirs %v, result %v: got %v, want %v", base, mine, other, result, got, want)
 		}
 	})
 }
 
-// TestThreeWay has more than one base and more than two parents.
+// TestThreeWay includes merges with several bases and with more than two parents.
 func TestThreeWay(t *testing.T) {
 	v := func(n byte) version {
 		if n == 0 {
@@ -160,15 +160,14 @@ func TestThreeWay(t *testing.T) {
 		for _, n := range c.versions {
 			versions = append(versions, v(n))
 		}
-		if got := c.shape.follows(versions); got != c.want {
+		if got := c.shape.isAutomatic(versions); got != c.want {
 			t.Errorf("%s: %v, want %v", c.name, got, c.want)
 		}
 	}
 }
 
-// TestTwinsAreDecoded reads trees that share modes and names by the short way,
-// which must give what the strict decoder gives.
-func TestTwinsAreDecoded(t *testing.T) {
+// TestTreeTemplate checks that decoding with a template gives the same result as DecodeTree.
+func TestTreeTemplate(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		names := []string{"a", "b", "c", "d"}
 		tree := func() []TreeEntry {
@@ -181,7 +180,7 @@ func TestTwinsAreDecoded(t *testing.T) {
 			return entries
 		}
 		first, second := tree(), tree()
-		t1 := twin{data: encodeTree(first), entries: first}
+		t1 := treeTemplate{data: encodeTree(first), entries: first}
 		data := encodeTree(second)
 		got, ok := t1.decode(data)
 		want, err := DecodeTree(data)
@@ -194,7 +193,7 @@ func TestTwinsAreDecoded(t *testing.T) {
 	})
 }
 
-// TestCache keeps what is asked for and forgets the rest.
+// TestCache checks that generations keeps recently used entries and evicts the rest.
 func TestCache(t *testing.T) {
 	g := generations[int]{limit: 10}
 	for i := range 100 {
@@ -211,7 +210,6 @@ func TestCache(t *testing.T) {
 	}
 }
 
-// TestAreas sorts paths into units.
 func TestAreas(t *testing.T) {
 	for path, want := range map[string]string{
 		"trust.yaml": "trust", "keys/a.pub": "trust", "keys": "trust", "trust.yaml/x": "trust",
@@ -227,7 +225,6 @@ func TestAreas(t *testing.T) {
 	}
 }
 
-// TestDeploymentNames are the names that a folder may have.
 func TestDeploymentNames(t *testing.T) {
 	for name, good := range map[string]bool{
 		"shop": true, "a": true, "0": true, "shop-2": true, "a-": true, fmt.Sprintf("%063d", 1): true,

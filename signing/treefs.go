@@ -11,12 +11,12 @@ import (
 	"time"
 )
 
-// ErrNotPlain is returned by a tree file system for a symlink or a submodule:
-// neither is followed, and none can be deployed.
+// ErrNotPlain is returned by a tree file system for a symlink or a submodule. They are not followed
+// and cannot be deployed.
 var ErrNotPlain = errors.New("not a plain file or directory")
 
-// treeFS is a file system over one tree. It holds no state: every call reads
-// the objects on its way, each checked against its id.
+// treeFS is a file system backed by a git tree. It has no cache: every call reads and verifies the
+// objects along its path.
 type treeFS struct {
 	src  Source
 	root Hash
@@ -28,11 +28,10 @@ var (
 	_ fs.StatFS     = (*treeFS)(nil)
 )
 
-// NewTreeFS returns a read-only file system over a tree, decoded strictly; the
-// zero hash is the empty tree. It implements ReadDirFS, ReadFileFS and StatFS
-// and is as safe for concurrent use as the source. Errors are *fs.PathError
-// and wrap fs.ErrNotExist, ErrNotPlain, or those of ReadObject and DecodeTree.
-// Files carry the mode 0444 or 0555 and no time.
+// NewTreeFS returns a read-only file system backed by a strictly decoded tree. The zero hash is the
+// empty tree. The result implements ReadDirFS, ReadFileFS and StatFS, and is safe for concurrent
+// use if src is. Errors are of type *fs.PathError and wrap fs.ErrNotExist, ErrNotPlain, or an error
+// of ReadObject or DecodeTree. Files have mode 0444 or 0555 and no modification time.
 func NewTreeFS(src Source, tree Hash) fs.FS {
 	return &treeFS{src: src, root: tree}
 }
@@ -67,11 +66,10 @@ func (t *treeFS) ReadFile(name string) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	return slices.Clone(data), nil // a source may hand out what it holds
+	return slices.Clone(data), nil // the source may return its own buffer
 }
 
-// ReadDir returns the entries of a directory, sorted by name. Symlinks and
-// submodules are listed, by their type.
+// ReadDir returns the entries of a directory, sorted by name, including symlinks and submodules.
 func (t *treeFS) ReadDir(name string) ([]fs.DirEntry, error) {
 	entry, err := t.find("readdir", name)
 	if err != nil {
@@ -129,7 +127,7 @@ func (t *treeFS) find(op, name string) (treeInfo, error) {
 	return at, nil
 }
 
-// tree reads the tree with the given id; zero is the empty one.
+// tree reads the tree with the given id. The zero hash is the empty tree.
 func (t *treeFS) tree(id Hash) ([]TreeEntry, error) {
 	if id.IsZero() {
 		return nil, nil
@@ -164,8 +162,8 @@ func (t *treeFS) readDir(name string, at treeInfo) ([]fs.DirEntry, error) {
 	return out, nil
 }
 
-// treeInfo describes one entry. It implements fs.FileInfo; the size is right
-// for files that were read.
+// treeInfo implements fs.FileInfo for a tree entry. The size is set only after the file has been
+// read.
 type treeInfo struct {
 	name string
 	mode uint32
@@ -186,8 +184,8 @@ func (i treeInfo) IsDir() bool        { return i.mode == ModeTree }
 // Sys returns the Hash of the object.
 func (i treeInfo) Sys() any { return i.id }
 
-// Mode translates git's mode. A submodule is an irregular file: no reader
-// should take it for a directory.
+// Mode converts the git mode. A submodule is an irregular file, so that callers do not treat it as
+// a directory.
 func (i treeInfo) Mode() fs.FileMode {
 	switch i.mode {
 	case ModeTree:
@@ -202,7 +200,7 @@ func (i treeInfo) Mode() fs.FileMode {
 	return 0o444
 }
 
-// treeDirEntry is an entry as ReadDir lists it.
+// treeDirEntry implements fs.DirEntry.
 type treeDirEntry struct {
 	fs   *treeFS
 	path string
@@ -213,7 +211,7 @@ func (e treeDirEntry) Name() string      { return e.info.name }
 func (e treeDirEntry) IsDir() bool       { return e.info.IsDir() }
 func (e treeDirEntry) Type() fs.FileMode { return e.info.Mode().Type() }
 
-// Info reads a file's object to know its size.
+// Info returns the entry's FileInfo. For a file, it reads the blob to get the size.
 func (e treeDirEntry) Info() (fs.FileInfo, error) {
 	if e.Type() != 0 {
 		return e.info, nil

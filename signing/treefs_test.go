@@ -21,8 +21,7 @@ func (m fixtureSource) store(t *testing.T, kind ObjectType, data []byte) Hash {
 	return id
 }
 
-// smallTree is a tree with a file, a program, a folder, a symlink and a
-// submodule.
+// smallTree returns a tree with a file, an executable, a folder, a symlink and a submodule.
 func smallTree(t *testing.T) (fixtureSource, Hash) {
 	t.Helper()
 	src := fixtureSource{}
@@ -79,7 +78,7 @@ func TestTreeFSDescribes(t *testing.T) {
 	}
 }
 
-// TestTreeFSReadFileIsACopy keeps a caller from changing what the source holds.
+// TestTreeFSReadFileIsACopy checks that a caller cannot modify the source's data.
 func TestTreeFSReadFileIsACopy(t *testing.T) {
 	src, root := smallTree(t)
 	data, err := fs.ReadFile(NewTreeFS(src, root), "b.txt")

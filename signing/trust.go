@@ -11,7 +11,7 @@ import (
 	"time"
 )
 
-// The files of a fleet repository that decide who may sign.
+// The top-level entries of a fleet repository.
 const (
 	trustFile   = "trust.yaml"
 	keysDir     = "keys"
@@ -24,21 +24,21 @@ type Class string
 
 // The classes of signers.
 const (
-	// Person is the default: counts wherever a rule names nobody.
+	// Person is the default class. A rule without a list of signers allows every person.
 	Person Class = "person"
-	// Bot counts only where a rule names it.
+	// Bot can approve only paths whose rule lists it by name.
 	Bot Class = "bot"
-	// Forge signs clean merges only, and never counts as an approval.
+	// Forge can sign only clean merges, and its signature is never an approval.
 	Forge Class = "forge"
 )
 
-// Signer is one signer that trust.yaml lists.
+// Signer is a signer listed in trust.yaml.
 type Signer struct {
 	Name  string
 	Class Class
 	Keys  []Key
-	// ValidUntil is the first instant at which the signer signs nothing new;
-	// zero: no end.
+	// ValidUntil is the time from which new signatures by the signer are refused. Zero means no
+	// expiry.
 	ValidUntil time.Time
 }
 
@@ -47,9 +47,8 @@ func (s *Signer) validAt(now time.Time) bool {
 	return s.ValidUntil.IsZero() || now.Before(s.ValidUntil)
 }
 
-// Revocation is one entry of the revoked list. A revoked key signs nothing
-// new, whatever Since says: that and Compromised only mark what was accepted
-// before.
+// Revocation is an entry of the revoked list. New signatures by a revoked key are always refused.
+// Since and Compromised only determine which previously accepted revisions are suspect.
 type Revocation struct {
 	Key         string
 	Since       time.Time
@@ -67,57 +66,53 @@ type KeyGenerations struct {
 // Trust is a parsed trust.yaml with its keys. It is immutable and safe for
 // concurrent use.
 type Trust struct {
-	// Version counts up by one with every change.
+	// Version increases by one with every change.
 	Version int
-	// Digest is the SHA-256 over trust.yaml and the key files it names, byte
-	// for byte.
+	// Digest is the SHA-256 of the raw trust.yaml and the key files that it references.
 	Digest [sha256.Size]byte
-	// Root names who may change trust.yaml, keys/ and, unless a rule names it,
-	// cluster.yaml. Sorted.
+	// Root lists the root signers, sorted. They approve trust.yaml, keys/ and, unless a rule
+	// matches it, cluster.yaml.
 	Root []string
-	// RootThreshold is how many of them it takes, from 1.
+	// RootThreshold is the number of root signers who must approve, at least 1.
 	RootThreshold int
 	// Signers are sorted by name.
 	Signers []Signer
-	// Revoked stands in the file's order.
+	// Revoked lists the revocations in file order.
 	Revoked []Revocation
-	// FirstParent says that only the commits on the branch itself need a
-	// signature: the signer of a merge vouches for what it merges.
+	// FirstParent is set if only mainline commits need a signature. The signer of a merge then
+	// vouches for the merged changes.
 	FirstParent bool
-	// MergesApprove says that signing a merge on the branch approves what its
-	// other parents bring in.
+	// MergesApprove is set if signing a mainline merge also approves the merged changes.
 	MergesApprove bool
-	// RequireTarget says that a change needs the signed trailer Deploy-Target
-	// or an approve tag.
+	// RequireTarget is set if every change needs a signed Deploy-Target trailer or an approval tag.
 	RequireTarget bool
-	// ImagesPinned says that only image references with a digest are taken.
+	// ImagesPinned is set if every image reference must have a digest.
 	ImagesPinned bool
-	// MaxAge is how long no new commit may come before there is an alert; 0:
-	// for ever.
+	// MaxAge is the time without a new commit after which an alert is raised. Zero disables the
+	// alert.
 	MaxAge time.Duration
 	// ClusterKeys holds the counters that request a rotation of the cluster's own keys.
 	ClusterKeys KeyGenerations
 
-	rules      []rule
-	sections   map[string]*rule    // cluster_sections, by SectionPath; nil if the field is absent
-	privileges map[string][]string // by deployment, sorted
-	owners     map[string]int      // fingerprint to index in Signers
-	revoked    map[string]int      // fingerprint of a listed key to index in Revoked
-	spent      map[string]bool     // fingerprints of keys that their own blocks revoke
-	keyring    *Keyring
+	rules       []rule
+	sections    map[string]*rule    // cluster_sections, by SectionPath; nil if the field is absent
+	privileges  map[string][]string // by deployment, sorted
+	owners      map[string]int      // fingerprint to index in Signers
+	revoked     map[string]int      // fingerprint of a listed key to index in Revoked
+	selfRevoked map[string]bool     // fingerprints of keys that are revoked by their own key blocks
+	keyring     *Keyring
 }
 
-// rule says who may change the paths that its patterns match, and how many of
-// them it takes.
+// rule defines who may approve the paths that match its patterns, and how many approvals they need.
 type rule struct {
 	patterns  []pattern
-	signers   []string // sorted; nil: every person
-	approvals int      // from 1
+	signers   []string // sorted; nil means every person
+	approvals int      // at least 1
 }
 
-// LoadTrust reads the trust policy of a commit: its trust.yaml and the key
-// files that this names. An error that wraps ErrNotFound says that evidence is
-// missing; any other says that the commit holds no valid policy.
+// LoadTrust reads the trust policy of a commit: trust.yaml and the key files that it references. An
+// error that wraps ErrNotFound means that evidence is missing. Unless the source failed, any other
+// error means that the commit has no valid policy.
 func LoadTrust(src Source, commit Hash) (*Trust, error) {
 	c, err := ReadCommit(src, commit)
 	if err != nil {
@@ -130,8 +125,8 @@ func LoadTrust(src Source, commit Hash) (*Trust, error) {
 	return trust, nil
 }
 
-// loadTrust is LoadTrust over a commit's tree. A file that the repository
-// lacks is no missing evidence: its error wraps fs.ErrNotExist.
+// loadTrust is like LoadTrust, but takes a tree. If a file is not in the tree, the error wraps
+// fs.ErrNotExist and not ErrNotFound.
 func loadTrust(src Source, tree Hash) (*Trust, error) {
 	files := NewTreeFS(src, tree)
 	data, err := fs.ReadFile(files, trustFile)
@@ -141,8 +136,9 @@ func loadTrust(src Source, tree Hash) (*Trust, error) {
 	return ParseTrust(data, func(path string) ([]byte, error) { return fs.ReadFile(files, path) })
 }
 
-// Anchor pins the trust of a named commit. It activates nothing: the first
-// accepted descendant is judged as if every path in its tree had changed.
+// Anchor returns the initial position at a commit, and pins that commit's trust policy. No unit is
+// approved yet: the first accepted descendant is verified as if it had changed every path in its
+// tree.
 func Anchor(src Source, commit Hash) (Position, *Trust, error) {
 	trust, err := LoadTrust(src, commit)
 	if err != nil {
@@ -151,16 +147,16 @@ func Anchor(src Source, commit Hash) (Position, *Trust, error) {
 	return Position{Commit: commit, Anchor: true}, trust, nil
 }
 
-// SignerOf names who signed a commit, as the policy has it. The error says why the
-// signature does not count, as the verdict on the commit would.
+// SignerOf returns the signer of a commit under the policy. The error explains why the signature
+// does not count, in the same words as a refusal.
 func (t *Trust) SignerOf(c *Commit, now time.Time) (Approval, error) {
 	return t.signature(c.Payload, c.Signature, now)
 }
 
-// signature judges one signature by the policy and names who made it. The
-// error is a *refusalError that says why it does not count.
+// signature verifies a signature under the policy and returns its signer. The error is a
+// *refusalError.
 func (t *Trust) signature(payload, signature []byte, now time.Time) (Approval, error) {
-	key, forged, err := t.keyring.verify(payload, signature, now)
+	key, forgeFormat, err := t.keyring.verify(payload, signature, now)
 	if errors.Is(err, ErrUnsigned) && t.hasForge() && isMerge(payload) {
 		return Approval{}, refuse(ReasonUnsigned, "it is a merge that carries no signature: if the forge's button made it, the forge is not set up to sign merges "+
 			"(Forgejo and Gitea: MERGES = always below [repository.signing] in app.ini; GitLab: commit signing for its web interface)")
@@ -173,7 +169,7 @@ func (t *Trust) signature(payload, signature []byte, now time.Time) (Approval, e
 		return Approval{}, refuse(ReasonUnknownSigner, "trust.yaml lists no key %s", key.Fingerprint)
 	}
 	signer := &t.Signers[at]
-	if forged && signer.Class != Forge {
+	if forgeFormat && signer.Class != Forge {
 		return Approval{}, refuse(ReasonBadSignature, "it has the form that a forge's merge button writes, and %s is no forge: give the forge's key a signer of its own, with class: forge", signer.Name)
 	}
 	if i, revoked := t.revoked[key.Fingerprint]; revoked {
@@ -190,7 +186,7 @@ func (t *Trust) signature(payload, signature []byte, now time.Time) (Approval, e
 	return Approval{Signer: signer.Name, Key: key.Fingerprint}, nil
 }
 
-// hasForge reports whether the policy lists a key that signs the merges of a forge's button.
+// hasForge reports whether the policy has a signer of class Forge.
 func (t *Trust) hasForge() bool {
 	return slices.ContainsFunc(t.Signers, func(s Signer) bool { return s.Class == Forge })
 }
@@ -201,8 +197,7 @@ func isMerge(payload []byte) bool {
 	return bytes.Count(header, []byte("\nparent ")) > 1
 }
 
-// signatureRefusal maps the keyring's answer to a reason. What it does not know
-// counts as a bad signature.
+// signatureRefusal converts a Keyring error to a refusal. The default reason is ReasonBadSignature.
 func signatureRefusal(err error) error {
 	switch {
 	case errors.Is(err, ErrUnsigned):
@@ -217,12 +212,12 @@ func signatureRefusal(err error) error {
 	return refuse(ReasonBadSignature, "%v", err)
 }
 
-// stands reports whether an approval given earlier still counts: its key is
-// still the signer's and not revoked, by the policy or by its own block.
-func (t *Trust) stands(a Approval) bool {
+// stillValid reports whether an earlier approval still counts: its key still belongs to the signer,
+// and is revoked neither by the policy nor by its own key block.
+func (t *Trust) stillValid(a Approval) bool {
 	at, listed := t.owners[a.Key]
 	_, revoked := t.revoked[a.Key]
-	return listed && !revoked && !t.spent[a.Key] && t.Signers[at].Name == a.Signer
+	return listed && !revoked && !t.selfRevoked[a.Key] && t.Signers[at].Name == a.Signer
 }
 
 // rule returns the last rule that matches the path, or nil. For a guarded section of cluster.yaml
@@ -253,7 +248,7 @@ func (t *Trust) mayApprove(path, signer string) bool {
 	return s != nil && s.Class == Person
 }
 
-// needed is the number of approvals that the path asks for.
+// needed returns the number of approvals that the path needs.
 func (t *Trust) needed(path string) int {
 	if r := t.rule(path); r != nil {
 		return r.approvals
@@ -261,7 +256,7 @@ func (t *Trust) needed(path string) int {
 	return t.RootThreshold
 }
 
-// approvers names who may approve the path now. Sorted.
+// approvers returns the signers who can approve the path now, sorted.
 func (t *Trust) approvers(path string, now time.Time) []string {
 	var names []string
 	for i := range t.Signers {
@@ -272,16 +267,15 @@ func (t *Trust) approvers(path string, now time.Time) []string {
 	return names
 }
 
-// usable reports whether the signer's time is not up and one of his keys is
-// valid and not revoked.
+// usable reports whether the signer has not expired and has a key that is valid and not revoked.
 func (t *Trust) usable(s *Signer, now time.Time) bool {
 	return s.validAt(now) && slices.ContainsFunc(s.Keys, func(k Key) bool {
 		_, revoked := t.revoked[k.Fingerprint]
-		return !revoked && !t.spent[k.Fingerprint] && k.checkTime(now) == nil
+		return !revoked && !t.selfRevoked[k.Fingerprint] && k.checkTime(now) == nil
 	})
 }
 
-// usableRoot names the root signers who can sign now. Sorted.
+// usableRoot returns the root signers who can sign now, sorted.
 func (t *Trust) usableRoot(now time.Time) []string {
 	var names []string
 	for _, name := range t.Root {
@@ -299,13 +293,13 @@ func (t *Trust) isForge(signer string) bool {
 	return s != nil && s.Class == Forge
 }
 
-// isRoot reports whether the signer belongs to root.
+// isRoot reports whether the signer is a root signer.
 func (t *Trust) isRoot(signer string) bool {
 	_, found := slices.BinarySearch(t.Root, signer)
 	return found
 }
 
-// signer returns the signer of that name, nil when there is none.
+// signer returns the signer with that name, or nil.
 func (t *Trust) signer(name string) *Signer {
 	at, found := slices.BinarySearchFunc(t.Signers, name, func(s Signer, name string) int {
 		return strings.Compare(s.Name, name)

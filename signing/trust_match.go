@@ -5,23 +5,22 @@ import (
 	"strings"
 )
 
-// anyDepth is the pattern segment that stands for any number of segments.
+// anyDepth is the pattern segment that matches any number of path segments.
 const anyDepth = "**"
 
-// maxPattern bounds a pattern in bytes: matching costs at most the product of
-// the lengths of pattern and path.
+// maxPattern is the maximum length of a pattern in bytes. The worst-case cost of matching is the
+// pattern's length times the path's length.
 const maxPattern = 256
 
-// pattern matches paths: "*" stands for any bytes within a segment, a segment
-// "**" for any number of whole segments, none included; at the end of a
-// pattern for at least one. Everything else stands for itself, byte by byte.
+// pattern is a path glob. "*" matches any bytes within a segment. The segment "**" matches zero or
+// more whole segments, or one or more at the end of a pattern. All other bytes match literally.
 type pattern struct {
 	segments []string
 	literal  bool
 }
 
-// parsePattern reads a pattern of a rule. It refuses what could be taken for
-// more than it does: other systems' wildcards, and paths that no rule decides.
+// parsePattern parses a rule's path pattern. It rejects patterns that would match less than their
+// author expects: those with unsupported wildcards, and those for paths that rules do not apply to.
 func parsePattern(text string) (pattern, error) {
 	if len(text) > maxPattern {
 		return pattern{}, fmt.Errorf("pattern of %d bytes: more than %d", len(text), maxPattern)
@@ -51,7 +50,7 @@ func parsePattern(text string) (pattern, error) {
 	return p, nil
 }
 
-// checkReach refuses a pattern that can never decide anything.
+// checkReach rejects a pattern that can match neither cluster.yaml nor a path below deployments/.
 func (p pattern) checkReach(text string) error {
 	if p.literal && text == clusterFile {
 		return nil
@@ -66,8 +65,8 @@ func (p pattern) checkReach(text string) error {
 	return nil
 }
 
-// matches reports whether the rule has a pattern for the path. Only a literal
-// pattern names a file outside deployments/.
+// matches reports whether one of the rule's patterns matches the path. Only a literal pattern can
+// match a path outside deployments/.
 func (r *rule) matches(path string) bool {
 	deployed := strings.HasPrefix(path, deployDir+"/")
 	for _, p := range r.patterns {
@@ -78,8 +77,8 @@ func (r *rule) matches(path string) bool {
 	return false
 }
 
-// match walks pattern and path once, and falls back to the last "**" only:
-// what an earlier one could give up, the last one can take.
+// match reports whether the pattern matches the path. It backtracks only to the most recent "**",
+// which can absorb any segments that an earlier "**" could.
 func (p pattern) match(path string) bool {
 	at, offset := 0, 0 // next pattern segment, start of the next path segment
 	deep, mark := -1, 0
@@ -102,7 +101,7 @@ func (p pattern) match(path string) bool {
 	return at == len(p.segments)
 }
 
-// matchSegment matches one segment, in the same way byte by byte.
+// matchSegment matches a single segment, using the same algorithm as match on bytes.
 func matchSegment(pattern, text string) bool {
 	at, offset := 0, 0
 	star, mark := -1, 0

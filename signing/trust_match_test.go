@@ -8,8 +8,7 @@ import (
 	"pgregory.net/rapid"
 )
 
-// naiveMatch is what pattern.match means, without care for time: segments by
-// recursion, "**" as any number of them, "*" as any bytes of one.
+// naiveMatch is a simple recursive reference implementation of pattern.match.
 func naiveMatch(pattern, path []string) bool {
 	if len(pattern) == 0 {
 		return len(path) == 0
@@ -75,12 +74,12 @@ func TestMatchIsItsDefinition(t *testing.T) {
 			rt.Fatalf("%s on %s: %v, want %v", joined, strings.Join(path, "/"), got, want)
 		}
 	})
-	if matched == 0 && !testing.Short() { // few cases need not have one
+	if matched == 0 && !testing.Short() { // a short run may have no match
 		t.Error("no pattern matched anything")
 	}
 }
 
-// TestMatch are the cases that people write, and those they fall over.
+// TestMatch covers common patterns and common mistakes.
 func TestMatch(t *testing.T) {
 	cases := []struct {
 		pattern string
@@ -126,7 +125,7 @@ func TestMatch(t *testing.T) {
 	}
 }
 
-// TestMatchIsFast takes patterns that make backtracking matchers exponential.
+// TestMatchIsFast uses a pattern that takes exponential time in a naive backtracking matcher.
 func TestMatchIsFast(t *testing.T) {
 	deep, err := parsePattern("deployments/" + strings.Repeat("**/*a*a*a*b/", 15) + "x")
 	if err != nil {

@@ -14,7 +14,7 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
-// The bounds of one policy and of what it refers to.
+// Limits of a trust policy.
 const (
 	maxSigners  = 1_000
 	maxKeys     = 4_000
@@ -24,9 +24,9 @@ const (
 	maxRevoked  = 1_000
 )
 
-// ParseTrust reads a trust.yaml. The schema is closed: what is unknown or not
-// supported is refused with "trust.yaml:LINE: …". The file function gives the
-// content of a key file of the same commit by its path in the repository.
+// ParseTrust parses a trust.yaml. Unknown and unsupported fields are errors, which have the form
+// "trust.yaml:LINE: …". The file function returns the content of a key file from the same commit,
+// given its path in the repository.
 func ParseTrust(data []byte, file func(path string) ([]byte, error)) (*Trust, error) {
 	root, err := readYAML(data)
 	if err != nil {
@@ -42,7 +42,7 @@ func ParseTrust(data []byte, file func(path string) ([]byte, error)) (*Trust, er
 			privileges:    make(map[string][]string),
 			owners:        make(map[string]int),
 			revoked:       make(map[string]int),
-			spent:         make(map[string]bool),
+			selfRevoked:   make(map[string]bool),
 		},
 	}
 	if err := r.document(root); err != nil {
@@ -52,7 +52,7 @@ func ParseTrust(data []byte, file func(path string) ([]byte, error)) (*Trust, er
 	return r.trust, nil
 }
 
-// trustReader fills one Trust.
+// trustReader holds the state for parsing one Trust.
 type trustReader struct {
 	trust    *Trust
 	file     func(path string) ([]byte, error)
@@ -63,7 +63,8 @@ type trustReader struct {
 	rootAt   int
 }
 
-// document reads the top level: signers first, since root and rules name them.
+// document reads the top-level fields. It reads the signers before root and the rules, which refer
+// to them.
 func (r *trustReader) document(n *yaml.Node) error {
 	top, err := fields(n, trustFile, "version", "root", "signers", "rules", "revoked",
 		"allow", "history", "merges_approve", "require_target", "images", "freshness", "cluster_keys", "cluster_sections")
@@ -121,7 +122,7 @@ func (r *trustReader) signers(n *yaml.Node) error {
 		for _, key := range s.Keys {
 			t.owners[key.Fingerprint] = i
 			if key.revokesItself() {
-				t.spent[key.Fingerprint] = true
+				t.selfRevoked[key.Fingerprint] = true
 			}
 			keys = append(keys, key)
 		}
@@ -153,7 +154,7 @@ func (r *trustReader) signer(name, n *yaml.Node) error {
 			return err
 		}
 		if isDate {
-			when = when.AddDate(0, 0, 1) // the named day still counts
+			when = when.AddDate(0, 0, 1) // the date is inclusive
 		}
 		s.ValidUntil = when
 	}
@@ -167,7 +168,7 @@ func (r *trustReader) signer(name, n *yaml.Node) error {
 	return nil
 }
 
-// signerKeys reads a list of keys: each a key file's path or a key itself.
+// signerKeys reads a signer's list of keys. Each item is the path of a key file, or an inline key.
 func (r *trustReader) signerKeys(n *yaml.Node, signer string) ([]Key, error) {
 	what := "signer " + signer
 	nodes, err := items(n, what+": keys")
@@ -180,7 +181,7 @@ func (r *trustReader) signerKeys(n *yaml.Node, signer string) ([]Key, error) {
 		if err != nil {
 			return nil, err
 		}
-		parsed, err := r.material(node, value, signer)
+		parsed, err := r.keyEntry(node, value, signer)
 		if err != nil {
 			return nil, err
 		}
@@ -201,8 +202,8 @@ func (r *trustReader) signerKeys(n *yaml.Node, signer string) ([]Key, error) {
 	return keys, nil
 }
 
-// material reads the keys that one entry of a signer's list stands for.
-func (r *trustReader) material(n *yaml.Node, value, signer string) ([]Key, error) {
+// keyEntry returns the keys of one item in a signer's list.
+func (r *trustReader) keyEntry(n *yaml.Node, value, signer string) ([]Key, error) {
 	what := "signer " + signer
 	if !strings.HasPrefix(value, keysDir+"/") {
 		keys, err := ParseKeys([]byte(value))
@@ -236,7 +237,7 @@ func (r *trustReader) material(n *yaml.Node, value, signer string) ([]Key, error
 	return keys, nil
 }
 
-// keyFile reads a key file of the repository, below keys/ and nowhere else.
+// keyFile reads a key file. The path must be clean, so that it cannot escape keys/.
 func (r *trustReader) keyFile(n *yaml.Node, name string) ([]byte, error) {
 	ext := path.Ext(name)
 	if !filepath.IsLocal(name) || path.Clean(name) != name || (ext != ".asc" && ext != ".pub" && !isAllowedSigners(name)) {
@@ -256,7 +257,7 @@ func (r *trustReader) keyFile(n *yaml.Node, name string) ([]byte, error) {
 	return data, nil
 }
 
-// root reads who may change the policy.
+// root reads the root signers and their threshold.
 func (r *trustReader) root(n *yaml.Node) error {
 	f, err := fields(n, "root", "threshold", "signers")
 	if err != nil {
@@ -284,7 +285,8 @@ func (r *trustReader) root(n *yaml.Node) error {
 	return nil
 }
 
-// names reads a list of signers that must be listed. Sorted, never empty.
+// names reads a non-empty list of signer names and returns it sorted. Every name must be defined in
+// signers.
 func (r *trustReader) names(n *yaml.Node, what string) ([]string, error) {
 	names, err := texts(n, what+": signers")
 	if err != nil {
@@ -302,7 +304,7 @@ func (r *trustReader) names(n *yaml.Node, what string) ([]string, error) {
 	return names, nil
 }
 
-// rules reads the list of rules; none is a policy that deploys nothing.
+// rules reads the list of rules. Without rules, no deployment can be approved.
 func (r *trustReader) rules(n *yaml.Node) error {
 	if n == nil {
 		return nil
@@ -356,8 +358,8 @@ func (r *trustReader) rule(n *yaml.Node) error {
 	return nil
 }
 
-// revocations reads the list of revoked keys. A key may be revoked that no
-// signer has any more. Revoking a subkey revokes the whole key.
+// revocations reads the list of revoked keys. A revoked key need not belong to a signer. Revoking a
+// subkey revokes the whole key.
 func (r *trustReader) revocations(n *yaml.Node) error {
 	if n == nil {
 		return nil
@@ -425,8 +427,8 @@ func revocation(n *yaml.Node) (Revocation, error) {
 	return made, nil
 }
 
-// canonicalFingerprint returns the form that Key.Fingerprint has, or "": a
-// revocation with a typing error must not revoke nothing in silence.
+// canonicalFingerprint converts s to the format of Key.Fingerprint. It returns "" if s is invalid,
+// so that a mistyped revocation is reported and not silently ignored.
 func canonicalFingerprint(s string) string {
 	if sum, isSSH := strings.CutPrefix(s, "SHA256:"); isSSH {
 		raw, err := base64.RawStdEncoding.Strict().DecodeString(sum)
@@ -450,8 +452,8 @@ func isSignerName(name string) bool {
 		strings.Trim(name, alnum+"._-") == ""
 }
 
-// digest covers the policy and its key files: each with its name and length,
-// in the order of the names.
+// digest hashes trust.yaml and then its key files, sorted by name. Each name and each content is
+// prefixed with its length.
 func (r *trustReader) digest(data []byte) [sha256.Size]byte {
 	h := sha256.New()
 	add := func(b []byte) {

@@ -7,21 +7,19 @@ import (
 	"strings"
 )
 
-// Privilege is one kind of privilege that trust.yaml may allow to a
-// deployment. The names reach trust.yaml and error messages: never rename one.
+// Privilege is a kind of privilege that trust.yaml can grant to a deployment. The names appear in
+// trust.yaml and in error messages: never rename them.
 type Privilege struct {
-	// Name is the word in trust.yaml. One that ends in a colon is followed by
-	// a value.
+	// Name is the keyword in trust.yaml. If it ends in a colon, it takes a value.
 	Name string
-	// About says what it lets a deployment do.
+	// About describes what the privilege allows.
 	About string
 
-	check func(value string) bool // of the value behind the colon; nil: there is none
-	want  string                  // the form of the value, for errors
+	check func(value string) bool // validates the value after the colon; nil if there is no value
+	want  string                  // describes a valid value, for error messages
 }
 
-// PrivilegeTable returns every privilege that there is, the closed list that
-// `allow` is checked against. Sorted by name.
+// PrivilegeTable returns all privileges that `allow` accepts, sorted by name.
 func PrivilegeTable() []Privilege {
 	return []Privilege{
 		{"annotation:", "pass this annotation to the container runtime", isDriver, "the annotation's key, as in annotation:org.systemd.property.CollectMode"},
@@ -48,26 +46,26 @@ func PrivilegeTable() []Privilege {
 	}
 }
 
-// everyDeployment stands for all deployments in `allow`, and ownName for the name of the one
-// that asks.
+// In `allow`, everyDeployment matches all deployments, and deploymentPlaceholder expands to the
+// name of the deployment that uses the privilege.
 const (
-	everyDeployment = "*"
-	ownName         = "{deployment}"
+	everyDeployment       = "*"
+	deploymentPlaceholder = "{deployment}"
 )
 
-// Privileges returns what trust.yaml allows the deployment, sorted; nil for
-// nothing.
+// Privileges returns the privileges that trust.yaml grants to the deployment, sorted, or nil if
+// there are none.
 func (t *Trust) Privileges(deployment string) []string {
 	all := slices.Concat(t.privileges[deployment], t.privileges[everyDeployment])
 	for i := range all {
-		all[i] = strings.ReplaceAll(all[i], ownName, deployment)
+		all[i] = strings.ReplaceAll(all[i], deploymentPlaceholder, deployment)
 	}
 	slices.Sort(all)
 	return slices.Compact(all)
 }
 
-// checkPrivilege refuses a privilege that does not exist: one that is written
-// wrongly must not allow nothing in silence.
+// checkPrivilege rejects an unknown privilege or an invalid value, so that a typo is reported and
+// not silently ignored.
 func checkPrivilege(text string) error {
 	var names []string
 	for _, p := range PrivilegeTable() {
@@ -86,7 +84,7 @@ func checkPrivilege(text string) error {
 	return fmt.Errorf("privilege %q does not exist: there are %s", clip([]byte(text)), strings.Join(names, ", "))
 }
 
-// The bounds of a privilege's value in bytes.
+// Maximum lengths of privilege values, in bytes.
 const (
 	maxBindPath   = 1_024
 	maxEngineName = 255

@@ -6,10 +6,10 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
-// maxAllowed bounds the deployments in `allow` and the privileges of each.
+// maxAllowed limits the number of entries in `allow`, and the number of privileges in each.
 const maxAllowed = 1_000
 
-// settings reads the fields that hold one value.
+// settings reads the top-level options that do not refer to signers.
 func (r *trustReader) settings(top map[string]*yaml.Node) error {
 	flags := []struct {
 		name string
@@ -143,7 +143,7 @@ func (r *trustReader) eligible(made *rule) int {
 	return people
 }
 
-// freshness reads after how long without a commit there is an alert.
+// freshness reads the setting for Trust.MaxAge.
 func (r *trustReader) freshness(n *yaml.Node) error {
 	if n == nil {
 		return nil
@@ -158,7 +158,7 @@ func (r *trustReader) freshness(n *yaml.Node) error {
 	return err
 }
 
-// allow reads the privileges of the deployments; none without it.
+// allow reads the privileges of the deployments. The default is no privileges.
 func (r *trustReader) allow(n *yaml.Node) error {
 	if n == nil {
 		return nil
@@ -171,15 +171,15 @@ func (r *trustReader) allow(n *yaml.Node) error {
 		return trustError(n.Line, "allow: more than %d entries", maxAllowed)
 	}
 	for _, node := range nodes {
-		if err := r.allowed(node); err != nil {
+		if err := r.allowEntry(node); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// allowed reads one entry of allow.
-func (r *trustReader) allowed(n *yaml.Node) error {
+// allowEntry reads one entry of allow.
+func (r *trustReader) allowEntry(n *yaml.Node) error {
 	f, err := fields(n, "allow", "deployment", "privileges")
 	if err != nil {
 		return err

@@ -14,8 +14,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// trustFiles is the file function over a folder of key files in memory: the
-// public keys of the test repository's people.
+// trustFiles returns a file function for ParseTrust that serves the public keys of the test
+// signers.
 func trustFiles(r *testRepo) func(string) ([]byte, error) {
 	return func(path string) ([]byte, error) {
 		switch name := strings.TrimSuffix(strings.TrimPrefix(path, "keys/"), ".pub"); name {
@@ -67,8 +67,8 @@ func TestParseTrust(t *testing.T) {
 	}
 }
 
-// TestTrustWhole reads the settings, thresholds and privileges of a policy.
-func TestTrustWhole(t *testing.T) {
+// TestTrustSettings parses the settings, thresholds and privileges of a policy.
+func TestTrustSettings(t *testing.T) {
 	r := newTestRepo(t)
 	trust, err := ParseTrust(readTrustFile(t, "valid/whole.yaml"), trustFiles(r))
 	if err != nil {
@@ -103,7 +103,7 @@ func TestTrustWhole(t *testing.T) {
 	}
 }
 
-// TestApprovers asks who may approve which path.
+// TestApprovers checks who may approve which path.
 func TestApprovers(t *testing.T) {
 	trust, err := ParseTrust(readTrustFile(t, "valid/full.yaml"), trustFiles(newTestRepo(t)))
 	if err != nil {
@@ -164,7 +164,7 @@ func TestTrustAccepts(t *testing.T) {
 	}
 }
 
-// TestTrustBounds are policies too large to write down.
+// TestTrustBounds checks the size limits with generated policies.
 func TestTrustBounds(t *testing.T) {
 	r := newTestRepo(t)
 	head := fmt.Sprintf("version: 1\nroot: {signers: [alice]}\nsigners:\n  alice: {keys: [%q]}\n", r.public("alice"))
@@ -200,7 +200,7 @@ func manyLines(n int, line func(i int) string) string {
 	return b.String()
 }
 
-// TestTrustDigest changes with every byte of the policy and of its key files.
+// TestTrustDigest checks that the digest covers the policy and its key files.
 func TestTrustDigest(t *testing.T) {
 	r := newTestRepo(t)
 	text := r.trustText(1)
@@ -220,8 +220,8 @@ func TestTrustDigest(t *testing.T) {
 	}
 }
 
-// TestTrustFileErrors keeps missing evidence apart from a file that is not
-// there.
+// TestTrustFileErrors checks that errors from the file function are wrapped, so that callers can
+// distinguish a missing object from a missing file.
 func TestTrustFileErrors(t *testing.T) {
 	r := newTestRepo(t)
 	for _, sentinel := range []error{ErrNotFound, ErrTampered, fs.ErrNotExist} {
@@ -232,8 +232,8 @@ func TestTrustFileErrors(t *testing.T) {
 	}
 }
 
-// TestTrustBadKeyFile names the file and the line in it, and quotes nothing of
-// the other lines: a reader of status is no reader of the repository.
+// TestTrustBadKeyFile checks that errors name the file and line without quoting other lines. Users
+// who can read the status may not have access to the repository.
 func TestTrustBadKeyFile(t *testing.T) {
 	r := newTestRepo(t)
 	for name, c := range map[string]struct{ keys, content, want string }{
@@ -279,9 +279,9 @@ func TestTrustRevokedSubkey(t *testing.T) {
 	}
 }
 
-// TestTrustSpentKey: who revokes a key in its own block takes back what it
-// approved and what waits still, and is not asked for more.
-func TestTrustSpentKey(t *testing.T) {
+// TestTrustSelfRevokedKey checks that a key revoked by its own key block loses its approvals, and
+// that its owner is no longer eligible.
+func TestTrustSelfRevokedKey(t *testing.T) {
 	for name, stands := range map[string]bool{"openpgp-ed25519": true, "openpgp-revoked": false} {
 		keys, err := ParseKeys(readFixture(t, "keys/"+name+".asc"))
 		if err != nil {
@@ -293,7 +293,7 @@ func TestTrustSpentKey(t *testing.T) {
 			t.Fatal(err)
 		}
 		given := []Approval{{Signer: "alice", Key: keys[0].Fingerprint}}
-		if counts := len(trust.counting("deployments/shop/compose.yaml", given)) == 1; counts != stands {
+		if counts := len(trust.validApprovals("deployments/shop/compose.yaml", given)) == 1; counts != stands {
 			t.Errorf("%s: what it approved counts: %v", name, counts)
 		}
 		if asked := len(trust.approvers("deployments/shop/compose.yaml", fixtureNow)) == 1; asked != stands {
@@ -302,7 +302,7 @@ func TestTrustSpentKey(t *testing.T) {
 	}
 }
 
-// TestPrivilegesOfAll allows something to all deployments, each under its own name.
+// TestPrivilegesOfAll grants privileges to all deployments, using the {deployment} placeholder.
 func TestPrivilegesOfAll(t *testing.T) {
 	text := strings.Replace(string(readTrustFile(t, "valid/whole.yaml")), "allow:\n",
 		"allow:\n  - {deployment: \"*\", privileges: [\"bind:/srv/{deployment}\", privileged]}\n", 1)
@@ -340,8 +340,8 @@ func trustFileNames(t testing.TB, folder string) []string {
 	return paths
 }
 
-// FuzzParseTrust parses anything without a panic, twice the same, and never
-// accepts what has no root.
+// FuzzParseTrust checks that parsing is deterministic, and that every accepted policy has valid
+// root signers.
 func FuzzParseTrust(f *testing.F) {
 	for _, folder := range []string{"valid", "refused"} {
 		for _, name := range trustFileNames(f, folder) {

@@ -15,23 +15,23 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
-// The bounds of a trust.yaml, far above what people write.
+// Limits of a trust.yaml, far above normal use.
 const (
 	maxTrustSize  = 256 << 10
 	maxTrustDepth = 8
 	maxTrustNodes = 20_000
 )
 
-// yamlLine finds the line in an error of the YAML library.
+// yamlLine extracts the line number and the message from an error of the YAML library.
 var yamlLine = regexp.MustCompile(`^yaml: (?:line (\d+): )?(.*)`)
 
-// trustError is an error at a line of trust.yaml.
+// trustError returns an error for a line of trust.yaml.
 func trustError(line int, format string, args ...any) error {
 	return fmt.Errorf("%s:%d: %w", trustFile, line, fmt.Errorf(format, args...))
 }
 
-// readYAML parses trust.yaml into nodes: one document, a mapping, without
-// anchors, aliases and tags, so that every value stands where it is read.
+// readYAML parses trust.yaml into nodes. It accepts a single document without anchors, aliases or
+// tags, so that every value is written out where it is used.
 func readYAML(data []byte) (*yaml.Node, error) {
 	if len(data) > maxTrustSize {
 		return nil, trustError(1, "file of %d bytes: more than %d", len(data), maxTrustSize)
@@ -60,18 +60,18 @@ func readYAML(data []byte) (*yaml.Node, error) {
 	return root, checkNodes(root)
 }
 
-// syntaxError moves the line of the YAML library's error to where editors look.
+// syntaxError converts an error of the YAML library to the FILE:LINE format.
 func syntaxError(err error) error {
 	match := yamlLine.FindStringSubmatch(err.Error())
 	if match == nil {
 		return trustError(1, "%w", err)
 	}
-	line, _ := strconv.Atoi(match[1]) // no line: the library knows none
+	line, _ := strconv.Atoi(match[1]) // 0 if the error has no line number
 	return trustError(max(line, 1), "%s", match[2])
 }
 
-// checkNodes refuses what the closed schema has no use for. It walks without
-// recursion: the depth is the writer's choice.
+// checkNodes rejects anchors, aliases, tags, and documents that are too large or too deep. It does
+// not recurse, because the depth is untrusted.
 func checkNodes(root *yaml.Node) error {
 	type item struct {
 		node  *yaml.Node
@@ -100,8 +100,7 @@ func checkNodes(root *yaml.Node) error {
 	return nil
 }
 
-// fields returns the values of a mapping by key. Keys outside known and keys
-// that stand twice are refused.
+// fields returns the values of a mapping by key. Unknown and duplicate keys are errors.
 func fields(n *yaml.Node, what string, known ...string) (map[string]*yaml.Node, error) {
 	found := make(map[string]*yaml.Node)
 	err := eachField(n, what, func(key, value *yaml.Node) error {
@@ -172,7 +171,7 @@ func texts(n *yaml.Node, what string) ([]string, error) {
 	return values, nil
 }
 
-// number returns a count in plain decimal digits, from 1.
+// number returns a positive integer, which must be written in plain decimal digits.
 func number(n *yaml.Node, what string) (int, error) {
 	value, err := strconv.ParseInt(n.Value, 10, 32)
 	if n.Kind != yaml.ScalarNode || n.Tag != "!!int" || err != nil || value < 1 || n.Value[0] == '+' || n.Value[0] == '0' {
@@ -181,7 +180,7 @@ func number(n *yaml.Node, what string) (int, error) {
 	return int(value), nil
 }
 
-// flag returns a truth value.
+// flag returns a boolean.
 func flag(n *yaml.Node, what string) (bool, error) {
 	if n.Kind != yaml.ScalarNode || n.Tag != "!!bool" || (n.Value != "true" && n.Value != "false") {
 		return false, trustError(n.Line, "%s: want true or false, got %s", what, kindName(n))
@@ -189,7 +188,7 @@ func flag(n *yaml.Node, what string) (bool, error) {
 	return n.Value == "true", nil
 }
 
-// choice returns one of some words; the first is the default.
+// choice returns a string that must be one of words.
 func choice(n *yaml.Node, what string, words ...string) (string, error) {
 	value, err := text(n, what)
 	if err != nil {
@@ -201,7 +200,7 @@ func choice(n *yaml.Node, what string, words ...string) (string, error) {
 	return value, nil
 }
 
-// duration returns a positive time span.
+// duration returns a positive duration.
 func duration(n *yaml.Node, what string) (time.Duration, error) {
 	value, err := time.ParseDuration(n.Value)
 	if n.Kind != yaml.ScalarNode || n.Tag != "!!str" || err != nil || value <= 0 {
@@ -210,8 +209,7 @@ func duration(n *yaml.Node, what string) (time.Duration, error) {
 	return value, nil
 }
 
-// instant returns a time: RFC 3339, or a date, which stands for its first
-// instant in UTC and is reported as such.
+// instant returns an RFC 3339 time or a date. For a date, it returns midnight UTC and sets isDate.
 func instant(n *yaml.Node, what string) (when time.Time, isDate bool, err error) {
 	if n.Kind == yaml.ScalarNode && (n.Tag == "!!timestamp" || n.Tag == "!!str") {
 		if when, err := time.Parse(time.DateOnly, n.Value); err == nil {
@@ -225,7 +223,7 @@ func instant(n *yaml.Node, what string) (when time.Time, isDate bool, err error)
 		"%s: want a date (2027-12-31) or a time (2027-12-31T18:00:00Z), got %s", what, kindName(n))
 }
 
-// kindName describes a value in an error.
+// kindName describes a value for an error message.
 func kindName(n *yaml.Node) string {
 	switch {
 	case n.Kind == yaml.MappingNode:

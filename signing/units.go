@@ -12,7 +12,8 @@ import (
 	"unicode/utf8"
 )
 
-// area says which rules decide about a path.
+// area is the part of the repository that a path belongs to. It determines which approval rules
+// apply.
 type area uint8
 
 const (
@@ -21,15 +22,15 @@ const (
 	areaTrust                   // trust.yaml and keys/
 )
 
-// emptyTree is the id of git's empty tree. It stands for a removed unit where
-// the zero hash means something else.
+// emptyTree is the id of git's empty tree. It represents a removed unit in Approval.Tree, where the
+// zero hash has another meaning.
 var emptyTree = Hash{
 	0x4b, 0x82, 0x5d, 0xc6, 0x42, 0xcb, 0x6e, 0xb9, 0xa0, 0x60,
 	0xe5, 0x4b, 0xf8, 0xd6, 0x92, 0x88, 0xfb, 0xee, 0x49, 0x04,
 }
 
-// areaOf returns the area and the unit of a path on the surface. What stands
-// directly below deployments/ belongs to no unit: entryOf names it.
+// areaOf returns the area and the unit of a path within the surface. A direct entry of deployments/
+// belongs to no unit; see affectedUnit.
 func areaOf(path string) (area, string) {
 	top, below, nested := strings.Cut(path, "/")
 	switch top {
@@ -44,9 +45,9 @@ func areaOf(path string) (area, string) {
 	return areaDeploy, ""
 }
 
-// entryOf returns the unit that a path below deployments/ may decide about: its
-// folder, or what stands in the place of one.
-func entryOf(path string) string {
+// affectedUnit returns the unit that a change to the path can affect. Unlike areaOf, it also maps a
+// direct entry of deployments/ to the unit of that name.
+func affectedUnit(path string) string {
 	if below, found := strings.CutPrefix(path, deployDir+"/"); found {
 		name, _, _ := strings.Cut(below, "/")
 		return unitOf(name)
@@ -55,8 +56,8 @@ func entryOf(path string) string {
 	return unit
 }
 
-// unitOf names the unit of an entry of deployments/. A folder with a name that means
-// something else where units are named goes by its path.
+// unitOf returns the unit name for an entry of deployments/. An entry with a reserved name, such as
+// "cluster", is identified by its full path.
 func unitOf(entry string) string {
 	switch entry {
 	case allUnits, TrustUnit, ClusterUnit, ReanchorUnit:
@@ -68,9 +69,8 @@ func unitOf(entry string) string {
 // folderOf is the inverse of unitOf.
 func folderOf(unit string) string { return strings.TrimPrefix(unit, deployDir+"/") }
 
-// plainName is the name of an entry as it stands in paths: one that is no
-// readable text is quoted, because paths travel in JSON, logs and terminals. No two
-// names become the same one.
+// plainName returns the name of a tree entry as it appears in paths. Unprintable names are quoted,
+// because paths end up in JSON, logs and terminals. Distinct names give distinct results.
 func plainName(name string) string {
 	if strings.HasPrefix(name, `"`) || !utf8.ValidString(name) || strings.ContainsFunc(name, unicode.IsControl) {
 		return strconv.Quote(name)
@@ -81,8 +81,9 @@ func plainName(name string) string {
 // isFile reports whether the mode is that of a plain file.
 func isFile(mode uint32) bool { return mode == ModeFile || mode == ModeExecutable }
 
-// checkTrustFile refuses below keys/ what is no plain file, whether trust.yaml
-// names it or not: a claim's digest covers all of it.
+// checkTrustFile refuses a change to trust.yaml or keys/ unless it is a deletion, or a regular file
+// with a printable name. This also applies to files that trust.yaml does not reference, because a
+// claim's digest covers all of keys/.
 func checkTrustFile(c change) error {
 	switch {
 	case c.now.id.IsZero():
@@ -95,7 +96,7 @@ func checkTrustFile(c change) error {
 	return nil
 }
 
-// showPath quotes a path that holds more than plain text.
+// showPath quotes a path if it contains characters that need escaping.
 func showPath(path string) string {
 	if quoted := strconv.Quote(path); quoted != `"`+path+`"` {
 		return quoted
@@ -103,8 +104,8 @@ func showPath(path string) string {
 	return path
 }
 
-// deploymentNameProblem says why a folder cannot be a deployment's name; ""
-// when it can.
+// deploymentNameProblem returns the reason why name is not a valid deployment name, or "" if it is
+// valid.
 func deploymentNameProblem(name string) string {
 	const letters = lowerLetters + digits
 	if name == "" || len(name) > 63 || strings.IndexByte(letters, name[0]) < 0 || strings.Trim(name, letters+"-") != "" {
@@ -120,17 +121,17 @@ func deploymentNameProblem(name string) string {
 	return ""
 }
 
-// vouch says who signed one content of one path.
+// vouch lists the signers who approve one version of a path.
 type vouch struct {
 	content version
 	signers []Approval
 }
 
-// vouches holds, by path, who signed which content of it. More than one
-// content of a path can be on its way to the branch.
+// vouches holds the vouches for each path. A path can have several, because side branches can hold
+// different versions of it.
 type vouches map[string][]vouch
 
-// add merges the vouches of one path.
+// add merges more into the vouches for a path.
 func (v vouches) add(path string, more []vouch) {
 	for _, m := range more {
 		at := slices.IndexFunc(v[path], func(have vouch) bool { return have.content == m.content })
@@ -142,7 +143,7 @@ func (v vouches) add(path string, more []vouch) {
 	}
 }
 
-// of returns who signed this content of the path.
+// of returns the signers who approve this version of the path.
 func (v vouches) of(path string, content version) []Approval {
 	for _, have := range v[path] {
 		if have.content == content {
@@ -152,7 +153,7 @@ func (v vouches) of(path string, content version) []Approval {
 	return nil
 }
 
-// clone copies deeply enough for add and for replacing.
+// clone returns a copy that can be modified without affecting v.
 func (v vouches) clone() vouches {
 	c := make(vouches, len(v))
 	for path, list := range v {
@@ -164,23 +165,24 @@ func (v vouches) clone() vouches {
 	return c
 }
 
-// unitState is a Unit at work. Its values are never changed in place.
+// unitState is the working form of a Unit. Its slices and maps are shared between copies, and must
+// not be modified in place.
 type unitState struct {
 	revision Hash
 	tree     Hash
 	at       time.Time
 	signers  []Approval
 	grounds  []Ground
-	vouched  map[string]vouch // by path, for each that differs from the approved content
-	since    Hash             // the chain's commit that brought the content that waits
-	waits    Hash             // that content, zero for a removed unit
-	blocked  *Blocked         // why nothing of it can be approved; nil mostly
+	vouched  map[string]vouch // for each path that differs from the approved content
+	since    Hash             // the mainline commit that introduced the pending content
+	waits    Hash             // the pending content; zero if the unit is being removed
+	blocked  *Blocked         // why the unit cannot be approved, or nil
 
 	reapprovals []Approval // collected so far for an incomplete reapproval
 }
 
-// unitsOf reads the units of a position.
-func unitsOf(p Position) map[string]unitState {
+// unitStates converts the units of a position to their working form.
+func unitStates(p Position) map[string]unitState {
 	units := make(map[string]unitState, len(p.Units))
 	for name, u := range p.Units {
 		s := unitState{
@@ -198,8 +200,8 @@ func unitsOf(p Position) map[string]unitState {
 	return units
 }
 
-// unitsFrom is the inverse of unitsOf; nil for none.
-func unitsFrom(units map[string]unitState) map[string]Unit {
+// exportUnits is the inverse of unitStates. It returns nil if there are no units.
+func exportUnits(units map[string]unitState) map[string]Unit {
 	if len(units) == 0 {
 		return nil
 	}
@@ -220,7 +222,7 @@ func unitsFrom(units map[string]unitState) map[string]Unit {
 	return made
 }
 
-// compareApprovals orders approvals for people; the commit only breaks ties.
+// compareApprovals orders approvals by signer, key, tree and commit.
 func compareApprovals(a, b Approval) int {
 	return cmp.Or(
 		cmp.Compare(a.Signer, b.Signer),
@@ -229,14 +231,14 @@ func compareApprovals(a, b Approval) int {
 		bytes.Compare(a.Commit[:], b.Commit[:]))
 }
 
-// distinct sorts approvals and drops repeated ones.
+// distinct returns the approvals sorted and without duplicates.
 func distinct(approvals []Approval) []Approval {
 	sorted := slices.Clone(approvals)
 	slices.SortFunc(sorted, compareApprovals)
 	return slices.Compact(sorted)
 }
 
-// oneOfEach sorts approvals and keeps one of each signer, key and tree.
+// oneOfEach sorts approvals and keeps one for each combination of signer, key and tree.
 func oneOfEach(approvals []Approval) []Approval {
 	return slices.CompactFunc(distinct(approvals), func(a, b Approval) bool {
 		return a.Signer == b.Signer && a.Key == b.Key && a.Tree == b.Tree

@@ -5,9 +5,8 @@ import (
 	"slices"
 )
 
-// inherit returns who vouches for what at a commit before its own changes: the
-// vouches of its parents within the step. What lies outside the step adds
-// nothing but, at the chain's commit, the waiting units of the position.
+// inherit returns the vouches that a commit inherits from its parents within the step. Vouches from
+// earlier steps are not included; differences takes them from the position.
 func (s *step) inherit(c *Commit) vouches {
 	var held vouches
 	for _, parent := range distinctParents(c.Parents) {
@@ -18,7 +17,7 @@ func (s *step) inherit(c *Commit) vouches {
 		s.children[parent]--
 		last := s.children[parent] == 0
 		if last {
-			s.held -= len(from)
+			s.vouchedPaths -= len(from)
 		}
 		switch {
 		case held == nil && last:
@@ -40,7 +39,7 @@ func (s *step) inherit(c *Commit) vouches {
 	return held
 }
 
-// distinctParents drops parents that stand twice.
+// distinctParents returns the parents without duplicates.
 func distinctParents(parents []Hash) []Hash {
 	var once []Hash
 	for _, parent := range parents {
@@ -51,11 +50,11 @@ func distinctParents(parents []Hash) []Hash {
 	return once
 }
 
-// vouchForAll makes the signer of the anchor's first descendant vouch for
-// every path in its tree, the trust files excepted, which are pinned. Where
-// require_target is set, it takes the same as for a change of each.
+// vouchForAll makes a signer vouch for every path in the step's tree, except the trust files, which
+// the anchor pins. It is used after an anchor or a reanchor. If require_target is set, every path
+// needs a target, as if it had changed.
 func (s *step) vouchForAll(held vouches, who Approval) error {
-	all, err := s.judge.history.changes([]surface{s.surface, {}}, same)
+	all, err := s.verifier.history.changes([]surface{s.surface, {}}, same)
 	if err != nil {
 		return err
 	}
@@ -64,28 +63,28 @@ func (s *step) vouchForAll(held vouches, who Approval) error {
 			continue
 		}
 		held.add(change.path, []vouch{{content: change.now, signers: []Approval{who}}})
-		if s.judge.trust.RequireTarget {
-			s.untargeted = append(s.untargeted, newChange{commit: s.commit.ID, change: change})
+		if s.verifier.trust.RequireTarget {
+			s.untargeted = append(s.untargeted, commitChange{commit: s.commit.ID, change: change})
 		}
 	}
 	return nil
 }
 
-// settle evaluates the units at the chain's commit and moves the position there. It uses the policy
-// in force after the commit, so a trust change takes effect without a further commit.
-func (s *step) settle() error {
-	j, trust := s.judge, s.trustAfter()
-	if err := j.addSectionGrounds(trust); err != nil {
+// evaluateUnits evaluates the units at the mainline commit and moves the position there. It uses
+// the policy in force after the commit, so a trust change takes effect without a further commit.
+func (s *step) evaluateUnits() error {
+	rv, trust := s.verifier, s.trustAfter()
+	if err := rv.addSectionGrounds(trust); err != nil {
 		return err
 	}
-	names, err := s.touched()
+	names, err := s.affectedUnits()
 	if err != nil {
 		return err
 	}
 	results := make(map[string]unitState, len(names))
 	var approved []string
 	for _, name := range names {
-		state, moved, err := s.judgeUnit(name, trust)
+		state, moved, err := s.evaluateUnit(name, trust)
 		if err != nil {
 			return err
 		}
@@ -94,89 +93,89 @@ func (s *step) settle() error {
 			approved = append(approved, name)
 		}
 	}
-	if j.opts.Guards(trust) {
+	if rv.opts.Guards(trust) {
 		reapproved, err := s.reapproveUnits(trust, results)
 		if err != nil {
 			return err
 		}
 		for _, name := range reapproved {
-			j.reapproved[name] = true
+			rv.reapproved[name] = true
 		}
 	}
 	s.apply(trust, results, approved)
 	return nil
 }
 
-// trustAfter is the policy in force behind the step.
+// trustAfter returns the policy in force after the step.
 func (s *step) trustAfter() *Trust {
 	if s.trust != nil {
 		return s.trust
 	}
-	return s.judge.trust
+	return s.verifier.trust
 }
 
-// revisit applies tags that were pushed after the accepted commit, to waiting units and as
+// revisit applies tags that were pushed after the commit was accepted, to pending units and as
 // reapprovals.
-func (j *judge) revisit() error {
-	waiting := slices.ContainsFunc(slices.Collect(maps.Values(j.units)), func(u unitState) bool { return len(u.vouched) > 0 })
-	if j.anchor || !waiting && !j.opts.Guards(j.trust) || len(j.tags.ids) == 0 {
+func (rv *rangeVerifier) revisit() error {
+	waiting := slices.ContainsFunc(slices.Collect(maps.Values(rv.units)), func(u unitState) bool { return len(u.vouched) > 0 })
+	if rv.anchor || !waiting && !rv.opts.Guards(rv.trust) || len(rv.tags.ids) == 0 {
 		return nil
 	}
-	c, err := j.history.commit(j.commit)
+	c, err := rv.history.commit(rv.commit)
 	if err != nil {
 		return err
 	}
-	s := &step{judge: j, commit: c, surface: j.surface, vouches: make(map[Hash]vouches), revisit: true}
-	return s.settle()
+	s := &step{verifier: rv, commit: c, surface: rv.surface, vouches: make(map[Hash]vouches), revisit: true}
+	return s.evaluateUnits()
 }
 
-// apply moves the position. Nothing can fail any more.
+// apply stores the step's results and moves the position. It cannot fail.
 func (s *step) apply(trust *Trust, results map[string]unitState, approved []string) {
-	j := s.judge
+	rv := s.verifier
 	for _, name := range approved {
-		if before := j.units[name]; j.approved[name] {
-			if j.passed == nil {
-				j.passed = make(map[string][]Passed)
+		if before := rv.units[name]; rv.approved[name] {
+			if rv.passed == nil {
+				rv.passed = make(map[string][]Passed)
 			}
-			j.passed[name] = append(slices.Clip(j.passed[name]), Passed{before.revision, before.tree})
+			rv.passed[name] = append(slices.Clip(rv.passed[name]), Passed{before.revision, before.tree})
 		}
 	}
 	for name, state := range results {
 		if state.tree.IsZero() && len(state.vouched) == 0 && state.blocked == nil {
-			delete(j.units, name)
+			delete(rv.units, name)
 		} else {
-			j.units[name] = state
+			rv.units[name] = state
 		}
 	}
 	for _, name := range approved {
-		j.approved[name] = true
+		rv.approved[name] = true
 	}
-	if trust != j.trust {
-		j.trust = trust
-		j.signatures.forget()
+	if trust != rv.trust {
+		rv.trust = trust
+		rv.signatures.reset()
 	}
 	for _, id := range s.counted {
-		j.counted[id] = true
+		rv.counted[id] = true
 	}
-	j.commits = append(j.commits, s.commits...)
-	j.commit, j.surface, j.anchor = s.commit.ID, s.surface, false
+	rv.commits = append(rv.commits, s.commits...)
+	rv.commit, rv.surface, rv.anchor = s.commit.ID, s.surface, false
 }
 
-// touched names the units that the step may have changed, sorted: their
-// content, who vouches for it, or the rules for what waits.
-func (s *step) touched() ([]string, error) {
-	j := s.judge
+// affectedUnits returns the units whose content, approvals or rules the step may have changed,
+// sorted.
+func (s *step) affectedUnits() ([]string, error) {
+	rv := s.verifier
 	names := make(map[string]bool)
 	for path := range s.vouches[s.commit.ID] {
-		if unit := entryOf(path); unit != "" {
+		if unit := affectedUnit(path); unit != "" {
 			names[unit] = true
 		}
 	}
-	for name, state := range j.units {
-		again := j.anchor || state.blocked != nil // everything counts as changed
+	for name, state := range rv.units {
+		again := rv.anchor || state.blocked != nil // always re-evaluate these
 		if len(state.vouched) > 0 && !again {
 			var err error
-			if again, err = s.offered(name); err != nil {
+			if again, err = s.mayApprovePending(name); err != nil {
 				return nil, err
 			}
 		}
@@ -184,32 +183,31 @@ func (s *step) touched() ([]string, error) {
 			names[name] = true
 		}
 	}
-	if j.surface[surfaceCluster] != s.surface[surfaceCluster] {
+	if rv.surface[surfaceCluster] != s.surface[surfaceCluster] {
 		names[ClusterUnit] = true
 	}
 	if len(s.commit.Parents) > 1 && !s.revisit {
-		if err := j.history.differingFolders(j.surface, s.surface, names); err != nil {
+		if err := rv.history.differingFolders(rv.surface, s.surface, names); err != nil {
 			return nil, err
 		}
 	}
 	return slices.Sorted(maps.Keys(names)), nil
 }
 
-// offered reports whether the step brings something that could approve a unit
-// that waits: another policy, or an approval. Approvals of commits that came
-// before were looked at when these came.
-func (s *step) offered(unit string) (bool, error) {
+// mayApprovePending reports whether the step brings a new policy or an approval that could approve
+// a pending unit. Approvals of earlier commits were already considered in their own steps.
+func (s *step) mayApprovePending(unit string) (bool, error) {
 	if s.trust != nil || s.revisit ||
-		slices.ContainsFunc(s.claims, func(c claim) bool { return inScope(c.unit, unit) }) ||
+		slices.ContainsFunc(s.trailers, func(c trailerApproval) bool { return inScope(c.unit, unit) }) ||
 		slices.ContainsFunc(s.mergeTags, func(o *tagOffer) bool { return inScope(o.scope, unit) }) {
 		return true, nil
 	}
-	return s.judge.tags.nameAny(s.judge.history, unit, s.members)
+	return s.verifier.tags.anyPointsTo(s.verifier.history, unit, s.members)
 }
 
-// differingFolders adds the units whose folders below deployments/, or what stands
-// in their place, differ. Of a merge, content can come from accepted commits too,
-// for which nobody of the step vouches.
+// differingFolders adds to names the units whose entries in deployments/ differ. This is needed for
+// merges, which can take content from already accepted commits. No member of the step vouches for
+// such content.
 func (h *history) differingFolders(before, after surface, names map[string]bool) error {
 	lists := make([][]TreeEntry, 2)
 	for i, s := range []surface{before, after} {
@@ -219,9 +217,9 @@ func (h *history) differingFolders(before, after surface, names map[string]bool)
 		}
 	}
 	c := comparison{read: h.tree, settled: same}
-	pairs, err := c.merge(place{path: deployDir, tree: true}, lists)
+	pairs, err := c.merge(pathVersions{path: deployDir, tree: true}, lists)
 	for _, pair := range pairs {
-		names[entryOf(pair.path)] = true
+		names[affectedUnit(pair.path)] = true
 	}
 	return err
 }
@@ -234,8 +232,8 @@ func (h *history) folders(s surface) ([]TreeEntry, error) {
 	return h.tree(s[surfaceDeploy].id)
 }
 
-// unitVersion returns what a surface holds of a unit: a folder's tree or
-// cluster.yaml, or what stands in its place; zero when it is absent.
+// unitVersion returns the version of a unit's folder, or of cluster.yaml. The entry may have the
+// wrong type, such as a symlink. The result is zero if there is no entry.
 func (h *history) unitVersion(s surface, unit string) (version, error) {
 	if unit == ClusterUnit {
 		return s[surfaceCluster], nil
@@ -252,8 +250,8 @@ func (h *history) unitVersion(s surface, unit string) (version, error) {
 	return version{}, nil
 }
 
-// deployable is a version of a unit as far as it can be approved: what stands in the
-// place of a folder, or of cluster.yaml, counts as nothing.
+// deployable returns v if it has the right type for the unit: a regular file for cluster.yaml, and
+// a tree for a deployment. Otherwise it returns zero.
 func (v version) deployable(unit string) version {
 	if unit == ClusterUnit && isFile(v.mode) || unit != ClusterUnit && v.mode == ModeTree {
 		return v

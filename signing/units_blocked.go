@@ -5,17 +5,17 @@ import (
 	"slices"
 )
 
-// faults finds what keeps units from being approved whoever signs them: names that no
-// deployment can have, links in the place of folders, and folders that went under
-// another such name. Before and after are what a change makes of a tree.
-type faults struct {
+// faultFinder finds problems that block a unit regardless of signatures: an invalid deployment
+// name, an entry of the wrong type such as a symlink, or a folder that was renamed to an invalid
+// name. It compares the trees before and after a change.
+type faultFinder struct {
 	history       *history
 	before, after surface
 }
 
-// of says what is wrong with a unit; nil when nothing is. Approved says whether
-// something of the unit is, and was what was wrong before.
-func (f faults) of(unit string, approved bool, was *Blocked) (*Blocked, error) {
+// of returns the problem that blocks a unit, or nil. Approved is whether the unit has approved
+// content, and was is its previous problem.
+func (f faultFinder) of(unit string, approved bool, was *Blocked) (*Blocked, error) {
 	if unit == ClusterUnit {
 		if mode := f.after[surfaceCluster].mode; mode != 0 && !isFile(mode) {
 			return &Blocked{Reason: "cluster.yaml is " + kindOf(mode) + ", it must be a file: put the file back"}, nil
@@ -49,10 +49,10 @@ func (f faults) of(unit string, approved bool, was *Blocked) (*Blocked, error) {
 		"%[1]s runs on until that is renamed or removed", unit, by)}, nil
 }
 
-// successor names the entry that a missing folder most likely became: one that came
-// with the change that took the folder away, and cannot be deployed. While it is there
-// the folder counts as renamed by mistake.
-func (f faults) successor(was *Blocked) (string, error) {
+// successor returns the entry to which a missing folder was probably renamed: an undeployable entry
+// that appeared in the change that removed the folder. While that entry exists, the removal is
+// treated as a mistaken rename. The result is "" if there is no such entry.
+func (f faultFinder) successor(was *Blocked) (string, error) {
 	after, err := f.faulty(f.after)
 	if err != nil || len(after) == 0 {
 		return "", err
@@ -73,7 +73,7 @@ func (f faults) successor(was *Blocked) (string, error) {
 }
 
 // faulty lists the entries of deployments/ that cannot be deployed, in git's order.
-func (f faults) faulty(s surface) ([]string, error) {
+func (f faultFinder) faulty(s surface) ([]string, error) {
 	entries, err := f.history.folders(s)
 	if err != nil {
 		return nil, err
@@ -88,8 +88,8 @@ func (f faults) faulty(s surface) ([]string, error) {
 	return names, nil
 }
 
-// entryProblem says why an entry of deployments/ cannot be deployed; "" when it can,
-// and for a plain file, which means nothing there unless it took a folder's place.
+// entryProblem returns the reason why an entry of deployments/ cannot be deployed, or "" if there
+// is no problem. A regular file is ignored, unless it replaces an approved deployment.
 func entryProblem(unit string, mode uint32, approved bool) string {
 	name := folderOf(unit)
 	path := deployDir + "/" + name
@@ -108,7 +108,7 @@ func entryProblem(unit string, mode uint32, approved bool) string {
 	return ""
 }
 
-// kindOf names what a mode stands for.
+// kindOf describes a git mode for messages.
 func kindOf(mode uint32) string {
 	switch mode {
 	case ModeTree:
@@ -121,18 +121,19 @@ func kindOf(mode uint32) string {
 	return "a file"
 }
 
-// block finds what keeps a unit as it is at the step.
-func (s *step) block(name string, state unitState) (*Blocked, error) {
-	find := faults{history: s.judge.history, before: s.judge.surface, after: s.surface}
-	if s.judge.anchor {
+// findFault returns the problem that blocks a unit at this step, or nil.
+func (s *step) findFault(name string, state unitState) (*Blocked, error) {
+	find := faultFinder{history: s.verifier.history, before: s.verifier.surface, after: s.surface}
+	if s.verifier.anchor {
 		find.before = surface{}
 	}
 	blocked, err := find.of(name, !state.tree.IsZero(), state.blocked)
-	return s.since(state, blocked), err
+	return s.dateFault(state, blocked), err
 }
 
-// since dates a fault: one that was there before is as old as it was.
-func (s *step) since(state unitState, blocked *Blocked) *Blocked {
+// dateFault sets Blocked.Since to the step's commit, or keeps the earlier value if the unit already
+// had the same problem.
+func (s *step) dateFault(state unitState, blocked *Blocked) *Blocked {
 	if blocked == nil {
 		return nil
 	}

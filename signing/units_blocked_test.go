@@ -10,7 +10,7 @@ import (
 	"pgregory.net/rapid"
 )
 
-// graft stores a tree with one entry put at a path, whose folders are there.
+// graft stores a copy of the tree with the entry put at path. The parent folders must exist.
 func (r *testRepo) graft(tree Hash, path string, put TreeEntry) Hash {
 	r.tb.Helper()
 	entries, err := ReadTree(r, tree)
@@ -28,8 +28,8 @@ func (r *testRepo) graft(tree Hash, path string, put TreeEntry) Hash {
 	return r.put(TreeObject, encodeTree(entries))
 }
 
-// bomb is a tree that names itself ten times a level: ten million files in seven
-// objects.
+// bomb returns a git bomb: seven levels of trees with ten entries each, which expand to ten million
+// files.
 func (r *testRepo) bomb() Hash {
 	id, mode := r.put(BlobObject, []byte("x")), ModeFile
 	for range 7 {
@@ -42,7 +42,7 @@ func (r *testRepo) bomb() Hash {
 	return id
 }
 
-// wide is a folder with compose.yaml beside more files than are compared.
+// wide returns a folder with compose.yaml and more than maxUnitPaths other files.
 func (r *testRepo) wide(compose string) Hash {
 	blob := r.put(BlobObject, []byte("x"))
 	var modules []TreeEntry
@@ -63,7 +63,7 @@ func (r *testRepo) deep() Hash {
 	return id
 }
 
-// folder grafts a tree at deployments/shop.
+// folder returns a function that commits the given tree as deployments/shop.
 func folder(make func(r *testRepo) Hash) func(r *testRepo, at Hash) Hash {
 	return func(r *testRepo, at Hash) Hash {
 		c, err := ReadCommit(r, at)
@@ -78,9 +78,9 @@ func edited(change edits) func(r *testRepo, at Hash) Hash {
 	return func(r *testRepo, at Hash) Hash { return r.commit("bob", "Bad", change, at) }
 }
 
-// TestOneFolderStopsItself has every fault that a folder below deployments/ can have:
-// the commit is accepted, what was approved stays so, another team's next commit goes
-// on, and taking the fault back mends it.
+// TestOneFolderStopsItself covers every problem that can block a unit. The commit must be accepted,
+// approved revisions must stay approved, and a later commit must be able to fix the problem and
+// change another deployment.
 func TestOneFolderStopsItself(t *testing.T) {
 	with := func(path, content string) edits { return edits{"deployments/shop/compose.yaml": gone, path: content} }
 	for _, c := range []struct {
@@ -125,7 +125,7 @@ func TestOneFolderStopsItself(t *testing.T) {
 			}
 			sameApproved(t, from, v.Position)
 
-			r.files[bad] = r.files[from.Commit] // the next commits start from what was good
+			r.files[bad] = r.files[from.Commit] // base the next commit on the valid files
 			next := r.commit("bob", "Mended, and another's", edits{"deployments/blog/compose.yaml": "blog 2"}, bad)
 			mended := r.verify(v.Position, next)
 			if mended.Refusal != nil || !cmp.Equal(mended.Approved, []string{"blog"}) || len(mended.Pending) != 0 {
@@ -143,7 +143,7 @@ func TestOneFolderStopsItself(t *testing.T) {
 	}
 }
 
-// sameApproved holds what is approved of each unit against what was.
+// sameApproved checks that no unit's approved revision has changed.
 func sameApproved(t *testing.T, before, after Position) {
 	t.Helper()
 	for name, u := range before.Units {
@@ -153,8 +153,8 @@ func sameApproved(t *testing.T, before, after Position) {
 	}
 }
 
-// TestOthersGoOn pushes on top of a fault that nobody mends.
-func TestOthersGoOn(t *testing.T) {
+// TestBlockedUnitDoesNotBlockOthers changes other deployments while one unit stays blocked.
+func TestBlockedUnitDoesNotBlockOthers(t *testing.T) {
 	r, from := started(t)
 	bad := r.commit("bob", "Bad", edits{"deployments/My_App/compose.yaml": "x"}, from.Commit)
 	next := r.commit("carol", "Blog", edits{"deployments/blog/compose.yaml": "blog 2"}, bad)
@@ -168,8 +168,8 @@ func TestOthersGoOn(t *testing.T) {
 	}
 }
 
-// TestRenamedByMistake follows a folder that went under a name that is none: it runs
-// on until the new folder has a good name, and needs no other approval then.
+// TestRenamedByMistake renames a folder to an invalid name. The old deployment must stay approved
+// until the folder gets a valid name, and its removal then needs no further approval.
 func TestRenamedByMistake(t *testing.T) {
 	r, from := started(t)
 	bad := r.commit("bob", "Rename", edits{"deployments/shop/compose.yaml": gone, "deployments/Shop/compose.yaml": "shop 1"}, from.Commit)
@@ -185,8 +185,8 @@ func TestRenamedByMistake(t *testing.T) {
 	}
 }
 
-// TestRemovalNeedsItsApprovals takes two for shop, also when it went by way of a link:
-// who approved the link did not approve that shop goes.
+// TestRemovalNeedsItsApprovals replaces shop with a symlink and then deletes the symlink. An
+// approval of the symlink must not count for the removal, which needs two approvals.
 func TestRemovalNeedsItsApprovals(t *testing.T) {
 	r, from := rooted(t)
 	link := r.commit("bob", "Link", edits{"deployments/shop/compose.yaml": gone, "deployments/shop": symlink}, from.Commit)
@@ -197,8 +197,8 @@ func TestRemovalNeedsItsApprovals(t *testing.T) {
 	}
 }
 
-// TestLinksInFolders are content like any other: approved by who may, and for the
-// compiler to refuse.
+// TestLinksInFolders checks that symlinks and submodules inside a deployment are approved like
+// other files. Rejecting them is left to the compiler of deployments.
 func TestLinksInFolders(t *testing.T) {
 	for _, content := range []string{symlink, submodule} {
 		r, from := started(t)
@@ -213,8 +213,8 @@ func TestLinksInFolders(t *testing.T) {
 	}
 }
 
-// TestNoRule has a folder that no rule matches: it waits until root adds one, and
-// nothing else does.
+// TestNoRule checks that a folder without a matching rule is pending until a rule is added, and
+// does not block other units.
 func TestNoRule(t *testing.T) {
 	r := newTestRepo(t)
 	text := strings.Replace(r.trustText(1), `"deployments/*/**"`, `"deployments/blog/**"`, 1)
@@ -231,9 +231,9 @@ func TestNoRule(t *testing.T) {
 	}
 }
 
-// TestMendedKeepsItsSigner takes too many files out again: who signed the compose file
-// beside them signed it.
-func TestMendedKeepsItsSigner(t *testing.T) {
+// TestFixedFolderKeepsSigner checks that the compose file keeps its approval after excess files are
+// removed from its folder.
+func TestFixedFolderKeepsSigner(t *testing.T) {
 	r, from := started(t)
 	bad := folder(func(r *testRepo) Hash { return r.wide("shop 2") })(r, from.Commit)
 	r.files[bad] = r.files[from.Commit]
@@ -243,7 +243,7 @@ func TestMendedKeepsItsSigner(t *testing.T) {
 	}
 }
 
-// TestPlainNames are two names for no two entries.
+// TestPlainNames checks that plainName maps distinct names to distinct results.
 func TestPlainNames(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		name := rapid.Custom(func(t *rapid.T) string {

@@ -8,28 +8,28 @@ import (
 	"time"
 )
 
-// pending lists the units that wait at the position reached. It depends on the
-// position, its trust and the time alone.
-func (j *judge) pending() []Pending {
+// pending lists the units that are pending at the current position. The result depends only on the
+// position, its policy and the time.
+func (rv *rangeVerifier) pending() []Pending {
 	var list []Pending
-	for _, name := range slices.Sorted(maps.Keys(j.units)) {
-		if p, waits := j.pendingUnit(name, j.units[name]); waits {
+	for _, name := range slices.Sorted(maps.Keys(rv.units)) {
+		if p, waits := rv.pendingUnit(name, rv.units[name]); waits {
 			list = append(list, p)
 		}
 	}
 	return list
 }
 
-// pendingUnit describes one unit, if it waits.
-func (j *judge) pendingUnit(name string, state unitState) (Pending, bool) {
+// pendingUnit describes a unit's missing approvals, and reports whether the unit is pending.
+func (rv *rangeVerifier) pendingUnit(name string, state unitState) (Pending, bool) {
 	if state.blocked != nil { // no signature would help
 		return Pending{}, false
 	}
 	p := Pending{Unit: name, Revision: state.since}
 	if p.Revision.IsZero() {
-		p.Revision = j.commit
+		p.Revision = rv.commit
 	}
-	lack := j.trust.missingApprovals(&p, state.vouched, j.opts.Now)
+	lack := rv.trust.missingApprovals(&p, state.vouched, rv.opts.Now)
 	if len(p.Paths) == 0 {
 		return p, false
 	}
@@ -42,7 +42,7 @@ func (j *judge) pendingUnit(name string, state unitState) (Pending, bool) {
 
 // shortfall summarizes the approvals that a unit lacks.
 type shortfall struct {
-	strictest string // the waiting path that needs the most approvals
+	strictest string // the pending path that needs the most approvals
 	counted   int    // the approvals that this path has
 	stuck     string // why the eligible signers are not enough; "" if they are
 }
@@ -53,7 +53,7 @@ func (t *Trust) missingApprovals(p *Pending, vouched map[string]vouch, now time.
 	have, eligible := make(map[string]bool), make(map[string]bool)
 	for _, path := range slices.Sorted(maps.Keys(vouched)) {
 		signers := vouched[path].signers
-		counting := signerNames(t.counting(path, signers))
+		counting := signerNames(t.validApprovals(path, signers))
 		need := t.needed(path)
 		if len(counting) >= need {
 			continue
@@ -70,7 +70,7 @@ func (t *Trust) missingApprovals(p *Pending, vouched map[string]vouch, now time.
 			}
 		}
 		if lack.stuck == "" && len(counting)+able < need {
-			lack.stuck = t.stuck(path)
+			lack.stuck = t.stuckReason(path)
 		}
 		if lack.strictest == "" || need > p.Need || need == p.Need && len(counting) < lack.counted {
 			lack.strictest, p.Need, lack.counted = path, need, len(counting)
@@ -80,7 +80,7 @@ func (t *Trust) missingApprovals(p *Pending, vouched map[string]vouch, now time.
 	return lack
 }
 
-// pendingReason is a sentence for people.
+// pendingReason returns the text for Pending.Reason.
 func pendingReason(p Pending, strictest string, counted int, stuck string) string {
 	what := strictest
 	if n := len(p.Paths) - 1; n > 0 {
@@ -103,18 +103,18 @@ func pendingReason(p Pending, strictest string, counted int, stuck string) strin
 	return fmt.Sprintf("%s: %s; waits for %s of %s", what, signed, signature, strings.Join(p.Eligible, " or "))
 }
 
-// stuck says why nobody can give the approvals that a path lacks.
-func (t *Trust) stuck(path string) string {
+// stuckReason explains why the available signers cannot approve a path.
+func (t *Trust) stuckReason(path string) string {
 	if !defaultsToRoot(path) && t.rule(path) == nil {
 		return fmt.Sprintf("no rule in trust.yaml matches %s: root must add one", path)
 	}
 	return fmt.Sprintf("by trust.yaml nobody may approve %s now: root must change trust.yaml", path)
 }
 
-// countText says how many approvals there are of how many.
+// countText formats a count of approvals against its threshold.
 func countText(have, need int) string { return fmt.Sprintf("%d of %d approvals", have, need) }
 
-// orNobody lists names.
+// orNobody joins names with commas, or returns "nobody" for an empty list.
 func orNobody(names []string) string {
 	if len(names) == 0 {
 		return "nobody"
@@ -122,9 +122,8 @@ func orNobody(names []string) string {
 	return strings.Join(names, ", ")
 }
 
-// tagCommand is what a signer runs to approve a commit for a unit. It leaves
-// the branch alone, so that several may approve at once. N tells the tags of
-// one commit apart.
+// tagCommand returns the shell command that approves a commit for a unit. It pushes a tag and not a
+// commit, so several signers can approve concurrently. N distinguishes the tags of one commit.
 func tagCommand(unit string, commit Hash, n int, message string) string {
 	return signTagCommand(fmt.Sprintf("%s%s/%s-%d", approvePrefix, unit, commit.Short(), n), commit, message)
 }

@@ -27,7 +27,7 @@ func (t *Trust) Reapprovals(src Source, at Position, opts Options) ([]Reapproval
 	if !opts.Guards(t) {
 		return nil, nil
 	}
-	h, units := newHistory(src), unitsOf(at)
+	h, units := newHistory(src), unitStates(at)
 	var list []Reapproval
 	for _, name := range slices.Sorted(maps.Keys(units)) {
 		state := units[name]
@@ -60,7 +60,7 @@ func (t *Trust) Reapprovals(src Source, at Position, opts Options) ([]Reapproval
 func (t *Trust) describeReapproval(p *Pending, state unitState, paths []difference, now time.Time) string {
 	vouched := make(map[string]vouch, len(paths))
 	for _, d := range paths {
-		vouched[d.path] = vouch{signers: t.counting(d.path, d.signers)}
+		vouched[d.path] = vouch{signers: t.validApprovals(d.path, d.signers)}
 	}
 	lack := t.missingApprovals(p, vouched, now)
 	if lack.stuck != "" {
@@ -80,7 +80,7 @@ func (u *unitState) approved() Unit {
 	return Unit{Revision: u.revision, Tree: u.tree, At: u.at, Signers: u.signers, Grounds: u.grounds}
 }
 
-// current reports whether the branch holds the unit's approved content.
+// current reports whether the branch has the unit's approved content.
 func (u *unitState) current() bool {
 	return !u.tree.IsZero() && len(u.vouched) == 0 && u.blocked == nil
 }
@@ -134,7 +134,7 @@ func (s *step) reapproveUnits(trust *Trust, results map[string]unitState) ([]str
 	for _, name := range names {
 		state, found := results[name]
 		if !found {
-			if state, found = s.judge.units[name]; !found {
+			if state, found = s.verifier.units[name]; !found {
 				continue
 			}
 		}
@@ -155,22 +155,22 @@ func (s *step) reapproveUnits(trust *Trust, results map[string]unitState) ([]str
 
 // reapprovalCandidates returns the units for which the step may bring a reapproval, sorted.
 func (s *step) reapprovalCandidates() ([]string, error) {
-	j := s.judge
+	rv := s.verifier
 	if s.revisit || s.trust != nil {
-		return slices.Sorted(maps.Keys(j.units)), nil
+		return slices.Sorted(maps.Keys(rv.units)), nil
 	}
-	if err := j.tags.load(j.history); err != nil {
+	if err := rv.tags.load(rv.history); err != nil {
 		return nil, err
 	}
 	var names []string
-	for _, c := range s.claims {
+	for _, c := range s.trailers {
 		names = append(names, c.unit)
 	}
 	for _, o := range s.mergeTags {
 		names = append(names, o.scope)
 	}
 	for _, id := range s.members {
-		for _, o := range j.tags.objects[id] {
+		for _, o := range rv.tags.objects[id] {
 			names = append(names, o.scope)
 		}
 	}
@@ -182,26 +182,26 @@ func (s *step) reapprovalCandidates() ([]string, error) {
 // whether they complete its reapproval. An approval must name the unit: "all" does not count,
 // because its signer may not know that the unit is affected.
 func (s *step) reapprove(name string, trust *Trust, state unitState) (unitState, bool, error) {
-	j := s.judge
-	tags, err := j.tags.of(j.history, name)
+	rv := s.verifier
+	tags, err := rv.tags.of(rv.history, name)
 	if err != nil {
 		return state, false, err
 	}
 	offers := slices.DeleteFunc(slices.Concat(tags, s.mergeTags), func(o *tagOffer) bool { return o.scope != name })
-	claims := slices.DeleteFunc(slices.Clone(s.claims), func(c claim) bool { return c.unit != name })
-	if len(offers)+len(claims) == 0 || !state.current() {
+	trailers := slices.DeleteFunc(slices.Clone(s.trailers), func(c trailerApproval) bool { return c.unit != name })
+	if len(offers)+len(trailers) == 0 || !state.current() {
 		return state, false, nil
 	}
 	standing := trust.Judge(name, state.approved())
 	if standing == (Standing{}) {
 		return state, false, nil
 	}
-	paths, err := trust.reapprovalPaths(j.history, name, state, standing)
+	paths, err := trust.reapprovalPaths(rv.history, name, state, standing)
 	if err != nil {
 		return state, false, err
 	}
 	add := func(who Approval, named Hash) (bool, error) {
-		if !trust.stands(who) || !trust.adds(who, trust.unsatisfied(paths)) {
+		if !trust.stillValid(who) || !trust.addsApprover(who, trust.unsatisfied(paths)) {
 			return false, nil
 		}
 		if counts, err := s.namesCurrentContent(named, name, state, standing); err != nil || !counts {
@@ -214,13 +214,13 @@ func (s *step) reapprove(name string, trust *Trust, state unitState) (unitState,
 		}
 		return true, nil
 	}
-	for _, c := range claims {
+	for _, c := range trailers {
 		if _, err := add(c.who, c.named); err != nil {
 			return state, false, err
 		}
 	}
 	for _, o := range offers {
-		who, valid := o.signer(j, trust)
+		who, valid := o.signer(rv, trust)
 		if !valid {
 			continue
 		}
@@ -229,15 +229,15 @@ func (s *step) reapprove(name string, trust *Trust, state unitState) (unitState,
 			return state, false, err
 		}
 		if added {
-			s.count(o)
+			s.countTag(o)
 		}
 	}
 	if len(state.reapprovals) == 0 || len(trust.unsatisfied(paths)) > 0 {
 		return state, false, nil
 	}
-	renewed := unitState{revision: state.revision, tree: state.tree, at: j.opts.Now.UTC()}
+	renewed := unitState{revision: state.revision, tree: state.tree, at: rv.opts.Now.UTC()}
 	for _, d := range paths {
-		good := trust.counting(d.path, d.signers)
+		good := trust.validApprovals(d.path, d.signers)
 		renewed.signers = append(renewed.signers, good...)
 		renewed.addGround(d.path, signerNames(good))
 	}
@@ -249,7 +249,7 @@ func (s *step) reapprove(name string, trust *Trust, state unitState) (unitState,
 // unsatisfied returns the paths that have too few approvals.
 func (t *Trust) unsatisfied(paths []difference) []difference {
 	return slices.DeleteFunc(slices.Clone(paths), func(d difference) bool {
-		return len(signerNames(t.counting(d.path, d.signers))) >= t.needed(d.path)
+		return len(signerNames(t.validApprovals(d.path, d.signers))) >= t.needed(d.path)
 	})
 }
 
@@ -257,7 +257,7 @@ func (t *Trust) unsatisfied(paths []difference) []difference {
 // older than the unit's revision, and holds the unit's current content. For a suspect unit it must
 // also hold the current trust.yaml, which proves that the approval was signed after the revocation.
 func (s *step) namesCurrentContent(named Hash, unit string, state unitState, standing Standing) (bool, error) {
-	h := s.judge.history
+	h := s.verifier.history
 	found := slices.Contains(s.members, named)
 	for id, n := s.commit.ID, 0; !found && n < approvalReach; n++ {
 		if found = id == named; found || id == state.revision {
@@ -280,7 +280,7 @@ func (s *step) namesCurrentContent(named Hash, unit string, state unitState, sta
 		return false, err
 	}
 	there, err := h.unitAt(named, unit)
-	if err != nil && (isSourceError(err) || !isVerdictOnBytes(err)) {
+	if err != nil && (isSourceError(err) || !isBadObject(err)) {
 		return false, err
 	}
 	if err != nil || there != here {

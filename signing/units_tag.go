@@ -9,8 +9,8 @@ import (
 // approvePrefix begins the name of every approval tag.
 const approvePrefix = "approve/"
 
-// tagScope returns the unit that a tag approves by its own name,
-// approve/<unit>/<anything>; "" for a name of another form.
+// tagScope returns the unit in a tag name of the form approve/<unit>/<anything>, or "" for any
+// other name.
 func tagScope(name string) string {
 	rest, ok := strings.CutPrefix(name, approvePrefix)
 	unit, anything, nested := strings.Cut(rest, "/")
@@ -20,24 +20,24 @@ func tagScope(name string) string {
 	return unit
 }
 
-// tagOffer is a signed tag that may be an approval. Its signature is checked
-// when it matters, by the policy then in force.
+// tagOffer is a signed tag that may count as an approval. Its signature is verified on demand,
+// under the policy in force at that step.
 type tagOffer struct {
-	id      Hash
-	scope   string
-	tag     *Tag
-	folded  bool // as a mergetag: it is part of a commit, not of Options.Tags
-	trust   *Trust
-	answer  Approval
-	refused bool
+	id       Hash
+	scope    string
+	tag      *Tag
+	mergetag bool // the tag is a mergetag header of a commit, and not from Options.Tags
+	trust    *Trust
+	answer   Approval
+	refused  bool
 }
 
-// MaxApprovalTag is the size in bytes above which a tag approves nothing. All
-// that are offered are held at once, and who may push tags need not be a signer.
+// MaxApprovalTag is the maximum size of an approval tag in bytes. Larger tags are ignored, because
+// all tags are held in memory and users who are not signers may be able to push tags.
 const MaxApprovalTag = 16 << 10
 
-// newTagOffer reads a tag as an approval; nil when it can be none: malformed,
-// too large, of another name, unsigned, of no commit.
+// newTagOffer decodes an approval tag. It returns nil if the tag is too large, malformed or
+// unsigned, does not point to a commit, or is not named like an approval tag.
 func newTagOffer(id Hash, data []byte) *tagOffer {
 	if len(data) > MaxApprovalTag {
 		return nil
@@ -53,24 +53,24 @@ func newTagOffer(id Hash, data []byte) *tagOffer {
 	return &tagOffer{id: id, scope: scope, tag: tag}
 }
 
-// signer returns who signed the tag, by the policy; false when that counts for
-// nothing.
-func (o *tagOffer) signer(j *judge, trust *Trust) (Approval, bool) {
+// signer returns the tag's signer under the policy, and whether the signature counts. It caches the
+// result for the most recent policy.
+func (o *tagOffer) signer(rv *rangeVerifier, trust *Trust) (Approval, bool) {
 	if o.trust != trust {
-		who, err := trust.signature(o.tag.Payload, o.tag.Signature, j.opts.Now)
+		who, err := trust.signature(o.tag.Payload, o.tag.Signature, rv.opts.Now)
 		who.Commit = o.id
 		o.trust, o.answer, o.refused = trust, who, err != nil || trust.isForge(who.Signer)
 	}
 	return o.answer, !o.refused
 }
 
-// tagOffers are the tags of one judgement, read when the first is asked for.
+// tagOffers holds the tags of Options.Tags. They are loaded on first use.
 type tagOffers struct {
 	ids     []Hash
 	loaded  bool
-	scopes  map[string][]*tagOffer // each in the order of the ids
-	objects map[Hash][]*tagOffer   // by the commit that they name
-	units   map[string][]*tagOffer // forUnit's answers
+	scopes  map[string][]*tagOffer // by scope, sorted by id
+	objects map[Hash][]*tagOffer   // by the commit that they point to
+	units   map[string][]*tagOffer // cache for forUnit
 }
 
 func newTagOffers(ids []Hash) tagOffers {
@@ -79,8 +79,8 @@ func newTagOffers(ids []Hash) tagOffers {
 	return tagOffers{ids: slices.Compact(sorted)}
 }
 
-// load reads the tags. One that the source does not have is missing evidence;
-// one that can be no approval counts for nothing.
+// load reads the tags. It returns an error if the source cannot provide a tag, and ignores tags
+// that are not approval tags.
 func (t *tagOffers) load(h *history) error {
 	if t.loaded {
 		return nil
@@ -92,7 +92,7 @@ func (t *tagOffers) load(h *history) error {
 			return err
 		}
 		if err != nil {
-			continue // no tag, or bytes that are not its own
+			continue // not a tag, or its data does not match its id
 		}
 		if o := newTagOffer(id, data); o != nil {
 			scopes[o.scope] = append(scopes[o.scope], o)
@@ -127,9 +127,8 @@ func (t *tagOffers) forUnit(h *history, unit string) ([]*tagOffer, error) {
 	return found, nil
 }
 
-// nameAny reports whether a tag that may approve the unit names one of the
-// commits.
-func (t *tagOffers) nameAny(h *history, unit string, commits []Hash) (bool, error) {
+// anyPointsTo reports whether a tag that may approve the unit points to one of the commits.
+func (t *tagOffers) anyPointsTo(h *history, unit string, commits []Hash) (bool, error) {
 	if err := t.load(h); err != nil {
 		return false, err
 	}
@@ -144,7 +143,7 @@ func sortOffers(offers []*tagOffer) []*tagOffer {
 	return offers
 }
 
-// mergeTags reads the mergetags of a commit as approvals.
+// mergeTags returns the approval tags in a commit's mergetag headers.
 func mergeTags(c *Commit) []*tagOffer {
 	var offers []*tagOffer
 	for _, data := range c.MergeTags {
@@ -153,15 +152,15 @@ func mergeTags(c *Commit) []*tagOffer {
 			continue
 		}
 		if o := newTagOffer(id, data); o != nil {
-			o.folded = true
+			o.mergetag = true
 			offers = append(offers, o)
 		}
 	}
 	return offers
 }
 
-// inScope reports whether an approval of the scope is one of the unit: "all"
-// stands for every deployment, not for cluster.yaml and trust.yaml.
+// inScope reports whether an approval for scope applies to the unit. The scope "all" covers every
+// deployment, but not cluster.yaml or the trust policy.
 func inScope(scope, unit string) bool {
 	return scope == unit || scope == allUnits && unit != ClusterUnit && unit != TrustUnit
 }

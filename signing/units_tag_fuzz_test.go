@@ -5,8 +5,8 @@ import (
 	"testing"
 )
 
-// FuzzTag offers any bytes as a tag: no panic, no refusal, and nothing but the
-// tag that bob signed approves, byte for byte.
+// FuzzTag checks that arbitrary tags never cause a refusal, and that only the exact tag that bob
+// signed counts as an approval.
 func FuzzTag(f *testing.F) {
 	r, from := rooted(f)
 	two := twoBy(r, "alice", from.Commit)
@@ -36,7 +36,7 @@ func FuzzTag(f *testing.F) {
 	})
 }
 
-// overlay is a source with one object more.
+// overlay is a Source with one additional object.
 type overlay struct {
 	Source
 	id     Hash

@@ -8,9 +8,9 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// tagCase builds commits and tags on a rooted repository: shop takes two
-// people, blog one, images.env is ci's; alice and bob are root. It returns the
-// tip and the tags that are offered.
+// tagCase builds commits and tags on a rooted repository, and returns the tip and the tags. In that
+// repository shop needs two approvals, blog needs one, and images.env needs ci. The root signers
+// are alice and bob.
 type tagCase struct {
 	name  string
 	build func(r *testRepo, base Hash) (tip Hash, tags []Hash)
@@ -19,7 +19,7 @@ type tagCase struct {
 
 const shopStart = "shop: Start by alice in approve/shop/start as a whole, bob in Start\n"
 
-// twoBy is a change of shop that its author alone signed.
+// twoBy commits a change to shop with the subject "Two".
 func twoBy(r *testRepo, by string, base Hash) Hash { return r.commit(by, "Two", shop("2"), base) }
 
 func countingTags() []tagCase {
@@ -282,9 +282,9 @@ cluster waits: cluster.yaml; has alice, needs 2 of bob
 	}
 }
 
-// TestTags judges approvals by tag. For each: the outcome depends neither on
-// how the range is cut nor on the order of the tags, the tags that counted
-// alone give the same verdict, and judging the end again changes nothing.
+// TestTags covers approval tags. It also checks that the result does not depend on how the range is
+// split or on the order of the tags, that the tags that counted are sufficient, and that verifying
+// again changes nothing.
 func TestTags(t *testing.T) {
 	for group, cases := range map[string][]tagCase{
 		"counts": countingTags(), "counts for nothing": uselessTags(), "late": lateTags(),
@@ -309,7 +309,7 @@ func TestTags(t *testing.T) {
 	}
 }
 
-// sortedTags sorts the lines of tags, which stand in the order of their ids.
+// sortedTags sorts the tag lines in the output of show, which are ordered by id.
 func sortedTags(text string) string {
 	lines := strings.Split(text, "\n")
 	at := slices.IndexFunc(lines, func(line string) bool { return strings.HasPrefix(line, "tag ") })
@@ -340,8 +340,8 @@ func checkTagInvariants(t testing.TB, r *testRepo, from Position, tip Hash, tags
 	}
 }
 
-// TestLateTag is a tag for a tip that was accepted already: an advance of its
-// own, and tags that are there no more take nothing back.
+// TestLateTag tags a commit that is already accepted. The tag must update the position, and its
+// approval must persist after the tag is deleted.
 func TestLateTag(t *testing.T) {
 	r, from := rooted(t)
 	two := twoBy(r, "ci", from.Commit)
@@ -370,8 +370,7 @@ tag approve/shop/2
 	}
 }
 
-// TestLargeTag counts for nothing: who may push tags need not be a signer, and
-// must not fill the memory of the one who judges.
+// TestLargeTag checks that tags above MaxApprovalTag are ignored.
 func TestLargeTag(t *testing.T) {
 	for size, counts := range map[int]bool{MaxApprovalTag - 1_000: true, MaxApprovalTag: false} {
 		r, from := rooted(t)
@@ -383,9 +382,9 @@ func TestLargeTag(t *testing.T) {
 	}
 }
 
-// TestLateTagOfContentThatCameBack approves nothing: the content was another
-// in between, and the tag was given for the time before.
-func TestLateTagOfContentThatCameBack(t *testing.T) {
+// TestLateTagOfRestoredContent checks that a tag on an old commit does not count after its content
+// was changed and then restored.
+func TestLateTagOfRestoredContent(t *testing.T) {
 	r, from := rooted(t)
 	two := twoBy(r, "alice", from.Commit)
 	four := r.commit("alice", "Four", shop("2"), r.commit("alice", "Three", shop("3"), two))
@@ -399,13 +398,13 @@ func TestLateTagOfContentThatCameBack(t *testing.T) {
 	}
 }
 
-// TestMissingTag is no verdict.
+// TestMissingTag checks that a missing tag object is an error and not a verdict.
 func TestMissingTag(t *testing.T) {
 	r, from := rooted(t)
 	if _, err := Verify(r, from, twoBy(r, "alice", from.Commit), Options{Now: testNow, Tags: []Hash{{7}}}); err == nil || !strings.Contains(err.Error(), ErrNotFound.Error()) {
 		t.Errorf("got %v", err)
 	}
-	// Nothing waits: no tag is looked for.
+	// If nothing is pending, the tags are not read.
 	if v := r.verifyTags(from, from.Commit, Hash{7}); v.Refusal != nil {
 		t.Errorf("got %s", r.show(v))
 	}

@@ -12,14 +12,14 @@ import (
 	"github.com/google/go-cmp/cmp/cmpopts"
 )
 
-// approves is a message that approves a commit for some units.
+// approves returns a commit message with an Approves trailer for the units.
 func approves(subject string, named Hash, units ...string) string {
 	return fmt.Sprintf("%s\n\nApproves: %s %s", subject, named, strings.Join(units, " "))
 }
 
-// approvalCase builds commits on a started repository: shop may be changed by
-// bob alone, images.env by ci alone, everything else below deployments/ by any
-// person. It returns the tip; want is what show prints.
+// approvalCase builds commits on a started repository, and returns the tip. In that repository only
+// bob may approve shop, only ci may approve images.env, and any person may approve the rest of
+// deployments/. Want is the expected output of show.
 type approvalCase struct {
 	name  string
 	build func(r *testRepo, base Hash) (tip Hash)
@@ -363,7 +363,7 @@ shop: Start by bob in Start
 	}
 }
 
-// TestApprovals tells what each commit approves, in one go and commit by
+// TestApprovals checks the approvals in each case, verifying the range both at once and commit by
 // commit.
 func TestApprovals(t *testing.T) {
 	groups := map[string][]approvalCase{
@@ -388,14 +388,13 @@ func TestApprovals(t *testing.T) {
 	}
 }
 
-// anyAdvice compares verdicts but for what is about the range as a whole: the advice, which
-// looks at all that came since, and what was approved on the way.
+// anyAdvice ignores the fields of a verdict that depend on the extent of the range: Refusal.Advice
+// and Passed.
 var anyAdvice = cmp.Options{cmpopts.IgnoreFields(Refusal{}, "Advice"), cmpopts.IgnoreFields(Verdict{}, "Passed")}
 
-// verifyPiecewise judges a range in several goes, cut behind the chain's i-th
-// commit where cut(i) says so, and adds the verdicts up. Positions travel
-// through JSON, as they do in a node's trust store.
-// A refusal is no end: what follows may approve it, or vouch for it.
+// verifyPiecewise verifies a range in pieces and combines the verdicts. A piece ends after mainline
+// commit i if cut(i) is true. Positions pass through JSON, as they do on a node. It continues after
+// a refusal, because a later commit may approve or vouch for the refused commit.
 func (r *testRepo) verifyPiecewise(from Position, tip Hash, cut func(i int) bool, tags ...Hash) *Verdict {
 	r.tb.Helper()
 	chain, err := newHistory(r).chain(from.Commit, tip)

@@ -2,179 +2,169 @@ package signing
 
 import "time"
 
-// Position is what a node has accepted so far: all that is needed, beside the
-// objects themselves, to judge the next range. It is a plain value that
-// marshals to JSON; the trust in force at a position is the trust.yaml of its
-// commit (LoadTrust).
+// Position is the state that a node has accepted so far. Together with the git objects, it is all
+// that is needed to verify the next range of commits. It is a plain value that marshals to JSON.
+// The policy in force at a position is the trust.yaml of its commit (see LoadTrust).
 type Position struct {
 	// Commit is the accepted commit.
 	Commit Hash `json:"commit"`
-	// Anchor says that Commit is the pinned anchor and nothing was accepted
-	// after it: the first descendant is judged as if every path in its tree
-	// had changed.
+	// Anchor is set if Commit is the pinned anchor and no commit has been accepted after it. The
+	// first descendant is then verified as if it had changed every path in its tree.
 	Anchor bool `json:"anchor,omitempty"`
-	// Units holds one entry for each deployment folder that exists or waits,
-	// by name, and ClusterUnit for cluster.yaml.
+	// Units has an entry for each deployment that is approved, pending or blocked, by name. The
+	// entry for cluster.yaml is named ClusterUnit.
 	Units map[string]Unit `json:"units,omitempty"`
 }
 
-// The names of units that are no deployment's folder. No deployment can have
-// one of them.
+// Names of the units that are not deployments. They are not valid deployment names.
 const (
-	// ClusterUnit consists of cluster.yaml alone.
+	// ClusterUnit is cluster.yaml.
 	ClusterUnit = "cluster"
-	// TrustUnit is trust.yaml and keys/. It stands in Pending, never in a
-	// Position: a trust change is accepted whole or not at all.
+	// TrustUnit is trust.yaml and keys/. It appears in Pending but never in a Position, because the
+	// position stops before an unapproved trust change.
 	TrustUnit = "trust"
-	// ReanchorUnit is the jump to a rewritten history. It stands in Pending
-	// only.
+	// ReanchorUnit is the move to a rewritten history. It appears only in Pending.
 	ReanchorUnit = "reanchor"
 )
 
-// allUnits stands for every deployment in an approval.
+// allUnits is the scope of an approval that applies to every deployment.
 const allUnits = "all"
 
 // Unit is the approval state of one deployment folder or of cluster.yaml.
 type Unit struct {
-	// Revision is the commit at which the unit was last approved; zero when
-	// it never was.
+	// Revision is the commit at which the unit was last approved, or zero if it was never approved.
 	Revision Hash `json:"revision"`
-	// Tree is the unit's content at Revision: the folder's tree id, or the
-	// blob id of cluster.yaml. Zero: absent (never approved, or removed).
+	// Tree is the unit's content at Revision: the folder's tree id, or the blob id of cluster.yaml.
+	// It is zero if the unit was never approved or was removed.
 	Tree Hash `json:"tree"`
-	// At is the entry's time at which Revision was approved; zero when it is
-	// not known.
+	// At is the Options.Now at which the unit was approved, or zero if unknown.
 	At time.Time `json:"at,omitzero"`
-	// Signers approved Revision.
+	// Signers lists the approvals of Revision.
 	Signers []Approval `json:"signers,omitempty"`
-	// Grounds says whose approvals the paths rest on, those first that changed
-	// with Revision: a hundred, for judging them again (Trust.Judge), and the
-	// compose file in any case (Trust.AlsoApproves).
+	// Grounds records who approved each path, starting with the paths that Revision changed. It
+	// holds up to 100 paths for Trust.Judge, plus the compose file for Trust.AlsoApproves.
 	Grounds []Ground `json:"grounds,omitempty"`
-	// Since is the commit on the branch that brought the content that waits,
-	// Waits that content as Tree has it. Both are zero when nothing waits;
-	// Waits is zero for a removed unit too.
+	// Since is the mainline commit that introduced the pending content, and Waits is that content,
+	// in the same form as Tree. Both are zero if nothing is pending. Waits is also zero if the
+	// unit's removal is pending.
 	Since Hash `json:"since,omitzero"`
 	Waits Hash `json:"waits,omitzero"`
-	// Vouched lists, for each path of the unit that differs from the
-	// approved content, who signed its present content. Sorted by path.
+	// Vouched lists the paths that differ from the approved content, with the approvals of their
+	// current versions. It is sorted by path.
 	Vouched []Vouch `json:"vouched,omitempty"`
-	// Blocked says why the unit stays as it was approved, whoever signs; nil mostly.
+	// Blocked is set if a problem prevents any new approval of the unit.
 	Blocked *Blocked `json:"blocked,omitempty"`
 	// Reapprovals are the approvals collected so far for an incomplete Reapproval.
 	Reapprovals []Approval `json:"reapprovals,omitempty"`
 }
 
-// Blocked is a fault of one folder below deployments/, or of cluster.yaml, that no
-// signature mends and the next commit can. What was approved of the unit before
-// stays approved.
+// Blocked describes a problem in a deployment's folder or in cluster.yaml that requires a new
+// commit to fix. No signature can resolve it. The unit's previously approved revision stays
+// approved.
 type Blocked struct {
-	// Since is the commit on the branch that brought the fault.
+	// Since is the mainline commit that introduced the problem.
 	Since Hash `json:"since"`
-	// Reason says what is wrong and what to do.
+	// Reason describes the problem and how to fix it.
 	Reason string `json:"reason"`
-	// By is the entry of deployments/ that a missing folder most likely became, by
-	// its name there: the unit is not removed while that one cannot be deployed.
+	// By is the entry of deployments/ to which a missing folder was probably renamed. The unit is
+	// not removed while that entry is undeployable.
 	By string `json:"by,omitempty"`
 }
 
-// Ground says who approved some paths of a unit, by their names in trust.yaml.
+// Ground records which signers approved some paths of a unit. Signers holds their names in
+// trust.yaml.
 type Ground struct {
 	Paths   []string `json:"paths"`
 	Signers []string `json:"signers"`
-	// Approvals are theirs, and At is when they counted, where that was for an
-	// earlier revision than the unit's, since which the paths have not changed;
-	// otherwise they are among the unit's.
+	// Approvals and At are set if the paths were approved in an earlier revision and have not
+	// changed since. They hold that revision's approvals and time. Otherwise, Unit.Signers and
+	// Unit.At apply.
 	Approvals []Approval `json:"approvals,omitempty"`
 	At        time.Time  `json:"at,omitzero"`
 }
 
-// Approval names one signer whose signature counted, and where it stands.
+// Approval identifies a valid signature and its signer.
 type Approval struct {
 	// Signer is the name in trust.yaml.
 	Signer string `json:"signer"`
 	// Key is the fingerprint of the key: "SHA256:…" for SSH, upper-case
 	// hexadecimal for OpenPGP.
 	Key string `json:"key"`
-	// Commit is the signed object.
+	// Commit is the id of the signed commit or tag.
 	Commit Hash `json:"commit"`
-	// Tree is set when the signer approved the unit as a whole, by a tag or a
-	// trailer: the content it named, git's empty tree for a removed unit. Such an
-	// approval is void once the unit's content is another. Zero: the signer
-	// changed the path, and approves that content of it.
+	// Tree is set if the signer approved the whole unit with a tag or a trailer. It is the approved
+	// content, or git's empty tree for a removal, and the approval lapses when the unit's content
+	// changes. If Tree is zero, the signer changed a path and approves only that version of it.
 	Tree Hash `json:"tree,omitzero"`
 }
 
-// Vouch says who signed the present content of one path.
+// Vouch lists the approvals of the current version of a path.
 type Vouch struct {
 	Path string `json:"path"`
-	// Content is the path's object id, zero for a removed path; Mode its git
-	// file mode, zero for a removed path.
+	// Content and Mode are the path's object id and git file mode. Both are zero for a removed
+	// path.
 	Content Hash       `json:"content"`
 	Mode    uint32     `json:"mode"`
 	Signers []Approval `json:"signers"`
 }
 
-// Verdict is the judgement on a range.
+// Verdict is the result of verifying a range of commits.
 type Verdict struct {
-	// Position is the new accepted position: the last commit of the line
-	// before the first bad one. It equals the old one when nothing moved.
+	// Position is the new accepted position, at the last mainline commit before the first bad
+	// commit. It equals the old position if nothing was accepted.
 	Position Position
-	// Commits lists what was newly accepted, in the order it was judged
-	// (parents first, side branches before the merge that brings them in).
+	// Commits lists the newly accepted commits in the order of verification: parents first, and
+	// side branches before their merge.
 	Commits []SignedCommit
-	// Approved names the units whose approved revision moved, sorted.
+	// Approved names the units that have a new approved revision, sorted.
 	Approved []string
 	// Reapproved names the units whose unchanged content was approved again, sorted.
 	Reapproved []string
-	// Passed has the revisions of units that were approved on the way and followed by
-	// another one of the same range, oldest first, by unit.
+	// Passed lists, by unit, the revisions that were approved and then superseded within this
+	// range, oldest first.
 	Passed map[string][]Passed
-	// Pending lists the units that wait for a signature, sorted by unit:
-	// deployments and ClusterUnit as they stand at Position, and TrustUnit or
-	// ReanchorUnit when Refusal is that one waits.
+	// Pending lists the units that need more approvals at Position, sorted by name. It includes
+	// TrustUnit or ReanchorUnit if more approvals would resolve Refusal.
 	Pending []Pending
-	// Tags lists those of Options.Tags that counted, sorted. The same range
-	// judged with these alone has the same verdict.
+	// Tags lists the tags of Options.Tags that counted, sorted. Verifying the same range with only
+	// these tags gives the same verdict.
 	Tags []Hash
-	// GiveUps lists the data that Commits give up by the trailer "Give-Up", in their
-	// order, as far as a root signer signed them; GiveUpProblems such trailers that
-	// give nothing up.
+	// GiveUps lists the copies that root signers gave up with Give-Up trailers in Commits, in
+	// order. GiveUpProblems lists the Give-Up trailers that have no effect.
 	GiveUps        []GiveUp
 	GiveUpProblems []GiveUpProblem
-	// Reanchored says that the position jumped to a rewritten history; nil
-	// mostly.
+	// Reanchored is set if the root signers ordered a reanchor.
 	Reanchored *Reanchored
-	// Refusal says why the range was not accepted up to its tip; nil when it
-	// was.
+	// Refusal explains why verification stopped before the tip. It is nil if the tip was accepted.
 	Refusal *Refusal
 }
 
-// Passed is a revision of a unit that is not the last one, with its content as Unit.Tree
-// has it.
+// Passed is a revision of a unit that was superseded within the same range. Tree has the same form
+// as Unit.Tree.
 type Passed struct{ Revision, Tree Hash }
 
-// SignedCommit is one commit with a valid signature of a listed signer.
+// SignedCommit is an accepted commit and its signer. For a commit that was vouched for, the signer
+// is the root signer who vouched.
 type SignedCommit struct {
 	Commit Hash
 	Signer string
 	Key    string
-	// TrustVersion is the version of the trust.yaml that it was judged by.
+	// TrustVersion is the version of the trust.yaml under which the commit was verified.
 	TrustVersion int
 	Subject      string
-	// Paths counts the paths that the commit itself changed below deployments/
-	// and keys/, cluster.yaml and trust.yaml; others are not looked at.
+	// Paths is the number of paths that the commit itself changed. Only deployments/, keys/,
+	// cluster.yaml and trust.yaml are counted.
 	Paths int
-	// RollbackFloor says that it carries the trailer "Rollback-Floor: true":
-	// nothing goes back behind it.
+	// RollbackFloor is set if the commit has the trailer "Rollback-Floor: true", which forbids
+	// rollbacks to earlier revisions.
 	RollbackFloor bool
-	// AllowPrune is the number in its trailer "Allow-Prune: N" when a root
-	// signer signed it; 0 otherwise.
+	// AllowPrune is the number in the trailer "Allow-Prune: N" if a root signer signed the commit,
+	// and 0 otherwise.
 	AllowPrune int
 }
 
-// Reanchored is a jump from an accepted commit to one of a rewritten history,
-// which root ordered.
+// Reanchored describes a reanchor that the root signers ordered: a move from an accepted commit to
+// a commit after a refusal or in a rewritten history.
 type Reanchored struct {
 	From, To Hash
 	Signers  []Approval
@@ -183,70 +173,69 @@ type Reanchored struct {
 // Pending is one unit whose newest content waits for approval.
 type Pending struct {
 	Unit string
-	// Revision is the commit on the branch that brought the waiting content:
-	// the one to approve.
+	// Revision is the commit to approve: the mainline commit that introduced the pending content.
 	Revision Hash
-	// Have names who signed so far, Need is the number of approvals the
-	// strictest of the waiting paths' rules asks for, Eligible who may give
-	// those that lack, Paths the paths that wait. All sorted.
+	// Have lists the signers who have signed so far. Need is the highest threshold among the
+	// pending paths. Eligible lists the signers who can give the missing approvals, and Paths lists
+	// the pending paths. All lists are sorted.
 	Have     []string
 	Need     int
 	Eligible []string
 	Paths    []string
-	// Reason is a sentence for people, Command what an eligible signer runs.
+	// Reason is a human-readable explanation. Command is the shell command with which an eligible
+	// signer approves.
 	Reason  string
 	Command string
 }
 
-// Reason is the machine-readable cause of a refusal. The values reach JSON and
-// the audit log: never rename one.
+// Reason is the machine-readable cause of a refusal. The values appear in JSON and in the audit
+// log: never rename them.
 type Reason string
 
 // The reasons for which a range is refused.
 const (
 	ReasonUnsigned      Reason = "unsigned"        // no signature at all
 	ReasonUnknownSigner Reason = "unknown-signer"  // signed by a key that trust.yaml does not list
-	ReasonBadSignature  Reason = "bad-signature"   // a signature that does not verify, or of a refused kind
+	ReasonBadSignature  Reason = "bad-signature"   // a signature that does not verify, or of an unsupported kind
 	ReasonRevoked       Reason = "revoked-key"     // signed by a revoked key
-	ReasonExpired       Reason = "expired-signer"  // signer or key no longer valid at the entry's time
+	ReasonExpired       Reason = "expired-signer"  // the signer or key is not valid at Options.Now
 	ReasonMalformed     Reason = "malformed"       // a commit or tree that the strict decoder refuses
 	ReasonRewritten     Reason = "rewritten"       // the tip does not descend from the accepted commit
-	ReasonFoxtrot       Reason = "foxtrot-merge"   // stands in older logs: such a merge is judged now
+	ReasonFoxtrot       Reason = "foxtrot-merge"   // only in old logs; such merges are now verified normally
 	ReasonTrust         Reason = "trust-change"    // trust.yaml or keys/ changed against the rules
-	ReasonNoRule        Reason = "no-rule"         // stands in older logs: a path that no rule matches waits now
+	ReasonNoRule        Reason = "no-rule"         // only in old logs; a path without a rule is now pending
 	ReasonMerge         Reason = "merge"           // a merge that the rules do not allow
 	ReasonTooLarge      Reason = "too-large"       // a limit was exceeded
-	ReasonTrustPending  Reason = "trust-pending"   // a trust change that waits for root's approvals
-	ReasonNoTarget      Reason = "no-target"       // require_target, and nobody signed that it is meant for this branch
-	ReasonTampered      Reason = "tampered-object" // bytes that do not match their id
+	ReasonTrustPending  Reason = "trust-pending"   // a trust change needs more approvals by root signers
+	ReasonNoTarget      Reason = "no-target"       // require_target is set, and a change was not signed for this branch
+	ReasonTampered      Reason = "tampered-object" // an object does not match its id
 )
 
-// Refusal names the first bad commit of a range.
+// Refusal describes the first bad commit of a range.
 type Refusal struct {
-	// Commit is the bad commit, Chain the commit of the branch that brings it
-	// in (the same unless it came by a side branch).
+	// Commit is the bad commit, and Chain is the mainline commit that brings it in. They differ
+	// only if Commit is on a side branch.
 	Commit Hash
 	Chain  Hash
 	Reason Reason
-	// Detail says what is wrong with it, Advice what to do, with commands.
+	// Detail describes the problem. Advice explains how to resolve it, with commands.
 	Detail string
 	Advice string
 }
 
-// Options are the bounds of one judgement.
+// Options holds the parameters of a verification.
 type Options struct {
-	// Now is the entry's time: valid_until is judged by it.
+	// Now is the time against which signers and keys are checked for expiry. In a cluster it is the
+	// time of the raft log entry, so that all nodes agree.
 	Now time.Time
-	// Branch is the branch's name, as it stands in advice and in Deploy-Target
-	// trailers; default "main".
+	// Branch is the branch name for advice and Deploy-Target trailers. The default is "main".
 	Branch string
-	// Tags are the ids of annotated tags offered as approvals, in any order.
-	// One that is malformed, unsigned, of another name than approve/<unit>/…,
-	// by nobody who counts or of anything but what waits counts for nothing and
-	// stops nothing. One that the source does not have is missing evidence.
+	// Tags lists the ids of annotated tags that may be approvals, in any order. A tag is ignored if
+	// it is malformed, is not named approve/<unit>/…, lacks a signature that counts, or approves
+	// nothing. A tag that the source does not have is missing evidence.
 	Tags []Hash
-	// MaxStep is the number of commits that one step of the branch may bring
-	// in, itself included; default 500.
+	// MaxStep is the maximum number of commits that one mainline commit may bring in, including
+	// itself. The default is 500.
 	MaxStep int
 	// Rules selects the version of the approval rules.
 	Rules Rules

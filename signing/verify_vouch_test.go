@@ -7,7 +7,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// TestVouch has root sign, on top, for commits that lack a good signature.
+// TestVouch covers Vouch-For trailers for commits without a valid signature.
 func TestVouch(t *testing.T) {
 	blog := func(content string) edits { return edits{"deployments/blog/compose.yaml": content} }
 	vouch := func(r *testRepo, by string, parent Hash, named ...Hash) Hash {
@@ -74,8 +74,8 @@ func TestVouch(t *testing.T) {
 	}
 }
 
-// TestTwoTrees has a commit that git itself does not write stop the branch where it stands, and
-// not what is good below it.
+// TestTwoTrees checks that a commit with two tree headers is refused, and that its ancestors are
+// still accepted.
 func TestTwoTrees(t *testing.T) {
 	r, from := started(t)
 	good := r.commit("bob", "Good", shop("2"), from.Commit)

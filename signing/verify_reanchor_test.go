@@ -8,8 +8,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// rewritten is a rooted repository whose branch was rewritten from its anchor:
-// it holds blog as it was accepted, and another shop.
+// rewritten returns a rooted repository whose branch was rewritten from the anchor. The new commit
+// has the accepted content of blog and a different shop.
 func rewritten(tb testing.TB) (r *testRepo, from Position, anchor, other Hash) {
 	r, from = rooted(tb)
 	c, err := ReadCommit(r, from.Commit)
@@ -23,11 +23,11 @@ func rewritten(tb testing.TB) (r *testRepo, from Position, anchor, other Hash) {
 	return r, from, anchor, other
 }
 
-// TestReanchor orders the jump to a rewritten history in every way.
+// TestReanchor covers valid and invalid reanchor orders.
 func TestReanchor(t *testing.T) {
 	line := func(at Hash) string { return "Reanchor: " + at.String() }
 	const stays = "at Start\nblog: Start by bob in Start\n" + shopStart
-	// Who ordered it approves what the commit has.
+	// The signers of the order approve the target's content.
 	jumped := func(to, by string) string {
 		return fmt.Sprintf("blog: Start by bob in Start\nshop: %s by %s, new\nreanchored from Start to %s by %s\n", to, by, to, by)
 	}
@@ -123,7 +123,7 @@ tag approve/reanchor/b
 	}
 }
 
-// TestReanchorPosition keeps what is approved and drops what waited.
+// TestReanchorPosition checks that Reanchor keeps approved revisions and drops pending changes.
 func TestReanchorPosition(t *testing.T) {
 	r, from, _, other := rewritten(t)
 	waiting := r.verify(from, r.commit("alice", "Two", edits{"deployments/shop/compose.yaml": "2", "deployments/new/compose.yaml": "1", "cluster.yaml": "1"}, from.Commit))

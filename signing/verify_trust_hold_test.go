@@ -15,7 +15,7 @@ func changeRoot(r *testRepo, threshold int, root ...string) edits {
 
 const trustWaits = "at Start\nblog: Start by bob in Start\n" + shopStart
 
-// thresholdCases change the policy by root of two: alice and bob.
+// thresholdCases returns trust changes that need both alice and bob.
 func thresholdCases() []tagCase {
 	policy := func(r *testRepo, base Hash) Hash {
 		return r.commit("alice", "Policy", changeRoot(r, 2, "alice", "bob", "carol"), base)
@@ -76,7 +76,7 @@ func thresholdCases() []tagCase {
 	}
 }
 
-// noApprovalCases are signatures that approve no trust change.
+// noApprovalCases returns signatures that do not approve a trust change.
 func noApprovalCases() []tagCase {
 	waits := trustWaits + "trust waits: trust.yaml; has alice, needs 2 of bob carol\nrefused: Policy, trust-pending\n"
 	tagged := func(by, name string, of func(policy, base Hash) Hash) func(r *testRepo, base Hash) (Hash, []Hash) {
@@ -101,7 +101,7 @@ func noApprovalCases() []tagCase {
 	}
 }
 
-// rotationCases replace root.
+// rotationCases returns trust changes that replace root signers.
 func rotationCases() []tagCase {
 	const accepted = "blog: Start by bob in Start\n" + shopStart
 	rotate := func(r *testRepo, base Hash) Hash {
@@ -150,8 +150,8 @@ func TestHeldTrust(t *testing.T) {
 	}
 }
 
-// TestHeldTrustEnd judges a range that ends where the verdict did: whoever
-// judges the claim alone finds the same.
+// TestHeldTrustEnd verifies up to the accepted commit with only the tags that counted, as another
+// node does for a claim. The result must be the same.
 func TestHeldTrustEnd(t *testing.T) {
 	r, from := rooted(t)
 	for _, c := range thresholdCases() {
@@ -164,7 +164,7 @@ func TestHeldTrustEnd(t *testing.T) {
 	}
 }
 
-// TestTrustPending says what a trust change waits for.
+// TestTrustPending checks the description of a pending trust change.
 func TestTrustPending(t *testing.T) {
 	r, from := rooted(t)
 	tip := r.commit("alice", "Policy", changeRoot(r, 2, "bob", "carol"), from.Commit)

@@ -5,27 +5,27 @@ import (
 	"strings"
 )
 
-// difference is one path of a unit that differs from the approved content, with
-// who approves its present content.
+// difference is a path of a unit that differs from the approved content, with the approvals of its
+// new version.
 type difference struct {
 	path    string
 	now     version
 	signers []Approval
 }
 
-// judgeUnit returns the state of a unit at the chain's commit, and whether that commit becomes its
-// approved revision.
-func (s *step) judgeUnit(name string, trust *Trust) (unitState, bool, error) {
-	state := s.judge.units[name]
-	here, err := s.judge.history.unitVersion(s.surface, name)
+// evaluateUnit returns the state of a unit at the mainline commit, and whether that commit becomes
+// its approved revision.
+func (s *step) evaluateUnit(name string, trust *Trust) (unitState, bool, error) {
+	state := s.verifier.units[name]
+	here, err := s.verifier.history.unitVersion(s.surface, name)
 	if err != nil {
 		return state, false, err
 	}
-	blocked, err := s.block(name, state)
+	blocked, err := s.findFault(name, state)
 	if err != nil {
 		return state, false, err
 	}
-	if name != ClusterUnit && deploymentNameProblem(folderOf(name)) != "" { // nothing of it is ever approved
+	if name != ClusterUnit && deploymentNameProblem(folderOf(name)) != "" { // a unit with an invalid name is never approved
 		return unitState{blocked: blocked}, false, nil
 	}
 	since := state.since
@@ -37,21 +37,21 @@ func (s *step) judgeUnit(name string, trust *Trust) (unitState, bool, error) {
 		return state, false, err
 	}
 	if fault != "" {
-		blocked = s.since(state, &Blocked{Reason: fault})
+		blocked = s.dateFault(state, &Blocked{Reason: fault})
 	}
 	state.blocked = blocked
-	if len(differing) == 0 { // nothing differs, or nothing but empty folders
+	if len(differing) == 0 { // no difference, except perhaps empty folders
 		state.vouched, state.since, state.waits = nil, Hash{}, Hash{}
 		return state, false, nil
 	}
-	if err := s.approveWhole(name, trust, here, since, differing); err != nil {
+	if err := s.addUnitApprovals(name, trust, here, since, differing); err != nil {
 		return state, false, err
 	}
-	approved := unitState{revision: s.commit.ID, tree: here.id, at: s.judge.opts.Now.UTC()}
+	approved := unitState{revision: s.commit.ID, tree: here.id, at: s.verifier.opts.Now.UTC()}
 	waiting := blocked != nil
 	var grounded []difference
 	for _, d := range differing {
-		good := trust.counting(d.path, d.signers)
+		good := trust.validApprovals(d.path, d.signers)
 		waiting = waiting || len(signerNames(good)) < trust.needed(d.path)
 		approved.signers = append(approved.signers, good...)
 		if !trust.needsReapproval(state, d) {
@@ -85,35 +85,35 @@ func (s *step) differences(name string, trust *Trust, state unitState, here vers
 			}
 		}
 		d.signers = append(d.signers, s.vouches[s.commit.ID].of(path, now)...)
-		d.signers = append(d.signers, s.first...)
+		d.signers = append(d.signers, s.anchorSigners...)
 		d.signers = oneOfEach(d.signers)
 		all = append(all, d)
 		return nil
 	}
-	j := s.judge
-	if name == ClusterUnit && j.opts.Guards(trust) {
-		fault, err = j.history.eachClusterDifference(j.opts.Sections, state.tree, here, visit)
-	} else if fault, err = j.history.eachDifference(name, state.tree, here, visit); fault != "" {
+	rv := s.verifier
+	if name == ClusterUnit && rv.opts.Guards(trust) {
+		fault, err = rv.history.eachClusterDifference(rv.opts.Sections, state.tree, here, visit)
+	} else if fault, err = rv.history.eachDifference(name, state.tree, here, visit); fault != "" {
 		fault = deployDir + "/" + name + ": " + fault
 	}
 	return all, fault, err
 }
 
-// approveWhole adds the approvals of the whole unit: trailers, and those tags
-// that somebody who counts has not given already.
-func (s *step) approveWhole(name string, trust *Trust, here version, since Hash, differing []difference) error {
-	j := s.judge
-	claims := slices.DeleteFunc(slices.Clone(s.claims), func(c claim) bool { return !inScope(c.unit, name) })
-	tags, err := j.tags.forUnit(j.history, name)
+// addUnitApprovals adds the trailers and tags that approve the whole unit to each differing path.
+// It skips tags that add no new approver.
+func (s *step) addUnitApprovals(name string, trust *Trust, here version, since Hash, differing []difference) error {
+	rv := s.verifier
+	trailers := slices.DeleteFunc(slices.Clone(s.trailers), func(c trailerApproval) bool { return !inScope(c.unit, name) })
+	tags, err := rv.tags.forUnit(rv.history, name)
 	if err != nil {
 		return err
 	}
 	offers := slices.Concat(tags, s.mergeTags)
 	offers = slices.DeleteFunc(offers, func(o *tagOffer) bool { return !inScope(o.scope, name) })
-	if len(claims) == 0 && len(offers) == 0 {
+	if len(trailers) == 0 && len(offers) == 0 {
 		return nil
 	}
-	covered, err := j.newCover(name, here, since, s.commit.ID)
+	covered, err := rv.newApprovalWindow(name, here, since, s.commit.ID)
 	if err != nil {
 		return err
 	}
@@ -123,8 +123,8 @@ func (s *step) approveWhole(name string, trust *Trust, here version, since Hash,
 			differing[i].signers = oneOfEach(append(differing[i].signers, who))
 		}
 	}
-	for _, c := range claims {
-		counts, err := covered.holds(c.named)
+	for _, c := range trailers {
+		counts, err := covered.accepts(c.named)
 		if err != nil {
 			return err
 		}
@@ -133,73 +133,73 @@ func (s *step) approveWhole(name string, trust *Trust, here version, since Hash,
 		}
 	}
 	for _, o := range offers {
-		counts, err := covered.holds(o.tag.Object)
+		counts, err := covered.accepts(o.tag.Object)
 		if err != nil {
 			return err
 		}
 		if !counts {
 			continue
 		}
-		who, valid := o.signer(j, trust)
-		if valid && trust.adds(who, differing) {
+		who, valid := o.signer(rv, trust)
+		if valid && trust.addsApprover(who, differing) {
 			add(who)
-			s.count(o)
+			s.countTag(o)
 		}
 	}
 	return nil
 }
 
-// adds reports whether the approval is the first of its signer that counts for
-// one of the paths.
-func (t *Trust) adds(who Approval, differing []difference) bool {
+// addsApprover reports whether the approval counts for at least one path that its signer has not
+// approved yet.
+func (t *Trust) addsApprover(who Approval, differing []difference) bool {
 	return slices.ContainsFunc(differing, func(d difference) bool {
 		return t.mayApprove(d.path, who.Signer) &&
-			!slices.Contains(signerNames(t.counting(d.path, d.signers)), who.Signer)
+			!slices.Contains(signerNames(t.validApprovals(d.path, d.signers)), who.Signer)
 	})
 }
 
-// count notes that an offered tag counted.
-func (s *step) count(o *tagOffer) {
-	if !o.folded {
+// countTag records that a tag counted as an approval. Mergetags are not recorded, because they are
+// part of a commit.
+func (s *step) countTag(o *tagOffer) {
+	if !o.mergetag {
 		s.counted = append(s.counted, o.id)
 	}
 }
 
-// eachDifference calls visit for every path of a unit whose content differs
-// from the approved one. Fault says why the folder could not be walked to its end;
-// then only some are visited.
+// eachDifference calls visit for every path of a unit that differs from the approved content. If
+// the folder cannot be walked completely, fault is the reason and only some paths are visited.
 func (h *history) eachDifference(unit string, approved Hash, here version, visit func(path string, now version) error) (fault string, err error) {
 	here = here.deployable(unit)
 	if here.id == approved {
 		return "", nil
 	}
-	at := place{path: clusterFile, versions: []version{here, {mode: here.mode, id: approved}}}
+	at := pathVersions{path: clusterFile, versions: []version{here, {mode: here.mode, id: approved}}}
 	if unit != ClusterUnit {
 		at.path, at.tree = deployDir+"/"+unit, true
 	}
 	c := comparison{read: h.tree, settled: same}
-	err = c.walk([]place{at}, func(path string, versions []version) error {
+	err = c.walk([]pathVersions{at}, func(path string, versions []version) error {
 		if at.tree && path == at.path {
-			return nil // it is told by the fault
+			return nil // the folder itself is reported through fault
 		}
 		return visit(path, versions[0])
 	})
 	return c.fault, err
 }
 
-// counting returns those of the approvals that count for the path.
-func (t *Trust) counting(path string, approvals []Approval) []Approval {
+// validApprovals returns the approvals that count for the path.
+func (t *Trust) validApprovals(path string, approvals []Approval) []Approval {
 	var good []Approval
 	for _, a := range approvals {
-		if t.stands(a) && t.mayApprove(path, a.Signer) {
+		if t.stillValid(a) && t.mayApprove(path, a.Signer) {
 			good = append(good, a)
 		}
 	}
 	return good
 }
 
-// signerNames names who gave the approvals, each once, sorted: somebody with
-// many keys is one person.
+// signerNames returns the distinct signers of the approvals, sorted. A signer with several keys
+// counts once.
 func signerNames(approvals []Approval) []string {
 	names := make([]string, len(approvals))
 	for i, a := range approvals {
@@ -209,11 +209,11 @@ func signerNames(approvals []Approval) []string {
 	return slices.Compact(names)
 }
 
-// maxGroundPaths bounds the paths that a unit remembers for judging it again. Its
-// compose file is remembered behind them, where it is not among them.
+// maxGroundPaths limits the number of paths that a unit stores for Trust.Judge. The compose file is
+// stored even if that exceeds the limit.
 const maxGroundPaths = 100
 
-// addGround remembers whose approvals a path was approved by.
+// addGround records which signers approved a path.
 func (u *unitState) addGround(path string, signers []string) {
 	full := countPaths(u.grounds) >= maxGroundPaths
 	if full && !isComposeFile(path) {
@@ -228,9 +228,8 @@ func (u *unitState) addGround(path string, signers []string) {
 	u.grounds = append(u.grounds, Ground{Paths: []string{path}, Signers: signers})
 }
 
-// keepGrounds takes over what the paths rest on that have not changed since an
-// earlier revision: who approved them is not forgotten because others approved
-// something else.
+// keepGrounds carries over the grounds of the paths that have not changed since the previous
+// revision, so that approving one file does not erase who approved the others.
 func (u *unitState) keepGrounds(before unitState, differing []difference) {
 	changed := make(map[string]bool, len(differing))
 	for _, d := range differing {
@@ -264,7 +263,7 @@ func countPaths(grounds []Ground) int {
 	return total
 }
 
-// firstPaths cuts grounds down to their first maxGroundPaths paths.
+// firstPaths truncates grounds to their first maxGroundPaths paths.
 func firstPaths(grounds []Ground) []Ground {
 	var first []Ground
 	left := maxGroundPaths
@@ -277,20 +276,22 @@ func firstPaths(grounds []Ground) []Ground {
 	return first
 }
 
-// isComposeFile reports whether a deployment's compose file may have that path. Who
-// approved it says whose volumes it may take over (Trust.AlsoApproves).
+// isComposeFile reports whether path is a standard location of a deployment's compose file. The
+// approvers of that file determine whose volumes the deployment may take over (see
+// Trust.AlsoApproves).
 func isComposeFile(path string) bool {
 	below, deployed := strings.CutPrefix(path, deployDir+"/")
 	_, name, _ := strings.Cut(below, "/")
 	return deployed && slices.Contains(composeNames(), name)
 }
 
-// composeNames are the names of a compose file, in docker compose's order.
+// composeNames returns the standard names of a compose file, in Docker Compose's order of
+// preference.
 func composeNames() []string {
 	return []string{"compose.yaml", "compose.yml", "docker-compose.yml", "docker-compose.yaml"}
 }
 
-// approvalsOf picks the approvals that some people gave.
+// approvalsOf returns the approvals by the named signers.
 func approvalsOf(approvals []Approval, names []string) []Approval {
 	return slices.DeleteFunc(slices.Clone(approvals), func(a Approval) bool { return !slices.Contains(names, a.Signer) })
 }

@@ -10,8 +10,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// TestAnchor pins and activates nothing; the first descendant is judged as if
-// every path in its tree had changed.
+// TestAnchor checks that an anchor approves nothing, and that its first descendant is verified as
+// if it had changed every path.
 func TestAnchor(t *testing.T) {
 	r := newTestRepo(t)
 	anchor := r.commit("", "Anchor", edits{
@@ -43,8 +43,8 @@ cluster waits: cluster.yaml; has bob, needs 1 of alice
 	}
 }
 
-// TestAnchorMerge is a first descendant that merges: those who signed the side
-// count beside the merge's signer.
+// TestAnchorMerge makes the anchor's first descendant a merge. The signers of the side branch count
+// in addition to the signer of the merge.
 func TestAnchorMerge(t *testing.T) {
 	r, anchor := anchored(t)
 	side := r.commit("bob", "Side", shop("1"), anchor)
@@ -60,8 +60,8 @@ shop: Merge by bob in Side, new
 	}
 }
 
-// TestAnchorSide has a side commit below the first descendant: its signer
-// vouches for what it changes only.
+// TestAnchorSide checks that the signer of a side branch commit after the anchor vouches only for
+// that commit's changes.
 func TestAnchorSide(t *testing.T) {
 	r := newTestRepo(t)
 	anchor := r.commit("", "Anchor", edits{
@@ -74,7 +74,7 @@ func TestAnchorSide(t *testing.T) {
 	}
 }
 
-// TestAnchorErrors has no policy to pin.
+// TestAnchorErrors covers commits without a valid policy.
 func TestAnchorErrors(t *testing.T) {
 	r := newTestRepo(t)
 	if _, _, err := Anchor(r, Hash{1}); !errors.Is(err, ErrNotFound) {
@@ -153,7 +153,7 @@ refused: Four, revoked-key
 	}
 }
 
-// waitingCases are units that wait while the policy changes.
+// waitingCases returns histories in which the policy changes while a unit is pending.
 func waitingCases() []approvalCase {
 	return []approvalCase{
 		{"what waited is judged by the new rules", func(r *testRepo, base Hash) Hash {
@@ -226,8 +226,8 @@ cluster waits: cluster.yaml; has alice, needs 1 of ci
 	}
 }
 
-// TestTrustChanges are policies that change on the way: what stands before is
-// judged by the old one, what stands behind by the new one.
+// TestTrustChanges checks that commits before a trust change are verified under the old policy, and
+// commits after it under the new policy.
 func TestTrustChanges(t *testing.T) {
 	for _, c := range append(signerCases(), waitingCases()...) {
 		t.Run(c.name, func(t *testing.T) {
@@ -244,8 +244,9 @@ func TestTrustChanges(t *testing.T) {
 	}
 }
 
-// TestKeysArePlain: a claim's digest covers all of keys/, so that what nobody can
-// read there, though trust.yaml names it not, would end every later judgement.
+// TestKeysArePlain checks that keys/ may hold only regular files with printable names. A claim's
+// digest covers all of keys/, so an unreadable entry would break every later verification, even if
+// trust.yaml does not reference it.
 func TestKeysArePlain(t *testing.T) {
 	for path, content := range map[string]string{"keys/more": submodule, "keys/old.pub": symlink, "keys/a\x1b[2J": "x"} {
 		r, from := started(t)
@@ -257,8 +258,7 @@ func TestKeysArePlain(t *testing.T) {
 	}
 }
 
-// TestTime judges valid_until by the entry's time alone, whatever dates the
-// commit carries.
+// TestTime checks that valid_until is compared with Options.Now, and not with the commit's dates.
 func TestTime(t *testing.T) {
 	r, from := started(t)
 	old := r.commitAt(1, "dave", "Old", edits{"README.md": "2"}, from.Commit)
@@ -285,7 +285,7 @@ func TestTime(t *testing.T) {
 	}
 }
 
-// TestPending tells a waiting unit's people what to do.
+// TestPending checks the description and the command for pending units.
 func TestPending(t *testing.T) {
 	r, from := started(t, "  - {paths: [deployments/lone/**], signers: [dave]}")
 	two := r.commit("carol", "Two", edits{

@@ -68,8 +68,8 @@ func TestAllowedKeys(t *testing.T) {
 	}
 }
 
-// TestAllowedTimes judges valid-after and valid-before at the entry's time.
-// Both ends belong to it; a time without Z is UTC.
+// TestAllowedTimes checks that valid-after and valid-before are inclusive, and that a time without
+// Z is UTC.
 func TestAllowedTimes(t *testing.T) {
 	r := newTestRepo(t)
 	payload := []byte("payload")
@@ -98,8 +98,7 @@ func TestAllowedTimes(t *testing.T) {
 	}
 }
 
-// FuzzAllowedKeys reads anything without a panic, and gives no principal a key
-// that the same line refuses when it is asked for by its own words.
+// FuzzAllowedKeys checks that any input yields either valid keys or an error that names the file.
 func FuzzAllowedKeys(f *testing.F) {
 	r := newTestRepo(f)
 	for _, seed := range []string{

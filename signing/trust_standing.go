@@ -6,25 +6,25 @@ import (
 	"time"
 )
 
-// Standing is how a unit that was approved earlier stands under the policy in
-// force. The zero value: it would be approved again.
+// Standing is the status of a previously approved unit under the policy in force. The zero value
+// means that its approvals are still good.
 type Standing struct {
-	// Outdated says that its approvals would not suffice any more
-	// (PolicyOutdated): it runs on and changes no more until it is approved.
+	// Outdated is set if the unit's approvals are no longer sufficient. The unit keeps running, and
+	// its next change needs approvals under the policy in force.
 	Outdated bool
-	// Suspect says that one who approved it did so with a key that is revoked
-	// as compromised, at or after the time that the revocation names.
+	// Suspect is set if the unit was approved with a key that is revoked as compromised, at or
+	// after the revocation's Since time.
 	Suspect bool
-	// Reason is a sentence for people; "" for the zero value.
+	// Reason is a human-readable explanation. It is empty for the zero value.
 	Reason string
 }
 
-// Judge judges again a unit that was accepted under an earlier policy, by its
-// name and its state in a Position. What changed with its approved revision is
-// looked at, the first hundred paths of it, and for compromised keys, as far as
-// that number goes, what stands since before; a unit of which no paths are known
-// passes as long as one of its signers still counts. Nothing is torn down for
-// what this returns.
+// Judge re-evaluates a unit that was approved under an earlier policy. The result is informational:
+// no workload is stopped because of it.
+//
+// Judge considers the first 100 paths of Unit.Grounds. It checks the paths that the approved
+// revision changed against the current rules, and all of the paths for compromised keys. A unit
+// without grounds is not outdated as long as one of its approvals is still valid.
 func (t *Trust) Judge(name string, u Unit) Standing {
 	var s Standing
 	var reasons []string
@@ -39,7 +39,8 @@ func (t *Trust) Judge(name string, u Unit) Standing {
 			}
 		}
 	}
-	// What is behind them not every node knows: earlier versions did not keep it.
+	// Ignore any further paths. Earlier versions did not store them, so some nodes may not have
+	// them.
 	u.Grounds = firstPaths(u.Grounds)
 	suspect(u.Signers, u.At)
 	for _, g := range u.Grounds {
@@ -64,8 +65,8 @@ func suspectReason(a Approval, r *Revocation) string {
 	return reason
 }
 
-// compromised returns the revocation that marks what the key signed at that
-// time; nil when none does. An unknown time counts as behind it.
+// compromised returns the revocation that marks the key as compromised at the given time, or nil.
+// The zero time counts as after the compromise.
 func (t *Trust) compromised(key string, at time.Time) *Revocation {
 	for i := range t.Revoked {
 		r := &t.Revoked[i]
@@ -81,7 +82,7 @@ func (t *Trust) compromised(key string, at time.Time) *Revocation {
 func (t *Trust) outdated(name string, u Unit) string {
 	for _, g := range u.Grounds {
 		if len(g.Approvals) > 0 {
-			continue // the policy of its time let it count, and no newer revision asks for it again
+			continue // approved in an earlier revision, so the current rules do not apply
 		}
 		from := approvalsOf(u.Signers, g.Signers)
 		for _, path := range g.Paths {
@@ -91,22 +92,22 @@ func (t *Trust) outdated(name string, u Unit) string {
 			if t.rule(path) == nil && !defaultsToRoot(path) {
 				return path + ": no rule of trust.yaml matches it any more"
 			}
-			if have, need := signerNames(t.counting(path, from)), t.needed(path); len(have) < need {
+			if have, need := signerNames(t.validApprovals(path, from)), t.needed(path); len(have) < need {
 				return path + ": " + countText(len(have), need) + " by the trust.yaml in force: it was approved by " +
 					strings.Join(g.Signers, ", ")
 			}
 		}
 	}
-	if len(u.Grounds) == 0 && !slices.ContainsFunc(u.Signers, t.stands) {
+	if len(u.Grounds) == 0 && !slices.ContainsFunc(u.Signers, t.stillValid) {
 		return name + ": nobody who approved it is a signer any more"
 	}
 	return ""
 }
 
-// AlsoApproves says what it takes that who approves one path of a unit could have
-// approved another path too: how many of whom, and in Have who of them approved the
-// unit's present content of it. Of a path that is not among the unit's Grounds nobody
-// is known to have.
+// AlsoApproves returns the requirement that the approvers of path, in unit u, could also have
+// approved the path other. Need is the threshold of other, and Eligible lists the signers who may
+// approve both paths. Have lists the signers who approved the current content of path and may
+// approve other. It is empty if path is not in u.Grounds.
 func (t *Trust) AlsoApproves(other, path string, u Unit, now time.Time) Requirement {
 	r := Requirement{Need: t.needed(other), Paths: []string{path}}
 	for _, name := range t.approvers(other, now) {
@@ -122,7 +123,12 @@ func (t *Trust) AlsoApproves(other, path string, u Unit, now time.Time) Requirem
 		if len(approvals) == 0 {
 			approvals = approvalsOf(u.Signers, g.Signers)
 		}
-		r.Have = signerNames(t.counting(other, approvals))
+		r.Have = signerNames(t.validApprovals(other, approvals))
 	}
 	return r
+}
+
+// Compromised reports whether trust.yaml revokes the key with the given fingerprint as compromised.
+func (t *Trust) Compromised(fingerprint string) bool {
+	return t.compromised(fingerprint, time.Time{}) != nil
 }

@@ -7,54 +7,53 @@ import (
 	"strconv"
 )
 
-// The bounds of the caches of one judgement, in bytes of git content.
+// Limits of the caches of one verification. Sizes are in bytes.
 const (
 	rawCacheSize    = 16 << 20
 	commitCacheSize = 32 << 20
 	treeCacheSize   = 32 << 20
 
-	maxTwins    = 256
-	maxTwinSize = 64 << 10
+	maxTemplates    = 256
+	maxTemplateSize = 64 << 10
 )
 
-// node is what the shape of the history needs of a commit.
+// node is a commit's entry in the commit graph.
 type node struct {
 	parents []Hash
-	// date is the committer's, which its author chose. It only guides walks:
-	// a false one makes them longer, or takes more commits for new than there
-	// are, and these are judged.
+	// date is the committer date, which is untrusted and only orders walks. A false date can make a
+	// walk longer, or make old commits look new. That is safe, because those commits are then
+	// verified.
 	date int64
 }
 
-// history reads commits and trees, each hashed and decoded once as long as the
-// caches hold it. It belongs to one judgement and is not safe for concurrent
-// use.
+// history reads commits and trees, and caches them so that they are not hashed and decoded
+// repeatedly. It belongs to one verification and is not safe for concurrent use.
 type history struct {
-	src     Source
-	nodes   map[Hash]node
-	raw     generations[[]byte]
-	commits generations[*Commit]
-	trees   generations[[]TreeEntry]
-	twins   map[int]twin // by size of the tree in bytes
+	src       Source
+	nodes     map[Hash]node
+	raw       generations[[]byte]
+	commits   generations[*Commit]
+	trees     generations[[]TreeEntry]
+	templates map[int]treeTemplate // by size of the tree in bytes
 
 	sections map[Hash]*clusterSections // parsed versions of cluster.yaml, by blob
 }
 
 func newHistory(src Source) *history {
 	return &history{
-		src:      guardedSource{src},
-		nodes:    make(map[Hash]node),
-		twins:    make(map[int]twin),
-		sections: make(map[Hash]*clusterSections),
-		raw:      generations[[]byte]{limit: rawCacheSize},
-		commits:  generations[*Commit]{limit: commitCacheSize},
-		trees:    generations[[]TreeEntry]{limit: treeCacheSize},
+		src:       guardedSource{src},
+		nodes:     make(map[Hash]node),
+		templates: make(map[int]treeTemplate),
+		sections:  make(map[Hash]*clusterSections),
+		raw:       generations[[]byte]{limit: rawCacheSize},
+		commits:   generations[*Commit]{limit: commitCacheSize},
+		trees:     generations[[]TreeEntry]{limit: treeCacheSize},
 	}
 }
 
-// node reads a commit's parents and date as git itself does, without judging
-// the rest: history before the anchor is what it is, and what stands below a
-// malformed commit must be found to be accepted.
+// node reads a commit's parents and date leniently, as git does, without validating the rest.
+// Commits before the anchor need not pass the strict decoder, and the ancestors of a malformed
+// commit must be reachable so that they can be accepted.
 func (h *history) node(id Hash) (node, error) {
 	if n, known := h.nodes[id]; known {
 		return n, nil
@@ -72,7 +71,7 @@ func (h *history) node(id Hash) (node, error) {
 	return n, nil
 }
 
-// parseNode reads the tree line and the parent lines behind it.
+// parseNode parses the parents and the committer date of a commit.
 func parseNode(data []byte) (node, error) {
 	var n node
 	line, rest, ok := bytes.Cut(data, []byte("\n"))
@@ -82,7 +81,7 @@ func parseNode(data []byte) (node, error) {
 	for {
 		line, rest, ok = bytes.Cut(rest, []byte("\n"))
 		if ok && bytes.HasPrefix(line, []byte("tree ")) {
-			continue // a second one is malformed, which is no reason to lose what is below
+			continue // a second tree header is malformed, but the ancestors must stay reachable
 		}
 		value, isParent := bytes.CutPrefix(line, []byte("parent "))
 		if !isParent {
@@ -93,7 +92,7 @@ func parseNode(data []byte) (node, error) {
 			return n, malformed("bad parent line")
 		}
 		if parent.IsZero() {
-			continue // no such object can be asked for; the strict decoder refuses the commit
+			continue // the zero id cannot be fetched; the strict decoder rejects the commit
 		}
 		if n.parents = append(n.parents, parent); len(n.parents) > maxParents {
 			return n, malformed("more than %d parents", maxParents)
@@ -103,7 +102,7 @@ func parseNode(data []byte) (node, error) {
 	if value, found := bytes.CutPrefix(line, []byte("committer ")); found {
 		words := bytes.Fields(value[bytes.LastIndexByte(value, '>')+1:])
 		if len(words) > 0 {
-			n.date, _ = strconv.ParseInt(string(words[0]), 10, 64) // none: 0
+			n.date, _ = strconv.ParseInt(string(words[0]), 10, 64) // 0 if invalid
 		}
 	}
 	return n, nil
@@ -139,33 +138,32 @@ func (h *history) tree(id Hash) ([]TreeEntry, error) {
 	if err != nil {
 		return nil, err
 	}
-	entries, ok := h.twins[len(data)].decode(data)
+	entries, ok := h.templates[len(data)].decode(data)
 	if !ok {
 		if entries, err = DecodeTree(data); err != nil {
 			return nil, fmt.Errorf("tree %s: %w", id, err)
 		}
 	}
-	if len(data) <= maxTwinSize {
-		if len(h.twins) == maxTwins {
-			clear(h.twins)
+	if len(data) <= maxTemplateSize {
+		if len(h.templates) == maxTemplates {
+			clear(h.templates)
 		}
-		h.twins[len(data)] = twin{data: data, entries: entries}
+		h.templates[len(data)] = treeTemplate{data: data, entries: entries}
 	}
 	h.trees.put(id, entries, 64*len(entries)+64)
 	return entries, nil
 }
 
-// twin is a tree that was decoded strictly. Most trees of a history differ from
-// one read before in nothing but the ids of some entries, and then need not be
-// decoded from the start.
-type twin struct {
+// treeTemplate is a strictly decoded tree that speeds up decoding similar trees. Most trees in a
+// history differ from an earlier tree only in the ids of some entries.
+type treeTemplate struct {
 	data    []byte
 	entries []TreeEntry
 }
 
-// decode reads a tree that has the twin's modes and names, byte for byte, and
-// so its order. It reports false for any other tree.
-func (t twin) decode(data []byte) ([]TreeEntry, bool) {
+// decode decodes a tree that has exactly the template's modes and names, in the same order. It
+// returns false for any other tree.
+func (t treeTemplate) decode(data []byte) ([]TreeEntry, bool) {
 	if len(data) != len(t.data) {
 		return nil, false
 	}
@@ -189,7 +187,7 @@ func (t twin) decode(data []byte) ([]TreeEntry, bool) {
 	return entries, offset == len(data)
 }
 
-// surface reads the root tree of a commit.
+// surface returns the surface of a commit's root tree.
 func (h *history) surface(id Hash) (surface, error) {
 	c, err := h.commit(id)
 	if err != nil {
@@ -202,11 +200,12 @@ func (h *history) surface(id Hash) (surface, error) {
 	return surfaceOf(root), nil
 }
 
-// generations is a cache of two halves: when the young one is full it becomes
-// the old one, and what the old one held is forgotten unless it was asked for.
+// generations is a two-generation cache that approximates LRU. When the young generation is full,
+// it replaces the old generation. A hit in the old generation copies the entry to the young
+// generation.
 type generations[V any] struct {
-	limit      int // of the weight of one half
-	weight     int // of the young half
+	limit      int // maximum weight of one generation
+	weight     int // current weight of the young generation
 	young, old map[Hash]weighed[V]
 }
 
@@ -234,31 +233,32 @@ func (g *generations[V]) put(id Hash, value V, weight int) {
 	g.weight += weight
 }
 
-// refusalError is a verdict on its way up: the commit is bad for this reason.
-// Inside the package it travels as an error; Verify turns it into a Refusal.
+// refusalError is the internal form of a Refusal. It is passed around as an error, and Verify
+// converts it.
 type refusalError struct {
-	commit Hash // zero until it is known which commit was looked at
+	commit Hash // zero until blame sets it
 	reason Reason
 	detail string
-	unit   string // that it is about; "" mostly
+	unit   string // the affected unit, if known
 }
 
 func (r *refusalError) Error() string { return string(r.reason) + ": " + r.detail }
 
-// asRefusal returns the verdict that an error carries, if it does.
+// asRefusal returns the refusalError that err wraps, if any.
 func asRefusal(err error) (*refusalError, bool) {
 	var r *refusalError
 	found := errors.As(err, &r)
 	return r, found
 }
 
-// refuse makes a refusalError.
+// refuse returns a refusalError without a commit.
 func refuse(reason Reason, format string, args ...any) error {
 	return &refusalError{reason: reason, detail: fmt.Sprintf(format, args...)}
 }
 
-// blame makes a refusal of the commit out of what reading or judging it
-// answered. An error that is no verdict, such as missing evidence, stays one.
+// blame converts an error from reading or verifying a commit into a refusal of that commit. A
+// refusal that already names a commit is returned unchanged. So is an error that says nothing about
+// the history, such as a missing object.
 func blame(commit Hash, err error) error {
 	var r *refusalError
 	switch {
@@ -279,14 +279,12 @@ func blame(commit Hash, err error) error {
 	return err
 }
 
-// isVerdictOnBytes reports whether reading an object was what failed, because
-// of the bytes it has.
-func isVerdictOnBytes(err error) bool {
+// isBadObject reports whether err means that an object is malformed or does not match its id.
+func isBadObject(err error) bool {
 	return errors.Is(err, ErrTampered) || errors.Is(err, ErrMalformed)
 }
 
-// sourceError marks what the Source answered: it is never a verdict, whatever
-// it wraps.
+// sourceError wraps an error from the Source. It never becomes a refusal, whatever it wraps.
 type sourceError struct{ err error }
 
 func (e *sourceError) Error() string { return e.err.Error() }
@@ -299,7 +297,7 @@ func isSourceError(err error) bool {
 	return errors.As(err, &source)
 }
 
-// guardedSource marks the errors of a Source.
+// guardedSource wraps the errors of a Source in sourceError.
 type guardedSource struct{ src Source }
 
 // Object implements Source.

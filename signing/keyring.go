@@ -7,30 +7,29 @@ import (
 	"time"
 )
 
-// The ways in which Keyring.Verify refuses a signature.
+// Errors returned by Keyring.Verify.
 var (
 	// ErrUnsigned is returned when there is no signature.
 	ErrUnsigned = errors.New("not signed")
-	// ErrUnknownKey is returned when the signature names a key that the keyring
-	// does not hold. Whether the signature verifies is then not known.
+	// ErrUnknownKey is returned when the signature's key is not in the keyring. The signature
+	// itself has not been checked.
 	ErrUnknownKey = errors.New("signed by an unknown key")
-	// ErrBadSignature is returned when a signature does not verify, or is of a
-	// refused kind or form.
+	// ErrBadSignature is returned when a signature does not verify, or has an unsupported type or
+	// encoding.
 	ErrBadSignature = errors.New("bad signature")
-	// ErrKeyExpired is returned when the key that made a good signature is
-	// expired by its own self-signature, at the time of judgement or when it
-	// signed.
+	// ErrKeyExpired is returned for a correct signature by a key that has expired, or that had
+	// expired when it signed.
 	ErrKeyExpired = errors.New("key expired")
-	// ErrKeyRevoked is returned, beside ErrBadSignature, when the key's own
-	// block holds its revocation.
+	// ErrKeyRevoked is returned, together with ErrBadSignature, when the key block contains a
+	// revocation of the key.
 	ErrKeyRevoked = errors.New("key revoked")
 )
 
-// Keyring verifies signatures by a fixed set of keys. It never changes after
-// NewKeyring and is safe for concurrent use.
+// Keyring verifies signatures against a fixed set of keys. It is immutable and safe for concurrent
+// use.
 type Keyring struct {
-	ssh map[string]Key       // by wire form of the public key
-	pgp map[string]pgpSigner // by fingerprint of the key or subkey that signs
+	ssh map[string]Key       // by the public key in wire format
+	pgp map[string]pgpSigner // by the fingerprint of the signing key or subkey
 }
 
 // pgpSigner is an OpenPGP key or subkey and the Key that it belongs to.
@@ -39,8 +38,8 @@ type pgpSigner struct {
 	part *pgpKey
 }
 
-// NewKeyring returns a keyring of the given keys. A key that stands twice is
-// an error: it would have two owners.
+// NewKeyring returns a keyring of the given keys. A duplicate key is an error, because it would
+// have two owners.
 func NewKeyring(keys ...Key) (*Keyring, error) {
 	ring := &Keyring{ssh: make(map[string]Key), pgp: make(map[string]pgpSigner)}
 	for _, key := range keys {
@@ -64,25 +63,23 @@ func NewKeyring(keys ...Key) (*Keyring, error) {
 	return ring, nil
 }
 
-// Verify checks that a key of the keyring made the signature over the payload,
-// and returns that key. Signature is armored, as in a commit's gpgsig header.
-// Now is the time by which a key's expiry is judged; an OpenPGP signature's own
-// time, which its maker chose, cannot save an expired key. The error wraps
-// ErrUnsigned, ErrUnknownKey, ErrBadSignature, ErrKeyExpired,
-// ErrKeyNotYetValid or ErrKeyRevoked and says why.
+// Verify checks that the signature over the payload was made by a key in the keyring, and returns
+// that key. The signature is armored, as in a commit's gpgsig header. Expiry is checked against
+// now, so backdating an OpenPGP signature does not make an expired key usable. The error wraps
+// ErrUnsigned, ErrUnknownKey, ErrBadSignature, ErrKeyExpired, ErrKeyNotYetValid or ErrKeyRevoked.
 //
-// Exactly one spelling of a signature is accepted, as far as its kind allows
-// that: armor, packets and numbers must be in the canonical form, so that
-// nobody without the key can make a second commit id out of a signed commit.
-// ECDSA signatures are the exception by nature: (r, s) and (r, -s) both hold. So are SSH
-// signatures, which GitLab spells in its own way; a trust policy takes that from forges alone.
+// The armor, packets and numbers must be canonically encoded. This prevents an attacker without the
+// key from re-encoding a signed commit to get a second valid commit id. There are two exceptions.
+// ECDSA is inherently malleable: both (r, s) and (r, -s) verify. SSH signatures may also use
+// GitLab's armor, which a trust policy accepts only from forges.
 func (k *Keyring) Verify(payload, signature []byte, now time.Time) (Key, error) {
 	key, _, err := k.verify(payload, signature, now)
 	return key, err
 }
 
-// verify is Verify, and reports whether the signature is of a form that only forges write.
-func (k *Keyring) verify(payload, signature []byte, now time.Time) (key Key, forged bool, err error) {
+// verify is like Verify, but also reports whether the signature has a format that only forges
+// produce.
+func (k *Keyring) verify(payload, signature []byte, now time.Time) (key Key, forgeFormat bool, err error) {
 	switch {
 	case len(signature) == 0:
 		return Key{}, false, ErrUnsigned
@@ -94,7 +91,7 @@ func (k *Keyring) verify(payload, signature []byte, now time.Time) (key Key, for
 		if err != nil {
 			return Key{}, false, err
 		}
-		return key, closed(signature), nil
+		return key, hasForgeArmor(signature), nil
 	case bytes.HasPrefix(signature, []byte(pgpBegin)):
 		return k.verifyPGP(payload, signature, now)
 	case bytes.HasPrefix(signature, []byte("-----BEGIN SIGNED MESSAGE-----")):
@@ -103,7 +100,7 @@ func (k *Keyring) verify(payload, signature []byte, now time.Time) (key Key, for
 	return Key{}, false, badSignature("neither an OpenPGP nor an SSH signature block")
 }
 
-// badSignature makes an error that wraps ErrBadSignature.
+// badSignature returns an error that wraps ErrBadSignature.
 func badSignature(format string, args ...any) error {
 	return fmt.Errorf("%w: %s", ErrBadSignature, fmt.Sprintf(format, args...))
 }

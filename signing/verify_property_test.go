@@ -11,9 +11,9 @@ import (
 	"pgregory.net/rapid"
 )
 
-// randomHistory grows a repository: commits on the branch and on sides, merges
-// clean and not, approvals, trust changes, bad signatures. Its clocks may run
-// backwards. It returns the branch's first-parent chain, the anchor first.
+// randomHistory generates commits on the branch and on side branches, clean and unclean merges,
+// approvals and trust changes. Unless honest is set, it also generates bad signatures, invalid
+// paths and skewed dates. It returns the first-parent history, starting with the anchor.
 func randomHistory(t *rapid.T, r *testRepo, anchor Hash, honest bool) []Hash {
 	return world{
 		signers: []string{"alice", "alice", "bob", "bob", "carol", "ci"},
@@ -27,16 +27,16 @@ func randomHistory(t *rapid.T, r *testRepo, anchor Hash, honest bool) []Hash {
 	}.grow(t, r, anchor, honest)
 }
 
-// world is who acts in a random history.
+// world defines the signers and policies of a random history.
 type world struct {
 	signers  []string
-	forges   []string // sign merges too
-	roots    []string // sign trust changes
-	trailers []string // may stand in messages
+	forges   []string // additional signers for merges
+	roots    []string // signers of trust changes
+	trailers []string // suffixes for commit messages
 	policy   func(version int, other bool) string
 }
 
-// grow is randomHistory in the world.
+// grow is like randomHistory, but uses the signers and policies of w.
 func (w world) grow(t *rapid.T, r *testRepo, anchor Hash, honest bool) []Hash {
 	chain := []Hash{anchor}
 	all := []Hash{anchor}
@@ -132,8 +132,7 @@ func (w world) grow(t *rapid.T, r *testRepo, anchor Hash, honest bool) []Hash {
 	return chain
 }
 
-// clean drops edits that make a file of a folder that has others, or the other
-// way round: git cannot write such trees.
+// clean drops edits that would make a path both a file and a folder, which git cannot represent.
 func clean(r *testRepo, parent Hash, e edits) edits {
 	for path := range e {
 		for other := range r.files[parent] {
@@ -150,7 +149,7 @@ func clean(r *testRepo, parent Hash, e edits) edits {
 	return e
 }
 
-// ancestors returns all that is reachable from a commit, itself included.
+// ancestors returns a commit and all its ancestors.
 func ancestors(r *testRepo, from Hash) map[Hash]bool {
 	seen := make(map[Hash]bool)
 	for stack := []Hash{from}; len(stack) > 0; {
@@ -182,8 +181,8 @@ func naiveBases(r *testRepo, a, b Hash) []Hash {
 	return bases
 }
 
-// TestCutsDoNotMatter judges random histories, with bad commits and clocks
-// that run backwards, in one go and cut at random: the outcome is the same.
+// TestCutsDoNotMatter checks that verifying a random history at once and in random pieces gives the
+// same result.
 func TestCutsDoNotMatter(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		r, anchor := anchored(t)
@@ -204,9 +203,9 @@ func TestCutsDoNotMatter(t *testing.T) {
 	})
 }
 
-// TestTagsAnyCut does the same under thresholds, forges and every setting, with
-// tags of anybody for anything: the outcome depends neither on cuts nor on the
-// order of the tags, nor on those that did not count.
+// TestTagsAnyCut is like TestCutsDoNotMatter, but adds thresholds, forges, policy settings and
+// random tags. The result must also be independent of the order of the tags, and of the tags that
+// did not count.
 func TestTagsAnyCut(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		r := newTestRepo(t)
@@ -259,7 +258,7 @@ func TestTagsAnyCut(t *testing.T) {
 	})
 }
 
-// checkInvariants holds for every verdict.
+// checkInvariants checks the properties that every verdict must have.
 func checkInvariants(t *rapid.T, r *testRepo, chain []Hash, v *Verdict) {
 	at := slices.Index(chain, v.Position.Commit)
 	switch {
@@ -297,7 +296,7 @@ func checkInvariants(t *rapid.T, r *testRepo, chain []Hash, v *Verdict) {
 				t.Fatalf("%s: blocked by %+v, waits %v, differs %v", name, u.Blocked, waits[name], differs)
 			}
 			if here.mode == ModeTree && u.Tree.IsZero() {
-				continue // of a folder without a good name nothing is remembered
+				continue // no vouches are stored for a folder with an invalid name
 			}
 		} else if differs != waits[name] {
 			t.Fatalf("%s: content differs %v, waits %v", name, differs, waits[name])
@@ -328,8 +327,8 @@ func checkInvariants(t *rapid.T, r *testRepo, chain []Hash, v *Verdict) {
 	}
 }
 
-// TestReachIsExact compares the walks, which look at as little history as they
-// can, with their definitions.
+// TestReachIsExact compares newCommits and mergeBases with naive implementations that read the
+// whole history.
 func TestReachIsExact(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		r, anchor := anchored(t)

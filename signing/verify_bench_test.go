@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// BenchmarkVerifyRange judges 10,000 signed commits on one branch, each of
-// which changes one file of one of 200 deployments.
+// BenchmarkVerifyRange verifies 10,000 signed commits, each of which changes one file in one of 200
+// deployments.
 func BenchmarkVerifyRange(b *testing.B) {
 	const commits, deployments = 10_000, 200
 	r, anchor := anchored(b)
@@ -34,8 +34,8 @@ func BenchmarkVerifyRange(b *testing.B) {
 	b.ReportMetric(float64(time.Since(start).Microseconds())/1000/float64(b.N*commits), "ms/commit")
 }
 
-// quickCommit is commit for one changed file in a large tree: it stores what
-// changed only.
+// quickCommit is a faster variant of commit for changing one file in a large tree. It stores only
+// the changed objects.
 func (r *testRepo) quickCommit(by, message, path, content string, parent Hash) Hash {
 	r.clock++
 	c, err := ReadCommit(r, parent)

@@ -11,9 +11,8 @@ import (
 	"time"
 )
 
-// BenchmarkGitLog is what BenchmarkVerifyRange is held against: git itself
-// checks the signatures of a sample of the same kind of commits, one
-// ssh-keygen process each.
+// BenchmarkGitLog is the baseline for BenchmarkVerifyRange. It has git verify similar commits,
+// which starts ssh-keygen for each.
 func BenchmarkGitLog(b *testing.B) {
 	const sample = 200
 	r, anchor := anchored(b)

@@ -5,12 +5,13 @@ import (
 	"slices"
 )
 
-// A branch is a line of commits, each of which stands on what was accepted before it; what a
-// merge brings in besides is a side. Mostly the line follows the first parents. It does not
-// where somebody merged the branch into work of their own and pushed that, as "git pull" does:
-// then it follows the parent that holds the accepted commit, and the work is the side.
+// The mainline is the path of commits from the accepted commit to the tip. The other commits that
+// its merges bring in are side branches. The mainline normally follows first parents. The exception
+// is a merge of the branch into local work, as "git pull" creates. There the mainline follows the
+// parent that contains the accepted commit, and the local work is the side branch.
 
-// chain returns the line from behind the accepted commit up to the tip, oldest first.
+// chain returns the mainline after the accepted commit up to the tip, oldest first. It returns a
+// refusal if the tip does not descend from the accepted commit.
 func (h *history) chain(accepted, tip Hash) ([]Hash, error) {
 	chain, err := h.line(accepted, tip)
 	if err == nil && chain == nil && tip != accepted {
@@ -20,11 +21,11 @@ func (h *history) chain(accepted, tip Hash) ([]Hash, error) {
 	return chain, err
 }
 
-// line returns the commits from behind one up to another, oldest first; nil when the one is
-// not behind the other. At a merge it follows the first parent that holds the one.
+// line returns the path of commits after from up to and including to, oldest first. It returns nil
+// if from is not an ancestor of to. At a merge, it follows the first parent that contains from.
 func (h *history) line(from, to Hash) ([]Hash, error) {
 	var line []Hash
-	var holds map[Hash]bool // nil while first parents do
+	var holds map[Hash]bool // nil while following first parents
 	for id := to; id != from; {
 		n, err := h.node(id)
 		if err != nil {
@@ -36,8 +37,8 @@ func (h *history) line(from, to Hash) ([]Hash, error) {
 			id = n.parents[at]
 			continue
 		}
-		// First parents lead past it.
-		if holds, err = h.holding(from, to); err != nil || !holds[to] {
+		// The first-parent history does not contain from. Start again, and consider all parents.
+		if holds, err = h.containing(from, to); err != nil || !holds[to] {
 			return nil, err
 		}
 		line, id = nil, to
@@ -46,9 +47,9 @@ func (h *history) line(from, to Hash) ([]Hash, error) {
 	return line, nil
 }
 
-// holding finds which commits behind one, itself included, have another behind them. Each is
-// looked at once.
-func (h *history) holding(sought, behind Hash) (map[Hash]bool, error) {
+// containing visits each ancestor of tip once, including tip, and reports for each whether its
+// history contains sought.
+func (h *history) containing(sought, behind Hash) (map[Hash]bool, error) {
 	holds := map[Hash]bool{sought: true}
 	for stack := []Hash{behind}; len(stack) > 0; {
 		id := stack[len(stack)-1]

@@ -10,8 +10,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// refusalCase builds, on a good commit, a bad one. It returns the bad commit
-// and the commit of the branch that brings it in, on which more may stand.
+// refusalCase builds a bad commit on top of a good commit. It returns the bad commit and the
+// mainline commit that brings it in.
 type refusalCase struct {
 	name   string
 	reason Reason
@@ -19,17 +19,17 @@ type refusalCase struct {
 	build  func(r *testRepo, good Hash) (bad, chain Hash)
 }
 
-// alone is for bad commits on the branch itself.
-func alone(build func(r *testRepo, good Hash) Hash) func(*testRepo, Hash) (Hash, Hash) {
+// onMainline adapts a builder whose bad commit is itself on the mainline.
+func onMainline(build func(r *testRepo, good Hash) Hash) func(*testRepo, Hash) (Hash, Hash) {
 	return func(r *testRepo, good Hash) (Hash, Hash) {
 		bad := build(r, good)
 		return bad, bad
 	}
 }
 
-// by is a commit of that signer with those edits.
+// by returns a builder for a commit with the given signer and edits.
 func by(signer string, change edits) func(*testRepo, Hash) (Hash, Hash) {
-	return alone(func(r *testRepo, good Hash) Hash { return r.commit(signer, "Bad", change, good) })
+	return onMainline(func(r *testRepo, good Hash) Hash { return r.commit(signer, "Bad", change, good) })
 }
 
 // shop is an edit of the shop deployment.
@@ -42,7 +42,7 @@ func signatureCases() []refusalCase {
 		{"unknown signer", ReasonUnknownSigner, "trust.yaml does not list", by("mallory", shop("2"))},
 		{"revoked key", ReasonRevoked, "carol is revoked: laptop lost", by("carol-laptop", edits{"README.md": "2"})},
 		{"expired signer", ReasonExpired, "dave signs nothing new since 2026-11-23T00:00:00Z", by("dave", edits{"README.md": "2"})},
-		{"changed message", ReasonBadSignature, "bad signature", alone(func(r *testRepo, good Hash) Hash {
+		{"changed message", ReasonBadSignature, "bad signature", onMainline(func(r *testRepo, good Hash) Hash {
 			id := r.commit("bob", "Bad", shop("2"), good)
 			data := bytes.Replace(r.objects[id].Data, []byte("Bad"), []byte("Bed"), 1)
 			return r.put(CommitObject, data)
@@ -57,7 +57,7 @@ func signatureCases() []refusalCase {
 			side := r.merge("bob", "Inner", nil, good, r.commit("bob", "Good", shop("2"), good), bad)
 			return bad, r.merge("bob", "Merge", nil, good, good, side)
 		}},
-		{"unsigned merge", ReasonUnsigned, "no signature", alone(func(r *testRepo, good Hash) Hash {
+		{"unsigned merge", ReasonUnsigned, "no signature", onMainline(func(r *testRepo, good Hash) Hash {
 			return r.merge("", "Merge", nil, good, good, r.commit("bob", "Good", shop("2"), good))
 		})},
 	}
@@ -65,12 +65,12 @@ func signatureCases() []refusalCase {
 
 func objectCases() []refusalCase {
 	raw := func(change func(data []byte) []byte) func(*testRepo, Hash) (Hash, Hash) {
-		return alone(func(r *testRepo, good Hash) Hash {
+		return onMainline(func(r *testRepo, good Hash) Hash {
 			return r.put(CommitObject, change(r.objects[r.commit("bob", "Bad", shop("2"), good)].Data))
 		})
 	}
 	withTree := func(entries func(r *testRepo) []TreeEntry) func(*testRepo, Hash) (Hash, Hash) {
-		return alone(func(r *testRepo, good Hash) Hash {
+		return onMainline(func(r *testRepo, good Hash) Hash {
 			return r.commitTree("bob", r.put(TreeObject, encodeTree(entries(r))), good)
 		})
 	}
@@ -85,7 +85,7 @@ func objectCases() []refusalCase {
 			blob := r.put(BlobObject, []byte("x"))
 			return []TreeEntry{{Mode: ModeFile, Name: "b", ID: blob}, {Mode: ModeFile, Name: "a", ID: blob}}
 		})},
-		{"tampered tree", ReasonTampered, "does not match its id", alone(func(r *testRepo, good Hash) Hash {
+		{"tampered tree", ReasonTampered, "does not match its id", onMainline(func(r *testRepo, good Hash) Hash {
 			bad := r.commit("bob", "Bad", shop("2"), good)
 			c, _ := ReadCommit(r, bad)
 			r.objects[c.Tree] = Object{Type: TreeObject, Data: nil}
@@ -94,7 +94,7 @@ func objectCases() []refusalCase {
 	}
 }
 
-// commitTree is commit with a tree of any kind.
+// commitTree is like commit, but takes an arbitrary tree.
 func (r *testRepo) commitTree(by string, tree Hash, parents ...Hash) Hash {
 	r.clock++
 	c, err := ReadCommit(r, r.commit("", "Any", nil, parents...))
@@ -108,7 +108,7 @@ func (r *testRepo) commitTree(by string, tree Hash, parents ...Hash) Hash {
 
 func trustCases() []refusalCase {
 	trust := func(signer string, change func(r *testRepo) edits) func(*testRepo, Hash) (Hash, Hash) {
-		return alone(func(r *testRepo, good Hash) Hash { return r.commit(signer, "Bad", change(r), good) })
+		return onMainline(func(r *testRepo, good Hash) Hash { return r.commit(signer, "Bad", change(r), good) })
 	}
 	edited := func(signer, old, new string) func(*testRepo, Hash) (Hash, Hash) {
 		return trust(signer, func(r *testRepo) edits {
@@ -157,7 +157,7 @@ func trustCases() []refusalCase {
 			bad := r.commit("alice", "Bad", next(r), good)
 			return bad, r.merge("alice", "Merge", nil, good, good, bad)
 		}},
-		{"by a merge", ReasonTrust, "a merge changes trust.yaml", alone(func(r *testRepo, good Hash) Hash {
+		{"by a merge", ReasonTrust, "a merge changes trust.yaml", onMainline(func(r *testRepo, good Hash) Hash {
 			side := r.commit("alice", "Side", edits{"README.md": "2"}, good)
 			return r.merge("alice", "Merge", next(r), good, good, side)
 		})},
@@ -166,7 +166,7 @@ func trustCases() []refusalCase {
 
 func historyCases() []refusalCase {
 	return []refusalCase{
-		{"too many commits in one merge", ReasonTooLarge, "it brings in 8 commits at once, more than 7", alone(func(r *testRepo, good Hash) Hash {
+		{"too many commits in one merge", ReasonTooLarge, "it brings in 8 commits at once, more than 7", onMainline(func(r *testRepo, good Hash) Hash {
 			side := good
 			for i := range 8 {
 				side = r.commit("bob", fmt.Sprint("Side ", i), shop(fmt.Sprint(i)), side)
@@ -180,8 +180,8 @@ func carolRevoked(r *testRepo) string {
 	return fmt.Sprintf("revoked:\n  - {key: %q, since: 2026-10-01T00:00:00Z, compromised: true, reason: laptop lost}", r.fingerprint("carol-laptop"))
 }
 
-// TestRefusals puts every kind of bad commit between good ones: what stands
-// before it is accepted, it is named, and nothing behind it moves anything.
+// TestRefusals puts each kind of bad commit between good commits. The commits before it must be
+// accepted, the refusal must name it, and the commits after it must have no effect.
 func TestRefusals(t *testing.T) {
 	var cases []refusalCase
 	cases = append(cases, signatureCases()...)
@@ -224,8 +224,8 @@ func TestRefusals(t *testing.T) {
 	}
 }
 
-// TestDetachedTips are tips that do not have the accepted commit behind them: nothing of them
-// is accepted.
+// TestDetachedTips checks that nothing is accepted from a tip that does not descend from the
+// accepted commit.
 func TestDetachedTips(t *testing.T) {
 	cases := []struct {
 		name   string
@@ -263,8 +263,8 @@ func TestDetachedTips(t *testing.T) {
 	}
 }
 
-// TestTamperedCommit has bytes on the chain that are not the commit's: nothing
-// they say is believed, not even what comes before, so that nothing moves.
+// TestTamperedCommit uses a mainline commit whose data does not match its id. Its parents cannot be
+// trusted, so not even the commits before it are accepted.
 func TestTamperedCommit(t *testing.T) {
 	r, from := started(t)
 	good := r.commit("bob", "Good", shop("2"), from.Commit)
@@ -279,8 +279,8 @@ func TestTamperedCommit(t *testing.T) {
 	}
 }
 
-// TestMissingEvidence takes every object away that a judgement reads, one by
-// one: each time there is no verdict.
+// TestMissingEvidence removes each object that verification reads, one at a time, and expects an
+// error each time.
 func TestMissingEvidence(t *testing.T) {
 	r, from := started(t)
 	side := r.commit("bob", "Side", shop("2"), from.Commit)
@@ -322,7 +322,7 @@ func TestMissingEvidence(t *testing.T) {
 	}
 }
 
-// TestNothingNew judges a position against its own commit.
+// TestNothingNew verifies a position against its own commit.
 func TestNothingNew(t *testing.T) {
 	r, from := started(t)
 	v := r.verify(from, from.Commit)
@@ -331,7 +331,7 @@ func TestNothingNew(t *testing.T) {
 	}
 }
 
-// TestSubjects are fit for JSON and terminals.
+// TestSubjects checks that subjects are sanitized and truncated.
 func TestSubjects(t *testing.T) {
 	r, from := started(t)
 	for subject, want := range map[string]string{
@@ -347,7 +347,7 @@ func TestSubjects(t *testing.T) {
 	}
 }
 
-// TestNoTime fails closed: without a time nothing would ever be expired.
+// TestNoTime checks that Options.Now is required. With a zero time, no key would ever expire.
 func TestNoTime(t *testing.T) {
 	r, from := started(t)
 	if v, err := Verify(r, from, from.Commit, Options{}); err == nil {
@@ -355,7 +355,7 @@ func TestNoTime(t *testing.T) {
 	}
 }
 
-// TestBrokenPosition has no verdict: the accepted commit itself is damaged.
+// TestBrokenPosition checks that a corrupt accepted commit is an error and not a verdict.
 func TestBrokenPosition(t *testing.T) {
 	r, from := started(t)
 	tip := r.commit("bob", "Next", shop("2"), from.Commit)

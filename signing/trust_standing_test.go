@@ -11,7 +11,7 @@ import (
 	"pgregory.net/rapid"
 )
 
-// TestJudge judges what is active again after the policy changed.
+// TestJudge re-evaluates approved units under changed policies.
 func TestJudge(t *testing.T) {
 	r, from := rooted(t)
 	text := r.rootText(2, 2, "alice", "bob")
@@ -58,8 +58,7 @@ func TestJudge(t *testing.T) {
 	}
 }
 
-// TestJudgeOld judges a unit from before its grounds were kept, and one that
-// was never approved.
+// TestJudgeOld covers a unit that was stored without Grounds, and a unit that was never approved.
 func TestJudgeOld(t *testing.T) {
 	r, from := rooted(t)
 	unit := from.Units["blog"]
@@ -81,7 +80,7 @@ func TestJudgeOld(t *testing.T) {
 	}
 }
 
-// TestGrounds remembers the first hundred paths, by who approved them.
+// TestGrounds checks that a unit records its first 100 paths, grouped by approvers.
 func TestGrounds(t *testing.T) {
 	r, from := rooted(t)
 	change := edits{"deployments/new/images.env": "1"}
@@ -106,8 +105,8 @@ func TestGrounds(t *testing.T) {
 	}
 }
 
-// TestGroundsKeepComposeFile: who approved the compose file last is known after any
-// number of paths. What is judged again is the same as for a file of another name.
+// TestGroundsKeepComposeFile checks that the compose file's approvers are recorded however many
+// paths changed. The extra entry must not affect the paths that Judge considers.
 func TestGroundsKeepComposeFile(t *testing.T) {
 	const special, plain = "deployments/new/compose.yaml", "deployments/new/composf.yaml"
 	rapid.Check(t, func(t *rapid.T) {
@@ -158,9 +157,9 @@ func TestGroundsKeepComposeFile(t *testing.T) {
 	})
 }
 
-// TestJudgeKept: who approved what is still there is not forgotten because
-// somebody else changed another file of the deployment since.
-func TestJudgeKept(t *testing.T) {
+// TestJudgeKeptGrounds checks that a file's approvers are remembered after later changes to other
+// files of the deployment.
+func TestJudgeKeptGrounds(t *testing.T) {
 	const evil = "deployments/blog/compose.yaml"
 	for name, c := range map[string]struct {
 		later   edits
@@ -175,7 +174,7 @@ func TestJudgeKept(t *testing.T) {
 		at := r.verify(from, r.commit("carol", "Evil", edits{evil: "evil"}, from.Commit)).Position
 		tip := r.commit("alice", "Later", c.later, at.Commit)
 		at = r.verifyTags(at, tip, r.tag("bob", "approve/all/1", tip, "yes")).Position
-		tip = r.commit("alice", "Again", edits{"deployments/blog/more": "3"}, tip) // twice removed
+		tip = r.commit("alice", "Again", edits{"deployments/blog/more": "3"}, tip) // the suspect revision is now two revisions old
 		v := r.verify(at, tip)
 		text := r.rootText(2, 2, "alice", "bob") + fmt.Sprintf("revoked: [{key: %q, since: 2026-01-01T00:00:00Z, compromised: true}]\n", r.fingerprint("carol"))
 		trust, err := ParseTrust([]byte(text), nil)

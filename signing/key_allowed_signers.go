@@ -9,15 +9,15 @@ import (
 	"time"
 )
 
-// ErrKeyNotYetValid is returned when a good signature was made by a key whose
-// valid-after lies in the future.
+// ErrKeyNotYetValid is returned for a correct signature by a key whose valid-after time is in the
+// future.
 var ErrKeyNotYetValid = errors.New("key not valid yet")
 
 // allowedSigners is the base name, or the extension, of files in OpenSSH's
 // format (ssh-keygen(1), ALLOWED SIGNERS).
 const allowedSigners = "allowed_signers"
 
-// maxPrincipals bounds the patterns of one line.
+// maxPrincipals limits the number of principal patterns on one line.
 const maxPrincipals = 100
 
 // isAllowedSigners reports whether a key file is in OpenSSH's format.
@@ -25,10 +25,9 @@ func isAllowedSigners(name string) bool {
 	return path.Base(name) == allowedSigners || path.Ext(name) == "."+allowedSigners
 }
 
-// allowedKeys reads an allowed_signers file and returns the keys that it gives
-// to a principal for git: lines of other principals and of other namespaces
-// give none. Every line must be one that is understood, whomever it names.
-// Errors begin with FILE:LINE.
+// allowedKeys parses an allowed_signers file and returns the principal's keys for the git
+// namespace. Every line must be valid, including those of other principals. Syntax errors start
+// with FILE:LINE.
 func allowedKeys(name string, data []byte, principal string) ([]Key, error) {
 	var keys []Key
 	for number := 1; len(data) > 0; number++ {
@@ -124,7 +123,7 @@ func cutQuoted(text string) (word, rest string) {
 	return text, ""
 }
 
-// splitOptions yields what stands between the commas outside double quotes.
+// splitOptions yields the comma-separated parts of text, ignoring commas within double quotes.
 func splitOptions(text string) func(yield func(string) bool) {
 	return func(yield func(string) bool) {
 		quoted, start := false, 0
@@ -143,8 +142,8 @@ func splitOptions(text string) func(yield func(string) bool) {
 	}
 }
 
-// parseOption reads one option. What is not implemented is refused: to pass
-// over a restriction would widen what a key may do.
+// parseOption parses one option. Unsupported options are errors, because ignoring a restriction
+// would give the key more rights than intended.
 func parseOption(text string) (name, value string, err error) {
 	name, quoted, hasValue := strings.Cut(text, "=")
 	name = strings.ToLower(name)
@@ -161,9 +160,8 @@ func parseOption(text string) (name, value string, err error) {
 	return name, quoted[1 : len(quoted)-1], nil
 }
 
-// parseStamp reads YYYYMMDD[Z] or YYYYMMDDHHMM[SS][Z]. OpenSSH takes a time
-// without Z in the machine's own zone. A verdict may not depend on a machine:
-// here every time is UTC.
+// parseStamp parses YYYYMMDD[Z] or YYYYMMDDHHMM[SS][Z]. OpenSSH interprets a time without Z as
+// local time. Here all times are UTC, because a verdict must be the same on every machine.
 func parseStamp(text string) (time.Time, error) {
 	bare := strings.TrimSuffix(text, "Z")
 	for _, layout := range []string{"20060102", "200601021504", "20060102150405"} {
@@ -177,9 +175,9 @@ func parseStamp(text string) (time.Time, error) {
 	return time.Time{}, fmt.Errorf("%q: want YYYYMMDDZ or YYYYMMDDHHMM[SS]Z", clip([]byte(text)))
 }
 
-// matchList matches a name against OpenSSH's lists of patterns: * and ? as in
-// a shell, and a pattern behind ! takes the name out whatever else matches
-// (ssh_config(5), PATTERNS).
+// matchList reports whether name matches an OpenSSH pattern list (ssh_config(5), PATTERNS). The
+// wildcards * and ? work as in a shell. A matching pattern that starts with ! excludes the name,
+// even if other patterns match.
 func matchList(patterns []string, name string) bool {
 	found := false
 	for _, p := range patterns {
@@ -195,7 +193,8 @@ func matchList(patterns []string, name string) bool {
 	return found
 }
 
-// matchWild matches * and ?, byte by byte and without recursion.
+// matchWild reports whether text matches a pattern with the wildcards * and ?. It compares bytes
+// and does not recurse.
 func matchWild(pattern, text string) bool {
 	at, offset := 0, 0
 	star, mark := -1, 0
@@ -217,8 +216,8 @@ func matchWild(pattern, text string) bool {
 	return strings.Trim(pattern[at:], "*") == ""
 }
 
-// checkTime refuses a key outside the times that its allowed_signers line
-// gives; both ends belong to it, as with ssh-keygen.
+// checkTime returns an error if now is outside the key's validity period from allowed_signers. Both
+// ends are inclusive, as in ssh-keygen.
 func (k Key) checkTime(now time.Time) error {
 	switch {
 	case !k.notBefore.IsZero() && now.Before(k.notBefore):

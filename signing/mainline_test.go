@@ -9,8 +9,9 @@ import (
 	"pgregory.net/rapid"
 )
 
-// TestMergesOfTheBranch have the accepted commit behind another parent than the first, as "git
-// pull" makes them: the line goes by it, and what is of their own is judged as ever.
+// TestMergesOfTheBranch covers merges in which the first parent lacks the accepted commit,
+// as "git pull" creates. The mainline must follow the accepted commit, and the other side must be
+// verified as usual.
 func TestMergesOfTheBranch(t *testing.T) {
 	cases := []struct {
 		name  string
@@ -50,8 +51,9 @@ func containsLines(got, want string) bool {
 	return !slices.ContainsFunc(strings.Split(want, "\n"), func(line string) bool { return !slices.Contains(have, line) })
 }
 
-// TestAnyOrderOfPolls has people merge in any direction and push, and a cluster that looks at
-// some of the tips: whatever it saw before, what it comes to run is what the policy approves.
+// TestAnyOrderOfPolls builds a history with merges in both directions, and verifies a random subset
+// of its tips. Whichever tips were seen, all approved content must be signed as the policy
+// requires.
 func TestAnyOrderOfPolls(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		r, anchor := anchored(t)
@@ -70,15 +72,15 @@ func TestAnyOrderOfPolls(t *testing.T) {
 			}
 			var next Hash
 			switch rapid.IntRange(0, 3).Draw(rt, "kind") {
-			case 0: // work on a branch of one's own
+			case 0: // commit on a side branch
 				next = r.commit(by, subject, change, other)
 				all, signers[next] = append(all, next), by
 				continue
 			case 1:
 				next = r.commit(by, subject, change, head)
-			case 2: // the branch merges it
+			case 2: // merge the side branch into the branch
 				next = r.commit(by, subject, change, head, other)
-			case 3: // it merges the branch, and becomes that
+			case 3: // merge the branch into the side branch, and push the result
 				next = r.commit(by, subject, change, other, head)
 			}
 			all, tips, signers[next] = append(all, next), append(tips, next), by
@@ -101,9 +103,8 @@ func TestAnyOrderOfPolls(t *testing.T) {
 	})
 }
 
-// checkApproved goes through the whole history, and wants for each file that runs the signature
-// of somebody who may approve it under a commit that gave it that content. The rules are those
-// of trustText.
+// checkApproved checks that every approved file got its content in a commit signed by an eligible
+// signer. It searches the whole history, and assumes the rules of trustText.
 func checkApproved(t *rapid.T, r *testRepo, at Position, signers map[Hash]string) {
 	may := map[string][]string{
 		"deployments/shop/compose.yaml": {"bob"}, "deployments/blog/compose.yaml": {"alice", "bob", "carol"},

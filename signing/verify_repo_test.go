@@ -15,21 +15,21 @@ import (
 	"golang.org/x/crypto/ssh"
 )
 
-// testNow is the entry's time of all judgements; commits are older.
+// testNow is the Options.Now of the tests. The test commits are older.
 var testNow = time.Date(2026, 11, 23, 12, 0, 0, 0, time.UTC)
 
-// Values of edits with a meaning of their own.
+// Special values in edits.
 const (
 	gone      = "\x00gone"
 	symlink   = "\x00symlink"
 	submodule = "\x00submodule"
 )
 
-// edits are changed files by path.
+// edits maps paths to their new content.
 type edits map[string]string
 
-// testRepo is a git repository in memory whose commits are really signed, by
-// ed25519 SSH keys that are made of the signers' names.
+// testRepo is an in-memory git repository with real signatures. Its ed25519 SSH keys are derived
+// from the signers' names.
 type testRepo struct {
 	tb      testing.TB
 	objects fixtureSource
@@ -112,8 +112,8 @@ func (r *testRepo) tree(files edits) Hash {
 	return r.put(TreeObject, encodeTree(entries))
 }
 
-// commit adds a commit on the parents, the first of which it edits. By names
-// the key that signs, "" for none. Each commit is a second newer than the last.
+// commit adds a commit that applies change to the files of its first parent. By names the signing
+// key, or is "" for an unsigned commit. Each commit is one second newer than the previous commit.
 func (r *testRepo) commit(by, message string, change edits, parents ...Hash) Hash {
 	r.clock++
 	return r.commitAt(r.clock, by, message, change, parents...)
@@ -151,8 +151,8 @@ func (r *testRepo) sign(by string, payload []byte) []byte {
 	return sshArmor().encode(signature.Marshal())
 }
 
-// merge adds a clean merge of the side branch: what the side changed against
-// the base is taken. Change is what the merge changes by itself.
+// merge adds a merge that takes the side branch's changes since base. Change holds any further
+// changes made by the merge itself.
 func (r *testRepo) merge(by, message string, change edits, base, branch, side Hash) Hash {
 	merged := edits{}
 	for path := range r.files[base] {
@@ -169,8 +169,8 @@ func (r *testRepo) merge(by, message string, change edits, base, branch, side Ha
 	return r.commit(by, message, merged, branch, side)
 }
 
-// trustText is the policy of most tests: alice is root, bob alone decides
-// about shop, ci about image files; carol is a person without rights of her own.
+// trustText returns the policy that most tests use. The root signer is alice. Only bob may approve
+// shop, and only ci may approve images.env. No rule names carol, and dave has expired.
 func (r *testRepo) trustText(version int, extra ...string) string {
 	lines := []string{
 		fmt.Sprintf("version: %d", version),
@@ -189,7 +189,7 @@ func (r *testRepo) trustText(version int, extra ...string) string {
 	return strings.Join(append(lines, extra...), "\n") + "\n"
 }
 
-// anchored makes a repository whose first commit, unsigned, holds the policy.
+// anchored creates a repository whose first commit is unsigned and holds the policy.
 func anchored(tb testing.TB, extra ...string) (*testRepo, Hash) {
 	r := newTestRepo(tb)
 	return r, r.commit("", "Anchor", edits{
@@ -197,7 +197,7 @@ func anchored(tb testing.TB, extra ...string) (*testRepo, Hash) {
 	})
 }
 
-// started is anchored, with one accepted commit that starts shop and blog.
+// started is like anchored, but adds an accepted commit that creates shop and blog.
 func started(tb testing.TB, extra ...string) (*testRepo, Position) {
 	r, anchor := anchored(tb, extra...)
 	tip := r.commit("bob", "Start", edits{
@@ -210,7 +210,7 @@ func started(tb testing.TB, extra ...string) (*testRepo, Position) {
 	return r, v.Position
 }
 
-// verify judges and expects a verdict.
+// verify calls Verify, and fails the test on an error.
 func (r *testRepo) verify(from Position, tip Hash) *Verdict {
 	r.tb.Helper()
 	v, err := Verify(r, from, tip, Options{Now: testNow, MaxStep: 8})
@@ -220,7 +220,7 @@ func (r *testRepo) verify(from Position, tip Hash) *Verdict {
 	return v
 }
 
-// tag makes a signed tag of a commit; by nobody for "".
+// tag stores an annotated tag for a commit. The tag is unsigned if by is "".
 func (r *testRepo) tag(by, name string, named Hash, message string) Hash {
 	return r.put(TagObject, r.tagData(by, name, named, message))
 }
@@ -236,8 +236,8 @@ func (r *testRepo) tagData(by, name string, named Hash, message string) []byte {
 	return append(data, r.sign(by, data)...)
 }
 
-// rootText is a policy with a root of several people: two of whom it takes a
-// number. Shop takes two approvals, everything else one.
+// rootText returns a policy with the given root signers and threshold. Shop needs two approvals,
+// and other deployments need one.
 func (r *testRepo) rootText(version, threshold int, root ...string) string {
 	lines := []string{
 		fmt.Sprintf("version: %d", version),
@@ -258,8 +258,8 @@ func (r *testRepo) rootText(version, threshold int, root ...string) string {
 	return strings.Join(lines, "\n") + "\n"
 }
 
-// rooted is started with that policy: two of alice and bob are root. Extra are
-// lines at the end of trust.yaml.
+// rooted is like started, but uses rootText with alice and bob as root signers and a threshold of
+// two. Extra lines are appended to trust.yaml.
 func rooted(tb testing.TB, extra ...string) (*testRepo, Position) {
 	r := newTestRepo(tb)
 	text := r.rootText(1, 2, "alice", "bob")
@@ -302,7 +302,7 @@ func (r *testRepo) replace(tree Hash, path, content string) Hash {
 	return r.put(TreeObject, encodeTree(entries))
 }
 
-// subject names a commit in expected texts.
+// subject returns a commit's subject or a tag's name, for use in expected output.
 func (r *testRepo) subject(id Hash) string {
 	if r.objects[id].Type == TagObject {
 		if tag, err := DecodeTag(r.objects[id].Data); err == nil {
@@ -316,8 +316,8 @@ func (r *testRepo) subject(id Hash) string {
 	return c.Subject()
 }
 
-// show prints a verdict: what was accepted and approved, each unit with its
-// approved revision, and what waits for whom.
+// show formats a verdict for comparison: the accepted commits, each unit with its approved
+// revision, and the pending approvals.
 func (r *testRepo) show(v *Verdict) string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "at %s\n", r.subject(v.Position.Commit))

@@ -1,0 +1,190 @@
+package signing
+
+import (
+	"bytes"
+	"cmp"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+)
+
+// defaultMaxStep is the default for Options.MaxStep.
+const defaultMaxStep = 500
+
+// Verify verifies the commits between an accepted position and tip. It walks the mainline, oldest
+// commit first, and advances the position to the last commit before the first bad one.
+//
+// Problems in the history are reported in the Verdict. An error means that no verdict was reached:
+// an object is missing (the error wraps ErrNotFound), the source failed, or the accepted position
+// is invalid.
+func Verify(src Source, from Position, tip Hash, opts Options) (*Verdict, error) {
+	rv, err := newRangeVerifier(src, from, opts)
+	if err != nil {
+		return nil, fmt.Errorf("judge from accepted commit %s: %w", from.Commit, err)
+	}
+	defer rv.signatures.stop()
+	if err := rv.addSectionGrounds(rv.trust); err != nil {
+		return nil, fmt.Errorf("read the accepted %s: %w", clusterFile, err)
+	}
+	if err := rv.revisit(); err != nil {
+		return nil, fmt.Errorf("judge tags at accepted commit %s: %w", from.Commit, err)
+	}
+	chain, err := rv.history.chain(from.Commit, tip)
+	for {
+		var at Hash
+		if err == nil {
+			if at, err = rv.walk(chain); err == nil {
+				return rv.finish(Hash{}, nil)
+			}
+		}
+		r, refused := asRefusal(err)
+		if !refused {
+			return nil, err
+		}
+		// The root signers may have ordered a reanchor past the refused commit.
+		if chain, err = rv.reanchor(tip, r); err != nil {
+			return rv.finish(at, err)
+		}
+	}
+}
+
+// walk verifies the mainline commits in order. On an error it also returns the mainline commit at
+// which it stopped, or zero if that is the refused commit itself.
+func (rv *rangeVerifier) walk(line []Hash) (at Hash, err error) {
+	rv.vouched = nil
+	for i, id := range line {
+		rv.ahead = line[i:]
+		if err = rv.advance(id); err != nil {
+			at = id
+			break
+		}
+	}
+	if _, refused := asRefusal(err); err != nil && !refused {
+		return at, err
+	}
+	if rv.trustHold != nil {
+		at, err = Hash{}, rv.rollBackTrustChange()
+	}
+	if rv.vouchHold != nil {
+		at, err = rv.rollBackVouched(err)
+	}
+	return at, err
+}
+
+// rangeVerifier holds the state of one call of Verify.
+type rangeVerifier struct {
+	history    *history
+	opts       Options
+	ahead      []Hash // the current mainline commit and those after it
+	signatures signatures
+
+	// The position reached so far, and the trust policy in force there.
+	commit  Hash
+	anchor  bool
+	surface surface
+	trust   *Trust
+	units   map[string]unitState
+
+	commits  []SignedCommit
+	giveUps  giveUps // from all visited commits, including those that were rolled back
+	approved map[string]bool
+	passed   map[string][]Passed
+	counted  map[Hash]bool // the tags of Options.Tags that counted as approvals
+
+	reapproved map[string]bool
+
+	tags      tagOffers
+	sides     map[Hash][]Hash // the side branch commits of each mainline merge
+	trustHold *trustHold      // the trust change that awaits approval, or nil
+
+	vouched   map[Hash][]*Commit // for each vouched commit, the commits that vouch for it; nil until needed
+	vouchHold *vouchHold         // the vouching commits that still have to be accepted, or nil
+
+	reanchored *Reanchored
+	awaits     *Pending // the approvals that would resolve the refusal, or nil
+}
+
+func newRangeVerifier(src Source, from Position, opts Options) (*rangeVerifier, error) {
+	if opts.Now.IsZero() {
+		return nil, errors.New("no time to judge by")
+	}
+	if opts.Rules >= RulesSections && opts.Sections == nil {
+		return nil, errors.New("RulesSections requires Options.Sections")
+	}
+	if opts.MaxStep <= 0 {
+		opts.MaxStep = defaultMaxStep
+	}
+	if opts.Branch == "" {
+		opts.Branch = "main"
+	}
+	h := newHistory(src)
+	rv := &rangeVerifier{
+		history:    h,
+		opts:       opts,
+		signatures: signatures{history: h, now: opts.Now, known: make(map[Hash]signatureResult)},
+		commit:     from.Commit,
+		anchor:     from.Anchor,
+		units:      unitStates(from),
+		approved:   make(map[string]bool),
+		reapproved: make(map[string]bool),
+		counted:    make(map[Hash]bool),
+		tags:       newTagOffers(opts.Tags),
+		sides:      make(map[Hash][]Hash),
+	}
+	c, err := rv.history.commit(from.Commit)
+	if err != nil {
+		return nil, err
+	}
+	if rv.surface, err = rv.history.surface(from.Commit); err != nil {
+		return nil, err
+	}
+	if rv.trust, err = loadTrust(rv.history.src, c.Tree); err != nil {
+		return nil, err
+	}
+	return rv, nil
+}
+
+// signer returns the signer of a commit, or the reason why its signature does not count.
+func (rv *rangeVerifier) signer(id Hash) (Approval, error) {
+	return rv.signatures.of(id, rv.ahead, rv.trust)
+}
+
+// finish builds the verdict from the position reached and the refusal that stopped the walk, if
+// any. Chain is the mainline commit at which the walk stopped, or zero if that is the refused
+// commit itself.
+func (rv *rangeVerifier) finish(chain Hash, stopped error) (*Verdict, error) {
+	if _, refused := asRefusal(stopped); stopped != nil && !refused {
+		return nil, stopped
+	}
+	v := &Verdict{
+		Position:   Position{Commit: rv.commit, Anchor: rv.anchor, Units: exportUnits(rv.units)},
+		Commits:    rv.commits,
+		Approved:   slices.Sorted(maps.Keys(rv.approved)),
+		Reapproved: slices.Sorted(maps.Keys(rv.reapproved)),
+		Passed:     rv.passed,
+		Pending:    rv.pending(),
+		Tags:       sortedHashes(rv.counted),
+		Reanchored: rv.reanchored,
+	}
+	v.GiveUps, v.GiveUpProblems = rv.giveUps.filter(v.Commits)
+	r, refused := asRefusal(stopped)
+	if !refused {
+		return v, nil
+	}
+	v.Refusal = &Refusal{Commit: r.commit, Chain: chain, Reason: r.reason, Detail: r.detail}
+	if chain.IsZero() {
+		v.Refusal.Chain = r.commit
+	}
+	v.Refusal.Advice = adviceFor(v.Refusal, r.unit, rv)
+	if rv.awaits != nil {
+		v.Pending = append(v.Pending, *rv.awaits)
+		slices.SortFunc(v.Pending, func(a, b Pending) int { return cmp.Compare(a.Unit, b.Unit) })
+	}
+	return v, nil
+}
+
+// sortedHashes returns the members of a set in order, or nil if it is empty.
+func sortedHashes(set map[Hash]bool) []Hash {
+	return slices.SortedFunc(maps.Keys(set), func(a, b Hash) int { return bytes.Compare(a[:], b[:]) })
+}

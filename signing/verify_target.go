@@ -1,0 +1,136 @@
+package signing
+
+import (
+	"fmt"
+	"slices"
+)
+
+// commitChange is a change and the commit that made it.
+type commitChange struct {
+	commit Hash
+	change change
+}
+
+// targetsBranch reports whether the commit has the trailer "Deploy-Target: <ref>" for this branch.
+func (rv *rangeVerifier) targetsBranch(c *Commit) bool {
+	return slices.ContainsFunc(c.Trailers("Deploy-Target"), func(ref string) bool {
+		return ref == rv.opts.Branch || ref == "refs/heads/"+rv.opts.Branch
+	})
+}
+
+// recordTarget records the changes of c as untargeted, unless the commit by has a Deploy-Target
+// trailer for this branch. By is c itself or the commit that vouches for c. It is nil if a forge
+// signed c, because a forge signs any message that is entered in its web interface.
+func (s *step) recordTarget(c, by *Commit, changes []change) {
+	rv := s.verifier
+	if !rv.trust.RequireTarget {
+		return
+	}
+	if by != nil && rv.targetsBranch(by) {
+		s.targeted = s.targeted || c.ID == s.commit.ID
+		return
+	}
+	for _, change := range changes {
+		s.untargeted = append(s.untargeted, commitChange{commit: c.ID, change: change})
+	}
+}
+
+// checkTarget enforces require_target: it refuses changes that were not signed for this branch. A
+// git signature does not cover a branch name, so an attacker could otherwise fast-forward the
+// branch to commits that were signed for another purpose.
+//
+// A trailer on the mainline commit covers the whole step. A trailer on a side branch commit covers
+// that commit's changes. An approval tag covers its unit.
+func (s *step) checkTarget() error {
+	if s.targeted {
+		return nil
+	}
+	for _, n := range s.untargeted {
+		tagged, err := s.targetedByTag(n)
+		if err != nil {
+			return err
+		}
+		if !tagged {
+			unit := n.change.unit
+			if n.change.area == areaTrust {
+				unit = TrustUnit
+			}
+			return &refusalError{commit: n.commit, reason: ReasonNoTarget, unit: unit, detail: fmt.Sprintf(
+				"it changes %s, and nobody signed that this is meant for the branch %s (require_target in trust.yaml)", showPath(n.change.path), s.verifier.opts.Branch)}
+		}
+	}
+	return nil
+}
+
+// targetedByTag reports whether an approval tag covers the change. Its signer must be allowed to
+// approve the change, and it must point to the commit that made the change or to a descendant
+// within the step.
+func (s *step) targetedByTag(n commitChange) (bool, error) {
+	rv, c := s.verifier, n.change
+	unit := c.unit
+	if c.area == areaTrust {
+		unit = TrustUnit
+	}
+	offers, err := s.targetOffers(unit)
+	if err != nil {
+		return false, err
+	}
+	for _, o := range offers {
+		if !s.ancestorsInStep(o.tag.Object)[n.commit] {
+			continue
+		}
+		who, valid := o.signer(rv, rv.trust)
+		if valid && (c.area == areaTrust && rv.trust.isRoot(who.Signer) || c.area != areaTrust && rv.trust.mayApprove(c.path, who.Signer)) {
+			s.countTag(o)
+			return true, nil
+		}
+	}
+	return false, nil
+}
+
+// targetOffers returns the unit's approval tags that point to a member of the step, sorted by id.
+func (s *step) targetOffers(unit string) ([]*tagOffer, error) {
+	if found, known := s.targets[unit]; known {
+		return found, nil
+	}
+	offers, err := s.verifier.tags.forUnit(s.verifier.history, unit)
+	if err != nil {
+		return nil, err
+	}
+	var found []*tagOffer
+	for _, o := range slices.Concat(offers, s.mergeTags) {
+		if inScope(o.scope, unit) && slices.Contains(s.members, o.tag.Object) {
+			found = append(found, o)
+		}
+	}
+	if s.targets == nil {
+		s.targets = make(map[string][]*tagOffer)
+	}
+	s.targets[unit] = sortOffers(found)
+	return found, nil
+}
+
+// ancestorsInStep returns the given member and its ancestors within the step.
+func (s *step) ancestorsInStep(id Hash) map[Hash]bool {
+	if found, known := s.ancestors[id]; known {
+		return found
+	}
+	inside := make(map[Hash]bool, len(s.members))
+	for _, member := range s.members {
+		inside[member] = true
+	}
+	found := make(map[Hash]bool)
+	for stack := []Hash{id}; len(stack) > 0; {
+		at := stack[len(stack)-1]
+		stack = stack[:len(stack)-1]
+		if inside[at] && !found[at] {
+			found[at] = true
+			stack = append(stack, s.verifier.history.nodes[at].parents...)
+		}
+	}
+	if s.ancestors == nil {
+		s.ancestors = make(map[Hash]map[Hash]bool)
+	}
+	s.ancestors[id] = found
+	return found
+}

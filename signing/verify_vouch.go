@@ -1,0 +1,168 @@
+package signing
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+)
+
+// vouchTrailer lets a root signer vouch for an earlier commit: "Vouch-For: <full hash>". The root
+// signer's signature then counts in place of that commit's own. Otherwise a commit without a valid
+// signature would permanently block a branch that cannot be rewritten.
+
+const vouchTrailer = "Vouch-For"
+
+// voucher is a root signer who vouches for a commit, and the mainline commit that has the trailer.
+type voucher struct {
+	who Approval
+	in  *Commit
+}
+
+// signer returns the signer of a member. If the member's signature does not count but a root signer
+// vouches for it, signer returns that root signer and the voucher.
+func (s *step) signer(id Hash) (Approval, *voucher, error) {
+	who, err := s.verifier.signer(id)
+	if _, refused := asRefusal(err); !refused {
+		return who, nil, err
+	}
+	by, failed := s.voucherOf(id)
+	switch {
+	case failed != nil:
+		return Approval{}, nil, failed
+	case by == nil:
+		return Approval{}, nil, err
+	}
+	return by.who, by, nil
+}
+
+// voucherOf searches the step's mainline commit and the later mainline commits for a voucher for
+// id. It returns nil if there is none. Vouchers do not count while a trust change awaits approval.
+func (s *step) voucherOf(id Hash) (*voucher, error) {
+	rv := s.verifier
+	if rv.vouched == nil {
+		rv.vouched = make(map[Hash][]*Commit)
+		for _, ahead := range rv.ahead {
+			c, err := rv.history.commit(ahead)
+			if err != nil {
+				if isSourceError(err) {
+					return nil, err
+				}
+				break // verification cannot get past this commit
+			}
+			for _, value := range c.Trailers(vouchTrailer) {
+				if named, err := ParseHash(value); err == nil {
+					rv.vouched[named] = append(rv.vouched[named], c)
+				}
+			}
+		}
+	}
+	for _, c := range rv.vouched[id] {
+		if rv.trustHold != nil || c.ID == id || !slices.Contains(rv.ahead, c.ID) {
+			continue
+		}
+		if who, err := rv.trust.signature(c.Payload, c.Signature, rv.opts.Now); err == nil && rv.trust.isRoot(who.Signer) {
+			who.Commit = c.ID
+			return &voucher{who, c}, nil
+		}
+	}
+	return nil, nil
+}
+
+// recordVoucher records that a member depends on a voucher. It returns the member's original
+// refusal if the member changes the trust policy, which cannot be vouched for.
+func (s *step) recordVoucher(c *Commit, by *voucher, changes []change) error {
+	refusal := s.refusalOf(c.ID)
+	if slices.ContainsFunc(changes, func(change change) bool { return change.area == areaTrust }) {
+		return refusal
+	}
+	if by.in.ID != s.commit.ID {
+		if s.awaitedVouchers == nil {
+			s.awaitedVouchers, s.vouchedRefusal = make(map[Hash]bool), refusal
+		}
+		s.awaitedVouchers[by.in.ID] = true
+	}
+	return nil
+}
+
+// refusalOf returns the refusal that the commit would get without a voucher.
+func (s *step) refusalOf(id Hash) *refusalError {
+	_, err := s.verifier.signer(id)
+	if err == nil {
+		err = refuse(ReasonMerge, "a forge signed it, and it is no clean merge")
+	}
+	r, _ := asRefusal(blame(id, err))
+	return r
+}
+
+// vouchHold tracks commits that were accepted provisionally, because later commits vouch for them.
+// If the walk ends before those are accepted, the position is rolled back. A position must never
+// fall between a commit and its voucher, because a node that verifies only up to that position
+// would refuse the commit.
+type vouchHold struct {
+	refusal *refusalError // the refusal of the first commit that was vouched for
+	chain   Hash
+	awaited map[Hash]bool  // the vouching commits that are not accepted yet
+	saved   *rangeVerifier // the state before the first provisional step
+}
+
+// holdForVouchers starts or extends the vouchHold if the step depends on later commits.
+func (rv *rangeVerifier) holdForVouchers(s *step) {
+	if len(s.awaitedVouchers) == 0 {
+		return
+	}
+	open := maps.Clone(s.awaitedVouchers)
+	next := &vouchHold{refusal: s.vouchedRefusal, chain: s.commit.ID, awaited: open}
+	if rv.vouchHold != nil {
+		next = &vouchHold{refusal: rv.vouchHold.refusal, chain: rv.vouchHold.chain, awaited: open, saved: rv.vouchHold.saved}
+		maps.Copy(open, rv.vouchHold.awaited)
+	} else {
+		next.saved = rv.save()
+	}
+	rv.vouchHold = next
+}
+
+// confirmVoucher records that a commit was accepted, and releases the vouchHold if it was the last
+// vouching commit.
+func (rv *rangeVerifier) confirmVoucher(id Hash) {
+	p := rv.vouchHold
+	if p == nil || !p.awaited[id] {
+		return
+	}
+	left := maps.Clone(p.awaited) // a saved state may share the original map
+	delete(left, id)
+	if rv.vouchHold = nil; len(left) > 0 {
+		rv.vouchHold = &vouchHold{refusal: p.refusal, chain: p.chain, awaited: left, saved: p.saved}
+	}
+}
+
+// rollBackVouched restores the state from before the provisionally accepted commits. It returns the
+// original refusal and its mainline commit.
+func (rv *rangeVerifier) rollBackVouched(stopped error) (Hash, error) {
+	p := rv.vouchHold
+	detail := p.refusal.detail
+	if r, refused := asRefusal(stopped); refused {
+		detail = fmt.Sprintf("%s; who vouches for it does so behind %s, which is refused: %s", detail, r.commit.Short(), r.detail)
+	}
+	awaits := rv.awaits
+	rv.restore(p.saved)
+	rv.awaits = awaits
+	return p.chain, &refusalError{commit: p.refusal.commit, reason: p.refusal.reason, detail: detail}
+}
+
+// save returns a snapshot of the state, for restore.
+func (rv *rangeVerifier) save() *rangeVerifier {
+	saved := *rv
+	saved.units, saved.approved, saved.counted = maps.Clone(rv.units), maps.Clone(rv.approved), maps.Clone(rv.counted)
+	saved.commits, saved.passed = slices.Clip(rv.commits), maps.Clone(rv.passed)
+	saved.reapproved = maps.Clone(rv.reapproved)
+	return &saved
+}
+
+// restore returns to a snapshot. It keeps the cache of side branches, and discards the signature
+// results.
+func (rv *rangeVerifier) restore(saved *rangeVerifier) {
+	rv.signatures.reset()
+	signatures, sides := rv.signatures, rv.sides
+	*rv = *saved
+	rv.signatures, rv.sides = signatures, sides
+}
