@@ -14,9 +14,9 @@ import (
 	"github.com/jaco-sh/jaco/tests/rig"
 )
 
-// grown makes a bare repository with that many commits, by fast-import, and
-// serves it.
-func grown(b *testing.B, commits int) (c Config, run func(args ...string) string) {
+// benchRepo creates a bare repository with the given number of commits, using fast-import, and
+// serves it over HTTP.
+func benchRepo(b *testing.B, commits int) (c Config, run func(args ...string) string) {
 	b.Helper()
 	ctx := b.Context()
 	git, err := rig.NewGit(ctx)
@@ -78,9 +78,9 @@ func openBench(b *testing.B, c Config) (*Mirror, signing.Hash) {
 	return m, head
 }
 
-// BenchmarkFirstFetch is 10,000 commits from nothing.
+// BenchmarkFirstFetch fetches 10,000 commits into an empty mirror.
 func BenchmarkFirstFetch(b *testing.B) {
-	c, _ := grown(b, 10_000)
+	c, _ := benchRepo(b, 10_000)
 	base := c.Directory
 	for i := 0; b.Loop(); i++ {
 		c.Directory = fmt.Sprint(base, i)
@@ -90,7 +90,7 @@ func BenchmarkFirstFetch(b *testing.B) {
 
 // BenchmarkPoll is a poll that finds nothing new.
 func BenchmarkPoll(b *testing.B) {
-	c, _ := grown(b, 1000)
+	c, _ := benchRepo(b, 1000)
 	m, _ := openBench(b, c)
 	for b.Loop() {
 		if _, err := m.Fetch(b.Context()); err != nil {
@@ -99,9 +99,9 @@ func BenchmarkPoll(b *testing.B) {
 	}
 }
 
-// BenchmarkPollLocal is the same for a repository on this machine.
+// BenchmarkPollLocal is like BenchmarkPoll, for a local repository.
 func BenchmarkPollLocal(b *testing.B) {
-	c, run := grown(b, 1000)
+	c, run := benchRepo(b, 1000)
 	c.Repository = Repository{URL: run("rev-parse", "--absolute-git-dir")}
 	m, _ := openBench(b, c)
 	for b.Loop() {
@@ -113,7 +113,7 @@ func BenchmarkPollLocal(b *testing.B) {
 
 // BenchmarkFetchOneCommit is a fetch of one commit on top of 10,000.
 func BenchmarkFetchOneCommit(b *testing.B) {
-	c, run := grown(b, 10_000)
+	c, run := benchRepo(b, 10_000)
 	m, _ := openBench(b, c)
 	for b.Loop() {
 		b.StopTimer()
@@ -125,9 +125,9 @@ func BenchmarkFetchOneCommit(b *testing.B) {
 	}
 }
 
-// BenchmarkReadCommits reads 10,000 commits, as judging a range does.
+// BenchmarkReadCommits reads 10,000 commits, as verifying a range does.
 func BenchmarkReadCommits(b *testing.B) {
-	c, _ := grown(b, 10_000)
+	c, _ := benchRepo(b, 10_000)
 	m, head := openBench(b, c)
 	for b.Loop() {
 		m.release()

@@ -11,72 +11,69 @@ import (
 	"golang.org/x/crypto/ssh"
 )
 
-// Credentials are what the repository asks of us. They are secrets except for
-// KnownHosts; nothing in this package prints them.
+// Credentials authenticate the client and the git server. All fields except KnownHosts are secret,
+// and this package never prints them.
 type Credentials struct {
 	// SSHKey is a private key in OpenSSH or PEM form without a passphrase.
 	SSHKey []byte
-	// Token is "user:token", or a token alone, sent as the password of
-	// "x-access-token", which the common hosts take for any kind of token.
+	// Token is "user:token", or a bare token. A bare token is sent as the password for the user
+	// "x-access-token", which most git hosts accept.
 	Token []byte
-	// KnownHosts are lines as in ~/.ssh/known_hosts. ssh needs one for the
-	// host: an unknown host is refused, never learnt.
+	// KnownHosts has the format of ~/.ssh/known_hosts. SSH requires an entry for the host: unknown
+	// hosts are rejected, and never added automatically.
 	KnownHosts []byte
 }
 
-// Repository names what is followed.
+// Repository identifies the repository and branch to follow.
 type Repository struct {
-	// URL is https://…, http://…, ssh://…, user@host:path, or the absolute
-	// path of a repository on this machine. It must not hold a password: it is
-	// shown in status. A token over plain http is refused unless the host is
-	// loopback or a private (RFC 1918) address: the content is signed and
-	// needs no protection, the token has none.
+	// URL is https://…, http://…, ssh://…, user@host:path, or the absolute path of a local
+	// repository. It must not contain a password, because it appears in status output.
+	//
+	// Plain HTTP is allowed, because the content is signed. It would expose a token, so a token
+	// requires HTTPS unless the host is a loopback or private (RFC 1918) address.
 	URL string
-	// Branch is the branch's name without "refs/heads/"; default "main".
+	// Branch is the branch name without "refs/heads/". The default is "main".
 	Branch      string
 	Credentials Credentials
 }
 
-// Limits bound what a fetch may bring; beyond one of them it ends with an error
-// that wraps ErrTooLarge, and nothing of it is kept.
+// Limits bounds the size of a fetch. A fetch that exceeds a limit is discarded, and returns an
+// error that wraps ErrTooLarge.
 type Limits struct {
-	// Bytes is the size of one received pack, default 256 MiB. Inflated, one
-	// object may have as much and all together sixteen times as much.
+	// Bytes is the maximum size of a received pack; the default is 256 MiB. It also limits the
+	// uncompressed size of each object. The uncompressed total may be 16 times as large.
 	Bytes int64
-	// Objects is the number of objects in one pack, default 200,000.
+	// Objects is the maximum number of objects in a pack. The default is 200,000.
 	Objects int
-	// Commits is the number of commits in one pack, and the number that
-	// Contains looks at, default 100,000.
+	// Commits is the maximum number of commits in a pack, and the maximum that Contains searches.
+	// The default is 100,000.
 	Commits int
-	// Tags is the number of approval tags (refs/tags/approve/…) that the
-	// repository may have, default 10,000. More than that stop the sync: those
-	// that have approved something are evidence in the log and may be deleted.
-	// The same limit applies separately to refs/tags/run/… and refs/tags/backup/…;
-	// exceeding it there disables only that kind of request.
+	// Tags is the maximum number of approval tags (refs/tags/approve/…); the default is 10,000.
+	// Exceeding it stops the sync. Tags that have already counted are stored in the raft log, and
+	// can be deleted from the repository. The same limit applies separately to refs/tags/run/…
+	// and refs/tags/backup/…; exceeding it there disables only that kind of request.
 	Tags int
-	// ObjectBytes is the size of one object that can be read from the mirror,
-	// default 16 MiB: the bound of all files of one revision.
+	// ObjectBytes is the maximum size of an object that is read from the mirror. The default is 16
+	// MiB, which is also the limit for all files of one revision together.
 	ObjectBytes int64
 }
 
 // Config configures a Mirror and a Syncer.
 type Config struct {
 	Repository Repository
-	// Directory holds the mirror. It belongs to this package alone and may be
-	// removed whenever nothing runs. A repository given by path needs none: it
-	// is read in place.
+	// Directory holds the mirror. It is owned by this package, and can be deleted while it is not
+	// in use. A local repository is read in place and needs no Directory.
 	Directory string
 	Limits    Limits
-	// Shallow brings the branch's newest commit alone, without history and tags.
-	// Nothing can be judged by that.
+	// Shallow fetches only the branch's newest commit, without history or tags. That is not enough
+	// for verification.
 	Shallow bool
-	// Interval gives the time between two polls, asked before each; default
-	// 30 s, at least 1 s. Each wait is up to 10 % shorter or longer, so that
-	// many clusters do not knock in step.
+	// Interval returns the poll interval, and is called before each wait. The default is 30s and
+	// the minimum is 1s. Each wait has ±10% jitter, so that clusters do not poll in lockstep.
 	Interval func() time.Duration
-	// PollOnly says that a repository given by path sends no events when it changes.
+	// PollOnly disables watching a local repository for file system events.
 	PollOnly bool
-	// Logger takes what an operator may want to know; nil: nothing is logged.
+	// Logger receives operational messages. If it is nil, nothing is logged.
 	Logger *slog.Logger
 }
 
@@ -86,7 +83,8 @@ const (
 	mebibyte        = 1 << 20
 )
 
-// DefaultConfig returns a configuration without a repository and a directory.
+// DefaultConfig returns the default configuration. The caller must set the repository and the
+// directory.
 func DefaultConfig() Config {
 	return Config{
 		Repository: Repository{Branch: "main"},
@@ -96,7 +94,7 @@ func DefaultConfig() Config {
 	}
 }
 
-// withDefaults fills in what was left zero.
+// withDefaults replaces zero fields with their defaults.
 func (c Config) withDefaults() Config {
 	d := DefaultConfig()
 	if c.Repository.Branch == "" {
@@ -126,8 +124,8 @@ func (c Config) withDefaults() Config {
 	return c
 }
 
-// Validate says what is wrong with the configuration; zero fields mean their
-// defaults. It touches neither disk nor network.
+// Validate checks the configuration without accessing the disk or the network. Zero fields stand
+// for their defaults.
 func (c Config) Validate() error {
 	if err := c.Repository.Validate(); err != nil {
 		return err
@@ -141,10 +139,10 @@ func (c Config) Validate() error {
 	return nil
 }
 
-// Local says whether the repository is on this machine and read in place.
+// Local reports whether the repository is on this machine, and therefore read in place.
 func (r Repository) Local() bool { return strings.HasPrefix(r.URL, "/") }
 
-// Validate says what is wrong with the URL, the branch or the credentials.
+// Validate checks the URL, the branch name and the credentials.
 func (r Repository) Validate() error {
 	where, err := parseEndpoint(r.URL)
 	if err != nil {
@@ -201,8 +199,8 @@ func parseSSHKey(key []byte) (ssh.Signer, error) {
 	return signer, nil
 }
 
-// validateBranch follows git-check-ref-format as far as it guards us: the name
-// becomes part of a path in a repository that is read in place.
+// validateBranch applies the rules of git-check-ref-format(1) that matter for safety. For a local
+// repository, the name becomes part of a file path.
 func validateBranch(name string) error {
 	if name == "" {
 		return nil

@@ -97,7 +97,7 @@ func TestValidate(t *testing.T) {
 	}
 	for name, test := range map[string]struct {
 		repository Repository
-		want       string // of the error, empty for none
+		want       string // part of the error, or "" for success
 	}{
 		"https":              {Repository{URL: "https://example.com/f"}, ""},
 		"https with token":   {token("https://example.com/f"), ""},

@@ -8,23 +8,23 @@ import (
 	"syscall"
 )
 
-// ownDisk says whether an error is one of our own files. The network knows
-// "permission denied" too.
-func ownDisk(err error) bool {
+// isDiskError reports whether err comes from a local file operation. It checks the error's type,
+// because network operations can also fail with "permission denied".
+func isDiskError(err error) bool {
 	var stored storeError
 	var path *fs.PathError
 	var link *os.LinkError
 	return errors.As(err, &stored) || errors.As(err, &path) || errors.As(err, &link)
 }
 
-// OwnDisk says whether a round was not finished for what happened on this node's
-// own disk: another node may well finish it.
-func OwnDisk(err error) bool { return ownDisk(err) && !errors.Is(err, ErrUnreachable) }
+// OwnDisk reports whether a sync round failed because of this node's disk. In that case another
+// node may succeed.
+func OwnDisk(err error) bool { return isDiskError(err) && !errors.Is(err, ErrUnreachable) }
 
-// adviseDisk adds to an error of a file below dir what an operator can do
-// about it. It is called once, where the error leaves the package.
+// adviseDisk adds advice for the operator to an error from a file in dir. Call it only once per
+// error, where the error leaves the package.
 func adviseDisk(dir string, err error) error {
-	if !ownDisk(err) {
+	if !isDiskError(err) {
 		return err
 	}
 	switch {

@@ -15,7 +15,7 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// smallDisk returns a directory on a file system of one mebibyte.
+// smallDisk returns a directory on a 1 MiB file system.
 func smallDisk(t *testing.T) string {
 	t.Helper()
 	dir := t.TempDir()
@@ -30,7 +30,7 @@ func smallDisk(t *testing.T) string {
 	return dir
 }
 
-// fillDisk takes all space that is left and returns the file that holds it.
+// fillDisk fills the file system with one file, and returns its path.
 func fillDisk(t *testing.T, dir string) string {
 	t.Helper()
 	f, err := os.Create(filepath.Join(dir, "ballast"))
@@ -47,8 +47,8 @@ func fillDisk(t *testing.T, dir string) string {
 	return f.Name()
 }
 
-// wantAdvice checks that an error is our disk's, blames no server, and says
-// once what to do and where.
+// wantAdvice checks that err is the given disk error and not ErrUnreachable, and that it contains
+// the advice exactly once.
 func wantAdvice(t *testing.T, what string, err, kind error, advice string) {
 	t.Helper()
 	if !errors.Is(err, kind) || errors.Is(err, ErrUnreachable) || strings.Count(err.Error(), advice) != 1 {
@@ -70,7 +70,7 @@ func TestMirrorOnFullDisk(t *testing.T) {
 
 	_, err := m.Fetch(t.Context())
 	wantAdvice(t, "fetch", err, syscall.ENOSPC, advice)
-	m.distrust()
+	m.markBroken()
 	_, err = m.Fetch(t.Context())
 	wantAdvice(t, "rebuild", err, syscall.ENOSPC, advice)
 	other := config
@@ -113,7 +113,8 @@ func TestMirrorOnReadOnlyDisk(t *testing.T) {
 	wantFetch(t, m, two)
 }
 
-// The known hosts go through a temporary file, on another disk than the mirror.
+// The known hosts are written to a temporary file, which can be on a different disk than the
+// mirror.
 func TestKnownHostsOnFullDisk(t *testing.T) {
 	disk := smallDisk(t)
 	p := newPeer(t)
@@ -153,9 +154,8 @@ func TestAdviseDisk(t *testing.T) {
 	}
 }
 
-// Whatever the mirror could not write, it is not the repository that is
-// unreachable.
-func TestSyncerBlamesItsDisk(t *testing.T) {
+// A local disk error must be reported as Stalled, and not as Unreachable.
+func TestSyncerReportsDiskError(t *testing.T) {
 	timed(t, func(t *testing.T, _ *Syncer, r *fakeRepository, _ *yesJudge, l *fakeLog) {
 		l.take()
 		r.set(signing.Hash{}, fmt.Errorf("make mirror: %w", &fs.PathError{Op: "mkdir", Path: "/m", Err: syscall.ENOSPC}))

@@ -1,17 +1,17 @@
-// Package gitsync follows one branch of one git repository: it notices a new
-// head, brings the objects here, has them judged and hands the verdict with its
-// evidence to the log.
+// Package gitsync follows one branch of a git repository. It detects a new head, fetches the
+// objects, passes them to a [Judge] for verification, and records the result and its evidence in a
+// [Log]. One such pass is called a round.
 //
-// Rules of the package:
-//   - It decides nothing about trust. Judging is a Judge's, recording a Log's;
-//     gitsync fetches, packs and remembers what it has said already.
-//   - Nothing that a server or a webhook sends is believed. Objects are held to
-//     their ids, packs to the Limits, a webhook's body is never read for meaning.
-//   - The mirror is a cache. It may be removed at any time and is made again.
-//   - Nothing of the host is used by accident: no git binary, no user's git or
-//     ssh configuration, no agent, no checkout. Only the usual proxy variables
-//     of the environment are honoured, for https.
-//   - A node reads and never writes. Push is for a bot that runs beside the cluster; to a
-//     repository on its own machine it pushes by git's program.
-//   - Idle costs one query of the refs per interval and no call of the Log.
+// The package follows these rules:
+//   - It makes no trust decisions. It only fetches, collects evidence, and remembers what it has
+//     already reported.
+//   - Servers and webhooks are untrusted. Objects are checked against their ids and packs against
+//     the [Limits]. A webhook's body is never parsed.
+//   - The mirror is a cache. It can be deleted at any time, and is then rebuilt.
+//   - Fetching does not depend on the host's setup. It uses no git binary, git or SSH
+//     configuration, SSH agent or checkout. Only the standard proxy environment variables apply,
+//     for HTTP and HTTPS.
+//   - Nodes never write to the repository. [Mirror.Push] is for bots that run outside the cluster,
+//     and needs git to be installed if the repository is local.
+//   - An idle Syncer makes one ref query per poll interval, and does not call the Log.
 package gitsync

@@ -20,13 +20,13 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// CreateEmbedded makes the embedded repository: a bare one at dir whose branch
-// holds one unsigned commit, by "jaco <jaco@localhost>", with exactly the
-// files, by their paths. The git program can push to it, also with --force:
-// that is how a refused commit is dropped. With a group that exists on this
-// machine its members may push too; without one only the owner of the process.
-// It returns the commit. An existing dir must be empty; a failure leaves
-// nothing behind.
+// CreateEmbedded creates the embedded repository, a bare repository at dir, and returns its first
+// commit. The commit is unsigned, has the author "jaco <jaco@localhost>", and contains exactly the
+// given files, which are keyed by path. If dir exists, it must be empty. A failure leaves no
+// partial repository.
+//
+// The repository allows forced pushes, so that a refused commit can be dropped. If group exists on
+// this machine, its members can push. Otherwise only the current user can.
 func CreateEmbedded(dir, branch string, files map[string][]byte, message string, when time.Time, group string) (signing.Hash, error) {
 	head, err := buildEmbedded(dir, branch, files, message, when, group)
 	if err != nil {
@@ -49,7 +49,7 @@ func buildEmbedded(dir, branch string, files map[string][]byte, message string, 
 	if err != nil {
 		return signing.Hash{}, fmt.Errorf("make embedded repository: %w", err)
 	}
-	defer os.RemoveAll(temp) // no longer there when all went well
+	defer os.RemoveAll(temp) // already renamed on success
 	share, err := findGroup(group)
 	if err != nil {
 		return signing.Hash{}, err
@@ -61,14 +61,14 @@ func buildEmbedded(dir, branch string, files map[string][]byte, message string, 
 	if err := setModes(temp, share); err != nil {
 		return signing.Hash{}, fmt.Errorf("make embedded repository: %w", err)
 	}
-	// Rename replaces an empty directory and nothing else.
+	// The rename fails if dir exists and is not an empty directory.
 	if err := os.Rename(temp, dir); err != nil {
 		return signing.Hash{}, fmt.Errorf("make embedded repository: %w", err)
 	}
 	return head, nil
 }
 
-// noGroup says that the repository is its owner's alone.
+// noGroup is the gid for a repository that only its owner can access.
 const noGroup = -1
 
 func findGroup(name string) (int, error) {
@@ -93,9 +93,9 @@ func findGroup(name string) (int, error) {
 func writeEmbedded(dir, branch string, files map[string][]byte, message string, when time.Time, gid int) (signing.Hash, error) {
 	config := "[core]\n\trepositoryformatversion = 0\n\tfilemode = true\n\tbare = true\n"
 	if gid != noGroup {
-		config += "\tsharedRepository = 0660\n" // as "group", but others may not read
+		config += "\tsharedRepository = 0660\n" // like "group", but not readable by others
 	}
-	// git init --shared would forbid the way out of a refusal.
+	// Unlike "git init --shared", allow forced pushes, which can drop a refused commit.
 	config += "[receive]\n\tdenyNonFastForwards = false\n\tdenyDeletes = true\n"
 	if err := os.WriteFile(filepath.Join(dir, "config"), []byte(config), 0o644); err != nil {
 		return signing.Hash{}, err
@@ -106,7 +106,7 @@ func writeEmbedded(dir, branch string, files map[string][]byte, message string, 
 		}
 	}
 	storage := filesystem.NewStorage(osfs.New(dir, osfs.WithBoundOS()), cache.NewObjectLRU(mebibyte))
-	defer func() { _ = storage.Close() }() // every write was closed by itself
+	defer func() { _ = storage.Close() }() // each write has already closed its file
 	tree, err := writeTree(storage, files)
 	if err != nil {
 		return signing.Hash{}, err
@@ -134,8 +134,7 @@ func writeObject(storage *filesystem.Storage, kind plumbing.ObjectType, data []b
 	return storage.SetEncodedObject(object)
 }
 
-// writeTree stores the files below one directory, and those below its
-// directories first.
+// writeTree recursively stores the files as a tree, and returns its id.
 func writeTree(storage *filesystem.Storage, files map[string][]byte) (plumbing.Hash, error) {
 	type entry struct {
 		sort, mode, name string
@@ -169,7 +168,7 @@ func writeTree(storage *filesystem.Storage, files map[string][]byte) (plumbing.H
 		if err != nil {
 			return plumbing.ZeroHash, err
 		}
-		entries = append(entries, entry{name + "/", "40000", name, id}) // git sorts directories as if so named
+		entries = append(entries, entry{name + "/", "40000", name, id}) // git sorts a directory as if its name ended in "/"
 	}
 	slices.SortFunc(entries, func(a, b entry) int { return strings.Compare(a.sort, b.sort) })
 	var tree bytes.Buffer
@@ -180,8 +179,8 @@ func writeTree(storage *filesystem.Storage, files map[string][]byte) (plumbing.H
 	return writeObject(storage, plumbing.TreeObject, tree.Bytes())
 }
 
-// setModes gives the repository to its group, or to its owner alone. The
-// setgid bit has git's new directories belong to the group as well.
+// setModes restricts the repository to its owner and, unless gid is noGroup, to that group. The
+// setgid bit makes new directories inherit the group.
 func setModes(dir string, gid int) error {
 	directory, file, object := os.FileMode(0o700), os.FileMode(0o600), os.FileMode(0o400)
 	if gid != noGroup {

@@ -58,7 +58,7 @@ func TestCreateEmbedded(t *testing.T) {
 		t.Errorf("made %s, then %s: the commit must hang on its arguments alone", head, same)
 	}
 
-	// Push, be refused, drop the commit, push another.
+	// Push a bad commit, then replace it with a forced push.
 	clone, err := git.Clone(t.Context(), dir, "")
 	if err != nil {
 		t.Fatal(err)
@@ -132,7 +132,7 @@ func TestCreateEmbeddedIsShared(t *testing.T) {
 		t.Fatal(err)
 	}
 	if os.Getuid() == 0 {
-		// Another group than our own shows that files are given to it.
+		// Use a group other than our own, to show that the files' group is changed.
 		if other, err := user.LookupGroup("users"); err == nil {
 			group = other
 		}
@@ -161,8 +161,8 @@ func TestCreateEmbeddedIsShared(t *testing.T) {
 	if os.Getuid() != 0 {
 		t.Skip("pushing as another user needs root")
 	}
-	// A member of the group who is neither owner nor root clones and pushes,
-	// then root, then the member again, into directories that each made.
+	// Push as an unprivileged member of the group, then as root, then as the member again, so that
+	// each writes to directories that the other created.
 	const nobody = 65534
 	home := t.TempDir()
 	for path := home; path != os.TempDir(); path = filepath.Dir(path) {

@@ -24,12 +24,12 @@ type endpoint struct {
 	scheme string
 	user   string // ssh only
 	host   string // without port and brackets
-	port   int    // ssh: 22 when the URL names none; http: 0
-	path   string // as the server, or this machine, knows it
+	port   int    // defaults to 22 for SSH; 0 for HTTP unless the URL has a port
+	path   string // the repository's path on the server or on this machine
 }
 
-// scpLike is user@host:path, as git clone takes it. Without "user@" it is not
-// told apart from a drive or a typing error, so the user is asked for.
+// scpLike matches the user@host:path syntax of git clone. It requires "user@", because host:path
+// could also be a drive letter or a typo.
 var scpLike = regexp.MustCompile(`^([A-Za-z0-9._][A-Za-z0-9._-]*)@([A-Za-z0-9._-]+|\[[0-9A-Fa-f:.]+\]):(.+)$`)
 
 func parseEndpoint(raw string) (endpoint, error) {
@@ -72,7 +72,7 @@ func endpointOf(u *url.URL, raw, want string) (endpoint, error) {
 		if where.user == "" {
 			where.user = "git"
 		}
-		// ssh://host/~user/x is relative to a home, as git has it.
+		// As in git, ssh://host/~user/x is relative to the user's home directory.
 		where.path = strings.TrimPrefix(where.path, "/~")
 		if where.path != u.Path {
 			where.path = "~" + where.path
@@ -96,9 +96,8 @@ func endpointOf(u *url.URL, raw, want string) (endpoint, error) {
 	return where, nil
 }
 
-// private says whether the host is this machine or an RFC 1918 address, by the
-// look of it: no name but localhost counts, since whoever answers for the name
-// could point it elsewhere.
+// private reports whether the host is localhost, a loopback address or an RFC 1918 address. Other
+// names are not resolved, because DNS could later point them elsewhere.
 func (e endpoint) private() bool {
 	if e.host == "localhost" {
 		return true
@@ -111,10 +110,10 @@ func (e endpoint) private() bool {
 	return ip.IsLoopback() || ip.Is4() && ip.IsPrivate()
 }
 
-// address is host:port for ssh.
+// address returns host:port for SSH.
 func (e endpoint) address() string { return net.JoinHostPort(e.host, strconv.Itoa(e.port)) }
 
-// keyscanAdvice says how to pin the host's key.
+// keyscanAdvice returns instructions for pinning the host's key.
 func (e endpoint) keyscanAdvice() string {
 	port := ""
 	if e.port != 22 {

@@ -2,39 +2,36 @@ package gitsync
 
 import "errors"
 
-// The errors of this package. Those that wrap ErrUnreachable may pass by
-// themselves; the others of this block need a person.
+// Errors returned by this package. Errors that wrap ErrUnreachable may be temporary. Most of the
+// others require action by an operator.
 var (
-	// ErrUnreachable is returned when the repository did not answer, or not as
-	// a git server does.
+	// ErrUnreachable is returned when the server does not respond, or does not respond like a git
+	// server.
 	ErrUnreachable = errors.New("repository unreachable")
-	// ErrDenied is returned, together with ErrUnreachable, when the server
-	// refused the credentials.
+	// ErrDenied is returned, together with ErrUnreachable, when the server rejects the credentials.
 	ErrDenied = errors.New("access denied")
-	// ErrHostKey is returned, together with ErrUnreachable, when the ssh
-	// server's host key is not the pinned one, or none is pinned.
+	// ErrHostKey is returned, together with ErrUnreachable, when the SSH host key does not match
+	// the pinned key, or no key is pinned.
 	ErrHostKey = errors.New("ssh host key not trusted")
-	// ErrGone is returned, together with ErrUnreachable, when there is no such
-	// repository, or none that the credentials may see.
+	// ErrGone is returned, together with ErrUnreachable, when the repository does not exist or is
+	// not visible with these credentials.
 	ErrGone = errors.New("repository not found")
 
 	// ErrEmpty is returned when the repository has no commits yet.
 	ErrEmpty = errors.New("repository is empty")
-	// ErrNoBranch is returned when the repository has other branches only.
+	// ErrNoBranch is returned when the repository has branches, but not the configured branch.
 	ErrNoBranch = errors.New("no such branch")
 	// ErrTooLarge is returned when a fetch exceeds one of the Limits.
 	ErrTooLarge = errors.New("repository exceeds a limit")
-	// ErrObjectTooLarge is returned when one object exceeds
-	// Limits.ObjectBytes. The others stay readable.
+	// ErrObjectTooLarge is returned when an object exceeds Limits.ObjectBytes. Other objects remain
+	// readable.
 	ErrObjectTooLarge = errors.New("git object exceeds the limit")
-	// ErrFormat is returned for a repository that is not kept as plain files
-	// with SHA-1 ids.
+	// ErrFormat is returned for an unsupported repository format, such as SHA-256 ids or reftable.
 	ErrFormat = errors.New("repository format not supported")
 
-	// ErrCorrupt is returned when stored bytes do not have the id they are
-	// stored under. A mirror is rebuilt by the next Fetch; a repository given
-	// by path needs a person.
+	// ErrCorrupt is returned when a stored object is unreadable or does not match its id. The next
+	// Fetch rebuilds a mirror. A local repository must be repaired manually.
 	ErrCorrupt = errors.New("repository data is corrupt")
-	// ErrNotRunning is returned by Refresh while Run does not run.
+	// ErrNotRunning is returned by Refresh after Run has returned.
 	ErrNotRunning = errors.New("sync is not running on this node")
 )

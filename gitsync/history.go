@@ -8,20 +8,19 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// minPrefix is the shortest abbreviation that Contains takes: git's own.
+// minPrefix is the shortest abbreviated id that Contains accepts. It is git's default length.
 const minPrefix = 7
 
-// Contains says whether a commit whose id begins with the prefix (7 to 40
-// hexadecimal digits) is head or one of its ancestors. Signatures are not
-// looked at. It gives up, with an error that wraps ErrTooLarge, after
-// Limits.Commits commits.
+// Contains reports whether head or one of its ancestors has an id that starts with prefix (7 to 40
+// hexadecimal digits). It does not verify signatures. After Limits.Commits commits, it returns an
+// error that wraps ErrTooLarge.
 func (m *Mirror) Contains(head signing.Hash, prefix string) (bool, error) {
 	prefix = strings.ToLower(prefix)
 	if len(prefix) < minPrefix || len(prefix) > 2*len(head) || strings.Trim(prefix, "0123456789abcdef") != "" {
 		return false, fmt.Errorf("revision %q: want %d to %d hexadecimal digits", prefix, minPrefix, 2*len(head))
 	}
 	seen := map[signing.Hash]bool{head: true}
-	// Breadth first: what is asked for is mostly recent.
+	// Search breadth first, because the commit is usually recent.
 	for queue := []signing.Hash{head}; len(queue) > 0; queue = queue[1:] {
 		if strings.HasPrefix(queue[0].String(), prefix) {
 			return true, nil
@@ -43,8 +42,8 @@ func (m *Mirror) Contains(head signing.Hash, prefix string) (bool, error) {
 	return false, nil
 }
 
-// parentsOf reads the parents of a commit, and nothing else of it: history
-// before the anchor may hold commits that the strict decoder refuses.
+// parentsOf reads only the parents of a commit. It avoids the strict decoder, which may reject
+// commits from before the anchor.
 func parentsOf(src signing.Source, id signing.Hash) ([]signing.Hash, error) {
 	object, err := src.Object(id)
 	if err != nil {
@@ -56,7 +55,7 @@ func parentsOf(src signing.Source, id signing.Hash) ([]signing.Hash, error) {
 	var parents []signing.Hash
 	for line := range bytes.Lines(object.Data) {
 		if len(line) == 1 {
-			break // the message follows
+			break // end of the headers
 		}
 		text, found := bytes.CutPrefix(line, []byte("parent "))
 		if !found {

@@ -16,8 +16,8 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// gitDirectory finds the git directory of a repository on this machine, bare
-// or with a work tree.
+// gitDirectory returns the git directory of a local repository, which can be bare or have a work
+// tree.
 func gitDirectory(path string) (string, error) {
 	if _, err := os.Stat(path); err != nil {
 		if errors.Is(err, os.ErrNotExist) {
@@ -42,8 +42,8 @@ func gitDirectory(path string) (string, error) {
 	return dir, nil
 }
 
-// localRefs reads a branch and the tags that are looked at of a repository on this
-// machine, no more tags than most.
+// localRefs returns the branch head and the approval and request tags of a local repository. The
+// limit on tags is applied by sortTags.
 func localRefs(path, branch string, most int) (signing.Hash, []tagRef, error) {
 	dir, err := gitDirectory(path)
 	if err != nil {
@@ -53,8 +53,8 @@ func localRefs(path, branch string, most int) (signing.Hash, []tagRef, error) {
 	if err := checkFormat(refs); err != nil {
 		return signing.Hash{}, nil, err
 	}
-	// A ref that is moved, or packed, while all are listed may be missing among
-	// them, so that the branch is asked for by its name.
+	// Look up the branch by name, because a listing can miss a ref that is updated or packed
+	// concurrently.
 	ref, err := storer.ResolveReference(refs, plumbing.NewBranchReferenceName(branch))
 	if err != nil && !errors.Is(err, plumbing.ErrReferenceNotFound) {
 		return signing.Hash{}, nil, fmt.Errorf("%w: read branch %s of %s: %w", ErrUnreachable, branch, path, err)
@@ -72,7 +72,7 @@ func localRefs(path, branch string, most int) (signing.Hash, []tagRef, error) {
 	return signing.Hash(ref.Hash()), tags, nil
 }
 
-// listLocal lists the branches and the tags that are looked at.
+// listLocal lists the branches, and the approval and request tags.
 func listLocal(refs *filesystem.Storage) (branches []string, tags []tagRef, err error) {
 	all, err := refs.IterReferences()
 	if err != nil {
@@ -82,7 +82,7 @@ func listLocal(refs *filesystem.Storage) (branches []string, tags []tagRef, err 
 		switch name := ref.Name(); {
 		case name.IsBranch():
 			branches = append(branches, name.Short())
-		case ref.Type() == plumbing.HashReference && isMeant(name.String()):
+		case ref.Type() == plumbing.HashReference && isRelevantTag(name.String()):
 			tags = append(tags, tagRef{name: strings.TrimPrefix(name.String(), tagRefs), id: signing.Hash(ref.Hash())})
 		}
 		return nil
@@ -90,7 +90,7 @@ func listLocal(refs *filesystem.Storage) (branches []string, tags []tagRef, err 
 	return branches, tags, err
 }
 
-// checkFormat refuses what the library would read wrongly.
+// checkFormat rejects repository formats that go-git would misread.
 func checkFormat(repository *filesystem.Storage) error {
 	config, err := repository.Config()
 	if err != nil {

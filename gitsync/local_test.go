@@ -17,7 +17,7 @@ func TestLocalRepository(t *testing.T) {
 	m := openTestMirror(t, c)
 	wantFetch(t, m, head)
 
-	// Everything below happens behind the back of an open store.
+	// The following changes happen while the store is open.
 	head = p.push("two")
 	wantFetch(t, m, head)
 	p.run("pack-refs", "--all")
@@ -70,7 +70,7 @@ func TestLocalAlternates(t *testing.T) {
 	p.run("gc", "-q")
 	wantFetch(t, m, head)
 
-	// Relative, through a second repository, and in a circle.
+	// Use relative paths, an intermediate repository, and a cycle.
 	writeFile(t, filepath.Join(shared, "objects/info/alternates"), "../../middle.git/objects\n")
 	p.run("init", "-q", "--bare", filepath.Join(p.root, "middle.git"))
 	writeFile(t, filepath.Join(p.root, "middle.git/objects/info/alternates"), "../../fleet.git/objects\n")
@@ -125,7 +125,7 @@ func TestLocalCorruption(t *testing.T) {
 	m := openTestMirror(t, testConfig(t, p.bare))
 	path := filepath.Join(p.bare, "objects", head.String()[:2], head.String()[2:])
 	p.must(os.Chmod(path, 0o600))
-	// Another object's bytes under this one's name.
+	// Overwrite the object's file with another object.
 	other := p.push("two")
 	data := readTestFile(t, filepath.Join(p.bare, "objects", other.String()[:2], other.String()[2:]))
 	writeFile(t, path, string(data))
@@ -136,7 +136,7 @@ func TestLocalCorruption(t *testing.T) {
 	if _, err := m.Object(head); !errors.Is(err, ErrCorrupt) {
 		t.Errorf("error %v, want ErrCorrupt", err)
 	}
-	if m.suspect(head) {
+	if m.requestRebuild(head) {
 		t.Error("a repository given by path cannot be made anew")
 	}
 }

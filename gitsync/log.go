@@ -6,36 +6,35 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// Judge evaluates a head by the node's own verifier, the code that every node
-// runs. It is called from one goroutine at a time.
+// Judge verifies a head, using the same verifier that every node runs. It is called from one
+// goroutine at a time.
 type Judge interface {
-	// Evaluate judges what tip adds to the accepted commit, and what the approval
-	// tags add to it, as far as one claim goes. An error is no verdict: it is
-	// tried again later.
+	// Evaluate verifies the commits between the accepted commit and tip, together with the approval
+	// tags. It stops early if the range does not fit in one claim. An error is not a verdict, and
+	// the call is retried later.
 	Evaluate(ctx context.Context, src signing.Source, tip signing.Hash, tags []signing.Hash) (*Evaluation, error)
 }
 
-// Evaluation is what a Judge found.
+// Evaluation is the result of Judge.Evaluate.
 type Evaluation struct {
-	// From is the accepted commit, To the one that can be accepted now; they
-	// may be the same while Moved is set (an approval that arrived later).
+	// From is the accepted commit, and To is the commit that can be accepted now. They can be equal
+	// even if Moved is set, when an approval tag arrived after its commit.
 	From, To signing.Hash
-	// Moved says that there is something to claim.
+	// Moved is set if there is a change to claim.
 	Moved bool
-	// Refusal says why To is not the tip; nil when it is, or when the tip is
-	// further away than one claim goes.
+	// Refusal explains why To is not the tip. It is nil if To is the tip, or if the rest of the
+	// range needs another claim.
 	Refusal *signing.Refusal
-	// WaitsFor is set with a Refusal that is none for good: the range goes on once
-	// somebody has signed.
+	// WaitsFor is set if more signatures would resolve the Refusal.
 	WaitsFor *signing.Pending
-	// Evidence names the objects that judging read, in the order of first
-	// reads; other nodes need the same.
+	// Evidence lists the objects that verification read, in order of first access. Other nodes need
+	// them to repeat the verification.
 	Evidence []signing.Hash
-	// Token is the Judge's own, handed back to Log.Advance untouched.
+	// Token is opaque data of the Judge, and is passed unchanged to Log.Advance.
 	Token any
 }
 
-// Object is one piece of evidence.
+// Object is a git object with its id.
 type Object struct {
 	ID signing.Hash
 	signing.Object
@@ -44,47 +43,44 @@ type Object struct {
 // Advance is a claim with its evidence.
 type Advance struct {
 	Evaluation *Evaluation
-	// Objects are the parts of the evidence that the log did not have.
+	// Objects holds the evidence that the log does not have yet.
 	Objects []Object
 }
 
-// Refusal is a head that was refused, wholly or in its last part.
+// Refusal describes a head that was not accepted. Some of its ancestors may have been.
 type Refusal struct {
 	Head signing.Hash
 	signing.Refusal
 }
 
-// State is the sync state of the repository. The values reach JSON: never
-// rename one.
+// State is the sync state of the repository. The values appear in JSON: never rename them.
 type State string
 
-// The states that are recorded; fetching is soft and stands in Soft.
+// The states that are recorded in the log. A fetch in progress is reported only in Soft.
 const (
-	// Synced: the head was judged, and all of it accepted.
+	// Synced means that the head was verified and accepted.
 	Synced State = "Synced"
-	// Stalled: a person is needed, the reason says for what.
+	// Stalled means that an operator must act. The reason gives the details.
 	Stalled State = "Stalled"
-	// Unreachable: the repository does not answer; it is tried again.
+	// Unreachable means that the repository does not respond. The Syncer keeps retrying.
 	Unreachable State = "Unreachable"
 )
 
-// Transition is what the Syncer has to say of the repository as a whole.
+// Transition is a change in the sync state of the repository.
 type Transition struct {
 	State  State
 	Reason string
-	// Head is the newest head that was seen, zero when none was.
+	// Head is the most recently fetched head, or zero.
 	Head signing.Hash
-	// WaitsFor is what a Stalled repository waits for, when signatures are all that
-	// is missing; nil otherwise.
+	// WaitsFor is set if the repository is Stalled only because signatures are missing.
 	WaitsFor *signing.Pending
 }
 
-// Log records what the Syncer has to say. It is called from one goroutine at a
-// time. A Syncer starts without memory at every Run, so that the first round
-// may repeat what a Syncer before it, or on another node, has said: an
-// implementation drops what its state already holds.
+// Log records the results of a Syncer. It is called from one goroutine at a time. Each Run starts
+// without state, so its first round can repeat results that an earlier Run or another node has
+// recorded. An implementation must ignore such duplicates.
 type Log interface {
-	// Have says whether the log holds the object already.
+	// Have reports whether the log already has the object.
 	Have(id signing.Hash) (bool, error)
 	// Advance records the objects in chunks, then the claim, and returns once
 	// the local node has accepted the claim.
@@ -98,16 +94,16 @@ type Log interface {
 	RequestRun(ctx context.Context, tag RunTag) (bool, error)
 }
 
-// RunTag is a tag below run/ or backup/.
+// RunTag is a tag below run/ or backup/, which requests a job run or a backup.
 type RunTag struct {
 	Name string // "run/shop/report/2026-12-21"
 	ID   signing.Hash
-	// Content is the raw content of the tag, whose own name is that of its ref.
+	// Content is the raw tag object. The name in it matches the name of its ref.
 	Content []byte
-	// Problem says why there is no Content; "" mostly. Without an ID it is about all such tags,
-	// and told in each round.
+	// Problem explains why Content is empty. If ID is zero, the problem affects all tags of this
+	// kind, and is reported in every round.
 	Problem string
-	// Earlier says that the tag was there when this Syncer began: others may have dealt with
-	// it long ago.
+	// Earlier is set if the tag already existed when this Run started. It may have been handled
+	// long ago.
 	Earlier bool
 }

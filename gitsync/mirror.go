@@ -13,39 +13,39 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// headRef is where the mirror keeps the branch: a private ref, moved to
-// whatever the server has. What may be accepted of it is the judge's matter.
+// headRef is the private ref in which the mirror stores the branch head. It follows the server
+// unconditionally; the Judge decides what is accepted.
 const headRef = "refs/jaco/head"
 
-// Mirror is the repository as far as it is needed here: one branch with its
-// full history and the tags that mean something in a bare mirror, or the repository itself
-// when it is given by path. It never makes a checkout.
+// Mirror provides the objects of one branch, with its full history and the approval and request
+// tags. It keeps a bare mirror of a remote repository, and reads a local repository in place. It
+// never creates a checkout.
 //
-// Object and Contains may be called while a fetch runs; ListHead and Fetch
-// wait for each other.
+// Object and Contains may be called during a fetch. Calls of ListHead, Fetch and Push are
+// serialized.
 type Mirror struct {
 	config Config
-	remote dialer // nil for a repository on this machine
+	remote dialer // nil for a local repository
 	store  *store
-	packs  int // maxPacks, fewer in tests
+	packs  int // maxPacks, except in tests
 
-	fetching sync.Mutex // held during ListHead and Fetch; guards the fields below
-	tooLarge map[signing.Hash]error
-	have     map[signing.Hash]bool // tags that were found here
-	unwanted map[signing.Hash]bool // tags that exceed a limit
-	kinds    map[tagRef]tagKind    // of the tags at the last Fetch
+	fetching      sync.Mutex // held during ListHead, Fetch and Push; guards the fields below
+	tooLarge      map[signing.Hash]error
+	storedTags    map[signing.Hash]bool // tags that are known to be in the store
+	oversizedTags map[signing.Hash]bool // tags whose fetch exceeded a limit
+	kinds         map[tagRef]tagKind    // the kinds of the tags at the last Fetch
 
-	mu      sync.Mutex   // guards the fields below
-	broken  bool         // the next Fetch makes the mirror anew
-	rebuilt signing.Hash // the head for which the mirror was made anew
-	offered []signing.Hash
-	runs    []tagRef // that ask for runs
+	mu           sync.Mutex   // guards the fields below
+	broken       bool         // the next Fetch rebuilds the mirror
+	rebuilt      signing.Hash // the head at the last rebuild
+	approvalTags []signing.Hash
+	requestTags  []tagRef // the run and backup tags
 }
 
 var _ signing.Source = (*Mirror)(nil)
 
-// OpenMirror prepares a mirror in the configuration's directory, which is made
-// when it is missing. It does not use the network.
+// OpenMirror opens the mirror in config.Directory, and creates it if necessary. It does not access
+// the network.
 func OpenMirror(config Config) (*Mirror, error) {
 	config = config.withDefaults()
 	if err := config.Validate(); err != nil {
@@ -55,10 +55,10 @@ func OpenMirror(config Config) (*Mirror, error) {
 	if err != nil {
 		return nil, err
 	}
-	m := &Mirror{config: config, packs: maxPacks, tooLarge: make(map[signing.Hash]error), have: make(map[signing.Hash]bool), unwanted: make(map[signing.Hash]bool)}
+	m := &Mirror{config: config, packs: maxPacks, tooLarge: make(map[signing.Hash]error), storedTags: make(map[signing.Hash]bool), oversizedTags: make(map[signing.Hash]bool)}
 	switch where.scheme {
 	case schemeLocal:
-		// The git directory may come later; each round looks for it.
+		// The repository need not exist yet. Every Fetch looks for it.
 		m.store = newStore(where.path, config.Limits.ObjectBytes)
 		return m, nil
 	case schemeSSH:
@@ -75,8 +75,8 @@ func OpenMirror(config Config) (*Mirror, error) {
 	return m, nil
 }
 
-// prepareDirectory makes an empty bare repository unless there is one, and
-// removes what an interrupted fetch or rebuild left.
+// prepareDirectory removes the leftovers of an interrupted fetch or rebuild, and creates an empty
+// bare repository if there is none.
 func prepareDirectory(dir string) error {
 	for _, path := range []string{dir + rebuildSuffix, dir + discardSuffix} {
 		if err := os.RemoveAll(path); err != nil {
@@ -95,8 +95,8 @@ func prepareDirectory(dir string) error {
 	return initMirror(dir)
 }
 
-// initMirror makes what git itself needs to take the directory for a bare
-// repository; existing files stay.
+// initMirror creates the files that git needs to recognize a bare repository. It keeps existing
+// files.
 func initMirror(dir string) error {
 	for _, d := range []string{"objects/pack", "objects/info", "refs/jaco", "refs/heads"} {
 		if err := os.MkdirAll(filepath.Join(dir, d), 0o700); err != nil {
@@ -104,7 +104,7 @@ func initMirror(dir string) error {
 		}
 	}
 	for name, content := range map[string]string{
-		"HEAD":   "ref: refs/heads/main\n", // git wants it to name a branch, if one without commits
+		"HEAD":   "ref: refs/heads/main\n", // git requires a branch name, but the branch need not exist
 		"config": "[core]\n\trepositoryformatversion = 0\n\tbare = true\n",
 	} {
 		path := filepath.Join(dir, name)
@@ -117,31 +117,30 @@ func initMirror(dir string) error {
 	return nil
 }
 
-// Object implements signing.Source. Its error wraps signing.ErrNotFound for
-// what is not there, ErrObjectTooLarge, or ErrCorrupt, after which the next
-// Fetch makes the mirror anew.
+// Object implements signing.Source. The error wraps signing.ErrNotFound, ErrObjectTooLarge or
+// ErrCorrupt. After ErrCorrupt, the next Fetch rebuilds the mirror.
 func (m *Mirror) Object(id signing.Hash) (signing.Object, error) {
 	object, err := m.store.Object(id)
 	if errors.Is(err, ErrCorrupt) {
-		m.distrust()
+		m.markBroken()
 	}
-	if err != nil && m.remote != nil { // a repository given by path is its owner's affair
+	if err != nil && m.remote != nil { // the advice is about the mirror, and does not apply to a local repository
 		err = adviseDisk(m.config.Directory, err)
 	}
 	return object, err
 }
 
-// distrust has the next Fetch make the mirror anew.
-func (m *Mirror) distrust() {
+// markBroken makes the next Fetch rebuild the mirror. It has no effect on a local repository.
+func (m *Mirror) markBroken() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.broken = m.remote != nil
 }
 
-// suspect is told that objects of the head are missing. It says whether the
-// next Fetch can help: not when the mirror was made anew for this very head,
-// or is no mirror.
-func (m *Mirror) suspect(head signing.Hash) bool {
+// requestRebuild is called when objects of the head are missing, and makes the next Fetch rebuild
+// the mirror. It returns false if that cannot help, because the repository is local or the mirror
+// was already rebuilt for this head.
+func (m *Mirror) requestRebuild(head signing.Hash) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.remote == nil || m.rebuilt == head {
@@ -157,14 +156,14 @@ func (m *Mirror) isBroken() bool {
 	return m.broken
 }
 
-// ListHead asks for the branch's newest commit, by one query of the refs.
+// ListHead returns the branch head. It queries the refs but fetches no objects.
 func (m *Mirror) ListHead(ctx context.Context) (signing.Hash, error) {
 	m.fetching.Lock()
 	defer m.fetching.Unlock()
 	return m.listHead(ctx)
 }
 
-// listHead is ListHead for who holds the lock.
+// listHead is like ListHead, but the caller must hold m.fetching.
 func (m *Mirror) listHead(ctx context.Context) (signing.Hash, error) {
 	if m.remote == nil {
 		head, _, err := m.localRefs()
@@ -177,8 +176,8 @@ func (m *Mirror) listHead(ctx context.Context) (signing.Hash, error) {
 	return head, c.Close()
 }
 
-// localRefs finds the git directory, which an operator may have moved or made
-// anew since, and reads the branch and the tags.
+// localRefs reads the branch head and the tags of a local repository. It locates the git directory
+// every time, because an operator may have moved or recreated it.
 func (m *Mirror) localRefs() (signing.Hash, []tagRef, error) {
 	path := m.config.Repository.URL
 	head, tags, err := localRefs(path, m.config.Repository.Branch, m.config.Limits.Tags)
@@ -189,12 +188,12 @@ func (m *Mirror) localRefs() (signing.Hash, []tagRef, error) {
 	if err != nil {
 		return signing.Hash{}, nil, err
 	}
-	m.store.use(dir)
+	m.store.setDir(dir)
 	return head, tags, nil
 }
 
-// query opens a conversation and reads the head. The caller closes it.
-func (m *Mirror) query(ctx context.Context) (conversation, *advertised, signing.Hash, error) {
+// query opens a session, and reads the refs and the branch head. The caller must close the session.
+func (m *Mirror) query(ctx context.Context) (session, *advertised, signing.Hash, error) {
 	c, err := m.remote.dial(ctx, uploadPack)
 	if err != nil {
 		return nil, nil, signing.Hash{}, fmt.Errorf("query %s: %w", m.config.Repository.URL, err)
@@ -205,22 +204,22 @@ func (m *Mirror) query(ctx context.Context) (conversation, *advertised, signing.
 		head, err = refs.head(m.config.Repository.Branch)
 	}
 	if err != nil {
-		_ = c.Close() // the error at hand says more
+		_ = c.Close() // err is more informative
 		return nil, nil, signing.Hash{}, fmt.Errorf("query %s: %w", m.config.Repository.URL, err)
 	}
 	return c, refs, head, nil
 }
 
-// Fetch brings the branch and the tags here and returns the branch's
-// newest commit; Tags are then the tags. When all is here already, it costs the
-// query of the refs alone. Nothing is kept of a fetch that failed.
+// Fetch downloads the branch and its tags, and returns the branch head. Afterwards, Tags returns
+// the approval tags. If nothing has changed, Fetch only queries the refs. An incomplete or invalid
+// pack is discarded.
 func (m *Mirror) Fetch(ctx context.Context) (signing.Hash, error) {
 	m.fetching.Lock()
 	defer m.fetching.Unlock()
 	if m.remote == nil {
 		head, tags, err := m.localRefs()
 		if err == nil {
-			m.offer(tags)
+			m.updateTags(tags)
 		}
 		return head, err
 	}
@@ -228,9 +227,9 @@ func (m *Mirror) Fetch(ctx context.Context) (signing.Hash, error) {
 	if err != nil {
 		return signing.Hash{}, err
 	}
-	defer func() { _ = c.Close() }() // what was to be read was read
+	defer func() { _ = c.Close() }() // everything needed has been read
 	if err := m.tooLarge[head]; err != nil {
-		return signing.Hash{}, err // it would be fetched in vain again
+		return signing.Hash{}, err // fetching this head again would hit the same limit
 	}
 	tags, err := m.tagsOf(refs)
 	if err != nil {
@@ -238,27 +237,27 @@ func (m *Mirror) Fetch(ctx context.Context) (signing.Hash, error) {
 	}
 	have, err := m.readHead()
 	if err != nil {
-		m.distrust()
+		m.markBroken()
 	}
 	missing := m.missingTags(tags)
 	if have == head && len(missing) == 0 && !m.isBroken() {
-		m.offer(tags)
+		m.updateTags(tags)
 		return head, nil
 	}
-	err = m.fetch(ctx, c, refs, wanted{head: head, have: have, tags: missing})
+	err = m.fetch(ctx, c, refs, fetchPlan{head: head, have: have, tags: missing})
 	if errors.Is(err, ErrTooLarge) {
-		clear(m.tooLarge) // one head is enough to remember
+		clear(m.tooLarge) // remember only the latest head
 		m.tooLarge[head] = err
 	}
 	if err != nil {
 		err = fmt.Errorf("fetch %s from %s: %w", head.Short(), m.config.Repository.URL, err)
 		return signing.Hash{}, adviseDisk(m.config.Directory, err)
 	}
-	m.offer(tags)
+	m.updateTags(tags)
 	return head, nil
 }
 
-// tagsOf are the approval tags that the mirror follows.
+// tagsOf returns the approval and request tags among the refs, or nil for a shallow mirror.
 func (m *Mirror) tagsOf(refs *advertised) ([]tagRef, error) {
 	if m.config.Shallow {
 		return nil, nil
@@ -266,33 +265,33 @@ func (m *Mirror) tagsOf(refs *advertised) ([]tagRef, error) {
 	return refs.tags(m.config.Limits.Tags)
 }
 
-// wanted is what one fetch is to bring.
-type wanted struct {
+// fetchPlan describes the objects that a fetch needs.
+type fetchPlan struct {
 	head signing.Hash
-	have signing.Hash   // the head that is here; zero: none
-	tags []signing.Hash // that are not here
+	have signing.Hash   // the mirror's current head, or zero
+	tags []signing.Hash // the tags that the mirror lacks
 }
 
-// fetch adds what is missing, or makes the mirror anew when it is broken.
-func (m *Mirror) fetch(ctx context.Context, c conversation, refs *advertised, w wanted) error {
+// fetch downloads the missing objects, or rebuilds the mirror if it is broken.
+func (m *Mirror) fetch(ctx context.Context, c session, refs *advertised, w fetchPlan) error {
 	head := w.head
 	if m.isBroken() {
 		return m.rebuild(ctx, c, refs, head)
 	}
 	t := transfer{dir: m.config.Directory, limits: m.config.Limits, shallow: m.config.Shallow}
-	if !t.shallow { // who has a commit has what came before, in git's protocol
+	if !t.shallow { // in git's protocol, "have" implies all ancestors, which a shallow mirror lacks
 		t.have = m.negotiate(w.have)
 	}
 	if w.have != head {
 		t.want = []signing.Hash{head}
 	}
-	if err := m.collect(ctx, c, refs, t, w.tags); err != nil {
+	if err := m.receiveWithTags(ctx, c, refs, t, w.tags); err != nil {
 		return err
 	}
 	if err := checkCommit(m.store, head); err != nil {
-		// Either the mirror lacks what it said it had, or the server left
-		// something out; a fetch from nothing tells.
-		m.distrust()
+		// Either the mirror lacks objects that it advertised, or the server omitted some. A rebuild
+		// will show which.
+		m.markBroken()
 		return err
 	}
 	if err := writeHead(m.config.Directory, head); err != nil {
@@ -304,7 +303,7 @@ func (m *Mirror) fetch(ctx context.Context, c conversation, refs *advertised, w 
 	return nil
 }
 
-// checkCommit says whether the commit is there.
+// checkCommit returns an error unless id is a commit in the store.
 func checkCommit(s *store, id signing.Hash) error {
 	object, err := s.Object(id)
 	if err != nil {
@@ -316,7 +315,7 @@ func checkCommit(s *store, id signing.Hash) error {
 	return nil
 }
 
-// readHead reads the mirror's ref; zero when it has none yet.
+// readHead reads headRef. It returns zero if the ref does not exist yet.
 func (m *Mirror) readHead() (signing.Hash, error) {
 	data, err := os.ReadFile(filepath.Join(m.config.Directory, headRef))
 	if errors.Is(err, fs.ErrNotExist) {
@@ -332,8 +331,7 @@ func (m *Mirror) readHead() (signing.Hash, error) {
 	return head, nil
 }
 
-// writeHead moves the mirror's ref. It is written after the objects are safe
-// on disk.
+// writeHead updates headRef. Call it only after the objects have been synced to disk.
 func writeHead(dir string, head signing.Hash) error {
 	if err := initMirror(dir); err != nil {
 		return err
@@ -348,9 +346,9 @@ func writeHead(dir string, head signing.Hash) error {
 	return nil
 }
 
-// negotiate names commits that need not be sent: the last head, and its
-// ancestors at growing distance, so that a rewritten branch still shares one.
-// One that was rewritten further back is sent whole.
+// negotiate returns the commits to send as "have" lines: the previous head and some of its
+// ancestors, at doubling distances. A rewritten branch usually still contains one of them. If it
+// does not, the server sends the whole history.
 func (m *Mirror) negotiate(head signing.Hash) []signing.Hash {
 	const deepest = 64
 	var have []signing.Hash
@@ -358,7 +356,7 @@ func (m *Mirror) negotiate(head signing.Hash) []signing.Hash {
 	for id := head; !id.IsZero() && at <= deepest; at++ {
 		parents, err := parentsOf(m.store, id)
 		if err != nil {
-			break // the fetch checks what comes of it
+			break // a shorter list is safe, and the result of the fetch is checked
 		}
 		if at == next {
 			have = append(have, id)
@@ -372,10 +370,10 @@ func (m *Mirror) negotiate(head signing.Hash) []signing.Hash {
 	return have
 }
 
-// release frees memory until the next read.
+// release frees caches and open files until the next read.
 func (m *Mirror) release() { m.store.release() }
 
-// Close frees files and connections. The mirror may be used again afterwards.
+// Close releases files and connections. The Mirror remains usable.
 func (m *Mirror) Close() error {
 	m.fetching.Lock()
 	defer m.fetching.Unlock()

@@ -38,7 +38,7 @@ func TestFetchFastForward(t *testing.T) {
 	if n := wantHistory(t, m, four); n != 4 {
 		t.Errorf("%d commits, want 4", n)
 	}
-	// The second pack held what was new, not everything.
+	// The second fetch added an incremental pack.
 	packs, err := listPacks(m.config.Directory)
 	if err != nil || len(packs) != 2 {
 		t.Fatalf("packs %v %v, want 2", packs, err)
@@ -55,7 +55,7 @@ func TestUnchangedHeadIsNotFetched(t *testing.T) {
 	c := httpConfig(t, h)
 	wantFetch(t, openTestMirror(t, c), head)
 	before := h.Counts()
-	m := openTestMirror(t, c) // also one that was opened anew
+	m := openTestMirror(t, c) // a reopened mirror must not fetch either
 	for range 3 {
 		wantFetch(t, m, head)
 	}
@@ -81,11 +81,11 @@ func TestFetchRewrittenBranch(t *testing.T) {
 	if _, err := m.Fetch(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	// Back to an ancestor: nothing is to be sent at all.
+	// Reset to an ancestor, which needs no new objects.
 	p.must(p.clone.Reset(t.Context(), one.String()))
 	p.must(p.clone.ForcePush(t.Context()))
 	wantFetch(t, m, one)
-	// Something else, after the server has forgotten what we have.
+	// Push a different commit, after the server has pruned the commits that the mirror has.
 	p.must(p.clone.Checkout(t.Context(), "other", one.String()))
 	p.run("reflog", "expire", "--expire=now", "--all")
 	p.run("gc", "-q", "--prune=now")
@@ -188,8 +188,8 @@ func TestFetchLimits(t *testing.T) {
 	if _, err := rand.Read(noise); err != nil {
 		t.Fatal(err)
 	}
-	// Noise fills the wire, zeros fill the memory; git sends most of the many
-	// as deltas of a few bytes.
+	// Random data makes the pack large, and zeros make it large when uncompressed. Git sends most
+	// of the many/ files as deltas of a few bytes.
 	files := map[string]string{"noise": string(noise), "zeros": strings.Repeat("\x00", 300_000)}
 	const many = 60
 	for i := range many {
@@ -197,7 +197,7 @@ func TestFetchLimits(t *testing.T) {
 	}
 	p.must(p.clone.Write(files))
 	head := p.push("two")
-	p.run("repack", "-q", "-a", "-d") // so that git sends what it has
+	p.run("repack", "-q", "-a", "-d") // so that git sends the stored deltas
 	h := p.serve()
 	for name, test := range map[string]struct {
 		change func(*Limits)
@@ -221,7 +221,7 @@ func TestFetchLimits(t *testing.T) {
 				t.Errorf("kept %v %v", packs, err)
 			}
 			wantNoLeftovers(t, c)
-			// The same head is not fetched in vain a second time.
+			// The same head must not be fetched again.
 			before := h.Counts()["POST /fleet.git/git-upload-pack"]
 			if _, err := m.Fetch(t.Context()); !errors.Is(err, ErrTooLarge) {
 				t.Errorf("second error %v", err)
@@ -343,7 +343,7 @@ func TestCorruptMirrorIsRebuilt(t *testing.T) {
 			if _, err := m.Object(head); err != nil && !errors.Is(err, ErrCorrupt) && !errors.Is(err, signing.ErrNotFound) {
 				t.Errorf("error %v, want ErrCorrupt or ErrNotFound", err)
 			} else if errors.Is(err, signing.ErrNotFound) {
-				m.suspect(head)
+				m.requestRebuild(head)
 			}
 			wantFetch(t, m, head)
 			wantNoLeftovers(t, c)
@@ -383,11 +383,11 @@ func TestIncompleteServerIsNotRebuiltForEver(t *testing.T) {
 	head := p.push("one")
 	m := openTestMirror(t, httpConfig(t, p.serve()))
 	wantFetch(t, m, head)
-	if !m.suspect(head) {
+	if !m.requestRebuild(head) {
 		t.Fatal("a rebuild may help")
 	}
 	wantFetch(t, m, head)
-	if m.suspect(head) {
+	if m.requestRebuild(head) {
 		t.Error("a second rebuild for the same head cannot help")
 	}
 }

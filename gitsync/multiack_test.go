@@ -15,21 +15,21 @@ import (
 	"github.com/jaco-sh/jaco/tests/rig"
 )
 
-// demanding is the real git's server behind one that does as Azure DevOps: it refuses a client
-// that does not take multi_ack, in its words. It counts what git acknowledges with that alone.
-type demanding struct {
+// azureProxy is a proxy for a real git server. Like Azure DevOps, it rejects clients that do not
+// request multi_ack. It also counts the multi_ack acknowledgements.
+type azureProxy struct {
 	*httptest.Server
-	acknowledged atomic.Int32 // lines "ACK … continue"
-	hide         atomic.Bool  // the capability is not offered
+	acknowledged atomic.Int32 // number of "ACK … continue" lines
+	hide         atomic.Bool  // remove multi_ack from the advertised capabilities
 }
 
-func newDemanding(t *testing.T, h *rig.GitHTTP) *demanding {
+func newAzureProxy(t *testing.T, h *rig.GitHTTP) *azureProxy {
 	t.Helper()
 	target, err := url.Parse(h.URL(""))
 	if err != nil {
 		t.Fatal(err)
 	}
-	d := &demanding{}
+	d := &azureProxy{}
 	proxy := &httputil.ReverseProxy{
 		Rewrite: func(r *httputil.ProxyRequest) { r.SetURL(target) },
 		ModifyResponse: func(r *http.Response) error {
@@ -38,7 +38,7 @@ func newDemanding(t *testing.T, h *rig.GitHTTP) *demanding {
 				return err
 			}
 			d.acknowledged.Add(int32(bytes.Count(body, []byte(" continue\n"))))
-			if d.hide.Load() { // of the same length, so that the lines stay whole
+			if d.hide.Load() { // keep the length, so that the pkt-lines stay valid
 				body = bytes.ReplaceAll(body, []byte("multi_ack"), []byte("other_ack"))
 			}
 			r.Body = io.NopCloser(bytes.NewReader(body))
@@ -63,19 +63,19 @@ func newDemanding(t *testing.T, h *rig.GitHTTP) *demanding {
 	return d
 }
 
-// TestServerThatDemandsMultiAck follows a branch through all that a fetch negotiates.
+// TestServerThatDemandsMultiAck covers each kind of fetch negotiation.
 func TestServerThatDemandsMultiAck(t *testing.T) {
 	p := newPeer(t)
 	one := p.push("one")
 	two := p.push("two")
 	h := p.serve()
-	server := newDemanding(t, h)
+	server := newAzureProxy(t, h)
 	c := httpConfig(t, h)
 	c.Repository.URL = server.URL + "/fleet.git"
 	m := openTestMirror(t, c)
-	wantFetch(t, m, two) // with nothing here
+	wantFetch(t, m, two) // into an empty mirror
 	for _, name := range []string{"three", "four", "five"} {
-		wantFetch(t, m, p.push(name)) // on top of what is here
+		wantFetch(t, m, p.push(name)) // incremental
 	}
 	before := server.acknowledged.Load()
 	if before == 0 {
@@ -84,15 +84,15 @@ func TestServerThatDemandsMultiAck(t *testing.T) {
 	p.must(p.clone.Checkout(t.Context(), "other", one.String()))
 	other := p.commit("other")
 	p.must(p.clone.ForcePush(t.Context()))
-	wantFetch(t, m, other) // with an older commit in common
+	wantFetch(t, m, other) // a rewritten branch with a common ancestor
 	p.run("reflog", "expire", "--expire=now", "--all")
 	p.run("gc", "-q", "--prune=now")
-	wantFetch(t, m, p.push("after")) // with commits here that the server has forgotten
+	wantFetch(t, m, p.push("after")) // the server has pruned commits that the mirror has
 	if server.acknowledged.Load() == before {
 		t.Error("git acknowledged nothing after the branch was rewritten")
 	}
 
-	// Its refusal is repeated, where one comes all the same.
+	// If the server rejects the request, the error includes its message.
 	server.hide.Store(true)
 	p.push("last")
 	if _, err := m.Fetch(t.Context()); !errors.Is(err, ErrUnreachable) || !strings.Contains(err.Error(), "400 Bad Request: TF401041: The Git protocol") {
@@ -100,10 +100,10 @@ func TestServerThatDemandsMultiAck(t *testing.T) {
 	}
 }
 
-// TestDeniedToken says which user name went along, where none was given.
+// TestDeniedToken checks that the hint about user names appears only for a bare token.
 func TestDeniedToken(t *testing.T) {
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		// As GitLab judges a deploy token.
+		// Like GitLab, require the deploy token's own user name.
 		if user, token, _ := r.BasicAuth(); user != "gitlab+deploy-token-7" || token != "gldt-x" {
 			http.Error(w, "HTTP Basic: Access denied", http.StatusUnauthorized)
 			return
@@ -114,7 +114,7 @@ func TestDeniedToken(t *testing.T) {
 	for token, want := range map[string]string{
 		"gldt-x":                       "write USER:TOKEN into the file, as in gitlab+deploy-token-1:TOKEN",
 		"gitlab+deploy-token-7:gldt-y": "or lack the right to read the repository; a running cluster",
-		"gitlab+deploy-token-7:gldt-x": "404 Not Found", // taken
+		"gitlab+deploy-token-7:gldt-x": "404 Not Found", // authenticated
 	} {
 		c := testConfig(t, server.URL+"/fleet.git")
 		c.Repository.Credentials.Token = []byte(token + "\n")

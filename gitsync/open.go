@@ -7,15 +7,14 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// Opened is a repository that was fetched once, for bootstrap init.
+// Opened is a repository that has been fetched once. It is used by "jaco bootstrap init".
 type Opened struct {
 	*Mirror
 	head signing.Hash
 }
 
-// OpenSource fetches a repository into the directory, with the default limits,
-// and gives its objects. What was fetched serves a later Syncer with the same
-// directory. The caller closes it.
+// OpenSource fetches a repository into directory, with the default limits. A later Syncer with the
+// same directory reuses the objects. The caller must close the result.
 func OpenSource(ctx context.Context, r Repository, directory string) (*Opened, error) {
 	config := DefaultConfig()
 	config.Repository, config.Directory = r, directory
@@ -30,5 +29,5 @@ func OpenSource(ctx context.Context, r Repository, directory string) (*Opened, e
 	return &Opened{Mirror: m, head: head}, nil
 }
 
-// Head is the branch's commit at the time of the fetch.
+// Head returns the branch head at the time of the fetch.
 func (o *Opened) Head() signing.Hash { return o.head }

@@ -17,32 +17,31 @@ import (
 )
 
 const (
-	// incomingPattern names packs that are not complete yet, as git's own
-	// temporary files are named, so that git gc removes them too.
+	// incomingPattern is the file name pattern for incomplete packs. It matches git's own temporary
+	// files, so git gc also removes them.
 	incomingPattern = "tmp_pack_*"
-	// inflation bounds what a pack may become in memory: this many times the
-	// bytes that it may have.
-	inflation = 16
+	// maxInflation limits the total uncompressed size of a pack, as a multiple of Limits.Bytes.
+	maxInflation = 16
 )
 
-// transfer is one pack to receive.
+// transfer describes a pack to request.
 type transfer struct {
-	dir    string // the git directory that takes it
+	dir    string // the git directory in which to store the pack
 	want   []signing.Hash
 	have   []signing.Hash
 	limits Limits
-	// shallow leaves out the commits behind the wanted ones.
+	// shallow omits the ancestors of the wanted commits.
 	shallow bool
 }
 
-// receive asks for a pack and stores it with its index. A pack that breaks a
-// limit or does not parse leaves nothing behind.
-func receive(ctx context.Context, c conversation, refs *advertised, t transfer) error {
+// receive requests a pack and stores it with its index. It stores nothing if the pack is invalid or
+// exceeds a limit.
+func receive(ctx context.Context, c session, refs *advertised, t transfer) error {
 	request, err := packRequest(refs.capabilities, t.want, t.have, t.shallow)
 	if err != nil {
 		return err
 	}
-	answer, err := c.ask(request)
+	answer, err := c.request(request)
 	if err != nil {
 		return err
 	}
@@ -51,7 +50,7 @@ func receive(ctx context.Context, c conversation, refs *advertised, t transfer) 
 	if err != nil {
 		return fmt.Errorf("store pack: %w", err)
 	}
-	defer os.Remove(file.Name()) // no longer there when it was stored
+	defer os.Remove(file.Name()) // already renamed on success
 	defer file.Close()
 	if err := download(file, newPackStream(answer), t.limits); err != nil {
 		return c.explain(err)
@@ -59,8 +58,8 @@ func receive(ctx context.Context, c conversation, refs *advertised, t transfer) 
 	return storePack(ctx, file, packs, t.limits)
 }
 
-// download writes the pack to the file, within the limits that can be told
-// before it is looked into.
+// download writes the pack to the file. It enforces the limits on size and object count, which do
+// not require parsing the objects.
 func download(file *os.File, stream io.Reader, limits Limits) error {
 	var header [12]byte // "PACK", version, number of objects
 	if _, err := io.ReadFull(stream, header[:]); err != nil {
@@ -77,20 +76,20 @@ func download(file *os.File, stream io.Reader, limits Limits) error {
 	return err
 }
 
-// storeError is a failure of our own disk, which is not the server's fault.
+// storeError is a local disk error while storing a pack.
 type storeError struct{ err error }
 
 func (e storeError) Error() string { return "store pack: " + e.err.Error() }
 func (e storeError) Unwrap() error { return e.err }
 
-// mine says whether an error of reading is not the server's: its explanation
-// would hide it.
-func mine(err error) bool {
+// isLocalError reports whether err is a local limit or disk error. Such errors must not be reported
+// as failures of the server.
+func isLocalError(err error) bool {
 	var disk storeError
 	return errors.Is(err, ErrTooLarge) || errors.As(err, &disk)
 }
 
-// storeWriter marks what fails as a storeError.
+// storeWriter wraps write errors in storeError.
 type storeWriter struct{ w io.Writer }
 
 func (w storeWriter) Write(p []byte) (int, error) {
@@ -101,10 +100,10 @@ func (w storeWriter) Write(p []byte) (int, error) {
 	return n, err
 }
 
-// storePack checks and indexes a pack and gives both files their names. The
-// index goes last: a pack without one is not looked at.
+// storePack validates and indexes a pack, then renames both files into place. The index is renamed
+// last, because readers ignore a pack without an index.
 func storePack(ctx context.Context, file *os.File, packs string, limits Limits) error {
-	empty, err := measure(ctx, file, limits)
+	empty, err := checkPackSizes(ctx, file, limits)
 	if err != nil || empty {
 		return err
 	}
@@ -145,9 +144,9 @@ func syncDirectory(path string) error {
 	return nil
 }
 
-// measure walks over a pack and holds it to the limits before anything is
-// built in memory: a small pack may inflate to something very large.
-func measure(ctx context.Context, file *os.File, limits Limits) (empty bool, err error) {
+// checkPackSizes checks the uncompressed object sizes against the limits, without holding objects
+// in memory. A small pack can expand to a huge size.
+func checkPackSizes(ctx context.Context, file *os.File, limits Limits) (empty bool, err error) {
 	if _, err := file.Seek(0, io.SeekStart); err != nil {
 		return false, storeError{err}
 	}
@@ -175,15 +174,15 @@ func measure(ctx context.Context, file *os.File, limits Limits) (empty bool, err
 		if size.size < 0 || size.size > limits.Bytes {
 			return false, fmt.Errorf("%w: an object of more than %d bytes", ErrTooLarge, limits.Bytes)
 		}
-		if total += size.size; total/inflation > limits.Bytes {
-			return false, fmt.Errorf("%w: the objects have more than %d bytes in all", ErrTooLarge, inflation*limits.Bytes)
+		if total += size.size; total/maxInflation > limits.Bytes {
+			return false, fmt.Errorf("%w: the objects have more than %d bytes in all", ErrTooLarge, maxInflation*limits.Bytes)
 		}
 	}
 	return count == 0, nil
 }
 
-// sizeReader takes an object's content and finds its size; that of a delta is
-// the second number at its beginning.
+// sizeReader is an io.Writer that determines an object's size from its content. For a delta, the
+// size of the result is the second varint in the content.
 type sizeReader struct {
 	size  int64
 	delta bool
@@ -196,7 +195,7 @@ func (s *sizeReader) Write(p []byte) (int, error) {
 		s.start = append(s.start, p[:min(len(p), twoNumbers-len(s.start))]...)
 		if _, n := binary.Uvarint(s.start); n > 0 {
 			if size, m := binary.Uvarint(s.start[n:]); m > 0 {
-				s.size = max(s.size, int64(size)) //nolint:gosec // an overflow is negative and refused
+				s.size = max(s.size, int64(size)) //nolint:gosec // an overflow gives a negative size, which is rejected
 				if int64(size) < 0 {              //nolint:gosec // as above
 					s.size = -1
 				}
@@ -206,7 +205,8 @@ func (s *sizeReader) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// indexPack reads the whole pack, resolves its deltas, checks its checksum.
+// indexPack parses the whole pack, resolves its deltas and verifies its checksum. It returns the
+// index and the checksum.
 func indexPack(ctx context.Context, file *os.File, maxCommits int) (*idxfile.MemoryIndex, plumbing.Hash, error) {
 	if _, err := file.Seek(0, io.SeekStart); err != nil {
 		return nil, plumbing.ZeroHash, storeError{err}
@@ -230,9 +230,8 @@ func indexPack(ctx context.Context, file *os.File, maxCommits int) (*idxfile.Mem
 	return index, checksum, nil
 }
 
-// commitCounter ends the reading of a pack with too many commits, or when
-// nobody waits for it any more. Only the parser knows what kind of object a
-// delta makes.
+// commitCounter aborts parsing if a pack has too many commits or the context is canceled. Commits
+// must be counted during parsing, because the type of a delta is unknown until it is resolved.
 type commitCounter struct {
 	ended      func() error
 	seen, most int
@@ -256,7 +255,7 @@ func (c *commitCounter) OnInflatedObjectContent(plumbing.Hash, int64, uint32, []
 	return nil
 }
 
-// badPack marks what a server sent as no pack.
+// badPack wraps an error that an invalid pack from the server caused.
 func badPack(err error) error {
 	return fmt.Errorf("%w: the server sent a broken pack: %w", ErrUnreachable, err)
 }

@@ -15,7 +15,7 @@ import (
 	"github.com/jaco-sh/jaco/tests/rig"
 )
 
-// peer is a bare repository of the real git with a developer's clone.
+// peer is a bare repository and a developer's clone of it, both managed with the real git.
 type peer struct {
 	t     *testing.T
 	git   *rig.Git
@@ -68,7 +68,7 @@ func (p *peer) push(message string) signing.Hash {
 	return h
 }
 
-// plant makes a commit in the bare repository itself, quicker than a push.
+// plant commits directly in the bare repository, which is faster than a push.
 func (p *peer) plant(message string) signing.Hash {
 	p.t.Helper()
 	text := p.run("commit-tree", "-p", "main", "-m", message, "main^{tree}")
@@ -99,7 +99,7 @@ func (p *peer) serve() *rig.GitHTTP {
 	return rig.StartGitHTTP(p.t, &rig.Space{Name: "test", Address: netip.AddrFrom4([4]byte{127, 0, 0, 1})}, p.root)
 }
 
-// config follows a URL into a mirror of its own.
+// testConfig returns a configuration for the URL with a temporary mirror directory.
 func testConfig(t *testing.T, url string) Config {
 	t.Helper()
 	c := DefaultConfig()
@@ -129,7 +129,7 @@ func openTestMirror(t *testing.T, c Config) *Mirror {
 	return m
 }
 
-// wantFetch fetches and expects a head with its whole history behind it.
+// wantFetch fetches, and checks the head and that its whole history is readable.
 func wantFetch(t *testing.T, m *Mirror, want signing.Hash) {
 	t.Helper()
 	head, err := m.Fetch(t.Context())
@@ -142,7 +142,7 @@ func wantFetch(t *testing.T, m *Mirror, want signing.Hash) {
 	wantHistory(t, m, want)
 }
 
-// wantHistory reads every object that a head reaches.
+// wantHistory reads every object that is reachable from head, and returns the number of commits.
 func wantHistory(t *testing.T, src signing.Source, head signing.Hash) (commits int) {
 	t.Helper()
 	seen := map[signing.Hash]bool{}
@@ -182,7 +182,7 @@ func wantHistory(t *testing.T, src signing.Source, head signing.Hash) (commits i
 	return commits
 }
 
-// wantNoLeftovers expects neither half-received packs nor half-made mirrors.
+// wantNoLeftovers checks that there are no temporary packs or mirror directories.
 func wantNoLeftovers(t *testing.T, c Config) {
 	t.Helper()
 	for _, pattern := range []string{c.Directory + "/objects/pack/tmp*", c.Directory + ".*"} {
@@ -209,7 +209,7 @@ type fakeJudge struct {
 	offered  []signing.Hash // the tags of the last call
 }
 
-// approve reads the tags and says whether one is new.
+// approve reads the tags and reports whether any is new.
 func (j *fakeJudge) approve(src signing.Source, tags []signing.Hash) (bool, error) {
 	j.offered = tags
 	fresh := false
@@ -281,7 +281,7 @@ func (j *fakeJudge) setFail(err error) {
 	j.fail = err
 }
 
-// fakeLog keeps what it was told as a transcript, and moves the judge on.
+// fakeLog records its calls as a transcript. Advance also updates the judge's accepted commit.
 type fakeLog struct {
 	judge *fakeJudge
 
@@ -291,7 +291,7 @@ type fakeLog struct {
 	lines   []string
 	have    int
 	fail    error
-	later   bool // it takes no requests for runs yet
+	later   bool // makes RequestRun return false
 }
 
 var _ Log = (*fakeLog)(nil)
@@ -401,7 +401,7 @@ func (l *fakeLog) setFail(err error) {
 	l.fail = err
 }
 
-// take returns the transcript since the last take.
+// take returns the transcript and clears it.
 func (l *fakeLog) take() string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -463,8 +463,8 @@ func readTestFile(t *testing.T, path string) []byte {
 	return data
 }
 
-// run2 runs git outside of the bare repository.
-func (p *peer) run2(args ...string) {
+// runOutside runs git outside the bare repository.
+func (p *peer) runOutside(args ...string) {
 	p.t.Helper()
 	cmd := rig.NetNS("").Command(p.t.Context(), "git", args...)
 	cmd.Env = p.git.Env()
@@ -476,5 +476,5 @@ func (p *peer) run2(args ...string) {
 func (s *Syncer) rounds() uint64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.begun
+	return s.roundsStarted
 }

@@ -19,47 +19,45 @@ import (
 
 const (
 	uploadPack  = "git-upload-pack"  // serves a fetch
-	receivePack = "git-receive-pack" // takes a push
-	// dialTimeout bounds a connection's making, idleTimeout the time without a
-	// byte: a server that counts objects sends a sign of life every 5 s.
+	receivePack = "git-receive-pack" // receives a push
+	// dialTimeout limits connection setup, and idleTimeout limits the time without traffic. A
+	// server that is preparing a pack sends a keepalive every 5 seconds.
 	dialTimeout = 20 * time.Second
 	idleTimeout = time.Minute
-	// maxAdvertisement bounds the list of refs: some 600,000 of them.
+	// maxAdvertisement limits the size of the ref list. It allows about 600,000 refs.
 	maxAdvertisement = 64 * mebibyte
-	// agent names us to the server; it may count, it learns no version.
+	// agent identifies the client to the server. It deliberately omits the version.
 	agent = "agent=jaco"
 )
 
 // dialer connects to a git server.
 type dialer interface {
-	// dial opens a conversation with a service, uploadPack or receivePack. The
-	// context bounds it as a whole, not only its beginning.
-	dial(ctx context.Context, service string) (conversation, error)
+	// dial opens a session with the service uploadPack or receivePack. The context applies to the
+	// whole session, not only to dialing.
+	dial(ctx context.Context, service string) (session, error)
 }
 
-// conversation is one exchange with a service, protocol version 0: the server
-// lists its refs, the client may ask for one pack, or send one. Its methods are
-// not for concurrent use.
-type conversation interface {
-	// advertisement is what the server sends first.
+// session is one exchange with a git service, in protocol version 0. The server lists its refs, and
+// then the client can request or send one pack. A session is not safe for concurrent use.
+type session interface {
+	// advertisement returns a reader for the server's list of refs.
 	advertisement() io.Reader
-	// ask sends a request and returns the answer.
-	ask(request []byte) (io.Reader, error)
-	// explain turns an error of reading into what the server said about it.
+	// request sends a request and returns a reader for the response.
+	request(request []byte) (io.Reader, error)
+	// explain converts a read error to a more informative error, using any message from the server.
 	explain(err error) error
 	Close() error
 }
 
-// advertised are the refs of a repository.
+// advertised holds the refs and capabilities that a server advertises.
 type advertised struct {
 	refs         map[string]plumbing.Hash
-	peeled       map[string]plumbing.Hash // of annotated tags: what they point to
+	peeled       map[string]plumbing.Hash // the targets of annotated tags
 	capabilities string
 }
 
-// readAdvertisement reads the list of refs. A repository without any gives an
-// empty list.
-func readAdvertisement(c conversation) (*advertised, error) {
+// readAdvertisement reads the list of refs. The list is empty for an empty repository.
+func readAdvertisement(c session) (*advertised, error) {
 	var start bytes.Buffer
 	limited := &capReader{r: c.advertisement(), left: maxAdvertisement, what: "the list of refs", limit: maxAdvertisement}
 	refs := packp.NewAdvRefs()
@@ -89,7 +87,7 @@ func (w *prefixWriter) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// head picks the branch out of the refs.
+// head returns the commit that the branch points to.
 func (a *advertised) head(branch string) (signing.Hash, error) {
 	if id, found := a.refs["refs/heads/"+branch]; found {
 		return signing.Hash(id), nil
@@ -103,7 +101,8 @@ func (a *advertised) head(branch string) (signing.Hash, error) {
 	return signing.Hash{}, missingBranch(branch, branches)
 }
 
-// missingBranch says what there is instead of the branch.
+// missingBranch returns an error that lists the existing branches, or wraps ErrEmpty if there are
+// none.
 func missingBranch(branch string, branches []string) error {
 	if len(branches) == 0 {
 		return fmt.Errorf("%w: push a signed commit to %s", ErrEmpty, branch)
@@ -117,12 +116,13 @@ func missingBranch(branch string, branches []string) error {
 	return fmt.Errorf("%w: %s; the repository has %s", ErrNoBranch, branch, list)
 }
 
-// packRequest asks for everything that the wanted objects need beyond what the
-// commits in have need, and says at once that it is done: whatever the server
-// acknowledges then, the pack follows. With multi_ack these are several lines
-// instead of one, which are of no use here, but Azure DevOps serves nobody who
-// does not take them. No thin-pack: every pack stands alone. Shallow
-// leaves out what came before the wanted commits, where the server can.
+// packRequest builds a request for the wanted objects, excluding those that are reachable from
+// have. It sends "done" immediately, so the pack follows regardless of what the server
+// acknowledges. If shallow is set and the server supports it, the ancestors of the wanted commits
+// are omitted.
+//
+// The request enables multi_ack only because Azure DevOps requires it. It does not enable
+// thin-pack, so every pack is self-contained.
 func packRequest(capabilities string, want, have []signing.Hash, shallow bool) ([]byte, error) {
 	offered := strings.Fields(capabilities)
 	if !slices.Contains(offered, "side-band-64k") {
@@ -157,13 +157,13 @@ func packRequest(capabilities string, want, have []signing.Hash, shallow bool) (
 	return request.Bytes(), nil
 }
 
-// packStream reads the pack out of the answer to a packRequest.
+// packStream extracts the pack data from the response to a packRequest.
 type packStream struct {
-	lines *pktline.Scanner
-	data  []byte
-	begun bool // the pack has begun, acknowledgements are over
-	ended bool
-	said  tailBuffer // what the server says beside the data
+	lines    *pktline.Scanner
+	data     []byte
+	started  bool // the acknowledgements are over and the pack has started
+	ended    bool
+	messages tailBuffer // the server's progress messages
 }
 
 func newPackStream(answer io.Reader) *packStream {
@@ -192,7 +192,7 @@ func (s *packStream) Read(p []byte) (int, error) {
 	return n, nil
 }
 
-// next takes one line.
+// next processes one pkt-line.
 func (s *packStream) next() error {
 	if !s.lines.Scan() {
 		if err := s.lines.Err(); err != nil {
@@ -202,18 +202,18 @@ func (s *packStream) next() error {
 	}
 	line := s.lines.Bytes()
 	if len(line) == 0 {
-		s.ended = s.begun // a flush before the pack separates sections
+		s.ended = s.started // a flush before the pack separates sections
 		return nil
 	}
-	if !s.begun && (bytes.HasPrefix(line, []byte("NAK")) || bytes.HasPrefix(line, []byte("ACK ")) || bytes.HasPrefix(line, []byte("shallow "))) {
+	if !s.started && (bytes.HasPrefix(line, []byte("NAK")) || bytes.HasPrefix(line, []byte("ACK ")) || bytes.HasPrefix(line, []byte("shallow "))) {
 		return nil
 	}
-	s.begun = true
+	s.started = true
 	switch line[0] {
 	case bandData:
 		s.data = line[1:]
 	case bandProgress:
-		_, _ = s.said.Write(line[1:])
+		_, _ = s.messages.Write(line[1:])
 	case bandError:
 		return fmt.Errorf("read pack: the server says: %s", printable(line[1:]))
 	default:
@@ -222,7 +222,7 @@ func (s *packStream) next() error {
 	return nil
 }
 
-// capReader ends a stream that is longer than it may be.
+// capReader returns an error that wraps ErrTooLarge if the stream exceeds a limit.
 type capReader struct {
 	r     io.Reader
 	left  int64
@@ -233,7 +233,7 @@ type capReader struct {
 // Read implements io.Reader.
 func (c *capReader) Read(p []byte) (int, error) {
 	if c.left <= 0 {
-		// One byte more tells a stream that ends here from one that goes on.
+		// Read one more byte to distinguish a stream that ends exactly at the limit.
 		var one [1]byte
 		if n, err := c.r.Read(one[:]); n == 0 {
 			return 0, err
@@ -245,7 +245,7 @@ func (c *capReader) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// printable shortens what a server said to one line fit for a status.
+// printable reduces text from a server to one short line that is safe to display.
 func printable(text []byte) string {
 	const most = 300
 	clean := strings.Map(func(r rune) rune {
@@ -257,7 +257,7 @@ func printable(text []byte) string {
 	return strings.Join(strings.Fields(clean), " ")
 }
 
-// idleWatch cancels an exchange that stands still. Whoever made it must stop it.
+// idleWatch cancels a session after idleTimeout without traffic. Its creator must call stop.
 type idleWatch struct {
 	timer *time.Timer
 }
@@ -268,5 +268,5 @@ func newIdleWatch(cancel context.CancelCauseFunc) *idleWatch {
 	})}
 }
 
-func (w *idleWatch) alive() { w.timer.Reset(idleTimeout) }
+func (w *idleWatch) reset() { w.timer.Reset(idleTimeout) }
 func (w *idleWatch) stop()  { w.timer.Stop() }

@@ -16,7 +16,7 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// line is one pkt-line.
+// line encodes a pkt-line.
 func line(payload string) string { return fmt.Sprintf("%04x%s", len(payload)+4, payload) }
 
 func TestPackStream(t *testing.T) {
@@ -87,7 +87,7 @@ func TestPrintable(t *testing.T) {
 	}
 }
 
-// TestBrokenPacks are packs that a server might send by mistake or on purpose.
+// TestBrokenPacks checks that corrupt and hostile packs are rejected and not stored.
 func TestBrokenPacks(t *testing.T) {
 	for name, pack := range map[string]string{
 		"junk":                "not a pack at all",
@@ -129,7 +129,7 @@ func TestFullDisk(t *testing.T) {
 	defer full.Close()
 	for _, stream := range []string{"PACK\x00\x00\x00\x02\x00\x00\x00\x01", "PACK\x00\x00\x00\x02\x00\x00\x00\x01data"} {
 		err := download(full, strings.NewReader(stream), DefaultConfig().Limits)
-		if !mine(err) || errors.Is(err, ErrUnreachable) || !strings.Contains(err.Error(), "no space left on device") {
+		if !isLocalError(err) || errors.Is(err, ErrUnreachable) || !strings.Contains(err.Error(), "no space left on device") {
 			t.Errorf("error %v: the server is not to blame", err)
 		}
 	}

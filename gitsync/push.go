@@ -4,7 +4,7 @@ import (
 	"bytes"
 	"compress/zlib"
 	"context"
-	"crypto/sha1" //nolint:gosec // a pack's checksum
+	"crypto/sha1" //nolint:gosec // git's pack checksum is SHA-1
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -17,21 +17,21 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// ErrMoved is returned by Push when somebody else pushed to the branch meanwhile.
+// ErrMoved is returned by Push if the branch was updated concurrently.
 var ErrMoved = errors.New("the branch has moved")
 
-// ErrRefused is returned by Push when the server does not take what was sent.
+// ErrRefused is returned by Push if the server rejects the push.
 var ErrRefused = errors.New("push refused")
 
-// Push moves the branch from one commit to another, with the objects that the server lacks
-// for it: all or nothing, and only while the branch is where it was. Nothing of it is kept in
-// the mirror. No node pushes; this is for who commits as a bot does.
+// Push atomically updates the branch from one commit to another, and uploads the given objects. It
+// fails with ErrMoved if the branch is no longer at from. The objects are not added to the mirror.
+// Push is for bots; nodes never call it.
 func (m *Mirror) Push(ctx context.Context, from, to signing.Hash, objects []signing.Object) error {
 	m.fetching.Lock()
 	defer m.fetching.Unlock()
 	err := m.push(ctx, from, to, objects)
 	if errors.Is(err, ErrRefused) {
-		// A server that was asked at the same moment by two says so in many ways.
+		// Servers report a concurrent push in many different ways, so check the head.
 		if head, listErr := m.listHead(ctx); listErr == nil && head != from {
 			err = ErrMoved
 		}
@@ -51,7 +51,7 @@ func (m *Mirror) push(ctx context.Context, from, to signing.Hash, objects []sign
 	if err != nil {
 		return err
 	}
-	defer func() { _ = c.Close() }() // what was to be read was read
+	defer func() { _ = c.Close() }() // everything needed has been read
 	refs, err := readAdvertisement(c)
 	if err != nil {
 		return err
@@ -67,21 +67,21 @@ func (m *Mirror) push(ctx context.Context, from, to signing.Hash, objects []sign
 	if err != nil {
 		return err
 	}
-	answer, err := c.ask(request)
+	answer, err := c.request(request)
 	if err != nil {
 		return err
 	}
 	stream := newPackStream(answer)
-	stream.begun = true // nothing is acknowledged
+	stream.started = true // the response to a push has no acknowledgements
 	const most = mebibyte
 	report, err := io.ReadAll(&capReader{r: stream, left: most, what: "the answer to the push", limit: most})
 	if err != nil {
 		return c.explain(err)
 	}
-	return readReport(report, stream.said.String())
+	return readReport(report, stream.messages.String())
 }
 
-// pushRequest is what git-receive-pack takes: the ref with both commits, and the pack.
+// pushRequest builds a git-receive-pack request: the ref update, followed by the pack.
 func pushRequest(capabilities, ref string, from, to signing.Hash, objects []signing.Object) ([]byte, error) {
 	offered := strings.Fields(capabilities)
 	if !slices.Contains(offered, "side-band-64k") || !slices.Contains(offered, "report-status") {
@@ -100,12 +100,13 @@ func pushRequest(capabilities, ref string, from, to signing.Hash, objects []sign
 func writeObjects(w io.Writer, objects []signing.Object) error {
 	sum := sha1.New() //nolint:gosec // as above
 	both := io.MultiWriter(w, sum)
-	header := binary.BigEndian.AppendUint32([]byte("PACK\x00\x00\x00\x02"), uint32(len(objects))) //nolint:gosec // they are in memory
+	header := binary.BigEndian.AppendUint32([]byte("PACK\x00\x00\x00\x02"), uint32(len(objects))) //nolint:gosec // the objects fit in memory, so the count fits in 32 bits
 	if _, err := both.Write(header); err != nil {
 		return err
 	}
 	for _, o := range objects {
-		// Four bits of the size stand beside the type, seven in each byte behind it.
+		// The first byte holds the type and the low four bits of the size. Each further byte holds
+		// seven bits.
 		size := uint64(len(o.Data))
 		start := binary.AppendUvarint(nil, size>>4)
 		first := byte(o.Type)<<4 | byte(size&0xf)
@@ -127,8 +128,9 @@ func writeObjects(w io.Writer, objects []signing.Object) error {
 	return err
 }
 
-// readReport reads what became of the push. What hooks and protections say stands beside it.
-func readReport(report []byte, said string) error {
+// readReport parses the server's status report for a push. If the push was rejected, the error
+// includes messages, the output of the server's hooks and branch protection.
+func readReport(report []byte, messages string) error {
 	lines := pktline.NewScanner(bytes.NewReader(report))
 	took := false
 	for lines.Scan() {
@@ -138,8 +140,8 @@ func readReport(report []byte, said string) error {
 		case strings.HasPrefix(line, "ok "):
 			took = true
 		default:
-			if said != "" {
-				line += "; the server says: " + said
+			if messages != "" {
+				line += "; the server says: " + messages
 			}
 			return fmt.Errorf("%w: %s", ErrRefused, printable([]byte(line)))
 		}

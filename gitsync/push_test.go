@@ -11,8 +11,9 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// emptied is a commit on top of another that has a single file, of that size.
-func emptied(t *testing.T, parent signing.Hash, size int) (signing.Hash, []signing.Object) {
+// singleFileCommit returns a commit on top of parent whose tree has one file of the given size, and
+// its objects.
+func singleFileCommit(t *testing.T, parent signing.Hash, size int) (signing.Hash, []signing.Object) {
 	t.Helper()
 	var objects []signing.Object
 	add := func(kind signing.ObjectType, data string) signing.Hash {
@@ -53,8 +54,8 @@ func TestPush(t *testing.T) {
 			if _, err := signing.ReadCommit(m, commit.Parents[0]); name != "path" && !errors.Is(err, signing.ErrNotFound) {
 				t.Errorf("a shallow fetch brought the history: %v", err)
 			}
-			for _, size := range []int{0, 15, 16, 2047, 2048, 300_000} { // where the length of a size changes
-				next, objects := emptied(t, head, size)
+			for _, size := range []int{0, 15, 16, 2047, 2048, 300_000} { // the boundaries of the size encoding
+				next, objects := singleFileCommit(t, head, size)
 				p.must(m.Push(t.Context(), head, next, objects))
 				if got := p.run("rev-parse", "main"); got != next.String() {
 					t.Fatalf("main is %s, want %s", got, next)
@@ -76,7 +77,7 @@ func TestPushRefused(t *testing.T) {
 	p := newPeer(t)
 	head := p.push("one")
 	server := p.serve()
-	next, objects := emptied(t, head, 1)
+	next, objects := singleFileCommit(t, head, 1)
 	t.Run("by a hook", func(t *testing.T) {
 		hook := filepath.Join(p.bare, "hooks", "pre-receive")
 		p.must(os.MkdirAll(filepath.Dir(hook), 0o755))

@@ -21,16 +21,15 @@ import (
 )
 
 const (
-	rebuildSuffix = ".rebuild" // a mirror that is being made
+	rebuildSuffix = ".rebuild" // a mirror that is being built
 	discardSuffix = ".discard" // a mirror that is being removed
-	// maxPacks is how many packs a mirror has before the small ones are made
-	// one: each fetch brings one, and each read looks through all of them.
+	// maxPacks is the number of packs above which the mirror is consolidated. Every fetch adds a
+	// pack, and a read may have to search all of them.
 	maxPacks = 50
 )
 
-// rebuild fetches everything into a new directory and puts it in the place of
-// the old one.
-func (m *Mirror) rebuild(ctx context.Context, c conversation, refs *advertised, head signing.Hash) error {
+// rebuild fetches everything into a new directory, which then replaces the mirror.
+func (m *Mirror) rebuild(ctx context.Context, c session, refs *advertised, head signing.Hash) error {
 	dir := m.config.Directory
 	fresh := dir + rebuildSuffix
 	if err := os.RemoveAll(fresh); err != nil {
@@ -46,11 +45,11 @@ func (m *Mirror) rebuild(ctx context.Context, c conversation, refs *advertised, 
 	}
 	var tags []signing.Hash
 	for _, tag := range refsTags {
-		if !tag.light && !tag.id.IsZero() && !m.unwanted[tag.id] && !slices.Contains(tags, tag.id) {
+		if !tag.light && !tag.id.IsZero() && !m.oversizedTags[tag.id] && !slices.Contains(tags, tag.id) {
 			tags = append(tags, tag.id)
 		}
 	}
-	if err := m.collect(ctx, c, refs, transfer{dir: fresh, want: []signing.Hash{head}, limits: m.config.Limits, shallow: m.config.Shallow}, tags); err != nil {
+	if err := m.receiveWithTags(ctx, c, refs, transfer{dir: fresh, want: []signing.Hash{head}, limits: m.config.Limits, shallow: m.config.Shallow}, tags); err != nil {
 		return err
 	}
 	check := newStore(fresh, m.config.Limits.ObjectBytes)
@@ -66,15 +65,15 @@ func (m *Mirror) rebuild(ctx context.Context, c conversation, refs *advertised, 
 		return err
 	}
 	m.config.Logger.Info("the mirror was made anew", "head", head.Short())
-	clear(m.have)
+	clear(m.storedTags)
 	m.mu.Lock()
 	m.broken, m.rebuilt = false, head
 	m.mu.Unlock()
 	return nil
 }
 
-// replace puts a new mirror in the place of the old one. An interruption
-// leaves no mirror, which is then made again.
+// replace swaps in a new mirror. If it is interrupted, the mirror may be missing and is then
+// fetched again.
 func (m *Mirror) replace(fresh string) error {
 	dir := m.config.Directory
 	old := dir + discardSuffix
@@ -91,9 +90,8 @@ func (m *Mirror) replace(fresh string) error {
 	return nil
 }
 
-// consolidate makes one pack of all but the largest once there are too many.
-// Deltas are not looked for: a mirror is a cache, and what single fetches bring
-// is small.
+// consolidate merges all packs except the largest, if there are too many. It skips delta
+// compression, because the mirror is only a cache and incremental fetches are small.
 func (m *Mirror) consolidate(ctx context.Context) error {
 	dir := m.config.Directory
 	names, err := listPacks(dir)
@@ -118,7 +116,7 @@ func (m *Mirror) consolidate(ctx context.Context) error {
 		if name == merged {
 			continue
 		}
-		// The index first: a pack without one is not looked at.
+		// Remove the index first, because readers ignore a pack without an index.
 		err := errors.Join(os.Remove(filepath.Join(packs, name+".idx")), os.Remove(filepath.Join(packs, name+".pack")))
 		if err != nil {
 			return fmt.Errorf("remove pack: %w", err)
@@ -138,17 +136,17 @@ func (m *Mirror) writePack(ctx context.Context, packs string, ids []plumbing.Has
 	dir := dotgit.NewWithOptions(osfs.New(m.config.Directory, osfs.WithBoundOS()), dotgit.Options{KeepDescriptors: true})
 	objects := filesystem.NewObjectStorageWithOptions(dir, cache.NewObjectLRU(deltaCache), filesystem.Options{KeepDescriptors: true})
 	storage := &filesystem.Storage{ObjectStorage: *objects}
-	defer func() { _ = storage.Close() }() // its files were only read
+	defer func() { _ = storage.Close() }() // read-only
 	checksum, err := packfile.NewEncoder(file, storage, false).Encode(ids, 0)
 	if err != nil {
 		return "", fmt.Errorf("write pack: %w", err)
 	}
-	// Nothing is refused here that was let in before.
+	// These objects have already passed the limits, so disable them.
 	limits := Limits{Bytes: 1 << 50, Objects: len(ids), Commits: len(ids)}
 	return "pack-" + checksum.String(), storePack(ctx, file, packs, limits)
 }
 
-// allButLargest leaves out the pack that is not worth writing again.
+// allButLargest returns the names without the largest pack, which is too expensive to rewrite.
 func allButLargest(packs string, names []string) ([]string, error) {
 	largest, size := 0, int64(-1)
 	for i, name := range names {
@@ -163,7 +161,7 @@ func allButLargest(packs string, names []string) ([]string, error) {
 	return append(names[:largest:largest], names[largest+1:]...), nil
 }
 
-// packedIDs lists what the packs hold, each object once.
+// packedIDs returns the ids of the objects in the packs, without duplicates.
 func packedIDs(packs string, names []string) ([]plumbing.Hash, error) {
 	seen := make(map[plumbing.Hash]bool)
 	var ids []plumbing.Hash

@@ -8,38 +8,38 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// requestRuns offers the log each run and backup tag that it has not taken since this Run began.
-// The log itself recognises tags that it handled before that.
-func (s *Syncer) requestRuns(ctx context.Context, m *memory) error {
+// requestRuns passes to the log every run and backup tag that it has not recorded during this Run.
+// The log itself detects tags that it handled earlier.
+func (s *Syncer) requestRuns(ctx context.Context, state *runState) error {
 	tags := s.mirror.runTags()
-	if slices.Equal(tags, m.runs) {
-		m.began = true
+	if slices.Equal(tags, state.runs) {
+		state.tagsOffered = true
 		return nil
 	}
-	told := make(map[tagRef]bool, len(m.runs))
-	for _, tag := range m.runs {
-		told[tag] = true
+	recorded := make(map[tagRef]bool, len(state.runs))
+	for _, tag := range state.runs {
+		recorded[tag] = true
 	}
 	defer s.mirror.release()
 	defer func() {
-		m.runs = slices.DeleteFunc(slices.Clone(tags), func(tag tagRef) bool { return !told[tag] })
+		state.runs = slices.DeleteFunc(slices.Clone(tags), func(tag tagRef) bool { return !recorded[tag] })
 	}()
 	for _, tag := range tags {
-		if told[tag] {
+		if recorded[tag] {
 			continue
 		}
 		request, err := s.runTag(tag)
 		if err != nil {
 			return err
 		}
-		request.Earlier = !m.began
+		request.Earlier = !state.tagsOffered
 		taken, err := s.log.RequestRun(ctx, request)
 		if err != nil {
 			return fmt.Errorf("tag %s: %w", tag.name, err)
 		}
-		told[tag] = taken && !tag.id.IsZero() // too many are told of as long as they are there
+		recorded[tag] = taken && !tag.id.IsZero() // the placeholder for too many tags is reported in every round
 	}
-	m.began = true
+	state.tagsOffered = true
 	return nil
 }
 

@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// TestRunTags: the log is told once of each tag that asks for a run, behind what was pushed with
-// it, and a round that finds nothing new costs the query of the refs alone.
+// TestRunTags checks that each run tag reaches the log once, after the commits that were pushed
+// with it. An idle round must only query the refs.
 func TestRunTags(t *testing.T) {
 	for _, local := range []bool{false, true} {
 		p := newPeer(t)
@@ -34,7 +34,7 @@ run/shop/report/old: signed, from before`)
 		l.name(two, "two")
 		p.tag("run/shop/report/new", two.String())
 		p.run("tag", "run/shop/report/light", two.String())
-		p.run("update-ref", "refs/tags/run/shop/report/replayed", "refs/tags/run/shop/report/old") // its own name is another
+		p.run("update-ref", "refs/tags/run/shop/report/replayed", "refs/tags/run/shop/report/old") // the name in the tag differs from the ref
 		wantRefresh(t, s, two)
 		wantTranscript(t, l, `
 advance one to two with 1 objects
@@ -54,7 +54,7 @@ run/shop/report/new: signed`)
 	}
 }
 
-// TestRunTagsAreAskedAgain: what the log could not take is offered again.
+// TestRunTagsAreAskedAgain checks that a tag is offered again if the log did not record it.
 func TestRunTagsAreAskedAgain(t *testing.T) {
 	p := newPeer(t)
 	c := testConfig(t, p.bare)
@@ -82,7 +82,7 @@ func TestRunTagsAreAskedAgain(t *testing.T) {
 	wantTranscript(t, l, "run/shop/report/2: signed")
 }
 
-// TestTooManyRunTags: who may push tags stops runs on demand at worst, never the sync.
+// TestTooManyRunTags checks that too many run tags disable run requests but do not stop the sync.
 func TestTooManyRunTags(t *testing.T) {
 	p := newPeer(t)
 	one := p.push("one")

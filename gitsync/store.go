@@ -1,7 +1,7 @@
 package gitsync
 
 import (
-	"crypto/sha1" //nolint:gosec // finds a broken disk; the judge looks for collisions itself
+	"crypto/sha1" //nolint:gosec // only detects corruption; package signing checks for collisions
 	"errors"
 	"fmt"
 	"io"
@@ -22,25 +22,24 @@ import (
 )
 
 const (
-	// deltaCache holds the bases that many objects are deltas against.
+	// deltaCache is the size of the cache for delta bases.
 	deltaCache = 16 * mebibyte
-	// maxAlternates bounds the repositories that one borrows objects from,
-	// maxBorrowing how often those borrow in turn: git's own depth.
-	maxAlternates = 8
-	maxBorrowing  = 5
+	// maxAlternates limits the number of alternates of a repository. maxAlternateDepth limits how
+	// deeply alternates can nest, and matches git's limit.
+	maxAlternates     = 8
+	maxAlternateDepth = 5
 )
 
-// store reads the objects of a git directory that others may write to at the
-// same time: git gc moves objects between files, a push adds some. It is safe
-// for concurrent use.
+// store reads objects from a git directory. It tolerates concurrent changes by other processes,
+// such as git gc or a push. It is safe for concurrent use.
 type store struct {
 	dir   string // the git directory
-	max   int64  // bytes of one object
-	depth int    // 0, or how many repositories borrow through this one
+	max   int64  // maximum object size in bytes
+	depth int    // nesting depth as an alternate; 0 for the main repository
 
 	mu        sync.Mutex // guards the fields below
 	objects   *filesystem.ObjectStorage
-	packs     []string // the indexes that were there when objects was opened
+	packs     []string // the pack indexes that existed when objects was opened
 	alternate []*store
 }
 
@@ -59,7 +58,7 @@ func (s *store) Object(id signing.Hash) (signing.Object, error) {
 	if err == nil || errors.Is(err, ErrObjectTooLarge) {
 		return object, err
 	}
-	// Something changed under us, or it is really not there.
+	// The packs may have changed since the store was opened. If so, retry.
 	if packs, listErr := listPacks(s.dir); listErr == nil && !slices.Equal(packs, s.packs) {
 		if err := s.openLocked(); err != nil {
 			return signing.Object{}, err
@@ -67,13 +66,13 @@ func (s *store) Object(id signing.Hash) (signing.Object, error) {
 		object, err = s.readLocked(id)
 	}
 	if errors.Is(err, signing.ErrNotFound) {
-		return s.borrowLocked(id, err)
+		return s.readAlternatesLocked(id, err)
 	}
 	return object, err
 }
 
-// borrowLocked looks where the repository borrows from (git clone --shared).
-func (s *store) borrowLocked(id signing.Hash, missing error) (signing.Object, error) {
+// readAlternatesLocked looks for an object in the repository's alternates (see git clone --shared).
+func (s *store) readAlternatesLocked(id signing.Hash, missing error) (signing.Object, error) {
 	for _, a := range s.alternate {
 		object, err := a.Object(id)
 		if !errors.Is(err, signing.ErrNotFound) {
@@ -101,7 +100,7 @@ func (s *store) readLocked(id signing.Hash) (signing.Object, error) {
 	if hashOf(object.Type(), data) != id {
 		return signing.Object{}, fmt.Errorf("read %s from %s: %w: the bytes have another id", id, s.dir, ErrCorrupt)
 	}
-	return signing.Object{Type: signing.ObjectType(object.Type()), Data: data}, nil //nolint:gosec // git's four numbers
+	return signing.Object{Type: signing.ObjectType(object.Type()), Data: data}, nil //nolint:gosec // object types are 1 to 4
 }
 
 func readAll(object plumbing.EncodedObject) ([]byte, error) {
@@ -114,7 +113,7 @@ func readAll(object plumbing.EncodedObject) ([]byte, error) {
 	return data, errors.Join(err, r.Close())
 }
 
-// hashOf is a git object's id.
+// hashOf returns the id of a git object.
 func hashOf(kind plumbing.ObjectType, data []byte) signing.Hash {
 	h := sha1.New() //nolint:gosec // as above
 	fmt.Fprintf(h, "%s %d\x00", kind, len(data))
@@ -122,28 +121,28 @@ func hashOf(kind plumbing.ObjectType, data []byte) signing.Hash {
 	return signing.Hash(h.Sum(nil))
 }
 
-// openLocked opens what there is now, with fresh indexes.
+// openLocked opens or reopens the store, and reloads the list of packs.
 func (s *store) openLocked() error {
 	s.closeLocked()
 	packs, err := listPacks(s.dir)
 	if err != nil {
 		return fmt.Errorf("open repository: %w: %w", ErrUnreachable, err)
 	}
-	// An own reading of alternates follows relative ones and keeps indexes
-	// open; the library's is led to an empty file system.
+	// Disable go-git's support for alternates by giving it an empty file system. Our implementation
+	// supports relative paths and keeps the indexes open.
 	dir := dotgit.NewWithOptions(osfs.New(s.dir, osfs.WithBoundOS()), dotgit.Options{KeepDescriptors: true, AlternatesFS: memfs.New()})
 	s.objects = filesystem.NewObjectStorageWithOptions(dir, cache.NewObjectLRU(deltaCache), filesystem.Options{
 		KeepDescriptors: true, LargeObjectThreshold: s.max,
 	})
 	s.packs = packs
-	if s.depth < maxBorrowing {
+	if s.depth < maxAlternateDepth {
 		s.alternate, err = s.alternates()
 	}
 	return err
 }
 
-// use changes the git directory that is read.
-func (s *store) use(dir string) {
+// setDir switches the store to another git directory.
+func (s *store) setDir(dir string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.dir != dir {
@@ -161,7 +160,7 @@ func (s *store) release() {
 
 func (s *store) closeLocked() {
 	if s.objects != nil {
-		_ = s.objects.Close() // files that were only read
+		_ = s.objects.Close() // read-only
 	}
 	for _, a := range s.alternate {
 		a.release()
@@ -169,7 +168,7 @@ func (s *store) closeLocked() {
 	s.objects, s.packs, s.alternate = nil, nil, nil
 }
 
-// listPacks names the pack indexes of a git directory, sorted.
+// listPacks returns the sorted names of the packs that have an index, without the extension.
 func listPacks(dir string) ([]string, error) {
 	entries, err := os.ReadDir(filepath.Join(dir, "objects", "pack"))
 	if err != nil {
@@ -184,8 +183,8 @@ func listPacks(dir string) ([]string, error) {
 	return packs, nil
 }
 
-// alternates reads objects/info/alternates, whose lines are paths of object
-// directories, relative to the one of the repository.
+// alternates reads objects/info/alternates. Each line is the path of an object directory, either
+// absolute or relative to this repository's object directory.
 func (s *store) alternates() ([]*store, error) {
 	objects := filepath.Join(s.dir, "objects")
 	data, err := os.ReadFile(filepath.Join(objects, "info", "alternates"))

@@ -10,39 +10,40 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// firstRetry is the wait after a first failure; it doubles up to the interval.
-const firstRetry = time.Second
+// initialBackoff is the delay after the first failed round. It doubles with each failure, up to the
+// poll interval.
+const initialBackoff = time.Second
 
-// Soft is what is known here and now, and recorded nowhere.
+// Soft is the Syncer's in-memory status. It is not recorded in the log.
 type Soft struct {
-	// Head is the newest commit that was seen; zero before the first.
+	// Head is the most recently fetched head, or zero.
 	Head signing.Hash
-	// FetchedAt is when the repository last answered; zero when it never did.
+	// FetchedAt is the time of the last successful fetch, or zero.
 	FetchedAt time.Time
-	// Fetching says that a round is under way.
+	// Fetching is set while a round is in progress.
 	Fetching bool
-	// LastError is why the last round was not finished; nil when it was, a
-	// refused head included.
+	// LastError is the error of the last round, or nil if it completed. A refused head is not an
+	// error.
 	LastError error
 }
 
-// repository is what a Syncer needs of a Mirror.
+// repository is the part of Mirror that a Syncer uses.
 type repository interface {
 	signing.Source
 	Fetch(ctx context.Context) (signing.Hash, error)
 	Tags() []signing.Hash
 	runTags() []tagRef
 	Contains(head signing.Hash, prefix string) (bool, error)
-	// suspect is told that objects of the head are missing, and says whether
-	// the next Fetch can help.
-	suspect(head signing.Hash) bool
+	// requestRebuild is called when objects of the head are missing. It reports whether the next
+	// Fetch can help.
+	requestRebuild(head signing.Hash) bool
 	release()
 }
 
 var _ repository = (*Mirror)(nil)
 
-// Syncer follows a repository: it wakes, fetches, has the head judged, and
-// proposes what can be accepted. Only one node of a cluster runs one at a time.
+// Syncer follows a repository. In each round it fetches the branch, verifies the head, and proposes
+// claims for the commits that can be accepted. Only one node of a cluster runs a Syncer at a time.
 type Syncer struct {
 	config  Config
 	judge   Judge
@@ -51,17 +52,16 @@ type Syncer struct {
 	watcher *refWatcher // nil for a remote repository
 	wake    chan struct{}
 
-	mu      sync.Mutex // guards the fields below
-	soft    Soft
-	changed chan struct{} // closed and replaced at each change
-	begun   uint64        // rounds
-	ended   uint64        // rounds
-	stopped bool          // Run has returned
-	again   bool          // what was settled is to be judged again
+	mu             sync.Mutex // guards the fields below
+	soft           Soft
+	changed        chan struct{} // closed and replaced at each change
+	roundsStarted  uint64        // number of rounds started
+	roundsFinished uint64        // number of rounds finished
+	stopped        bool          // Run has returned
+	rejudge        bool          // the next round must discard the cached result
 }
 
-// New prepares a Syncer; nothing runs and nothing is fetched before Run. The
-// configuration is validated.
+// New validates the configuration and returns a Syncer. Nothing is fetched until Run is called.
 func New(config Config, judge Judge, log Log) (*Syncer, error) {
 	config = config.withDefaults()
 	mirror, err := OpenMirror(config)
@@ -82,8 +82,8 @@ func newSyncer(config Config, mirror repository, judge Judge, log Log) *Syncer {
 	}
 }
 
-// Poke asks for a round now. It never blocks; pokes during a round make one
-// more round.
+// Poke triggers a round without blocking. Any number of calls during a round trigger one more
+// round.
 func (s *Syncer) Poke() {
 	select {
 	case s.wake <- struct{}{}:
@@ -91,18 +91,18 @@ func (s *Syncer) Poke() {
 	}
 }
 
-// Rejudge asks for a round in which also what was settled is judged again: what
-// the judge goes by has changed.
+// Rejudge triggers a round that verifies the head even if it has not changed. Call it when the
+// Judge's other inputs have changed.
 func (s *Syncer) Rejudge() {
-	s.update(func() { s.again = true })
+	s.update(func() { s.rejudge = true })
 	s.Poke()
 }
 
-// Object implements signing.Source with the objects that are here.
+// Object implements signing.Source by reading from the mirror.
 func (s *Syncer) Object(id signing.Hash) (signing.Object, error) { return s.mirror.Object(id) }
 
-// Run follows the repository until the context ends, which is no error. It may
-// be called again after it returned, not while it runs.
+// Run follows the repository until ctx is done, and then returns nil. It can be called again after
+// it has returned, but not concurrently.
 func (s *Syncer) Run(ctx context.Context) error {
 	s.update(func() { s.stopped = false })
 	defer s.update(func() { s.stopped = true })
@@ -114,13 +114,13 @@ func (s *Syncer) Run(ctx context.Context) error {
 		watching.Go(func() { s.watcher.run(ctx) })
 	}
 	defer s.mirror.release()
-	memory := newMemory()
+	state := newRunState()
 	failures := 0
 	for {
 		if s.watcher != nil {
-			s.watcher.arm()
+			s.watcher.updateWatches()
 		}
-		retry := s.round(ctx, memory)
+		retry := s.round(ctx, state)
 		if ctx.Err() != nil {
 			return nil
 		}
@@ -129,7 +129,7 @@ func (s *Syncer) Run(ctx context.Context) error {
 		} else {
 			failures = 0
 		}
-		timer := time.NewTimer(pause(failures, s.interval()))
+		timer := time.NewTimer(nextRoundDelay(failures, s.interval()))
 		select {
 		case <-ctx.Done():
 		case <-timer.C:
@@ -139,7 +139,7 @@ func (s *Syncer) Run(ctx context.Context) error {
 	}
 }
 
-// interval is the time between polls.
+// interval returns the poll interval.
 func (s *Syncer) interval() time.Duration {
 	interval := s.config.Interval()
 	if interval <= 0 {
@@ -148,29 +148,31 @@ func (s *Syncer) interval() time.Duration {
 	return max(interval, minInterval)
 }
 
-// pause is the wait before the next round, after a number of failures in a row.
-func pause(failures int, interval time.Duration) time.Duration {
+// nextRoundDelay returns the delay before the next round, with jitter, given the number of
+// consecutive failures.
+func nextRoundDelay(failures int, interval time.Duration) time.Duration {
 	wait := interval
 	if failures > 0 {
-		const enough = 20 // doublings of a second reach any interval
-		wait = min(interval, firstRetry<<min(failures-1, enough))
+		const enough = 20 // 2^20 seconds exceeds any practical interval
+		wait = min(interval, initialBackoff<<min(failures-1, enough))
 	}
 	return time.Duration(float64(wait) * (0.9 + 0.2*rand.Float64()))
 }
 
-// Refresh has the repository asked once more and waits until the head that it
-// then has was judged and proposed. Callers at the same time share a round; one
-// that is under way already does not count, since it may have asked before a
-// push. A refused head is no error. The error says why no head was judged, or
-// is ErrNotRunning once Run has returned.
+// Refresh triggers a round, waits for it to finish, and returns the head. Concurrent callers share
+// a round. A round that is already in progress does not count, because it may have fetched before
+// the caller's push.
+//
+// The error is that of the round, or ErrNotRunning if Run has returned. A refused head is not an
+// error.
 func (s *Syncer) Refresh(ctx context.Context) (signing.Hash, error) {
 	s.mu.Lock()
-	round := s.begun + 1
+	round := s.roundsStarted + 1
 	s.mu.Unlock()
 	s.Poke()
 	for {
 		s.mu.Lock()
-		soft, changed, done, stopped := s.soft, s.changed, s.ended >= round, s.stopped
+		soft, changed, done, stopped := s.soft, s.changed, s.roundsFinished >= round, s.stopped
 		s.mu.Unlock()
 		switch {
 		case done:
@@ -186,27 +188,27 @@ func (s *Syncer) Refresh(ctx context.Context) (signing.Hash, error) {
 	}
 }
 
-// Contains is Mirror.Contains.
+// Contains calls Mirror.Contains.
 func (s *Syncer) Contains(head signing.Hash, prefix string) (bool, error) {
 	return s.mirror.Contains(head, prefix)
 }
 
-// Status returns what is known now.
+// Status returns the current status.
 func (s *Syncer) Status() Soft {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.soft
 }
 
-// Changed returns a channel that is closed at the next change of Status. Take
-// it before reading Status.
+// Changed returns a channel that is closed at the next change of Status. To avoid missing a change,
+// call Changed before Status.
 func (s *Syncer) Changed() <-chan struct{} {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.changed
 }
 
-// update changes fields under the lock and tells who waits.
+// update calls change while holding the lock, and then notifies waiters.
 func (s *Syncer) update(change func()) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -215,35 +217,35 @@ func (s *Syncer) update(change func()) {
 	s.changed = make(chan struct{})
 }
 
-// round asks the repository once and does what follows from the answer. It
-// says whether to try again soon.
-func (s *Syncer) round(ctx context.Context, memory *memory) (retry bool) {
+// round fetches once, verifies the head, and processes run and backup tags. It reports whether it
+// failed and should be retried with backoff.
+func (s *Syncer) round(ctx context.Context, state *runState) (retry bool) {
 	s.update(func() {
-		s.begun++
+		s.roundsStarted++
 		s.soft.Fetching = true
-		if s.again {
-			memory.settled, s.again = announcement{}, false
+		if s.rejudge {
+			state.result, s.rejudge = announcement{}, false
 		}
 	})
 	head, err := s.mirror.Fetch(ctx)
 	if err == nil {
 		s.update(func() { s.soft.Head, s.soft.FetchedAt = head, time.Now() })
-		err = s.judgeHead(ctx, memory, head)
-		if err == nil { // what a tag asks for may have come with it
-			err = s.requestRuns(ctx, memory)
+		err = s.syncHead(ctx, state, head)
+		if err == nil { // verify first, because a tag may request a job that the new head adds
+			err = s.requestRuns(ctx, state)
 		}
 	} else {
-		err = s.fetchFailed(ctx, memory, err)
+		err = s.fetchFailed(ctx, state, err)
 	}
 	if err != nil && ctx.Err() == nil {
 		s.config.Logger.Warn("sync round not finished", "error", err)
 	}
-	s.update(func() { s.ended = s.begun; s.soft.Fetching, s.soft.LastError = false, err })
-	return err != nil && !needsPerson(err)
+	s.update(func() { s.roundsFinished = s.roundsStarted; s.soft.Fetching, s.soft.LastError = false, err })
+	return err != nil && !isPermanent(err)
 }
 
-// needsPerson says whether trying again soon is of no use.
-func needsPerson(err error) bool {
+// isPermanent reports whether err needs an operator's action, so that a quick retry is pointless.
+func isPermanent(err error) bool {
 	for _, kind := range []error{ErrEmpty, ErrNoBranch, ErrTooLarge, ErrObjectTooLarge, ErrFormat} {
 		if errors.Is(err, kind) {
 			return true

@@ -9,31 +9,31 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// maxRefusals bounds the refusals that are remembered; forgetting one costs a
-// repeated call of the log, which knows them too.
+// maxRefusals limits the number of refusals in runState. Forgetting a refusal is harmless, because
+// the log ignores duplicates.
 const maxRefusals = 1000
 
-// memory is what one Run has said and need not say again.
-type memory struct {
-	said    announcement
-	settled announcement      // the outcome of the head last judged to its end
-	tags    [sha256.Size]byte // that it was judged with
-	refused map[refusalKey]bool
-	runs    []tagRef // the existing run and backup tags that the log has taken
-	began   bool     // a round has told of those that were there
+// runState remembers what one Run has reported to the log, to avoid repeating it.
+type runState struct {
+	lastReported announcement
+	result       announcement      // the result for the last head that was completely verified
+	tags         [sha256.Size]byte // the fingerprint of the approval tags that were used for that result
+	refused      map[refusalKey]bool
+	runs         []tagRef // the existing run and backup tags that the log has recorded
+	tagsOffered  bool     // the tags that existed at the start of the Run have been offered
 }
 
-func newMemory() *memory { return &memory{refused: make(map[refusalKey]bool)} }
+func newRunState() *runState { return &runState{refused: make(map[refusalKey]bool)} }
 
-// announcement is one transition. The zero value is none.
+// announcement is a transition to report to the log. The zero value means none.
 type announcement struct {
 	state  State
 	reason string
 	head   signing.Hash
-	// kind stands for the reason where its text holds what differs from one
-	// attempt to the next, as a port or an address: only another kind is news.
+	// If kind is set, it is compared instead of reason. It is used for reasons that contain varying
+	// details, such as a port or an address.
 	kind string
-	// awaits is told along and is no news of its own: the reason says it too.
+	// awaits is ignored in comparisons, because reason has the same information.
 	awaits *signing.Pending
 }
 
@@ -50,9 +50,9 @@ type refusalKey struct {
 	reason       signing.Reason
 }
 
-// fetchFailed records why the repository cannot be followed and returns the
-// error for the status.
-func (s *Syncer) fetchFailed(ctx context.Context, m *memory, err error) error {
+// fetchFailed records a failed fetch as Unreachable or Stalled, and returns the error for
+// Soft.LastError.
+func (s *Syncer) fetchFailed(ctx context.Context, state *runState, err error) error {
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
@@ -63,47 +63,47 @@ func (s *Syncer) fetchFailed(ctx context.Context, m *memory, err error) error {
 		}
 	}
 	switch {
-	case needsPerson(err):
+	case isPermanent(err):
 		a.state, a.kind = Stalled, ""
 	case OwnDisk(err):
 		a.state, a.kind = Stalled, "disk"
 	}
-	return errors.Join(err, s.announce(ctx, m, a))
+	return errors.Join(err, s.announce(ctx, state, a))
 }
 
-// announce records a transition unless it was recorded already.
-func (s *Syncer) announce(ctx context.Context, m *memory, a announcement) error {
-	if m.said.same(a) {
+// announce records a transition, unless it is the same as the previous transition.
+func (s *Syncer) announce(ctx context.Context, state *runState, a announcement) error {
+	if state.lastReported.same(a) {
 		return nil
 	}
 	if err := s.log.Transition(ctx, Transition{State: a.state, Reason: a.reason, Head: a.head, WaitsFor: a.awaits}); err != nil {
 		return fmt.Errorf("record %s: %w", a.state, err)
 	}
-	m.said = a
+	state.lastReported = a
 	return nil
 }
 
-// settle remembers that nothing more is to be done for a head, and records it.
-func (s *Syncer) settle(ctx context.Context, m *memory, a announcement) error {
-	m.settled = a
-	return s.announce(ctx, m, a)
+// finishHead caches the final result for a head, and records it.
+func (s *Syncer) finishHead(ctx context.Context, state *runState, a announcement) error {
+	state.result = a
+	return s.announce(ctx, state, a)
 }
 
-// judgeHead has a head judged, with the approval tags, and its claims proposed
-// until it is accepted or refused. What was settled before costs nothing, except
-// for recording that the repository answers again.
-func (s *Syncer) judgeHead(ctx context.Context, m *memory, head signing.Hash) error {
+// syncHead verifies a head with the approval tags, and proposes claims until the head is accepted
+// or refused. If the head and the tags are unchanged, it only announces the cached result, which
+// records that an unreachable repository has recovered.
+func (s *Syncer) syncHead(ctx context.Context, state *runState, head signing.Hash) error {
 	tags := s.mirror.Tags()
 	with := fingerprint(tags)
-	if m.settled.head == head && m.settled.state != "" && m.tags == with {
-		return s.announce(ctx, m, m.settled)
+	if state.result.head == head && state.result.state != "" && state.tags == with {
+		return s.announce(ctx, state, state.result)
 	}
-	m.settled, m.tags = announcement{}, with
+	state.result, state.tags = announcement{}, with
 	defer s.mirror.release()
 	for reached := (signing.Hash{}); ; {
 		e, err := s.judge.Evaluate(ctx, s.mirror, head, tags)
 		if err != nil {
-			return s.judgeFailed(ctx, m, head, err)
+			return s.evaluateFailed(ctx, state, head, err)
 		}
 		if e.Moved {
 			if err := s.advance(ctx, e); err != nil {
@@ -111,12 +111,12 @@ func (s *Syncer) judgeHead(ctx context.Context, m *memory, head signing.Hash) er
 			}
 		}
 		if e.Refusal != nil {
-			return s.refuse(ctx, m, Refusal{Head: head, Refusal: *e.Refusal}, e.WaitsFor)
+			return s.refuse(ctx, state, Refusal{Head: head, Refusal: *e.Refusal}, e.WaitsFor)
 		}
 		if e.To == head {
-			return s.settle(ctx, m, announcement{state: Synced, head: head})
+			return s.finishHead(ctx, state, announcement{state: Synced, head: head})
 		}
-		// A long range takes several claims; each must come nearer.
+		// A long range needs several claims, and each must make progress.
 		if !e.Moved || e.To == reached {
 			return fmt.Errorf("judge %s: it stands still at %s without a refusal", head.Short(), e.To.Short())
 		}
@@ -124,8 +124,9 @@ func (s *Syncer) judgeHead(ctx context.Context, m *memory, head signing.Hash) er
 	}
 }
 
-// judgeFailed tells what a new fetch may mend from what a person must.
-func (s *Syncer) judgeFailed(ctx context.Context, m *memory, head signing.Hash, err error) error {
+// evaluateFailed handles an error from the Judge. It records Stalled if another fetch cannot fix
+// the error.
+func (s *Syncer) evaluateFailed(ctx context.Context, state *runState, head signing.Hash, err error) error {
 	err = fmt.Errorf("judge %s: %w", head.Short(), err)
 	if ctx.Err() != nil {
 		return err
@@ -133,21 +134,21 @@ func (s *Syncer) judgeFailed(ctx context.Context, m *memory, head signing.Hash, 
 	missing := errors.Is(err, signing.ErrNotFound) || errors.Is(err, ErrCorrupt)
 	switch {
 	case errors.Is(err, ErrObjectTooLarge):
-		return errors.Join(err, s.settle(ctx, m, announcement{state: Stalled, reason: err.Error(), head: head}))
-	case missing && !s.mirror.suspect(head):
-		return s.damaged(ctx, m, head, err)
+		return errors.Join(err, s.finishHead(ctx, state, announcement{state: Stalled, reason: err.Error(), head: head}))
+	case missing && !s.mirror.requestRebuild(head):
+		return s.reportDamage(ctx, state, head, err)
 	}
 	return err
 }
 
-// damaged tells of a repository whose bytes are gone or not those of their id.
-// Forged bytes are refused, so that the audit log knows of them, and then the
-// round is done; the head is not settled, as the same one is good once the
-// bytes are.
-func (s *Syncer) damaged(ctx context.Context, m *memory, head signing.Hash, outcome error) error {
+// reportDamage records Stalled for a repository with missing or corrupt objects. Corrupt objects
+// may have been tampered with, so they are also recorded as a refusal for the audit log, and the
+// round then counts as complete. The result is not cached, because the same head becomes acceptable
+// once the objects are repaired.
+func (s *Syncer) reportDamage(ctx context.Context, state *runState, head signing.Hash, outcome error) error {
 	err := outcome
 	if errors.Is(outcome, ErrCorrupt) {
-		refusal := s.refuseOnce(ctx, m, Refusal{Head: head, Refusal: signing.Refusal{
+		refusal := s.refuseOnce(ctx, state, Refusal{Head: head, Refusal: signing.Refusal{
 			Commit: head, Chain: head, Reason: signing.ReasonTampered, Detail: outcome.Error(),
 			Advice: "The objects of the repository are damaged or forged. Where the branch is kept, run:\n  git fsck --full\n" +
 				"Restore what it names from another clone; the same commit is then judged again.",
@@ -157,12 +158,12 @@ func (s *Syncer) damaged(ctx context.Context, m *memory, head signing.Hash, outc
 		}
 		err = nil
 	}
-	return errors.Join(err, s.announce(ctx, m, announcement{
+	return errors.Join(err, s.announce(ctx, state, announcement{
 		state: Stalled, reason: "the repository is damaged: " + outcome.Error(), head: head, kind: "damaged",
 	}))
 }
 
-// advance sends what the log lacks of the evidence, then the claim.
+// advance proposes a claim, together with the evidence that the log lacks.
 func (s *Syncer) advance(ctx context.Context, e *Evaluation) error {
 	claim := Advance{Evaluation: e}
 	for _, id := range e.Evidence {
@@ -185,11 +186,11 @@ func (s *Syncer) advance(ctx context.Context, e *Evaluation) error {
 	return nil
 }
 
-// refuse records the refusal once and settles the head. A trust change that
-// waits for signatures is none: the transition alone tells of it.
-func (s *Syncer) refuse(ctx context.Context, m *memory, r Refusal, awaits *signing.Pending) error {
+// refuse records a refusal and finishes the head as Stalled. A trust change that only awaits
+// signatures is recorded as a transition, and not as a refusal.
+func (s *Syncer) refuse(ctx context.Context, state *runState, r Refusal, awaits *signing.Pending) error {
 	if awaits == nil || r.Reason != signing.ReasonTrustPending {
-		if err := s.refuseOnce(ctx, m, r); err != nil {
+		if err := s.refuseOnce(ctx, state, r); err != nil {
 			return err
 		}
 	}
@@ -197,22 +198,22 @@ func (s *Syncer) refuse(ctx context.Context, m *memory, r Refusal, awaits *signi
 	if awaits != nil {
 		reason = awaits.Reason
 	}
-	return s.settle(ctx, m, announcement{state: Stalled, reason: reason, head: r.Head, awaits: awaits})
+	return s.finishHead(ctx, state, announcement{state: Stalled, reason: reason, head: r.Head, awaits: awaits})
 }
 
 // refuseOnce records a refusal that was not recorded before.
-func (s *Syncer) refuseOnce(ctx context.Context, m *memory, r Refusal) error {
+func (s *Syncer) refuseOnce(ctx context.Context, state *runState, r Refusal) error {
 	key := refusalKey{r.Head, r.Commit, r.Reason}
-	if m.refused[key] {
+	if state.refused[key] {
 		return nil
 	}
 	if err := s.log.Refuse(ctx, r); err != nil {
 		return fmt.Errorf("record refusal of %s: %w", r.Head.Short(), err)
 	}
 	s.config.Logger.Warn("a revision is refused", "head", r.Head.String(), "commit", r.Commit.String(), "reason", string(r.Reason), "detail", r.Detail)
-	if len(m.refused) >= maxRefusals {
-		clear(m.refused)
+	if len(state.refused) >= maxRefusals {
+		clear(state.refused)
 	}
-	m.refused[key] = true
+	state.refused[key] = true
 	return nil
 }

@@ -37,7 +37,7 @@ Synced at one`)
 advance one to three with 2 objects
 Synced at three`)
 
-	// Nothing new: no fetch, no judge, no word to the log.
+	// Without changes, there is no fetch and no call of the judge or the log.
 	fetches, calls, have := h.Counts()["POST /fleet.git/git-upload-pack"], j.calls, l.have
 	wantRefresh(t, s, three)
 	wantRefresh(t, s, three)
@@ -46,7 +46,7 @@ Synced at three`)
 		t.Errorf("an unchanged head cost %d fetches, %d judgements, %d questions", got-fetches, j.calls-calls, l.have-have)
 	}
 
-	// A bad commit in the middle: what is before it goes on, it is refused.
+	// A bad commit in the middle is refused, and the commits before it are accepted.
 	good, bad := p.commit("good"), p.commit("bad")
 	after := p.push("after")
 	l.name(good, "good")
@@ -60,7 +60,7 @@ Stalled at after: unsigned: commit bad: it has no signature`)
 	wantRefresh(t, s, after)
 	wantTranscript(t, l, "")
 
-	// Pushed on top: refused again under its own head.
+	// A push on top of the bad commit is refused again, for the new head.
 	top := p.push("top")
 	l.name(top, "top")
 	wantRefresh(t, s, top)
@@ -68,7 +68,7 @@ Stalled at after: unsigned: commit bad: it has no signature`)
 refuse head top at bad: unsigned
 Stalled at top: unsigned: commit bad: it has no signature`)
 
-	// The way out: drop it, force-push.
+	// Recover by dropping the bad commit with a forced push.
 	p.must(p.clone.Reset(t.Context(), good.String()))
 	mended := p.commit("mended")
 	p.must(p.clone.ForcePush(t.Context()))
@@ -181,8 +181,8 @@ func TestSyncerPushDuringRound(t *testing.T) {
 	j.before = func() {
 		once.Do(func() {
 			<-ready
-			// While the first head is being judged, two pushes come, each with
-			// its refresh. Neither may be answered by this round.
+			// Push twice while the first head is being verified, and call Refresh after each push.
+			// The current round must not satisfy either call.
 			for _, h := range []signing.Hash{two, three} {
 				p.must(p.clone.Push(t.Context(), h.String()+":refs/heads/main"))
 				asked := make(chan struct{})
@@ -233,7 +233,7 @@ func TestSyncerStopsInARound(t *testing.T) {
 	if err := <-done; err != nil {
 		t.Errorf("Run: %v", err)
 	}
-	// Being stopped says nothing about the repository.
+	// Stopping the Syncer must not record a transition.
 	wantTranscript(t, l, "")
 }
 

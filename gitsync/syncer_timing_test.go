@@ -14,13 +14,13 @@ import (
 	"github.com/jaco-sh/jaco/tests/rig/bubble"
 )
 
-// fakeRepository is a repository without git, for the timing of the loop.
+// fakeRepository implements repository without git, for testing the timing of Run.
 type fakeRepository struct {
 	mu      sync.Mutex
 	head    signing.Hash
 	err     error
 	at      []time.Time // of the fetches
-	helps   bool        // what suspect answers
+	helps   bool        // the result of requestRebuild
 	doubted int
 }
 
@@ -59,14 +59,14 @@ func (r *fakeRepository) Tags() []signing.Hash                        { return n
 func (r *fakeRepository) runTags() []tagRef                           { return nil }
 func (r *fakeRepository) release()                                    {}
 
-func (r *fakeRepository) suspect(signing.Hash) bool {
+func (r *fakeRepository) requestRebuild(signing.Hash) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.doubted++
 	return r.helps
 }
 
-// yesJudge accepts every head without looking at it.
+// yesJudge accepts every head.
 type yesJudge struct{ fakeJudge }
 
 func (j *yesJudge) Evaluate(_ context.Context, _ signing.Source, tip signing.Hash, _ []signing.Hash) (*Evaluation, error) {
@@ -79,7 +79,7 @@ func (j *yesJudge) Evaluate(_ context.Context, _ signing.Source, tip signing.Has
 	return &Evaluation{From: j.accepted, To: tip, Moved: j.accepted != tip, Token: &j.fakeJudge}, nil
 }
 
-// timed runs a Syncer on a fake repository in a bubble of its own time.
+// timed runs a Syncer on a fake repository, with the fake clock of a synctest bubble.
 func timed(t *testing.T, test func(t *testing.T, s *Syncer, r *fakeRepository, j *yesJudge, l *fakeLog)) {
 	bubble.Test(t, func(t *testing.T) {
 		r, j := &fakeRepository{head: signing.Hash{1}}, &yesJudge{}
@@ -105,7 +105,7 @@ func timed(t *testing.T, test func(t *testing.T, s *Syncer, r *fakeRepository, j
 	})
 }
 
-// pass lets time go by.
+// pass advances the fake clock.
 func pass(t *testing.T, d time.Duration) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), d)
@@ -139,7 +139,7 @@ func TestSyncerBackOff(t *testing.T) {
 	timed(t, func(t *testing.T, s *Syncer, r *fakeRepository, _ *yesJudge, l *fakeLog) {
 		l.take()
 		r.waits()
-		// Each failure reads differently, as with ports and addresses.
+		// Each error has a different text, as real errors with ports and addresses do.
 		for i := range 60 {
 			r.set(signing.Hash{}, fmt.Errorf("%w: read tcp 10.0.0.1:%d: connection reset", ErrUnreachable, i))
 			pass(t, 5*time.Second)
@@ -154,7 +154,7 @@ func TestSyncerBackOff(t *testing.T) {
 		if got := l.take(); !strings.HasPrefix(got, "Unreachable at h1: repository unreachable: read tcp") || strings.Contains(got, "\n") {
 			t.Errorf("the log was told\n%s\nwant one line", got)
 		}
-		// A poke does not wait, another kind of error is news, a return too.
+		// Refresh skips the backoff. A different kind of error is recorded, and so is the recovery.
 		r.set(signing.Hash{}, fmt.Errorf("%w: %w: no token", ErrUnreachable, ErrDenied))
 		if _, err := s.Refresh(t.Context()); !errors.Is(err, ErrDenied) {
 			t.Errorf("error %v", err)
@@ -173,7 +173,7 @@ func TestSyncerBackOff(t *testing.T) {
 	})
 }
 
-func TestSyncerNeedsPerson(t *testing.T) {
+func TestSyncerPermanentError(t *testing.T) {
 	timed(t, func(t *testing.T, _ *Syncer, r *fakeRepository, _ *yesJudge, l *fakeLog) {
 		l.take()
 		r.waits()
@@ -233,8 +233,7 @@ func TestSyncerJudgeAndLogFail(t *testing.T) {
 		pass(t, 5*time.Minute)
 		wantTranscript(t, l, "Stalled at h3: judge h3: read: git object exceeds the limit")
 
-		// Missing objects: the mirror is asked to mend itself; when it cannot,
-		// a person is told.
+		// Missing objects trigger a rebuild. If that cannot help, the state becomes Stalled.
 		j.setFail(fmt.Errorf("read: %w", signing.ErrNotFound))
 		r.mu.Lock()
 		r.helps = true

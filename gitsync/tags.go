@@ -24,8 +24,7 @@ const (
 type tagRef struct {
 	name string // "approve/…"
 	id   signing.Hash
-	// light says that it is a lightweight tag: no object of its own, so that it can carry no
-	// signature.
+	// light is set for a lightweight tag, which has no tag object and therefore no signature.
 	light bool
 }
 
@@ -34,8 +33,8 @@ func (r tagRef) isRequest() bool {
 	return strings.HasPrefix(r.name, signing.RunPrefix) || strings.HasPrefix(r.name, signing.BackupPrefix)
 }
 
-// isMeant reports whether a ref is an approval or a request.
-func isMeant(ref string) bool {
+// isRelevantTag reports whether a ref is an approval tag or a request tag.
+func isRelevantTag(ref string) bool {
 	return strings.HasPrefix(ref, approveRefs) || strings.HasPrefix(ref, runRefs) || strings.HasPrefix(ref, backupRefs)
 }
 
@@ -63,27 +62,27 @@ func sortTags(tags []tagRef, most int) ([]tagRef, error) {
 	return tags, nil
 }
 
-// tags picks the tags that are looked at out of the refs.
+// tags returns the request tags and the annotated approval tags among the refs.
 func (a *advertised) tags(most int) ([]tagRef, error) {
 	var tags []tagRef
 	for ref, id := range a.refs {
-		if _, annotated := a.peeled[ref]; isMeant(ref) {
+		if _, annotated := a.peeled[ref]; isRelevantTag(ref) {
 			tags = append(tags, tagRef{name: strings.TrimPrefix(ref, tagRefs), id: signing.Hash(id), light: !annotated})
 		}
 	}
 	return sortTags(slices.DeleteFunc(tags, func(tag tagRef) bool { return tag.light && !tag.isRequest() }), most)
 }
 
-// missingTags returns the tags whose objects are not here, each once. Those that
-// were too large before are not asked for again. The caller holds fetching.
+// missingTags returns the ids of the tags that the mirror lacks, without duplicates. It skips tags
+// that were too large in an earlier fetch. The caller must hold m.fetching.
 func (m *Mirror) missingTags(tags []tagRef) []signing.Hash {
 	var missing []signing.Hash
 	for _, tag := range tags {
-		if tag.light || tag.id.IsZero() || m.have[tag.id] || m.unwanted[tag.id] || slices.Contains(missing, tag.id) {
+		if tag.light || tag.id.IsZero() || m.storedTags[tag.id] || m.oversizedTags[tag.id] || slices.Contains(missing, tag.id) {
 			continue
 		}
 		if _, err := m.store.Object(tag.id); err == nil {
-			m.have[tag.id] = true
+			m.storedTags[tag.id] = true
 			continue
 		}
 		missing = append(missing, tag.id)
@@ -91,11 +90,10 @@ func (m *Mirror) missingTags(tags []tagRef) []signing.Hash {
 	return missing
 }
 
-// collect receives what is wanted and the tags into a git directory. When that
-// exceeds a limit, each tag is received by itself, and those that are to blame
-// are left out: who may push tags must not be able to stop the sync. The caller
-// holds fetching.
-func (m *Mirror) collect(ctx context.Context, c conversation, refs *advertised, t transfer, tags []signing.Hash) error {
+// receiveWithTags fetches the wanted objects and the tags into a git directory. If that exceeds a
+// limit, it fetches the branch and each tag separately, and skips the tags that are too large.
+// Otherwise anyone who can push tags could stop the sync. The caller must hold m.fetching.
+func (m *Mirror) receiveWithTags(ctx context.Context, c session, refs *advertised, t transfer, tags []signing.Hash) error {
 	branch := t.want
 	t.want = slices.Concat(branch, tags)
 	err := receive(ctx, c, refs, t)
@@ -114,7 +112,7 @@ func (m *Mirror) collect(ctx context.Context, c conversation, refs *advertised, 
 		switch err := m.receiveAgain(ctx, t); {
 		case errors.Is(err, ErrTooLarge):
 			m.config.Logger.Warn("a tag was left out", "tag", tag.String(), "error", err)
-			m.unwanted[tag] = true
+			m.oversizedTags[tag] = true
 		case err != nil:
 			return err
 		}
@@ -122,20 +120,20 @@ func (m *Mirror) collect(ctx context.Context, c conversation, refs *advertised, 
 	return nil
 }
 
-// receiveAgain receives in a conversation of its own.
+// receiveAgain runs a transfer in a new session.
 func (m *Mirror) receiveAgain(ctx context.Context, t transfer) error {
 	c, refs, _, err := m.query(ctx)
 	if err != nil {
 		return err
 	}
-	defer func() { _ = c.Close() }() // what was to be read was read
+	defer func() { _ = c.Close() }() // everything needed has been read
 	return receive(ctx, c, refs, t)
 }
 
-// offer takes note of which tags the repository has now. Only those whose own
-// name is that of their ref are offered to the judge: the signature covers the
-// name, never the ref. The caller holds fetching.
-func (m *Mirror) offer(tags []tagRef) {
+// updateTags sets the results of Tags and runTags. It drops tags whose name in the object differs
+// from the name of the ref, because the signature does not cover the ref. The caller must hold
+// m.fetching.
+func (m *Mirror) updateTags(tags []tagRef) {
 	kinds := make(map[tagRef]tagKind, len(tags))
 	var ids []signing.Hash
 	var runs []tagRef
@@ -148,38 +146,38 @@ func (m *Mirror) offer(tags []tagRef) {
 		if !known {
 			object, err := m.store.Object(tag.id)
 			if err != nil {
-				continue // too large, or left out by the server: it is looked for again
+				continue // too large, or omitted by the server; check again at the next Fetch
 			}
 			kind = m.kindOf(tag, object)
 		}
 		kinds[tag] = kind
 		switch {
-		case kind != tagUseless && tag.isRequest():
+		case kind != tagInvalid && tag.isRequest():
 			tag.light = kind == tagLight
 			runs = append(runs, tag)
-		case kind == tagGenuine && !slices.Contains(ids, tag.id):
+		case kind == tagValid && !slices.Contains(ids, tag.id):
 			ids = append(ids, tag.id)
 		}
 	}
 	m.kinds = kinds
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.offered, m.runs = ids, runs
+	m.approvalTags, m.requestTags = ids, runs
 }
 
-// tagKind is what the object of a tag is.
+// tagKind classifies the object that a tag's ref points to.
 type tagKind uint8
 
 const (
-	tagUseless tagKind = iota // it counts for nothing
-	tagGenuine                // a tag with the name of its ref
-	tagLight                  // none: the ref is a lightweight tag
+	tagInvalid tagKind = iota // malformed, too large, or named differently from its ref
+	tagValid                  // an annotated tag with the same name as its ref
+	tagLight                  // not a tag object: the ref is a lightweight tag
 )
 
-// kindOf compares the object of a tag with its ref.
+// kindOf classifies a tag's object.
 func (m *Mirror) kindOf(tag tagRef, object signing.Object) tagKind {
 	if object.Type != signing.TagObject {
-		return tagLight // of a repository that is read in place
+		return tagLight // in a local repository, the refs do not show which tags are lightweight
 	}
 	decoded, err := signing.DecodeTag(object.Data)
 	if err == nil && len(object.Data) > signing.MaxApprovalTag {
@@ -188,19 +186,18 @@ func (m *Mirror) kindOf(tag tagRef, object signing.Object) tagKind {
 	if err != nil || decoded.Name != tag.name {
 		m.config.Logger.Warn("a tag counts for nothing", "ref", tagRefs+tag.name, "error", err,
 			"advice", "make a signed tag whose own name is that of its ref")
-		return tagUseless
+		return tagInvalid
 	}
-	return tagGenuine
+	return tagValid
 }
 
-// Tags returns the approval tags that the repository had at the last Fetch, in
-// the order of their names: annotated ones below refs/tags/approve/ whose own
-// name is that of their ref. Their signatures are not looked at. The slice must
-// not be changed.
+// Tags returns the ids of the approval tags at the last Fetch, sorted by name. These are the
+// annotated tags below refs/tags/approve/ whose name matches their ref. Their signatures are not
+// verified. The caller must not modify the slice.
 func (m *Mirror) Tags() []signing.Hash {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return m.offered
+	return m.approvalTags
 }
 
 // runTags returns the run and backup tags of the last Fetch, sorted by name.
@@ -208,10 +205,10 @@ func (m *Mirror) Tags() []signing.Hash {
 func (m *Mirror) runTags() []tagRef {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return m.runs
+	return m.requestTags
 }
 
-// fingerprint tells one list of tags from another.
+// fingerprint returns a hash of a list of tags, for detecting changes.
 func fingerprint(tags []signing.Hash) [sha256.Size]byte {
 	h := sha256.New()
 	for _, id := range tags {

@@ -21,7 +21,7 @@ func (p *peer) tag(name, rev string) signing.Hash {
 	return id
 }
 
-// mirrors are the same repository fetched by http and read in place.
+// mirrors returns two mirrors of the repository: one over HTTP, and one that reads it in place.
 func (p *peer) mirrors() map[string]*Mirror {
 	return map[string]*Mirror{
 		"http":  openTestMirror(p.t, httpConfig(p.t, p.serve())),
@@ -58,15 +58,15 @@ func TestTags(t *testing.T) {
 			p.run("pack-refs", "--all")
 			wantTags(t, m, a, b)
 
-			// What approves nothing is not offered: other tags, lightweight ones, and
-			// a tag whose own name is another.
+			// These tags are ignored: one outside approve/, a lightweight tag, and a tag whose name
+			// differs from its ref.
 			p.tag("v1-"+name, one.String())
 			p.run("tag", "approve/shop/light-"+name, one.String())
 			p.run("update-ref", "refs/tags/approve/all/replayed-"+name, a.String())
 			wantTags(t, m, a, b)
 
 			p.run("update-ref", "-d", "refs/tags/approve/shop/a-"+name)
-			p.run("update-ref", "refs/tags/approve/shop/b-"+name, a.String()) // moved: its name is another
+			p.run("update-ref", "refs/tags/approve/shop/b-"+name, a.String()) // the ref now points to a tag with another name
 			wantTags(t, m)
 			p.run("update-ref", "-d", "refs/tags/approve/shop/b-"+name)
 			p.run("update-ref", "-d", "refs/tags/approve/all/replayed-"+name)
@@ -75,7 +75,7 @@ func TestTags(t *testing.T) {
 	}
 }
 
-// TestTagsCostNoFetch: one query of the refs says that nothing has changed.
+// TestTagsCostNoFetch checks that unchanged tags cost only a ref query.
 func TestTagsCostNoFetch(t *testing.T) {
 	p := newPeer(t)
 	one := p.push("one")
@@ -92,7 +92,7 @@ func TestTagsCostNoFetch(t *testing.T) {
 	}
 }
 
-// TestTagTooLarge: who may push a tag must not be able to stop the sync.
+// TestTagTooLarge checks that a tag whose objects exceed the limits does not stop the sync.
 func TestTagTooLarge(t *testing.T) {
 	p := newPeer(t)
 	one := p.push("one")
@@ -112,8 +112,8 @@ func TestTagTooLarge(t *testing.T) {
 	wantFetch(t, m, two)
 	wantTags(t, m, good)
 
-	// A mirror that is made anew leaves it out as well.
-	m.distrust()
+	// A rebuild also skips the tag.
+	m.markBroken()
 	wantFetch(t, m, two)
 	wantTags(t, m, good)
 }
@@ -131,8 +131,8 @@ func TestTooManyTags(t *testing.T) {
 	}
 }
 
-// TestSyncerTagArrivesLater: a tag for the same head is an advance of its own;
-// that it goes away again is none.
+// TestSyncerTagArrivesLater checks that a new tag for an unchanged head causes a claim, and that
+// deleting the tag does not.
 func TestSyncerTagArrivesLater(t *testing.T) {
 	p := newPeer(t)
 	c := httpConfig(t, p.serve())
@@ -162,8 +162,8 @@ func TestSyncerTagArrivesLater(t *testing.T) {
 	}
 }
 
-// TestSyncerAwaits: what waits for signatures is no refusal, and goes on once
-// they are there.
+// TestSyncerAwaits checks that a trust change that awaits signatures is not recorded as a refusal,
+// and is accepted once its tag arrives.
 func TestSyncerAwaits(t *testing.T) {
 	p := newPeer(t)
 	c := testConfig(t, p.bare)

@@ -13,7 +13,7 @@ import (
 	"time"
 )
 
-// httpDialer speaks git's smart HTTP. Connections are kept for the next poll.
+// httpDialer implements git's smart HTTP protocol. It keeps connections open for the next poll.
 type httpDialer struct {
 	client         *http.Client
 	base           string
@@ -22,12 +22,12 @@ type httpDialer struct {
 
 var _ dialer = (*httpDialer)(nil)
 
-// anyUser goes with a token that was given alone: most hosts look at the token only.
-const anyUser = "x-access-token"
+// defaultTokenUser is the user name that is sent with a bare token. Most hosts ignore the name.
+const defaultTokenUser = "x-access-token"
 
-// adviseUser says how to give the user name that some tokens need.
+// adviseUser returns a hint that some tokens need a user name, or "" if a name is configured.
 func (d *httpDialer) adviseUser() string {
-	if d.user != anyUser {
+	if d.user != defaultTokenUser {
 		return ""
 	}
 	return "; a deploy token of GitLab counts with its own user name only: write USER:TOKEN into the file, as in gitlab+deploy-token-1:TOKEN"
@@ -36,7 +36,7 @@ func (d *httpDialer) adviseUser() string {
 func newHTTPDialer(rawURL string, c Credentials) *httpDialer {
 	d := &httpDialer{base: strings.TrimSuffix(rawURL, "/")}
 	if token := strings.TrimSpace(string(c.Token)); token != "" {
-		d.user, d.password = anyUser, token
+		d.user, d.password = defaultTokenUser, token
 		if user, password, found := strings.Cut(token, ":"); found {
 			d.user, d.password = user, password
 		}
@@ -56,7 +56,8 @@ func newHTTPDialer(rawURL string, c Credentials) *httpDialer {
 	return d
 }
 
-// checkRedirect follows a server within itself only: the credentials go along.
+// checkRedirect allows redirects only to the same host, and not from HTTPS to HTTP, because
+// requests carry the credentials.
 func checkRedirect(next *http.Request, before []*http.Request) error {
 	first := before[0].URL
 	if next.URL.Hostname() != first.Hostname() || first.Scheme == schemeHTTPS && next.URL.Scheme != schemeHTTPS {
@@ -71,11 +72,11 @@ func checkRedirect(next *http.Request, before []*http.Request) error {
 func (d *httpDialer) close() { d.client.CloseIdleConnections() }
 
 // dial implements dialer.
-func (d *httpDialer) dial(ctx context.Context, service string) (conversation, error) {
+func (d *httpDialer) dial(ctx context.Context, service string) (session, error) {
 	ctx, cancel := context.WithCancelCause(ctx)
-	c := &httpConversation{
+	c := &httpSession{
 		dialer: d, service: service, cancel: cancel, idle: newIdleWatch(cancel),
-		request: func(method, address string, body io.Reader) (*http.Request, error) {
+		newRequest: func(method, address string, body io.Reader) (*http.Request, error) {
 			return http.NewRequestWithContext(ctx, method, address, body)
 		},
 		cause: func() error {
@@ -91,21 +92,21 @@ func (d *httpDialer) dial(ctx context.Context, service string) (conversation, er
 	return c, nil
 }
 
-// httpConversation is a query of the refs and at most one fetch or push.
-type httpConversation struct {
-	dialer  *httpDialer
-	service string
-	cancel  context.CancelCauseFunc
-	idle    *idleWatch
-	request func(method, address string, body io.Reader) (*http.Request, error)
-	cause   func() error // why the context ended, nil while it has not
-	base    string       // after redirects
-	body    io.ReadCloser
+// httpSession is a ref query followed by at most one fetch or push.
+type httpSession struct {
+	dialer     *httpDialer
+	service    string
+	cancel     context.CancelCauseFunc
+	idle       *idleWatch
+	newRequest func(method, address string, body io.Reader) (*http.Request, error)
+	cause      func() error // returns the context's cause, or nil if it is not done
+	base       string       // the repository's URL after redirects
+	body       io.ReadCloser
 }
 
-func (c *httpConversation) start() error {
+func (c *httpSession) start() error {
 	const suffix = "/info/refs"
-	request, err := c.request(http.MethodGet, c.dialer.base+suffix+"?service="+c.service, nil)
+	request, err := c.newRequest(http.MethodGet, c.dialer.base+suffix+"?service="+c.service, nil)
 	if err != nil {
 		return fmt.Errorf("query refs: %w", err)
 	}
@@ -118,11 +119,11 @@ func (c *httpConversation) start() error {
 	return nil
 }
 
-func (c *httpConversation) advertisement() io.Reader { return &aliveReader{c} }
+func (c *httpSession) advertisement() io.Reader { return &activityReader{c} }
 
-func (c *httpConversation) ask(body []byte) (io.Reader, error) {
+func (c *httpSession) request(body []byte) (io.Reader, error) {
 	c.closeBody()
-	request, err := c.request(http.MethodPost, c.base+"/"+c.service, bytes.NewReader(body))
+	request, err := c.newRequest(http.MethodPost, c.base+"/"+c.service, bytes.NewReader(body))
 	if err != nil {
 		return nil, fmt.Errorf("request %s: %w", c.service, err)
 	}
@@ -130,32 +131,32 @@ func (c *httpConversation) ask(body []byte) (io.Reader, error) {
 	if _, err := c.send(request, "application/x-"+c.service+"-result"); err != nil {
 		return nil, err
 	}
-	return &aliveReader{c}, nil
+	return &activityReader{c}, nil
 }
 
-// send makes one request, whose answer's body becomes the one that is read,
-// and returns where redirects led.
-func (c *httpConversation) send(request *http.Request, want string) (*url.URL, error) {
+// send performs a request and stores the response body in c.body. It returns the URL after
+// redirects.
+func (c *httpSession) send(request *http.Request, want string) (*url.URL, error) {
 	request.Header.Set("Accept", want)
 	request.Header.Set("User-Agent", "git/2 (jaco)") // some hosts look for "git/"
 	if c.dialer.password != "" {
 		request.SetBasicAuth(c.dialer.user, c.dialer.password)
 	}
-	c.idle.alive()
-	response, err := c.dialer.client.Do(request) //nolint:bodyclose // closeBody does, when the answer was read
+	c.idle.reset()
+	response, err := c.dialer.client.Do(request) //nolint:bodyclose // closed by closeBody
 	if err != nil {
 		return nil, c.explain(err)
 	}
 	c.body = response.Body
-	if err := c.judge(response, want); err != nil {
+	if err := c.checkResponse(response, want); err != nil {
 		return nil, err
 	}
 	final := *response.Request.URL
 	return &final, nil
 }
 
-// judge makes a person's sentence of an answer that is not git's.
-func (c *httpConversation) judge(response *http.Response, want string) error {
+// checkResponse returns a descriptive error unless the response is a successful git response.
+func (c *httpSession) checkResponse(response *http.Response, want string) error {
 	host := response.Request.URL.Host
 	switch response.StatusCode {
 	case http.StatusOK:
@@ -164,14 +165,14 @@ func (c *httpConversation) judge(response *http.Response, want string) error {
 			return fmt.Errorf("%w: %w: %s asks for credentials (%s); give a token with --token-file", ErrUnreachable, ErrDenied, host, response.Status)
 		}
 		if c.service == receivePack {
-			return fmt.Errorf("%w: %w: %s refuses the push (%s): the token may lack the right to write to the repository%s", ErrUnreachable, ErrDenied, host, response.Status, c.said(response))
+			return fmt.Errorf("%w: %w: %s refuses the push (%s): the token may lack the right to write to the repository%s", ErrUnreachable, ErrDenied, host, response.Status, c.serverMessage(response))
 		}
 		return fmt.Errorf("%w: %w: %s refuses the token (%s); it may have expired or lack the right to read the repository%s; a running cluster takes another with `jaco bootstrap repo --token-file FILE`",
 			ErrUnreachable, ErrDenied, host, response.Status, c.dialer.adviseUser())
 	case http.StatusNotFound, http.StatusGone:
 		return fmt.Errorf("%w: %w: %s answers %s; the path is wrong, or the token may not see it", ErrUnreachable, ErrGone, host, response.Status)
 	default:
-		return fmt.Errorf("%w: %s answers %s%s", ErrUnreachable, host, response.Status, c.said(response))
+		return fmt.Errorf("%w: %s answers %s%s", ErrUnreachable, host, response.Status, c.serverMessage(response))
 	}
 	if kind := response.Header.Get("Content-Type"); kind != want {
 		return fmt.Errorf("%w: %s is not a git server there: it answers with %q", ErrUnreachable, host, printable([]byte(kind)))
@@ -179,15 +180,16 @@ func (c *httpConversation) judge(response *http.Response, want string) error {
 	return nil
 }
 
-// said is what the server gave as its reason, where that is a line of text and no page.
-func (c *httpConversation) said(response *http.Response) string {
+// serverMessage returns the start of a plain-text error response, prefixed with ": " and with the
+// token redacted. It returns "" for other responses.
+func (c *httpSession) serverMessage(response *http.Response) string {
 	const most = 300
 	if !strings.HasPrefix(response.Header.Get("Content-Type"), "text/plain") {
 		return ""
 	}
 	text, err := io.ReadAll(io.LimitReader(response.Body, most))
 	if err != nil || len(text) == 0 {
-		return "" // its status says enough
+		return "" // the status code is enough
 	}
 	if c.dialer.password != "" {
 		text = bytes.ReplaceAll(text, []byte(c.dialer.password), []byte("…"))
@@ -195,14 +197,14 @@ func (c *httpConversation) said(response *http.Response) string {
 	return ": " + printable(text)
 }
 
-func (c *httpConversation) explain(err error) error {
+func (c *httpSession) explain(err error) error {
 	if cause := c.cause(); cause != nil {
 		if errors.Is(cause, ErrUnreachable) {
 			return cause
 		}
 		return fmt.Errorf("%w: %w", ErrUnreachable, cause)
 	}
-	if mine(err) || errors.Is(err, ErrUnreachable) {
+	if isLocalError(err) || errors.Is(err, ErrUnreachable) {
 		return err
 	}
 	// url.Error repeats the whole URL.
@@ -213,17 +215,16 @@ func (c *httpConversation) explain(err error) error {
 	return fmt.Errorf("%w: %w", ErrUnreachable, err)
 }
 
-// Close implements conversation.
-func (c *httpConversation) Close() error {
+// Close implements session.
+func (c *httpSession) Close() error {
 	defer c.cancel(nil)
 	c.idle.stop()
 	c.closeBody()
 	return nil
 }
 
-// closeBody reads the last bytes of an answer, without which the connection
-// could not be used again.
-func (c *httpConversation) closeBody() {
+// closeBody drains and closes the response body, so that the connection can be reused.
+func (c *httpSession) closeBody() {
 	if c.body == nil {
 		return
 	}
@@ -233,13 +234,13 @@ func (c *httpConversation) closeBody() {
 	c.body = nil
 }
 
-// aliveReader reads the current body and notes that something moved.
-type aliveReader struct{ c *httpConversation }
+// activityReader reads the current response body, and resets the idle timer when data arrives.
+type activityReader struct{ c *httpSession }
 
-func (r *aliveReader) Read(p []byte) (int, error) {
+func (r *activityReader) Read(p []byte) (int, error) {
 	n, err := r.c.body.Read(p)
 	if n > 0 {
-		r.c.idle.alive()
+		r.c.idle.reset()
 	}
 	return n, err
 }

@@ -8,16 +8,15 @@ import (
 	"os/exec"
 )
 
-// localDialer runs git's services on this machine. It is for pushes alone, which git does
-// with the rights, locks and hooks that the repository is set up for; a repository that is
-// only read needs no program.
+// localDialer runs a git service as a subprocess. It is used only for pushes, so that the
+// repository's permissions, locks and hooks apply. Reading a local repository does not need git.
 type localDialer struct{ path string }
 
 var _ dialer = localDialer{}
 
 // dial implements dialer.
-func (d localDialer) dial(ctx context.Context, service string) (conversation, error) {
-	c := &localConversation{cmd: exec.CommandContext(ctx, service, d.path)}
+func (d localDialer) dial(ctx context.Context, service string) (session, error) {
+	c := &localSession{cmd: exec.CommandContext(ctx, service, d.path)}
 	c.cmd.Stderr = &c.stderr
 	var err error
 	if c.stdin, err = c.cmd.StdinPipe(); err != nil {
@@ -34,39 +33,39 @@ func (d localDialer) dial(ctx context.Context, service string) (conversation, er
 	return c, nil
 }
 
-// localConversation is one run of a service.
-type localConversation struct {
-	cmd    *exec.Cmd
-	stdin  io.WriteCloser
-	stdout io.Reader
-	stderr tailBuffer
-	asked  bool
+// localSession is a running git service subprocess.
+type localSession struct {
+	cmd       *exec.Cmd
+	stdin     io.WriteCloser
+	stdout    io.Reader
+	stderr    tailBuffer
+	requested bool
 }
 
-func (c *localConversation) advertisement() io.Reader { return c.stdout }
+func (c *localSession) advertisement() io.Reader { return c.stdout }
 
-func (c *localConversation) ask(request []byte) (io.Reader, error) {
-	c.asked = true
+func (c *localSession) request(request []byte) (io.Reader, error) {
+	c.requested = true
 	if _, err := c.stdin.Write(request); err != nil {
 		return nil, c.explain(fmt.Errorf("send request: %w", err))
 	}
 	return c.stdout, nil
 }
 
-func (c *localConversation) explain(err error) error {
-	if mine(err) {
+func (c *localSession) explain(err error) error {
+	if isLocalError(err) {
 		return err
 	}
-	_ = c.Close() // what it had to say is complete then
-	if said := c.stderr.String(); said != "" {
-		return fmt.Errorf("%w: git says: %s", ErrUnreachable, said)
+	_ = c.Close() // wait until stderr is complete
+	if messages := c.stderr.String(); messages != "" {
+		return fmt.Errorf("%w: git says: %s", ErrUnreachable, messages)
 	}
 	return fmt.Errorf("%w: %w", ErrUnreachable, err)
 }
 
-// Close implements conversation.
-func (c *localConversation) Close() error {
-	if !c.asked {
+// Close implements session.
+func (c *localSession) Close() error {
+	if !c.requested {
 		_, _ = io.WriteString(c.stdin, "0000")
 	}
 	return errors.Join(c.stdin.Close(), c.cmd.Wait())

@@ -18,8 +18,8 @@ import (
 	"golang.org/x/crypto/ssh/knownhosts"
 )
 
-// sshDialer runs git's services on an ssh server. It reads no user's
-// configuration, asks no agent, and learns no host key.
+// sshDialer runs git services on an SSH server. It uses no SSH configuration or agent, and never
+// accepts an unknown host key.
 type sshDialer struct {
 	where  endpoint
 	signer ssh.Signer
@@ -36,7 +36,7 @@ func newSSHDialer(where endpoint, c Credentials) (*sshDialer, error) {
 	return &sshDialer{where: where, signer: signer, hosts: c.KnownHosts}, nil
 }
 
-// checkKnownHosts reads every line.
+// checkKnownHosts checks the syntax of known_hosts data.
 func checkKnownHosts(data []byte) error {
 	rest := data
 	for {
@@ -52,10 +52,10 @@ func checkKnownHosts(data []byte) error {
 	}
 }
 
-// hostKeys returns the check of host keys, and the algorithms by which the
-// server can show a key that is pinned: it has several and would pick another.
+// hostKeys returns the host key callback, and the algorithms of the host's pinned keys. Without
+// that list, a server with several keys might present a key that is not pinned.
 func (d *sshDialer) hostKeys() (ssh.HostKeyCallback, []string, error) {
-	// The library reads files only.
+	// The knownhosts package can only read files.
 	file, err := os.CreateTemp("", "jaco-known-hosts-")
 	if err != nil {
 		return nil, nil, fmt.Errorf("read known hosts: %w", err)
@@ -71,8 +71,8 @@ func (d *sshDialer) hostKeys() (ssh.HostKeyCallback, []string, error) {
 	}
 	var mismatch *knownhosts.KeyError
 	if err := check(d.where.address(), &net.TCPAddr{IP: net.IPv4zero, Port: d.where.port}, d.signer.PublicKey()); !errors.As(err, &mismatch) {
-		// Our own key as the host's: revoked, or pinned by mistake. The server
-		// will not show it.
+		// The client's key is used as a probe, because the mismatch error lists the pinned keys.
+		// Here it is revoked or was pinned by mistake, so no list is available.
 		return check, nil, nil
 	}
 	var algorithms []string
@@ -88,7 +88,7 @@ func (d *sshDialer) hostKeys() (ssh.HostKeyCallback, []string, error) {
 }
 
 // dial implements dialer.
-func (d *sshDialer) dial(ctx context.Context, service string) (conversation, error) {
+func (d *sshDialer) dial(ctx context.Context, service string) (session, error) {
 	check, algorithms, err := d.hostKeys()
 	if err != nil {
 		return nil, adviseDisk(os.TempDir(), err)
@@ -97,7 +97,7 @@ func (d *sshDialer) dial(ctx context.Context, service string) (conversation, err
 	config := &ssh.ClientConfig{
 		User: d.where.user, Auth: []ssh.AuthMethod{ssh.PublicKeys(d.signer)}, HostKeyAlgorithms: algorithms,
 		HostKeyCallback: func(host string, remote net.Addr, key ssh.PublicKey) error {
-			hostErr = d.judgeHost(check(host, remote, key), key)
+			hostErr = d.explainHostKey(check(host, remote, key), key)
 			return hostErr
 		},
 	}
@@ -110,21 +110,21 @@ func (d *sshDialer) dial(ctx context.Context, service string) (conversation, err
 	transport, channels, requests, err := ssh.NewClientConn(watched, d.where.address(), config)
 	if err != nil {
 		stop()
-		_ = conn.Close() // the error at hand says more
+		_ = conn.Close() // err is more informative
 		if hostErr != nil {
 			return nil, hostErr
 		}
-		return nil, d.refused(ctx, err)
+		return nil, d.explainHandshake(ctx, err)
 	}
-	c := &sshConversation{client: ssh.NewClient(transport, channels, requests), stop: stop, cause: func() error { return context.Cause(ctx) }}
+	c := &sshSession{client: ssh.NewClient(transport, channels, requests), stop: stop, cause: func() error { return context.Cause(ctx) }}
 	if err := c.start(service, d.where.path); err != nil {
 		return nil, errors.Join(c.explain(err), c.Close())
 	}
 	return c, nil
 }
 
-// judgeHost makes a person's sentence of a host key's refusal.
-func (d *sshDialer) judgeHost(err error, key ssh.PublicKey) error {
+// explainHostKey converts a failed host key check to an error with advice.
+func (d *sshDialer) explainHostKey(err error, key ssh.PublicKey) error {
 	if err == nil {
 		return nil
 	}
@@ -136,9 +136,9 @@ func (d *sshDialer) judgeHost(err error, key ssh.PublicKey) error {
 		ErrUnreachable, ErrHostKey, d.where.host, key.Type(), ssh.FingerprintSHA256(key), d.where.keyscanAdvice())
 }
 
-// refused tells a refused key from a broken connection; the library gives a
-// plain text for the former.
-func (d *sshDialer) refused(ctx context.Context, err error) error {
+// explainHandshake distinguishes a rejected client key from a connection failure. It must match on
+// the text, because the ssh package has no error type for a rejected key.
+func (d *sshDialer) explainHandshake(ctx context.Context, err error) error {
 	if cause := context.Cause(ctx); cause != nil {
 		return fmt.Errorf("%w: %w", ErrUnreachable, cause)
 	}
@@ -149,19 +149,19 @@ func (d *sshDialer) refused(ctx context.Context, err error) error {
 	return fmt.Errorf("%w: ssh to %s: %w", ErrUnreachable, d.where.address(), err)
 }
 
-// sshConversation is one run of a service on the server.
-type sshConversation struct {
-	client  *ssh.Client
-	session *ssh.Session
-	stdin   io.WriteCloser
-	stdout  io.Reader
-	stderr  tailBuffer
-	stop    func() bool
-	asked   bool
-	cause   func() error // why the context ended, nil while it has not
+// sshSession is a git service running on an SSH server.
+type sshSession struct {
+	client    *ssh.Client
+	session   *ssh.Session
+	stdin     io.WriteCloser
+	stdout    io.Reader
+	stderr    tailBuffer
+	stop      func() bool
+	requested bool
+	cause     func() error // returns the context's cause, or nil if it is not done
 }
 
-func (c *sshConversation) start(service, path string) error {
+func (c *sshSession) start(service, path string) error {
 	session, err := c.client.NewSession()
 	if err != nil {
 		return fmt.Errorf("open session: %w", err)
@@ -181,44 +181,44 @@ func (c *sshConversation) start(service, path string) error {
 	return nil
 }
 
-func (c *sshConversation) advertisement() io.Reader { return c.stdout }
+func (c *sshSession) advertisement() io.Reader { return c.stdout }
 
-func (c *sshConversation) ask(request []byte) (io.Reader, error) {
-	c.asked = true
+func (c *sshSession) request(request []byte) (io.Reader, error) {
+	c.requested = true
 	if _, err := c.stdin.Write(request); err != nil {
 		return nil, c.explain(fmt.Errorf("send request: %w", err))
 	}
 	return c.stdout, nil
 }
 
-func (c *sshConversation) explain(err error) error {
+func (c *sshSession) explain(err error) error {
 	if cause := c.cause(); cause != nil {
 		return fmt.Errorf("%w: %w", ErrUnreachable, cause)
 	}
-	if mine(err) {
+	if isLocalError(err) {
 		return err
 	}
 	if errors.Is(err, packp.ErrEmptyInput) || errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
-		// The server has ended: what it had to say is complete after Wait.
+		// The remote command has exited. Wait until stderr is complete.
 		_ = c.session.Wait()
 	}
-	said := c.stderr.String()
-	if said == "" {
+	messages := c.stderr.String()
+	if messages == "" {
 		return fmt.Errorf("%w: %w", ErrUnreachable, err)
 	}
-	lower := strings.ToLower(said)
+	lower := strings.ToLower(messages)
 	for _, sign := range []string{"not appear to be a git repository", "not found", "does not exist", "no such"} {
 		if strings.Contains(lower, sign) {
-			return fmt.Errorf("%w: %w: the server says: %s", ErrUnreachable, ErrGone, said)
+			return fmt.Errorf("%w: %w: the server says: %s", ErrUnreachable, ErrGone, messages)
 		}
 	}
-	return fmt.Errorf("%w: %w; the server says: %s", ErrUnreachable, err, said)
+	return fmt.Errorf("%w: %w; the server says: %s", ErrUnreachable, err, messages)
 }
 
-// Close implements conversation. A server that waits for a request is told
-// that none comes.
-func (c *sshConversation) Close() error {
-	if !c.asked && c.stdin != nil {
+// Close implements session. If no request was sent, it first sends a flush packet so that the
+// server exits cleanly.
+func (c *sshSession) Close() error {
+	if !c.requested && c.stdin != nil {
 		_, _ = io.WriteString(c.stdin, "0000")
 	}
 	c.stop()
@@ -228,7 +228,7 @@ func (c *sshConversation) Close() error {
 	return nil
 }
 
-// idleConn ends a connection on which nothing moves.
+// idleConn makes reads and writes fail after idleTimeout without progress.
 type idleConn struct{ net.Conn }
 
 func (c *idleConn) Read(p []byte) (int, error) {
@@ -245,8 +245,7 @@ func (c *idleConn) Write(p []byte) (int, error) {
 	return c.Conn.Write(p)
 }
 
-// tailBuffer keeps the end of what a server says beside the data. The session
-// writes into it while others read.
+// tailBuffer keeps the last 4 KiB of a server's messages. It is safe for concurrent use.
 type tailBuffer struct {
 	mu   sync.Mutex // guards the field below
 	data []byte

@@ -10,7 +10,7 @@ import (
 	"github.com/jaco-sh/jaco/tests/rig"
 )
 
-// serveSSH starts a real sshd, which takes root.
+// serveSSH starts a real sshd. It skips the test unless it runs as root.
 func serveSSH(t *testing.T, p *peer) *rig.GitSSH {
 	t.Helper()
 	if os.Geteuid() != 0 {

@@ -15,14 +15,14 @@ import (
 )
 
 const (
-	// debounce gathers the several events of one push; debounceCeiling bounds
-	// how long a stream of events may put off the wake-up.
+	// debounce merges the events of one push into one wake-up. debounceCeiling limits how long
+	// continuous events can delay it.
 	debounce        = 20 * time.Millisecond
 	debounceCeiling = 200 * time.Millisecond
 )
 
-// refWatcher wakes when refs of a repository on this machine may have changed.
-// It is a hint only: the poll finds what it misses.
+// refWatcher calls wake when the refs of a local repository may have changed. It is best effort:
+// polling detects any changes that it misses.
 type refWatcher struct {
 	repository Repository
 	wake       func()
@@ -37,21 +37,21 @@ func newRefWatcher(r Repository, wake func(), logger *slog.Logger) *refWatcher {
 	return &refWatcher{repository: r, wake: wake, logger: logger}
 }
 
-// run turns events into wake-ups until the context ends.
+// run processes file system events until ctx is done.
 func (w *refWatcher) run(ctx context.Context) {
 	watcher, err := fsnotify.NewWatcher()
 	if err != nil {
 		w.logger.Warn("cannot watch the repository, polling only", "error", err)
 		return
 	}
-	w.set(watcher)
-	defer w.set(nil)
-	w.arm()
-	w.wake() // what came before the watch stood
+	w.setWatcher(watcher)
+	defer w.setWatcher(nil)
+	w.updateWatches()
+	w.wake() // cover changes from before the watch started
 	timer := time.NewTimer(time.Hour)
 	timer.Stop()
 	defer timer.Stop()
-	var first time.Time // of the events not told yet
+	var first time.Time // time of the first event since the last wake-up
 	for {
 		select {
 		case <-ctx.Done():
@@ -69,14 +69,14 @@ func (w *refWatcher) run(ctx context.Context) {
 			timer.Reset(debounce)
 		case <-timer.C:
 			first = time.Time{}
-			w.arm()
+			w.updateWatches()
 			w.wake()
 		}
 	}
 }
 
-// set takes or gives back the watcher.
-func (w *refWatcher) set(watcher *fsnotify.Watcher) {
+// setWatcher replaces the watcher, which may be nil, and closes the previous watcher.
+func (w *refWatcher) setWatcher(watcher *fsnotify.Watcher) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.watcher != nil {
@@ -85,9 +85,9 @@ func (w *refWatcher) set(watcher *fsnotify.Watcher) {
 	w.watcher, w.watched = watcher, make(map[string]fs.FileInfo)
 }
 
-// arm watches the directories in which a change of the branch shows, as far as
-// they are there now. A directory that was replaced is watched anew.
-func (w *refWatcher) arm() {
+// updateWatches adds a watch for each relevant directory that exists. It renews the watch of a
+// directory that was replaced.
+func (w *refWatcher) updateWatches() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.watcher == nil {
@@ -99,7 +99,7 @@ func (w *refWatcher) arm() {
 		if err != nil || old != nil && !os.SameFile(old, info) {
 			delete(w.watched, dir)
 			if old != nil {
-				_ = w.watcher.Remove(dir) // gone with the directory, mostly
+				_ = w.watcher.Remove(dir) // usually already removed together with the directory
 			}
 		}
 		if err != nil || w.watched[dir] != nil {
@@ -113,13 +113,12 @@ func (w *refWatcher) arm() {
 	}
 }
 
-// directories are the git directory for packed-refs, those that lead to the
-// branch's own file (refs, refs/heads, and for feature/x refs/heads/feature), and
-// those of tags.
+// directories returns the directories to watch: the git directory (for packed-refs), each directory
+// on the path to the branch's ref file, and the tag directories.
 func (w *refWatcher) directories() []string {
 	git, err := gitDirectory(w.repository.URL)
 	if err != nil {
-		// Watching what is above tells of its making, and of refs coming back.
+		// Watch the path and its parent, to notice when the repository is created or restored.
 		return []string{w.repository.URL, filepath.Dir(w.repository.URL)}
 	}
 	dirs := []string{git}
@@ -134,8 +133,8 @@ func (w *refWatcher) directories() []string {
 	return append(dirs, tagDirectories(git)...)
 }
 
-// maxTagDirectories bounds the directories of tags that are watched; changes in
-// others are found by the poll.
+// maxTagDirectories limits the number of watched tag directories. Polling detects changes in the
+// rest.
 const maxTagDirectories = 1000
 
 // tagDirectories returns refs/tags and the existing directories of approval and request tags, at
@@ -147,7 +146,7 @@ func tagDirectories(git string) []string {
 		_ = filepath.WalkDir(root, func(path string, entry fs.DirEntry, err error) error {
 			switch {
 			case err != nil:
-				return fs.SkipDir // it is not there, or no longer
+				return fs.SkipDir // the directory does not exist, or was just removed
 			case !entry.IsDir():
 				return nil
 			case len(dirs) == maxTagDirectories:
@@ -160,8 +159,8 @@ func tagDirectories(git string) []string {
 	return dirs
 }
 
-// relevant leaves out what git writes beside refs, most of all its locks: the
-// rename that ends one is an event of its own.
+// relevant reports whether a change to the file can affect refs. Lock files are ignored, because
+// renaming a lock file into place causes a separate event.
 func relevant(name string) bool {
 	base := filepath.Base(name)
 	switch base {

@@ -12,8 +12,8 @@ import (
 	"github.com/jaco-sh/jaco/tests/rig"
 )
 
-// watched runs a Syncer on a path that polls so rarely that only the watch can
-// be what wakes it.
+// watched runs a Syncer on a local repository. Its poll interval is so long that only the watcher
+// can wake it.
 func watched(t *testing.T, path, branch string) (*Syncer, *fakeLog) {
 	t.Helper()
 	c := testConfig(t, path)
@@ -23,7 +23,7 @@ func watched(t *testing.T, path, branch string) (*Syncer, *fakeLog) {
 	return start(t, c, j, l), l
 }
 
-// wantHead waits until a head was seen and its round is over.
+// wantHead waits until a round for the head has finished.
 func wantHead(t *testing.T, s *Syncer, want signing.Hash) {
 	t.Helper()
 	rig.Eventually(t, 30*time.Second, "head "+want.Short(), func(context.Context) (bool, string) {
@@ -32,7 +32,7 @@ func wantHead(t *testing.T, s *Syncer, want signing.Hash) {
 	})
 }
 
-// wantWatching waits until the watch stands, so that what follows is seen by it.
+// wantWatching waits until the watches are in place.
 func wantWatching(t *testing.T, s *Syncer) {
 	t.Helper()
 	rig.Eventually(t, 30*time.Second, "the watch", func(context.Context) (bool, string) {
@@ -73,7 +73,7 @@ func TestWatchBranchWithSlash(t *testing.T) {
 	two := p.commit("two")
 	p.must(p.clone.Push(t.Context(), "HEAD:refs/heads/release/2026/1"))
 	wantHead(t, s, two)
-	p.run("pack-refs", "--all", "--prune") // release/2026 goes
+	p.run("pack-refs", "--all", "--prune") // removes the directory release/2026
 	three := p.commit("three")
 	p.must(p.clone.Push(t.Context(), "HEAD:refs/heads/release/2026/1"))
 	wantHead(t, s, three)
@@ -89,7 +89,7 @@ func TestWatchReplacedRepository(t *testing.T) {
 	rig.Eventually(t, 30*time.Second, "the loss to be seen", func(context.Context) (bool, string) {
 		return s.Status().LastError != nil, "no error"
 	})
-	p.run2("clone", "-q", "--bare", p.bare+".old", p.bare)
+	p.runOutside("clone", "-q", "--bare", p.bare+".old", p.bare)
 	wantHead(t, s, one)
 	wantHead(t, s, p.push("two"))
 	if got := l.take(); got == "" {
@@ -112,8 +112,7 @@ func TestWatchDebounces(t *testing.T) {
 	before := s.rounds()
 	last := p.push("one")
 	wantHead(t, s, last)
-	// One push is some ten events and becomes one round, or two when the
-	// machine is slow.
+	// A push causes about ten events. They should cause one round, or a few on a slow machine.
 	if n := s.rounds() - before; n > 3 {
 		t.Errorf("%d rounds for one push", n)
 	}

@@ -10,33 +10,33 @@ import (
 
 const (
 	maxWebhookBody = mebibyte
-	webhookRate    = 10 // a second
+	webhookRate    = 10 // requests per second
 	webhookBurst   = 20
-	// webhookSkew is how far a signed time may be off this node's clock.
+	// webhookSkew is the maximum difference between a signed timestamp and this node's clock.
 	webhookSkew = 5 * time.Minute
 )
 
-// webhook answers forges that tell of a push.
+// webhook handles push notifications from git hosts.
 type webhook struct {
 	secrets []WebhookSecret
 	poke    func()
 	now     func() time.Time
 	bucket  *bucket
-	seen    *replays
+	seen    *replayCache
 }
 
-// NewWebhook returns a handler for POST requests of a git host that one of the
-// secrets authenticates (see docs/configuration.md for the forms). It pokes and
-// answers 202; what the body says is never looked at. A delivery that was taken
-// before is answered 200 and pokes nobody: it is a retry by a host that has not
-// seen the answer, or somebody's replay. Without a secret every request is
-// answered 403. The rate is bounded before anything is read, and a body is
-// hashed as it comes and kept nowhere, so that a flood costs nothing; what is
-// missed meanwhile the poll finds.
+// NewWebhook returns a handler for push notifications from a git host. A request must be a POST
+// that is authenticated by one of the secrets (see docs/configuration.md for the supported
+// formats). The handler calls poke and responds with 202. It never parses the body. A duplicate
+// delivery, which is a retry or a replay, gets 200 and does not call poke. If there are no secrets,
+// every POST gets 403.
+//
+// To keep floods cheap, the rate limit applies before the body is read, and the body is hashed
+// without being buffered. Polling detects any pushes that are missed.
 func NewWebhook(secrets []WebhookSecret, poke func(), now func() time.Time) http.Handler {
 	return &webhook{
 		secrets: secrets, poke: poke, now: now,
-		bucket: &bucket{now: now, tokens: webhookBurst, last: now()}, seen: newReplays(keptReplays),
+		bucket: &bucket{now: now, tokens: webhookBurst, last: now()}, seen: newReplayCache(replayCacheSize),
 	}
 }
 
@@ -70,7 +70,7 @@ func (w *webhook) ServeHTTP(rw http.ResponseWriter, r *http.Request) {
 		http.Error(rw, "the body could not be read", http.StatusBadRequest)
 		return
 	}
-	found, late := d.authentic(w.now())
+	found, late := d.authenticate(w.now())
 	switch {
 	case len(found) == 0 && late:
 		http.Error(rw, "the signature is right, but webhook-timestamp is more than 5 minutes off this node's clock", http.StatusUnauthorized)

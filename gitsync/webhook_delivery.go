@@ -13,13 +13,12 @@ import (
 	"time"
 )
 
-// bodySignatures are the headers that carry the HMAC-SHA256 of the body in
-// hexadecimal digits, each behind its prefix:
-//
-//   - ours;
+// bodySignatures lists the headers that carry the HMAC-SHA256 of the body, in hexadecimal after a
+// prefix:
+//   - JACO's own header
 //   - GitHub: https://docs.github.com/en/webhooks/using-webhooks/validating-webhook-deliveries
-//   - Bitbucket: https://support.atlassian.com/bitbucket-cloud/docs/manage-webhooks/
-//     (GitHub sends the same name with sha1=, which is not taken)
+//   - Bitbucket: https://support.atlassian.com/bitbucket-cloud/docs/manage-webhooks/ (GitHub sends
+//     the same header with sha1=, which is ignored)
 //   - Gitea: https://docs.gitea.com/usage/webhooks
 //   - Forgejo: https://forgejo.org/docs/latest/user/webhooks/
 var bodySignatures = []struct{ header, prefix string }{
@@ -30,7 +29,7 @@ var bodySignatures = []struct{ header, prefix string }{
 	{"X-Forgejo-Signature", ""},
 }
 
-// tokenHeader carries GitLab's classic token, the secret itself:
+// tokenHeader carries GitLab's classic token, which is the secret in plaintext:
 // https://docs.gitlab.com/user/project/integrations/webhooks/
 const tokenHeader = "X-Gitlab-Token"
 
@@ -47,18 +46,17 @@ const (
 	maxTimestampText = 12
 )
 
-// delivery is one request that is being authenticated. The body is written to
-// it and only goes through hashes.
+// delivery authenticates one request. It is an io.Writer that hashes the body without storing it.
 type delivery struct {
 	body hash.Hash
-	// given are the HMACs that the headers say, expected the same of the body
-	// under each secret.
+	// given holds the HMACs from the headers. expected computes the body's HMAC for each plain
+	// secret.
 	given    [][]byte
 	expected []hash.Hash
-	token    string // "" when there is none
+	token    string // the value of tokenHeader, or ""
 	secrets  []WebhookSecret
-	signed   *signedHeaders // nil when there are none
-	// signing are the HMACs that Standard Webhooks asks for.
+	signed   *signedHeaders // nil if the request has no valid Standard Webhooks headers
+	// signing computes the HMAC for each Standard Webhooks secret.
 	signing []hash.Hash
 }
 
@@ -66,7 +64,7 @@ type delivery struct {
 type signedHeaders struct {
 	id         string
 	at         time.Time
-	prefix     string // of the signed content
+	prefix     string // the signed content that precedes the body
 	signatures [][]byte
 }
 
@@ -85,7 +83,7 @@ func newDelivery(secrets []WebhookSecret, header http.Header) *delivery {
 	return d
 }
 
-// Write implements io.Writer: hashes take everything.
+// Write implements io.Writer. It never fails.
 func (d *delivery) Write(p []byte) (int, error) {
 	d.body.Write(p)
 	for _, hashes := range [][]hash.Hash{d.expected, d.signing} {
@@ -96,7 +94,7 @@ func (d *delivery) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// bodySignaturesOf returns what the headers say that the body's HMAC is.
+// bodySignaturesOf returns the well-formed body HMACs in the headers.
 func bodySignaturesOf(header http.Header) [][]byte {
 	var given [][]byte
 	for _, form := range bodySignatures {
@@ -108,15 +106,15 @@ func bodySignaturesOf(header http.Header) [][]byte {
 	return given
 }
 
-// signedHeadersOf reads the headers of Standard Webhooks; nil when they are not
-// there, or not well-formed. The id holds no full stop: it separates what is
-// signed, so that one that holds some could be read in two ways.
+// signedHeadersOf parses the Standard Webhooks headers. It returns nil if they are missing or
+// malformed. The id must not contain a period, which separates the signed fields and would make
+// them ambiguous.
 func signedHeadersOf(header http.Header) *signedHeaders {
 	id, timestamp := header.Get(idHeader), header.Get(timestampHeader)
 	if id == "" || len(id) > maxWebhookID || strings.Contains(id, ".") || len(timestamp) > maxTimestampText {
 		return nil
 	}
-	seconds, err := strconv.ParseUint(timestamp, 10, 63) // which takes digits only
+	seconds, err := strconv.ParseUint(timestamp, 10, 63) // accepts only digits
 	if err != nil {
 		return nil
 	}
@@ -133,10 +131,10 @@ func signedHeadersOf(header http.Header) *signedHeaders {
 	return s
 }
 
-// authentic says under which identities the delivery is authentic, none when it
-// is not; late says that a signature is right and its time is not. Every
-// comparison takes the same time whatever is compared.
-func (d *delivery) authentic(now time.Time) (found []replayKey, late bool) {
+// authenticate returns the delivery's replay keys, or none if authentication fails. Late is set if
+// a signature is correct but its timestamp is out of range. Secrets and HMACs are compared in
+// constant time.
+func (d *delivery) authenticate(now time.Time) (found []replayKey, late bool) {
 	byBody := anyEqual(d.given, d.expected)
 	token := sha256.Sum256([]byte(d.token))
 	for _, secret := range d.secrets {
@@ -157,7 +155,7 @@ func (d *delivery) authentic(now time.Time) (found []replayKey, late bool) {
 	return found, late
 }
 
-// anyEqual compares each with each.
+// anyEqual reports whether any given HMAC equals any expected HMAC. It always compares all pairs.
 func anyEqual(given [][]byte, expected []hash.Hash) bool {
 	found := false
 	for _, h := range expected {

@@ -8,16 +8,16 @@ import (
 	"time"
 )
 
-// forgeDeliveries are deliveries as git hosts document them, each with the page.
-// {…} stands for what the sender computes.
+// forgeDeliveries holds example deliveries from the documentation of each git host. The
+// placeholders in braces are replaced by fill.
 var forgeDeliveries = []struct {
 	name    string
 	secret  string
 	headers string
 	body    string
-	// unsigned are the headers without which the delivery proves nothing.
+	// unsigned lists the headers to remove to make the delivery unauthenticated.
 	unsigned []string
-	// timed says that a signed time goes along.
+	// timed is set if the signature covers a timestamp.
 	timed bool
 }{
 	{
@@ -140,7 +140,7 @@ var forgeDeliveries = []struct {
 	},
 }
 
-// fill computes what a sender computes.
+// fill replaces the placeholders in headers with the values that a sender would compute.
 func fill(t *testing.T, headers, secret, body string, at time.Time) string {
 	t.Helper()
 	timestamp, id := strconv.FormatInt(at.Unix(), 10), ""
@@ -156,7 +156,7 @@ func fill(t *testing.T, headers, secret, body string, at time.Time) string {
 	return strings.NewReplacer(pairs...).Replace(headers)
 }
 
-// without leaves headers out.
+// without removes the named headers.
 func without(headers string, names []string) string {
 	var kept strings.Builder
 	for line := range strings.Lines(headers) {
@@ -171,8 +171,8 @@ func without(headers string, names []string) string {
 	return kept.String()
 }
 
-// TestForgeDeliveries is the conformance table: what each git host sends is
-// taken, and what somebody else makes of it is not.
+// TestForgeDeliveries checks that each git host's deliveries are accepted, and that forged and
+// replayed deliveries trigger no round.
 func TestForgeDeliveries(t *testing.T) {
 	for _, d := range forgeDeliveries {
 		other := "another secret"
@@ -202,7 +202,7 @@ func TestForgeDeliveries(t *testing.T) {
 		t.Run(d.name+"/bad: another body", func(t *testing.T) {
 			want := http.StatusUnauthorized
 			if strings.Contains(d.headers, "{secret}") {
-				want = http.StatusAccepted // a token in clear says nothing of the body
+				want = http.StatusAccepted // a plaintext token does not authenticate the body
 			}
 			h := newHook(t, d.secret)
 			if w := h.post(http.MethodPost, good, strings.NewReader(d.body+" ")); w.Code != want {
@@ -247,7 +247,7 @@ func TestForgeDeliveries(t *testing.T) {
 	}
 }
 
-// TestPublishedVectors takes what others computed.
+// TestPublishedVectors checks the test vectors that git hosts and Standard Webhooks publish.
 func TestPublishedVectors(t *testing.T) {
 	for _, test := range []struct{ name, secret, headers, body string }{
 		// https://docs.github.com/en/webhooks/using-webhooks/validating-webhook-deliveries#testing-the-webhook-payload-validation
@@ -264,7 +264,7 @@ func TestPublishedVectors(t *testing.T) {
 	}
 }
 
-// TestStandardHeadersAreStrict: what could be read in two ways is not read.
+// TestStandardHeadersAreStrict checks that ambiguous or malformed headers are rejected.
 func TestStandardHeadersAreStrict(t *testing.T) {
 	for name, test := range map[string]struct{ id, timestamp, version string }{
 		"a full stop in the id":    {"msg.1", "1614265330", "v1,"},

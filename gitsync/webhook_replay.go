@@ -5,14 +5,13 @@ import (
 	"sync"
 )
 
-// keptReplays is how many deliveries are remembered. It is more than the bucket
-// lets through in the ten minutes for which a signed time can be taken, so that
-// none of these is forgotten before its time has passed.
-const keptReplays = 8192
+// replayCacheSize is the number of replay keys that are remembered. It exceeds the number of
+// requests that the rate limit admits during the ten minutes for which a signed timestamp is valid.
+const replayCacheSize = 8192
 
-// replayKind says what a delivery is known by. Where the sender signs an id, that
-// is it: a retry has the id of the first attempt, and another time. Otherwise it
-// is the body, since no header beside it is signed.
+// replayKind is the attribute that identifies a delivery. If the sender signs an id, that is used,
+// because a retry has the same id but a new timestamp. Otherwise the body is used, because nothing
+// else is signed.
 type replayKind byte
 
 const (
@@ -20,28 +19,27 @@ const (
 	replayID
 )
 
-// replayKey is one delivery: SHA-256 of what it is known by.
+// replayKey identifies a delivery by the SHA-256 of its id or body.
 type replayKey struct {
 	kind replayKind
 	sum  [sha256.Size]byte
 }
 
-// replays remembers the last deliveries that were taken. Only authentic ones get
-// in, so that nobody else can push one out.
-type replays struct {
+// replayCache remembers the most recent deliveries. Only authenticated deliveries are added, so an
+// attacker cannot evict entries.
+type replayCache struct {
 	mu    sync.Mutex // guards the fields below
 	known map[replayKey]bool
-	order []replayKey // a ring of fixed size
+	order []replayKey // a ring buffer
 	next  int
 }
 
-func newReplays(kept int) *replays {
-	return &replays{known: make(map[replayKey]bool), order: make([]replayKey, kept)}
+func newReplayCache(kept int) *replayCache {
+	return &replayCache{known: make(map[replayKey]bool), order: make([]replayKey, kept)}
 }
 
-// add remembers a delivery; false when it was there already under one of its
-// keys.
-func (r *replays) add(keys []replayKey) bool {
+// add records a delivery's keys. It returns false if any of them was already present.
+func (r *replayCache) add(keys []replayKey) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	fresh := true

@@ -7,8 +7,8 @@ import (
 	"fmt"
 )
 
-// The bounds of a webhook's secrets: one more than the two of a rotation for
-// each of a few hooks, and what Standard Webhooks asks of a signing secret.
+// Limits for webhook secrets. The count leaves room for several hooks that each have two secrets
+// during a rotation. The key sizes are those that Standard Webhooks requires.
 const (
 	maxWebhookSecrets  = 8
 	minSigningKeyBytes = 24
@@ -18,26 +18,26 @@ const (
 // signingPrefix begins a signing secret of Standard Webhooks.
 const signingPrefix = "whsec_"
 
-// ErrNoWebhookSecret is returned when a secret file holds none.
+// ErrNoWebhookSecret is returned for a secret file that contains no secret.
 var ErrNoWebhookSecret = errors.New("the file is empty: write a secret into it, for example of openssl rand -hex 32")
 
-// WebhookSecret is what a git host and this cluster share. One that begins with
-// whsec_ verifies the signatures of Standard Webhooks alone: were it good for
-// the other forms too, a delivery could be played again without its time.
+// WebhookSecret is a secret shared with a git host. A secret that starts with whsec_ verifies only
+// Standard Webhooks signatures. If it were valid for the other formats too, a delivery could be
+// replayed without its timestamp check.
 type WebhookSecret struct {
 	key      []byte
 	standard bool
 }
 
-// ParseWebhookSecrets reads a secret file: one secret a line, two while one is
-// replaced by the other. It keeps nothing of data. The error names the line and
-// never the secret; it is ErrNoWebhookSecret for a file without any.
+// ParseWebhookSecrets parses a file with one secret per line. Several secrets allow rotation. The
+// result does not reference data. Errors contain the line number but never a secret. For a file
+// without secrets, the error is ErrNoWebhookSecret.
 func ParseWebhookSecrets(data []byte) ([]WebhookSecret, error) {
 	var secrets []WebhookSecret
 	number := 0
 	for line := range bytes.Lines(data) {
 		number++
-		if line = bytes.TrimSpace(line); len(line) == 0 { // anybody can compute the HMAC of no secret
+		if line = bytes.TrimSpace(line); len(line) == 0 { // anyone could compute the HMAC for an empty secret
 			continue
 		}
 		secret, err := parseWebhookSecret(line)
@@ -61,7 +61,7 @@ func parseWebhookSecret(text []byte) (WebhookSecret, error) {
 		return WebhookSecret{key: bytes.Clone(text)}, nil
 	}
 	key, err := base64.StdEncoding.Strict().DecodeString(string(encoded))
-	if err != nil { // whose text would tell of the secret
+	if err != nil { // not wrapped, because it could reveal information about the secret
 		return WebhookSecret{}, errors.New("a secret that begins with whsec_ continues in base64")
 	}
 	if len(key) < minSigningKeyBytes || len(key) > maxSigningKeyBytes {

@@ -17,7 +17,7 @@ import (
 	"time"
 )
 
-// webhookNow is the time of the vector of Standard Webhooks.
+// webhookNow is the timestamp of the Standard Webhooks test vector.
 var webhookNow = time.Unix(1_614_265_330, 0)
 
 // signingSecret is the secret of that vector.
@@ -32,7 +32,7 @@ func sum(secret, text string) string {
 
 func sign(secret, body string) string { return "sha256=" + sum(secret, body) }
 
-// signStandard is the signature of Standard Webhooks.
+// signStandard returns a Standard Webhooks signature.
 func signStandard(t testing.TB, secret, id, timestamp, body string) string {
 	t.Helper()
 	key, err := base64.StdEncoding.DecodeString(strings.TrimPrefix(secret, "whsec_"))
@@ -51,7 +51,7 @@ type hook struct {
 	now   time.Time
 }
 
-// newHook returns one that knows the secrets, a line each.
+// newHook returns a hook with the given secrets, one per line.
 func newHook(t testing.TB, secrets string) *hook {
 	t.Helper()
 	list, err := ParseWebhookSecrets([]byte(secrets))
@@ -63,7 +63,7 @@ func newHook(t testing.TB, secrets string) *hook {
 	return h
 }
 
-// post sends a request with headers, "Name: value" a line each.
+// post sends a request. Headers has one "Name: value" per line.
 func (h *hook) post(method, headers string, body io.Reader) *httptest.ResponseRecorder {
 	r := httptest.NewRequest(method, "/webhook", body)
 	for line := range strings.Lines(headers) {
@@ -110,7 +110,7 @@ func TestWebhook(t *testing.T) {
 		"too large, no length": {"POST", "s", "X-Jaco-Signature: " + sign("s", large+"x"),
 			io.MultiReader(strings.NewReader(large), strings.NewReader("x")), 413},
 		"broken body": {"POST", "s", "", brokenReader{}, 400},
-		// The text of a signing secret signs nothing, and is no token.
+		// A whsec_ secret is not valid as a plain HMAC key or as a token.
 		"signing secret as text":  {"POST", signingSecret, "X-Jaco-Signature: " + sign(signingSecret, body), strings.NewReader(body), 401},
 		"signing key as token":    {"POST", "whsec_" + strings.Repeat("QUJD", 8), "X-Gitlab-Token: " + strings.Repeat("ABC", 8), strings.NewReader(body), 401},
 		"signing secret as token": {"POST", signingSecret, "X-Gitlab-Token: " + signingSecret, strings.NewReader(body), 401},
@@ -132,7 +132,7 @@ func TestWebhook(t *testing.T) {
 	}
 }
 
-// TestOversizedIsNotRead: what says that it is too large is refused unread.
+// TestOversizedIsNotRead checks that the body is not read if Content-Length exceeds the limit.
 func TestOversizedIsNotRead(t *testing.T) {
 	r := httptest.NewRequest(http.MethodPost, "/webhook", brokenReader{})
 	r.ContentLength = mebibyte + 1
@@ -179,7 +179,7 @@ func TestWebhookRate(t *testing.T) {
 	if n := post(30); n != 20 {
 		t.Errorf("%d an hour later, want 20", n)
 	}
-	h.now = h.now.Add(-time.Minute) // a clock set back neither gives nor takes
+	h.now = h.now.Add(-time.Minute) // setting the clock back neither adds nor removes tokens
 	if n := post(1); n != 0 {
 		t.Errorf("%d with the clock set back", n)
 	}
@@ -192,10 +192,10 @@ func TestWebhookRate(t *testing.T) {
 	}
 }
 
-// TestReplaysAreBounded: the newest are remembered, within a fixed size.
+// TestReplaysAreBounded checks that the cache keeps only the newest keys.
 func TestReplaysAreBounded(t *testing.T) {
 	key := func(n int) replayKey { return replayKey{kind: replayID, sum: [32]byte{byte(n), byte(n >> 8)}} }
-	r := newReplays(4)
+	r := newReplayCache(4)
 	for n := range 10 {
 		if !r.add([]replayKey{key(n)}) {
 			t.Errorf("%d is said to be known", n)
@@ -213,13 +213,13 @@ func TestReplaysAreBounded(t *testing.T) {
 	if !r.add([]replayKey{key(5)}) {
 		t.Error("more than the newest four are kept")
 	}
-	// A body and an id of the same sum are not the same.
+	// A body and an id with the same hash are different keys.
 	if !r.add([]replayKey{{kind: replayBody, sum: key(5).sum}}) {
 		t.Error("a body was taken for an id")
 	}
-	// What a bucket lets through while a signed time is good fits.
-	if most := webhookBurst + webhookRate*int(2*webhookSkew/time.Second); keptReplays < most {
-		t.Errorf("%d deliveries are remembered, of %d that can come", keptReplays, most)
+	// The cache must hold all deliveries that the rate limit admits while a timestamp is valid.
+	if most := webhookBurst + webhookRate*int(2*webhookSkew/time.Second); replayCacheSize < most {
+		t.Errorf("%d deliveries are remembered, of %d that can come", replayCacheSize, most)
 	}
 }
 
@@ -259,8 +259,8 @@ func TestParseWebhookSecrets(t *testing.T) {
 	}
 }
 
-// FuzzWebhook holds the handler to its one promise: it pokes exactly when one
-// of the headers authenticates the body, and never twice for the same delivery.
+// FuzzWebhook checks that the handler calls poke if and only if the request is authenticated, and
+// never twice for the same delivery.
 func FuzzWebhook(f *testing.F) {
 	const secret = "s3cret"
 	vector := "Webhook-Id: msg_p5jXN8AQM9LWM0D4loKWxJek\nWebhook-Timestamp: 1614265330\n" +
@@ -301,14 +301,14 @@ func FuzzWebhook(f *testing.F) {
 	})
 }
 
-// authenticates says by plain comparison of texts what the handler must take.
+// authenticates is a simple reference implementation of the handler's authentication.
 func authenticates(t *testing.T, header http.Header, secret, body string) bool {
 	t.Helper()
 	hex := sum(secret, body)
 	for name, prefix := range map[string]string{
 		"X-Jaco-Signature": "sha256=", "X-Hub-Signature-256": "sha256=", "X-Hub-Signature": "sha256=", "X-Gitea-Signature": "", "X-Forgejo-Signature": "",
 	} {
-		// Digits may be of either case, the prefix not.
+		// The digits are case-insensitive, but the prefix is not.
 		if value, prefixed := strings.CutPrefix(header.Get(name), prefix); prefixed && strings.EqualFold(value, hex) {
 			return true
 		}

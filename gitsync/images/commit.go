@@ -15,14 +15,14 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// Author signs commits and is named in them. What counts is the key alone.
+// Author is the author and signer of the bot's commits. Only the key matters for approval.
 type Author struct {
-	// Name and Email are for people, and for forges that show who it was.
+	// Name and Email are for display only.
 	Name, Email string
 	key         ssh.Signer
 }
 
-// SetKey takes a private SSH key without a passphrase.
+// SetKey sets the signing key, which must be a private SSH key without a passphrase.
 func (a *Author) SetKey(private []byte) error {
 	key, err := ssh.ParsePrivateKey(private)
 	if _, locked := errors.AsType[*ssh.PassphraseMissingError](err); locked {
@@ -35,42 +35,42 @@ func (a *Author) SetKey(private []byte) error {
 	return nil
 }
 
-// commits are new commits on top of a branch, with the objects that they need. It is a
-// source of these and of what was there before.
-type commits struct {
+// commitBuilder creates commits in memory on top of a branch head. It is a signing.Source for both
+// the new and the existing objects.
+type commitBuilder struct {
 	signing.Source
 	head    signing.Hash
-	made    map[signing.Hash]signing.Object
+	byID    map[signing.Hash]signing.Object
 	objects []signing.Object
 }
 
-func newCommits(src signing.Source, head signing.Hash) *commits {
-	return &commits{Source: src, head: head, made: map[signing.Hash]signing.Object{}}
+func newCommitBuilder(src signing.Source, head signing.Hash) *commitBuilder {
+	return &commitBuilder{Source: src, head: head, byID: map[signing.Hash]signing.Object{}}
 }
 
 // Object implements signing.Source.
-func (c *commits) Object(id signing.Hash) (signing.Object, error) {
-	if o, found := c.made[id]; found {
+func (c *commitBuilder) Object(id signing.Hash) (signing.Object, error) {
+	if o, found := c.byID[id]; found {
 		return o, nil
 	}
 	return c.Source.Object(id)
 }
 
-func (c *commits) add(kind signing.ObjectType, data []byte) (signing.Hash, error) {
+func (c *commitBuilder) add(kind signing.ObjectType, data []byte) (signing.Hash, error) {
 	o := signing.Object{Type: kind, Data: data}
 	id, err := signing.HashObject(o)
 	if err != nil {
 		return signing.Hash{}, err
 	}
-	if _, twice := c.made[id]; !twice {
-		c.made[id] = o
+	if _, twice := c.byID[id]; !twice {
+		c.byID[id] = o
 		c.objects = append(c.objects, o)
 	}
 	return id, nil
 }
 
 // commit adds a signed commit that writes one file.
-func (c *commits) commit(a *Author, path, text, message string, now time.Time) (*signing.Commit, error) {
+func (c *commitBuilder) commit(a *Author, path, text, message string, now time.Time) (*signing.Commit, error) {
 	parent, err := signing.ReadCommit(c, c.head)
 	if err != nil {
 		return nil, err
@@ -79,7 +79,7 @@ func (c *commits) commit(a *Author, path, text, message string, now time.Time) (
 	if err != nil {
 		return nil, err
 	}
-	tree, err := c.write(parent.Tree, strings.Split(path, "/"), blob)
+	tree, err := c.writeFile(parent.Tree, strings.Split(path, "/"), blob)
 	if err != nil {
 		return nil, fmt.Errorf("write %s: %w", path, err)
 	}
@@ -96,8 +96,8 @@ func (c *commits) commit(a *Author, path, text, message string, now time.Time) (
 	return signing.ReadCommit(c, c.head)
 }
 
-// armor writes a signature in the lines that ssh-keygen writes, the only ones that nodes
-// take: the library's are longer.
+// armor returns the lines of an armored signature, wrapped at 70 columns like ssh-keygen's output.
+// Nodes reject the longer lines that the sshsig package writes.
 func armor(signature *sshsig.Signature) []string {
 	const width = 70
 	lines := []string{"-----BEGIN SSH SIGNATURE-----"}
@@ -107,8 +107,8 @@ func armor(signature *sshsig.Signature) []string {
 	return append(lines, "-----END SSH SIGNATURE-----")
 }
 
-// write puts a file into a tree, and returns the new one.
-func (c *commits) write(tree signing.Hash, path []string, blob signing.Hash) (signing.Hash, error) {
+// writeFile sets a file in a tree, and returns the id of the new tree.
+func (c *commitBuilder) writeFile(tree signing.Hash, path []string, blob signing.Hash) (signing.Hash, error) {
 	entries, err := signing.ReadTree(c, tree)
 	if err != nil {
 		return signing.Hash{}, err
@@ -120,7 +120,7 @@ func (c *commits) write(tree signing.Hash, path []string, blob signing.Hash) (si
 	}
 	if len(path) == 1 {
 		entries[i].ID = blob
-	} else if entries[i].ID, err = c.write(entries[i].ID, path[1:], blob); err != nil {
+	} else if entries[i].ID, err = c.writeFile(entries[i].ID, path[1:], blob); err != nil {
 		return signing.Hash{}, err
 	}
 	slices.SortFunc(entries, func(a, b signing.TreeEntry) int { return strings.Compare(sortName(a), sortName(b)) })
@@ -132,7 +132,7 @@ func (c *commits) write(tree signing.Hash, path []string, blob signing.Hash) (si
 	return c.add(signing.TreeObject, data.Bytes())
 }
 
-// sortName is the name by which git sorts an entry.
+// sortName returns git's sort key for a tree entry.
 func sortName(e signing.TreeEntry) string {
 	if e.Mode == signing.ModeTree {
 		return e.Name + "/"

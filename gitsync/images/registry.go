@@ -15,47 +15,48 @@ import (
 	"github.com/google/go-containerregistry/pkg/v1/remote/transport"
 )
 
-// Registry answers for images by the names that compose files have.
+// Registry looks up images by the names that are used in compose files.
 type Registry interface {
 	// Tags lists all tags of an image.
 	Tags(ctx context.Context, image string) ([]string, error)
-	// Digest is what a tag stands for now: of an image for several platforms, the list.
+	// Digest returns the digest that a tag currently points to. For a multi-platform image, that is
+	// the digest of the index.
 	Digest(ctx context.Context, image, tag string) (string, error)
 }
 
 const (
-	// defaultPatience is how long a registry may take for one image, all retries included.
-	defaultPatience = 45 * time.Second
-	// maxAnswer bounds one answer, maxTags the tags of one image.
-	maxAnswer = 8 << 20
-	maxTags   = 100_000
+	// defaultTimeout limits one lookup of tags or of a digest, including retries.
+	defaultTimeout = 45 * time.Second
+	// maxResponseSize limits the size of a response, and maxTags limits the number of tags of an
+	// image.
+	maxResponseSize = 8 << 20
+	maxTags         = 100_000
 )
 
-// remoteRegistry asks the image's registry by the OCI distribution API, with the accounts of
-// docker's configuration file.
+// remoteRegistry implements Registry with the OCI distribution API.
 type remoteRegistry struct {
-	puller   *remote.Puller
-	patience time.Duration
+	puller  *remote.Puller
+	timeout time.Duration
 }
 
 var _ Registry = (*remoteRegistry)(nil)
 
-// NewRegistry returns the registries that image names lead to. The accounts are those of
-// `docker login`: $DOCKER_CONFIG/config.json, or the one in the home directory.
+// NewRegistry returns a Registry that queries the registry named in each image reference. It uses
+// the credentials of `docker login`, from $DOCKER_CONFIG/config.json or ~/.docker/config.json.
 func NewRegistry() (Registry, error) {
 	const connecting = 10 * time.Second
 	direct := &http.Transport{
 		Proxy:                 http.ProxyFromEnvironment,
 		DialContext:           (&net.Dialer{Timeout: connecting}).DialContext,
 		TLSHandshakeTimeout:   connecting,
-		ResponseHeaderTimeout: defaultPatience,
+		ResponseHeaderTimeout: defaultTimeout,
 		ForceAttemptHTTP2:     true,
 	}
 	puller, err := remote.NewPuller(remote.WithTransport(boundedTransport{direct}), remote.WithAuthFromKeychain(authn.DefaultKeychain), remote.WithUserAgent("jaco"))
 	if err != nil {
 		return nil, fmt.Errorf("prepare for registries: %w", err)
 	}
-	return &remoteRegistry{puller, defaultPatience}, nil
+	return &remoteRegistry{puller, defaultTimeout}, nil
 }
 
 // Tags implements Registry.
@@ -64,7 +65,7 @@ func (r *remoteRegistry) Tags(ctx context.Context, image string) ([]string, erro
 	if err != nil {
 		return nil, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, r.patience)
+	ctx, cancel := context.WithTimeout(ctx, r.timeout)
 	defer cancel()
 	pages, err := r.puller.Lister(ctx, repository)
 	if err != nil {
@@ -89,10 +90,11 @@ func (r *remoteRegistry) Digest(ctx context.Context, image, tag string) (string,
 	if err != nil {
 		return "", err
 	}
-	ctx, cancel := context.WithTimeout(ctx, r.patience)
+	ctx, cancel := context.WithTimeout(ctx, r.timeout)
 	defer cancel()
 	reference := repository.Tag(tag)
-	// Registries do not count a question for the head as a pull, but some do not answer it.
+	// Try HEAD first, because it does not count against pull limits. Some registries do not support
+	// it.
 	if head, err := r.puller.Head(ctx, reference); err == nil {
 		return head.Digest.String(), nil
 	}
@@ -103,11 +105,11 @@ func (r *remoteRegistry) Digest(ctx context.Context, image, tag string) (string,
 	return manifest.Digest.String(), nil
 }
 
-// explain makes a person's sentence of what a registry answers.
+// explain converts a registry error to a message with advice.
 func (r *remoteRegistry) explain(ctx context.Context, repository name.Repository, err error) error {
 	host := repository.RegistryStr()
-	if errors.Is(ctx.Err(), context.DeadlineExceeded) { // the library does not always pass it on
-		return fmt.Errorf("%s does not answer within %s", host, r.patience)
+	if errors.Is(ctx.Err(), context.DeadlineExceeded) { // the library does not always wrap the context's error
+		return fmt.Errorf("%s does not answer within %s", host, r.timeout)
 	}
 	answer, ok := errors.AsType[*transport.Error](err)
 	if !ok {
@@ -124,14 +126,14 @@ func (r *remoteRegistry) explain(ctx context.Context, repository name.Repository
 	return err
 }
 
-// boundedTransport ends answers that are larger than any that is needed here.
+// boundedTransport limits response bodies to maxResponseSize.
 type boundedTransport struct{ next http.RoundTripper }
 
 // RoundTrip implements http.RoundTripper.
 func (t boundedTransport) RoundTrip(request *http.Request) (*http.Response, error) {
 	response, err := t.next.RoundTrip(request)
 	if err == nil {
-		response.Body = &boundedBody{ReadCloser: response.Body, left: maxAnswer}
+		response.Body = &boundedBody{ReadCloser: response.Body, left: maxResponseSize}
 	}
 	return response, err
 }
@@ -145,7 +147,7 @@ type boundedBody struct {
 func (b *boundedBody) Read(p []byte) (int, error) {
 	n, err := b.ReadCloser.Read(p)
 	if b.left -= n; b.left < 0 {
-		return 0, fmt.Errorf("the registry's answer has more than %d bytes", maxAnswer)
+		return 0, fmt.Errorf("the registry's answer has more than %d bytes", maxResponseSize)
 	}
 	return n, err
 }

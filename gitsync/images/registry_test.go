@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-// TestBadRegistries asks servers that answer as none should.
+// TestBadRegistries checks the errors for misbehaving registries.
 func TestBadRegistries(t *testing.T) {
 	t.Setenv("HOME", t.TempDir())
 	t.Setenv("DOCKER_CONFIG", t.TempDir())
@@ -23,7 +23,7 @@ func TestBadRegistries(t *testing.T) {
 			"invalid character"},
 		"endless answer": {func(w http.ResponseWriter, _ *http.Request) {
 			_, _ = w.Write([]byte(`{"tags": ["`))
-			_, _ = w.Write(bytes.Repeat([]byte("x"), maxAnswer))
+			_, _ = w.Write(bytes.Repeat([]byte("x"), maxResponseSize))
 		}, "more than 8388608 bytes"},
 		"endless pages": {func(w http.ResponseWriter, r *http.Request) {
 			w.Header().Set("Link", "<"+r.URL.Path+">; rel=next")
@@ -47,7 +47,7 @@ func TestBadRegistries(t *testing.T) {
 				t.Fatal(err)
 			}
 			if remote, ok := registry.(*remoteRegistry); ok && name == "silent" {
-				remote.patience = time.Second
+				remote.timeout = time.Second
 			}
 			_, err = registry.Tags(t.Context(), strings.TrimPrefix(server.URL, "http://")+"/web")
 			if err == nil || !strings.Contains(err.Error(), test.want) {

@@ -1,11 +1,12 @@
-// Package images finds newer images for the services that ask for them, by x-jaco-update in
-// a compose file, and pushes commits that name them, signed with a key of its own.
+// Package images implements the image update bot. It finds newer images for services that have
+// x-jaco-update in their compose file, and pushes commits that update them, signed with the bot's
+// own key.
 //
-// Rules of the package:
-//   - It runs where its owner wants, beside the cluster. No node has its key, or may write to
-//     the repository; what it pushes is judged like every commit.
-//   - It writes desired.ImagesFile in the folders of deployments, and nothing else.
-//   - It never goes back to an older version.
+// The bot follows these rules:
+//   - It runs outside the cluster. Nodes do not have its key or write access to the repository, and
+//     they verify its commits like any others.
+//   - It writes only desired.ImagesFile in the folders of deployments.
+//   - It never downgrades an image.
 package images
 
 import (
@@ -27,13 +28,13 @@ import (
 
 const (
 	deployments = "deployments"
-	// attempts is how often a push begins again when others pushed meanwhile.
-	attempts = 5
-	// questions is how many images are asked for at the same time.
-	questions = 8
+	// maxPushAttempts limits the number of attempts when the branch is updated concurrently.
+	maxPushAttempts = 5
+	// maxParallelLookups limits the number of images that are looked up concurrently.
+	maxParallelLookups = 8
 )
 
-// Repository is what the bot changes; *gitsync.Mirror is one.
+// Repository is the fleet repository that the bot updates. *gitsync.Mirror implements it.
 type Repository interface {
 	signing.Source
 	Fetch(ctx context.Context) (signing.Hash, error)
@@ -42,95 +43,96 @@ type Repository interface {
 
 var _ Repository = (*gitsync.Mirror)(nil)
 
-// Updater looks for newer images.
+// Updater finds newer images and commits them.
 type Updater struct {
 	Repository Repository
 	Branch     string
 	Registry   Registry
-	Author     Author // has a key, unless DryRun
+	Author     Author // must have a key unless DryRun is set
 	Now        func() time.Time
-	// DryRun changes nothing.
+	// DryRun reports the changes without committing or pushing them.
 	DryRun bool
 }
 
-// Change is a newer image.
+// Change describes an image update.
 type Change struct {
 	Deployment string
 	Image      string
 	Variable   string
-	From, To   string // TAG or TAG@DIGEST; From is "" for a first tag
+	From, To   string // TAG or TAG@DIGEST; From is "" if there was no tag before
 }
 
-// Problem is an image, or a deployment, for which nothing newer could be looked for.
+// Problem describes an image or a deployment that could not be checked for updates.
 type Problem struct {
 	Deployment string
-	Image      string // "" when the files of the deployment are at fault
+	Image      string // "" if the deployment's files are invalid
 	Err        error
 }
 
-// Report is what a run found and did.
+// Report is the result of a run.
 type Report struct {
 	Changes  []Change  // sorted by deployment
 	Problems []Problem // sorted by deployment
-	// Commits were pushed, the oldest first: one for each deployment, so that each is rolled
-	// out, approved and reverted by itself.
+	// Commits lists the pushed commits, oldest first. Each deployment gets its own commit, so that
+	// it can be approved, rolled out and reverted separately.
 	Commits []signing.Hash
-	// Waiting are the deployments whose commit needs more approvals, and by whom.
+	// Waiting has a line for each deployment whose commit needs more approvals, naming the eligible
+	// signers.
 	Waiting []string
 }
 
-// Run looks once, and pushes what is newer. Problems are in the report; the error is about
-// the repository.
+// Run checks for newer images once, and pushes the updates. Failures for individual images and
+// deployments are listed in the report. An error means that the run as a whole failed.
 func (u *Updater) Run(ctx context.Context) (*Report, error) {
 	for attempt := 1; ; attempt++ {
 		head, err := u.Repository.Fetch(ctx)
 		if err != nil {
 			return nil, err
 		}
-		report, err := u.round(ctx, head)
+		report, err := u.attempt(ctx, head)
 		if !errors.Is(err, gitsync.ErrMoved) {
 			return report, err
 		}
-		if attempt == attempts {
-			return nil, fmt.Errorf("others pushed each of the %d times that this was tried; run it again: %w", attempts, err)
+		if attempt == maxPushAttempts {
+			return nil, fmt.Errorf("others pushed each of the %d times that this was tried; run it again: %w", maxPushAttempts, err)
 		}
 	}
 }
 
-// round is Run for a branch that does not move.
-func (u *Updater) round(ctx context.Context, head signing.Hash) (*Report, error) {
+// attempt makes one attempt to update the branch at head.
+func (u *Updater) attempt(ctx context.Context, head signing.Hash) (*Report, error) {
 	commit, err := signing.ReadCommit(u.Repository, head)
 	if err != nil {
 		return nil, fmt.Errorf("read the repository: %w", err)
 	}
 	files := signing.NewTreeFS(u.Repository, commit.Tree)
 	report := &Report{}
-	wishes, err := readWishes(files, report)
+	tracked, err := readTrackedImages(files, report)
 	if err != nil {
 		return nil, fmt.Errorf("read the repository: %w", err)
 	}
-	if err := u.ask(ctx, wishes, report); err != nil {
+	if err := u.findUpdates(ctx, tracked, report); err != nil {
 		return nil, err
 	}
 	if len(report.Changes) == 0 || u.DryRun {
 		return report, nil
 	}
-	made := newCommits(u.Repository, head)
-	if err := u.commitAll(made, files, report); err != nil {
+	builder := newCommitBuilder(u.Repository, head)
+	if err := u.commitAll(builder, files, report); err != nil {
 		return nil, err
 	}
-	return report, u.Repository.Push(ctx, head, made.head, made.objects)
+	return report, u.Repository.Push(ctx, head, builder.head, builder.objects)
 }
 
-// wish is a variable that gives an image's tag.
-type wish struct {
+// trackedImage is a variable in a deployment that holds an image's tag.
+type trackedImage struct {
 	deployment string
 	desired.ImageUpdate
 }
 
-// readWishes reads what all deployments ask for. Services may share a variable when they ask
-// for the same.
-func readWishes(files fs.FS, report *Report) ([]wish, error) {
+// readTrackedImages returns the tracked images of all deployments. Services can share a variable if
+// they have the same image and version range.
+func readTrackedImages(files fs.FS, report *Report) ([]trackedImage, error) {
 	folders, err := fs.ReadDir(files, deployments)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
@@ -138,7 +140,7 @@ func readWishes(files fs.FS, report *Report) ([]wish, error) {
 	if err != nil {
 		return nil, err
 	}
-	var wishes []wish
+	var tracked []trackedImage
 	for _, folder := range folders {
 		if !folder.IsDir() {
 			continue
@@ -159,14 +161,14 @@ func readWishes(files fs.FS, report *Report) ([]wish, error) {
 			switch {
 			case !known:
 				first[update.Variable] = update
-				wishes = append(wishes, wish{folder.Name(), update})
+				tracked = append(tracked, trackedImage{folder.Name(), update})
 			case same.Image != update.Image || rangeOf(same) != rangeOf(update):
 				report.Problems = append(report.Problems, Problem{folder.Name(), update.Image, fmt.Errorf(
 					"services %s and %s share %s, but not the image and x-jaco-update; give each a variable of its own", same.Service, update.Service, update.Variable)})
 			}
 		}
 	}
-	return wishes, nil
+	return tracked, nil
 }
 
 func rangeOf(u desired.ImageUpdate) string {
@@ -176,23 +178,24 @@ func rangeOf(u desired.ImageUpdate) string {
 	return u.Versions.String()
 }
 
-// ask asks the registries for all images, and reports what is newer.
-func (u *Updater) ask(ctx context.Context, wishes []wish, report *Report) error {
-	values := make([]string, len(wishes))
-	errs := make([]error, len(wishes))
+// findUpdates queries the registries for all images, and adds the changes and problems to the
+// report.
+func (u *Updater) findUpdates(ctx context.Context, tracked []trackedImage, report *Report) error {
+	values := make([]string, len(tracked))
+	errs := make([]error, len(tracked))
 	var all errgroup.Group
-	all.SetLimit(questions)
-	for i, w := range wishes {
+	all.SetLimit(maxParallelLookups)
+	for i, w := range tracked {
 		all.Go(func() error {
 			values[i], errs[i] = u.newest(ctx, w)
 			return nil
 		})
 	}
-	_ = all.Wait() // none returns an error
+	_ = all.Wait() // the goroutines always return nil
 	if err := context.Cause(ctx); err != nil {
 		return err
 	}
-	for i, w := range wishes {
+	for i, w := range tracked {
 		switch {
 		case errs[i] != nil:
 			report.Problems = append(report.Problems, Problem{w.deployment, w.Image, errs[i]})
@@ -204,9 +207,9 @@ func (u *Updater) ask(ctx context.Context, wishes []wish, report *Report) error 
 	return nil
 }
 
-// newest is the value that a variable should have. It always has a digest, so that every
-// node runs the very image that the signed commit is about, whatever becomes of the tag.
-func (u *Updater) newest(ctx context.Context, w wish) (string, error) {
+// newest returns the value that the variable should have. The value always includes a digest, so
+// that every node runs exactly the signed image even if the tag is moved.
+func (u *Updater) newest(ctx context.Context, w trackedImage) (string, error) {
 	tag, _, _ := strings.Cut(w.Value, "@")
 	switch {
 	case w.Versions != nil:
@@ -230,12 +233,12 @@ func (u *Updater) newest(ctx context.Context, w wish) (string, error) {
 }
 
 // commitAll makes a commit for each deployment that has changes.
-func (u *Updater) commitAll(made *commits, files fs.FS, report *Report) error {
-	before, err := signing.ReadCommit(made, made.head)
+func (u *Updater) commitAll(builder *commitBuilder, files fs.FS, report *Report) error {
+	before, err := signing.ReadCommit(builder, builder.head)
 	if err != nil {
 		return err
 	}
-	trust, err := signing.LoadTrust(made, made.head)
+	trust, err := signing.LoadTrust(builder, builder.head)
 	if err != nil {
 		return fmt.Errorf("this is no fleet repository: %w", err)
 	}
@@ -249,17 +252,17 @@ func (u *Updater) commitAll(made *commits, files fs.FS, report *Report) error {
 		for _, c := range changes {
 			tags[c.Variable] = c.To
 		}
-		commit, err := made.commit(&u.Author, file, desired.SetImageTags(string(text), tags), message(changes, u.Branch), u.Now())
+		commit, err := builder.commit(&u.Author, file, desired.SetImageTags(string(text), tags), commitMessage(changes, u.Branch), u.Now())
 		if err != nil {
 			return fmt.Errorf("commit %s: %w", file, err)
 		}
-		// A commit that the cluster refuses would hold up everything behind it.
+		// Check the signature first, because a refused commit would block all later commits.
 		signer, err := trust.SignerOf(commit, u.Now())
 		if err != nil {
 			return fmt.Errorf("nothing was pushed, as the cluster would refuse it: %w; trust.yaml must list the bot's public key, with class: bot", err)
 		}
 		report.Commits = append(report.Commits, commit.ID)
-		waits, err := u.waiting(made, trust, before.Tree, commit.Tree, signer.Signer)
+		waits, err := u.missingApprovals(builder, trust, before.Tree, commit.Tree, signer.Signer)
 		if err != nil {
 			return err
 		}
@@ -271,8 +274,9 @@ func (u *Updater) commitAll(made *commits, files fs.FS, report *Report) error {
 	return nil
 }
 
-// waiting says whose approval a commit needs besides the signer's; "": none.
-func (u *Updater) waiting(src signing.Source, trust *signing.Trust, before, after signing.Hash, signer string) (string, error) {
+// missingApprovals describes the approvals that a commit needs in addition to the signer's, or
+// returns "" if it needs none.
+func (u *Updater) missingApprovals(src signing.Source, trust *signing.Trust, before, after signing.Hash, signer string) (string, error) {
 	units, err := signing.UnitsOfTree(src, before)
 	if err != nil {
 		return "", err
@@ -292,7 +296,7 @@ func (u *Updater) waiting(src signing.Source, trust *signing.Trust, before, afte
 	return "", nil
 }
 
-// byDeployment yields the changes of one deployment after the other.
+// byDeployment yields the changes grouped by deployment. The changes must be sorted.
 func byDeployment(changes []Change) func(yield func([]Change) bool) {
 	return func(yield func([]Change) bool) {
 		for len(changes) > 0 {
@@ -308,8 +312,9 @@ func byDeployment(changes []Change) func(yield func([]Change) bool) {
 	}
 }
 
-// message is a commit's. The trailer is for clusters whose trust.yaml has require_target.
-func message(changes []Change, branch string) string {
+// commitMessage returns the message for one deployment's commit. It includes the Deploy-Target
+// trailer that require_target needs.
+func commitMessage(changes []Change, branch string) string {
 	var text strings.Builder
 	if c := changes[0]; len(changes) == 1 {
 		tag, _, _ := strings.Cut(c.To, "@")

@@ -64,7 +64,7 @@ func (f *fleet) must(err error) {
 	}
 }
 
-// push commits on top of what the branch has.
+// push commits on top of the remote branch, and pushes.
 func (f *fleet) push(key *rig.Key, files map[string]string) signing.Hash {
 	f.t.Helper()
 	if f.server != nil {
@@ -92,7 +92,7 @@ func (f *fleet) updater(registry Registry) *Updater {
 	return u
 }
 
-// verdict is what a node says of all that was pushed.
+// verdict verifies the branch as a node would.
 func (f *fleet) verdict() *signing.Verdict {
 	f.t.Helper()
 	m := f.mirror(false)
@@ -106,7 +106,7 @@ func (f *fleet) verdict() *signing.Verdict {
 	return v
 }
 
-// tagged is a registry of fixed answers, by image.
+// tagged is a fake Registry that maps images to space-separated tags.
 type tagged map[string]string
 
 func (r tagged) Tags(_ context.Context, image string) ([]string, error) {
@@ -165,14 +165,14 @@ func TestUpdate(t *testing.T) {
 	if again := rig.Must[*Report](t)(u.Run(t.Context())); len(again.Changes)+len(again.Commits) > 0 {
 		t.Errorf("changed again: %+v", again)
 	}
-	// The same key approves nothing else.
+	// The bot's key cannot approve other files.
 	f.push(f.bot, map[string]string{"deployments/shop/compose.yaml": service("evil/web:${WEB_TAG}", "semver:^1.4")})
 	if v := f.verdict(); len(v.Pending) != 1 || v.Pending[0].Unit != "shop" {
 		t.Errorf("pending %+v, want shop, whose compose file the bot changed", v.Pending)
 	}
 }
 
-// pushedBefore has somebody else push in the moment before the bot does.
+// pushedBefore simulates a concurrent push just before the bot's push.
 type pushedBefore struct {
 	Repository
 	push  func()
@@ -201,14 +201,14 @@ func TestUpdateWhileOthersPush(t *testing.T) {
 	if v := f.verdict(); pushes != 2 || len(report.Commits) != 1 || v.Position.Commit != report.Commits[0] {
 		t.Errorf("%d pushes, commits %v, accepted %s", pushes, report.Commits, v.Position.Commit)
 	}
-	others.times = attempts
+	others.times = maxPushAttempts
 	u.Registry = tagged{"web": "1.0.1"}
 	if _, err := u.Run(t.Context()); !errors.Is(err, gitsync.ErrMoved) {
 		t.Errorf("error %v, want ErrMoved in the end", err)
 	}
 }
 
-func TestUpdateByWhomNobodyKnows(t *testing.T) {
+func TestUpdateWithUnknownKey(t *testing.T) {
 	f := newFleet(t)
 	before := f.push(f.alice, map[string]string{"deployments/shop/compose.yaml": service("web:$TAG", "semver:*")})
 	u := f.updater(tagged{"web": "1.0.0"})
@@ -254,7 +254,7 @@ func TestSharedVariables(t *testing.T) {
 	}
 }
 
-// TestRegistry asks a real one.
+// TestRegistry uses a real registry.
 func TestRegistry(t *testing.T) {
 	if os.Geteuid() != 0 {
 		t.Skip("the rig's processes need root")

@@ -9,14 +9,15 @@ import (
 	"github.com/Masterminds/semver/v3"
 )
 
-// version is a tag that is one: 1.4.2, v2, 16.4-alpine or 1.5.0-rc.1-alpine.
+// version is an image tag that is a version number, such as 1.4.2, v2, 16.4-alpine or
+// 1.5.0-rc.1-alpine.
 type version struct {
 	tag    string
 	number *semver.Version
-	parts  int // numbers that are written out, from 1 to 3
+	parts  int // number of components in the tag, from 1 to 3
 	prefix string
-	// variant is what is built of that version, like -alpine. The words by which a version
-	// comes before its release are part of its number.
+	// variant is a build suffix such as -alpine. A pre-release suffix such as -rc.1 is part of
+	// number instead.
 	variant string
 }
 
@@ -25,7 +26,7 @@ var (
 	preRelease = regexp.MustCompile(`^(?i:(?:alpha|beta|rc|pre|preview|dev|snapshot|nightly|canary|next|milestone|m)[\d.]*|[\d.]+)$`)
 )
 
-// parseVersion returns nil for a tag that is no version.
+// parseVersion parses a tag. It returns nil if the tag is not a version.
 func parseVersion(tag string) *version {
 	found := versionTag.FindStringSubmatch(tag)
 	if found == nil {
@@ -38,7 +39,7 @@ func parseVersion(tag string) *version {
 			continue
 		}
 		v.parts = i + 1
-		numbers[i], _ = strconv.ParseUint(digits, 10, 64) // nine digits
+		numbers[i], _ = strconv.ParseUint(digits, 10, 64) // cannot fail for at most nine digits
 	}
 	before, variant, more := strings.Cut(found[5], "-")
 	if !preRelease.MatchString(before) {
@@ -51,16 +52,15 @@ func parseVersion(tag string) *version {
 	return v
 }
 
-// like says whether a tag is written as another is: v1.4.2 is not followed by 1.5 or
-// v1.5.0-alpine.
-func (v *version) like(o *version) bool {
+// sameFormat reports whether two tags have the same prefix, number of components and variant. For
+// example, v1.4.2 is never updated to 1.5 or v1.5.0-alpine.
+func (v *version) sameFormat(o *version) bool {
 	return v.prefix == o.prefix && v.parts == o.parts && v.variant == o.variant
 }
 
-// choose returns the newest of the tags that the range takes and that is written like the
-// current one, or the current one when none is newer. Without a current one, variants are
-// not chosen. It returns "" when there is nothing to choose, and for a current tag that is
-// no version.
+// choose returns the newest tag that is in the range and has the same format as current. It returns
+// current if no such tag is newer. If current is empty, tags with a variant are skipped. The result
+// is "" if there is no candidate, or if current is not a version.
 func choose(versions *semver.Constraints, current string, tags []string) string {
 	best := parseVersion(current)
 	if best == nil && current != "" {
@@ -71,7 +71,7 @@ func choose(versions *semver.Constraints, current string, tags []string) string 
 		v := parseVersion(tag)
 		switch {
 		case v == nil || !versions.Check(v.number):
-		case like != nil && !v.like(like), like == nil && v.variant != "":
+		case like != nil && !v.sameFormat(like), like == nil && v.variant != "":
 		case best == nil || newer(v, best):
 			best = v
 		}
@@ -82,8 +82,8 @@ func choose(versions *semver.Constraints, current string, tags []string) string 
 	return best.tag
 }
 
-// newer orders versions. Among those of one number, which only a first choice can meet, the
-// one that is written out most moves least.
+// newer reports whether v is preferred over than. Equal version numbers occur only when there is no
+// current tag. The tag with more components then wins, because it is less likely to be moved.
 func newer(v, than *version) bool {
 	return cmp.Or(v.number.Compare(than.number), cmp.Compare(v.parts, than.parts), -cmp.Compare(v.prefix, than.prefix)) > 0
 }

@@ -48,8 +48,8 @@ func TestChoose(t *testing.T) {
 	}
 }
 
-// Whatever tags there are, in whatever order: what is chosen is in the range and newer, and
-// once it is taken nothing else is.
+// For any tags in any order, a new choice must be in the range and newer than the current tag.
+// Choosing again must not change it.
 func TestChooseNeverGoesBack(t *testing.T) {
 	ranges := []string{"^1.1", "~1.2", ">=1.0, <3", "*", ">=1.1.0-0", "1.x || 3.x"}
 	tag := rapid.StringMatching(`v?[0-3](\.[0-3]){0,2}(-rc\.[12])?(-alpine)?`)
@@ -66,7 +66,7 @@ func TestChooseNeverGoesBack(t *testing.T) {
 			if !versions.Check(v.number) {
 				t.Fatalf("chose %s, which the range does not take", got)
 			}
-			if was := parseVersion(current); was != nil && (v.number.Compare(was.number) <= 0 || !v.like(was)) {
+			if was := parseVersion(current); was != nil && (v.number.Compare(was.number) <= 0 || !v.sameFormat(was)) {
 				t.Fatalf("chose %s after %s", got, current)
 			}
 		}
