@@ -2,9 +2,14 @@ package cluster
 
 import jacov1 "github.com/jaco-sh/jaco/proto/jaco/v1"
 
+// isEmpty reports whether no rotation has ever begun.
+func (k *Keyring) isEmpty() bool {
+	return len(k.CAs) == 0 && k.NextCA.Generation == 0 && k.Secret.Generation == 0
+}
+
 // keyring returns nil for an empty keyring, which keeps the record readable before FormatRevocation.
 func (w *encoder) keyring(k Keyring) *jacov1.Keyring {
-	if len(k.CAs) == 0 && k.NextCA.Generation == 0 && k.Secret.Generation == 0 {
+	if k.isEmpty() {
 		return nil
 	}
 	return &jacov1.Keyring{

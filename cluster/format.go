@@ -89,7 +89,8 @@ func (s *Snapshot) Format() uint32 {
 	return FormatFirst
 }
 
-// FormatOf is the format of a command: the lowest in which it can be read.
+// FormatOf returns the lowest format in which c can be read. TestFormatOfEveryField checks it against
+// the table in testdata/log_fields.txt.
 func FormatOf(c Command) uint32 {
 	switch c := c.(type) {
 	case keyringCommand:
@@ -99,7 +100,7 @@ func FormatOf(c Command) uint32 {
 	case *AdmitNode:
 		return c.Node.format()
 	case *InitCluster:
-		return c.Node.format()
+		return c.format()
 	case *RecordEvents:
 		if slices.ContainsFunc(c.Events, Event.hasTypedFields) {
 			return FormatTypedReasons
@@ -153,29 +154,41 @@ func FormatOf(c Command) uint32 {
 			return FormatTypedReasons
 		}
 	case *ApplyPlan:
-		if c.hasTypedReasons() {
-			return FormatTypedReasons
-		}
-		if c.hasRollbackData() || slices.ContainsFunc(c.Volumes, func(v Volume) bool { return v.Lineage != Lineage{} }) {
-			return FormatLineage
-		}
-		if slices.ContainsFunc(c.Volumes, func(v Volume) bool { return v.Fenced || !v.Restored.IsZero() }) {
-			return FormatFailover
-		}
-		if slices.ContainsFunc(c.Volumes, func(v Volume) bool { return v.IsCopy() || v.VolumeCopy != (VolumeCopy{}) }) {
-			return FormatCopies
-		}
-		if c.hasSchedules() {
-			return FormatJobs
-		}
-		if slices.ContainsFunc(c.Deployments, func(d DeploymentStatus) bool { return !d.TakenBack.IsZero() }) {
-			return FormatTakeBack
-		}
-		if len(c.Volumes) > 0 {
-			return FormatVolumes
-		}
+		return c.format()
 	}
 	return FormatFirst
+}
+
+// format returns the lowest format that can store c.
+func (c *ApplyPlan) format() uint32 {
+	switch {
+	case c.hasTypedReasons():
+		return FormatTypedReasons
+	case c.hasRollbackData(), slices.ContainsFunc(c.Volumes, func(v Volume) bool { return v.Lineage != Lineage{} }):
+		return FormatLineage
+	case slices.ContainsFunc(c.Volumes, func(v Volume) bool { return v.Fenced || !v.Restored.IsZero() }):
+		return FormatFailover
+	case slices.ContainsFunc(c.Volumes, func(v Volume) bool { return v.IsCopy() || v.VolumeCopy != (VolumeCopy{}) }):
+		return FormatCopies
+	case c.hasSchedules():
+		return FormatJobs
+	case slices.ContainsFunc(c.Deployments, func(d DeploymentStatus) bool { return !d.TakenBack.IsZero() || d.Failure != "" }):
+		return FormatTakeBack
+	case len(c.Volumes) > 0, slices.ContainsFunc(c.Expect, func(e Expectation) bool { return e.Kind == ExpectVolume }):
+		return FormatVolumes
+	}
+	return FormatFirst
+}
+
+// format returns the lowest format that can store c.
+func (c *InitCluster) format() uint32 {
+	switch {
+	case !c.Meta.Keys.isEmpty():
+		return max(c.Node.format(), FormatRevocation)
+	case c.Meta.Format != 0:
+		return max(c.Node.format(), FormatVolumes)
+	}
+	return c.Node.format()
 }
 
 // format returns the lowest format that can store n.

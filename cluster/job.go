@@ -10,5 +10,5 @@ func (s *Service) hasSchedule() bool { return !s.Decided.IsZero() || s.Schedule 
 // hasSchedules reports whether a plan is about jobs with triggers.
 func (c *ApplyPlan) hasSchedules() bool {
 	return slices.ContainsFunc(c.Services, func(s Service) bool { return s.hasSchedule() }) ||
-		slices.ContainsFunc(c.Create, func(r Replica) bool { return !r.Due.IsZero() || r.Request != (RunID{}) || r.Restarts.Count > 0 })
+		slices.ContainsFunc(c.Create, func(r Replica) bool { return !r.Due.IsZero() || r.Request != (RunID{}) || r.Restarts != (Restarts{}) })
 }

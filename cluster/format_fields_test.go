@@ -1,0 +1,195 @@
+package cluster
+
+import (
+	"maps"
+	"os"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/reflect/protoreflect"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	jacov1 "github.com/jaco-sh/jaco/proto/jaco/v1"
+)
+
+const logFieldsPath = "testdata/log_fields.txt"
+
+// fieldFormats maps each field and enum value of log.proto, such as "Node.cause", to its first format.
+type fieldFormats map[string]uint32
+
+func readFieldFormats(t *testing.T) fieldFormats {
+	t.Helper()
+	data, err := os.ReadFile(logFieldsPath)
+	if err != nil {
+		t.Fatal(err)
+	}
+	formats := fieldFormats{}
+	for line := range strings.Lines(string(data)) {
+		name, number, _ := strings.Cut(strings.TrimSpace(line), " ")
+		format, err := strconv.ParseUint(number, 10, 32)
+		if err != nil || format == 0 || uint32(format) > FormatNewest || formats[name] != 0 {
+			t.Fatalf("%s: bad or duplicate line %q", logFieldsPath, line)
+		}
+		formats[name] = uint32(format)
+	}
+	return formats
+}
+
+func fieldName(d protoreflect.Descriptor) string {
+	return string(d.Parent().Name()) + "." + string(d.Name())
+}
+
+// TestEveryFieldHasAFormat compares the golden table with log.proto. The table is edited manually.
+func TestEveryFieldHasAFormat(t *testing.T) {
+	formats := readFieldFormats(t)
+	check := func(d protoreflect.Descriptor) {
+		if formats[fieldName(d)] == 0 {
+			t.Errorf("add %s and its first format to %s", fieldName(d), logFieldsPath)
+		}
+		delete(formats, fieldName(d))
+	}
+	file := (&jacov1.Entry{}).ProtoReflect().Descriptor().ParentFile()
+	for i := range file.Messages().Len() {
+		message := file.Messages().Get(i)
+		if message.Messages().Len() > 0 || message.Enums().Len() > 0 {
+			t.Errorf("message %s has nested types, which this test does not check", message.Name())
+		}
+		for j := range message.Fields().Len() {
+			check(message.Fields().Get(j))
+		}
+	}
+	for i := range file.Enums().Len() {
+		values := file.Enums().Get(i).Values()
+		for j := range values.Len() {
+			check(values.Get(j))
+		}
+	}
+	if len(formats) > 0 {
+		t.Errorf("log.proto lost fields that old logs may contain: %v", slices.Sorted(maps.Keys(formats)))
+	}
+}
+
+// TestFormatOfEveryField sets each field of each command on its own. FormatOf must return the
+// highest format among the fields that the encoder then writes.
+func TestFormatOfEveryField(t *testing.T) {
+	formats := readFieldFormats(t)
+	commands := (&jacov1.Entry{}).ProtoReflect().Descriptor().Oneofs().ByName("command").Fields()
+	for i := range commands.Len() {
+		for _, path := range leafPaths([]protoreflect.FieldDescriptor{commands.Get(i)}) {
+			name := strings.Join(each(path, protoreflect.FieldDescriptor.TextName), ".")
+			accepted := false
+			for _, value := range sampleValues(t, path[len(path)-1]) {
+				entry, err := decodeAudited(wire(t, entryWith(path, value)))
+				if err != nil {
+					continue // the sample does not suit the field
+				}
+				accepted = true
+				data, err := Encode(entry)
+				written := &jacov1.Entry{}
+				if err != nil || proto.Unmarshal(data, written) != nil {
+					t.Fatalf("%s: cannot encode the entry again: %v", name, err)
+				}
+				if got, want := FormatOf(entry.Command), formats.highest(written.ProtoReflect()); got != want {
+					t.Errorf("%s: FormatOf returns %d, but the entry needs format %d", name, got, want)
+					break
+				}
+			}
+			if !accepted {
+				t.Errorf("%s: the decoder accepts no sample value; add one to sampleValues", name)
+			}
+		}
+	}
+}
+
+// isNested reports whether a field holds a message of log.proto.
+func isNested(field protoreflect.FieldDescriptor) bool {
+	return field.Message() != nil && field.Message().ParentFile() == field.ParentFile()
+}
+
+// leafPaths extends path to every field below it that is a scalar or a timestamp.
+func leafPaths(path []protoreflect.FieldDescriptor) [][]protoreflect.FieldDescriptor {
+	last := path[len(path)-1]
+	if !isNested(last) {
+		return [][]protoreflect.FieldDescriptor{path}
+	}
+	var paths [][]protoreflect.FieldDescriptor
+	for i := range last.Message().Fields().Len() {
+		paths = append(paths, leafPaths(append(slices.Clone(path), last.Message().Fields().Get(i)))...)
+	}
+	return paths
+}
+
+// sampleValues returns non-zero values for a field, including every value of an enum.
+func sampleValues(t *testing.T, field protoreflect.FieldDescriptor) []protoreflect.Value {
+	var samples []any
+	switch field.Kind() {
+	case protoreflect.BoolKind:
+		samples = []any{true}
+	case protoreflect.Int64Kind:
+		samples = []any{int64(1)}
+	case protoreflect.Uint32Kind:
+		samples = []any{uint32(1)}
+	case protoreflect.Uint64Kind:
+		samples = []any{uint64(1)}
+	case protoreflect.StringKind:
+		samples = []any{"a", "10.64.0.0/20"}
+	case protoreflect.BytesKind:
+		for _, size := range []int{16, 20, 32} {
+			samples = append(samples, slices.Repeat([]byte{1}, size))
+		}
+	case protoreflect.EnumKind:
+		for i := 1; i < field.Enum().Values().Len(); i++ {
+			samples = append(samples, field.Enum().Values().Get(i).Number())
+		}
+	case protoreflect.MessageKind:
+		samples = []any{timestamppb.New(start).ProtoReflect()}
+	default:
+		t.Fatalf("%s: add samples of kind %s", fieldName(field), field.Kind())
+	}
+	return each(samples, protoreflect.ValueOf)
+}
+
+// entryWith returns an entry in which only the field at path is set.
+func entryWith(path []protoreflect.FieldDescriptor, value protoreflect.Value) *jacov1.Entry {
+	entry := &jacov1.Entry{}
+	m, leaf := entry.ProtoReflect(), path[len(path)-1]
+	for _, field := range path[:len(path)-1] {
+		if field.IsList() {
+			m = m.Mutable(field).List().AppendMutable().Message()
+		} else {
+			m = m.Mutable(field).Message()
+		}
+	}
+	if leaf.IsList() {
+		m.Mutable(leaf).List().Append(value)
+	} else {
+		m.Set(leaf, value)
+	}
+	return entry
+}
+
+// highest returns the highest format of the fields and enum values that are set in or below m.
+func (f fieldFormats) highest(m protoreflect.Message) uint32 {
+	format := FormatFirst
+	for field, value := range m.Range {
+		format = max(format, f[fieldName(field)])
+		values := []protoreflect.Value{value}
+		if field.IsList() {
+			values = nil
+			for i := range value.List().Len() {
+				values = append(values, value.List().Get(i))
+			}
+		}
+		for _, v := range values {
+			if isNested(field) {
+				format = max(format, f.highest(v.Message()))
+			} else if field.Enum() != nil {
+				format = max(format, f[fieldName(field.Enum().Values().ByNumber(v.Enum()))])
+			}
+		}
+	}
+	return format
+}
