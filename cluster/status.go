@@ -3,7 +3,7 @@ package cluster
 import "time"
 
 // Status is the answer of `jaco status -o json`. Its JSON is a stable
-// contract: fields are added, never renamed (docs/cli.md).
+// contract: fields are added, never renamed (docs/json.md).
 type Status struct {
 	Cluster      ClusterStatus       `json:"cluster"`
 	Sync         SyncStatus          `json:"sync"`

@@ -49,28 +49,27 @@ func golden(t *testing.T, name string, got []byte) {
 	}
 }
 
-// TestStatusFieldsAreDocumented holds the field list of docs/cli.md against
-// the type, both ways.
+// TestStatusFieldsAreDocumented compares the field list in docs/json.md with the type.
 func TestStatusFieldsAreDocumented(t *testing.T) {
-	text, err := os.ReadFile(filepath.Join("..", "..", "docs", "cli.md"))
+	text, err := os.ReadFile(filepath.Join("..", "..", "docs", "json.md"))
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, section, _ := strings.Cut(string(text), "\n## JSON\n")
+	_, section, _ := strings.Cut(string(text), "\n## jaco status\n")
 	_, block, _ := strings.Cut(section, "```\n")
 	block, _, found := strings.Cut(block, "```")
 	if !found {
-		t.Fatal("docs/cli.md has no block of fields below ## JSON")
+		t.Fatal("docs/json.md has no list of fields below ## jaco status")
 	}
 	documented := fieldsOfText(t, block)
 	if len(documented) < 60 {
-		t.Fatalf("only %d fields were found in docs/cli.md: %q", len(documented), documented)
+		t.Fatalf("only %d fields were found in docs/json.md: %q", len(documented), documented)
 	}
 	declared := fieldsOfType(reflect.TypeFor[cluster.Status](), "")
 	slices.Sort(documented)
 	slices.Sort(declared)
 	if diff := cmp.Diff(declared, documented); diff != "" {
-		t.Errorf("cluster.Status and docs/cli.md differ (-type +docs):\n%s", diff)
+		t.Errorf("cluster.Status and docs/json.md differ (-type +docs):\n%s", diff)
 	}
 }
 
@@ -98,7 +97,7 @@ func fieldsOfType(kind reflect.Type, prefix string) []string {
 	return fields
 }
 
-// fieldsOfText reads the notation of docs/cli.md: "name{…}" is an object,
+// fieldsOfText reads the notation of docs/json.md: "name{…}" is an object,
 // "name[]" a list, "name[{…}]" a list of objects.
 func fieldsOfText(t *testing.T, text string) []string {
 	t.Helper()
@@ -125,7 +124,7 @@ func fieldsOfText(t *testing.T, text string) []string {
 		case '}':
 			flush("")
 			if len(within) == 0 {
-				t.Fatalf("docs/cli.md: a brace too many before %q", text[i:])
+				t.Fatalf("docs/json.md: a brace too many before %q", text[i:])
 			}
 			within, name = within[:len(within)-1], ""
 			if i+1 < len(text) && text[i+1] == ']' {

@@ -300,7 +300,7 @@ func (b *safeBuffer) String() string {
 }
 
 // TestStatusOfNode marshals the status of a real member: what the CLI shows
-// must not hold a null where docs/cli.md has a list.
+// must not hold a null where docs/json.md has a list.
 func TestStatusOfNode(t *testing.T) {
 	n := newTestNode(t)
 	n.start(t)
