@@ -16,7 +16,7 @@ func TestWrite(t *testing.T) {
 		}
 		got, err := os.ReadFile(path)
 		if err != nil || string(got) != text {
-			t.Errorf("it holds %q, want %q: %v", got, text, err)
+			t.Errorf("file contains %q, want %q: %v", got, text, err)
 		}
 	}
 	info, err := os.Stat(path)
@@ -36,13 +36,13 @@ func TestWriteFails(t *testing.T) {
 		t.Fatal(err)
 	}
 	if err := Write(path, []byte("x")); err == nil {
-		t.Error("a directory with something in it was replaced")
+		t.Error("Write replaced a non-empty directory")
 	}
 	if left, err := os.ReadDir(directory); err != nil || len(left) != 1 {
 		t.Errorf("left in the directory: %v, %v", left, err)
 	}
 	if err := Write(filepath.Join(directory, "none", "x"), nil); err == nil {
-		t.Error("a file was made in no directory")
+		t.Error("Write succeeded in a missing directory")
 	}
 }
 
@@ -60,6 +60,6 @@ func TestWritesAtOnce(t *testing.T) {
 	writers.Wait()
 	got, err := os.ReadFile(path)
 	if err != nil || !bytes.Equal(got, bytes.Repeat(got[:1], 1000)) {
-		t.Errorf("it holds %q: %v", got, err)
+		t.Errorf("file contains %q: %v", got, err)
 	}
 }
