@@ -57,15 +57,15 @@ type Authority struct {
 // an ed25519 key, valid for ten years, and backdated by an hour.
 func NewAuthority(clusterID string, now time.Time, rand io.Reader) (*Authority, error) {
 	if clusterID == "" {
-		return nil, fmt.Errorf("new cluster authority: %w: the cluster's id is empty", ErrBadCertificate)
+		return nil, fmt.Errorf("create cluster CA: %w: the cluster's id is empty", ErrBadCertificate)
 	}
 	key, err := newKey(rand)
 	if err != nil {
-		return nil, fmt.Errorf("new cluster authority: %w", err)
+		return nil, fmt.Errorf("create cluster CA: %w", err)
 	}
 	template, err := newTemplate(pkix.Name{CommonName: "jaco cluster " + clusterID}, now, authorityLifetime, rand)
 	if err != nil {
-		return nil, fmt.Errorf("new cluster authority: %w", err)
+		return nil, fmt.Errorf("create cluster CA: %w", err)
 	}
 	template.URIs = []*url.URL{clusterURI(clusterID, "")}
 	template.IsCA = true
@@ -73,11 +73,11 @@ func NewAuthority(clusterID string, now time.Time, rand io.Reader) (*Authority, 
 	template.KeyUsage = x509.KeyUsageCertSign
 	der, err := x509.CreateCertificate(rand, template, template, key.Public(), key)
 	if err != nil {
-		return nil, fmt.Errorf("new cluster authority: %w", err)
+		return nil, fmt.Errorf("create cluster CA: %w", err)
 	}
 	cert, err := x509.ParseCertificate(der)
 	if err != nil {
-		return nil, fmt.Errorf("new cluster authority: %w", err)
+		return nil, fmt.Errorf("create cluster CA: %w", err)
 	}
 	return &Authority{cluster: clusterID, cert: cert, key: key}, nil
 }
@@ -87,14 +87,14 @@ func NewAuthority(clusterID string, now time.Time, rand io.Reader) (*Authority, 
 func ParseAuthority(certPEM, keyPEM []byte) (*Authority, error) {
 	cert, cluster, err := parseAuthorityCertificate(certPEM)
 	if err != nil {
-		return nil, fmt.Errorf("parse cluster authority: %w", err)
+		return nil, fmt.Errorf("parse cluster CA: %w", err)
 	}
 	key, err := parseKey(keyPEM)
 	if err != nil {
-		return nil, fmt.Errorf("parse cluster authority: %w", err)
+		return nil, fmt.Errorf("parse cluster CA: %w", err)
 	}
 	if !key.Public().(ed25519.PublicKey).Equal(cert.PublicKey) {
-		return nil, fmt.Errorf("parse cluster authority: %w: the key belongs to another certificate", ErrBadKey)
+		return nil, fmt.Errorf("parse cluster CA: %w: the key belongs to another certificate", ErrBadKey)
 	}
 	return &Authority{cluster: cluster, cert: cert, key: key}, nil
 }
@@ -167,7 +167,7 @@ func CheckNodeName(name string) error {
 func newTemplate(subject pkix.Name, now time.Time, lifetime time.Duration, rand io.Reader) (*x509.Certificate, error) {
 	serial := make([]byte, 16)
 	if _, err := io.ReadFull(rand, serial); err != nil {
-		return nil, fmt.Errorf("draw a serial number: %w", err)
+		return nil, fmt.Errorf("generate a serial number: %w", err)
 	}
 	serial[0] = serial[0]&0x7f | 0x40 // positive, with no leading zero byte
 	start := now.UTC().Truncate(time.Second)
@@ -185,7 +185,7 @@ func newTemplate(subject pkix.Name, now time.Time, lifetime time.Duration, rand 
 func newKey(rand io.Reader) (ed25519.PrivateKey, error) {
 	seed := make([]byte, ed25519.SeedSize)
 	if _, err := io.ReadFull(rand, seed); err != nil {
-		return nil, fmt.Errorf("draw a private key: %w", err)
+		return nil, fmt.Errorf("generate a private key: %w", err)
 	}
 	return ed25519.NewKeyFromSeed(seed), nil
 }
@@ -202,10 +202,10 @@ func parseAuthorityCertificate(certPEM []byte) (*x509.Certificate, string, error
 		return nil, "", err
 	}
 	if !cert.IsCA || node != "" {
-		return nil, "", fmt.Errorf("%w: not a cluster authority", ErrBadCertificate)
+		return nil, "", fmt.Errorf("%w: not a cluster CA certificate", ErrBadCertificate)
 	}
 	if err := cert.CheckSignatureFrom(cert); err != nil {
-		return nil, "", fmt.Errorf("%w: not signed by itself: %w", ErrBadCertificate, err)
+		return nil, "", fmt.Errorf("%w: not self-signed: %w", ErrBadCertificate, err)
 	}
 	return cert, cluster, nil
 }
@@ -278,7 +278,7 @@ func clusterURI(cluster, node string) *url.URL {
 // empty for a CA. In a node certificate, the URI, common name and DNS name must agree.
 func certificateNames(cert *x509.Certificate) (cluster, node string, err error) {
 	if len(cert.URIs) != 1 || cert.URIs[0].Scheme != uriScheme || cert.URIs[0].Host == "" {
-		return "", "", fmt.Errorf("%w: it names no cluster", ErrBadCertificate)
+		return "", "", fmt.Errorf("%w: the certificate names no cluster", ErrBadCertificate)
 	}
 	cluster = cert.URIs[0].Host
 	node = strings.TrimPrefix(cert.URIs[0].Path, "/")
@@ -286,7 +286,7 @@ func certificateNames(cert *x509.Certificate) (cluster, node string, err error) 
 		return cluster, "", nil
 	}
 	if cert.Subject.CommonName != node || len(cert.DNSNames) != 1 || cert.DNSNames[0] != node {
-		return "", "", fmt.Errorf("%w: its names disagree", ErrBadCertificate)
+		return "", "", fmt.Errorf("%w: the certificate's URI, common name and DNS name disagree", ErrBadCertificate)
 	}
 	return cluster, node, nil
 }

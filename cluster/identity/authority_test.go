@@ -124,7 +124,7 @@ func TestParseAuthority(t *testing.T) {
 		t.Fatal(err)
 	}
 	if parsed.Cluster() != a.Cluster() || !bytes.Equal(parsed.CertificatePEM(), a.CertificatePEM()) {
-		t.Error("the authority changed on its way through PEM")
+		t.Error("the authority changed after a PEM round trip")
 	}
 	for name, c := range map[string]struct {
 		cert, key []byte

@@ -66,7 +66,7 @@ func (c *credentials) parseCAs() error {
 			return err
 		}
 		if c.cluster != "" && cluster != c.cluster {
-			return fmt.Errorf("%w: it holds CAs of different clusters", ErrBadCertificate)
+			return fmt.Errorf("%w: the file holds CAs of different clusters", ErrBadCertificate)
 		}
 		c.cluster, c.cas = cluster, append(c.cas, ca)
 		c.roots.AddCert(ca)
@@ -100,7 +100,7 @@ func (c *credentials) parseCertificate() error {
 	}
 	at := slices.IndexFunc(c.keys, func(key ed25519.PrivateKey) bool { return publicKey(key).Equal(leaf.PublicKey) })
 	if at < 0 {
-		return fmt.Errorf("%w: it belongs to another key than %s", ErrBadCertificate, keyFile)
+		return fmt.Errorf("%w: the certificate does not match the key in %s", ErrBadCertificate, keyFile)
 	}
 	c.key = c.keys[at]
 	c.certificate = &tls.Certificate{Certificate: [][]byte{leaf.Raw}, PrivateKey: c.key, Leaf: leaf}

@@ -34,14 +34,14 @@ func newIdentity(f files, clock func() time.Time) (*Identity, error) {
 // returns the node's name. It ignores the certificate's validity period.
 func verifyNode(cert, ca *x509.Certificate, cluster string) (string, error) {
 	if err := cert.CheckSignatureFrom(ca); err != nil {
-		return "", fmt.Errorf("%w: not issued by this cluster's authority: %w", ErrBadCertificate, err)
+		return "", fmt.Errorf("%w: not issued by this cluster's CA: %w", ErrBadCertificate, err)
 	}
 	of, node, err := certificateNames(cert)
 	if err != nil {
 		return "", err
 	}
 	if of != cluster || node == "" || cert.IsCA {
-		return "", fmt.Errorf("%w: it is not a node's of cluster %s", ErrBadCertificate, cluster)
+		return "", fmt.Errorf("%w: not a node certificate of cluster %s", ErrBadCertificate, cluster)
 	}
 	return node, nil
 }
@@ -116,7 +116,7 @@ func (i *Identity) Sign(digest []byte) (signature, certPEM []byte, err error) {
 func Verify(authorityPEM, certPEM, digest, signature []byte) (string, error) {
 	ca, cluster, err := parseAuthorityCertificate(authorityPEM)
 	if err != nil {
-		return "", fmt.Errorf("verify node signature: authority: %w", err)
+		return "", fmt.Errorf("verify node signature: CA certificate: %w", err)
 	}
 	cert, err := parseCertificate(certPEM)
 	if err != nil {

@@ -21,7 +21,7 @@ import (
 var (
 	// ErrForeignCluster is returned if the server does not belong to the cluster with the expected
 	// CA hash.
-	ErrForeignCluster = errors.New("the server belongs to another cluster than the token")
+	ErrForeignCluster = errors.New("the server does not belong to the token's cluster")
 	// ErrClock is returned if the server's certificate is not valid according to this machine's
 	// clock.
 	ErrClock = errors.New("the server's certificate is not valid at this machine's time")
@@ -36,7 +36,7 @@ const proofPrefix = "jaco join proof 1\x00"
 func AuthorityHash(authorityPEM []byte) ([32]byte, error) {
 	ca, _, err := parseAuthorityCertificate(authorityPEM)
 	if err != nil {
-		return [32]byte{}, fmt.Errorf("hash of cluster authority: %w", err)
+		return [32]byte{}, fmt.Errorf("hash cluster CA: %w", err)
 	}
 	return sha256.Sum256(ca.Raw), nil
 }
@@ -60,7 +60,7 @@ func NewCandidate(rand io.Reader) (*Candidate, error) {
 	}
 	seal, err := age.GenerateX25519Identity()
 	if err != nil {
-		return nil, fmt.Errorf("draw a seal key: %w", err)
+		return nil, fmt.Errorf("generate a seal key: %w", err)
 	}
 	return &Candidate{key: key, seal: seal}, nil
 }
@@ -88,7 +88,7 @@ func VerifyProof(public ed25519.PublicKey, message, proof []byte) bool {
 // recipient.
 func CheckRecipient(recipient string) error {
 	if _, err := age.ParseX25519Recipient(recipient); err != nil {
-		return fmt.Errorf("%w: %q is no age recipient", ErrBadKey, recipient)
+		return fmt.Errorf("%w: %q is not an age recipient", ErrBadKey, recipient)
 	}
 	return nil
 }
@@ -126,7 +126,7 @@ func (s *Store) Admit(c *Candidate, node string, authorityPEM, certPEM []byte) (
 		return nil, fmt.Errorf("create identity of node %s: %w", node, err)
 	}
 	if id.node != node {
-		return nil, fmt.Errorf("create identity of node %s: %w: it is for node %s", node, ErrBadCertificate, id.node)
+		return nil, fmt.Errorf("create identity of node %s: %w: the certificate is for node %s", node, ErrBadCertificate, id.node)
 	}
 	if err := s.persist(f); err != nil {
 		return nil, fmt.Errorf("create identity of node %s: %w", node, err)
@@ -160,7 +160,7 @@ func (s *Store) persist(f files) error {
 // ErrBadCertificate.
 func (i *Identity) VerifyRenewal(state tls.ConnectionState, members MemberCheck) (string, ed25519.PublicKey, error) {
 	if !state.HandshakeComplete || len(state.PeerCertificates) == 0 {
-		return "", nil, fmt.Errorf("renew certificate: %w: none was shown", ErrBadCertificate)
+		return "", nil, fmt.Errorf("renew certificate: %w: the client presented no certificate", ErrBadCertificate)
 	}
 	// The handshake has proved that the client holds the private key.
 	leaf := state.PeerCertificates[0]
@@ -217,7 +217,7 @@ func followEndorsements(history []*x509.Certificate, pinned [32]byte) (*x509.Cer
 	last := history[len(history)-1]
 	at := slices.IndexFunc(history, func(ca *x509.Certificate) bool { return sha256.Sum256(ca.Raw) == pinned })
 	if at < 0 {
-		return nil, fmt.Errorf("%w: its authority is sha256:%x, wanted sha256:%x", ErrForeignCluster, sha256.Sum256(last.Raw), pinned)
+		return nil, fmt.Errorf("%w: the server's CA is sha256:%x, but the token expects sha256:%x", ErrForeignCluster, sha256.Sum256(last.Raw), pinned)
 	}
 	for history = history[at:]; len(history) >= 3; history = history[2:] {
 		if err := cluster.CheckEndorsement(history[0], history[1], history[2]); err != nil {
@@ -225,7 +225,7 @@ func followEndorsements(history []*x509.Certificate, pinned [32]byte) (*x509.Cer
 		}
 	}
 	if len(history) != 1 {
-		return nil, fmt.Errorf("the server's CA: %w: it has no endorsement", ErrBadCertificate)
+		return nil, fmt.Errorf("the server's CA: %w: the previous CA has not endorsed it", ErrBadCertificate)
 	}
 	return last, nil
 }
@@ -234,7 +234,7 @@ func followEndorsements(history []*x509.Certificate, pinned [32]byte) (*x509.Cer
 // with the given hash or by one of its successors.
 func verifyServer(chain []*x509.Certificate, authority [32]byte, now time.Time) error {
 	if len(chain) < 2 {
-		return fmt.Errorf("%w: it does not show its authority", ErrForeignCluster)
+		return fmt.Errorf("%w: the server did not send its CA certificate", ErrForeignCluster)
 	}
 	leaf := chain[0]
 	ca, err := followEndorsements(chain[1:], authority)
@@ -243,13 +243,13 @@ func verifyServer(chain []*x509.Certificate, authority [32]byte, now time.Time) 
 	}
 	_, clusterID, err := parseAuthorityCertificate(encodePEM(pemCertificate, ca.Raw))
 	if err != nil {
-		return fmt.Errorf("the server's authority: %w", err)
+		return fmt.Errorf("the server's CA: %w", err)
 	}
 	if _, err := verifyNode(leaf, ca, clusterID); err != nil {
 		return fmt.Errorf("the server's certificate: %w", err)
 	}
 	if now.Before(leaf.NotBefore) || now.After(leaf.NotAfter) {
-		return fmt.Errorf("%w: it is valid from %s to %s, and it is %s here: set the clocks right", ErrClock,
+		return fmt.Errorf("%w: the certificate is valid from %s to %s, but the local time is %s: correct the clocks", ErrClock,
 			leaf.NotBefore.Format(time.RFC3339), leaf.NotAfter.Format(time.RFC3339), now.UTC().Format(time.RFC3339))
 	}
 	roots := x509.NewCertPool()

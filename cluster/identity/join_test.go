@@ -109,11 +109,11 @@ func TestStrangerRefuses(t *testing.T) {
 		want   error
 		text   string
 	}{
-		"another cluster":               {foreign.ServerConfig(none), epoch, ErrForeignCluster, fmt.Sprintf("its authority is sha256:%x", foreign.AuthorityHash())},
-		"no authority shown":            {server(one, shows(one, one.current.Load().certificate.Leaf.Raw)), epoch, ErrForeignCluster, "does not show its authority"},
-		"another's leaf, our authority": {server(foreign, shows(foreign, foreign.current.Load().certificate.Leaf.Raw, a.cert.Raw)), epoch, ErrBadCertificate, "not issued by this cluster's authority"},
-		"the authority as a node":       {server(one, asAuthority), epoch, ErrBadCertificate, "not a node's"},
-		"the clock is behind":           {one.ServerConfig(none), epoch.Add(-2 * time.Hour), ErrClock, "it is 2026-11-23T10:00:00Z here"},
+		"another cluster":               {foreign.ServerConfig(none), epoch, ErrForeignCluster, fmt.Sprintf("the server's CA is sha256:%x", foreign.AuthorityHash())},
+		"no authority shown":            {server(one, shows(one, one.current.Load().certificate.Leaf.Raw)), epoch, ErrForeignCluster, "did not send its CA certificate"},
+		"another's leaf, our authority": {server(foreign, shows(foreign, foreign.current.Load().certificate.Leaf.Raw, a.cert.Raw)), epoch, ErrBadCertificate, "not issued by this cluster's CA"},
+		"the authority as a node":       {server(one, asAuthority), epoch, ErrBadCertificate, "not a node certificate"},
+		"the clock is behind":           {one.ServerConfig(none), epoch.Add(-2 * time.Hour), ErrClock, "the local time is 2026-11-23T10:00:00Z"},
 		"the certificate expired":       {one.ServerConfig(none), epoch.Add(91 * 24 * time.Hour), ErrClock, "valid from 2026-11-23T11:00:00Z"},
 		"speaks no protocol":            {server(one, func(c *tls.Config) { c.NextProtos = nil }), epoch, ErrProtocol, "jaco-join/1"},
 	} {
@@ -200,12 +200,12 @@ func TestVerifyRenewalRefuses(t *testing.T) {
 		want  error
 		text  string
 	}{
-		"no certificate":     {stranger, all, ErrBadCertificate, "none was shown"},
+		"no certificate":     {stranger, all, ErrBadCertificate, "presented no certificate"},
 		"removed":            {renewal(t, one, two, all), members(one), ErrNotMember, "node node-2: its key is not in the member table"},
 		"under another name": {renewal(t, one, two, all), func([32]byte) (string, bool) { return "node-9", true }, ErrNotMember, "belongs to node node-9"},
-		"another cluster's":  {shown(foreign), all, ErrBadCertificate, "not issued by this cluster's authority"},
-		"a forger's":         {shown(forged), all, ErrBadCertificate, "not issued by this cluster's authority"},
-		"before a handshake": {tls.ConnectionState{PeerCertificates: stranger.PeerCertificates}, all, ErrBadCertificate, "none was shown"},
+		"another cluster's":  {shown(foreign), all, ErrBadCertificate, "not issued by this cluster's CA"},
+		"a forger's":         {shown(forged), all, ErrBadCertificate, "not issued by this cluster's CA"},
+		"before a handshake": {tls.ConnectionState{PeerCertificates: stranger.PeerCertificates}, all, ErrBadCertificate, "presented no certificate"},
 	} {
 		if _, _, err := one.VerifyRenewal(c.state, c.table); !errors.Is(err, c.want) || !strings.Contains(err.Error(), c.text) {
 			t.Errorf("%s: %v, want %v with %q", name, err, c.want, c.text)
@@ -317,7 +317,7 @@ func TestReplaceTakesNoShorterCertificate(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := s.Replace(id, older); !errors.Is(err, ErrBadCertificate) || !strings.Contains(err.Error(), "before the present one") {
+	if err := s.Replace(id, older); !errors.Is(err, ErrBadCertificate) || !strings.Contains(err.Error(), "before the current certificate") {
 		t.Errorf("a certificate that ends earlier: %v", err)
 	}
 }
@@ -327,11 +327,11 @@ func TestProof(t *testing.T) {
 	message := []byte("what is proved")
 	proof := c.Prove(message)
 	if !VerifyProof(c.PublicKey(), message, proof) {
-		t.Fatal("a good proof does not stand")
+		t.Fatal("a valid proof was rejected")
 	}
 	if VerifyProof(newTestCandidate(t, "other").PublicKey(), message, proof) || VerifyProof(c.PublicKey(), message[1:], proof) ||
 		VerifyProof(c.PublicKey(), message, proof[1:]) || VerifyProof(c.PublicKey()[1:], message, proof) || VerifyProof(nil, message, proof) {
-		t.Error("a wrong proof stands")
+		t.Error("an invalid proof was accepted")
 	}
 	// Other signatures made with the same key are not valid as a proof.
 	digest := sha256.Sum256(message)

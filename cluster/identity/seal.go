@@ -24,7 +24,7 @@ const sealPrefix = "jaco sealed item 1 "
 // Errors of Seal and Open.
 var (
 	// ErrNotRecipient is returned if an item is not encrypted to this node.
-	ErrNotRecipient = errors.New("not sealed to this node")
+	ErrNotRecipient = errors.New("not encrypted to this node")
 	// ErrBadSeal is returned for an item that is damaged or was swapped for another item, and for
 	// invalid arguments to Seal.
 	ErrBadSeal = errors.New("bad sealed item")
@@ -77,7 +77,7 @@ func (i *Identity) Open(item cluster.SealedItem) ([]byte, error) {
 	r, err := age.Decrypt(bytes.NewReader(item.Ciphertext), ageIdentities(i.current.Load().seals)...)
 	var noMatch *age.NoIdentityMatchError
 	if errors.As(err, &noMatch) {
-		return nil, fmt.Errorf("open item %s on node %s: %w, but to %s: a node that can open it must seal it again",
+		return nil, fmt.Errorf("open item %s on node %s: %w, only to %s: one of those nodes must encrypt it again",
 			item.Name, i.node, ErrNotRecipient, strings.Join(item.Recipients, ", "))
 	}
 	if err != nil {
@@ -90,7 +90,7 @@ func (i *Identity) Open(item cluster.SealedItem) ([]byte, error) {
 	}
 	plaintext, ok := bytes.CutPrefix(data, []byte(head))
 	if !ok || len(plaintext) > maxSealedSize {
-		return nil, fmt.Errorf("open item %s on node %s: %w: it was sealed under another name", item.Name, i.node, ErrBadSeal)
+		return nil, fmt.Errorf("open item %s on node %s: %w: the item was encrypted under another name", item.Name, i.node, ErrBadSeal)
 	}
 	return plaintext, nil
 }

@@ -24,7 +24,7 @@ func TestSealOpen(t *testing.T) {
 		t.Errorf("recipients are %q", got)
 	}
 	if bytes.Contains(item.Ciphertext, secret) {
-		t.Fatal("the secret stands in clear")
+		t.Fatal("the ciphertext contains the plaintext")
 	}
 	for _, node := range []*Identity{one, two} {
 		got, err := node.Open(item)
@@ -87,7 +87,7 @@ func TestOpenDamaged(t *testing.T) {
 			t.Errorf("%v is neither %v nor %v", err, ErrBadSeal, ErrNotRecipient)
 		}
 		if strings.Contains(err.Error(), "SECRET") {
-			t.Errorf("%v tells the plaintext", err)
+			t.Errorf("%v contains the plaintext", err)
 		}
 	})
 }
@@ -126,7 +126,7 @@ func TestSignVerify(t *testing.T) {
 		}
 	}
 	if _, _, err := one.Sign([]byte("short")); err == nil {
-		t.Error("signed something that is no digest")
+		t.Error("Sign accepted a digest of the wrong length")
 	}
 }
 

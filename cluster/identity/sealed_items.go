@@ -10,7 +10,7 @@ import (
 
 // ErrNoUnitSecret is returned if the leader has not yet created the cluster secret, from which unit
 // keys are derived.
-var ErrNoUnitSecret = errors.New("this cluster has no secret for its deployments yet; its leader makes it")
+var ErrNoUnitSecret = errors.New("the cluster secret does not exist yet: wait for the leader to create it")
 
 // SealKeys returns the age recipients of the named nodes, by node name. It skips nodes that are not
 // members.
@@ -67,7 +67,7 @@ func (i *Identity) Reseal(items []cluster.SealedItem, recipients map[string]stri
 func SealUnitSecret(random io.Reader, recipients map[string]string) (cluster.SealedItem, error) {
 	secret := make([]byte, UnitSecretBytes)
 	if _, err := io.ReadFull(random, secret); err != nil {
-		return cluster.SealedItem{}, fmt.Errorf("draw the secret of units: %w", err)
+		return cluster.SealedItem{}, fmt.Errorf("generate the cluster secret: %w", err)
 	}
 	return Seal(cluster.SealedUnitSecret, secret, recipients)
 }

@@ -80,7 +80,7 @@ func TestReseal(t *testing.T) {
 	s.seal(Seal("b", []byte("beta"), both))
 	items, err := s.one.Reseal(s.state.Read().SealedItems(), both)
 	if err != nil || len(items) != 1 || items[0].Name != "a" {
-		t.Fatalf("sealed anew: %v, %v", items, err)
+		t.Fatalf("resealed: %v, %v", items, err)
 	}
 	if plain, err := s.two.Open(items[0]); err != nil || string(plain) != "alpha" {
 		t.Errorf("the new voter reads %q, %v", plain, err)
@@ -99,18 +99,18 @@ func TestUnitSecretOfAnOlderCluster(t *testing.T) {
 	s := newSealedState(t)
 	voter := SealKeys(s.state.Read(), []string{"node-1"})
 	if LacksUnitSecret(s.state.Read()) {
-		t.Error("it is made in the middle of init")
+		t.Error("LacksUnitSecret is true during initialization")
 	}
 	s.seal(Seal(cluster.SealedCAKey, []byte("key"), voter))
 	if _, err := s.one.UnitKey(s.state.Read(), "shop"); !errors.Is(err, ErrNoUnitSecret) {
-		t.Errorf("before it is made: %v", err)
+		t.Errorf("before the secret exists: %v", err)
 	}
 	if !LacksUnitSecret(s.state.Read()) {
-		t.Error("nobody makes it")
+		t.Error("LacksUnitSecret is false for a missing secret")
 	}
 	s.seal(SealUnitSecret(seeded("units"), voter))
 	if LacksUnitSecret(s.state.Read()) {
-		t.Error("it is made twice")
+		t.Error("LacksUnitSecret is true after the secret was created")
 	}
 	if key, err := s.one.UnitKey(s.state.Read(), "shop"); err != nil || !strings.HasPrefix(key.Recipient(), "age1") {
 		t.Errorf("%v, %v", key, err)

@@ -37,7 +37,7 @@ var (
 	// has never created or joined a cluster.
 	ErrNoIdentity = errors.New("this node has no identity yet")
 	// ErrExists is returned by Create and Admit if a complete identity already exists.
-	ErrExists = errors.New("this node has an identity already")
+	ErrExists = errors.New("this node already has an identity")
 	// ErrExposed is returned if other users could read or replace a private key.
 	ErrExposed = errors.New("open to other users")
 	// ErrUnreadable is returned for a file that cannot be read or written.
@@ -114,9 +114,9 @@ func (s *Store) Replace(id *Identity, certPEM []byte) error {
 	switch {
 	case err != nil:
 	case c.node != id.node:
-		err = fmt.Errorf("%w: it is for node %s", ErrBadCertificate, c.node)
+		err = fmt.Errorf("%w: the certificate is for node %s", ErrBadCertificate, c.node)
 	case c.key.Equal(old.key) && c.certificate.Leaf.NotAfter.Before(id.NotAfter()):
-		err = fmt.Errorf("%w: it ends on %s, before the present one", ErrBadCertificate, c.certificate.Leaf.NotAfter.Format(time.RFC3339))
+		err = fmt.Errorf("%w: the new certificate expires on %s, before the current certificate", ErrBadCertificate, c.certificate.Leaf.NotAfter.Format(time.RFC3339))
 	default:
 		err = s.update(id, certFile, func(*files) []byte { return certPEM })
 	}
@@ -167,7 +167,7 @@ func (s *Store) read(name string, secret bool) ([]byte, error) {
 		return nil, s.withAdvice(path, err)
 	}
 	if len(data) > maxFileSize {
-		return nil, fmt.Errorf("%s: %w: larger than %d bytes, so it is none of jacod's files", path, ErrUnreadable, maxFileSize)
+		return nil, fmt.Errorf("%s: %w: larger than %d bytes, so jacod did not write it", path, ErrUnreadable, maxFileSize)
 	}
 	return data, nil
 }
@@ -180,7 +180,7 @@ func (s *Store) checkMode(path string, forbidden fs.FileMode, want string) error
 		return s.withAdvice(path, err)
 	}
 	if info.Mode()&fs.ModeSymlink != 0 {
-		return fmt.Errorf("%s: %w: it is a symbolic link, whose target others may change: put the file itself there", path, ErrExposed)
+		return fmt.Errorf("%s: %w: the path is a symbolic link, whose target others may change: replace the link with the file itself", path, ErrExposed)
 	}
 	if info.Mode().Perm()&forbidden != 0 {
 		return fmt.Errorf("%s: %w (mode %04o): find out who could read it, then run: chmod %s %s",
@@ -205,7 +205,7 @@ func (s *Store) withAdvice(path string, err error) error {
 	case errors.Is(err, fs.ErrNotExist):
 		advice = "restore it from a backup, or empty the directory and join the node again"
 	case errors.Is(err, syscall.EISDIR), errors.Is(err, syscall.ENOTDIR):
-		advice = "move away what stands in its place"
+		advice = "move away the file or directory that blocks this path"
 	}
 	return fmt.Errorf("%s: %w: %w: %s", path, ErrUnreadable, err, advice)
 }

@@ -32,7 +32,7 @@ func TestStoreCreateLoad(t *testing.T) {
 	}
 	if loaded.KeyHash() != made.KeyHash() || loaded.Recipient() != made.Recipient() ||
 		!bytes.Equal(loaded.CertificatePEM(), made.CertificatePEM()) || !bytes.Equal(loaded.AuthorityPEM(), a.CertificatePEM()) {
-		t.Error("the identity changed on its way through the disk")
+		t.Error("the identity changed after a round trip to disk")
 	}
 	if _, err := s.Create(a, "node-1"); !errors.Is(err, ErrExists) {
 		t.Errorf("second create: %v, want %v", err, ErrExists)
@@ -80,7 +80,7 @@ func TestStoreCreateAfterCrash(t *testing.T) {
 		t.Fatal(err)
 	}
 	if loaded.KeyHash() != after.KeyHash() || loaded.KeyHash() == before.KeyHash() {
-		t.Error("the half-made identity was taken up again")
+		t.Error("the incomplete identity was reused")
 	}
 }
 
@@ -118,13 +118,13 @@ func TestStoreLoadRefuses(t *testing.T) {
 			return errors.Join(os.Remove(s.path(keyFile)), os.Symlink(other.path(keyFile), s.path(keyFile)))
 		}, ErrExposed, "symbolic link"},
 		"key empty":                   {put(keyFile, ""), ErrBadKey, "restore the file"},
-		"key of another node":         {take(keyFile), ErrBadCertificate, "another key"},
-		"certificate of another":      {take(certFile), ErrBadCertificate, "not issued by this cluster's authority"},
-		"authority of another":        {take(caFile), ErrBadCertificate, "not issued by this cluster's authority"},
+		"key of another node":         {take(keyFile), ErrBadCertificate, "does not match the key"},
+		"certificate of another":      {take(certFile), ErrBadCertificate, "not issued by this cluster's CA"},
+		"authority of another":        {take(caFile), ErrBadCertificate, "not issued by this cluster's CA"},
 		"seal key garbage":            {put(sealFile, "AGE-SECRET-KEY-1SECRETSECRET"), ErrBadKey, "not an age identity"},
 		"certificate empty":           {put(certFile, ""), ErrBadCertificate, "no PEM block"},
-		"authority instead of a node": {func(s *Store) error { return os.WriteFile(s.path(certFile), a.CertificatePEM(), 0o600) }, ErrBadCertificate, "not a node's"},
-		"huge file":                   {put(certFile, strings.Repeat("x", maxFileSize+1)), ErrUnreadable, "none of jacod's files"},
+		"authority instead of a node": {func(s *Store) error { return os.WriteFile(s.path(certFile), a.CertificatePEM(), 0o600) }, ErrBadCertificate, "not a node certificate"},
+		"huge file":                   {put(certFile, strings.Repeat("x", maxFileSize+1)), ErrUnreadable, "jacod did not write it"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := newTestStore(t, fixed(epoch))
@@ -151,7 +151,7 @@ func TestStoreLoadRefuses(t *testing.T) {
 func TestStoreFullDisk(t *testing.T) {
 	dir := t.TempDir()
 	if err := syscall.Mount("tmpfs", dir, "tmpfs", 0, "size=16k"); err != nil {
-		t.Skipf("no small file system to be had: %v", err)
+		t.Skipf("cannot mount a small tmpfs: %v", err)
 	}
 	t.Cleanup(func() {
 		if err := syscall.Unmount(dir, syscall.MNT_DETACH); err != nil {

@@ -43,7 +43,7 @@ var (
 	ErrWrongRecipient = errors.New("not encrypted to this recipient")
 	// ErrBadArmor is returned for input that is not an ASCII-armored age file, is damaged, or is
 	// too large.
-	ErrBadArmor = errors.New("not an age file in armor")
+	ErrBadArmor = errors.New("not an ASCII-armored age file")
 )
 
 // UnitKey holds the age identities of one unit: one for each valid cluster secret, newest first. It
