@@ -23,7 +23,7 @@ func TestThreeNodesFailOver(t *testing.T) {
 		t.Errorf("propose on a follower: %v, want the leader's name and address", err)
 	}
 	if follower.LastContact().IsZero() {
-		t.Error("a follower has heard of no leader")
+		t.Error("a follower has had no contact with the leader")
 	}
 
 	// Isolate the leader. It must step down, and the entry that it could not replicate to a
@@ -256,7 +256,7 @@ func receive[T any](t *testing.T, ch <-chan T) T {
 	case v := <-ch:
 		return v
 	case <-time.After(testTimeout):
-		t.Fatal("nothing came")
+		t.Fatal("timed out waiting for a value")
 		return *new(T)
 	}
 }

@@ -115,7 +115,7 @@ func (c *Consensus) Run(ctx context.Context) error {
 	c.ran = true
 	c.mu.Unlock()
 	if again {
-		return errors.New("consensus: Run was called before")
+		return errors.New("consensus: Run was already called")
 	}
 	defer close(c.done)
 	n, err := c.start(ctx)
@@ -133,7 +133,7 @@ func (c *Consensus) Run(ctx context.Context) error {
 	select {
 	case <-ctx.Done():
 	case err = <-c.faults.ended:
-		c.cfg.Logger.Error("consensus cannot go on", "error", err)
+		c.cfg.Logger.Error("consensus stopped after a fatal error", "error", err)
 		err = fmt.Errorf("consensus: %w", err)
 	}
 	return errors.Join(err, c.stop(ctx, n))
@@ -249,7 +249,7 @@ func (c *Consensus) stop(ctx context.Context, n *node) error {
 	defer cancel()
 	if n.raft.State() == raft.Leader && countVoters(c.Servers()) > 1 {
 		if err := c.LeadershipTransfer(ctx); err != nil {
-			c.cfg.Logger.Warn("leadership was not handed over", "error", err)
+			c.cfg.Logger.Warn("leadership transfer failed", "error", err)
 		}
 	}
 	c.mu.Lock()
@@ -263,7 +263,7 @@ func (c *Consensus) stop(ctx context.Context, n *node) error {
 	select {
 	case <-finished:
 	case <-ctx.Done():
-		c.cfg.Logger.Warn("operations were under way at shutdown; their outcome is unknown")
+		c.cfg.Logger.Warn("operations were still in flight at shutdown; their outcome is unknown")
 	}
 	close(c.faults.closing)
 	down := n.raft.Shutdown()

@@ -121,7 +121,7 @@ func TestSnapshotAheadOfItsIndex(t *testing.T) {
 		t.Errorf("the snapshot holds %q", got)
 	}
 	if restored.content.Index != n.state.content.Index {
-		t.Error("the snapshot does not know how far it goes")
+		t.Error("the snapshot has the wrong index")
 	}
 }
 
@@ -139,16 +139,16 @@ func TestUnknownCommandHaltsTheState(t *testing.T) {
 		t.Errorf("propose: %v, want %v", err, ErrHalted)
 	}
 	if err := n.Halted(); !errors.Is(err, cluster.ErrUnknownCommand) || !strings.Contains(err.Error(), "upgrade jacod") {
-		t.Fatalf("it is halted with %v, want %v and advice", err, cluster.ErrUnknownCommand)
+		t.Fatalf("Halted returned %v, want %v and advice", err, cluster.ErrUnknownCommand)
 	}
 	if fault := n.Stats().Fault; !errors.Is(fault, ErrHalted) {
-		t.Errorf("its status says %v, want %v", fault, ErrHalted)
+		t.Errorf("Stats().Fault is %v, want %v", fault, ErrHalted)
 	}
 	if _, err := n.propose("after"); !errors.Is(err, ErrHalted) {
 		t.Errorf("propose after that: %v, want %v", err, ErrHalted)
 	}
 	if got := n.state.messages(); got != "one" {
-		t.Errorf("applied %q behind the unknown command", got)
+		t.Errorf("applied %q, want nothing after the unknown command", got)
 	}
 	if err := n.stop(); err != nil {
 		t.Errorf("Run: %v", err)
@@ -177,7 +177,7 @@ func TestHaltedStateIsNotSaved(t *testing.T) {
 		t.Errorf("snapshot: %v, want %v", err, ErrHalted)
 	}
 	if err := faults.haltError(); !errors.Is(err, cluster.ErrUnknownCommand) || !strings.Contains(err.Error(), "entry 1 ") {
-		t.Errorf("it is halted with %v, want the first entry's reason", err)
+		t.Errorf("Halted returned %v, want the first entry's reason", err)
 	}
 }
 
@@ -319,7 +319,7 @@ func refusals() map[string]refusal {
 				t.Fatal(err)
 			}
 			n.open()
-		}, ErrDamaged, "missing beside its snapshots"},
+		}, ErrDamaged, "is missing, although snapshots exist"},
 		"log emptied": {func(t *testing.T, n *testNode) {
 			bootstrapped(t, n)
 			if err := os.Truncate(logPath(n), 0); err != nil {
@@ -429,7 +429,7 @@ func TestConfigValidate(t *testing.T) {
 		}
 	}
 	if _, err := New(good, nil, Stream{}); err == nil {
-		t.Error("New took no state and no stream")
+		t.Error("New accepted a nil state and an empty stream")
 	}
 }
 
@@ -453,7 +453,7 @@ func TestProposeHonoursItsContext(t *testing.T) {
 		cancel()
 	}()
 	if _, err := n.Propose(ctx, cluster.Actor{}, event("slow")); !errors.Is(err, ErrUncertain) || !errors.Is(err, context.Canceled) {
-		t.Errorf("context that ends under way: %v, want %v", err, ErrUncertain)
+		t.Errorf("context canceled in flight: %v, want %v", err, ErrUncertain)
 	}
 	close(hold)
 	n.state.waitFor(t, "slow")

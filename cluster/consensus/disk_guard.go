@@ -83,7 +83,7 @@ const (
 )
 
 // errHangs means that a test write timed out. The node then stays out of elections.
-var errHangs = errors.New("the disk hangs")
+var errHangs = errors.New("the disk does not respond")
 
 func newGuard(store disk, faults *faults, before func([]*raft.Log) error) *guard {
 	g := &guard{store: store, faults: faults, beforeStore: before, beforeTruncate: func(uint64) error { return nil }, writeFailed: make(chan struct{}, 1), testWrites: make(chan chan<- error)}
@@ -142,8 +142,8 @@ func (g *guard) StoreLogs(entries []*raft.Log) error {
 	err := g.recordWrite(size, g.store.StoreLogs(entries))
 	if err != nil && !g.faults.shuttingDown() {
 		g.faults.fatal(withAdvice(g.faults.dir, fmt.Errorf(
-			"the disk took the end of the log away, but not what replaces it from entry %d on; "+
-				"what was taken away was never acknowledged, and jacod can start again: %w", cut.first, err)))
+			"the log was truncated from entry %d on, but the replacement entries could not be stored; "+
+				"the removed entries were never committed, so it is safe to restart jacod: %w", cut.first, err)))
 	}
 	return err
 }

@@ -117,7 +117,7 @@ func TestFaultLastsUntilThereIsRoom(t *testing.T) {
 		entry[0].Data = make([]byte, 1<<20)
 		below.refuse(func(w write) bool { return w.size > 100_000 })
 		if err := g.StoreLogs(entry); err == nil {
-			t.Fatal("the disk took it")
+			t.Fatal("the write succeeded, want a disk error")
 		}
 		if err := g.StoreLogs(entries(1, 9)); err != nil {
 			t.Fatal(err)
@@ -126,17 +126,17 @@ func TestFaultLastsUntilThereIsRoom(t *testing.T) {
 			g.faults.wait()
 			synctest.Wait()
 			if g.faults.current() == nil {
-				t.Error("the fault has passed")
+				t.Error("the fault was cleared too early")
 			}
 			if err := g.checkWritable(); err != nil {
-				t.Errorf("it takes a vote: %v", err)
+				t.Errorf("checkWritable: %v", err)
 			}
 		}
 		below.refuse(nil)
 		g.faults.wait()
 		synctest.Wait()
 		if err := g.faults.current(); err != nil {
-			t.Errorf("the fault lasts: %v", err)
+			t.Errorf("the fault was not cleared: %v", err)
 		}
 		if left, err := g.Get([]byte(keyProbe)); err != nil || len(left) > 8 {
 			t.Errorf("%d bytes of the probe are left, %v", len(left), err)
@@ -187,10 +187,10 @@ func TestHalfReplacedEndIsFatal(t *testing.T) {
 	}
 	below.refuse(func(w write) bool { return len(w.entries) > 0 })
 	if err := g.DeleteRange(5, 9); err != nil || last() != 9 {
-		t.Fatalf("the cut did not wait: %v, %d", err, last())
+		t.Fatalf("the truncation was not deferred: %v, %d", err, last())
 	}
 	if err := g.StoreLogs(entries(5, 6)); err == nil {
-		t.Fatal("the disk took it")
+		t.Fatal("the write succeeded, want a disk error")
 	}
 	err := receive(t, g.faults.ended)
 	if !errors.Is(err, syscall.ENOSPC) || !strings.Contains(err.Error(), "from entry 5 on") {

@@ -71,7 +71,7 @@ func TestLeaderWithFullDiskStepsDown(t *testing.T) {
 	second.heal()
 
 	full.disk.refuse(nil)
-	eventually(t, "the fault passes", func() bool { return full.Stats().Fault == nil })
+	eventually(t, "the fault is cleared", func() bool { return full.Stats().Fault == nil })
 	third.mustPropose(large())
 	for _, n := range r.nodes {
 		n.state.waitFor(t, "one two three four "+large())
@@ -102,7 +102,7 @@ func TestNodeWithoutADisk(t *testing.T) {
 		t.Error("there is a quorum")
 	}
 	if _, err := broken.propose("x"); !errors.Is(err, ErrNotLeader) {
-		t.Errorf("raft stands still: %v", err)
+		t.Errorf("raft is blocked: %v", err)
 	}
 
 	broken.disk.refuse(nil)
@@ -129,7 +129,7 @@ func TestFollowerWithFullDiskLags(t *testing.T) {
 	follower.disk.refuse(everything)
 	leader.mustPropose("two")
 	leader.mustPropose("three")
-	eventually(t, "the follower says so", func() bool { return follower.Stats().Fault != nil })
+	eventually(t, "the follower reports a fault", func() bool { return follower.Stats().Fault != nil })
 	if got := follower.state.messages(); got != "one" {
 		t.Errorf("the follower has applied %q", got)
 	}
@@ -138,7 +138,7 @@ func TestFollowerWithFullDiskLags(t *testing.T) {
 	}
 	follower.disk.refuse(nil)
 	follower.state.waitFor(t, "one two three")
-	eventually(t, "the fault passes", func() bool { return follower.Stats().Fault == nil })
+	eventually(t, "the fault is cleared", func() bool { return follower.Stats().Fault == nil })
 }
 
 // If the leader's state machine cannot store an entry, the rest of the cluster elects a new leader
@@ -230,7 +230,7 @@ func TestLeaderWithHangingDiskIsMuted(t *testing.T) {
 	second.mustPropose("two")
 	release()
 	if err := receive(t, done); err == nil {
-		t.Error("an entry that nobody else has was acknowledged")
+		t.Error("an unreplicated entry was acknowledged")
 	}
 	for _, n := range r.nodes {
 		n.state.waitFor(t, "two")
@@ -291,7 +291,7 @@ func TestUnstoredMembershipChangeEndsRun(t *testing.T) {
 		t.Errorf("membership is%s", got)
 	}
 	n.disk.refuse(nil)
-	eventually(t, "the fault passes", func() bool { return n.Stats().Fault == nil })
+	eventually(t, "the fault is cleared", func() bool { return n.Stats().Fault == nil })
 	n.rig.leader()
 
 	n.disk.refuse(func(w write) bool { return len(w.entries) > 0 && w.entries[0].Type == raft.LogConfiguration })
@@ -300,7 +300,7 @@ func TestUnstoredMembershipChangeEndsRun(t *testing.T) {
 	}
 	err := receive(t, n.ended)
 	n.ended <- err // put it back for the rig's cleanup
-	if !errors.Is(err, ErrDisk) || !strings.Contains(err.Error(), "start again") {
+	if !errors.Is(err, ErrDisk) || !strings.Contains(err.Error(), "restart jacod") {
 		t.Errorf("Run: %v, want %v and advice", err, ErrDisk)
 	}
 	n.open()
@@ -319,7 +319,7 @@ func TestQuorum(t *testing.T) {
 	}
 	follower := r.others(leader)[0]
 	follower.isolate()
-	eventually(t, "a follower without a leader says so", func() bool { return !follower.Quorum() })
+	eventually(t, "the isolated follower reports no quorum", func() bool { return !follower.Quorum() })
 	if !leader.Quorum() {
 		t.Error("the leader lost its majority")
 	}
@@ -346,7 +346,7 @@ func TestQuorum(t *testing.T) {
 	receive(t, held)
 	leader.isolate()
 	eventually(t, "the leader has no majority", func() bool { return !leader.Quorum() })
-	eventually(t, "a follower that stands still does not count on its leader", func() bool { return !still.Quorum() })
+	eventually(t, "the blocked follower reports no quorum", func() bool { return !still.Quorum() })
 	release()
 	receive(t, proposed)
 }

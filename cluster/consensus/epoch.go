@@ -27,10 +27,10 @@ const epochTerms = 10_000_000_000
 const recovererTerms = epochTerms / 10
 
 // ErrEarlierEpoch is returned to a server that a recovery has excluded.
-var ErrEarlierEpoch = errors.New("the cluster was recovered without this server, which takes no part in it any more")
+var ErrEarlierEpoch = errors.New("the cluster was recovered without this server, which is no longer a member")
 
 // errLaterEpoch is returned for a vote request from a later epoch.
-var errLaterEpoch = errors.New("the cluster was recovered, and this server has not heard of its leader yet")
+var errLaterEpoch = errors.New("the cluster was recovered, and the new leader has not contacted this server yet")
 
 // errHasLeader is returned to the leader of a later epoch while the current epoch has a leader.
 var errHasLeader = errors.New("this server follows a leader of its own epoch, so the cluster needs no recovery")

@@ -17,7 +17,7 @@ var (
 	ErrUncertain = errors.New("outcome unknown")
 	// ErrBusy means that raft did not enqueue a command within Config.ApplyTimeout. The command
 	// will not be applied.
-	ErrBusy = errors.New("the log is busy")
+	ErrBusy = errors.New("the raft log is busy")
 	// ErrNotRunning is returned before Run has opened the log, and after Run has begun to shut
 	// down.
 	ErrNotRunning = errors.New("consensus is not running")
@@ -29,22 +29,22 @@ var (
 	ErrDisk = errors.New("the disk refuses writes")
 	// ErrMembershipChanged means that a concurrent membership change came first. Call Servers and
 	// decide again.
-	ErrMembershipChanged = errors.New("the membership has changed in between")
+	ErrMembershipChanged = errors.New("the raft membership was changed concurrently")
 	// ErrUnknownServer is returned for a node that is not in the raft membership.
 	ErrUnknownServer = errors.New("no such server: add the node first")
 	// ErrNotVoter is returned for a leadership transfer to a non-voter.
 	ErrNotVoter = errors.New("not a voter: promote the node first")
 	// ErrLastVoter is returned for an attempt to demote or remove the only voter.
-	ErrLastVoter = errors.New("the only voter: promote another node first")
+	ErrLastVoter = errors.New("the node is the only voter: promote another node first")
 	// ErrLeads is returned for an attempt to demote or remove the leader.
-	ErrLeads = errors.New("the node leads: transfer the leadership first")
+	ErrLeads = errors.New("the node is the leader: transfer leadership first")
 	// ErrNotTransferred is returned when a leadership transfer fails.
-	ErrNotTransferred = errors.New("the leadership was not handed over")
+	ErrNotTransferred = errors.New("leadership was not transferred")
 	// ErrNoState is returned by Run if the directory contains no log and Config.Join is not set,
 	// which means that this node was never initialized.
 	ErrNoState = errors.New("no raft log: run jaco bootstrap init or jaco bootstrap join")
 	// ErrBootstrapped is returned by Bootstrap and Restore if a log already exists.
-	ErrBootstrapped = errors.New("there is a raft log already")
+	ErrBootstrapped = errors.New("a raft log already exists")
 	// ErrDamaged is returned if the log is unreadable, or every snapshot is.
 	ErrDamaged = errors.New("the raft log is damaged")
 	// ErrTermEnded is the context.Cause of the context that WhileLeader passes to its function,
@@ -63,9 +63,9 @@ type NotLeaderError struct {
 // Error implements error.
 func (e *NotLeaderError) Error() string {
 	if e.Leader == "" {
-		return "not the leader, and none is known: the cluster has no majority, or an election is under way"
+		return "not the leader, and no leader is known: the cluster has no majority, or an election is in progress"
 	}
-	return fmt.Sprintf("not the leader: that is %s at %s", e.Leader, e.Address)
+	return fmt.Sprintf("not the leader: the leader is %s at %s", e.Leader, e.Address)
 }
 
 // Is makes errors.Is(err, ErrNotLeader) true.
@@ -81,7 +81,7 @@ func (c *Consensus) translate(r *raft.Raft, err error) error {
 	case errors.Is(err, raft.ErrLeadershipLost), errors.Is(err, raft.ErrAbortedByRestore):
 		return fmt.Errorf("%w: %w: %w", ErrUncertain, ErrNotLeader, err)
 	case errors.Is(err, raft.ErrEnqueueTimeout):
-		return fmt.Errorf("%w: no place within %v", ErrBusy, c.cfg.ApplyTimeout)
+		return fmt.Errorf("%w: the command was not enqueued within %v", ErrBusy, c.cfg.ApplyTimeout)
 	case errors.Is(err, raft.ErrRaftShutdown):
 		return ErrNotRunning
 	case errors.Is(err, ErrDisk):

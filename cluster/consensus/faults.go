@@ -69,7 +69,7 @@ func (f *faults) record(kind faultKind, err error) {
 	}
 	f.mu.Unlock()
 	if !known {
-		f.logger.Error("disk refuses a write, trying again until it takes it", "what", string(kind), "error", withAdvice(f.dir, err))
+		f.logger.Error("disk write failed; retrying until it succeeds", "what", string(kind), "error", withAdvice(f.dir, err))
 	}
 }
 
@@ -80,7 +80,7 @@ func (f *faults) clear(kind faultKind) {
 	delete(f.present, kind)
 	f.mu.Unlock()
 	if known {
-		f.logger.Info("disk takes writes again", "what", string(kind))
+		f.logger.Info("disk writes succeed again", "what", string(kind))
 	}
 }
 

@@ -26,7 +26,7 @@ func (f *formats) recordEntries(entries []*raft.Log) error {
 		}
 		if format := cluster.RaisesFormat(entry.Data); format > cluster.FormatFirst {
 			if err := f.raise(format); err != nil {
-				return fmt.Errorf("note format %d of entry %d: %w", format, entry.Index, err)
+				return fmt.Errorf("record log format %d for entry %d: %w", format, entry.Index, err)
 			}
 		}
 	}
@@ -72,14 +72,14 @@ func (s *formatSink) Write(p []byte) (int, error) {
 // a readable one.
 func (s *formatSink) flushHead(format uint32) error {
 	if format > cluster.FormatNewest {
-		err := fmt.Errorf("the leader's snapshot: %w: it is of format %d, and this jacod reads %d: upgrade jacod on this node to the version of the others",
+		err := fmt.Errorf("the leader's snapshot: %w: the snapshot has log format %d, and this jacod reads up to %d: upgrade jacod on this node to the version of the other nodes",
 			cluster.ErrUnknownCommand, format, cluster.FormatNewest)
 		s.formats.halt(err)
 		return err
 	}
 	if format > cluster.FormatFirst {
 		if err := s.formats.raise(format); err != nil {
-			return fmt.Errorf("note format %d of a snapshot: %w", format, err)
+			return fmt.Errorf("record log format %d for a snapshot: %w", format, err)
 		}
 	}
 	s.flushed = true

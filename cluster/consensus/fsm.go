@@ -72,7 +72,7 @@ func (f *fsm) Apply(entry *raft.Log) any {
 		default:
 			// Run continues. This node still stores the log, votes for other nodes and reports the
 			// problem in its status, but nothing acts on its state any more.
-			f.halt(fmt.Errorf("entry %d of the log: %w: upgrade jacod on this node to the version of the others",
+			f.halt(fmt.Errorf("entry %d of the log: %w: upgrade jacod on this node to the version of the other nodes",
 				entry.Index, result.Err))
 		}
 		return cluster.Result{Index: entry.Index, Err: f.faults.haltError()}
@@ -82,7 +82,7 @@ func (f *fsm) Apply(entry *raft.Log) any {
 // halt stops applying entries, and ends this node's leader work.
 func (f *fsm) halt(err error) {
 	f.faults.halt(err)
-	f.faults.logger.Error("the state does not follow the log any more, and nothing acts on it; containers run on", "error", err)
+	f.faults.logger.Error("this node stopped applying the log and no longer acts on its state; containers keep running", "error", err)
 	f.leading.suspend()
 }
 
@@ -139,7 +139,7 @@ func (f *fsm) Restore(source io.ReadCloser) error {
 	if labelled && !f.faults.raftRunning.Load() && stored.meta.Index+1 < f.first {
 		// Raft falls back to an older snapshot if the newest is damaged, and the log may no longer
 		// reach back to it.
-		err := fmt.Errorf("the snapshot ends at entry %d and the log begins at entry %d: what lies between is lost", stored.meta.Index, f.first)
+		err := fmt.Errorf("the snapshot ends at entry %d and the log begins at entry %d: the entries in between are lost", stored.meta.Index, f.first)
 		f.faults.halt(err)
 		return err
 	}

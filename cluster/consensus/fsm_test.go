@@ -44,7 +44,7 @@ func TestProposeRefusesWhatItCannotEncode(t *testing.T) {
 	n.rig.leader()
 	before := n.Stats().LastIndex
 	if _, err := n.Propose(t.Context(), cluster.Actor{Name: "\xff"}, event("x")); err == nil {
-		t.Error("took a name that is not text")
+		t.Error("Propose accepted an actor name with invalid UTF-8")
 	}
 	if after := n.Stats().LastIndex; after != before {
 		t.Errorf("the log went from %d to %d", before, after)

@@ -139,6 +139,6 @@ func TestFormatIsRecordedBeforeItsFirstEntry(t *testing.T) {
 		t.Error(err)
 	}
 	if len(noted) != 2 || noted[1] != cluster.FormatVolumes {
-		t.Errorf("noted %v", noted)
+		t.Errorf("recorded formats %v", noted)
 	}
 }

@@ -100,6 +100,6 @@ func (c *Consensus) setTimeouts(leads bool) {
 		timers.ElectionTimeout = max(c.cfg.Election, timers.HeartbeatTimeout)
 	}
 	if err := r.ReloadConfig(timers); err != nil {
-		c.cfg.Logger.Warn("raft does not take its timers", "error", err)
+		c.cfg.Logger.Warn("cannot change raft's timeouts", "error", err)
 	}
 }

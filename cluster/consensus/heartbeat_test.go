@@ -22,7 +22,7 @@ func TestLeaderSendsHeartbeats(t *testing.T) {
 	for _, follower := range r.others(leader) {
 		var heard time.Time
 		for range 5 { // a timer that was already running may account for one
-			eventually(t, follower.name+" hears of its leader", func() bool { return follower.LastContact().After(heard) })
+			eventually(t, follower.name+" has contact with its leader", func() bool { return follower.LastContact().After(heard) })
 			heard = follower.LastContact()
 		}
 	}
@@ -35,7 +35,7 @@ func TestPulse(t *testing.T) {
 	r.leader()
 	for _, n := range r.nodes {
 		before := n.pulses.Load()
-		eventually(t, n.name+" is told of heartbeats", func() bool { return n.pulses.Load() > before+2 })
+		eventually(t, n.name+" calls Pulse", func() bool { return n.pulses.Load() > before+2 })
 	}
 }
 

@@ -32,7 +32,7 @@ func eventually(t testing.TB, what string, condition func() bool) {
 		select {
 		case <-again.C:
 		case <-deadline:
-			t.Fatalf("waited in vain: %s", what)
+			t.Fatalf("timed out waiting until: %s", what)
 		}
 	}
 }

@@ -43,7 +43,7 @@ func TestJoin(t *testing.T) {
 	for _, join := range []bool{true, false} {
 		joined.join = join
 		joined.restart()
-		eventually(t, "it hears of its leader", joined.Quorum)
+		eventually(t, "it has contact with its leader", joined.Quorum)
 		joined.state.waitFor(t, "one")
 	}
 
@@ -78,7 +78,7 @@ func TestJoiningNodeStartsNoElection(t *testing.T) {
 		t.Errorf("a node without a configuration: %+v", stats)
 	}
 	if n.Quorum() || n.Servers() != nil {
-		t.Errorf("it knows of %+v", n.Servers())
+		t.Errorf("a joining node reports a quorum or the servers %+v", n.Servers())
 	}
 
 	// After a restart the node still has no state, and still needs Join.
@@ -110,7 +110,7 @@ func TestJoinRefusesDamage(t *testing.T) {
 		t.Errorf("Run: %v, want %v", err, ErrDamaged)
 	}
 	if _, err := os.Stat(logPath(n)); err == nil {
-		t.Error("a log was made")
+		t.Error("a log was created")
 	}
 }
 

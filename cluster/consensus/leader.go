@@ -183,7 +183,7 @@ func (c *Consensus) Halted() error { return c.faults.haltError() }
 func (c *Consensus) VerifyLeader(ctx context.Context) error {
 	_, err := c.await(ctx, func(r *raft.Raft) raft.Future { return r.VerifyLeader() })
 	if err != nil {
-		return fmt.Errorf("ask who leads: %w", err)
+		return fmt.Errorf("confirm leadership: %w", err)
 	}
 	return nil
 }

@@ -67,6 +67,6 @@ func (c *Consensus) triggerLeaderCheck(r *raft.Raft) {
 	longer.HeartbeatTimeout++
 	longer.ElectionTimeout++
 	if err := errors.Join(r.ReloadConfig(longer), r.ReloadConfig(timers)); err != nil {
-		c.cfg.Logger.Warn("raft does not take its timers", "error", err)
+		c.cfg.Logger.Warn("cannot change raft's timeouts", "error", err)
 	}
 }

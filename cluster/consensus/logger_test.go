@@ -62,15 +62,15 @@ func TestLoggerRepeats(t *testing.T) {
 		now = now.Add(time.Second)
 	}
 	if got := strings.Count(out.String(), "peer=node-2"); got != 3 {
-		t.Errorf("of one node %d times in two and a half minutes", got)
+		t.Errorf("logged %d errors for node-2 in 150 s, want 3", got)
 	}
 	if got := strings.Count(out.String(), "peer=node-3 error=refused repeats=59"); got != 2 {
-		t.Errorf("of another one it is said %d times how often it was left out:\n%s", got, out.String())
+		t.Errorf("logged the repeat count for node-3 %d times, want 2:\n%s", got, out.String())
 	}
 	for i := range 3 * maxRepeats {
 		l.Warn("odd", "from", i)
 	}
 	if got := len(l.recent.known); got > maxRepeats {
-		t.Errorf("%d complaints are remembered", got)
+		t.Errorf("%d messages are tracked", got)
 	}
 }

@@ -206,7 +206,7 @@ func (c *Consensus) change(ctx context.Context, decide func([]Server) (submitFun
 	}
 	index, present := c.fsm.members.get()
 	if index == 0 {
-		return fmt.Errorf("%w: it is not known yet", ErrMembershipChanged)
+		return fmt.Errorf("%w: this node has not applied the current membership yet", ErrMembershipChanged)
 	}
 	alter, err := decide(present)
 	if err != nil || alter == nil {
@@ -243,7 +243,7 @@ type changeFuture struct {
 func (f changeFuture) Error() error {
 	err := f.Future.Error()
 	if refusedByDisk(err) {
-		f.consensus.faults.fatal(fmt.Errorf("%w: a change of membership is half made; jacod must start again: %w",
+		f.consensus.faults.fatal(fmt.Errorf("%w: a membership change could not be stored; restart jacod: %w",
 			ErrDisk, f.consensus.faults.lastLogError(err)))
 	}
 	return err
@@ -263,5 +263,5 @@ func (c *Consensus) Make(ctx context.Context, change Change) error {
 	case ChangeTransfer:
 		return c.LeadershipTransferTo(ctx, change.Node)
 	}
-	return fmt.Errorf("unknown change of membership %q", change.Kind)
+	return fmt.Errorf("unknown membership change %q", change.Kind)
 }

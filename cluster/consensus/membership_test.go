@@ -83,7 +83,7 @@ func TestMembership(t *testing.T) {
 	must(one.Make(r.ctx, Change{Kind: ChangeRemove, Node: three.name}))
 	want(" node-1* node-2*")
 	if err := one.Make(r.ctx, Change{Kind: "marry"}); err == nil {
-		t.Error("a change of no kind was made")
+		t.Error("Make accepted an unknown kind of change")
 	}
 
 	// The other voter takes over and can remove the first.
@@ -101,7 +101,7 @@ func TestMembership(t *testing.T) {
 	}
 	must(two.stop())
 	if two.Servers() != nil || two.Quorum() {
-		t.Error("a node that does not run knows of others")
+		t.Error("a stopped node reports servers or a quorum")
 	}
 	refused(two.Promote(r.ctx, one.name), ErrNotRunning)
 	refused(two.LeadershipTransferTo(r.ctx, one.name), ErrNotRunning)
@@ -177,7 +177,7 @@ func TestAddressOfAServerChanges(t *testing.T) {
 		one.mustPropose("two")
 		two.state.waitFor(t, "one two")
 		if got := three.state.messages(); got == "one two" {
-			t.Error("the leader has found it by itself")
+			t.Error("the moved node caught up before its address was updated")
 		}
 		if err := one.AddNonvoter(r.ctx, three.name, three.address); err != nil {
 			t.Fatal(err)

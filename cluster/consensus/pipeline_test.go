@@ -78,7 +78,7 @@ func TestPipelineDropsRedundantAppends(t *testing.T) {
 	}
 	stuck = ErrDisk
 	if _, err := p.AppendEntries(&raft.AppendEntriesRequest{}, nil); !errors.Is(err, ErrDisk) {
-		t.Errorf("behind a closed gate: %v", err)
+		t.Errorf("while muted: %v", err)
 	}
 }
 
@@ -96,7 +96,7 @@ func TestPipelineSendsCommits(t *testing.T) {
 	taken := false
 	p.send = func(args *raft.AppendEntriesRequest) (bool, error) {
 		if len(args.Entries) != 0 {
-			t.Errorf("the news carries %d entries", len(args.Entries))
+			t.Errorf("the commit notification carries %d entries", len(args.Entries))
 		}
 		told = append(told, appendStateOf(args))
 		return taken, sent
@@ -106,7 +106,7 @@ func TestPipelineSendsCommits(t *testing.T) {
 		told = nil
 		p.sendCommit()
 		if !slices.Equal(told, want) {
-			t.Errorf("%s: told %+v, want %+v", what, told, want)
+			t.Errorf("%s: sent %+v, want %+v", what, told, want)
 		}
 	}
 	send := func(args raft.AppendEntriesRequest, want bool) {
@@ -170,10 +170,10 @@ func TestPipelineChecksCommitAfterEachAppend(t *testing.T) {
 	select {
 	case commit := <-told:
 		if commit != 5 {
-			t.Errorf("told of commit %d, want 5", commit)
+			t.Errorf("notified of commit %d, want 5", commit)
 		}
 	case <-time.After(testTimeout):
-		t.Error("nobody was told of a commit that came during the append")
+		t.Error("no notification for a commit during the append")
 	}
 	close(stop)
 	<-ended
@@ -195,10 +195,10 @@ func TestPipelineBeginsWhereAppendsEnded(t *testing.T) {
 	select {
 	case news := <-told:
 		if want := (appendState{2, 5, 2, 5}); news != want {
-			t.Errorf("told %+v, want %+v", news, want)
+			t.Errorf("sent %+v, want %+v", news, want)
 		}
 	case <-time.After(testTimeout):
-		t.Error("nobody was told of a commit from before the pipeline")
+		t.Error("no notification for a commit from before the pipeline was opened")
 	}
 	close(stop)
 	<-ended
@@ -236,10 +236,10 @@ func TestPipelineGivesUp(t *testing.T) {
 			t.Errorf("an append that hangs: %v, want %v", err, raft.ErrPipelineShutdown)
 		}
 	case <-time.After(testTimeout):
-		t.Fatal("an append that hangs was not given up")
+		t.Fatal("a hung append did not time out")
 	}
 	if p.last.Term != 0 {
-		t.Error("what failed counts as sent")
+		t.Error("a failed append was recorded as sent")
 	}
 }
 

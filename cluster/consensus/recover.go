@@ -18,7 +18,7 @@ var (
 	ErrCutOff = errors.New("cut off")
 	// ErrReplaced is returned by Run if the leader of a recovered cluster lacks entries that this
 	// node has already applied. The daemon should restart, which rebuilds the state.
-	ErrReplaced = errors.New("the cluster was recovered on a node that did not have all that was applied here")
+	ErrReplaced = errors.New("the cluster was recovered on a node that lacks entries that this node has applied")
 )
 
 // Recover appends the membership of r to the log, as if a leader had just stored it. It keeps all
@@ -154,11 +154,11 @@ func (c *Consensus) mayReplace(first uint64) error {
 		return nil
 	}
 	if first > c.Stats().SnapshotIndex {
-		err = fmt.Errorf("%w (from entry %d on): the state is made anew", ErrReplaced, first)
+		err = fmt.Errorf("%w (from entry %d on): rebuilding this node's state", ErrReplaced, first)
 		c.faults.fatal(err)
 		return err
 	}
-	err = fmt.Errorf("%w (from entry %d on), and cannot go back so far: move the data directory away and join again", ErrReplaced, first)
+	err = fmt.Errorf("%w (from entry %d on), and this node's snapshot already includes them: move the data directory away and join again", ErrReplaced, first)
 	if c.Halted() == nil {
 		c.fsm.halt(err)
 	}

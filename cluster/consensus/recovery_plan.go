@@ -109,7 +109,7 @@ func Restored(server Server, log cluster.LogEnd, now time.Time) Recovery {
 func (in *RecoveryInput) checkAllowed(voters, alive []string) error {
 	for _, s := range in.Survivors {
 		if s.Epoch > EpochOf(in.Term) {
-			return fmt.Errorf("node %s is in a cluster that was recovered already: look at `jaco status` there", s.Name)
+			return fmt.Errorf("node %s belongs to a cluster that was already recovered: run `jaco status` on that node", s.Name)
 		}
 	}
 	if in.Leader != "" {
@@ -117,27 +117,27 @@ func (in *RecoveryInput) checkAllowed(voters, alive []string) error {
 	}
 	if !slices.Contains(voters, in.Node) {
 		if len(alive) == 0 {
-			return fmt.Errorf("node %s has no vote, and no voter (%s) answers: only a voter can open the cluster's secrets; start one, or form a new cluster",
+			return fmt.Errorf("node %s is not a voter, and no voter (%s) is reachable: only a voter can decrypt the cluster's secrets; start a voter, or create a new cluster",
 				in.Node, strings.Join(voters, ", "))
 		}
-		return fmt.Errorf("node %s has no vote: run this on %s", in.Node, strings.Join(alive, " or "))
+		return fmt.Errorf("node %s is not a voter: run this on %s", in.Node, strings.Join(alive, " or "))
 	}
 	if len(alive) >= majority(len(voters)) {
-		return fmt.Errorf("%s of the voters %s %s: that is a majority, which elects a leader by itself; `jaco status` says what keeps it from that",
-			strings.Join(alive, " and "), strings.Join(voters, ", "), oneOrMany(len(alive), "answers", "answer"))
+		return fmt.Errorf("%s of the voters %s %s reachable: that is a majority, which can elect a leader without a recovery; run `jaco status` to see why it has not",
+			strings.Join(alive, " and "), strings.Join(voters, ", "), oneOrMany(len(alive), "is", "are"))
 	}
 	longest, log := in.Node, in.Log
 	for _, s := range in.Survivors {
 		votes := s.Voter || slices.Contains(voters, s.Name)
 		if votes && s.Version != "" {
-			return fmt.Errorf("node %s runs jacod %s, which cannot say how long its log is: upgrade jacod there first", s.Name, s.Version)
+			return fmt.Errorf("node %s runs jacod %s, which cannot report the length of its log: upgrade jacod there first", s.Name, s.Version)
 		}
 		if votes && moreUpToDate(s.Log, log) {
 			longest, log = s.Name, s.Log
 		}
 	}
 	if longest != in.Node {
-		return fmt.Errorf("node %s has a longer log (up to entry %d, this one up to %d): run this there", longest, log.Index, in.Log.Index)
+		return fmt.Errorf("node %s has a longer log (up to entry %d, this node up to %d): run this command on that node", longest, log.Index, in.Log.Index)
 	}
 	return nil
 }

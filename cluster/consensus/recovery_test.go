@@ -48,19 +48,19 @@ func TestPlanRecovery(t *testing.T) {
 			want: "node n4 has a longer log",
 		},
 		"a leader":   {servers: three, leader: "n1", want: "has a leader, n1"},
-		"a majority": {servers: three, survivors: []Survivor{answers("n2", 100, 7)}, want: "n2 and n3 of the voters n1, n2, n3 answer: that is a majority"},
+		"a majority": {servers: three, survivors: []Survivor{answers("n2", 100, 7)}, want: "n2 and n3 of the voters n1, n2, n3 are reachable: that is a majority"},
 		"alone":      {servers: membership("n3", "n4*"), want: "that is a majority"},
 		"no vote": {
 			servers: membership("n1", "n2", "n3*", "n4"), survivors: []Survivor{answers("n4", 100, 7)},
-			want: "node n3 has no vote: run this on n4",
+			want: "node n3 is not a voter: run this on n4",
 		},
-		"no voter at all": {servers: membership("n1", "n3*"), want: "no voter (n1) answers"},
-		"a longer log":    {servers: five, survivors: []Survivor{answers("n4", 101, 7)}, want: "node n4 has a longer log (up to entry 101, this one up to 100): run this there"},
+		"no voter at all": {servers: membership("n1", "n3*"), want: "no voter (n1) is reachable"},
+		"a longer log":    {servers: five, survivors: []Survivor{answers("n4", 101, 7)}, want: "node n4 has a longer log (up to entry 101, this node up to 100): run this command on that node"},
 		"a later term":    {servers: five, survivors: []Survivor{answers("n4", 90, 8)}, want: "node n4 has a longer log"},
 		"an older build":  {servers: five, survivors: []Survivor{{Name: "n4", Version: "v1"}}, want: "upgrade jacod there first"},
 		"recovered elsewhere": {
 			servers: five, survivors: []Survivor{{Name: "n6", Log: end, Epoch: 1}},
-			want: "node n6 is in a cluster that was recovered already",
+			want: "node n6 belongs to a cluster that was already recovered",
 		},
 	} {
 		in := RecoveryInput{Node: "n3", Term: max(c.term, 9), Log: end, Servers: c.servers, Leader: c.leader, Survivors: c.survivors}
@@ -162,7 +162,7 @@ func TestRecoveredClusterIgnoresOldMajority(t *testing.T) {
 	for _, n := range lost {
 		n.CutOff("gone")
 	}
-	eventually(t, "nobody leads them", func() bool {
+	eventually(t, "the excluded nodes have no leader", func() bool {
 		for _, n := range lost {
 			if n.IsLeader() || n.Quorum() {
 				return false
@@ -171,10 +171,10 @@ func TestRecoveredClusterIgnoresOldMajority(t *testing.T) {
 		return true
 	})
 	if err := lost[0].Halted(); !errors.Is(err, ErrCutOff) || !errors.Is(err, ErrHalted) {
-		t.Errorf("one that was cut off: %v", err)
+		t.Errorf("Halted on a node that was cut off: %v", err)
 	}
 	if _, err := lost[0].propose("more"); !errors.Is(err, ErrHalted) {
-		t.Errorf("it proposes: %v", err)
+		t.Errorf("Propose on a node that was cut off: %v", err)
 	}
 }
 
@@ -215,7 +215,7 @@ func TestRecoveryFromShorterLog(t *testing.T) {
 	survivor.heal()
 	r.leader(survivor).mustPropose("two")
 	if err := receive(t, watcher.ended); !errors.Is(err, ErrReplaced) {
-		t.Fatalf("it ended with %v, want %v", err, ErrReplaced)
+		t.Fatalf("Run returned %v, want %v", err, ErrReplaced)
 	}
 	watcher.cancel = nil
 	watcher.open()

@@ -102,9 +102,9 @@ func TestSnapshotWaitsForRoom(t *testing.T) {
 	}
 	away.state.mu.Unlock()
 	away.heal()
-	eventually(t, "it says what it waits for", func() bool { return errors.Is(away.Stats().Fault, cluster.ErrStorage) })
+	eventually(t, "the follower reports a storage fault", func() bool { return errors.Is(away.Stats().Fault, cluster.ErrStorage) })
 	away.state.waitFor(t, "one two")
-	eventually(t, "the fault passes", func() bool { return away.Stats().Fault == nil })
+	eventually(t, "the fault is cleared", func() bool { return away.Stats().Fault == nil })
 	eventually(t, "the membership of the snapshot is known", func() bool {
 		index, present := away.fsm.members.get()
 		return index > 0 && len(present) == 3

@@ -83,7 +83,7 @@ func checkLog(dir, path string) error {
 		return nil
 	case errors.Is(err, fs.ErrNotExist):
 		if kept, err := os.ReadDir(filepath.Join(dir, snapshotDir)); err == nil && len(kept) > 0 {
-			return withAdvice(dir, fmt.Errorf("%s is missing beside its snapshots: %w", path, ErrDamaged))
+			return withAdvice(dir, fmt.Errorf("%s is missing, although snapshots exist: %w", path, ErrDamaged))
 		}
 		return fmt.Errorf("%s: %w", dir, ErrNoState)
 	case errors.Is(err, cluster.ErrCorrupt):
@@ -106,7 +106,7 @@ func (s *stores) firstIndex() (uint64, error) {
 	}
 	kept, err := s.snapshots.List()
 	if err == nil && len(kept) == 0 {
-		err = fmt.Errorf("%w: it begins at entry %d, and there is no snapshot of what came before", ErrDamaged, first)
+		err = fmt.Errorf("%w: the first entry is %d, and there is no snapshot of the earlier entries", ErrDamaged, first)
 	}
 	return first, err
 }

@@ -14,7 +14,7 @@ func smallDisk(t *testing.T, size string) string {
 	t.Helper()
 	dir := t.TempDir()
 	if err := syscall.Mount("tmpfs", dir, "tmpfs", 0, "size="+size); err != nil {
-		t.Skipf("no small file system to be had: %v", err)
+		t.Skipf("cannot mount a small tmpfs: %v", err)
 	}
 	t.Cleanup(func() {
 		if err := syscall.Unmount(dir, syscall.MNT_DETACH); err != nil {
@@ -85,7 +85,7 @@ func TestFullDisk(t *testing.T) {
 		t.Errorf("applied %q", got)
 	}
 	// The small entry does not clear the fault, so wait for a successful probe.
-	eventually(t, "the fault passes", func() bool { return n.Stats().Fault == nil })
+	eventually(t, "the fault is cleared", func() bool { return n.Stats().Fault == nil })
 }
 
 // Run shuts down cleanly while the disk is full.
@@ -103,11 +103,11 @@ func TestStopOnFullDisk(t *testing.T) {
 	n.mustPropose("one")
 	ballast := fill(t, dir)
 	if _, err := n.propose(strings.Repeat("x", 1<<20)); err == nil {
-		t.Fatal("the disk took it")
+		t.Fatal("the write succeeded, want a disk error")
 	}
 	// Raft's goroutine is now blocked in the guard, or is about to be.
 	if n.Stats().Fault == nil {
-		t.Error("no fault is noted")
+		t.Error("no fault is recorded")
 	}
 	if err := n.stop(); err != nil {
 		t.Errorf("Run: %v", err)

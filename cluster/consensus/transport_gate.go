@@ -61,7 +61,7 @@ var (
 const defaultHangTimeout = transportTimeout
 
 // errStuck is returned to a peer if raft does not accept its request in time.
-var errStuck = errors.New("busy with its disk")
+var errStuck = errors.New("the node is blocked on its disk")
 
 // newGate wraps transport in a gate. Closing the gate also closes transport.
 func newGate(transport *raft.NetworkTransport, guard *guard, c *Consensus) *gate {
@@ -165,7 +165,7 @@ func (g *gate) admit(rpc raft.RPC) error {
 		return nil
 	}
 	if err := g.guard.checkWritable(); err != nil {
-		return fmt.Errorf("cannot follow into term %d: %w", term, err)
+		return fmt.Errorf("cannot enter term %d: %w", term, err)
 	}
 	return nil
 }

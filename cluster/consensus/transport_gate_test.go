@@ -50,7 +50,7 @@ func TestFailedHeartbeatRepeatsAppend(t *testing.T) {
 	}
 	for follower, p := range open {
 		if got, want := p.rpcFailed.Load(), follower == "node-2"; got != want {
-			t.Errorf("%s: doubted is %v", follower, got)
+			t.Errorf("%s: rpcFailed is %v", follower, got)
 		}
 	}
 }

@@ -34,7 +34,7 @@ func (v *voting) addMissing() (Change, bool) {
 
 // removeDeparted demotes and removes servers that are no longer members.
 func (v *voting) removeDeparted() (Change, bool) {
-	const reason = "it is no member any more"
+	const reason = "it is no longer a member"
 	var leaving []Server
 	for _, s := range v.servers {
 		switch {
@@ -62,7 +62,7 @@ func (v *voting) removeDeparted() (Change, bool) {
 			continue
 		}
 		if ready := v.ready(CaughtUp); len(ready) > 0 && v.odd() && len(v.voters) <= v.max {
-			return Change{ChangePromote, ready[0].Name, "", fmt.Sprintf("to replace %s, which is no member any more", s.Name)}, true
+			return Change{ChangePromote, ready[0].Name, "", fmt.Sprintf("to replace %s, which is no longer a member", s.Name)}, true
 		}
 		if v.canDemote(s.Name) {
 			return Change{ChangeDemote, s.Name, "", reason}, true
@@ -91,10 +91,10 @@ func (v *voting) findSuccessor() (Change, bool) {
 		}
 	}
 	if heir != nil {
-		return Change{ChangeTransfer, heir.Name, "", fmt.Sprintf("the leader %s is no member any more", v.leader)}, true
+		return Change{ChangeTransfer, heir.Name, "", fmt.Sprintf("the leader %s is no longer a member", v.leader)}, true
 	}
 	if ready := v.ready(CaughtUp); len(ready) > 0 {
-		return Change{ChangePromote, ready[0].Name, "", fmt.Sprintf("to take over from the leader %s, which is no member any more", v.leader)}, true
+		return Change{ChangePromote, ready[0].Name, "", fmt.Sprintf("to take over from the leader %s, which is no longer a member", v.leader)}, true
 	}
 	return Change{}, false
 }
@@ -125,7 +125,7 @@ func (v *voting) shrink() (Change, bool) {
 	if len(v.voters) <= v.max {
 		return Change{}, false
 	}
-	return v.demoteSpare(fmt.Sprintf("%d voters are more than %d", len(v.voters), v.max))
+	return v.demoteSpare(fmt.Sprintf("%d voters exceed the maximum of %d", len(v.voters), v.max))
 }
 
 // makeOdd makes an even number of voters odd.
@@ -134,9 +134,9 @@ func (v *voting) makeOdd() (Change, bool) {
 		return Change{}, false
 	}
 	if ready := v.ready(caughtUpHalfway); len(ready) > 0 {
-		return Change{ChangePromote, ready[0].Name, "", fmt.Sprintf("%d voters bear more losses than %d", len(v.voters)+1, len(v.voters))}, true
+		return Change{ChangePromote, ready[0].Name, "", fmt.Sprintf("%d voters tolerate more failures than %d", len(v.voters)+1, len(v.voters))}, true
 	}
-	return v.demoteSpare(fmt.Sprintf("%d voters bear no more losses than %d", len(v.voters), len(v.voters)-1))
+	return v.demoteSpare(fmt.Sprintf("%d voters tolerate no more failures than %d", len(v.voters), len(v.voters)-1))
 }
 
 func (v *voting) demoteSpare(reason string) (Change, bool) {
@@ -156,7 +156,7 @@ func (v *voting) grow() (Change, bool) {
 	if len(ready) < 2 {
 		return Change{}, false
 	}
-	return Change{ChangePromote, ready[0].Name, "", fmt.Sprintf("%d voters bear more losses than %d", len(v.voters)+2, len(v.voters))}, true
+	return Change{ChangePromote, ready[0].Name, "", fmt.Sprintf("%d voters tolerate more failures than %d", len(v.voters)+2, len(v.voters))}, true
 }
 
 // spread starts to move a vote to an emptier zone, by promoting a node there. shrink or makeOdd

@@ -115,20 +115,20 @@ func TestNextChange(t *testing.T) {
 		{"two nodes keep one voter", "a! b", "add b at b:1: it is a member"},
 		{"three nodes", "a! b c", `add b at b:1: it is a member
 add c at c:1: it is a member
-promote b: 3 voters bear more losses than 1
-promote c: 3 voters bear more losses than 2`},
+promote b: 3 voters tolerate more failures than 1
+promote c: 3 voters tolerate more failures than 2`},
 		{"not before both are caught up", "a! b+ c+-257", ""},
 		{"not before both are alive", "a! b+ c+~1", ""},
-		{"the second may fall behind a little once the first has a vote", "a! b* c+-1000", "promote c: 3 voters bear more losses than 2"},
-		{"but when it is gone the first loses its vote again", "a! b* c+~1", "demote b: 2 voters bear no more losses than 1"},
-		{"five and the rest without a vote", "a! b* c* d+ e+ f+ g+", `promote d: 5 voters bear more losses than 3
-promote e: 5 voters bear more losses than 4`},
+		{"the second may fall behind a little once the first has a vote", "a! b* c+-1000", "promote c: 3 voters tolerate more failures than 2"},
+		{"but when it is gone the first loses its vote again", "a! b* c+~1", "demote b: 2 voters tolerate no more failures than 1"},
+		{"five and the rest without a vote", "a! b* c* d+ e+ f+ g+", `promote d: 5 voters tolerate more failures than 3
+promote e: 5 voters tolerate more failures than 4`},
 		{"four nodes have three voters", "a! b* c* d+", ""},
 		{"no more voters while one is down", "a! b* c*~5 d+ e+", ""},
-		{"seven at most when allowed", "max=8 a! b* c* d* e* f+ g+", `promote f: 7 voters bear more losses than 5
-promote g: 7 voters bear more losses than 6`},
-		{"fewer allowed", "max=3 a! b* c* d* e*", `demote e: 5 voters are more than 3
-demote d: 4 voters are more than 3`},
+		{"seven at most when allowed", "max=8 a! b* c* d* e* f+ g+", `promote f: 7 voters tolerate more failures than 5
+promote g: 7 voters tolerate more failures than 6`},
+		{"fewer allowed", "max=3 a! b* c* d* e*", `demote e: 5 voters exceed the maximum of 3
+demote d: 4 voters exceed the maximum of 3`},
 		{"an even maximum counts as one less", "max=4 a! b* c* d+ e+", ""},
 		{"a lagging voter keeps its vote", "a! b*-900 c* d+", ""},
 
@@ -139,7 +139,7 @@ demote d: 4 voters are more than 3`},
 demote d: down for 40s
 promote g: to replace e, down for 1m30s
 demote e: down for 1m30s`},
-		{"too many and one dead", "max=3 a! b* c* d*~40 e* f+", "demote d: down for 40s\ndemote e: 4 voters are more than 3"},
+		{"too many and one dead", "max=3 a! b* c* d*~40 e* f+", "demote d: down for 40s\ndemote e: 4 voters exceed the maximum of 3"},
 		{"no majority, no change", "a! b*~40 c*~40 d+ e", ""},
 		{"the leader is not in the membership", "a b* c*", ""},
 		{"the leader does not vote", "a!+ b* c*", ""},
@@ -149,46 +149,46 @@ demote e: down for 1m30s`},
 		{"addresses exchanged wait", "a! b+-900>c:1 c+-900>b:1", ""},
 		{"a member without an address waits", "a! b>", ""},
 
-		{"a removed node", "a! b+x", "remove b: it is no member any more"},
-		{"a server that nobody knows", "a! b+?", "remove b: it is no member any more"},
+		{"a removed node", "a! b+x", "remove b: it is no longer a member"},
+		{"a server that nobody knows", "a! b+?", "remove b: it is no longer a member"},
 		{"a removed node that never took part", "a! bx", ""},
-		{"a removed voter is replaced first", "a! b* c*x d+", `promote d: to replace c, which is no member any more
-demote c: it is no member any more
-remove c: it is no member any more`},
-		{"a removed voter without a replacement", "a! b* c*x", `demote c: it is no member any more
-remove c: it is no member any more
-demote b: 2 voters bear no more losses than 1`},
+		{"a removed voter is replaced first", "a! b* c*x d+", `promote d: to replace c, which is no longer a member
+demote c: it is no longer a member
+remove c: it is no longer a member`},
+		{"a removed voter without a replacement", "a! b* c*x", `demote c: it is no longer a member
+remove c: it is no longer a member
+demote b: 2 voters tolerate no more failures than 1`},
 		{"a removed voter that the majority needs", "a! b*~5 c*x", ""},
-		{"the dead one of two that are removed goes first", "a! b*x c*x~99 d*", `demote c: it is no member any more
-remove c: it is no member any more
-demote b: it is no member any more
-remove b: it is no member any more
-demote d: 2 voters bear no more losses than 1`},
-		{"a removed leader hands over to whoever is furthest", "a!x b*-3 c*-1", `transfer c: the leader a is no member any more
-demote a: it is no member any more
-remove a: it is no member any more
-demote b: 2 voters bear no more losses than 1`},
-		{"a removed leader that votes alone", "a!x b+", `promote b: to take over from the leader a, which is no member any more
-transfer b: the leader a is no member any more
-demote a: it is no member any more
-remove a: it is no member any more`},
+		{"the dead one of two that are removed goes first", "a! b*x c*x~99 d*", `demote c: it is no longer a member
+remove c: it is no longer a member
+demote b: it is no longer a member
+remove b: it is no longer a member
+demote d: 2 voters tolerate no more failures than 1`},
+		{"a removed leader hands over to whoever is furthest", "a!x b*-3 c*-1", `transfer c: the leader a is no longer a member
+demote a: it is no longer a member
+remove a: it is no longer a member
+demote b: 2 voters tolerate no more failures than 1`},
+		{"a removed leader that votes alone", "a!x b+", `promote b: to take over from the leader a, which is no longer a member
+transfer b: the leader a is no longer a member
+demote a: it is no longer a member
+remove a: it is no longer a member`},
 		{"a removed leader without anybody ready", "a!x b+-300 c+~1", ""},
 
 		{"zones: an empty one first", "a!@u b@u c@v d@w", `add b at b:1: it is a member
 add c at c:1: it is a member
 add d at d:1: it is a member
-promote c: 3 voters bear more losses than 1
-promote d: 3 voters bear more losses than 2`},
-		{"zones: the most crowded one gives up a vote, not the leader", "max=3 a!@u b*@u c*@v d*@u e*@w", `demote d: 5 voters are more than 3
-demote b: 4 voters are more than 3`},
+promote c: 3 voters tolerate more failures than 1
+promote d: 3 voters tolerate more failures than 2`},
+		{"zones: the most crowded one gives up a vote, not the leader", "max=3 a!@u b*@u c*@v d*@u e*@w", `demote d: 5 voters exceed the maximum of 3
+demote b: 4 voters exceed the maximum of 3`},
 		{"zones: a vote moves to a new one", "a!@u b*@u c*@u d+@v", `promote d: 3 voters are in zone u
-demote c: 4 voters bear no more losses than 3`},
+demote c: 4 voters tolerate no more failures than 3`},
 		{"zones: not while a voter is down", "a!@u b*@u c*@u~5 d+@v", ""},
 		{"zones: as even as can be", "a!@u b*@u c*@v d+@v", ""},
-		{"zones: a node without one is one of its own", "a!@u b*@u c*@u d+ e+ f+", `promote d: 5 voters bear more losses than 3
-promote e: 5 voters bear more losses than 4
+		{"zones: a node without one is one of its own", "a!@u b*@u c*@u d+ e+ f+", `promote d: 5 voters tolerate more failures than 3
+promote e: 5 voters tolerate more failures than 4
 promote f: 3 voters are in zone u
-demote c: 6 voters are more than 5`},
+demote c: 6 voters exceed the maximum of 5`},
 		{"zones: the replacement comes from the zone of the dead", "a!@u b*@v c*@w~60 d+@u e+@w", `promote e: to replace c, down for 1m0s
 demote c: down for 1m0s`},
 	} {
