@@ -249,7 +249,7 @@ func verifyServer(chain []*x509.Certificate, authority [32]byte, now time.Time) 
 		return fmt.Errorf("the server's certificate: %w", err)
 	}
 	if now.Before(leaf.NotBefore) || now.After(leaf.NotAfter) {
-		return fmt.Errorf("%w: the certificate is valid from %s to %s, but the local time is %s: correct the clocks", ErrClock,
+		return fmt.Errorf("%w: the certificate is valid from %s to %s, but the local time is %s: set the clocks right", ErrClock,
 			leaf.NotBefore.Format(time.RFC3339), leaf.NotAfter.Format(time.RFC3339), now.UTC().Format(time.RFC3339))
 	}
 	roots := x509.NewCertPool()
