@@ -21,7 +21,7 @@ func (k BackupKey) GoString() string { return k.Target }
 
 // BackupKeys implements the Control service.
 func (s *Server) BackupKeys(ctx context.Context, _ *jacov1.BackupKeysRequest) (*jacov1.BackupKeysResponse, error) {
-	if err := fromRoot(ctx); err != nil {
+	if err := requireRoot(ctx); err != nil {
 		return nil, toStatus(err)
 	}
 	member, err := s.attached()

@@ -24,7 +24,7 @@ import (
 
 var noon = time.Date(2026, 11, 23, 12, 0, 0, 1, time.UTC)
 
-// samePrefix compares prefixes as what they are.
+// samePrefix lets cmp compare netip.Prefix values with ==.
 var samePrefix = cmpopts.EquateComparable(netip.Prefix{})
 
 func TestInitCarriesEverything(t *testing.T) {
@@ -212,8 +212,8 @@ func TestRefreshAndTrace(t *testing.T) {
 	}
 }
 
-// TestDeadlineReachesTheServer: a call that waits for a leader must know for
-// how long.
+// TestDeadlineReachesTheServer checks that the server sees the client's deadline, which limits how
+// long it waits for a leader.
 func TestDeadlineReachesTheServer(t *testing.T) {
 	c, m := newMemberControl(t)
 	m.refresh = func(ctx context.Context, _ string) (string, bool, error) {
@@ -227,7 +227,7 @@ func TestDeadlineReachesTheServer(t *testing.T) {
 	}
 }
 
-// TestExportInChunks sends more than one message may hold.
+// TestExportInChunks exports a bundle that is larger than one message.
 func TestExportInChunks(t *testing.T) {
 	c, m := newMemberControl(t)
 	want := make([]byte, maxMessage+12345)
@@ -250,8 +250,8 @@ func TestExportInChunks(t *testing.T) {
 	}
 }
 
-// TestLargeStatus carries the status of 10,000 replicas whose starts failed
-// with as much of a log as is kept.
+// TestLargeStatus transfers the status of 10,000 replicas, each with the longest stored log of a
+// failed start.
 func TestLargeStatus(t *testing.T) {
 	c, m := newMemberControl(t)
 	service := cluster.ServiceStatus{Name: "web"}
@@ -272,7 +272,7 @@ func TestLargeStatus(t *testing.T) {
 	}
 }
 
-// TestStreamsEndWithTheirContext follows each stream and gives up.
+// TestStreamsEndWithTheirContext follows each kind of stream and then cancels it.
 func TestStreamsEndWithTheirContext(t *testing.T) {
 	c, m := newMemberControl(t)
 	m.records, m.lines = []cluster.AuditRecord{{Number: 1}}, []LogLine{{Slot: 1}}
@@ -295,12 +295,12 @@ func TestStreamsEndWithTheirContext(t *testing.T) {
 			if err := follow(t.Context(), func() error { return enough }); !errors.Is(err, enough) {
 				t.Errorf("the stream ended with %v, want the reader's own error", err)
 			}
-			receiveFrom(t, m.ended) // the server was told
+			receiveFrom(t, m.ended) // the server saw the cancellation
 		})
 	}
 }
 
-func TestNobodyAnswers(t *testing.T) {
+func TestDaemonNotRunning(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "none.sock")
 	c, err := DialSocket(path)
 	if err != nil {
@@ -318,9 +318,9 @@ func TestNobodyAnswers(t *testing.T) {
 	}
 }
 
-// TestWatchNeverEndsWell: whoever waits for something must not take the end of
-// its time for an answer, whichever side notices it first.
-func TestWatchNeverEndsWell(t *testing.T) {
+// TestWatchTimeoutIsAnError checks that a watch that times out returns an error, whether the client or
+// the server notices the deadline first.
+func TestWatchTimeoutIsAnError(t *testing.T) {
 	c, _ := newMemberControl(t)
 	for range 20 {
 		ctx, cancel := context.WithTimeout(t.Context(), 20*time.Millisecond)

@@ -19,19 +19,19 @@ import (
 // already completed their TLS handshake. The credentials only pass the peer's identity to gRPC, as
 // a credentials.TLSInfo. They reject any other connection, and cannot be used by a client.
 func HandshakenCredentials() credentials.TransportCredentials {
-	return handshaken{protocol: identity.ProtocolGRPC}
+	return handshakenCredentials{protocol: identity.ProtocolGRPC}
 }
 
-// handshaken accepts established TLS connections for one ALPN protocol. Only identity.ProtocolGRPC
+// handshakenCredentials accepts established TLS connections for one ALPN protocol. Only identity.ProtocolGRPC
 // requires a node certificate.
-type handshaken struct {
+type handshakenCredentials struct {
 	protocol string
 }
 
-var _ credentials.TransportCredentials = handshaken{}
+var _ credentials.TransportCredentials = handshakenCredentials{}
 
 // ServerHandshake implements credentials.TransportCredentials.
-func (h handshaken) ServerHandshake(conn net.Conn) (net.Conn, credentials.AuthInfo, error) {
+func (h handshakenCredentials) ServerHandshake(conn net.Conn) (net.Conn, credentials.AuthInfo, error) {
 	secured, ok := conn.(*tls.Conn)
 	if !ok {
 		return nil, nil, fmt.Errorf("connection of type %T: want a TLS connection", conn)
@@ -54,23 +54,23 @@ func tlsInfo(state tls.ConnectionState) credentials.TLSInfo {
 }
 
 // ClientHandshake implements credentials.TransportCredentials.
-func (handshaken) ClientHandshake(context.Context, string, net.Conn) (net.Conn, credentials.AuthInfo, error) {
+func (handshakenCredentials) ClientHandshake(context.Context, string, net.Conn) (net.Conn, credentials.AuthInfo, error) {
 	return nil, nil, errors.New("these credentials are for servers only")
 }
 
 // Info implements credentials.TransportCredentials.
-func (handshaken) Info() credentials.ProtocolInfo {
+func (handshakenCredentials) Info() credentials.ProtocolInfo {
 	return credentials.ProtocolInfo{SecurityProtocol: "tls"}
 }
 
 // Clone implements credentials.TransportCredentials.
-func (h handshaken) Clone() credentials.TransportCredentials { return h }
+func (h handshakenCredentials) Clone() credentials.TransportCredentials { return h }
 
 // OverrideServerName implements credentials.TransportCredentials.
-func (handshaken) OverrideServerName(string) error { return nil }
+func (handshakenCredentials) OverrideServerName(string) error { return nil }
 
-// stateOf returns the TLS state of a call that arrived on the control port.
-func stateOf(ctx context.Context) (tls.ConnectionState, bool) {
+// tlsStateOf returns the TLS state of a call that arrived on the control port.
+func tlsStateOf(ctx context.Context) (tls.ConnectionState, bool) {
 	from, ok := peer.FromContext(ctx)
 	if !ok {
 		return tls.ConnectionState{}, false
@@ -130,10 +130,10 @@ func operatorOf(ctx context.Context) string {
 	return "unknown"
 }
 
-// fromRoot returns an error unless the caller is root or the daemon's own user. Access to the
+// requireRoot returns an error unless the caller is root or the daemon's own user. Access to the
 // socket is not enough for calls that change what the node trusts, because that decides what runs
 // on the node as root.
-func fromRoot(ctx context.Context) error {
+func requireRoot(ctx context.Context) error {
 	operator := operatorOf(ctx)
 	if operator == "uid:0" || operator == "uid:"+strconv.Itoa(os.Geteuid()) {
 		return nil

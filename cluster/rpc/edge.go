@@ -24,9 +24,9 @@ import (
 	jacov1 "github.com/jaco-sh/jaco/proto/jaco/v1"
 )
 
-// edgeDeadAfter is the keepalive timeout between jacod and the edge. Both run on one machine, so a
+// edgeKeepaliveTimeout is how long jacod and the edge wait for a ping response. Both run on one machine, so a
 // missed ping means that the other process is stopped or very busy.
-const edgeDeadAfter = 10 * time.Second
+const edgeKeepaliveTimeout = 10 * time.Second
 
 // EdgeHandler implements the calls on the edge's socket.
 type EdgeHandler interface {
@@ -52,8 +52,8 @@ func ServeEdge(ctx context.Context, listener net.Listener, handler EdgeHandler, 
 		grpc.Creds(edgeCredentials{}),
 		grpc.MaxRecvMsgSize(maxMessage),
 		grpc.ConnectionTimeout(handshakeTimeout),
-		grpc.KeepaliveParams(keepalive.ServerParameters{Time: pingEvery, Timeout: edgeDeadAfter}),
-		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: pingEvery / 2, PermitWithoutStream: true}),
+		grpc.KeepaliveParams(keepalive.ServerParameters{Time: keepaliveInterval, Timeout: edgeKeepaliveTimeout}),
+		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: keepaliveInterval / 2, PermitWithoutStream: true}),
 	)
 	jacov1.RegisterEdgeServer(server, &edgeServer{handler: handler, storage: storage, logger: logger})
 	return serve(ctx, server, listener, "edge's socket")
@@ -209,7 +209,7 @@ func edgeConnection(socket string) (*grpc.ClientConn, *atomic.Pointer[error], er
 	connection, err := grpc.NewClient("passthrough:///edge",
 		grpc.WithContextDialer(dial),
 		grpc.WithTransportCredentials(edgeCredentials{}),
-		grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: pingEvery, Timeout: edgeDeadAfter}),
+		grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: keepaliveInterval, Timeout: edgeKeepaliveTimeout}),
 		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(maxMessage)),
 		grpc.WithDisableServiceConfig())
 	if err != nil {
@@ -287,7 +287,7 @@ var _ credentials.TransportCredentials = edgeCredentials{}
 
 // ServerHandshake implements credentials.TransportCredentials.
 func (edgeCredentials) ServerHandshake(conn net.Conn) (net.Conn, credentials.AuthInfo, error) {
-	if err := trustPeer(peerUID(conn)); err != nil {
+	if err := checkPeerUID(peerUID(conn)); err != nil {
 		return nil, nil, err
 	}
 	return conn, socketInfo{CommonAuthInfo: credentials.CommonAuthInfo{SecurityLevel: credentials.PrivacyAndIntegrity}}, nil
@@ -295,14 +295,14 @@ func (edgeCredentials) ServerHandshake(conn net.Conn) (net.Conn, credentials.Aut
 
 // ClientHandshake implements credentials.TransportCredentials.
 func (edgeCredentials) ClientHandshake(ctx context.Context, authority string, conn net.Conn) (net.Conn, credentials.AuthInfo, error) {
-	if err := trustPeer(peerUID(conn)); err != nil {
+	if err := checkPeerUID(peerUID(conn)); err != nil {
 		return nil, nil, err
 	}
 	return insecure.NewCredentials().ClientHandshake(ctx, authority, conn)
 }
 
-// trustPeer returns an error unless uid is known and is root or the user of this process.
-func trustPeer(uid uint32, known bool) error {
+// checkPeerUID returns an error unless uid is known and is root or the user of this process.
+func checkPeerUID(uid uint32, known bool) error {
 	switch {
 	case !known:
 		return fmt.Errorf("%w: it is not known who is at the other end of the edge's socket", ErrForbidden)

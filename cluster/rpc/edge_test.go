@@ -22,12 +22,12 @@ import (
 	jacov1 "github.com/jaco-sh/jaco/proto/jaco/v1"
 )
 
-// fakeEdge reports the index of every state that it takes.
+// fakeEdge reports the index of every state that it receives.
 type fakeEdge struct {
-	feeding atomic.Int32 // calls of Feed under way
+	feeding atomic.Int32 // number of running Feed calls
 	overlap atomic.Bool
 	got     chan *cluster.EdgeState
-	ended   chan error // why a call of Feed ended
+	ended   chan error // receives the reason why each Feed call ended
 	say     chan *cluster.EdgeReport
 }
 
@@ -59,7 +59,7 @@ func (e *fakeEdge) Feed(ctx context.Context, states <-chan *cluster.EdgeState, r
 	}
 }
 
-// serveEdge serves an edge on a socket, until the end of the test or stop.
+// serveEdge serves an edge on a socket until the test ends or stop is called.
 func serveEdge(t *testing.T, edge EdgeHandler) (socket string, stop func()) {
 	t.Helper()
 	socket = filepath.Join(t.TempDir(), "edge.sock")
@@ -67,7 +67,7 @@ func serveEdge(t *testing.T, edge EdgeHandler) (socket string, stop func()) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	ctx, cancel := context.WithCancel(context.WithoutCancel(t.Context())) // outlives who feeds it
+	ctx, cancel := context.WithCancel(context.WithoutCancel(t.Context())) // the server must outlive its clients
 	served := make(chan error, 1)
 	go func() { served <- ServeEdge(ctx, listener, edge, nil, slog.New(slog.DiscardHandler)) }()
 	stop = func() {
@@ -117,7 +117,7 @@ func TestFeedCarriesEverything(t *testing.T) {
 			Name: "n1", PublicKey: []byte{1, 0xff}, Endpoint: netip.MustParseAddrPort("192.0.2.1:51820"), Address: netip.MustParseAddr("10.64.0.1"),
 			Blocks: []netip.Prefix{netip.MustParsePrefix("10.64.0.0/20")}, Ingress: true,
 		}},
-		// More than gRPC takes by itself.
+		// Larger than gRPC's default message limit.
 		Services: []cluster.EdgeService{{Deployment: "shop", Name: strings.Repeat("x", 8<<20)}},
 	}
 	if err := stream.Send(want); err != nil {
@@ -145,7 +145,7 @@ func TestFeedCarriesEverything(t *testing.T) {
 	}
 }
 
-// sentStates is a stream on which so many states came before it ended.
+// sentStates is a stream that delivers a fixed number of states and then ends.
 type sentStates struct {
 	grpc.BidiStreamingServer[jacov1.FeedRequest, jacov1.FeedResponse]
 	came, all uint64
@@ -159,9 +159,9 @@ func (s *sentStates) Recv() (*jacov1.FeedRequest, error) {
 	return &jacov1.FeedRequest{State: fmt.Appendf(nil, `{"index":%d}`, s.came)}, nil
 }
 
-// TestNewestStateCounts: an edge that is busy finds the newest state, not all
-// those that came before, and holds nobody up.
-func TestNewestStateCounts(t *testing.T) {
+// TestFeedKeepsNewestState checks that a busy edge receives only the newest state, and does not
+// block the sender.
+func TestFeedKeepsNewestState(t *testing.T) {
 	states := make(chan *cluster.EdgeState, 1)
 	if err := receiveStates(&sentStates{all: 100}, states); !errors.Is(err, io.EOF) {
 		t.Error(err)
@@ -171,8 +171,8 @@ func TestNewestStateCounts(t *testing.T) {
 	}
 }
 
-// TestNewFeederTakesOver: of two feeders the later one is served, and never both
-// at once.
+// TestNewFeederTakesOver checks that a second feeder replaces the first, and that their Feed calls
+// never overlap.
 func TestNewFeederTakesOver(t *testing.T) {
 	edge := newFakeEdge()
 	socket, _ := serveEdge(t, edge)
@@ -197,7 +197,7 @@ func TestNewFeederTakesOver(t *testing.T) {
 	}
 }
 
-// TestFeedEnds: each end notices the other's.
+// TestFeedEnds checks that each side notices when the other ends the feed.
 func TestFeedEnds(t *testing.T) {
 	edge := newFakeEdge()
 	socket, stop := serveEdge(t, edge)
@@ -223,7 +223,7 @@ func TestFeedEnds(t *testing.T) {
 	}
 }
 
-// failingEdge cannot serve.
+// failingEdge is an EdgeHandler whose methods fail.
 type failingEdge struct{}
 
 func (failingEdge) Metrics() ([]byte, error) { return nil, errors.New("no figures") }
@@ -232,7 +232,7 @@ func (failingEdge) Feed(context.Context, <-chan *cluster.EdgeState, func(*cluste
 	return errors.New("the state cannot be kept: no space left on device")
 }
 
-func TestFailureOfTheEdgeIsTold(t *testing.T) {
+func TestEdgeFailureIsReported(t *testing.T) {
 	socket, _ := serveEdge(t, failingEdge{})
 	_, err := dialEdge(t, socket).Recv()
 	if err == nil || !strings.Contains(err.Error(), "no space left on device") {
@@ -267,11 +267,11 @@ func TestOnlyRootAndSelfAreTrusted(t *testing.T) {
 		{65534, true, false},
 		{0, false, false},
 	} {
-		if err := trustPeer(test.uid, test.known); (err == nil) != test.trusted || err != nil && !errors.Is(err, ErrForbidden) {
+		if err := checkPeerUID(test.uid, test.known); (err == nil) != test.trusted || err != nil && !errors.Is(err, ErrForbidden) {
 			t.Errorf("user %d (known: %t): %v", test.uid, test.known, err)
 		}
 	}
-	// Not a unix socket: nobody knows who it is.
+	// The peer of a connection that is not a unix socket cannot be identified.
 	one, two := net.Pipe()
 	defer one.Close()
 	defer two.Close()

@@ -64,8 +64,8 @@ type remoteError struct {
 func (e *remoteError) Error() string { return e.message }
 func (e *remoteError) Unwrap() error { return e.reason }
 
-// domain is the Domain of the errdetails.ErrorInfo values that JACO sends.
-const domain = "jaco.sh"
+// errorDomain is the Domain of the errdetails.ErrorInfo values that JACO sends.
+const errorDomain = "jaco.sh"
 
 // The reasons that are sent with an error. They are part of the wire protocol and must not change.
 const (
@@ -86,9 +86,9 @@ const (
 	revokedKey = "revoked"
 )
 
-// refusal returns the wire reason and gRPC code for the first sentinel error that err matches. The
+// reasonOf returns the wire reason and gRPC code for the first sentinel error that err matches. The
 // reason is "" if err matches none.
-func refusal(err error) (string, codes.Code) {
+func reasonOf(err error) (string, codes.Code) {
 	switch {
 	case errors.Is(err, ErrNotLeader):
 		return reasonNotLeader, codes.FailedPrecondition
@@ -114,8 +114,8 @@ func refusal(err error) (string, codes.Code) {
 	return "", codes.Unknown
 }
 
-// meaning returns the sentinel error for a wire reason, or nil if the reason is unknown.
-func meaning(reason string) error {
+// errorForReason returns the sentinel error for a wire reason, or nil if the reason is unknown.
+func errorForReason(reason string) error {
 	switch reason {
 	case reasonInvalid:
 		return cluster.ErrInvalid
@@ -152,14 +152,14 @@ func toStatus(err error) error {
 	case errors.Is(err, context.DeadlineExceeded):
 		return status.Error(codes.DeadlineExceeded, err.Error())
 	}
-	reason, code := refusal(err)
+	reason, code := reasonOf(err)
 	if reason == "" {
 		if _, ok := status.FromError(err); ok {
 			return err
 		}
 		return status.Error(codes.Unknown, err.Error())
 	}
-	info := &errdetails.ErrorInfo{Reason: reason, Domain: domain}
+	info := &errdetails.ErrorInfo{Reason: reason, Domain: errorDomain}
 	if notLeader, ok := errors.AsType[*NotLeaderError](err); ok && notLeader.Leader != "" {
 		info.Metadata = map[string]string{leaderKey: notLeader.Leader}
 	}
@@ -177,7 +177,7 @@ func toStatus(err error) error {
 func fromReason(s *status.Status) error {
 	for _, detail := range s.Details() {
 		info, found := detail.(*errdetails.ErrorInfo)
-		if !found || info.GetDomain() != domain {
+		if !found || info.GetDomain() != errorDomain {
 			continue
 		}
 		if info.GetReason() == reasonNotLeader {
@@ -186,7 +186,7 @@ func fromReason(s *status.Status) error {
 		if info.GetMetadata()[revokedKey] != "" {
 			return &remoteError{s.Message(), cluster.ErrTokenRevoked}
 		}
-		return &remoteError{s.Message(), meaning(info.GetReason())}
+		return &remoteError{s.Message(), errorForReason(info.GetReason())}
 	}
 	return nil
 }

@@ -18,8 +18,8 @@ import (
 	"github.com/jaco-sh/jaco/cluster/identity"
 )
 
-// fakeNode answers whatever a node is asked over the network. A function that
-// is not set answers errUnset.
+// fakeNode implements the handlers of a Network with functions that a test sets. A method whose
+// function is nil returns errUnset.
 type fakeNode struct {
 	propose   func(node string, entry cluster.Entry) (cluster.Result, error)
 	readIndex func() (uint64, error)
@@ -55,7 +55,7 @@ var (
 	_ PeerData     = (*fakeNode)(nil)
 	_ PeerSecrets  = (*fakeNode)(nil)
 	_ PeerRecovery = (*fakeNode)(nil)
-	_ JoinServer   = fakeDoor{}
+	_ JoinServer   = fakeJoinServer{}
 	_ ReadTokens   = (*fakeNode)(nil)
 )
 
@@ -211,11 +211,11 @@ func (f *fakeNode) Check(_ context.Context, id string, secret Secret) (time.Time
 	return f.check(id, secret)
 }
 
-// fakeDoor is a fakeNode as a JoinServer.
-type fakeDoor struct{ *fakeNode }
+// fakeJoinServer adapts a fakeNode to JoinServer.
+type fakeJoinServer struct{ *fakeNode }
 
 // Hello implements JoinServer.
-func (f fakeDoor) Hello(ctx context.Context, id string) (*HelloResult, error) {
+func (f fakeJoinServer) Hello(ctx context.Context, id string) (*HelloResult, error) {
 	if f.hello == nil {
 		return nil, errUnset
 	}
@@ -223,7 +223,7 @@ func (f fakeDoor) Hello(ctx context.Context, id string) (*HelloResult, error) {
 }
 
 // Join implements JoinServer.
-func (f fakeDoor) Join(_ context.Context, request *JoinRequest) (*Admission, error) {
+func (f fakeJoinServer) Join(_ context.Context, request *JoinRequest) (*Admission, error) {
 	if f.join == nil {
 		return nil, errUnset
 	}
@@ -231,14 +231,14 @@ func (f fakeDoor) Join(_ context.Context, request *JoinRequest) (*Admission, err
 }
 
 // Renew implements JoinServer.
-func (f fakeDoor) Renew(_ context.Context, node string, public ed25519.PublicKey) ([]byte, error) {
+func (f fakeJoinServer) Renew(_ context.Context, node string, public ed25519.PublicKey) ([]byte, error) {
 	if f.renew == nil {
 		return nil, errUnset
 	}
 	return f.renew(node, public)
 }
 
-// fakeCluster is an authority with the member table of its nodes, and a clock.
+// fakeCluster holds a CA, a member table and a clock.
 type fakeCluster struct {
 	id        string
 	authority *identity.Authority
@@ -286,7 +286,7 @@ func (c *fakeCluster) remove(id *identity.Identity) {
 	delete(c.table, id.KeyHash())
 }
 
-// node makes a member.
+// node adds a member and returns its identity.
 func (c *fakeCluster) node(t *testing.T, name string) *identity.Identity {
 	t.Helper()
 	store := identity.NewStore(filepath.Join(t.TempDir(), name), c.clock, c.random)
@@ -309,7 +309,7 @@ func (c *fakeCluster) hash(t *testing.T) [32]byte {
 	return hash
 }
 
-// token makes a token of the cluster.
+// token returns a new token for the cluster.
 func (c *fakeCluster) token(t *testing.T, kind cluster.TokenKind, checkpoint [32]byte) Token {
 	t.Helper()
 	token, err := NewToken(c.random, kind, c.hash(t), checkpoint)
@@ -319,10 +319,10 @@ func (c *fakeCluster) token(t *testing.T, kind cluster.TokenKind, checkpoint [32
 	return token
 }
 
-// fakeServer is a member whose control port is open and served.
+// fakeServer is a member that serves its control port.
 type fakeServer struct {
 	node     *fakeNode
-	member   *fakeMember // what its control service answers
+	member   *fakeMember // backs the Control service
 	id       *identity.Identity
 	listener *Listener
 	log      *syncBuffer
@@ -331,8 +331,7 @@ type fakeServer struct {
 	ended chan error
 }
 
-// serve opens and serves the control port of a member until stop, or the
-// end of the test.
+// serve serves a member's control port until stop is called or the test ends.
 func (c *fakeCluster) serve(t *testing.T, id *identity.Identity, address string) *fakeServer {
 	t.Helper()
 	s := &fakeServer{node: &fakeNode{}, member: newFakeMember(), id: id, log: &syncBuffer{}, ended: make(chan error, 2)}
@@ -346,7 +345,7 @@ func (c *fakeCluster) serve(t *testing.T, id *identity.Identity, address string)
 	control.Attach(s.member, s.member, s.member, s.member)
 	network := Network{
 		Identity: id, Members: c.member, Log: s.node, Liveness: s.node, Sync: s.node, Data: s.node, Secrets: s.node, Recovery: s.node,
-		Join: fakeDoor{s.node}, Tokens: s.node, Control: control,
+		Join: fakeJoinServer{s.node}, Tokens: s.node, Control: control,
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	go func() { s.ended <- listener.Run(ctx) }()
@@ -365,7 +364,7 @@ func (c *fakeCluster) serve(t *testing.T, id *identity.Identity, address string)
 
 func (s *fakeServer) address() string { return s.listener.Addr().String() }
 
-// directory is where nodes are, for a Peers.
+// directory maps node names to addresses for a Peers.
 type directory struct {
 	cluster *fakeCluster
 	caller  *identity.Identity
@@ -392,7 +391,7 @@ func (d *directory) dial(node string) (string, *tls.Config, error) {
 	return address, d.caller.ClientConfig(node, identity.ProtocolGRPC, d.cluster.member), nil
 }
 
-// peers runs the connections of a member until the end of the test.
+// peers returns a Peers for caller that runs until the test ends.
 func (c *fakeCluster) peers(t *testing.T, caller *identity.Identity, servers ...*fakeServer) (*Peers, *directory) {
 	t.Helper()
 	d := &directory{cluster: c, caller: caller, where: map[string]string{}}

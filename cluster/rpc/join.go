@@ -66,17 +66,17 @@ func NewJoinRequest(token Token, candidate *identity.Candidate, name, address, v
 		PublicKey: candidate.PublicKey(), SealKey: candidate.Recipient(), Version: version,
 		Format: cluster.FormatNewest,
 	}
-	r.Proof = candidate.Prove(r.proved(token.Authority))
+	r.Proof = candidate.Prove(r.signedBytes(token.Authority))
 	if err := r.Check(token.Authority); err != nil {
 		return nil, err
 	}
 	return r, nil
 }
 
-// proved returns the bytes that Proof signs: the request's fields and the hash of the cluster's CA,
+// signedBytes returns the bytes that Proof signs: the request's fields and the hash of the cluster's CA,
 // each prefixed with its length. Secret, which only the verifier of the token needs, and Format are
 // not included. The encoding is part of the wire protocol and must not change.
-func (r *JoinRequest) proved(authority [32]byte) []byte {
+func (r *JoinRequest) signedBytes(authority [32]byte) []byte {
 	var message []byte
 	for _, field := range [][]byte{
 		[]byte(r.TokenID), []byte(r.Name), []byte(r.Address), r.PublicKey, []byte(r.SealKey), []byte(r.Version), authority[:],
@@ -90,7 +90,7 @@ func (r *JoinRequest) proved(authority [32]byte) []byte {
 // VerifyProof checks that the holder of PublicKey signed these fields for the cluster with the
 // given CA hash. Errors wrap cluster.ErrInvalid.
 func (r *JoinRequest) VerifyProof(authority [32]byte) error {
-	if !identity.VerifyProof(r.PublicKey, r.proved(authority), r.Proof) {
+	if !identity.VerifyProof(r.PublicKey, r.signedBytes(authority), r.Proof) {
 		return fmt.Errorf("%w: the request of node %q was not made by the holder of its key, or for another cluster", cluster.ErrInvalid, r.Name)
 	}
 	return nil

@@ -25,9 +25,9 @@ import (
 )
 
 const (
-	// greetTimeout limits Hello and Renew. joinTimeout limits Join, which waits for the leader and
+	// helloTimeout limits Hello and Renew. joinTimeout limits Join, which waits for the leader and
 	// the raft log.
-	greetTimeout = 20 * time.Second
+	helloTimeout = 20 * time.Second
 	joinTimeout  = 60 * time.Second
 	// maxHello limits a Hello response, which holds a checkpoint and a few small fields.
 	maxHello = cluster.MaxCheckpointBytes + 64<<10
@@ -66,14 +66,14 @@ func (c *JoinClient) Hello(ctx context.Context, token Token) (*HelloResult, erro
 	}
 	var out *jacov1.HelloResponse
 	var way Way
-	err := c.call(ctx, greetTimeout, c.config(token), func(ctx context.Context, api jacov1.JoinClient) (err error) {
+	err := c.call(ctx, helloTimeout, c.config(token), func(ctx context.Context, api jacov1.JoinClient) (err error) {
 		if c.Port != 0 {
 			ctx = metadata.AppendToOutgoingContext(ctx, portHeader, strconv.Itoa(int(c.Port)))
 		}
 		var header metadata.MD
 		asked := c.clock()
 		out, err = api.Hello(ctx, &jacov1.HelloRequest{TokenId: token.ID}, grpc.MaxCallRecvMsgSize(maxHello), grpc.Header(&header))
-		way = wayOf(header, asked, c.clock())
+		way = parseConnectivity(header, asked, c.clock())
 		return err
 	})
 	if err != nil {
@@ -120,7 +120,7 @@ func (c *JoinClient) Renew(ctx context.Context, id *identity.Identity, key ed255
 		request.NextPublicKey = key
 	}
 	var out *jacov1.RenewResponse
-	err := c.call(ctx, greetTimeout, id.RenewConfig(), func(ctx context.Context, api jacov1.JoinClient) (err error) {
+	err := c.call(ctx, helloTimeout, id.RenewConfig(), func(ctx context.Context, api jacov1.JoinClient) (err error) {
 		out, err = api.Renew(ctx, request)
 		return err
 	})
@@ -146,11 +146,11 @@ func (c *JoinClient) call(ctx context.Context, timeout time.Duration, config *tl
 		return err
 	}
 	defer func() { err = errors.Join(err, l.Close()) }()
-	return explain(c.server, l, do(ctx, jacov1.NewJoinClient(l)))
+	return explainRemote(c.server, l, do(ctx, jacov1.NewJoinClient(l)))
 }
 
-// explain converts the error of a join or remote read call to a readable error with advice.
-func explain(server string, l *link, err error) error {
+// explainRemote converts the error of a join or remote read call to a readable error with advice.
+func explainRemote(server string, l *link, err error) error {
 	s, ok := status.FromError(err)
 	if err == nil || !ok {
 		return err
@@ -159,15 +159,15 @@ func explain(server string, l *link, err error) error {
 		if errors.Is(refused, ErrNotFound) {
 			return refused
 		}
-		return fmt.Errorf("%s refused: %w%s", server, refused, advise(refused))
+		return fmt.Errorf("%s refused: %w%s", server, refused, adviceFor(refused))
 	}
 	switch s.Code() {
 	case codes.Unavailable:
-		return explainConnection(server, l.failed(), s.Message())
+		return explainConnection(server, l.lastError(), s.Message())
 	case codes.Canceled:
 		return context.Canceled
 	case codes.DeadlineExceeded:
-		if cause := l.failed(); cause != nil {
+		if cause := l.lastError(); cause != nil {
 			return explainConnection(server, cause, s.Message())
 		}
 		return fmt.Errorf("%s: %w in time: try again, or another member: %w", server, ErrUnreachable, context.DeadlineExceeded)
@@ -178,11 +178,11 @@ func explain(server string, l *link, err error) error {
 	}
 }
 
-// advise returns advice to append to an error from the server, or "" if none is needed.
-func advise(refused error) string {
+// adviceFor returns advice to append to an error from the server, or "" if none is needed.
+func adviceFor(refused error) string {
 	switch {
 	case errors.Is(refused, cluster.ErrToken) && !strings.Contains(refused.Error(), "jaco bootstrap token"):
-		return ": " + another(cluster.TokenJoin)
+		return ": " + newTokenAdvice(cluster.TokenJoin)
 	case errors.Is(refused, identity.ErrNotMember):
 		return ": a node that was removed joins anew, with a token and an empty data directory"
 	}

@@ -39,9 +39,9 @@ func (s *joinServer) Hello(ctx context.Context, in *jacov1.HelloRequest) (*jacov
 	if len(hello.Checkpoint) == 0 {
 		// A used token has no checkpoint. Report that here, or the client would report a confusing
 		// hash mismatch.
-		return nil, toStatus(fmt.Errorf("%w: token %s was used: %s", cluster.ErrToken, in.GetTokenId(), another(cluster.TokenJoin)))
+		return nil, toStatus(fmt.Errorf("%w: token %s was used: %s", cluster.ErrToken, in.GetTokenId(), newTokenAdvice(cluster.TokenJoin)))
 	}
-	answerWay(ctx, hello.Now, s.network.Dial)
+	checkConnectivity(ctx, hello.Now, s.network.Dial)
 	return &jacov1.HelloResponse{
 		ClusterId: hello.ClusterID, ClusterName: hello.ClusterName, Authority: hello.Authority,
 		Checkpoint: hello.Checkpoint, Branch: hello.Branch, Pool: poolText(hello.Pool),
@@ -63,7 +63,7 @@ func (s *joinServer) Join(ctx context.Context, in *jacov1.JoinRequest) (*jacov1.
 
 // Renew implements the Join service.
 func (s *joinServer) Renew(ctx context.Context, in *jacov1.RenewRequest) (*jacov1.RenewResponse, error) {
-	state, ok := stateOf(ctx)
+	state, ok := tlsStateOf(ctx)
 	if !ok {
 		return nil, toStatus(fmt.Errorf("renew certificate: %w: not over the control port", identity.ErrNotMember))
 	}

@@ -35,8 +35,8 @@ func newCandidate(t *testing.T, c *fakeCluster) *identity.Candidate {
 	return candidate
 }
 
-// TestJoin takes a node in, by a member that does not lead, and has it speak as
-// a member afterwards.
+// TestJoin joins a node through a member that is not the leader, and checks that the node can then
+// make peer calls.
 func TestJoin(t *testing.T) {
 	c := newFakeCluster(t, "0123456789abcdef")
 	one, two := c.node(t, "node-1"), c.node(t, "node-2")
@@ -75,7 +75,7 @@ func TestJoin(t *testing.T) {
 	if !bytes.Equal(hello.Checkpoint, answer.Checkpoint) {
 		t.Error("another checkpoint arrived")
 	}
-	answer.Checkpoint = hello.Checkpoint[:1] // go-cmp takes seconds for the whole
+	answer.Checkpoint = hello.Checkpoint[:1] // go-cmp takes seconds to compare the whole checkpoint
 	hello.Checkpoint = answer.Checkpoint
 	if diff := cmp.Diff(hello, answer, samePrefix); diff != "" {
 		t.Errorf("hello (-sent +received):\n%s", diff)
@@ -117,9 +117,9 @@ func TestJoin(t *testing.T) {
 	}
 }
 
-// TestRenewFromAfar renews the certificate of a node that was off for a year,
-// and refuses one that was removed meanwhile.
-func TestRenewFromAfar(t *testing.T) {
+// TestRenewExpiredCertificate renews the certificate of a node that was offline for a year, and
+// checks that a removed node cannot renew.
+func TestRenewExpiredCertificate(t *testing.T) {
 	c := newFakeCluster(t, "0123456789abcdef")
 	store := identity.NewStore(filepath.Join(t.TempDir(), "node-2"), c.clock, c.random)
 	two, err := store.Create(c.authority, "node-2")
@@ -157,11 +157,10 @@ func TestRenewFromAfar(t *testing.T) {
 	}
 }
 
-// refusalCase is a call that ends with a refusal, which says what is wrong and
-// what to do, and can be told from the others.
+// refusalCase is a call that must fail with a specific error and message.
 type refusalCase struct {
 	call func(ctx context.Context) error
-	want error // nil: of no kind
+	want error // nil if no sentinel error is expected
 	says string
 }
 
@@ -169,7 +168,7 @@ func checkRefusals(t *testing.T, cases map[string]refusalCase) {
 	t.Helper()
 	for name, test := range cases {
 		t.Run(name, func(t *testing.T) {
-			ctx, cancel := context.WithTimeout(t.Context(), patience)
+			ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 			defer cancel()
 			err := test.call(ctx)
 			if err == nil || test.want != nil && !errors.Is(err, test.want) || !strings.Contains(err.Error(), test.says) {
@@ -182,7 +181,7 @@ func checkRefusals(t *testing.T, cases map[string]refusalCase) {
 	}
 }
 
-func TestJoinAtTheWrongDoor(t *testing.T) {
+func TestJoinWrongServer(t *testing.T) {
 	c, s := oneNode(t)
 	foreign := newFakeCluster(t, "fedcba9876543210")
 	other := foreign.serve(t, foreign.node(t, "node-1"), rig.LoopbackAddress(t))
@@ -191,7 +190,7 @@ func TestJoinAtTheWrongDoor(t *testing.T) {
 	web.StartTLS()
 	defer web.Close()
 	defer plain.Close()
-	closed := newProxy(t, "127.0.0.1:1") // takes connections and ends them
+	closed := newProxy(t, "127.0.0.1:1") // accepts connections and closes them
 	free := rig.LoopbackAddress(t)
 	token := c.token(t, cluster.TokenJoin, [32]byte{})
 	hello := func(address string, k Token) func(ctx context.Context) error {
@@ -265,8 +264,9 @@ func TestJoinRefusals(t *testing.T) {
 	})
 }
 
-// TestClockIsNamed: a certificate that is not valid here is most often a clock.
-func TestClockIsNamed(t *testing.T) {
+// TestJoinReportsClockSkew checks that the error for a certificate that is not yet valid mentions
+// the clock, which is the usual cause.
+func TestJoinReportsClockSkew(t *testing.T) {
 	c, s := oneNode(t)
 	behind := func() time.Time { return c.clock().Add(-3 * time.Hour) }
 	_, err := NewJoinClient(s.address(), behind).Hello(t.Context(), c.token(t, cluster.TokenJoin, [32]byte{}))
@@ -275,7 +275,7 @@ func TestClockIsNamed(t *testing.T) {
 	}
 }
 
-// TestSilentServer: a firewall that swallows does not hang a join.
+// TestSilentServer checks that a join does not hang behind a firewall that drops packets.
 func TestSilentServer(t *testing.T) {
 	c, s := oneNode(t)
 	through := newProxy(t, s.address())
@@ -288,7 +288,7 @@ func TestSilentServer(t *testing.T) {
 	}
 }
 
-// TestProofBindsEverything changes each field of a request on its way.
+// TestProofBindsEverything checks that changing any field of a request invalidates its proof.
 func TestProofBindsEverything(t *testing.T) {
 	c := newFakeCluster(t, "0123456789abcdef")
 	token := c.token(t, cluster.TokenJoin, [32]byte{})
@@ -310,7 +310,7 @@ func TestProofBindsEverything(t *testing.T) {
 		"proof":      func(r *JoinRequest) { r.Proof = bytes.Clone(r.Proof); r.Proof[0] ^= 1 },
 		"no proof":   func(r *JoinRequest) { r.Proof = nil },
 		"no key":     func(r *JoinRequest) { r.PublicKey = nil },
-		// A byte moves from one field into the next.
+		// Move a byte from one field into the next.
 		"border": func(r *JoinRequest) { r.TokenID, r.Name = r.TokenID+"n", r.Name[1:] },
 	} {
 		changed := *request
@@ -329,7 +329,7 @@ func TestProofBindsEverything(t *testing.T) {
 	}
 }
 
-// TestRequestsAreCheckedOnArrival sends requests that no honest node makes.
+// TestRequestsAreCheckedOnArrival sends invalid requests that a real node would not create.
 func TestRequestsAreCheckedOnArrival(t *testing.T) {
 	c, s := oneNode(t)
 	s.node.join = func(*JoinRequest) (*Admission, error) { t.Error("a bad request got through"); return nil, nil }
@@ -364,7 +364,7 @@ func TestRequestsAreCheckedOnArrival(t *testing.T) {
 			PublicKey: candidate.PublicKey(), SealKey: candidate.Recipient(), Version: "v1",
 		}
 		test.change(request)
-		request.Proof = candidate.Prove(request.proved(token.Authority))
+		request.Proof = candidate.Prove(request.signedBytes(token.Authority))
 		if _, err := client.Join(t.Context(), token, request); !errors.Is(err, cluster.ErrInvalid) || !strings.Contains(err.Error(), test.says) {
 			t.Errorf("%s: %v, want %q", name, err, test.says)
 		}
@@ -400,9 +400,9 @@ func TestDialServerRefuses(t *testing.T) {
 	}
 }
 
-// TestSecretGoesToTheTokensClusterAlone: what a foreign server is sent before
-// it is refused holds no secret.
-func TestSecretGoesToTheTokensClusterAlone(t *testing.T) {
+// TestSecretIsNotSentToForeignCluster checks that a server of another cluster never receives the
+// token's secret.
+func TestSecretIsNotSentToForeignCluster(t *testing.T) {
 	c := newFakeCluster(t, "0123456789abcdef")
 	foreign := newFakeCluster(t, "fedcba9876543210")
 	config := foreign.node(t, "node-1").ServerConfig(foreign.member)

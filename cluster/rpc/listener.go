@@ -33,8 +33,8 @@ const (
 	maxJoining = 16
 	maxReading = 64
 	unlimited  = 0
-	// acceptRetry is the delay after a temporary Accept error, such as too many open files.
-	acceptRetry = 100 * time.Millisecond
+	// acceptRetryDelay is the delay after a temporary Accept error, such as too many open files.
+	acceptRetryDelay = 100 * time.Millisecond
 )
 
 // ErrListen is returned when the control port cannot be opened.
@@ -46,10 +46,10 @@ type Listener struct {
 	port   net.Listener
 	config *tls.Config
 	logger *slog.Logger
-	raft   *branch
-	grpc   *branch
-	join   *branch
-	read   *branch
+	raft   *protocolListener
+	grpc   *protocolListener
+	join   *protocolListener
+	read   *protocolListener
 
 	mu         sync.Mutex             // guards the fields below
 	handshakes *list.List             // of net.Conn, oldest first
@@ -88,10 +88,10 @@ func NewListener(port net.Listener, config *tls.Config, logger *slog.Logger) *Li
 		port:       port,
 		config:     config,
 		logger:     logger,
-		raft:       newBranch(port.Addr(), unlimited),
-		grpc:       newBranch(port.Addr(), unlimited),
-		join:       newBranch(port.Addr(), maxJoining),
-		read:       newBranch(port.Addr(), maxReading),
+		raft:       newProtocolListener(port.Addr(), unlimited),
+		grpc:       newProtocolListener(port.Addr(), unlimited),
+		join:       newProtocolListener(port.Addr(), maxJoining),
+		read:       newProtocolListener(port.Addr(), maxReading),
 		handshakes: list.New(),
 		members:    map[*tls.Conn]struct{}{},
 	}
@@ -173,12 +173,12 @@ func (l *Listener) Run(ctx context.Context) error {
 			return fmt.Errorf("control port: %w", err)
 		default:
 			l.logger.Warn("control port accepts nothing at the moment", "error", err)
-			if !pause(ctx, acceptRetry) {
+			if !pause(ctx, acceptRetryDelay) {
 				return nil
 			}
 			continue
 		}
-		forget, ok := l.admit(conn)
+		forget, ok := l.trackHandshake(conn)
 		if !ok {
 			conn.Close()
 			return nil
@@ -211,9 +211,9 @@ func (l *Listener) isClosed() bool {
 	return l.closed
 }
 
-// admit registers a new handshake, and evicts the oldest at maxHandshakes. The caller must call
+// trackHandshake registers a new handshake, and evicts the oldest at maxHandshakes. The caller must call
 // forget when the handshake ends. ok is false if the Listener is closed.
-func (l *Listener) admit(conn net.Conn) (forget func(), ok bool) {
+func (l *Listener) trackHandshake(conn net.Conn) (forget func(), ok bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.closed {
@@ -259,7 +259,7 @@ func (l *Listener) handshake(ctx context.Context, accepted net.Conn, forget func
 		return
 	}
 	state := conn.ConnectionState()
-	var to *branch
+	var to *protocolListener
 	switch state.NegotiatedProtocol {
 	case identity.ProtocolRaft:
 		to = l.raft
@@ -282,9 +282,9 @@ func (l *Listener) handshake(ctx context.Context, accepted net.Conn, forget func
 		return
 	}
 	if identity.PeerNode(state) != "" {
-		release = l.follow(conn, release)
+		release = l.trackMember(conn, release)
 	}
-	raw.whenClosed(release)
+	raw.onClose(release)
 	if identity.PeerNode(state) != "" {
 		l.recheck(conn) // Recheck may have run before conn was tracked
 	}
@@ -294,9 +294,9 @@ func (l *Listener) handshake(ctx context.Context, accepted net.Conn, forget func
 	}
 }
 
-// follow tracks a member's connection for Recheck. The returned function stops tracking it and
+// trackMember tracks a member's connection for Recheck. The returned function stops tracking it and
 // calls release.
-func (l *Listener) follow(conn *tls.Conn, release func()) func() {
+func (l *Listener) trackMember(conn *tls.Conn, release func()) func() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.members[conn] = struct{}{}
@@ -317,9 +317,9 @@ type trackedConn struct {
 	then   func()
 }
 
-// whenClosed registers then to run once when the connection is closed. If it is already closed,
+// onClose registers then to run once when the connection is closed. If it is already closed,
 // then runs immediately.
-func (c *trackedConn) whenClosed(then func()) {
+func (c *trackedConn) onClose(then func()) {
 	c.mu.Lock()
 	closed := c.closed
 	if !closed {
@@ -355,41 +355,41 @@ func pause(ctx context.Context, d time.Duration) bool {
 	}
 }
 
-// branch is a listener for the connections of one protocol.
-type branch struct {
+// protocolListener is a listener for the connections of one protocol.
+type protocolListener struct {
 	addr   net.Addr
 	conns  chan net.Conn
 	closed chan struct{}
 	once   sync.Once
-	places chan struct{} // semaphore for open connections; nil if unlimited
+	slots  chan struct{} // semaphore for open connections; nil if unlimited
 }
 
-var _ net.Listener = (*branch)(nil)
+var _ net.Listener = (*protocolListener)(nil)
 
-// newBranch returns a listener that allows at most limit open connections.
-func newBranch(addr net.Addr, limit int) *branch {
-	b := &branch{addr: addr, conns: make(chan net.Conn, maxWaiting), closed: make(chan struct{})}
+// newProtocolListener returns a listener that allows at most limit open connections.
+func newProtocolListener(addr net.Addr, limit int) *protocolListener {
+	b := &protocolListener{addr: addr, conns: make(chan net.Conn, maxWaiting), closed: make(chan struct{})}
 	if limit != unlimited {
-		b.places = make(chan struct{}, limit)
+		b.slots = make(chan struct{}, limit)
 	}
 	return b
 }
 
 // reserve takes a connection slot until release is called. ok is false if no slot is free.
-func (b *branch) reserve() (release func(), ok bool) {
-	if b.places == nil {
+func (b *protocolListener) reserve() (release func(), ok bool) {
+	if b.slots == nil {
 		return func() {}, true
 	}
 	select {
-	case b.places <- struct{}{}:
-		return func() { <-b.places }, true
+	case b.slots <- struct{}{}:
+		return func() { <-b.slots }, true
 	default:
 		return nil, false
 	}
 }
 
 // offer queues conn for Accept. It returns false if the listener is closed or the queue is full.
-func (b *branch) offer(conn net.Conn) bool {
+func (b *protocolListener) offer(conn net.Conn) bool {
 	select {
 	case <-b.closed:
 		return false
@@ -409,7 +409,7 @@ func (b *branch) offer(conn net.Conn) bool {
 }
 
 // Accept implements net.Listener.
-func (b *branch) Accept() (net.Conn, error) {
+func (b *protocolListener) Accept() (net.Conn, error) {
 	select {
 	case <-b.closed:
 		return nil, net.ErrClosed
@@ -424,14 +424,14 @@ func (b *branch) Accept() (net.Conn, error) {
 }
 
 // Close implements net.Listener.
-func (b *branch) Close() error {
+func (b *protocolListener) Close() error {
 	b.once.Do(func() { close(b.closed) })
 	b.drain()
 	return nil
 }
 
 // drain closes the connections that wait for Accept.
-func (b *branch) drain() {
+func (b *protocolListener) drain() {
 	for {
 		select {
 		case conn := <-b.conns:
@@ -443,7 +443,7 @@ func (b *branch) drain() {
 }
 
 // Addr implements net.Listener.
-func (b *branch) Addr() net.Addr { return b.addr }
+func (b *protocolListener) Addr() net.Addr { return b.addr }
 
 // Dialer returns the dial function for raft. config returns the TLS configuration for the node at
 // an address, pinned to that node's name.

@@ -26,16 +26,16 @@ import (
 	"github.com/jaco-sh/jaco/tests/rig"
 )
 
-const patience = 30 * time.Second
+const testTimeout = 30 * time.Second
 
-// pair is two nodes of a cluster, the first with its control port open.
+// pair holds two nodes of a cluster. The first has its control port open.
 type pair struct {
 	one, two *identity.Identity
 	listener *Listener
 	log      *syncBuffer
 	stop     context.CancelFunc
 	ended    chan error
-	removed  atomic.Bool // node-2, from the member table
+	removed  atomic.Bool // node-2 is no longer in the member table
 }
 
 func newPair(t *testing.T) *pair {
@@ -94,13 +94,13 @@ func (p *pair) dial(t *testing.T, protocol string) net.Conn {
 	return conn
 }
 
-// mustPass sends a byte from one end to the other.
+// mustPass checks that a byte written to from arrives at to.
 func mustPass(t *testing.T, from, to net.Conn) {
 	t.Helper()
 	if _, err := from.Write([]byte("x")); err != nil {
 		t.Fatal(err)
 	}
-	if err := to.SetReadDeadline(time.Now().Add(patience)); err != nil {
+	if err := to.SetReadDeadline(time.Now().Add(testTimeout)); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := io.ReadFull(to, make([]byte, 1)); err != nil {
@@ -126,7 +126,7 @@ func receiveFrom[T any](t *testing.T, ch <-chan T) T {
 	select {
 	case v := <-ch:
 		return v
-	case <-time.After(patience):
+	case <-time.After(testTimeout):
 		t.Fatal("nothing came")
 		return *new(T)
 	}
@@ -135,7 +135,7 @@ func receiveFrom[T any](t *testing.T, ch <-chan T) T {
 // mustEnd waits until the other end closes the connection.
 func mustEnd(t *testing.T, conn net.Conn) {
 	t.Helper()
-	if err := conn.SetReadDeadline(time.Now().Add(patience)); err != nil {
+	if err := conn.SetReadDeadline(time.Now().Add(testTimeout)); err != nil {
 		t.Fatal(err)
 	}
 	var timeout net.Error
@@ -188,7 +188,7 @@ func TestRealGRPCCall(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer client.Close()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	defer cancel()
 	answer, err := grpc_health_v1.NewHealthClient(client).Check(ctx, &grpc_health_v1.HealthCheckRequest{})
 	if err != nil {
@@ -219,7 +219,7 @@ func TestHandshakenCredentialsRefuse(t *testing.T) {
 	}
 }
 
-func TestStrangersAreRefused(t *testing.T) {
+func TestNonMembersAreRefused(t *testing.T) {
 	p := newPair(t)
 	for name, c := range map[string]struct {
 		first []byte
@@ -264,7 +264,7 @@ func TestStrangersAreRefused(t *testing.T) {
 	mustPass(t, p.dial(t, identity.ProtocolRaft), accept(t, p.listener.Raft()))
 }
 
-// A node that was removed is refused, and the operator is told.
+// TestRemovedNodeIsReported checks that a removed node is rejected and that this is logged.
 func TestRemovedNodeIsReported(t *testing.T) {
 	p := newPair(t)
 	config := p.two.ClientConfig("node-1", identity.ProtocolRaft, p.member)
@@ -276,8 +276,8 @@ func TestRemovedNodeIsReported(t *testing.T) {
 	p.log.waitFor(t, "removed node", "level=WARN msg=\"control port refused a node\"")
 }
 
-// A node that is removed loses the connections that it has, over both of the
-// members' protocols, and nobody else does.
+// TestRecheckEndsConnections checks that Recheck closes a removed node's raft and gRPC connections,
+// and no others.
 func TestRecheckEndsConnections(t *testing.T) {
 	p := newPair(t)
 	raft, grpc := p.dial(t, identity.ProtocolRaft), p.dial(t, identity.ProtocolGRPC)
@@ -299,7 +299,8 @@ func TestRecheckEndsConnections(t *testing.T) {
 	}
 }
 
-// However many strangers connect and say nothing, a member gets through at once.
+// TestSilentConnectionsDoNotStall checks that a member connects immediately, even when many clients
+// have connected without starting a handshake.
 func TestSilentConnectionsDoNotStall(t *testing.T) {
 	p := newPair(t)
 	var silent []net.Conn
@@ -317,7 +318,7 @@ func TestSilentConnectionsDoNotStall(t *testing.T) {
 	if took := time.Since(begin); took > handshakeTimeout {
 		t.Errorf("a member waited %v", took)
 	}
-	mustEnd(t, silent[0]) // the oldest made room
+	mustEnd(t, silent[0]) // the oldest was evicted
 	p.listener.mu.Lock()
 	under := p.listener.handshakes.Len()
 	p.listener.mu.Unlock()
@@ -348,7 +349,7 @@ func TestCloseEndsEverything(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer silent.Close()
-	waiting := p.dial(t, identity.ProtocolGRPC) // nobody accepts it
+	waiting := p.dial(t, identity.ProtocolGRPC) // never accepted
 	taken := p.dial(t, identity.ProtocolRaft)
 	in := accept(t, p.listener.Raft())
 	errs := make(chan error, 1)
@@ -356,7 +357,7 @@ func TestCloseEndsEverything(t *testing.T) {
 		_, err := p.listener.Raft().Accept()
 		errs <- err
 	}()
-	for len(p.listener.grpc.conns) == 0 { // the client's handshake ends before the server's
+	for len(p.listener.grpc.conns) == 0 { // the client's handshake completes before the server's
 		mustPass(t, taken, in)
 	}
 	p.stop()
@@ -369,7 +370,7 @@ func TestCloseEndsEverything(t *testing.T) {
 	if err := receiveFrom(t, errs); !errors.Is(err, net.ErrClosed) {
 		t.Errorf("accept: %v", err)
 	}
-	mustPass(t, taken, in) // what was handed over is not ours any more
+	mustPass(t, taken, in) // an accepted connection stays open
 	if conn, err := net.Dial("tcp", p.address()); err == nil {
 		conn.Close()
 		t.Error("the port is still open")
@@ -379,8 +380,9 @@ func TestCloseEndsEverything(t *testing.T) {
 	}
 }
 
-// One protocol's server may end while the other goes on.
-func TestClosedBranchRefuses(t *testing.T) {
+// TestClosedProtocolListenerRefuses checks that closing one protocol's listener does not affect the
+// others.
+func TestClosedProtocolListenerRefuses(t *testing.T) {
 	p := newPair(t)
 	if err := p.listener.Raft().Close(); err != nil {
 		t.Fatal(err)
@@ -389,9 +391,9 @@ func TestClosedBranchRefuses(t *testing.T) {
 	mustPass(t, p.dial(t, identity.ProtocolGRPC), accept(t, p.listener.GRPC()))
 }
 
-// Connections that nobody takes do not pile up.
-func TestUntakenConnectionsAreBounded(t *testing.T) {
-	b := newBranch(&net.TCPAddr{}, unlimited)
+// TestAcceptQueueIsBounded checks the limit on connections that wait for Accept.
+func TestAcceptQueueIsBounded(t *testing.T) {
+	b := newProtocolListener(&net.TCPAddr{}, unlimited)
 	for i := range maxWaiting + 1 {
 		here, there := net.Pipe()
 		defer here.Close()
@@ -437,7 +439,7 @@ func TestDialerErrors(t *testing.T) {
 	}
 }
 
-// syncBuffer is a log that can be waited for.
+// syncBuffer is a log buffer that a test can wait on.
 type syncBuffer struct {
 	mu   sync.Mutex
 	data bytes.Buffer
@@ -454,10 +456,10 @@ func (b *syncBuffer) Write(p []byte) (int, error) {
 	return b.data.Write(p)
 }
 
-// waitFor waits until text was logged, and forgets the log up to there.
+// waitFor waits until text has been logged, and discards the log up to that point.
 func (b *syncBuffer) waitFor(t *testing.T, name, text string) {
 	t.Helper()
-	deadline := time.After(patience)
+	deadline := time.After(testTimeout)
 	for {
 		b.mu.Lock()
 		found := strings.Contains(b.data.String(), text)

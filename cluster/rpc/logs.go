@@ -177,7 +177,7 @@ func (s *peerServer) Usage(ctx context.Context, in *jacov1.UsageRequest) (*jacov
 func (p *Peers) Logs(ctx context.Context, node string, request LogsRequest, each func(LogLine) error) error {
 	var stopped error
 	err := p.call(ctx, node, "read logs of", 0, func(ctx context.Context, api jacov1.PeerClient) error {
-		return receive(ctx, asIs, func(ctx context.Context) (grpc.ServerStreamingClient[jacov1.LogsResponse], error) {
+		return receive(ctx, keepError, func(ctx context.Context) (grpc.ServerStreamingClient[jacov1.LogsResponse], error) {
 			return api.Logs(ctx, request.message())
 		}, func(m *jacov1.LogsResponse) error {
 			stopped = each(logLine(m))

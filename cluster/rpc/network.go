@@ -19,12 +19,12 @@ const (
 	// maxPeerMessage limits a message from a member. The largest messages hold one git object or
 	// one checkpoint, plus some overhead.
 	maxPeerMessage = max(cluster.MaxObjectBytes, cluster.MaxCheckpointBytes) + 1<<20
-	// maxStrangerMessage and maxStrangerHeader limit requests from clients that are not members.
+	// maxNonMemberMessage and maxNonMemberHeader limit requests from clients that are not members.
 	// Valid requests hold little more than names and keys, and are much smaller.
-	maxStrangerMessage = 16 << 10
-	maxStrangerHeader  = 16 << 10
-	// maxStrangerStreams limits the concurrent calls on one connection of a non-member.
-	maxStrangerStreams = 8
+	maxNonMemberMessage = 16 << 10
+	maxNonMemberHeader  = 16 << 10
+	// maxNonMemberStreams limits the concurrent calls on one connection of a non-member.
+	maxNonMemberStreams = 8
 )
 
 // Network holds the handlers that a member serves on the control port. All fields except Grants and
@@ -105,14 +105,14 @@ func (n *Network) peerServer() *grpc.Server {
 		grpc.Creds(HandshakenCredentials()),
 		grpc.UnaryInterceptor(guard.unary), grpc.StreamInterceptor(guard.stream),
 		grpc.MaxRecvMsgSize(maxPeerMessage),
-		grpc.StaticStreamWindowSize(window), grpc.StaticConnWindowSize(window),
+		grpc.StaticStreamWindowSize(flowControlWindow), grpc.StaticConnWindowSize(flowControlWindow),
 		grpc.ConnectionTimeout(handshakeTimeout),
 		// Heartbeats arrive one at a time. A reused worker already has a large enough stack, which
 		// a new goroutine would have to grow for each call.
 		grpc.NumStreamWorkers(1),
-		grpc.KeepaliveParams(keepalive.ServerParameters{Time: pingEvery, Timeout: deadAfter}),
+		grpc.KeepaliveParams(keepalive.ServerParameters{Time: keepaliveInterval, Timeout: keepaliveTimeout}),
 		// A link pings more often than gRPC's default policy allows.
-		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: pingEvery / 2, PermitWithoutStream: true}),
+		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: keepaliveInterval / 2, PermitWithoutStream: true}),
 	)
 	grpc_health_v1.RegisterHealthServer(server, health.NewServer())
 	jacov1.RegisterPeerServer(server, &peerServer{network: n})
@@ -122,11 +122,11 @@ func (n *Network) peerServer() *grpc.Server {
 // joinServer returns the gRPC server for the Join service, whose clients make one call per
 // connection.
 func (n *Network) joinServer() *grpc.Server {
-	server := grpc.NewServer(append(strangerOptions(identity.ProtocolJoin),
-		grpc.UnaryInterceptor(limitTime),
+	server := grpc.NewServer(append(nonMemberOptions(identity.ProtocolJoin),
+		grpc.UnaryInterceptor(limitCallDuration),
 		grpc.KeepaliveParams(keepalive.ServerParameters{
-			MaxConnectionIdle: greetTimeout, MaxConnectionAge: joinTimeout, MaxConnectionAgeGrace: joinTimeout,
-			Time: pingEvery, Timeout: deadAfter,
+			MaxConnectionIdle: helloTimeout, MaxConnectionAge: joinTimeout, MaxConnectionAgeGrace: joinTimeout,
+			Time: keepaliveInterval, Timeout: keepaliveTimeout,
 		}))...)
 	jacov1.RegisterJoinServer(server, &joinServer{network: n})
 	return server
@@ -136,28 +136,28 @@ func (n *Network) joinServer() *grpc.Server {
 // may keep streams open.
 func (n *Network) readServer() *grpc.Server {
 	guard := tokenGuard{n.Tokens}
-	server := grpc.NewServer(append(strangerOptions(identity.ProtocolRead),
+	server := grpc.NewServer(append(nonMemberOptions(identity.ProtocolRead),
 		grpc.UnaryInterceptor(guard.unary), grpc.StreamInterceptor(guard.stream),
 		grpc.KeepaliveParams(keepalive.ServerParameters{
-			MaxConnectionIdle: joinTimeout, Time: pingEvery, Timeout: deadAfter,
+			MaxConnectionIdle: joinTimeout, Time: keepaliveInterval, Timeout: keepaliveTimeout,
 		}))...)
 	jacov1.RegisterControlServer(server, newReadControl(n.Control))
 	return server
 }
 
-func strangerOptions(protocol string) []grpc.ServerOption {
+func nonMemberOptions(protocol string) []grpc.ServerOption {
 	return []grpc.ServerOption{
-		grpc.Creds(handshaken{protocol: protocol}),
-		grpc.MaxRecvMsgSize(maxStrangerMessage),
-		grpc.MaxHeaderListSize(maxStrangerHeader),
-		grpc.MaxConcurrentStreams(maxStrangerStreams),
+		grpc.Creds(handshakenCredentials{protocol: protocol}),
+		grpc.MaxRecvMsgSize(maxNonMemberMessage),
+		grpc.MaxHeaderListSize(maxNonMemberHeader),
+		grpc.MaxConcurrentStreams(maxNonMemberStreams),
 		grpc.ConnectionTimeout(handshakeTimeout),
-		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: pingEvery / 2}),
+		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: keepaliveInterval / 2}),
 	}
 }
 
-// limitTime applies joinTimeout to a call, because the client may not have set a deadline.
-func limitTime(ctx context.Context, request any, _ *grpc.UnaryServerInfo, handle grpc.UnaryHandler) (any, error) {
+// limitCallDuration applies joinTimeout to a call, because the client may not have set a deadline.
+func limitCallDuration(ctx context.Context, request any, _ *grpc.UnaryServerInfo, handle grpc.UnaryHandler) (any, error) {
 	ctx, cancel := context.WithTimeout(ctx, joinTimeout)
 	defer cancel()
 	return handle(ctx, request)
@@ -179,8 +179,8 @@ func callerOf(ctx context.Context) string {
 	return name
 }
 
-func (g memberGuard) admit(ctx context.Context) (context.Context, error) {
-	state, ok := stateOf(ctx)
+func (g memberGuard) authenticate(ctx context.Context) (context.Context, error) {
+	state, ok := tlsStateOf(ctx)
 	if !ok {
 		return nil, toStatus(fmt.Errorf("%w: not over the control port", identity.ErrNotMember))
 	}
@@ -192,7 +192,7 @@ func (g memberGuard) admit(ctx context.Context) (context.Context, error) {
 }
 
 func (g memberGuard) unary(ctx context.Context, request any, _ *grpc.UnaryServerInfo, handle grpc.UnaryHandler) (any, error) {
-	ctx, err := g.admit(ctx)
+	ctx, err := g.authenticate(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -200,7 +200,7 @@ func (g memberGuard) unary(ctx context.Context, request any, _ *grpc.UnaryServer
 }
 
 func (g memberGuard) stream(server any, stream grpc.ServerStream, _ *grpc.StreamServerInfo, handle grpc.StreamHandler) error {
-	ctx, err := g.admit(stream.Context())
+	ctx, err := g.authenticate(stream.Context())
 	if err != nil {
 		return err
 	}

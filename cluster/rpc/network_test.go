@@ -24,14 +24,14 @@ import (
 	"github.com/jaco-sh/jaco/tests/rig"
 )
 
-// oneNode is node-1, which answers.
+// oneNode returns a cluster in which node-1 serves its control port.
 func oneNode(t *testing.T) (*fakeCluster, *fakeServer) {
 	t.Helper()
 	c := newFakeCluster(t, "0123456789abcdef")
 	return c, c.serve(t, c.node(t, "node-1"), rig.LoopbackAddress(t))
 }
 
-// raw is a connection for any service over one protocol.
+// raw returns a connection over one protocol, on which a test can call any service.
 func raw(t *testing.T, s *fakeServer, config *tls.Config, options ...grpc.DialOption) *link {
 	t.Helper()
 	l, err := newLink(func() (string, *tls.Config, error) { return s.address(), config, nil }, nil, options...)
@@ -46,7 +46,7 @@ func (s *fakeServer) strangerConfig(protocol string, c *fakeCluster) *tls.Config
 	return identity.StrangerConfig(s.id.AuthorityHash(), protocol, c.clock)
 }
 
-// TestEachProtocolHasItsServices asks for everything over each of the three.
+// TestEachProtocolHasItsServices calls every service over each of the three gRPC protocols.
 func TestEachProtocolHasItsServices(t *testing.T) {
 	c, s := oneNode(t)
 	two := c.node(t, "node-2")
@@ -56,7 +56,7 @@ func TestEachProtocolHasItsServices(t *testing.T) {
 	s.node.check = func(string, Secret) (time.Time, error) { return noon.AddDate(100, 0, 0), nil }
 	s.node.hello = func(context.Context, string) (*HelloResult, error) { return &HelloResult{Checkpoint: []byte("x")}, nil }
 	s.member.trace = func(string) (*cluster.TraceReport, error) { return &cluster.TraceReport{}, nil }
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	defer cancel()
 	ctx = metadata.AppendToOutgoingContext(ctx, bearerHeader, bearerScheme+"0123456789abcdef.AAAAAAAAAAAAAAAAAAAAAA")
 	calls := map[string]func(*link) error{
@@ -147,7 +147,7 @@ func TestServeNetworkNeedsEverything(t *testing.T) {
 	c, s := oneNode(t)
 	full := Network{
 		Identity: s.id, Members: c.member, Log: s.node, Liveness: s.node, Sync: s.node, Data: s.node, Secrets: s.node, Recovery: s.node,
-		Join: fakeDoor{s.node}, Tokens: s.node, Control: NewServer(nil, nil),
+		Join: fakeJoinServer{s.node}, Tokens: s.node, Control: NewServer(nil, nil),
 	}
 	if err := full.Check(); err != nil {
 		t.Fatal(err)
@@ -176,25 +176,25 @@ func TestServeNetworkNeedsEverything(t *testing.T) {
 	}
 }
 
-// TestStrangersAreBounded takes all the places of strangers: a member does not
-// notice, and a place that is given back is another's.
-func TestStrangersAreBounded(t *testing.T) {
+// TestNonMemberConnectionsAreBounded fills all connection slots for non-members. Members must be
+// unaffected, and a released slot must be reusable.
+func TestNonMemberConnectionsAreBounded(t *testing.T) {
 	c, s := oneNode(t)
 	two := c.node(t, "node-2")
 	s.node.poke = func() error { return nil }
-	var taken atomic.Int64 // places, while a stranger is answered
+	var taken atomic.Int64 // slots in use while a non-member is served
 	s.node.hello = func(context.Context, string) (*HelloResult, error) {
-		taken.Store(int64(len(s.listener.join.places)))
+		taken.Store(int64(len(s.listener.join.slots)))
 		return &HelloResult{Checkpoint: []byte("x")}, nil
 	}
 	s.node.check = func(string, Secret) (time.Time, error) { return noon.AddDate(100, 0, 0), nil }
 	s.member.trace = func(string) (*cluster.TraceReport, error) {
-		taken.Store(int64(len(s.listener.read.places)))
+		taken.Store(int64(len(s.listener.read.slots)))
 		return &cluster.TraceReport{}, nil
 	}
 	peers, _ := c.peers(t, two, s)
 	for protocol, stranger := range map[string]struct {
-		branch *branch
+		branch *protocolListener
 		most   int
 		call   func(context.Context, *link) error
 	}{
@@ -224,7 +224,7 @@ func TestStrangersAreBounded(t *testing.T) {
 			t.Errorf("%s: a member among strangers: %v", protocol, err)
 		}
 		free()
-		ctx, cancel := context.WithTimeout(t.Context(), patience)
+		ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 		defer cancel()
 		ctx = metadata.AppendToOutgoingContext(ctx, bearerHeader, bearerScheme+"0123456789abcdef.AAAAAAAAAAAAAAAAAAAAAA")
 		l := raw(t, s, s.strangerConfig(protocol, c))
@@ -232,7 +232,7 @@ func TestStrangersAreBounded(t *testing.T) {
 			t.Errorf("%s: with one place left: %v, %d places taken, want all %d", protocol, err, taken.Load(), stranger.most)
 		}
 		l.Close()
-		for len(stranger.branch.places) == stranger.most {
+		for len(stranger.branch.slots) == stranger.most {
 			if err := peers.Poke(ctx, "node-1"); err != nil {
 				t.Fatalf("%s: the place is not given back: %v", protocol, err)
 			}
@@ -240,23 +240,24 @@ func TestStrangersAreBounded(t *testing.T) {
 	}
 }
 
-// TestStrangersMessagesAreSmall: what is large is not looked at.
-func TestStrangersMessagesAreSmall(t *testing.T) {
+// TestNonMemberMessagesAreBounded checks that large messages from non-members never reach a
+// handler.
+func TestNonMemberMessagesAreBounded(t *testing.T) {
 	c, s := oneNode(t)
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	defer cancel()
 	api := jacov1.NewJoinClient(raw(t, s, s.strangerConfig(identity.ProtocolJoin, c)))
-	_, err := api.Join(ctx, &jacov1.JoinRequest{Name: strings.Repeat("x", maxStrangerMessage)})
+	_, err := api.Join(ctx, &jacov1.JoinRequest{Name: strings.Repeat("x", maxNonMemberMessage)})
 	if status.Code(err) != codes.ResourceExhausted {
 		t.Errorf("a large message: %v", err)
 	}
-	_, err = api.Hello(metadata.AppendToOutgoingContext(ctx, "x", strings.Repeat("x", maxStrangerHeader)), &jacov1.HelloRequest{})
+	_, err = api.Hello(metadata.AppendToOutgoingContext(ctx, "x", strings.Repeat("x", maxNonMemberHeader)), &jacov1.HelloRequest{})
 	if err == nil || ctx.Err() != nil || strings.Contains(err.Error(), errUnset.Error()) {
 		t.Errorf("a large header: %v", err)
 	}
 }
 
-// readerOf is a client with a read token that the server knows.
+// readerOf returns a client with a read token that the server knows.
 func readerOf(t *testing.T, c *fakeCluster, s *fakeServer, expires time.Time) (*Client, Token) {
 	t.Helper()
 	token := c.token(t, cluster.TokenRead, [32]byte{})
@@ -275,8 +276,8 @@ func readerOf(t *testing.T, c *fakeCluster, s *fakeServer, expires time.Time) (*
 	return client, token
 }
 
-// TestReadFromAfar reads everything that a token lets read, and nothing more.
-func TestReadFromAfar(t *testing.T) {
+// TestRemoteRead checks that a read token allows every read-only method and no other.
+func TestRemoteRead(t *testing.T) {
 	c, s := oneNode(t)
 	client, _ := readerOf(t, c, s, noon.AddDate(100, 0, 0))
 	s.member.records, s.member.lines = []cluster.AuditRecord{{Number: 3}}, []LogLine{{Slot: 4}}
@@ -324,7 +325,7 @@ func TestReadFromAfar(t *testing.T) {
 	}
 }
 
-func TestReadTokenIsJudgedWithEveryCall(t *testing.T) {
+func TestReadTokenIsCheckedOnEveryCall(t *testing.T) {
 	c, s := oneNode(t)
 	client, token := readerOf(t, c, s, noon.Add(time.Hour))
 	check := s.node.check
@@ -360,7 +361,7 @@ func TestReadTokenIsJudgedWithEveryCall(t *testing.T) {
 	}
 }
 
-// TestMalformedReadTokens shows what is no token at all.
+// TestMalformedReadTokens sends authorization headers that are not valid tokens.
 func TestMalformedReadTokens(t *testing.T) {
 	c, s := oneNode(t)
 	s.node.check = func(string, Secret) (time.Time, error) {
@@ -382,7 +383,7 @@ func TestMalformedReadTokens(t *testing.T) {
 		"bits too many":  {bearerScheme + good[:len(good)-1] + "B"},
 		"two":            {bearerScheme + good, bearerScheme + good},
 	} {
-		ctx, cancel := context.WithTimeout(t.Context(), patience)
+		ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 		for _, header := range headers {
 			ctx = metadata.AppendToOutgoingContext(ctx, bearerHeader, header)
 		}
@@ -400,10 +401,10 @@ func TestMalformedReadTokens(t *testing.T) {
 	}
 }
 
-// TestWatchEndsWithItsToken: whoever follows does not outlive the token.
+// TestWatchEndsWithItsToken checks that a watch ends when its token expires.
 func TestWatchEndsWithItsToken(t *testing.T) {
 	c, s := oneNode(t)
-	// The guard's deadline is of this machine's clock.
+	// The guard's deadline uses the real clock.
 	s.node.check = func(string, Secret) (time.Time, error) { return time.Now().Add(100 * time.Millisecond), nil }
 	client, err := DialServer(s.address(), c.token(t, cluster.TokenRead, [32]byte{}), c.clock)
 	if err != nil {

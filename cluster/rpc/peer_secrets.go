@@ -75,7 +75,7 @@ func (s *peerServer) Decrypt(ctx context.Context, in *jacov1.DecryptRequest) (*j
 // Decrypt asks a voter to decrypt a value of cluster.yaml that this node needs.
 func (p *Peers) Decrypt(ctx context.Context, node, encrypted string) ([]byte, error) {
 	var out *jacov1.DecryptResponse
-	err := p.call(ctx, node, "ask", softTimeout, func(ctx context.Context, api jacov1.PeerClient) (err error) {
+	err := p.call(ctx, node, "ask", shortCallTimeout, func(ctx context.Context, api jacov1.PeerClient) (err error) {
 		out, err = api.Decrypt(ctx, &jacov1.DecryptRequest{Encrypted: encrypted})
 		return err
 	})

@@ -128,7 +128,7 @@ func (s *peerServer) Propose(ctx context.Context, in *jacov1.ProposeRequest) (*j
 	if err == nil {
 		err = result.Err
 	}
-	switch reason, _ := refusal(err); reason {
+	switch reason, _ := reasonOf(err); reason {
 	case reasonInvalid, reasonConflict, reasonExists, reasonToken:
 		out.Refusal, out.Message = reason, err.Error()
 		return out, nil

@@ -16,12 +16,12 @@ import (
 	jacov1 "github.com/jaco-sh/jaco/proto/jaco/v1"
 )
 
-// Timeouts for calls whose context has no deadline. softTimeout is short because periodic loops
+// Timeouts for calls whose context has no deadline. shortCallTimeout is short because periodic loops
 // make those calls, and must not be held up by an unresponsive node.
 const (
-	softTimeout    = 2 * time.Second
-	proposeTimeout = 15 * time.Second
-	remoteTimeout  = 2 * time.Minute // for calls that contact the git host or transfer megabytes
+	shortCallTimeout = 2 * time.Second
+	proposeTimeout   = 15 * time.Second
+	longCallTimeout  = 2 * time.Minute // for calls that contact the git host or transfer megabytes
 )
 
 // Peers manages this node's connections to other nodes. It connects on the first call to a node,
@@ -148,7 +148,7 @@ func explainPeer(ctx context.Context, l *link, err error) error {
 	}
 	switch s.Code() {
 	case codes.Unavailable:
-		if cause := l.failed(); cause != nil {
+		if cause := l.lastError(); cause != nil {
 			return fmt.Errorf("it %w: %w", ErrUnreachable, cause)
 		}
 		return fmt.Errorf("it %w: %s", ErrUnreachable, s.Message())

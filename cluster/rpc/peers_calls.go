@@ -35,7 +35,7 @@ func (p *Peers) Propose(ctx context.Context, node string, entry cluster.Entry) (
 	}
 	result := cluster.Result{Index: out.GetIndex()}
 	if out.GetRefusal() != "" {
-		result.Err = &remoteError{out.GetMessage(), meaning(out.GetRefusal())}
+		result.Err = &remoteError{out.GetMessage(), errorForReason(out.GetRefusal())}
 	}
 	return result, result.Err
 }
@@ -47,7 +47,7 @@ func (p *Peers) Heartbeat(ctx context.Context, node string, beat cluster.Heartbe
 		return time.Time{}, fmt.Errorf("encode heartbeat: %w", err)
 	}
 	var out *jacov1.HeartbeatResponse
-	err = p.call(ctx, node, "send a heartbeat to", softTimeout, func(ctx context.Context, api jacov1.PeerClient) (err error) {
+	err = p.call(ctx, node, "send a heartbeat to", shortCallTimeout, func(ctx context.Context, api jacov1.PeerClient) (err error) {
 		out, err = api.Heartbeat(ctx, &jacov1.HeartbeatRequest{HeartbeatJson: data})
 		return err
 	})
@@ -57,7 +57,7 @@ func (p *Peers) Heartbeat(ctx context.Context, node string, beat cluster.Heartbe
 // Soft asks node, the presumed leader, for the state that is not stored in the raft log.
 func (p *Peers) Soft(ctx context.Context, node string) (*cluster.LeaderStatus, error) {
 	soft := new(cluster.LeaderStatus)
-	err := p.call(ctx, node, "ask", softTimeout, func(ctx context.Context, api jacov1.PeerClient) error {
+	err := p.call(ctx, node, "ask", shortCallTimeout, func(ctx context.Context, api jacov1.PeerClient) error {
 		out, err := api.Soft(ctx, &jacov1.SoftRequest{})
 		if err != nil {
 			return err
@@ -76,7 +76,7 @@ func (p *Peers) Soft(ctx context.Context, node string) (*cluster.LeaderStatus, e
 // Release waits until node, the presumed leader, confirms that no traffic reaches the stopping
 // replica. The caller should limit the wait with ctx.
 func (p *Peers) Release(ctx context.Context, node string, request cluster.ReleaseRequest) error {
-	return p.call(ctx, node, "wait for", remoteTimeout, func(ctx context.Context, api jacov1.PeerClient) error {
+	return p.call(ctx, node, "wait for", longCallTimeout, func(ctx context.Context, api jacov1.PeerClient) error {
 		_, err := api.Release(ctx, &jacov1.ReleaseRequest{Index: request.Index, Replica: request.Replica, Named: request.Named})
 		return err
 	})
@@ -85,7 +85,7 @@ func (p *Peers) Release(ctx context.Context, node string, request cluster.Releas
 // ReadIndex asks node, the presumed leader, for a log index that covers every write acknowledged
 // before the call.
 func (p *Peers) ReadIndex(ctx context.Context, node string) (index uint64, err error) {
-	err = p.call(ctx, node, "ask", softTimeout, func(ctx context.Context, api jacov1.PeerClient) error {
+	err = p.call(ctx, node, "ask", shortCallTimeout, func(ctx context.Context, api jacov1.PeerClient) error {
 		out, err := api.ReadIndex(ctx, &jacov1.ReadIndexRequest{})
 		index = out.GetIndex()
 		return err
@@ -96,7 +96,7 @@ func (p *Peers) ReadIndex(ctx context.Context, node string) (index uint64, err e
 // Probe asks node whether it can reach the node named about.
 func (p *Peers) Probe(ctx context.Context, node, about string) (bool, error) {
 	var out *jacov1.ProbeResponse
-	err := p.call(ctx, node, "ask", softTimeout, func(ctx context.Context, api jacov1.PeerClient) (err error) {
+	err := p.call(ctx, node, "ask", shortCallTimeout, func(ctx context.Context, api jacov1.PeerClient) (err error) {
 		out, err = api.Probe(ctx, &jacov1.ProbeRequest{Node: about})
 		return err
 	})
@@ -105,7 +105,7 @@ func (p *Peers) Probe(ctx context.Context, node, about string) (bool, error) {
 
 // Poke asks node to poll the repository soon.
 func (p *Peers) Poke(ctx context.Context, node string) error {
-	return p.call(ctx, node, "poke", softTimeout, func(ctx context.Context, api jacov1.PeerClient) error {
+	return p.call(ctx, node, "poke", shortCallTimeout, func(ctx context.Context, api jacov1.PeerClient) error {
 		_, err := api.Poke(ctx, &jacov1.PokeRequest{})
 		return err
 	})
@@ -114,20 +114,20 @@ func (p *Peers) Poke(ctx context.Context, node string) error {
 // Refresh asks node to poll the git remote now.
 func (p *Peers) Refresh(ctx context.Context, node, revision string) (head string, contains bool, err error) {
 	var out *jacov1.RefreshResponse
-	err = p.call(ctx, node, "refresh by", remoteTimeout, func(ctx context.Context, api jacov1.PeerClient) (err error) {
+	err = p.call(ctx, node, "refresh by", longCallTimeout, func(ctx context.Context, api jacov1.PeerClient) (err error) {
 		out, err = api.Refresh(ctx, &jacov1.RefreshRequest{Revision: revision})
 		return err
 	})
 	return out.GetHead(), out.GetContains(), err
 }
 
-// asIs returns err unchanged, for callers that convert the error later.
-func asIs(err error) error { return err }
+// keepError returns err unchanged, for callers that convert the error later.
+func keepError(err error) error { return err }
 
 // Segment fetches an audit segment from node and verifies it against hash.
 func (p *Peers) Segment(ctx context.Context, node string, first uint64, hash [32]byte) ([]byte, error) {
 	var data bytes.Buffer
-	err := p.call(ctx, node, "fetch an audit segment from", remoteTimeout, func(ctx context.Context, api jacov1.PeerClient) error {
+	err := p.call(ctx, node, "fetch an audit segment from", longCallTimeout, func(ctx context.Context, api jacov1.PeerClient) error {
 		stream, err := api.Segment(ctx, &jacov1.SegmentRequest{First: first, Hash: hash[:]})
 		if err != nil {
 			return err
@@ -156,9 +156,9 @@ func (p *Peers) Segment(ctx context.Context, node string, first uint64, hash [32
 	return data.Bytes(), nil
 }
 
-// errSwapped is returned when the leader issues a token for a different checkpoint or cluster than
+// errTokenMismatch is returned when the leader issues a token for a different checkpoint or cluster than
 // requested.
-var errSwapped = errors.New("the leader made a token that does not carry what this node pins: nobody may join with it")
+var errTokenMismatch = errors.New("the leader made a token that does not carry what this node pins: nobody may join with it")
 
 // IssueToken asks node, the presumed leader, to issue a token. It verifies that the token names
 // this node's CA and, for a join token, the request's checkpoint.
@@ -183,7 +183,7 @@ func (p *Peers) IssueToken(ctx context.Context, node string, authority [32]byte,
 		want.Checkpoint = sha256.Sum256(request.Checkpoint)
 	}
 	if issued.Token != want {
-		return nil, fmt.Errorf("have a token made by node %s: %w", node, errSwapped)
+		return nil, fmt.Errorf("have a token made by node %s: %w", node, errTokenMismatch)
 	}
 	return issued, nil
 }
@@ -204,7 +204,7 @@ func (p *Peers) Join(ctx context.Context, node string, request *JoinRequest) (*A
 // Recipient asks a voter for the age recipient of a unit's secrets.
 func (p *Peers) Recipient(ctx context.Context, node, unit string) (string, error) {
 	var out *jacov1.RecipientResponse
-	err := p.call(ctx, node, "ask", softTimeout, func(ctx context.Context, api jacov1.PeerClient) (err error) {
+	err := p.call(ctx, node, "ask", shortCallTimeout, func(ctx context.Context, api jacov1.PeerClient) (err error) {
 		out, err = api.Recipient(ctx, &jacov1.RecipientRequest{Unit: unit})
 		return err
 	})
@@ -214,7 +214,7 @@ func (p *Peers) Recipient(ctx context.Context, node, unit string) (string, error
 // UnitKey asks a voter for the age identity of a unit that this node runs.
 func (p *Peers) UnitKey(ctx context.Context, node, unit string) (*identity.UnitKey, error) {
 	var key *identity.UnitKey
-	err := p.call(ctx, node, "ask", softTimeout, func(ctx context.Context, api jacov1.PeerClient) error {
+	err := p.call(ctx, node, "ask", shortCallTimeout, func(ctx context.Context, api jacov1.PeerClient) error {
 		out, err := api.UnitKey(ctx, &jacov1.UnitKeyRequest{Unit: unit})
 		if err != nil {
 			return err

@@ -18,7 +18,7 @@ import (
 	"github.com/jaco-sh/jaco/tests/rig"
 )
 
-// twoNodes is node-1, which answers, and the connections of node-2.
+// twoNodes returns a cluster with a server for node-1 and a Peers for node-2.
 func twoNodes(t *testing.T) (*fakeCluster, *fakeServer, *Peers, *directory) {
 	t.Helper()
 	c := newFakeCluster(t, "0123456789abcdef")
@@ -28,7 +28,7 @@ func twoNodes(t *testing.T) (*fakeCluster, *fakeServer, *Peers, *directory) {
 	return c, server, peers, where
 }
 
-// report is an entry that node may have put into the log.
+// report returns an entry that node may propose.
 func report(node string) cluster.Entry {
 	return cluster.Entry{
 		Time: noon, Actor: cluster.Actor{Kind: cluster.ActorNode, Name: node},
@@ -56,7 +56,8 @@ func TestProposeCarriesEverything(t *testing.T) {
 	}
 }
 
-// TestRefusalsKeepTheirKind: a caller branches on them as if it led itself.
+// TestRefusalsKeepTheirKind checks that errors from Propose match the same sentinel errors as on
+// the leader.
 func TestRefusalsKeepTheirKind(t *testing.T) {
 	_, server, peers, _ := twoNodes(t)
 	for _, kind := range []error{cluster.ErrInvalid, cluster.ErrConflict, cluster.ErrExists, cluster.ErrToken} {
@@ -228,8 +229,8 @@ func TestIssueTokenCarriesEverything(t *testing.T) {
 	}
 }
 
-// TestLeaderCannotSwapAToken: the token decides what a joining node pins, so
-// that a bad leader would choose it.
+// TestLeaderCannotSwapAToken checks that a token with the wrong CA or checkpoint is rejected.
+// Otherwise a compromised leader could choose what a joining node pins.
 func TestLeaderCannotSwapAToken(t *testing.T) {
 	c, server, peers, _ := twoNodes(t)
 	checkpoint := []byte("what node-2 pins")
@@ -249,8 +250,8 @@ func TestLeaderCannotSwapAToken(t *testing.T) {
 	}
 }
 
-// TestMembersSpeakForThemselves has a member name another one wherever it can.
-func TestMembersSpeakForThemselves(t *testing.T) {
+// TestMembersCannotImpersonate tries every way in which a member could act in another node's name.
+func TestMembersCannotImpersonate(t *testing.T) {
 	c, server, peers, _ := twoNodes(t)
 	server.node.propose = func(string, cluster.Entry) (cluster.Result, error) { return cluster.Result{}, nil }
 	server.node.heartbeat = func(context.Context, cluster.Heartbeat) (time.Time, error) { return noon, nil }
@@ -323,7 +324,7 @@ func TestMembersSpeakForThemselves(t *testing.T) {
 	}
 }
 
-// TestLargestMessages sends what the state takes at most.
+// TestLargestMessages sends the largest entries that the state machine accepts.
 func TestLargestMessages(t *testing.T) {
 	_, server, peers, _ := twoNodes(t)
 	size := 0

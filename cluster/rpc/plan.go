@@ -18,7 +18,7 @@ type PlanFile struct {
 	Data []byte
 }
 
-// Limits of a Plan call. planChunk is the data per message, and must stay below maxStrangerMessage
+// Limits of a Plan call. planChunk is the data per message, and must stay below maxNonMemberMessage
 // so that remote readers can call Plan. maxPlanFiles and maxPlanBytes apply to the whole tree, and
 // exceed the size of any valid tree.
 const (

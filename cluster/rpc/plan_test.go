@@ -14,8 +14,7 @@ import (
 	jacov1 "github.com/jaco-sh/jaco/proto/jaco/v1"
 )
 
-// TestPlanCarriesFiles sends files of every size over the socket, and wants each
-// as it was.
+// TestPlanCarriesFiles checks that files of various sizes arrive unchanged over the socket.
 func TestPlanCarriesFiles(t *testing.T) {
 	c, _ := newMemberControl(t)
 	large := bytes.Repeat([]byte("0123456789"), planChunk/3)
@@ -42,7 +41,7 @@ func TestPlanCarriesFiles(t *testing.T) {
 	}
 }
 
-// TestPlanIsBounded stops listening to whoever sends too much.
+// TestPlanIsBounded checks that the server stops reading when a client exceeds the limits.
 func TestPlanIsBounded(t *testing.T) {
 	part := func(path string, chunk int) *jacov1.PlanRequest {
 		return &jacov1.PlanRequest{Path: path, Chunk: make([]byte, chunk)}

@@ -13,26 +13,26 @@ import (
 // it does not forward are unreachable over the network.
 type readControl struct {
 	jacov1.UnimplementedControlServer
-	server *Server
-	turn   chan struct{} // semaphore that serializes Refresh calls
+	server      *Server
+	refreshSlot chan struct{} // semaphore that serializes Refresh calls
 }
 
 func newReadControl(server *Server) readControl {
-	return readControl{server: server, turn: make(chan struct{}, 1)}
+	return readControl{server: server, refreshSlot: make(chan struct{}, 1)}
 }
 
-// refreshPause is the minimum interval between Refresh calls, across all remote readers.
-const refreshPause = time.Second
+// minRefreshInterval is the minimum interval between Refresh calls, across all remote readers.
+const minRefreshInterval = time.Second
 
 // Refresh implements the Control service, for clients that wait for a commit that they pushed. It
 // is safe for readers because it only does the work of the next poll early.
 func (r readControl) Refresh(ctx context.Context, in *jacov1.RefreshRequest) (*jacov1.RefreshResponse, error) {
 	select {
-	case r.turn <- struct{}{}:
+	case r.refreshSlot <- struct{}{}:
 	case <-ctx.Done():
 		return nil, toStatus(ctx.Err())
 	}
-	defer func() { time.AfterFunc(refreshPause, func() { <-r.turn }) }()
+	defer func() { time.AfterFunc(minRefreshInterval, func() { <-r.refreshSlot }) }()
 	return r.server.Refresh(ctx, in)
 }
 

@@ -47,7 +47,7 @@ type PeerRecovery interface {
 
 // Recover implements the Control service.
 func (s *Server) Recover(ctx context.Context, in *jacov1.RecoverRequest) (*jacov1.RecoverResponse, error) {
-	if err := fromRoot(ctx); err != nil {
+	if err := requireRoot(ctx); err != nil {
 		return nil, toStatus(err)
 	}
 	member, err := s.attached()
@@ -93,7 +93,7 @@ func (s *peerServer) CutOff(ctx context.Context, in *jacov1.CutOffRequest) (*jac
 // LogEnd asks node for the state of its log. known is false if the call fails, or if the node is
 // too old to support it.
 func (p *Peers) LogEnd(ctx context.Context, node string) (state LogState, known bool, err error) {
-	err = p.call(ctx, node, "ask", softTimeout, func(ctx context.Context, api jacov1.PeerClient) error {
+	err = p.call(ctx, node, "ask", shortCallTimeout, func(ctx context.Context, api jacov1.PeerClient) error {
 		out, err := api.LogEnd(ctx, &jacov1.LogEndRequest{})
 		if status.Code(err) == codes.Unimplemented {
 			return nil
@@ -110,7 +110,7 @@ func (p *Peers) LogEnd(ctx context.Context, node string) (state LogState, known 
 
 // CutOff notifies node that this node has recovered the cluster without it.
 func (p *Peers) CutOff(ctx context.Context, node string, epoch uint64, at time.Time) error {
-	return p.call(ctx, node, "cut off", softTimeout, func(ctx context.Context, api jacov1.PeerClient) error {
+	return p.call(ctx, node, "cut off", shortCallTimeout, func(ctx context.Context, api jacov1.PeerClient) error {
 		_, err := api.CutOff(ctx, &jacov1.CutOffRequest{Epoch: epoch, Time: toTimestamp(at)})
 		return err
 	})

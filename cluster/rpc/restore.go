@@ -44,7 +44,7 @@ type RestoreResult struct {
 
 // Restore implements the Control service.
 func (s *Server) Restore(ctx context.Context, in *jacov1.RestoreRequest) (*jacov1.RestoreResponse, error) {
-	if err := fromRoot(ctx); err != nil {
+	if err := requireRoot(ctx); err != nil {
 		return nil, toStatus(err)
 	}
 	result, err := s.initializer.Restore(ctx, operatorOf(ctx), &RestoreRequest{

@@ -23,8 +23,8 @@ func unitKey(t *testing.T, unit string) *identity.UnitKey {
 	return key
 }
 
-// TestUnitKeyIsHandedOver to the caller that the certificate names, and to
-// nobody who may not have it.
+// TestUnitKeyIsHandedOver checks that a unit's key goes only to an authorized caller, as identified
+// by its certificate.
 func TestUnitKeyIsHandedOver(t *testing.T) {
 	_, server, peers, _ := twoNodes(t)
 	shop := unitKey(t, "shop")

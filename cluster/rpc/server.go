@@ -135,7 +135,7 @@ const maxMessage = 64 << 20
 
 // Init implements the Control service.
 func (s *Server) Init(ctx context.Context, in *jacov1.InitRequest) (*jacov1.InitResponse, error) {
-	if err := fromRoot(ctx); err != nil {
+	if err := requireRoot(ctx); err != nil {
 		return nil, toStatus(err)
 	}
 	request := &InitRequest{
@@ -181,7 +181,7 @@ func poolText(pool netip.Prefix) string {
 
 // JoinCluster implements the Control service.
 func (s *Server) JoinCluster(ctx context.Context, in *jacov1.JoinClusterRequest) (*jacov1.JoinClusterResponse, error) {
-	if err := fromRoot(ctx); err != nil {
+	if err := requireRoot(ctx); err != nil {
 		return nil, toStatus(err)
 	}
 	token, err := ParseToken(in.GetToken())
@@ -369,4 +369,27 @@ type JoinClusterResult struct {
 	ClusterName string
 	Node        string   // the node's name in the cluster
 	Lines       []string // output for the operator
+}
+
+// Starting sets the error that the server returns until Attach is called. It is for a node that
+// belongs to a cluster but is not ready to serve.
+func (s *Server) Starting(why error) { s.starting.Store(&why) }
+
+// Absent returns the reason why no member is attached, or nil if Attach has been called.
+func (s *Server) Absent() error {
+	if s.member.Load() != nil {
+		return nil
+	}
+	if why := s.starting.Load(); why != nil {
+		return *why
+	}
+	return ErrNotInitialized
+}
+
+func (s *Server) attached() (*attached, error) {
+	why := s.Absent() // must come first: if it returns nil, the member below is set
+	if member := s.member.Load(); member != nil {
+		return member, nil
+	}
+	return nil, toStatus(why)
 }

@@ -21,8 +21,8 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// fakeMember is a Member and a Log whose answers a test sets. Its streams
-// tell when they end.
+// fakeMember implements Member and Log with results that a test sets. Its streams signal on ended
+// when they end.
 type fakeMember struct {
 	mu           sync.Mutex // guards the fields below
 	status       *cluster.Status
@@ -35,12 +35,12 @@ type fakeMember struct {
 	filter       cluster.AuditFilter
 	lines        []LogLine
 	request      LogsRequest
-	failure      error // of Audit and Lines, after what they have
+	failure      error // returned by Audit and Lines after their items
 	issue        func(operator string, kind cluster.TokenKind, ttl time.Duration) (*IssuedToken, error)
 	moved        []string // operator and commit of Reanchor
 	repositories []string // operator and request of MoveRepository
 
-	ended chan struct{} // takes one value for each followed stream that ended
+	ended chan struct{} // receives one value for each followed stream that ends
 }
 
 var (
@@ -115,7 +115,7 @@ func (m *fakeMember) Reanchor(_ context.Context, operator string, commit signing
 // Trace implements Member.
 func (m *fakeMember) Trace(id string) (*cluster.TraceReport, error) { return m.trace(id) }
 
-// Plan implements Member: it answers with what it was sent.
+// Plan implements Member. It echoes the files.
 func (m *fakeMember) Plan(_ context.Context, files []PlanFile) ([]byte, error) {
 	return json.Marshal(files)
 }
@@ -196,12 +196,12 @@ func (f initFunc) Restore(_ context.Context, operator string, request *RestoreRe
 	return &RestoreResult{Backup: "k1", Lines: []string{fmt.Sprintf("%s %+v %s", operator, request, request.Target)}}, nil
 }
 
-// control is a server on a socket, and a client of it.
+// control is a server on a socket, and a client connected to it.
 type control struct {
 	*Client
 	server *Server
 	stop   context.CancelFunc
-	ended  chan error // takes what Serve returned
+	ended  chan error // receives the result of Serve
 }
 
 func newControl(t *testing.T, initializer Initializer, joiner Joiner) *control {
@@ -226,7 +226,7 @@ func newControl(t *testing.T, initializer Initializer, joiner Joiner) *control {
 	return c
 }
 
-// attached is newControl with a member.
+// newMemberControl is like newControl, but attaches a member.
 func newMemberControl(t *testing.T) (*control, *fakeMember) {
 	t.Helper()
 	c, m := newControl(t, nil, nil), newFakeMember()
@@ -292,7 +292,7 @@ func TestRecover(t *testing.T) {
 	}
 }
 
-// TestRestore passes everything on, and prints no secret.
+// TestRestore checks that all fields reach the server, and that the request prints without secrets.
 func TestRestore(t *testing.T) {
 	c := newControl(t, initFunc(nil), nil)
 	request := &RestoreRequest{Target: []byte("password: hunter2"), Cluster: "c", Before: time.Date(2026, 12, 19, 3, 15, 0, 0, time.UTC), Confirmed: true, Backup: "k0"}
@@ -328,8 +328,8 @@ func TestReanchor(t *testing.T) {
 	}
 }
 
-// TestServeEndsWatches stops the server under streams that never end by
-// themselves.
+// TestServeEndsWatches checks that stopping the server ends streams that would otherwise run
+// forever.
 func TestServeEndsWatches(t *testing.T) {
 	c, m := newMemberControl(t)
 	m.records = []cluster.AuditRecord{{Number: 1}}
@@ -365,13 +365,12 @@ func TestServeFails(t *testing.T) {
 	}
 }
 
-// TestErrorsKeepTheirSentence passes errors of every kind through the socket:
-// what a person reads is what was said on the other side.
-func TestErrorsKeepTheirSentence(t *testing.T) {
+// TestErrorsKeepTheirMessage checks that every kind of error keeps its message across the socket.
+func TestErrorsKeepTheirMessage(t *testing.T) {
 	c, m := newMemberControl(t)
 	for _, test := range []struct {
 		err  error
-		is   error // errors.Is on this side
+		is   error // the error that errors.Is must match on the client
 		want string
 	}{
 		{fmt.Errorf("no container of shop: %w", ErrNotFound), ErrNotFound, "no container of shop: not found"},
@@ -413,7 +412,7 @@ func TestStatusWatchSendsChangesOnly(t *testing.T) {
 	if term := receiveFrom(t, terms); term != 1 {
 		t.Errorf("after a change the watch says term %d", term)
 	}
-	for range 3 { // wakes that change nothing to see
+	for range 3 { // notifications that do not change the status
 		m.mu.Lock()
 		before := m.asked
 		m.mu.Unlock()

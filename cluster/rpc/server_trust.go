@@ -27,7 +27,7 @@ type ReanchorResult struct {
 
 // Reanchor implements the Control service.
 func (s *Server) Reanchor(ctx context.Context, in *jacov1.ReanchorRequest) (*jacov1.ReanchorResponse, error) {
-	if err := fromRoot(ctx); err != nil {
+	if err := requireRoot(ctx); err != nil {
 		return nil, toStatus(err)
 	}
 	member, err := s.attached()
@@ -46,7 +46,7 @@ func (s *Server) Reanchor(ctx context.Context, in *jacov1.ReanchorRequest) (*jac
 
 // MoveRepository implements the Control service.
 func (s *Server) MoveRepository(ctx context.Context, in *jacov1.MoveRepositoryRequest) (*jacov1.MoveRepositoryResponse, error) {
-	if err := fromRoot(ctx); err != nil {
+	if err := requireRoot(ctx); err != nil {
 		return nil, toStatus(err)
 	}
 	member, err := s.attached()

@@ -156,7 +156,7 @@ func storageReason(err error) string {
 	case errors.Is(err, ErrUnreachable), errors.Is(err, context.Canceled), errors.Is(err, context.DeadlineExceeded):
 		return reasonAway
 	}
-	if reason, _ := refusal(err); reason != "" {
+	if reason, _ := reasonOf(err); reason != "" {
 		return reason
 	}
 	return reasonOther
@@ -165,7 +165,7 @@ func storageReason(err error) string {
 // storageAnswer is the inverse of storageMessage.
 func storageAnswer(m *jacov1.StorageRequest) (StorageAnswer, error) {
 	if m.GetRefusal() != "" {
-		return StorageAnswer{}, &remoteError{m.GetMessage(), storageMeaning(m.GetRefusal())}
+		return StorageAnswer{}, &remoteError{m.GetMessage(), storageErrorForReason(m.GetRefusal())}
 	}
 	answer := StorageAnswer{Value: m.GetValue(), Token: m.GetToken()}
 	for _, e := range m.GetEntries() {
@@ -176,7 +176,7 @@ func storageAnswer(m *jacov1.StorageRequest) (StorageAnswer, error) {
 	return answer, nil
 }
 
-func storageMeaning(reason string) error {
+func storageErrorForReason(reason string) error {
 	switch reason {
 	case reasonMissing:
 		return fs.ErrNotExist
@@ -187,5 +187,5 @@ func storageMeaning(reason string) error {
 	case reasonAway:
 		return ErrUnreachable
 	}
-	return meaning(reason)
+	return errorForReason(reason)
 }

@@ -15,13 +15,13 @@ import (
 // StorageLink is the edge's client for the certificate storage. The gRPC roles are reversed: jacod
 // opens the stream, and the edge sends requests on it. It is safe for concurrent use.
 type StorageLink struct {
-	mu      sync.Mutex // guards the fields below
-	current *storageSession
-	arrived chan struct{} // closed and replaced when jacod connects
+	mu        sync.Mutex // guards the fields below
+	current   *storageSession
+	connected chan struct{} // closed and replaced when jacod connects
 }
 
 // NewStorageLink returns an unconnected link. Pass it to ServeEdge.
-func NewStorageLink() *StorageLink { return &StorageLink{arrived: make(chan struct{})} }
+func NewStorageLink() *StorageLink { return &StorageLink{connected: make(chan struct{})} }
 
 // Ask sends a request to jacod and returns the response. If jacod is not connected, Ask returns
 // ErrUnreachable or, if wait is set, waits for it until ctx ends. Ask also returns ErrUnreachable
@@ -32,10 +32,10 @@ func NewStorageLink() *StorageLink { return &StorageLink{arrived: make(chan stru
 func (l *StorageLink) Ask(ctx context.Context, q *StorageQuestion, wait bool) (StorageAnswer, error) {
 	for {
 		l.mu.Lock()
-		session, arrived := l.current, l.arrived
+		session, arrived := l.current, l.connected
 		l.mu.Unlock()
 		if session != nil {
-			return session.ask(ctx, q)
+			return session.roundTrip(ctx, q)
 		}
 		if !wait {
 			return StorageAnswer{}, unreachable("jacod does not answer")
@@ -53,14 +53,14 @@ func (l *StorageLink) Ask(ctx context.Context, q *StorageQuestion, wait bool) (S
 func (l *StorageLink) serve(stream grpc.BidiStreamingServer[jacov1.StorageRequest, jacov1.StorageResponse]) error {
 	ctx, end := context.WithCancelCause(stream.Context())
 	defer end(nil)
-	session := &storageSession{stream: stream, ctx: ctx, end: end, pending: map[uint64]*pendingQuestion{}}
+	session := &storageSession{stream: stream, ctx: ctx, end: end, pending: map[uint64]*pendingRequest{}}
 	l.mu.Lock()
 	if l.current != nil {
 		l.current.end(errReplaced)
 	}
 	l.current = session
-	close(l.arrived)
-	l.arrived = make(chan struct{})
+	close(l.connected)
+	l.connected = make(chan struct{})
 	l.mu.Unlock()
 	// The goroutine exits when the stream ends, at the latest when serve returns.
 	go func() { end(session.receive()) }()
@@ -83,11 +83,11 @@ type storageSession struct {
 
 	mu      sync.Mutex // guards the fields below
 	number  uint64
-	pending map[uint64]*pendingQuestion
+	pending map[uint64]*pendingRequest
 }
 
-// pendingQuestion is a request that awaits its response.
-type pendingQuestion struct {
+// pendingRequest is a request that awaits its response.
+type pendingRequest struct {
 	question *StorageQuestion
 	answers  chan *jacov1.StorageRequest // capacity 1
 	// abandoned is set when the caller has stopped waiting. An abandoned lock request stays pending
@@ -95,11 +95,11 @@ type pendingQuestion struct {
 	abandoned bool
 }
 
-func (s *storageSession) ask(ctx context.Context, q *StorageQuestion) (StorageAnswer, error) {
+func (s *storageSession) roundTrip(ctx context.Context, q *StorageQuestion) (StorageAnswer, error) {
 	if err := ctx.Err(); err != nil {
 		return StorageAnswer{}, context.Cause(ctx)
 	}
-	p := &pendingQuestion{question: q, answers: make(chan *jacov1.StorageRequest, 1)}
+	p := &pendingRequest{question: q, answers: make(chan *jacov1.StorageRequest, 1)}
 	s.mu.Lock()
 	s.number++
 	number := s.number
@@ -129,7 +129,7 @@ func (s *storageSession) forget(number uint64) {
 
 // abandon cancels a request whose caller has stopped waiting. If the response has already arrived
 // and granted a lock, abandon releases the lock.
-func (s *storageSession) abandon(number uint64, p *pendingQuestion) {
+func (s *storageSession) abandon(number uint64, p *pendingRequest) {
 	s.mu.Lock()
 	_, waits := s.pending[number]
 	if p.abandoned = true; p.question.Operation != StorageLock {
@@ -143,7 +143,7 @@ func (s *storageSession) abandon(number uint64, p *pendingQuestion) {
 	}
 	select {
 	case m := <-p.answers:
-		s.giveBack(p.question, m)
+		s.releaseAbandonedLock(p.question, m)
 	default:
 	}
 }
@@ -164,14 +164,14 @@ func (s *storageSession) receive() error {
 		}
 		s.mu.Unlock()
 		if abandoned {
-			s.giveBack(p.question, m)
+			s.releaseAbandonedLock(p.question, m)
 		}
 	}
 }
 
-// giveBack releases the lock, if any, that m granted to an abandoned request. It ignores failures,
+// releaseAbandonedLock releases the lock, if any, that m granted to an abandoned request. It ignores failures,
 // because the lock's lease expires anyway.
-func (s *storageSession) giveBack(q *StorageQuestion, m *jacov1.StorageRequest) {
+func (s *storageSession) releaseAbandonedLock(q *StorageQuestion, m *jacov1.StorageRequest) {
 	if q.Operation != StorageLock || m.GetRefusal() != "" || m.GetToken() == 0 {
 		return
 	}

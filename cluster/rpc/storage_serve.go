@@ -11,9 +11,9 @@ import (
 	jacov1 "github.com/jaco-sh/jaco/proto/jaco/v1"
 )
 
-// maxStorageQuestions limits the requests that jacod handles concurrently. Most of them wait for a
+// maxStorageRequests limits the requests that jacod handles concurrently. Most of them wait for a
 // lock.
-const maxStorageQuestions = 4096
+const maxStorageRequests = 4096
 
 // StorageKeeper handles the edge's storage requests. Answer is called concurrently, and must return
 // when its context ends.
@@ -40,8 +40,8 @@ func ServeStorage(ctx context.Context, socket string, keeper StorageKeeper) (err
 		}
 		return err
 	}
-	s := &storageServer{stream: stream, keeper: keeper, working: map[uint64]context.CancelFunc{}}
-	defer s.answering.Wait()
+	s := &storageServer{stream: stream, keeper: keeper, cancels: map[uint64]context.CancelFunc{}}
+	defer s.handlers.Wait()
 	defer cancel()
 	for {
 		m, err := stream.Recv()
@@ -51,44 +51,44 @@ func ServeStorage(ctx context.Context, socket string, keeper StorageKeeper) (err
 		if err != nil {
 			return explainEdge(socket, err)
 		}
-		s.take(working, m)
+		s.dispatch(working, m)
 	}
 }
 
 // storageServer serves the requests of one stream.
 type storageServer struct {
-	stream    grpc.BidiStreamingClient[jacov1.StorageRequest, jacov1.StorageResponse]
-	keeper    StorageKeeper
-	answering sync.WaitGroup
+	stream   grpc.BidiStreamingClient[jacov1.StorageRequest, jacov1.StorageResponse]
+	keeper   StorageKeeper
+	handlers sync.WaitGroup
 
 	sending sync.Mutex // serializes stream.Send
 
 	mu      sync.Mutex // guards the field below
-	working map[uint64]context.CancelFunc
+	cancels map[uint64]context.CancelFunc
 }
 
-// take starts a handler for the request in m, or cancels a running handler.
-func (s *storageServer) take(ctx context.Context, m *jacov1.StorageResponse) {
+// dispatch starts a handler for the request in m, or cancels a running handler.
+func (s *storageServer) dispatch(ctx context.Context, m *jacov1.StorageResponse) {
 	number := m.GetNumber()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if StorageOperation(m.GetOperation()) == storageCancel {
-		if cancel := s.working[number]; cancel != nil {
+		if cancel := s.cancels[number]; cancel != nil {
 			cancel()
 		}
 		return
 	}
 	question, err := storageQuestion(m)
-	if err == nil && len(s.working) >= maxStorageQuestions {
-		err = unreachable("%d questions are being answered", maxStorageQuestions)
+	if err == nil && len(s.cancels) >= maxStorageRequests {
+		err = unreachable("%d questions are being answered", maxStorageRequests)
 	}
 	if err != nil {
-		s.answering.Go(func() { s.send(storageMessage(number, nil, err)) })
+		s.handlers.Go(func() { s.send(storageMessage(number, nil, err)) })
 		return
 	}
 	ctx, cancel := context.WithCancel(ctx)
-	s.working[number] = cancel
-	s.answering.Go(func() {
+	s.cancels[number] = cancel
+	s.handlers.Go(func() {
 		defer s.done(number)
 		answer, err := s.keeper.Answer(ctx, question)
 		if err == nil && answer == nil {
@@ -101,8 +101,8 @@ func (s *storageServer) take(ctx context.Context, m *jacov1.StorageResponse) {
 func (s *storageServer) done(number uint64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.working[number]()
-	delete(s.working, number)
+	s.cancels[number]()
+	delete(s.cancels, number)
 }
 
 // send sends a response. It ignores errors, because Recv reports a broken stream.

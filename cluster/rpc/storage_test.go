@@ -24,7 +24,7 @@ func (f keeperFunc) Answer(ctx context.Context, q *StorageQuestion) (*StorageAns
 	return f(ctx, q)
 }
 
-// serveLink serves a link on a socket, until the end of the test.
+// serveLink serves a link on a socket until the test ends.
 func serveLink(t *testing.T) (socket string, link *StorageLink) {
 	t.Helper()
 	socket, link = filepath.Join(t.TempDir(), "edge.sock"), NewStorageLink()
@@ -32,7 +32,8 @@ func serveLink(t *testing.T) (socket string, link *StorageLink) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	// t.Context ends before the cleanup, which ends who answers first, and then this.
+	// t.Context ends before cleanups run. This context outlives it, so that the keeper stops before
+	// the edge.
 	ctx, cancel := context.WithCancel(context.WithoutCancel(t.Context()))
 	var serving sync.WaitGroup
 	serving.Go(func() {
@@ -44,7 +45,7 @@ func serveLink(t *testing.T) (socket string, link *StorageLink) {
 	return socket, link
 }
 
-// keep answers at the socket until stop or the end of the test.
+// keep serves the edge's storage requests until stop is called or the test ends.
 func keep(t *testing.T, socket string, keeper StorageKeeper) (stop func()) {
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
@@ -108,9 +109,9 @@ func TestStorageErrors(t *testing.T) {
 	}
 }
 
-// TestStorageQuestionsOverlap: one that waits holds up no other, and one that
-// nobody waits for any more is ended.
-func TestStorageQuestionsOverlap(t *testing.T) {
+// TestStorageConcurrentRequests checks that a blocked request does not block others, and that an
+// abandoned request is canceled.
+func TestStorageConcurrentRequests(t *testing.T) {
 	socket, link := serveLink(t)
 	waiting, ended, released := make(chan string, 10), make(chan string, 10), make(chan StorageQuestion, 10)
 	late := make(chan struct{})
@@ -120,7 +121,7 @@ func TestStorageQuestionsOverlap(t *testing.T) {
 			waiting <- q.Key
 			<-ctx.Done()
 			ended <- q.Key
-			<-late // it was given all the same
+			<-late // grant the lock despite the cancellation
 			return &StorageAnswer{Token: 42}, nil
 		case StorageRelease:
 			released <- *q
@@ -154,9 +155,9 @@ func TestStorageQuestionsOverlap(t *testing.T) {
 	}
 }
 
-// TestStorageComesAndGoes: a question under way ends with its jacod, one that
-// waits goes to the next, and a second jacod takes the place of the first.
-func TestStorageComesAndGoes(t *testing.T) {
+// TestStorageReconnect checks that a running request fails when jacod disconnects, that a
+// waiting request goes to the next jacod, and that a second jacod replaces the first.
+func TestStorageReconnect(t *testing.T) {
 	socket, link := serveLink(t)
 	begun := make(chan struct{}, 10)
 	stop := keep(t, socket, keeperFunc(func(ctx context.Context, _ *StorageQuestion) (*StorageAnswer, error) {
@@ -176,7 +177,7 @@ func TestStorageComesAndGoes(t *testing.T) {
 		t.Errorf("its jacod has gone: %v", err)
 	}
 	go func() {
-		for { // the first session may still be about to end
+		for { // the first session may not have ended yet
 			if _, err := link.Ask(t.Context(), &StorageQuestion{Operation: StorageLoad}, true); !errors.Is(err, ErrUnreachable) || t.Context().Err() != nil {
 				asked <- err
 				return
@@ -203,7 +204,7 @@ func TestStorageComesAndGoes(t *testing.T) {
 	}
 }
 
-func TestStorageOfAnEdgeWithoutOne(t *testing.T) {
+func TestEdgeWithoutStorage(t *testing.T) {
 	socket, _ := serveEdge(t, newFakeEdge())
 	if err := ServeStorage(t.Context(), socket, nil); err == nil {
 		t.Error("served an edge that asks for nothing")

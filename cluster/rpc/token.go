@@ -50,17 +50,17 @@ const (
 // Secret is the secret part of a token. It is redacted when it is formatted, logged or marshaled.
 type Secret [16]byte
 
-// hidden is printed in place of a secret.
-const hidden = "[secret]"
+// redacted is printed in place of a secret.
+const redacted = "[secret]"
 
 // Format implements fmt.Formatter for every verb.
-func (Secret) Format(f fmt.State, _ rune) { _, _ = io.WriteString(f, hidden) }
+func (Secret) Format(f fmt.State, _ rune) { _, _ = io.WriteString(f, redacted) }
 
 // MarshalText keeps secrets out of JSON.
-func (Secret) MarshalText() ([]byte, error) { return []byte(hidden), nil }
+func (Secret) MarshalText() ([]byte, error) { return []byte(redacted), nil }
 
 // LogValue implements slog.LogValuer.
-func (Secret) LogValue() slog.Value { return slog.StringValue(hidden) }
+func (Secret) LogValue() slog.Value { return slog.StringValue(redacted) }
 
 // Hash returns the hash of the secret that is stored in the cluster state.
 func (s Secret) Hash() [32]byte {
@@ -217,23 +217,23 @@ func CheckToken(stored *cluster.Token, id string, secret Secret, kind cluster.To
 	got := secret.Hash()
 	// A wrong secret and an unknown ID return the same error in the same time.
 	if same := subtle.ConstantTimeCompare(got[:], want[:]) == 1; !same || stored == nil || stored.ID != id {
-		return fmt.Errorf("%w: this cluster knows no token %s, or forgot it when it expired: %s", cluster.ErrToken, id, another(kind))
+		return fmt.Errorf("%w: this cluster knows no token %s, or forgot it when it expired: %s", cluster.ErrToken, id, newTokenAdvice(kind))
 	}
 	if stored.Kind != kind {
-		return fmt.Errorf("%w: token %s is to %s with: %s", cluster.ErrToken, id, stored.Kind, another(kind))
+		return fmt.Errorf("%w: token %s is to %s with: %s", cluster.ErrToken, id, stored.Kind, newTokenAdvice(kind))
 	}
 	if stored.RevokeReason != "" {
 		return RevokedError(stored)
 	}
 	if stored.UsedBy == "" && !now.Before(stored.ExpiresAt) {
-		return fmt.Errorf("%w: token %s expired at %s: %s", cluster.ErrToken, id, stored.ExpiresAt.UTC().Format(time.RFC3339), another(kind))
+		return fmt.Errorf("%w: token %s expired at %s: %s", cluster.ErrToken, id, stored.ExpiresAt.UTC().Format(time.RFC3339), newTokenAdvice(kind))
 	}
 	return nil
 }
 
 // RevokedError returns the error for a client that presents a revoked token.
 func RevokedError(stored *cluster.Token) error {
-	return fmt.Errorf("%w: %s token %s (%s): %s; %s", cluster.ErrTokenRevoked, stored.Kind, stored.DisplayName(), stored.ID, stored.RevokeReason, another(stored.Kind))
+	return fmt.Errorf("%w: %s token %s (%s): %s; %s", cluster.ErrTokenRevoked, stored.Kind, stored.DisplayName(), stored.ID, stored.RevokeReason, newTokenAdvice(stored.Kind))
 }
 
 // CheckOffer verifies a join token by its ID, before the joining node sends the secret.
@@ -245,17 +245,17 @@ func CheckOffer(stored *cluster.Token, id string, now time.Time) error {
 	case stored.Kind != cluster.TokenJoin:
 		return fmt.Errorf("%w: token %s is to %s with", cluster.ErrToken, id, stored.Kind)
 	case stored.UsedBy != "":
-		return fmt.Errorf("%w: token %s was used by node %s: %s", cluster.ErrToken, id, stored.UsedBy, another(cluster.TokenJoin))
+		return fmt.Errorf("%w: token %s was used by node %s: %s", cluster.ErrToken, id, stored.UsedBy, newTokenAdvice(cluster.TokenJoin))
 	case stored.RevokeReason != "": // the client has not proved that it holds the token, so it gets no details
-		return fmt.Errorf("%w: join token %s; %s", cluster.ErrTokenRevoked, id, another(cluster.TokenJoin))
+		return fmt.Errorf("%w: join token %s; %s", cluster.ErrTokenRevoked, id, newTokenAdvice(cluster.TokenJoin))
 	case !now.Before(stored.ExpiresAt):
-		return fmt.Errorf("%w: token %s expired at %s: %s", cluster.ErrToken, id, stored.ExpiresAt.UTC().Format(time.RFC3339), another(cluster.TokenJoin))
+		return fmt.Errorf("%w: token %s expired at %s: %s", cluster.ErrToken, id, stored.ExpiresAt.UTC().Format(time.RFC3339), newTokenAdvice(cluster.TokenJoin))
 	}
 	return nil
 }
 
-// another returns advice on how to create a new token of the given kind.
-func another(kind cluster.TokenKind) string {
+// newTokenAdvice returns advice on how to create a new token of the given kind.
+func newTokenAdvice(kind cluster.TokenKind) string {
 	if kind == cluster.TokenRead {
 		return "`jaco bootstrap token --read` on a member makes another"
 	}

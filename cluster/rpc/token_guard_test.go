@@ -34,7 +34,7 @@ func TestRevocationEndsWatch(t *testing.T) {
 	c, s := oneNode(t)
 	s.node.revoked = make(chan struct{})
 	client, _ := readerOf(t, c, s, noon.AddDate(100, 0, 0))
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	defer cancel()
 	err := client.WatchStatus(ctx, func(*cluster.Status) error {
 		close(s.node.revoked)
@@ -57,7 +57,7 @@ func TestRevocationEndsHandlerThatIgnoresItsContext(t *testing.T) {
 		}
 	}
 	client, _ := readerOf(t, c, s, noon.AddDate(100, 0, 0))
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	defer cancel()
 	if err := client.Export(ctx, io.Discard); !errors.Is(err, cluster.ErrTokenRevoked) {
 		t.Errorf("the export ended with %v, want ErrTokenRevoked", err)

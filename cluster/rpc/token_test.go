@@ -15,7 +15,7 @@ import (
 	"github.com/jaco-sh/jaco/cluster"
 )
 
-// newTestToken makes the same token in every run.
+// newTestToken returns a deterministic token.
 func newTestToken(t testing.TB, kind cluster.TokenKind) Token {
 	t.Helper()
 	token, err := NewToken(rand.NewChaCha8([32]byte{7}), kind, [32]byte{1, 2}, [32]byte{3, 4})
@@ -25,7 +25,7 @@ func newTestToken(t testing.TB, kind cluster.TokenKind) Token {
 	return token
 }
 
-// TestTokenText pins what is in the hands of people.
+// TestTokenText pins the text format of tokens, because users hold tokens that were already issued.
 func TestTokenText(t *testing.T) {
 	for kind, want := range map[cluster.TokenKind]string{
 		cluster.TokenJoin: "jaco-join-1.",
@@ -70,7 +70,7 @@ func TestNewTokenRefuses(t *testing.T) {
 	}
 }
 
-// TestAlteredToken changes and cuts a token in every place.
+// TestAlteredToken alters and truncates a token at every position.
 func TestAlteredToken(t *testing.T) {
 	const alphabet = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_"
 	for _, kind := range []cluster.TokenKind{cluster.TokenJoin, cluster.TokenRead} {
@@ -216,7 +216,7 @@ func TestCheckToken(t *testing.T) {
 		secret Secret
 		kind   cluster.TokenKind
 		now    time.Time
-		says   string // "" for a good one
+		says   string // expected error text; "" for a valid token
 	}{
 		"good":              {stored(same), token.Secret, cluster.TokenJoin, noon, ""},
 		"in its last sec":   {stored(same), token.Secret, cluster.TokenJoin, noon.Add(time.Hour - 1), ""},
@@ -256,14 +256,14 @@ func FuzzParseToken(f *testing.F) {
 	})
 }
 
-// TestCheckOffer: a node hears what is wrong with its token before it shows the secret.
+// TestCheckOffer checks that a node learns why its token is invalid before it sends the secret.
 func TestCheckOffer(t *testing.T) {
 	now := time.Date(2026, 11, 23, 12, 0, 0, 0, time.UTC)
 	token := cluster.Token{ID: "0123456789abcdef", Kind: cluster.TokenJoin, ExpiresAt: now.Add(time.Hour)}
 	with := func(change func(*cluster.Token)) *cluster.Token { k := token; change(&k); return &k }
 	for _, c := range []struct {
 		stored *cluster.Token
-		says   string // "" for a good one
+		says   string // expected error text; "" for a valid token
 	}{
 		{&token, ""},
 		{nil, "knows no token 0123456789abcdef"},

@@ -13,8 +13,8 @@ import (
 	"github.com/jaco-sh/jaco/tests/rig"
 )
 
-// proxy passes connections on to an address, until it is told to swallow them:
-// then it takes what comes and answers nothing, as a node does that lost power.
+// proxy forwards connections to an address. After swallow(true) it discards all data and sends
+// nothing, like a node that has lost power.
 type proxy struct {
 	net.Listener
 	to string
@@ -84,7 +84,7 @@ func (p *proxy) swallow(silent bool) {
 	p.silent = silent
 }
 
-// cut ends all connections.
+// cut closes all connections.
 func (p *proxy) cut() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -94,7 +94,8 @@ func (p *proxy) cut() {
 	p.conns = nil
 }
 
-// TestSilentNodeFailsInTime: failover waits for no call to a dead node.
+// TestSilentNodeFailsInTime checks that calls to a dead node time out, so that they do not delay a
+// failover.
 func TestSilentNodeFailsInTime(t *testing.T) {
 	_, server, peers, where := twoNodes(t)
 	server.node.poke = func() error { return nil }
@@ -114,20 +115,19 @@ func TestSilentNodeFailsInTime(t *testing.T) {
 	if took := time.Since(begin); took > 5*time.Second {
 		t.Errorf("a call of 200 ms took %v", took)
 	}
-	// A call without a bound of its own ends too, before gRPC's pings would
-	// notice that nobody answers.
+	// A call without a deadline also times out, before gRPC's keepalive would detect the dead node.
 	begin = time.Now()
 	if err := peers.Poke(t.Context(), "node-1"); !errors.Is(err, ErrUnreachable) {
 		t.Errorf("a silent node, without a deadline: %v", err)
 	}
-	if took := time.Since(begin); took > pingEvery {
+	if took := time.Since(begin); took > keepaliveInterval {
 		t.Errorf("a call without a deadline took %v", took)
 	}
 }
 
-// TestRedialGoesOn has a node refuse every connection: however long that
-// lasted, the next attempt is never far.
-func TestRedialGoesOn(t *testing.T) {
+// TestRedialBackoffIsBounded checks that the delay between connection attempts stays bounded while
+// a node refuses every connection.
+func TestRedialBackoffIsBounded(t *testing.T) {
 	if testing.Short() {
 		t.Skip("on purpose: -short, and it waits for the pauses to grow")
 	}
@@ -158,15 +158,16 @@ func TestRedialGoesOn(t *testing.T) {
 		}
 		at = append(at, receiveFrom(t, attempts))
 	}
-	// Without a ceiling the last two pauses would be 3.2 s and 6.4 s; a stall
-	// of this machine is taken for neither.
-	if pause := min(at[7].Sub(at[6]), at[8].Sub(at[7])); pause > 2*redialMax {
+	// Without a limit the last two delays would be 3.2 s and 6.4 s. Using the smaller one tolerates
+	// a stall of the test machine.
+	if pause := min(at[7].Sub(at[6]), at[8].Sub(at[7])); pause > 2*maxRedialBackoff {
 		t.Errorf("after %d attempts the pause is %v", len(at), pause)
 	}
 }
 
-// TestBrokenConnectionComesBack cuts the connection, stops and starts the node.
-func TestBrokenConnectionComesBack(t *testing.T) {
+// TestReconnect checks that Peers reconnects after the connection is cut and after the node
+// restarts.
+func TestReconnect(t *testing.T) {
 	c, server, peers, where := twoNodes(t)
 	server.node.poke = func() error { return nil }
 	through := newProxy(t, server.address())
@@ -182,12 +183,12 @@ func TestBrokenConnectionComesBack(t *testing.T) {
 			if !errors.Is(err, ErrUnreachable) {
 				t.Fatalf("%s: %v, want %v", what, err, ErrUnreachable)
 			}
-			if time.Since(begin) > patience {
+			if time.Since(begin) > testTimeout {
 				t.Fatalf("%s: still %v", what, err)
 			}
 		}
-		// The pause between attempts is redialMax at most, and jitter.
-		if took := time.Since(begin); took > 10*redialMax {
+		// The delay between attempts is at most maxRedialBackoff plus jitter.
+		if took := time.Since(begin); took > 10*maxRedialBackoff {
 			t.Errorf("%s: it took %v", what, took)
 		}
 	}
@@ -206,7 +207,7 @@ func TestBrokenConnectionComesBack(t *testing.T) {
 	soon("after the node came back")
 }
 
-// TestNodeMoves changes a node's address while the old one still answers.
+// TestNodeMoves changes a node's address while the old address still responds.
 func TestNodeMoves(t *testing.T) {
 	c, server, peers, where := twoNodes(t)
 	server.node.poke = func() error { return nil }
@@ -222,8 +223,8 @@ func TestNodeMoves(t *testing.T) {
 	}
 }
 
-// TestNodeIsReplaced gives a node's name to another machine, whose key is
-// another, at another address; the old one still runs and is not spoken to.
+// TestNodeIsReplaced gives a node's name to a machine with a different key and address. The old
+// machine keeps running, and must receive no more calls.
 func TestNodeIsReplaced(t *testing.T) {
 	c, server, peers, where := twoNodes(t)
 	server.node.poke = func() error { return nil }
@@ -243,8 +244,7 @@ func TestNodeIsReplaced(t *testing.T) {
 	}
 }
 
-// TestAnotherNodeAnswers: an address that changed hands is no reason to speak
-// to whoever is there now.
+// TestAnotherNodeAnswers checks that a call fails if a different node now has the address.
 func TestAnotherNodeAnswers(t *testing.T) {
 	_, server, peers, where := twoNodes(t)
 	where.set("node-3", server.address())
@@ -256,8 +256,8 @@ func TestAnotherNodeAnswers(t *testing.T) {
 	}
 }
 
-// TestRemovedCallerIsRefusedAtOnce, over the connection that it had as a
-// member; Recheck ends the connection itself.
+// TestRemovedCallerIsRefusedAtOnce checks that a removed node's calls fail on its existing
+// connection, and that Recheck closes that connection.
 func TestRemovedCallerIsRefusedAtOnce(t *testing.T) {
 	c, server, peers, where := twoNodes(t)
 	server.node.poke = func() error { return nil }

@@ -13,9 +13,9 @@ import (
 	"github.com/jaco-sh/jaco/tests/rig"
 )
 
-// TestHelloLooksBothWays has a member connect back to a node that wants to join, and
-// compares their clocks.
-func TestHelloLooksBothWays(t *testing.T) {
+// TestHelloChecksConnectivityAndClock checks that the member connects back to the joining node, and that Hello
+// reports the difference between their clocks.
+func TestHelloChecksConnectivityAndClock(t *testing.T) {
 	c := newFakeCluster(t, "0123456789abcdef")
 	one := c.node(t, "node-1")
 	door := c.serve(t, one, rig.LoopbackAddress(t))

@@ -11,8 +11,8 @@ import (
 	jacov1 "github.com/jaco-sh/jaco/proto/jaco/v1"
 )
 
-// TestTrustIsRoots keeps who may only open the socket from deciding whom a node trusts.
-func TestTrustIsRoots(t *testing.T) {
+// TestTrustChangesRequireRoot checks that access to the socket is not enough for the calls that require root.
+func TestTrustChangesRequireRoot(t *testing.T) {
 	s := NewServer(nil, nil)
 	s.Attach(newFakeMember(), nil, nil, nil)
 	calls := map[string]func(context.Context) error{

@@ -20,22 +20,22 @@ import (
 )
 
 const (
-	// redialFirst and redialMax bound the backoff between connection attempts. They are short
+	// minRedialBackoff and maxRedialBackoff bound the backoff between connection attempts. They are short
 	// because failover has to wait for the next attempt.
-	redialFirst = 50 * time.Millisecond
-	redialMax   = time.Second
+	minRedialBackoff = 50 * time.Millisecond
+	maxRedialBackoff = time.Second
 	// connectTimeout limits one attempt, including the handshake. The kernel retransmits a lost SYN
 	// after 1 s, so this tolerates one loss.
 	connectTimeout = 3 * time.Second
-	// deadAfter is how long a node may leave data unacknowledged before its connection is closed.
-	deadAfter = 3 * time.Second
-	// pingEvery is the keepalive interval for a silent connection with an active call. It is the
+	// keepaliveTimeout is how long a node may leave data unacknowledged before its connection is closed.
+	keepaliveTimeout = 3 * time.Second
+	// keepaliveInterval is the time between pings on a silent connection with an active call. It is the
 	// minimum that gRPC allows.
-	pingEvery = 10 * time.Second
-	// window is the flow control window of a stream and of a connection, in bytes. Without a static
+	keepaliveInterval = 10 * time.Second
+	// flowControlWindow is the flow control window of a stream and of a connection, in bytes. Without a static
 	// size, gRPC estimates the bandwidth by sending a ping for every message that it receives,
 	// which doubles the cost of a heartbeat at both ends.
-	window = 4 << 20
+	flowControlWindow = 4 << 20
 )
 
 // Dial opens a connection, like net.Dialer.DialContext. A nil Dial uses a default net.Dialer.
@@ -70,12 +70,12 @@ func newLink(to target, connect Dial, options ...grpc.DialOption) (*link, error)
 		grpc.WithContextDialer(l.dial),
 		grpc.WithTransportCredentials(linkCredentials{l}),
 		grpc.WithConnectParams(grpc.ConnectParams{
-			Backoff:           backoff.Config{BaseDelay: redialFirst, Multiplier: 2, Jitter: 0.2, MaxDelay: redialMax},
+			Backoff:           backoff.Config{BaseDelay: minRedialBackoff, Multiplier: 2, Jitter: 0.2, MaxDelay: maxRedialBackoff},
 			MinConnectTimeout: connectTimeout,
 		}),
-		grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: pingEvery, Timeout: deadAfter}),
+		grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: keepaliveInterval, Timeout: keepaliveTimeout}),
 		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(maxMessage)),
-		grpc.WithStaticStreamWindowSize(window), grpc.WithStaticConnWindowSize(window),
+		grpc.WithStaticStreamWindowSize(flowControlWindow), grpc.WithStaticConnWindowSize(flowControlWindow),
 		grpc.WithDisableServiceConfig(),
 	}, options...)
 	conn, err := grpc.NewClient("passthrough:///jaco", options...)
@@ -90,12 +90,12 @@ func newLink(to target, connect Dial, options ...grpc.DialOption) (*link, error)
 func (l *link) dial(ctx context.Context, _ string) (net.Conn, error) {
 	address, _, err := l.target()
 	if err != nil {
-		l.note("", nil, err)
+		l.recordAttempt("", nil, err)
 		return nil, err
 	}
 	conn, err := l.connect(ctx, "tcp", address)
 	if err != nil {
-		l.note(address, nil, err)
+		l.recordAttempt(address, nil, err)
 		return nil, err
 	}
 	l.mu.Lock()
@@ -108,12 +108,12 @@ func (l *link) dial(ctx context.Context, _ string) (net.Conn, error) {
 // TLS 1.3 the server verifies the client's certificate after the client's handshake has returned,
 // so a rejection would otherwise be hidden by a failed write. The wait is safe because a gRPC
 // server sends first.
-func (l *link) handshake(ctx context.Context, raw net.Conn) (*startedConn, error) {
+func (l *link) handshake(ctx context.Context, raw net.Conn) (*peekedConn, error) {
 	_, config, err := l.target()
 	if err != nil {
 		return nil, err
 	}
-	conn := &startedConn{Conn: tls.Client(raw, config)}
+	conn := &peekedConn{Conn: tls.Client(raw, config)}
 	if err := conn.HandshakeContext(ctx); err != nil {
 		return nil, err
 	}
@@ -135,23 +135,23 @@ func explainAlert(err error) error {
 	return err
 }
 
-// startedConn is a connection whose first byte has already been read. Read returns that byte first.
-type startedConn struct {
+// peekedConn is a connection whose first byte has already been read. Read returns that byte first.
+type peekedConn struct {
 	*tls.Conn
-	first [1]byte
-	given bool // first was returned; only one goroutine reads
+	first    [1]byte
+	replayed bool // first was returned; only one goroutine reads
 }
 
 // Read implements net.Conn.
-func (c *startedConn) Read(p []byte) (int, error) {
-	if c.given || len(p) == 0 {
+func (c *peekedConn) Read(p []byte) (int, error) {
+	if c.replayed || len(p) == 0 {
 		return c.Conn.Read(p)
 	}
-	c.given = true
+	c.replayed = true
 	return copy(p, c.first[:]), nil
 }
 
-func (l *link) note(address string, state *tls.ConnectionState, failure error) {
+func (l *link) recordAttempt(address string, state *tls.ConnectionState, failure error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if address != "" {
@@ -160,8 +160,8 @@ func (l *link) note(address string, state *tls.ConnectionState, failure error) {
 	l.state, l.failure = state, failure
 }
 
-// failed returns the error of the last connection attempt, or nil if it succeeded.
-func (l *link) failed() error {
+// lastError returns the error of the last connection attempt, or nil if it succeeded.
+func (l *link) lastError() error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.failure
@@ -190,11 +190,11 @@ var _ credentials.TransportCredentials = linkCredentials{}
 func (c linkCredentials) ClientHandshake(ctx context.Context, _ string, raw net.Conn) (net.Conn, credentials.AuthInfo, error) {
 	conn, err := c.link.handshake(ctx, raw)
 	if err != nil {
-		c.link.note("", nil, err)
+		c.link.recordAttempt("", nil, err)
 		return nil, nil, err
 	}
 	state := conn.ConnectionState()
-	c.link.note("", &state, nil)
+	c.link.recordAttempt("", &state, nil)
 	return conn, tlsInfo(state), nil
 }
 

@@ -35,7 +35,7 @@ func DialServer(server string, token Token, clock func() time.Time) (*Client, er
 	}
 	return &Client{
 		closer: l, api: jacov1.NewControlClient(l),
-		explain: func(err error) error { return explain(server, l, err) },
+		explain: func(err error) error { return explainRemote(server, l, err) },
 	}, nil
 }
 

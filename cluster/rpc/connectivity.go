@@ -22,8 +22,8 @@ const (
 	unreachedHeader = "jaco-unreached" // why the member cannot connect back to the caller
 )
 
-// backTimeout limits the member's attempt to connect back to the caller.
-const backTimeout = 3 * time.Second
+// connectBackTimeout limits the member's attempt to connect back to the caller.
+const connectBackTimeout = 3 * time.Second
 
 // Way is the result of the clock and connectivity check between a member and a joining node. Its
 // fields are zero if the member is too old to support the check.
@@ -38,10 +38,10 @@ type Way struct {
 	Unreached string
 }
 
-// answerWay runs the connectivity check for a caller with a valid token ID, and sets the results as
+// checkConnectivity runs the connectivity check for a caller with a valid token ID, and sets the results as
 // response headers. It connects only to the caller's source address, so a caller cannot make the
 // member probe other hosts.
-func answerWay(ctx context.Context, now time.Time, dial Dial) {
+func checkConnectivity(ctx context.Context, now time.Time, dial Dial) {
 	header := metadata.MD{}
 	if !now.IsZero() {
 		header.Set(timeHeader, now.UTC().Format(time.RFC3339Nano))
@@ -51,7 +51,7 @@ func answerWay(ctx context.Context, now time.Time, dial Dial) {
 	if ok && len(port) == 1 {
 		if at, err := netip.ParseAddrPort(from.Addr.String()); err == nil {
 			header.Set(seenHeader, at.Addr().Unmap().String())
-			if err := connect(ctx, at.Addr(), port[0], dial); err != nil {
+			if err := connectBack(ctx, at.Addr(), port[0], dial); err != nil {
 				header.Set(unreachedHeader, strconv.QuoteToASCII(err.Error()))
 			}
 		}
@@ -59,12 +59,12 @@ func answerWay(ctx context.Context, now time.Time, dial Dial) {
 	_ = grpc.SetHeader(ctx, header) // the response is valid without the headers
 }
 
-func connect(ctx context.Context, address netip.Addr, port string, dial Dial) error {
+func connectBack(ctx context.Context, address netip.Addr, port string, dial Dial) error {
 	number, err := strconv.ParseUint(port, 10, 16)
 	if err != nil {
 		return fmt.Errorf("port %q is none", port)
 	}
-	ctx, cancel := context.WithTimeout(ctx, backTimeout)
+	ctx, cancel := context.WithTimeout(ctx, connectBackTimeout)
 	defer cancel()
 	connection, err := dial.orNet()(ctx, "tcp", netip.AddrPortFrom(address, uint16(number)).String())
 	if err != nil {
@@ -73,9 +73,9 @@ func connect(ctx context.Context, address netip.Addr, port string, dial Dial) er
 	return connection.Close()
 }
 
-// wayOf parses the headers that answerWay set. asked and answered are the local times before and
+// parseConnectivity parses the headers that checkConnectivity set. asked and answered are the local times before and
 // after the call.
-func wayOf(header metadata.MD, asked, answered time.Time) Way {
+func parseConnectivity(header metadata.MD, asked, answered time.Time) Way {
 	one := func(name string) string {
 		if values := header.Get(name); len(values) == 1 {
 			return values[0]
