@@ -33,7 +33,7 @@ const (
 // Create implements agent.Engine. The request passes the guard before it is sent. Engines before
 // API 1.44 accept only one network at creation, so the others are connected afterwards.
 func (e *Engine) Create(ctx context.Context, spec agent.ContainerSpec) (string, error) {
-	if e.minor() < subpathSince {
+	if e.apiMinorVersion() < subpathMinorVersion {
 		spec.HostRoots = requiredRoots(spec)
 	}
 	options, err := createOptions(spec)
@@ -41,7 +41,7 @@ func (e *Engine) Create(ctx context.Context, spec agent.ContainerSpec) (string, 
 		return "", err
 	}
 	// An older engine ignores the subpath and would mount the whole volume.
-	if slices.ContainsFunc(spec.Container.Mounts, func(m desired.Mount) bool { return m.Subpath != "" }) && e.minor() < subpathSince {
+	if slices.ContainsFunc(spec.Container.Mounts, func(m desired.Mount) bool { return m.Subpath != "" }) && e.apiMinorVersion() < subpathMinorVersion {
 		return "", fmt.Errorf("a volume's subpath needs Docker 26, and this engine speaks API %s", e.api.ClientVersion())
 	}
 	if node, err := os.ReadFile(resolvConf); err == nil && len(spec.DNS) > 0 { // if the file is unreadable, the engine has no options to pass on either
@@ -69,11 +69,11 @@ func (e *Engine) Create(ctx context.Context, spec agent.ContainerSpec) (string, 
 	return res.ID, nil
 }
 
-// subpathSince is the minor version of the first API with volume subpaths, 1.45.
-const subpathSince = 45
+// subpathMinorVersion is the minor version of the first API with volume subpaths, 1.45.
+const subpathMinorVersion = 45
 
-// minor returns the minor part of the negotiated API version.
-func (e *Engine) minor() int {
+// apiMinorVersion returns the minor part of the negotiated API version.
+func (e *Engine) apiMinorVersion() int {
 	_, text, _ := strings.Cut(e.api.ClientVersion(), ".")
 	n, _ := strconv.Atoi(text)
 	return n
@@ -247,10 +247,10 @@ func logConfig(l desired.Logging) container.LogConfig {
 	return container.LogConfig{Type: logDriver, Config: config}
 }
 
-// listWorkers limits the concurrent inspections in List, and listPatience is the timeout of each.
+// listWorkers limits the concurrent inspections in List, and listInspectTimeout is the timeout of each.
 const (
-	listWorkers  = 8
-	listPatience = 5 * time.Second
+	listWorkers        = 8
+	listInspectTimeout = 5 * time.Second
 )
 
 // List implements agent.Engine. It inspects each container, because the engine's list lacks exit
@@ -269,14 +269,14 @@ func (e *Engine) List(ctx context.Context) ([]agent.Container, error) {
 	g.SetLimit(listWorkers)
 	for i, item := range res.Items {
 		g.Go(func() error {
-			patience, cancel := context.WithTimeout(groupCtx, listPatience)
+			patience, cancel := context.WithTimeout(groupCtx, listInspectTimeout)
 			defer cancel()
 			c, err := e.Inspect(patience, item.ID)
 			switch {
 			case errors.Is(err, agent.ErrNotFound): // removed since it was listed
 				return nil
 			case errors.Is(err, context.DeadlineExceeded) && groupCtx.Err() == nil:
-				c = summarized(item)
+				c = containerFromSummary(item)
 			case err != nil:
 				return err
 			}
@@ -296,8 +296,8 @@ func (e *Engine) List(ctx context.Context) ([]agent.Container, error) {
 	return out, nil
 }
 
-// summarized converts an entry of the engine's container list.
-func summarized(in container.Summary) agent.Container {
+// containerFromSummary converts an entry of the engine's container list.
+func containerFromSummary(in container.Summary) agent.Container {
 	c := agent.Container{
 		ID:        in.ID,
 		Status:    status(in.State),
@@ -328,14 +328,14 @@ func (e *Engine) Inspect(ctx context.Context, idOrName string) (agent.Container,
 	if err != nil {
 		return agent.Container{}, translate(err)
 	}
-	return observed(res.Container), nil
+	return containerFromInspect(res.Container), nil
 }
 
 // defaultGrace is the engine's default stop timeout.
 const defaultGrace = 10 * time.Second
 
-// observed converts the result of a container inspection.
-func observed(in container.InspectResponse) agent.Container {
+// containerFromInspect converts the result of a container inspection.
+func containerFromInspect(in container.InspectResponse) agent.Container {
 	c := agent.Container{
 		ID:        in.ID,
 		Name:      trimSlash(in.Name),
@@ -447,7 +447,7 @@ func health(check *container.HealthConfig, h *container.Health) (agent.Health, s
 			retries = check.Retries
 		}
 		if h.FailingStreak < retries {
-			return interrupted(h), ""
+			return healthAfterPause(h), ""
 		}
 		for _, r := range slices.Backward(h.Log) {
 			if r != nil && r.ExitCode != 0 && r.Output != "" { // a check that a stop interrupted has no output
@@ -460,10 +460,10 @@ func health(check *container.HealthConfig, h *container.Health) (agent.Health, s
 	}
 }
 
-// interrupted returns the real health of a container whose checks the engine has briefly suspended.
+// healthAfterPause returns the real health of a container whose checks the engine has briefly suspended.
 // After a pause, including the pause in Recheck, the engine reports unhealthy until the next check
 // passes, regardless of earlier results.
-func interrupted(h *container.Health) agent.Health {
+func healthAfterPause(h *container.Health) agent.Health {
 	for _, r := range h.Log {
 		if r != nil && r.ExitCode == 0 {
 			return agent.HealthHealthy

@@ -18,8 +18,8 @@ import (
 	"github.com/jaco-sh/jaco/desired"
 )
 
-// unmapped are the fields of desired.Container that the engine is not told,
-// each with its reason.
+// unmapped lists the fields of desired.Container that are not sent to the engine, each with the
+// reason.
 var unmapped = map[string]string{
 	"PullPolicy":               "the agent pulls before it creates",
 	"Resources.CPUReservation": "the scheduler places by it; the engine knows no reservation of cores",
@@ -53,7 +53,7 @@ var unmapped = map[string]string{
 	"SecretEnvironment.Names":     "likewise",
 }
 
-// base is a container in which every field can be changed alone with effect.
+// base returns a container in which changing any single field has an effect.
 func base(kind desired.MountKind) desired.Container {
 	return desired.Container{
 		Image:       "web:1",
@@ -72,7 +72,7 @@ func base(kind desired.MountKind) desired.Container {
 	}
 }
 
-// rendered is what the engine is asked to make of c, as it goes over the wire.
+// rendered returns the create request for c in its wire form.
 func rendered(t *testing.T, c desired.Container) string {
 	t.Helper()
 	options, err := createOptions(agent.ContainerSpec{
@@ -90,8 +90,8 @@ func rendered(t *testing.T, c desired.Container) string {
 	return string(out)
 }
 
-// TestEveryFieldIsMapped changes each field of desired.Container in turn. A
-// change that the engine would not see is a promise that JACO does not keep.
+// TestEveryFieldIsMapped changes each field of desired.Container in turn, and checks that the
+// create request changes too. Otherwise JACO would silently ignore the field.
 func TestEveryFieldIsMapped(t *testing.T) {
 	used := map[string]bool{}
 	for _, path := range fieldPaths(reflect.TypeFor[desired.Container](), "") {
@@ -134,7 +134,7 @@ func fieldPaths(typ reflect.Type, prefix string) (paths []string) {
 	return paths
 }
 
-// change gives the field at path another value.
+// change sets the field at path to a different value.
 func change(t *testing.T, v reflect.Value, path []string) {
 	t.Helper()
 	if len(path) == 1 && v.Kind() == reflect.Struct && v.FieldByName(path[0]).Type() == reflect.TypeFor[[]netip.Addr]() {
@@ -154,7 +154,7 @@ func change(t *testing.T, v reflect.Value, path []string) {
 	}
 	switch v.Kind() {
 	case reflect.String:
-		// A value that is also an address, for the field that must be one.
+		// Use a valid address, because one of the string fields requires that.
 		v.SetString(netip.IPv4Unspecified().String())
 	case reflect.Bool:
 		v.SetBool(!v.Bool())
@@ -223,11 +223,11 @@ func TestCreateOptions(t *testing.T) {
 	}
 }
 
-// TestStartInterval: a container is checked sooner while it starts, and no failure counts sooner
-// or later for it.
+// TestStartInterval checks that a starting container is checked more often, without changing when a
+// failure starts to count.
 func TestStartInterval(t *testing.T) {
 	for _, c := range []struct {
-		interval, period         time.Duration // of the file
+		interval, period         time.Duration // from the compose file
 		wantPeriod, wantInterval time.Duration
 	}{
 		{0, 0, 0, 0},
@@ -235,7 +235,7 @@ func TestStartInterval(t *testing.T) {
 		{time.Second, 0, time.Second, 250 * time.Millisecond},
 		{time.Second, time.Minute, time.Minute, 250 * time.Millisecond},
 		{time.Minute, time.Second, time.Minute, 5 * time.Second},
-		{time.Millisecond, 0, time.Millisecond, time.Millisecond}, // the engine refuses less
+		{time.Millisecond, 0, time.Millisecond, time.Millisecond}, // the engine's minimum
 	} {
 		got := healthConfig(&desired.Healthcheck{Test: []string{"CMD", "true"}, Interval: c.interval, StartPeriod: c.period})
 		if got.StartPeriod != c.wantPeriod || got.StartInterval != c.wantInterval || got.Interval != c.interval {
@@ -256,7 +256,7 @@ func TestCreateOptionsRefusesBadPorts(t *testing.T) {
 	}
 }
 
-func TestObserved(t *testing.T) {
+func TestContainerFromInspect(t *testing.T) {
 	grace := 3
 	in := container.InspectResponse{
 		ID: "id", Name: "/jaco_x", Image: "sha256:i",
@@ -279,28 +279,28 @@ func TestObserved(t *testing.T) {
 		StopGrace: 3 * time.Second,
 	}
 	want.HealthDue = want.StartedAt.Add(defaultInterval + maxCheckTime)
-	if diff := cmp.Diff(want, observed(in), cmp.Comparer(func(a, b netip.Addr) bool { return a == b })); diff != "" {
+	if diff := cmp.Diff(want, containerFromInspect(in), cmp.Comparer(func(a, b netip.Addr) bool { return a == b })); diff != "" {
 		t.Errorf("observed (-want +got):\n%s", diff)
 	}
 	last := time.Date(2026, 11, 23, 12, 1, 0, 0, time.UTC)
 	in.Config.Healthcheck = &container.HealthConfig{Interval: 2 * time.Second, Timeout: time.Second}
 	in.State.Health.Log[1].End = last
-	if due := observed(in).HealthDue; !due.Equal(last.Add(3 * time.Second)) {
+	if due := containerFromInspect(in).HealthDue; !due.Equal(last.Add(3 * time.Second)) {
 		t.Errorf("next answer due at %v, want an interval and a timeout after the last", due)
 	}
 	in.State.Health.Log = nil
-	if due := observed(in).HealthDue; !due.Equal(want.StartedAt.Add(3 * time.Second)) {
+	if due := containerFromInspect(in).HealthDue; !due.Equal(want.StartedAt.Add(3 * time.Second)) {
 		t.Errorf("first answer due at %v, want an interval and a timeout after the start", due)
 	}
 	in.State.Status, in.State.FinishedAt = container.StateExited, "2026-11-23T12:00:07Z"
-	if ended := observed(in).EndedAt; !ended.Equal(time.Date(2026, 11, 23, 12, 0, 7, 0, time.UTC)) {
+	if ended := containerFromInspect(in).EndedAt; !ended.Equal(time.Date(2026, 11, 23, 12, 0, 7, 0, time.UTC)) {
 		t.Errorf("it ended at %v", ended)
 	}
-	never := observed(container.InspectResponse{State: &container.State{Status: container.StateCreated, StartedAt: "0001-01-01T00:00:00Z"}})
+	never := containerFromInspect(container.InspectResponse{State: &container.State{Status: container.StateCreated, StartedAt: "0001-01-01T00:00:00Z"}})
 	if !never.StartedAt.IsZero() || never.Status != agent.StatusCreated || never.StopGrace != defaultGrace {
 		t.Errorf("a container that never ran: %+v", never)
 	}
-	if bare := observed(container.InspectResponse{}); bare.Status != "" || bare.Networks == nil {
+	if bare := containerFromInspect(container.InspectResponse{}); bare.Status != "" || bare.Networks == nil {
 		t.Errorf("an answer without anything: %+v", bare)
 	}
 }
@@ -318,8 +318,8 @@ func TestStates(t *testing.T) {
 	}
 }
 
-// TestHealth has the engine's "unhealthy" believed only when the checks said so:
-// it says the same while it does not check.
+// TestHealth checks that "unhealthy" is accepted only if enough checks failed, because the engine
+// also reports it while checks are suspended.
 func TestHealth(t *testing.T) {
 	passed, failed := &container.HealthcheckResult{Output: "fine"}, &container.HealthcheckResult{ExitCode: 1, Output: "refused"}
 	twice := &container.HealthConfig{Retries: 2}
@@ -376,7 +376,7 @@ func TestLines(t *testing.T) {
 		t.Fatal(err)
 	}
 	at := time.Date(2026, 11, 23, 12, 0, 0, 0, time.UTC)
-	// A line without a stamp has the time of the one before it.
+	// A line without a timestamp gets the time of the previous line.
 	want := []agent.LogLine{{Time: at, Text: "hello"}, {Time: at, Text: "no stamp"}, {Time: at.Add(time.Second)}, {Time: at.Add(time.Second), Text: "rest"}}
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Errorf("lines (-want +got):\n%s", diff)
@@ -394,7 +394,7 @@ func TestLines(t *testing.T) {
 	}
 }
 
-// TestResolverOptions keeps the node's ndots from containers, and nothing else.
+// TestResolverOptions checks that only ndots is removed from the node's options.
 func TestResolverOptions(t *testing.T) {
 	for node, want := range map[string][]string{
 		"": nil,

@@ -118,8 +118,8 @@ func (e *Engine) Unpause(ctx context.Context, id string) error {
 	return translate(err)
 }
 
-// maxProblems is the number of bytes of a command's standard error that are kept.
-const maxProblems = 4096
+// maxStderr is the number of bytes of a command's standard error that are kept.
+const maxStderr = 4096
 
 // Pipe implements agent.DataEngine. out may block for any length of time: it receives the whole
 // output, or Pipe returns an error (see readAhead).
@@ -154,9 +154,9 @@ func (e *Engine) Pipe(ctx context.Context, id string, command []string, in io.Re
 		defer buffered.close()
 		stream = buffered
 	}
-	kept := &tail{most: maxProblems}
+	kept := &tailWriter{limit: maxStderr}
 	if _, err := stdcopy.StdCopy(out, kept, stream); err != nil || ctx.Err() != nil {
-		return 0, string(kept.data), first(ctx.Err(), translate(err))
+		return 0, string(kept.data), firstError(ctx.Err(), translate(err))
 	}
 	ran, err := e.api.ExecInspect(ctx, execID, client.ExecInspectOptions{})
 	switch {
@@ -168,14 +168,14 @@ func (e *Engine) Pipe(ctx context.Context, id string, command []string, in io.Re
 	return ran.ExitCode, string(kept.data), nil
 }
 
-// tail is an io.Writer that keeps only the last bytes written to it.
-type tail struct {
-	data []byte
-	most int
+// tailWriter is an io.Writer that keeps only the last bytes written to it.
+type tailWriter struct {
+	data  []byte
+	limit int
 }
 
-func (t *tail) Write(p []byte) (int, error) {
+func (t *tailWriter) Write(p []byte) (int, error) {
 	t.data = append(t.data, p...)
-	t.data = t.data[max(0, len(t.data)-t.most):]
+	t.data = t.data[max(0, len(t.data)-t.limit):]
 	return len(p), nil
 }

@@ -10,8 +10,8 @@ import (
 	"github.com/jaco-sh/jaco/agent"
 )
 
-// TestMarkOf: whatever its driver, a volume that was made for a copy is none of the data until a mark
-// says so.
+// TestMarkOf checks that a volume created as the destination of a copy counts as incomplete until
+// it is marked, whatever its driver.
 func TestMarkOf(t *testing.T) {
 	labels := map[string]string{agent.LabelCopy: "node-2"}
 	bind := map[string]string{"type": "none", "o": "bind", "device": "/srv/data"}

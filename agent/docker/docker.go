@@ -31,8 +31,8 @@ import (
 	"github.com/jaco-sh/jaco/agent"
 )
 
-// thawTimeout limits the unpause in Recheck, which runs even if the caller's context has ended.
-const thawTimeout = 10 * time.Second
+// unpauseTimeout limits the unpause in Recheck, which runs even if the caller's context has ended.
+const unpauseTimeout = 10 * time.Second
 
 // DefaultHost is the default address of the engine's socket.
 const DefaultHost = "unix:///var/run/docker.sock"
@@ -163,7 +163,7 @@ func (e *Engine) Recheck(ctx context.Context, id string) error {
 	}
 	// The container must not stay frozen. Unpause it even if ctx has ended or the pause failed: it
 	// may have been paused already, or the response may have been lost.
-	thaw, cancel := context.WithTimeout(context.WithoutCancel(ctx), thawTimeout)
+	thaw, cancel := context.WithTimeout(context.WithoutCancel(ctx), unpauseTimeout)
 	defer cancel()
 	_, err := e.api.ContainerUnpause(thaw, id, client.ContainerUnpauseOptions{})
 	return translate(err)
@@ -214,25 +214,25 @@ func translate(err error) error {
 	case err == nil || errors.Is(err, context.Canceled):
 		return err
 	case cerrdefs.IsNotFound(err):
-		return tagged{agent.ErrNotFound, err}
+		return engineError{agent.ErrNotFound, err}
 	case cerrdefs.IsConflict(err):
-		return tagged{agent.ErrConflict, err}
+		return engineError{agent.ErrConflict, err}
 	case client.IsErrConnectionFailed(err), errors.Is(err, context.DeadlineExceeded), errors.Is(err, io.EOF),
 		errors.Is(err, io.ErrUnexpectedEOF), errors.As(err, &neterr):
-		return tagged{agent.ErrUnavailable, err}
+		return engineError{agent.ErrUnavailable, err}
 	}
-	return tagged{nil, err}
+	return engineError{nil, err}
 }
 
-// tagged is a client error that also matches one of the agent's sentinel errors. Its message does
+// engineError is a client error that also matches one of the agent's sentinel errors. Its message does
 // not include the sentinel's text.
-type tagged struct {
+type engineError struct {
 	sentinel error
 	err      error
 }
 
 // Error returns the engine's message.
-func (t tagged) Error() string {
+func (t engineError) Error() string {
 	if errors.Is(t.err, context.DeadlineExceeded) {
 		return "the engine did not answer in time"
 	}
@@ -240,7 +240,7 @@ func (t tagged) Error() string {
 }
 
 // Unwrap returns the sentinel, if any, and the client error.
-func (t tagged) Unwrap() []error {
+func (t engineError) Unwrap() []error {
 	if t.sentinel == nil {
 		return []error{t.err}
 	}

@@ -19,7 +19,7 @@ import (
 	"github.com/jaco-sh/jaco/desired"
 )
 
-// scripted is an engine that answers every request by the given function.
+// scripted returns an Engine whose requests are handled by answer.
 func scripted(t *testing.T, answer http.HandlerFunc) *Engine {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "engine.sock")
@@ -38,7 +38,7 @@ func scripted(t *testing.T, answer http.HandlerFunc) *Engine {
 	return e
 }
 
-func says(status int, message string) http.HandlerFunc {
+func respondWith(status int, message string) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Content-Type", "application/json")
 		w.WriteHeader(status)
@@ -46,7 +46,7 @@ func says(status int, message string) http.HandlerFunc {
 	}
 }
 
-// hangsUp breaks the connection without an answer, as an engine that stops does.
+// hangsUp closes the connection without a response, like an engine that shuts down.
 func hangsUp(w http.ResponseWriter, _ *http.Request) {
 	conn, _, err := w.(http.Hijacker).Hijack()
 	if err == nil {
@@ -61,20 +61,20 @@ func TestErrors(t *testing.T) {
 		name   string
 		answer http.HandlerFunc
 		call   func(context.Context, *Engine) error
-		want   error // nil: none of the sentinels
+		want   error // nil if no sentinel error is expected
 		text   string
 	}{
-		{"image is gone", says(404, "No such image: web:1"), create(spec), agent.ErrNotFound, "No such image: web:1"},
-		{"name is taken", says(409, "Conflict. The name is in use"), create(spec), agent.ErrConflict, "Conflict. The name is in use"},
-		{"bad setting", says(400, "invalid mount config"), create(spec), nil, "invalid mount config"},
-		{"start refused", says(500, "port is already allocated"), start, nil, "port is already allocated"},
+		{"image is gone", respondWith(404, "No such image: web:1"), create(spec), agent.ErrNotFound, "No such image: web:1"},
+		{"name is taken", respondWith(409, "Conflict. The name is in use"), create(spec), agent.ErrConflict, "Conflict. The name is in use"},
+		{"bad setting", respondWith(400, "invalid mount config"), create(spec), nil, "invalid mount config"},
+		{"start refused", respondWith(500, "port is already allocated"), start, nil, "port is already allocated"},
 		{"engine stops", hangsUp, start, agent.ErrUnavailable, ""},
-		{"network is gone", says(404, "network x not found"), findNetwork, agent.ErrNotFound, "network x not found"},
+		{"network is gone", respondWith(404, "network x not found"), findNetwork, agent.ErrNotFound, "network x not found"},
 		{"network is another's id", answers(`{"Name":"lan","Id":"x123"}`), findNetwork, agent.ErrNotFound, "not on this node"},
-		{"container is gone", says(404, "No such container"), inspect, agent.ErrNotFound, "No such container"},
-		{"pull is denied", says(500, "pull access denied"), pull, nil, "pull access denied"},
-		{"pull of what is none", says(500, "unused"), func(ctx context.Context, e *Engine) error { return e.Pull(ctx, "Not:A:Reference", nil) }, nil, "invalid reference format"},
-		{"stream of events refused", says(500, "no"), follow, nil, "no"},
+		{"container is gone", respondWith(404, "No such container"), inspect, agent.ErrNotFound, "No such container"},
+		{"pull is denied", respondWith(500, "pull access denied"), pull, nil, "pull access denied"},
+		{"pull of what is none", respondWith(500, "unused"), func(ctx context.Context, e *Engine) error { return e.Pull(ctx, "Not:A:Reference", nil) }, nil, "invalid reference format"},
+		{"stream of events refused", respondWith(500, "no"), follow, nil, "no"},
 		{"stream of events breaks", hangsUp, follow, agent.ErrUnavailable, ""},
 	}
 	for _, tt := range tests {
@@ -128,9 +128,10 @@ func TestNoEngine(t *testing.T) {
 	}
 }
 
-// TestRemove wants no error for a container that is gone or going, and a conflict for one that runs.
+// TestRemove expects no error for a container that is gone or being removed, and a conflict for a
+// running container.
 func TestRemove(t *testing.T) {
-	if err := scripted(t, says(404, "no")).Remove(t.Context(), "x"); err != nil {
+	if err := scripted(t, respondWith(404, "no")).Remove(t.Context(), "x"); err != nil {
 		t.Errorf("gone: %v", err)
 	}
 	for look, want := range map[string]error{
@@ -140,11 +141,11 @@ func TestRemove(t *testing.T) {
 		e := scripted(t, func(w http.ResponseWriter, r *http.Request) {
 			switch {
 			case r.Method == http.MethodDelete:
-				says(409, "no")(w, r)
+				respondWith(409, "no")(w, r)
 			case look == "no answer":
 				hangsUp(w, r)
 			case look == "":
-				says(404, "no")(w, r)
+				respondWith(404, "no")(w, r)
 			default:
 				fmt.Fprintf(w, `{"Id":"x","State":{"Status":%q}}`, look)
 			}
@@ -205,8 +206,8 @@ func TestEventMapping(t *testing.T) {
 	}
 }
 
-// TestListSurvivesAStuckContainer: one container that the engine hangs on does
-// not hide the others.
+// TestListSurvivesAStuckContainer checks that List returns all containers even if the engine hangs
+// on one of them.
 func TestListSurvivesAStuckContainer(t *testing.T) {
 	e := scripted(t, func(w http.ResponseWriter, r *http.Request) {
 		switch path := r.URL.Path; {
@@ -217,7 +218,7 @@ func TestListSurvivesAStuckContainer(t *testing.T) {
 		case strings.HasSuffix(path, "/fine/json"):
 			fmt.Fprint(w, `{"Id":"fine","State":{"Status":"running"}}`)
 		default:
-			says(404, "no such container")(w, r)
+			respondWith(404, "no such container")(w, r)
 		}
 	})
 	list, err := e.List(t.Context())
@@ -242,8 +243,8 @@ func TestFindNetwork(t *testing.T) {
 	}
 }
 
-// TestResolvers: the mesh's resolver goes before those of the file, which it asks
-// itself.
+// TestResolvers checks that the mesh's resolver replaces the compose file's servers, to which it
+// forwards queries itself.
 func TestResolvers(t *testing.T) {
 	gateway, own := netip.MustParseAddr("10.64.0.17"), netip.MustParseAddr("192.0.2.53")
 	spec := agent.ContainerSpec{Container: desired.Container{DNS: []netip.Addr{own}, DNSSearch: []string{"example.org"}}}
@@ -259,11 +260,11 @@ func TestResolvers(t *testing.T) {
 	}
 }
 
-// TestLogsOfWhatGoes: the engine has no log of a container any more that it is removing.
-func TestLogsOfWhatGoes(t *testing.T) {
+// TestLogsOfRemovedContainer checks that Logs returns ErrNotFound for a container that is being removed.
+func TestLogsOfRemovedContainer(t *testing.T) {
 	e := scripted(t, func(w http.ResponseWriter, r *http.Request) {
 		if strings.HasSuffix(r.URL.Path, "/logs") {
-			says(409, "can not get logs from container which is dead or marked for removal")(w, r)
+			respondWith(409, "can not get logs from container which is dead or marked for removal")(w, r)
 			return
 		}
 		w.Header().Set("Content-Type", "application/json")

@@ -28,7 +28,7 @@ var execStatement = regexp.MustCompile(`(?m)^([^#\n]*([;&|)]|\bthen|\belse))?[ \
 func (e *Engine) Initializing(ctx context.Context, id string) (bool, error) {
 	var failed error
 	initializing := entrypointRuns(func(command ...string) string {
-		out := &tail{most: maxProbeOutput}
+		out := &tailWriter{limit: maxProbeOutput}
 		// Other errors are expected: an image without a shell has no entrypoint script.
 		if _, _, err := e.Pipe(ctx, id, command, nil, out); errors.Is(err, agent.ErrUnavailable) {
 			failed = err
@@ -40,7 +40,7 @@ func (e *Engine) Initializing(ctx context.Context, id string) (bool, error) {
 
 // Idle implements agent.Inspector.
 func (e *Engine) Idle(ctx context.Context, id string) bool {
-	out := &tail{most: maxProbeOutput}
+	out := &tailWriter{limit: maxProbeOutput}
 	_, _, err := e.Pipe(ctx, id, []string{"/bin/sh", "-c", listProcesses}, nil, out)
 	return err == nil && onlyWaits(string(out.data))
 }

@@ -51,7 +51,7 @@ type fakeHost struct {
 	mu         sync.Mutex // guards the fields below
 	volumes    map[string]volume.Volume
 	containers []container.InspectResponse
-	inUse      bool // a container has each volume
+	inUse      bool // every volume is in use by a container
 }
 
 func newFakeHost(t *testing.T) *fakeHost {
@@ -174,12 +174,12 @@ func (h *fakeHost) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		}
 		answer = list
 	case resource == "/volumes/" && !exists:
-		says(http.StatusNotFound, "no such volume")(w, r)
+		respondWith(http.StatusNotFound, "no such volume")(w, r)
 		return
 	case resource == "/volumes/" && r.Method == http.MethodGet:
 		answer = v
 	case resource == "/volumes/" && h.inUse:
-		says(http.StatusConflict, "volume is in use")(w, r)
+		respondWith(http.StatusConflict, "volume is in use")(w, r)
 		return
 	case resource == "/volumes/":
 		delete(h.volumes, name)

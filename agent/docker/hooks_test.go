@@ -36,7 +36,7 @@ func TestLiveExec(t *testing.T) {
 	}
 }
 
-// TestLiveSubpath mounts a part of a volume, where the engine can.
+// TestLiveSubpath mounts a subpath of a volume, if the engine supports that.
 func TestLiveSubpath(t *testing.T) {
 	e := live(t)
 	spec := e.spec("subpath", e.network(t, "a"))
@@ -48,7 +48,7 @@ func TestLiveSubpath(t *testing.T) {
 	}
 	t.Cleanup(func() { _ = e.RemoveVolume(context.WithoutCancel(t.Context()), volume) })
 	id, err := e.Create(t.Context(), spec)
-	if e.minor() < subpathSince {
+	if e.apiMinorVersion() < subpathMinorVersion {
 		if err == nil || !strings.Contains(err.Error(), "needs Docker 26") {
 			t.Errorf("an engine that would mount the whole volume: %v", err)
 		}

@@ -80,7 +80,7 @@ func (e *Engine) prepareRoots(ctx context.Context, spec agent.ContainerSpec) err
 		if root == "" {
 			continue
 		}
-		if e.minor() < subpathSince {
+		if e.apiMinorVersion() < subpathMinorVersion {
 			return fmt.Errorf("%s may be mounted as it is below %s, which needs Docker 26, and this engine speaks API %s; an entry bind:%s in `allow` of trust.yaml needs none",
 				m.Source, root, e.api.ClientVersion(), m.Source)
 		}
@@ -91,14 +91,14 @@ func (e *Engine) prepareRoots(ctx context.Context, spec agent.ContainerSpec) err
 			return translate(err)
 		}
 		if !m.MustExist {
-			_ = makeBelow(root, belowRoot(m.Source, root))
+			_ = mkdirInRoot(root, belowRoot(m.Source, root))
 		}
 	}
 	return nil
 }
 
-// makeBelow creates a directory below root. It does not follow symbolic links out of root.
-func makeBelow(root, path string) error {
+// mkdirInRoot creates a directory below root. It does not follow symbolic links out of root.
+func mkdirInRoot(root, path string) error {
 	folder, err := os.OpenRoot(root)
 	if err != nil {
 		return err

@@ -64,7 +64,7 @@ func TestLiveHostRoot(t *testing.T) {
 		}
 		return err
 	}
-	if e.minor() < subpathSince {
+	if e.apiMinorVersion() < subpathMinorVersion {
 		if err := start("there", "there"); err == nil || !strings.Contains(err.Error(), "needs Docker 26") {
 			t.Errorf("an engine that follows links: %v", err)
 		}
@@ -116,7 +116,7 @@ func TestRootVolumeIsSlave(t *testing.T) {
 // earlier one, and checks that a disk below the root is still mounted on the host.
 func TestLiveHostRootKeepsMounts(t *testing.T) {
 	e := live(t)
-	if e.minor() < subpathSince {
+	if e.apiMinorVersion() < subpathMinorVersion {
 		t.Skip("on purpose: root volumes need Docker 26")
 	}
 	root := t.TempDir()

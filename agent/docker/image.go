@@ -79,7 +79,7 @@ func (e *Engine) Disk(ctx context.Context) (agent.Disk, error) {
 	}
 	var fullest agent.Disk
 	for _, root := range roots {
-		if used, err := usedOf(root); err == nil && (fullest.Path == "" || used > fullest.Used) {
+		if used, err := diskUsedFraction(root); err == nil && (fullest.Path == "" || used > fullest.Used) {
 			fullest = agent.Disk{Path: root, Used: used}
 		}
 	}
@@ -89,9 +89,9 @@ func (e *Engine) Disk(ctx context.Context) (agent.Disk, error) {
 	return fullest, nil
 }
 
-// usedOf returns the used fraction of the file system at path. Like df, it excludes the space that
+// diskUsedFraction returns the used fraction of the file system at path. Like df, it excludes the space that
 // is reserved for root.
-func usedOf(path string) (float64, error) {
+func diskUsedFraction(path string) (float64, error) {
 	var stat syscall.Statfs_t
 	if err := syscall.Statfs(path, &stat); err != nil {
 		return 0, fmt.Errorf("look at the disk of %s: %w", path, err)

@@ -22,7 +22,7 @@ func TestImages(t *testing.T) {
 			_, name, _ := strings.Cut(path, "/images/")
 			removed = append(removed, name+" force="+r.URL.Query().Get("force"))
 			if strings.HasSuffix(path, "web:1") {
-				says(409, "image is being used by running container")(w, r)
+				respondWith(409, "image is being used by running container")(w, r)
 				return
 			}
 			fmt.Fprint(w, `[]`)

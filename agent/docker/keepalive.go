@@ -7,14 +7,14 @@ import (
 	"github.com/moby/moby/api/types/container"
 )
 
-// keepalive holds the default TCP keepalive sysctls for containers. The kernel sends a probe after
+// keepaliveSysctls holds the default TCP keepalive sysctls for containers. The kernel sends a probe after
 // 15 s of silence, and gives up after three probes 5 s apart. A dead peer is thus detected within
 // 30 s, instead of the kernel's default of over two hours. The probes also make an idle client send
 // a packet, which lets the mesh report that the peer's node is down.
 //
 // Many programs choose 15 s themselves, and a probe costs one small packet each way. The settings
 // affect only sockets with SO_KEEPALIVE, and a program's own socket options take precedence.
-var keepalive = map[string]string{
+var keepaliveSysctls = map[string]string{
 	"net.ipv4.tcp_keepalive_time":   "15", // seconds
 	"net.ipv4.tcp_keepalive_intvl":  "5",  // seconds
 	"net.ipv4.tcp_keepalive_probes": "3",
@@ -27,7 +27,7 @@ func sysctls(file map[string]string, mode container.NetworkMode) map[string]stri
 	if !mode.IsPrivate() {
 		return file
 	}
-	all := maps.Clone(keepalive)
+	all := maps.Clone(keepaliveSysctls)
 	for name := range file {
 		// Runtimes accept both "/" and "." as separators.
 		delete(all, strings.ReplaceAll(name, "/", "."))

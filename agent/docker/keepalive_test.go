@@ -53,7 +53,7 @@ func TestSysctls(t *testing.T) {
 	}
 }
 
-// TestLiveSysctls reads them where a container's program would.
+// TestLiveSysctls reads the sysctls from inside a container.
 func TestLiveSysctls(t *testing.T) {
 	e := live(t)
 	spec := e.spec("web", e.network(t, "a"))

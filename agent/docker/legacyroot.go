@@ -72,7 +72,7 @@ func (e *Engine) watchLegacyRoots(ctx context.Context) error {
 		select {
 		case <-stream.Messages:
 		case err := <-stream.Err:
-			return first(translate(err), agent.ErrUnavailable)
+			return firstError(translate(err), agent.ErrUnavailable)
 		case <-ctx.Done():
 			return ctx.Err()
 		}

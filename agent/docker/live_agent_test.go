@@ -21,7 +21,7 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// liveState is a cluster of one node in memory.
+// liveState is the in-memory state of a single-node cluster.
 type liveState struct {
 	mu       sync.Mutex // guards the fields below
 	view     *cluster.View
@@ -42,7 +42,7 @@ func (s *liveState) Read() agent.Snapshot {
 	return out
 }
 
-// liveSnapshot is one moment of it.
+// liveSnapshot is a snapshot of a liveState.
 type liveSnapshot []cluster.Replica
 
 func (s liveSnapshot) ReplicasOnNode(string) []cluster.Replica         { return slices.Clone(s) }
@@ -127,7 +127,7 @@ func (s *liveState) await(t *testing.T, id string, phase cluster.Phase) cluster.
 	}
 }
 
-// runAgent runs an agent until the function that it returns is called.
+// runAgent runs an agent until stop is called.
 func runAgent(t *testing.T, e *Engine, s *liveState) (stop func()) {
 	t.Helper()
 	ready := make(chan struct{})
@@ -149,7 +149,7 @@ func runAgent(t *testing.T, e *Engine, s *liveState) (stop func()) {
 	}
 }
 
-// openGate takes the networks of the test for the mesh's.
+// openGate reports the test's networks as ready, in place of the mesh.
 type openGate struct{}
 
 func (openGate) Await(_ context.Context, networks []string) (map[string][]agent.Bridge, error) {
@@ -160,7 +160,7 @@ func (openGate) Await(_ context.Context, networks []string) (map[string][]agent.
 	return out, nil
 }
 
-// noTraffic is a cluster that sends nothing to anybody.
+// noTraffic releases replicas immediately, because the test has no traffic to drain.
 type noTraffic struct{}
 
 func (noTraffic) Release(context.Context, cluster.ReleaseRequest) error { return nil }
@@ -172,8 +172,8 @@ func (noKeys) Decrypt(context.Context, string) ([]byte, error) { return nil, err
 
 func (noKeys) Key(context.Context, string) (agent.Key, error) { return nil, errors.New("no key") }
 
-// newLiveState accepts a deployment named after the cluster, with a service
-// "web" that serves and one "crash" that does not.
+// newLiveState returns a state with one accepted deployment, named after the cluster. Its service
+// "web" keeps running, and its service "crash" exits.
 func newLiveState(t *testing.T, e *Engine) *liveState {
 	t.Helper()
 	e.network(t, "default")
@@ -190,19 +190,18 @@ func newLiveState(t *testing.T, e *Engine) *liveState {
 	}
 }
 
-// assign adds an assignment in a slot of its own; the state is locked.
+// assign assigns a replica to a new slot. The caller must hold the lock.
 func (s *liveState) assign(e *Engine, id, service, hash string) {
 	s.replicas[id] = cluster.Replica{ID: id, Deployment: e.cluster, Service: service, Slot: len(s.replicas) + 1,
 		Revision: signing.Hash{1}, SpecHash: hash, Phase: cluster.Assigned}
 }
 
-// noticed is how soon the agent sees what was done by hand. Two seconds are
-// promised; the rest is for a machine that is busy with other tests.
-const noticed = 10 * time.Second
+// driftTimeout is how soon the agent must detect a manual change. The documented limit is two seconds;
+// the rest allows for a busy test machine.
+const driftTimeout = 10 * time.Second
 
-// TestLiveAgent takes replicas through their lives on a real engine: started,
-// found again by the next process, removed and stopped by hand, crashed, told
-// to stop, and cleaned up after.
+// TestLiveAgent runs replicas through their life cycle on a real engine: start, adoption after an
+// agent restart, manual removal and stop, crash, shutdown and cleanup.
 func TestLiveAgent(t *testing.T) {
 	e := live(t)
 	s := newLiveState(t, e)
@@ -214,7 +213,7 @@ func TestLiveAgent(t *testing.T) {
 	})
 	stop := runAgent(t, e, s)
 	crashed := s.await(t, "crashes", cluster.Failed)
-	// What it wrote may hold a secret, and stays on its node.
+	// The container's output may contain secrets, so it must not appear in the reason.
 	if crashed.ExitCode != 3 || !strings.Contains(crashed.Reason, "exited with code 3") || strings.Contains(crashed.Reason, "leave") {
 		t.Errorf("crash: code %d, reason %q", crashed.ExitCode, crashed.Reason)
 	}
@@ -228,13 +227,13 @@ func TestLiveAgent(t *testing.T) {
 	removed, stopped := s.await(t, "removed", cluster.Running), s.await(t, "stopped", cluster.Running)
 	s.await(t, "ends", cluster.Running)
 	stop()
-	stop = runAgent(t, e, s) // the next process
+	stop = runAgent(t, e, s) // restart the agent
 	if err := e.Destroy(t.Context(), removed.ContainerID); err != nil {
 		t.Fatal(err)
 	}
 	began := time.Now()
 	s.await(t, "removed", cluster.Failed)
-	if took := time.Since(began); took > noticed {
+	if took := time.Since(began); took > driftTimeout {
 		t.Errorf("a container removed by hand was noticed after %v", took)
 	}
 	if err := e.Stop(t.Context(), stopped.ContainerID); err != nil {
@@ -249,7 +248,8 @@ func TestLiveAgent(t *testing.T) {
 	if err != nil || !c.StartedAt.Equal(keeps.StartedAt) || c.Status != agent.StatusRunning {
 		t.Errorf("a replica that nobody touched: %+v, error %v", c, err)
 	}
-	// All records but one go; a container of ours that nobody assigned goes too.
+	// Delete all replicas but one. An unassigned container with the cluster's label must be removed
+	// too.
 	if _, err := e.Create(t.Context(), e.spec("stray", agent.NetworkName(e.cluster, "default"))); err != nil {
 		t.Fatal(err)
 	}
@@ -276,8 +276,8 @@ func TestLiveAgent(t *testing.T) {
 	stop()
 }
 
-// TestLiveDrift does to running containers what people do, and wants each
-// noticed within two seconds.
+// TestLiveDrift changes running containers manually, and checks that the agent detects each change
+// promptly.
 func TestLiveDrift(t *testing.T) {
 	e := live(t)
 	s := newLiveState(t, e)
@@ -305,7 +305,7 @@ func TestLiveDrift(t *testing.T) {
 		"restart": {func(ctx context.Context, id string) error {
 			_, err := api.ContainerRestart(ctx, id, client.ContainerRestartOptions{})
 			if err != nil && strings.Contains(err.Error(), "marked for removal") {
-				return nil // the agent was there between its stop and its start
+				return nil // the agent removed the container between the stop and the start
 			}
 			return err
 		}, "by hand"},
@@ -336,14 +336,14 @@ func TestLiveDrift(t *testing.T) {
 		}
 		began := time.Now()
 		failed := s.await(t, id, cluster.Failed)
-		if took := time.Since(began); took > noticed {
+		if took := time.Since(began); took > driftTimeout {
 			t.Errorf("%s was noticed after %v", id, took)
 		}
 		if !strings.Contains(failed.Reason, hand.reason) {
 			t.Errorf("%s: reason %q, want %q", id, failed.Reason, hand.reason)
 		}
 	}
-	// A signal that ends nothing is nobody's business.
+	// A signal that does not stop the container is not drift.
 	r := s.await(t, "signal", cluster.Running)
 	if _, err := e.api.ContainerKill(t.Context(), r.ContainerID, client.ContainerKillOptions{Signal: "WINCH"}); err != nil {
 		t.Fatal(err)

@@ -13,8 +13,8 @@ import (
 	"github.com/jaco-sh/jaco/desired"
 )
 
-// TestLiveIsolation asks for everything that needs a privilege and looks at what
-// the engine made of it.
+// TestLiveIsolation requests every feature that needs a privilege, and inspects the resulting
+// containers.
 func TestLiveIsolation(t *testing.T) {
 	e := live(t)
 	spec := e.spec("bare")
@@ -58,7 +58,7 @@ func TestLiveIsolation(t *testing.T) {
 	whole := e.spec("whole")
 	whole.Container.Isolation.Privileged = true
 	whole.Privileges = append(whole.Privileges, "privileged")
-	// It is not started: where these tests run, an engine may lack capabilities.
+	// Do not start the container, because the test environment's engine may lack capabilities.
 	id, err := e.Create(t.Context(), whole)
 	if err != nil {
 		t.Fatal(err)
@@ -81,12 +81,12 @@ func TestLiveIsolation(t *testing.T) {
 	}
 }
 
-// TestLiveNamedByOthers looks for what is external and makes none of it, and
-// removes a volume only when no container has it.
-func TestLiveNamedByOthers(t *testing.T) {
+// TestLiveExternalResources checks that external networks and volumes are looked up but never created,
+// and that a volume is removed only when no container uses it.
+func TestLiveExternalResources(t *testing.T) {
 	e := live(t)
 	ctx := t.Context()
-	for _, name := range []string{"none", "n"} { // "n" begins the id of something sooner or later
+	for _, name := range []string{"none", "n"} { // a short name could match the prefix of an ID
 		if err := e.FindNetwork(ctx, e.name(name)); !errors.Is(err, agent.ErrNotFound) {
 			t.Errorf("an external network that is not there: %v", err)
 		}
@@ -118,7 +118,7 @@ func TestLiveNamedByOthers(t *testing.T) {
 	if err := e.Destroy(ctx, c.ID); err != nil {
 		t.Fatal(err)
 	}
-	for range 2 { // the second time it is gone
+	for range 2 { // the second call finds the volume already removed
 		if err := e.RemoveVolume(ctx, volume.Name); err != nil {
 			t.Errorf("remove the volume: %v", err)
 		}

@@ -23,9 +23,9 @@ import (
 	"github.com/jaco-sh/jaco/desired"
 )
 
-// These tests run against the engine that JACO_TEST_ENGINE names
-// ("unix:///path"); the suite engine starts one. They make and remove only what
-// carries the label of a cluster of their own.
+// These tests run against the engine at JACO_TEST_ENGINE ("unix:///path"), which the suite "engine"
+// starts. Each test uses its own cluster label, and creates and removes only objects with that
+// label.
 
 const testImage = "jaco-agent-test:1"
 
@@ -55,7 +55,7 @@ var buildImage = sync.OnceValues(func() ([]byte, error) {
 	return archive.Bytes(), err
 })
 
-// live returns the engine under a cluster id of its own, with the test image.
+// live returns an Engine with a unique cluster ID, and loads the test image.
 func live(t *testing.T) *Engine {
 	t.Helper()
 	host := os.Getenv("JACO_TEST_ENGINE")
@@ -88,7 +88,7 @@ func live(t *testing.T) *Engine {
 	return e
 }
 
-// cleanUp removes everything of this cluster.
+// cleanUp removes all of this cluster's objects.
 func (e *Engine) cleanUp(ctx context.Context, t *testing.T) {
 	containers, err := e.List(ctx)
 	if err != nil {
@@ -122,10 +122,10 @@ func (e *Engine) cleanUp(ctx context.Context, t *testing.T) {
 	e.Close()
 }
 
-// name makes a name that no other test run uses.
+// name returns a name that is unique to this test run.
 func (e *Engine) name(s string) string { return "jaco_" + e.cluster + "_" + s }
 
-// network makes a network, in the place of the mesh.
+// network creates a network, which is normally the mesh's job.
 func (e *Engine) network(t *testing.T, s string) string {
 	t.Helper()
 	_, err := e.api.NetworkCreate(t.Context(), e.name(s), client.NetworkCreateOptions{
@@ -136,7 +136,7 @@ func (e *Engine) network(t *testing.T, s string) string {
 	return e.name(s)
 }
 
-// spec is a container that serves on the given networks.
+// spec returns the spec of a server container on the given networks.
 func (e *Engine) spec(s string, networks ...string) agent.ContainerSpec {
 	spec := agent.ContainerSpec{
 		Name:       e.name(s),
@@ -223,7 +223,8 @@ func TestLiveContainer(t *testing.T) {
 	if list, err := e.List(ctx); err != nil || len(list) != 1 || list[0].ID != created {
 		t.Errorf("list: %d containers, error %v", len(list), err)
 	}
-	// Both lines are waited for: a busy engine may lose what a container says as it ends.
+	// Wait for both lines before stopping, because a busy engine may lose a container's last
+	// output.
 	var lines []string
 	enough := errors.New("both lines came")
 	collect := func(l agent.LogLine) error {
@@ -236,7 +237,7 @@ func TestLiveContainer(t *testing.T) {
 	for _, follow := range []bool{true, false} {
 		lines = nil
 		err := e.Logs(ctx, spec.Name, agent.LogOptions{Follow: follow}, collect)
-		slices.Sort(lines) // the streams have no order between them
+		slices.Sort(lines) // stdout and stderr may interleave in any order
 		if got := strings.Join(lines, "\n"); !errors.Is(err, enough) || got != "false serving hello\ntrue waiting for a signal" {
 			t.Errorf("followed %t: log %q, error %v", follow, got, err)
 		}
@@ -272,7 +273,7 @@ func TestLiveRefusals(t *testing.T) {
 	if err := e.Pull(ctx, "127.0.0.1:1/none:1", nil); err == nil || errors.Is(err, agent.ErrUnavailable) {
 		t.Errorf("pull from nowhere: %v, want an error that is not the engine's absence", err)
 	}
-	// The engine looks for the networks only when the container starts.
+	// The engine looks up the networks only when the container starts.
 	for _, networks := range [][]string{{e.name("none")}, {e.name("a"), e.name("none")}} {
 		half := e.spec("half", networks...)
 		id, err := e.Create(ctx, half)
@@ -308,7 +309,7 @@ func TestLiveEvents(t *testing.T) {
 	if c.Health == agent.HealthNone {
 		t.Error("a container with a healthcheck says that it has none")
 	}
-	// wait returns the next event of one of the actions.
+	// wait returns the next event with one of the given actions.
 	wait := func(action ...agent.EventAction) agent.Event {
 		t.Helper()
 		for {
@@ -348,7 +349,7 @@ func TestLiveEvents(t *testing.T) {
 	if ev := wait(agent.ActionKill); ev.Signal != 15 || ev.Replica != "web" {
 		t.Errorf("kill event %+v", ev)
 	}
-	// Engines from 23 on may tell of the stop first.
+	// Docker 23 and later may report the stop event first.
 	if one, other := wait(agent.ActionDie, agent.ActionStop), wait(agent.ActionDie, agent.ActionStop); one.Action == other.Action {
 		t.Errorf("%s twice", one.Action)
 	}

@@ -77,7 +77,7 @@ func (r *readAhead) fill(stream io.Reader) {
 			if errors.Is(err, io.EOF) && total > engineBuffer && time.Since(r.runningAt) >= drainTimeout {
 				err = errOutputUnconfirmed
 			}
-			r.err = first(r.err, err)
+			r.err = firstError(r.err, err)
 		})
 	}
 }
@@ -130,5 +130,5 @@ func (r *readAhead) Read(p []byte) (int, error) {
 // close stops reading and polling.
 func (r *readAhead) close() {
 	r.stop()
-	r.update(func() { r.err = first(r.err, io.ErrClosedPipe) })
+	r.update(func() { r.err = firstError(r.err, io.ErrClosedPipe) })
 }

@@ -139,7 +139,7 @@ func (e *Engine) Mounted(ctx context.Context) ([]agent.Container, error) {
 	}
 	var out []agent.Container
 	for _, item := range res.Items {
-		if c := summarized(item); len(c.Mounts) > 0 {
+		if c := containerFromSummary(item); len(c.Mounts) > 0 {
 			out = append(out, c)
 		}
 	}

@@ -16,7 +16,7 @@ func main() {
 		mode = os.Args[1]
 	}
 	switch mode {
-	case "serve": // until it is told to stop; SIGUSR1 shows in the exit code
+	case "serve": // until it is stopped; SIGUSR1 shows in the exit code
 		stop := make(chan os.Signal, 1)
 		signal.Notify(stop, syscall.SIGTERM, syscall.SIGUSR1)
 		fmt.Println("serving", os.Getenv("GREETING"))

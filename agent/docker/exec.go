@@ -35,7 +35,7 @@ const maxHookOutput = 4096
 
 // Exec implements agent.Engine.
 func (e *Engine) Exec(ctx context.Context, id string, h desired.Hook, privileges []string) (status int, output string, err error) {
-	kept := &head{left: maxHookOutput}
+	kept := &headWriter{left: maxHookOutput}
 	// A TTY merges stdout and stderr into one unframed stream.
 	status, err = e.exec(ctx, id, client.ExecCreateOptions{
 		Cmd: h.Command, User: h.User, WorkingDir: h.WorkingDir, Env: environment(h.Environment), Privileged: h.Privileged,
@@ -44,13 +44,13 @@ func (e *Engine) Exec(ctx context.Context, id string, h desired.Hook, privileges
 	return status, kept.String(), err
 }
 
-// head is an io.Writer that keeps only the first bytes written to it.
-type head struct {
+// headWriter is an io.Writer that keeps only the first bytes written to it.
+type headWriter struct {
 	strings.Builder
 	left int
 }
 
-func (h *head) Write(p []byte) (int, error) {
+func (h *headWriter) Write(p []byte) (int, error) {
 	n := min(len(p), h.left)
 	h.left -= n
 	_, _ = h.Builder.Write(p[:n])
@@ -71,7 +71,7 @@ func (e *Engine) exec(ctx context.Context, id string, options client.ExecCreateO
 	// The hijacked connection does not observe ctx.
 	defer context.AfterFunc(ctx, attached.Close)()
 	if _, err := io.Copy(output, attached.Reader); err != nil || ctx.Err() != nil {
-		return 0, first(ctx.Err(), translate(err))
+		return 0, firstError(ctx.Err(), translate(err))
 	}
 	ran, err := e.api.ExecInspect(ctx, execID, client.ExecInspectOptions{})
 	if err != nil {
@@ -83,8 +83,8 @@ func (e *Engine) exec(ctx context.Context, id string, options client.ExecCreateO
 	return ran.ExitCode, nil
 }
 
-// first returns the first non-nil error.
-func first(errs ...error) error {
+// firstError returns the first non-nil error.
+func firstError(errs ...error) error {
 	for _, err := range errs {
 		if err != nil {
 			return err

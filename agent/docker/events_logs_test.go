@@ -11,8 +11,8 @@ import (
 	"github.com/jaco-sh/jaco/desired"
 )
 
-// TestLiveLogOutlivesContainer holds the engine to what agent.Engine says of Logs, with a log of
-// several files that is longer than any buffer on its way.
+// TestLiveLogOutlivesContainer checks that a real engine meets the contract of agent.Engine.Logs.
+// The log spans several files and is larger than any buffer in between.
 func TestLiveLogOutlivesContainer(t *testing.T) {
 	const lines = 25_000
 	for _, driver := range []string{"json-file", "local"} {

@@ -41,23 +41,23 @@ func (e *Engine) Events(ctx context.Context) (<-chan agent.Event, <-chan error) 
 	select {
 	case err := <-res.Err:
 		cancel(nil)
-		failed <- translate(ended(err))
+		failed <- translate(eofIfNil(err))
 		return out, failed
 	default:
 	}
-	go e.untilStop(ctx, cancel)
+	go e.cancelOnShutdown(ctx, cancel)
 	go func() {
 		defer cancel(nil)
 		for {
 			select {
 			case err := <-res.Err:
-				if errors.Is(context.Cause(ctx), errStops) {
-					err = errStops
+				if errors.Is(context.Cause(ctx), errEngineStopping) {
+					err = errEngineStopping
 				}
-				failed <- translate(ended(err))
+				failed <- translate(eofIfNil(err))
 				return
 			case m := <-res.Messages:
-				event, ok := e.event(m)
+				event, ok := e.convertEvent(m)
 				if !ok {
 					continue
 				}
@@ -73,17 +73,17 @@ func (e *Engine) Events(ctx context.Context) (<-chan agent.Event, <-chan error) 
 	return out, failed
 }
 
-// ended converts the nil that a closed error channel yields to io.EOF.
-func ended(err error) error {
+// eofIfNil converts the nil that a closed error channel yields to io.EOF.
+func eofIfNil(err error) error {
 	if err == nil {
 		return io.EOF
 	}
 	return err
 }
 
-// event converts an engine event and reports whether the agent needs it. Container events of other
+// convertEvent converts an engine event and reports whether the agent needs it. Container events of other
 // clusters are dropped.
-func (e *Engine) event(m events.Message) (agent.Event, bool) {
+func (e *Engine) convertEvent(m events.Message) (agent.Event, bool) {
 	attr := m.Actor.Attributes
 	out := agent.Event{Action: agent.EventAction(m.Action), Time: time.Unix(0, m.TimeNano)}
 	if m.Type == events.NetworkEventType {
@@ -129,7 +129,7 @@ func (e *Engine) Logs(ctx context.Context, idOrName string, o agent.LogOptions, 
 	}
 	res, err := e.api.ContainerLogs(ctx, idOrName, options)
 	if cerrdefs.IsConflict(err) { // the container is being removed
-		return tagged{agent.ErrNotFound, err}
+		return engineError{agent.ErrNotFound, err}
 	}
 	if err != nil {
 		return translate(err)

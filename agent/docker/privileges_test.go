@@ -65,7 +65,7 @@ func TestExactPrivilegeOnOldEngine(t *testing.T) {
 func TestEventOfTemporaryContainerIsIgnored(t *testing.T) {
 	e := &Engine{cluster: "c0ffee"}
 	attributes := map[string]string{"name": "jaco-scratch_shop_data", agent.LabelCluster: "c0ffee", agent.LabelReplica: "victim"}
-	if event, ours := e.event(events.Message{Type: events.ContainerEventType, Action: events.ActionDie, Actor: events.Actor{Attributes: attributes}}); ours {
+	if event, ours := e.convertEvent(events.Message{Type: events.ContainerEventType, Action: events.ActionDie, Actor: events.Actor{Attributes: attributes}}); ours {
 		t.Errorf("delivered %+v", event)
 	}
 }

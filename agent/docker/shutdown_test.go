@@ -10,8 +10,8 @@ import (
 	"time"
 )
 
-// TestStopping: an engine that stops as Go's servers do, waiting for every request, does not
-// wait for our stream of events. Before that the stream stays.
+// TestStopping checks that the event stream stays open while the engine runs, but does not delay a
+// graceful shutdown that waits for all requests.
 func TestStopping(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "engine.sock")
 	listener, err := net.Listen("unix", path)
@@ -41,7 +41,7 @@ func TestStopping(t *testing.T) {
 	defer engine.Close()
 	_, failed := engine.Events(t.Context())
 	<-streaming
-	// One connection is the client's own, on which it asked for the version.
+	// One of the connections is the client's own, from the version negotiation.
 	for range 2 {
 		<-idle
 	}
@@ -55,7 +55,7 @@ func TestStopping(t *testing.T) {
 	if err := server.Shutdown(ctx); err != nil {
 		t.Errorf("the engine had to wait: %v", err)
 	}
-	if err := <-failed; !errors.Is(err, errStops) {
+	if err := <-failed; !errors.Is(err, errEngineStopping) {
 		t.Errorf("the stream ended with %v", err)
 	}
 	if err := <-served; !errors.Is(err, http.ErrServerClosed) {

@@ -39,7 +39,7 @@ func TestCheckCommand(t *testing.T) {
 	}
 }
 
-// TestLiveCheck: a healthcheck that the engine would run in a minute.
+// TestLiveCheck runs a healthcheck that the engine itself would not run for another minute.
 func TestLiveCheck(t *testing.T) {
 	e := live(t)
 	network := e.network(t, "a")
@@ -77,11 +77,11 @@ func TestLiveCheck(t *testing.T) {
 	}
 }
 
-// TestLiveStartInterval: an engine that can check sooner while a container starts does so, long
-// before the interval is over.
+// TestLiveStartInterval checks that an engine that supports StartInterval checks a starting
+// container long before the first interval ends.
 func TestLiveStartInterval(t *testing.T) {
 	e := live(t)
-	if e.minor() < 44 {
+	if e.apiMinorVersion() < 44 {
 		t.Skip("on purpose: this engine is older than 25, and waits for the interval")
 	}
 	spec := e.spec("early", e.network(t, "a"))

@@ -11,8 +11,8 @@ import (
 	"github.com/moby/moby/client"
 )
 
-// errStops ends an event stream when the engine shuts down.
-var errStops = errors.New("the engine stops")
+// errEngineStopping ends an event stream when the engine shuts down.
+var errEngineStopping = errors.New("the engine stops")
 
 // Stopping blocks until the engine shuts down or disappears, or until ctx ends.
 //
@@ -47,9 +47,9 @@ func Stopping(ctx context.Context, api *client.Client) error {
 	return nil
 }
 
-// untilStop calls cancel when the engine shuts down.
-func (e *Engine) untilStop(ctx context.Context, cancel context.CancelCauseFunc) {
+// cancelOnShutdown calls cancel when the engine shuts down.
+func (e *Engine) cancelOnShutdown(ctx context.Context, cancel context.CancelCauseFunc) {
 	if err := Stopping(ctx, e.api); err == nil {
-		cancel(errStops)
+		cancel(errEngineStopping)
 	}
 }
