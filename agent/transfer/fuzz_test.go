@@ -78,7 +78,7 @@ func entry(path string, mode uint32, inode uint64) *jacov1.CopyEntry {
 // script returns the responses of a source that has the given entries. Each regular file holds "hello".
 func script(entries ...*jacov1.CopyEntry) []*jacov1.CopyResponse {
 	entries = append([]*jacov1.CopyEntry{entry("", unix.S_IFDIR, 1)}, entries...)
-	all := []*jacov1.CopyResponse{{Entries: entries}, {Listed: &jacov1.CopyListed{Began: 2 * quiet}}}
+	all := []*jacov1.CopyResponse{{Entries: entries}, {Listed: &jacov1.CopyListed{Began: 2 * timestampMargin}}}
 	sent := map[uint64]bool{}
 	for _, e := range entries {
 		if sent[e.GetInode()] {

@@ -32,8 +32,8 @@ const (
 	maxHashes = 64 << 20
 )
 
-// question is a file that has been requested from the source.
-type question struct {
+// requestedFile is a file that has been requested from the source.
+type requestedFile struct {
 	*jacov1.CopyEntry
 	mu     sync.Mutex // guards the field below
 	hashes []byte     // of the blocks that this node already has
@@ -53,11 +53,11 @@ type Pass struct {
 }
 
 // Pull runs one pass into a directory that nothing else uses. open starts the stream, which must
-// end with its context. told reports progress as bytes done and total bytes. Pull returns early if
+// end with its context. progress reports progress as bytes done and total bytes. Pull returns early if
 // the stream breaks or stalls (ErrStalled), or if ctx ends.
 //
 // After a failed pass the directory is incomplete, and the next pass continues from it.
-func Pull(ctx context.Context, directory string, of Of, open func(context.Context) (Requests, error), memory *Memory, told func(done, all int64)) (Pass, error) {
+func Pull(ctx context.Context, directory string, of Of, open func(context.Context) (Requests, error), memory *Memory, progress func(done, all int64)) (Pass, error) {
 	t, err := openTree(directory)
 	if err != nil {
 		return Pass{}, fmt.Errorf("open the copy: %w", err)
@@ -90,16 +90,16 @@ func Pull(ctx context.Context, directory string, of Of, open func(context.Contex
 		return Pass{}, explain(err)
 	}
 	p := &puller{
-		tree: t, root: root, stream: watchedRequests{stream, dog, timeout}, watchdog: dog, still: of.Last, told: told,
-		was: memory.files, files: map[string]*jacov1.CopyEntry{}, here: map[string]*jacov1.CopyEntry{}, asked: make(chan *question, listBatch),
-		hadHashes: memory.hashes, hashes: map[string][]byte{},
+		tree: t, root: root, stream: watchedRequests{stream, dog, timeout}, watchdog: dog, final: of.Last, progress: progress,
+		previous: memory.files, files: map[string]*jacov1.CopyEntry{}, local: map[string]*jacov1.CopyEntry{}, requested: make(chan *requestedFile, listBatch),
+		previousHashes: memory.hashes, hashes: map[string][]byte{},
 	}
 	memory.hashes = nil     // a failed pass may change files and invalidate their hashes
 	group.Go(func() error { // an error cancels ctx, which ends the stream
 		if err := p.prepare(&jacov1.CopyBegin{Volume: of.Volume, Generation: of.Generation, Last: of.Last}); err != nil {
 			return err
 		}
-		group.Go(func() error { return p.ask(ctx) })
+		group.Go(func() error { return p.requestFiles(ctx) })
 		return p.receive()
 	})
 	if err := group.Wait(); err != nil {
@@ -115,22 +115,22 @@ type puller struct {
 	root     *os.Root
 	stream   Requests
 	watchdog *watchdog
-	still    bool
-	told     func(done, all int64)
+	final    bool
+	progress func(done, all int64)
 
-	list  []*jacov1.CopyEntry          // the source's files
-	named map[string]*jacov1.CopyEntry // list, indexed by path
-	here  map[string]*jacov1.CopyEntry // local files that are kept, by path
-	began int64                        // see jacov1.CopyListed
-	// first maps the source's inode of each hard-linked file to the first path that lists it.
-	first map[uint64]string
-	was   map[string]*jacov1.CopyEntry // files that the previous pass completed
-	files map[string]*jacov1.CopyEntry // files that this pass completed
-	asked chan *question               // requested files, in the order of the responses
-	// hadHashes holds the block hashes from the previous pass, and hashes those for the next pass.
+	list   []*jacov1.CopyEntry          // the source's files
+	byPath map[string]*jacov1.CopyEntry // list, indexed by path
+	local  map[string]*jacov1.CopyEntry // local files that are kept, by path
+	began  int64                        // see jacov1.CopyListed
+	// firstLink maps the source's inode of each hard-linked file to the first path that lists it.
+	firstLink map[uint64]string
+	previous  map[string]*jacov1.CopyEntry // files that the previous pass completed
+	files     map[string]*jacov1.CopyEntry // files that this pass completed
+	requested chan *requestedFile          // requested files, in the order of the responses
+	// previousHashes holds the block hashes from the previous pass, and hashes those for the next pass.
 	// remembered is the size of hashes in bytes.
-	hadHashes, hashes map[string][]byte
-	remembered        int
+	previousHashes, hashes map[string][]byte
+	remembered             int
 
 	size, finished, received int64
 	unchecked                int64 // bytes written since the last check of free space
@@ -142,21 +142,21 @@ func (p *puller) prepare(begin *jacov1.CopyBegin) error {
 	if err := p.stream.Send(&jacov1.CopyRequest{Begin: begin}); err != nil && !errors.Is(err, io.EOF) {
 		return err
 	} // after io.EOF, Recv returns the actual error
-	if err := p.learn(); err != nil {
+	if err := p.receiveList(); err != nil {
 		return err
 	}
 	if err := p.prune(); err != nil {
 		return fmt.Errorf("remove what is gone: %w", err)
 	}
 	need := p.size
-	for _, e := range p.here {
+	for _, e := range p.local {
 		need -= e.GetUsed()
 	}
-	if err := p.room(need); err != nil {
+	if err := p.checkSpace(need); err != nil {
 		return err
 	}
 	for _, e := range p.list {
-		if name := string(e.GetPath()); isDirectory(e) && p.here[name] == nil {
+		if name := string(e.GetPath()); isDirectory(e) && p.local[name] == nil {
 			if err := p.root.Mkdir(name, 0o700); err != nil {
 				return err
 			}
@@ -165,9 +165,9 @@ func (p *puller) prepare(begin *jacov1.CopyBegin) error {
 	return nil
 }
 
-// learn receives and validates the source's file list.
-func (p *puller) learn() error {
-	p.named, p.first = map[string]*jacov1.CopyEntry{}, map[uint64]string{}
+// receiveList receives and validates the source's file list.
+func (p *puller) receiveList() error {
+	p.byPath, p.firstLink = map[string]*jacov1.CopyEntry{}, map[uint64]string{}
 	for {
 		m, err := p.stream.Recv()
 		if errors.Is(err, io.EOF) {
@@ -184,11 +184,11 @@ func (p *puller) learn() error {
 				return err
 			}
 			name := string(e.GetPath())
-			p.list, p.named[name] = append(p.list, e), e
-			if _, known := p.first[e.GetInode()]; !known && isLinked(e) {
-				p.first[e.GetInode()] = name
+			p.list, p.byPath[name] = append(p.list, e), e
+			if _, known := p.firstLink[e.GetInode()]; !known && isLinked(e) {
+				p.firstLink[e.GetInode()] = name
 			}
-			if !p.isFurtherLink(e) {
+			if !p.isExtraLink(e) {
 				p.size += e.GetUsed()
 			}
 		}
@@ -207,10 +207,10 @@ func (p *puller) learn() error {
 // its parent directory in the list.
 func (p *puller) checkEntry(e *jacov1.CopyEntry) error {
 	name := string(e.GetPath())
-	wrong := !isLocal(name) || p.named[name] != nil || e.GetSize() < 0 || e.GetUsed() < 0 || len(e.GetTarget()) > maxPath
+	wrong := !isLocal(name) || p.byPath[name] != nil || e.GetSize() < 0 || e.GetUsed() < 0 || len(e.GetTarget()) > maxPath
 	if name == "" {
 		wrong = wrong || !isDirectory(e)
-	} else if up, _ := path.Split(name); p.named[trimSlash(up)] == nil || !isDirectory(p.named[trimSlash(up)]) {
+	} else if up, _ := path.Split(name); p.byPath[trimSlash(up)] == nil || !isDirectory(p.byPath[trimSlash(up)]) {
 		wrong = true
 	}
 	switch kindOf(e) {
@@ -236,9 +236,9 @@ func trimSlash(directory string) string {
 // isLinked reports whether a file has several hard links.
 func isLinked(e *jacov1.CopyEntry) bool { return e.GetLinks() > 1 && !isDirectory(e) }
 
-// isFurtherLink reports whether e is a hard link to a file that was listed earlier.
-func (p *puller) isFurtherLink(e *jacov1.CopyEntry) bool {
-	return isLinked(e) && p.first[e.GetInode()] != string(e.GetPath())
+// isExtraLink reports whether e is a hard link to a file that was listed earlier.
+func (p *puller) isExtraLink(e *jacov1.CopyEntry) bool {
+	return isLinked(e) && p.firstLink[e.GetInode()] != string(e.GetPath())
 }
 
 // prune removes local files that the source does not have, or that differ in type, device number or
@@ -248,7 +248,7 @@ func (p *puller) prune() error {
 	linked := map[uint64]uint64{} // maps local inodes to the source's inodes
 	err := p.tree.walk(func(e *jacov1.CopyEntry) error {
 		name := string(e.GetPath())
-		its := p.named[name]
+		its := p.byPath[name]
 		keeps := its != nil && kindOf(its) == kindOf(e) && its.GetDevice() == e.GetDevice() && string(its.GetTarget()) == string(e.GetTarget())
 		if keeps && isLinked(e) { // keep local hard links only if they are also linked on the source
 			inode, known := linked[e.GetInode()]
@@ -261,7 +261,7 @@ func (p *puller) prune() error {
 			gone = append(gone, name)
 			return nil
 		}
-		p.here[name] = e
+		p.local[name] = e
 		return nil
 	})
 	if err != nil {
@@ -276,19 +276,19 @@ func (p *puller) prune() error {
 }
 
 const (
-	// A copy leaves 1/spareParts of the disk free for the node's other users.
-	spareParts = 50
-	// checkEach is the number of bytes written between checks of the free space.
-	checkEach = 64 << 20
+	// A copy leaves 1/reserveDivisor of the disk free for the node's other users.
+	reserveDivisor = 50
+	// spaceCheckBytes is the number of bytes written between checks of the free space.
+	spaceCheckBytes = 64 << 20
 )
 
-// room returns an error that wraps ErrNoSpace unless the disk has space for need more bytes.
-func (p *puller) room(need int64) error {
+// checkSpace returns an error that wraps ErrNoSpace unless the disk has space for need more bytes.
+func (p *puller) checkSpace(need int64) error {
 	var s unix.Statfs_t
 	if err := unix.Fstatfs(int(p.tree.root.Fd()), &s); err != nil {
 		return fmt.Errorf("ask what the disk has free: %w", err)
 	}
-	free := int64(s.Bavail)*s.Bsize - int64(s.Blocks)*s.Bsize/spareParts //nolint:gosec // a disk's size
+	free := int64(s.Bavail)*s.Bsize - int64(s.Blocks)*s.Bsize/reserveDivisor //nolint:gosec // a disk's size
 	if need > 0 && need > free {
 		return fmt.Errorf("%w: it needs %d MiB more, and %d MiB are free beside what others need", ErrNoSpace, need>>20, max(free, 0)>>20)
 	}
@@ -297,37 +297,37 @@ func (p *puller) room(need int64) error {
 
 // isUnchanged reports whether a file has not changed since the previous pass copied it.
 func (p *puller) isUnchanged(e *jacov1.CopyEntry) bool {
-	was, here := p.was[string(e.GetPath())], p.here[string(e.GetPath())]
+	was, here := p.previous[string(e.GetPath())], p.local[string(e.GetPath())]
 	return was != nil && here != nil && was.GetInode() == e.GetInode() && was.GetChanged() == e.GetChanged() && was.GetModified() == e.GetModified() &&
 		was.GetSize() == e.GetSize() && was.GetMode() == e.GetMode() && was.GetUid() == e.GetUid() && was.GetGid() == e.GetGid()
 }
 
-// quiet is how long before the start of a pass a file must have last changed for its copy to count
+// timestampMargin is how long before the start of a pass a file must have last changed for its copy to count
 // as current. The margin allows for coarse file timestamps.
-const quiet = int64(time.Second)
+const timestampMargin = int64(time.Second)
 
 // remember records a completed file for the next pass, unless it may have changed while it was
 // read.
 func (p *puller) remember(e *jacov1.CopyEntry) {
-	if e.GetChanged() < p.began-quiet {
+	if e.GetChanged() < p.began-timestampMargin {
 		p.files[string(e.GetPath())] = e
 	}
 }
 
-// ask requests every file that may have changed, and queues it for receive.
-func (p *puller) ask(ctx context.Context) error {
-	defer close(p.asked)
+// requestFiles requests every file that may have changed, and queues it for receive.
+func (p *puller) requestFiles(ctx context.Context) error {
+	defer close(p.requested)
 	for _, e := range p.list {
-		if p.isFurtherLink(e) || p.isUnchanged(e) {
+		if p.isExtraLink(e) || p.isUnchanged(e) {
 			continue
 		}
-		q := &question{CopyEntry: e}
+		q := &requestedFile{CopyEntry: e}
 		select {
-		case p.asked <- q:
+		case p.requested <- q:
 		case <-ctx.Done():
 			return ctx.Err()
 		}
-		if err := p.askFor(ctx, q); err != nil {
+		if err := p.requestFile(ctx, q); err != nil {
 			if errors.Is(err, io.EOF) {
 				return nil // Recv returns the actual error
 			}
@@ -337,8 +337,8 @@ func (p *puller) ask(ctx context.Context) error {
 	return p.stream.CloseSend()
 }
 
-// askFor requests one file, with the hashes of the blocks that this node already has.
-func (p *puller) askFor(ctx context.Context, q *question) error {
+// requestFile requests one file, with the hashes of the blocks that this node already has.
+func (p *puller) requestFile(ctx context.Context, q *requestedFile) error {
 	hashes, err := p.hashesOf(ctx, q)
 	if err != nil {
 		return err
@@ -357,13 +357,13 @@ func (p *puller) askFor(ctx context.Context, q *question) error {
 }
 
 // hashesOf returns the block hashes of this node's copy of a file.
-func (p *puller) hashesOf(ctx context.Context, q *question) ([]byte, error) {
+func (p *puller) hashesOf(ctx context.Context, q *requestedFile) ([]byte, error) {
 	name := string(q.GetPath())
-	has := p.here[name]
+	has := p.local[name]
 	if kindOf(q.CopyEntry) != unix.S_IFREG || has == nil || has.GetSize() == 0 {
 		return nil, nil
 	}
-	if known := p.hadHashes[name]; known != nil && int64(len(known)) == hashBytes(has.GetSize()) {
+	if known := p.previousHashes[name]; known != nil && int64(len(known)) == hashBytes(has.GetSize()) {
 		return known, nil
 	}
 	file, err := p.root.Open(name)
@@ -372,13 +372,13 @@ func (p *puller) hashesOf(ctx context.Context, q *question) ([]byte, error) {
 	}
 	defer file.Close()
 	var hashes []byte
-	b := newBlocks(file)
+	b := newBlockReader(file)
 	for offset := int64(0); ; offset += blockSize {
 		if err := ctx.Err(); err != nil {
 			return nil, err
 		}
 		p.watchdog.progress() // the source cannot respond before it has these hashes
-		block, _, err := b.at(offset, has.GetSize())
+		block, _, err := b.readBlock(offset, has.GetSize())
 		if err != nil {
 			return nil, fmt.Errorf("read the copy: %w", err)
 		}

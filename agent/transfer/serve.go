@@ -22,17 +22,17 @@ import (
 // the other node requests. The caller has read the first message, and must end the stream when
 // Serve returns. Serve returns nil once the other node has no more requests.
 //
-// still means that the volume's writers have stopped. Serve then returns ErrStalled if the other
+// final means that the volume's writers have stopped. Serve then returns ErrStalled if the other
 // node stops responding, so that the writers can start again.
-func Serve(ctx context.Context, directory string, still bool, stream Answers) error {
-	if !still {
-		return serve(directory, still, stream)
+func Serve(ctx context.Context, directory string, final bool, stream Answers) error {
+	if !final {
+		return serve(directory, final, stream)
 	}
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	done := make(chan error, 1)
 	go func() { // only the end of the stream can interrupt a blocked call
-		done <- serve(directory, still, watchedAnswers{stream, newWatchdog(serveTimeout, cancel)})
+		done <- serve(directory, final, watchedAnswers{stream, newWatchdog(serveTimeout, cancel)})
 	}()
 	select {
 	case err := <-done:
@@ -42,17 +42,17 @@ func Serve(ctx context.Context, directory string, still bool, stream Answers) er
 	}
 }
 
-func serve(directory string, still bool, stream Answers) error {
+func serve(directory string, final bool, stream Answers) error {
 	t, err := openTree(directory)
 	if err != nil {
 		return fmt.Errorf("open the volume: %w", err)
 	}
 	defer t.close()
-	if err := list(t, still, stream); err != nil {
+	if err := sendList(t, final, stream); err != nil {
 		return err
 	}
 	s := &server{tree: t, stream: stream, keptAlive: time.Now()}
-	defer s.done()
+	defer s.closeFile()
 	for {
 		request, err := stream.Recv()
 		if errors.Is(err, io.EOF) {
@@ -61,20 +61,20 @@ func serve(directory string, still bool, stream Answers) error {
 		if err != nil {
 			return err
 		}
-		if err := s.answer(request.GetWant()); err != nil {
+		if err := s.handleRequest(request.GetWant()); err != nil {
 			return err
 		}
 	}
 }
 
-// list sends the list of all files.
+// sendList sends the list of all files.
 //
 // The next pass skips a file whose timestamps are unchanged, unless it was modified during this
 // pass. For memory-mapped files, the kernel updates the timestamps only on the first write after a
-// page was flushed. list therefore flushes the file system first if writers are still running.
-func list(t *tree, still bool, stream Answers) error {
+// page was flushed. sendList therefore flushes the file system first if writers are still running.
+func sendList(t *tree, final bool, stream Answers) error {
 	began := time.Now().UnixNano()
-	if !still {
+	if !final {
 		if err := unix.Syncfs(int(t.root.Fd())); err != nil {
 			return fmt.Errorf("write the volume to the disk: %w", err)
 		}
@@ -111,20 +111,20 @@ type server struct {
 
 	path   string
 	entry  *jacov1.CopyEntry // nil if there is no current file, or if it has disappeared
-	blocks *blocks           // nil unless the current file is regular
+	blocks *blockReader      // nil unless the current file is regular
 	next   uint64            // index of the next block that the receiver must request
 }
 
-func (s *server) done() {
+func (s *server) closeFile() {
 	if s.blocks != nil {
 		s.blocks.file.Close()
 	}
 	s.entry, s.blocks, s.next = nil, nil, 0
 }
 
-// answer handles one request. It sends the blocks that differ and, after the file's last request,
+// handleRequest handles one request. It sends the blocks that differ and, after the file's last request,
 // the remaining blocks and the metadata.
-func (s *server) answer(want *jacov1.CopyWant) error {
+func (s *server) handleRequest(want *jacov1.CopyWant) error {
 	hashes := want.GetHashes()
 	name := string(want.GetPath())
 	if want == nil || !isLocal(name) || len(hashes)%hashSize != 0 || len(hashes) > wantBlocks*hashSize ||
@@ -144,11 +144,11 @@ func (s *server) answer(want *jacov1.CopyWant) error {
 	}
 	for more := true; more; {
 		var err error
-		if more, err = s.give(); err != nil {
+		if more, err = s.sendNextBlock(); err != nil {
 			return err
 		}
 	}
-	return s.end()
+	return s.sendMetadata()
 }
 
 // compare sends the blocks whose hashes differ from the other node's. It uses every processor,
@@ -169,10 +169,10 @@ func (s *server) compare(hashes []byte) error {
 	var group errgroup.Group
 	for w := range workers {
 		group.Go(func() error {
-			b := newBlocks(s.blocks.file)
+			b := newBlockReader(s.blocks.file)
 			for i := n * w / workers; i < n*(w+1)/workers; i++ {
 				offset := (int64(first) + int64(i)) * blockSize //nolint:gosec // counted up from 0
-				block, hole, err := b.at(offset, s.entry.GetSize())
+				block, hole, err := b.readBlock(offset, s.entry.GetSize())
 				if err != nil {
 					return fmt.Errorf("read %q: %w", s.path, err)
 				}
@@ -206,13 +206,13 @@ func newBlock(offset int64, data []byte, hole bool) *jacov1.CopyBlock {
 
 // open makes a file the current one. If the file is gone, there is no current file.
 func (s *server) open(name string) error {
-	s.done()
+	s.closeFile()
 	s.path = name
 	entry, err := s.tree.stat(name)
 	if err == nil && kindOf(entry) == unix.S_IFREG {
 		var file *os.File
 		if file, err = s.tree.openRegular(name); err == nil {
-			s.blocks = newBlocks(file)
+			s.blocks = newBlockReader(file)
 		}
 	}
 	if isGone(err) {
@@ -230,14 +230,14 @@ func isGone(err error) bool {
 	return errors.Is(err, fs.ErrNotExist) || errors.Is(err, unix.ELOOP) || errors.Is(err, unix.ENOTDIR) || errors.Is(err, unix.ENXIO)
 }
 
-// give sends the next block of the current file, and reports whether more may follow.
-func (s *server) give() (bool, error) {
+// sendNextBlock sends the next block of the current file, and reports whether more may follow.
+func (s *server) sendNextBlock() (bool, error) {
 	offset := int64(s.next) * blockSize //nolint:gosec // counted up from 0
 	s.next++
 	if s.blocks == nil {
 		return false, nil
 	}
-	block, hole, err := s.blocks.at(offset, s.entry.GetSize())
+	block, hole, err := s.blocks.readBlock(offset, s.entry.GetSize())
 	if err != nil {
 		return false, fmt.Errorf("read %q: %w", s.path, err)
 	}
@@ -247,9 +247,9 @@ func (s *server) give() (bool, error) {
 	return true, s.stream.Send(&jacov1.CopyResponse{Block: newBlock(offset, block, hole)})
 }
 
-// end sends the current file's metadata, as it was when the file was opened, and its extended
+// sendMetadata sends the current file's metadata, as it was when the file was opened, and its extended
 // attributes.
-func (s *server) end() error {
+func (s *server) sendMetadata() error {
 	out := &jacov1.CopyEnd{Entry: s.entry}
 	if s.entry != nil && kindOf(s.entry) != unix.S_IFLNK {
 		var err error
@@ -259,7 +259,7 @@ func (s *server) end() error {
 			return fmt.Errorf("read the attributes of %q: %w", s.path, err)
 		}
 	}
-	s.done()
+	s.closeFile()
 	return s.stream.Send(&jacov1.CopyResponse{End: out})
 }
 
@@ -279,7 +279,7 @@ func (s *server) attributes() ([]*jacov1.CopyAttribute, error) {
 
 // attributesOf reads the extended attributes of a path, omitting those that are not copied.
 func attributesOf(file string) ([]*jacov1.CopyAttribute, error) {
-	names, err := grown(func(b []byte) (int, error) { return unix.Listxattr(file, b) })
+	names, err := readSized(func(b []byte) (int, error) { return unix.Listxattr(file, b) })
 	if errors.Is(err, unix.ENOTSUP) {
 		return nil, nil
 	}
@@ -288,10 +288,10 @@ func attributesOf(file string) ([]*jacov1.CopyAttribute, error) {
 	}
 	var out []*jacov1.CopyAttribute
 	for name := range strings.SplitSeq(strings.TrimSuffix(string(names), "\x00"), "\x00") {
-		if !travels(name) {
+		if !isCopiedAttribute(name) {
 			continue
 		}
-		value, err := grown(func(b []byte) (int, error) { return unix.Getxattr(file, name, b) })
+		value, err := readSized(func(b []byte) (int, error) { return unix.Getxattr(file, name, b) })
 		if errors.Is(err, unix.ENODATA) {
 			continue
 		}
@@ -303,16 +303,16 @@ func attributesOf(file string) ([]*jacov1.CopyAttribute, error) {
 	return out, nil
 }
 
-// travels reports whether an extended attribute is copied. Attributes that are specific to a node,
+// isCopiedAttribute reports whether an extended attribute is copied. Attributes that are specific to a node,
 // such as SELinux labels, are not.
-func travels(name string) bool {
+func isCopiedAttribute(name string) bool {
 	return strings.HasPrefix(name, "user.") || strings.HasPrefix(name, "trusted.") || strings.HasPrefix(name, "system.posix_acl_") ||
 		name == "security.capability"
 }
 
-// grown calls read first to get the size of a value and then to fetch it. It retries if the value
+// readSized calls read first to get the size of a value and then to fetch it. It retries if the value
 // grows between the calls.
-func grown(read func([]byte) (int, error)) ([]byte, error) {
+func readSized(read func([]byte) (int, error)) ([]byte, error) {
 	for {
 		n, err := read(nil)
 		if err != nil || n == 0 {

@@ -20,13 +20,13 @@ import (
 	jacov1 "github.com/jaco-sh/jaco/proto/jaco/v1"
 )
 
-// pipe joins both ends of a copy without a network.
+// pipe connects both ends of a copy in memory.
 type pipe struct {
 	ctx       context.Context
 	requests  chan *jacov1.CopyRequest
 	responses chan *jacov1.CopyResponse
 	ended     chan struct{}
-	err       error // of Serve, once ended is closed
+	err       error // the result of Serve, valid once ended is closed
 }
 
 func (p *pipe) Send(m *jacov1.CopyRequest) error {
@@ -64,7 +64,7 @@ func (p *pipe) Recv() (*jacov1.CopyResponse, error) {
 type served struct{ *pipe }
 
 func (s served) Send(m *jacov1.CopyResponse) error {
-	if b := m.GetBlock(); b != nil { // the network copies what it is given
+	if b := m.GetBlock(); b != nil { // copy the data, as a real network would
 		m = &jacov1.CopyResponse{Block: &jacov1.CopyBlock{Offset: b.GetOffset(), Data: bytes.Clone(b.GetData()), Zeros: b.GetZeros(), Hole: b.GetHole()}}
 	}
 	select {
@@ -87,7 +87,7 @@ func (s served) Recv() (*jacov1.CopyRequest, error) {
 	}
 }
 
-// opened serves a directory for one pass.
+// opened returns an open function for Pull that serves a directory for one pass.
 func opened(from string, still bool) func(context.Context) (Requests, error) {
 	return func(ctx context.Context) (Requests, error) {
 		p := &pipe{ctx: ctx, requests: make(chan *jacov1.CopyRequest), responses: make(chan *jacov1.CopyResponse, 4), ended: make(chan struct{})}
@@ -110,7 +110,7 @@ func pass(t *testing.T, from, to string, last bool, memory *Memory) Pass {
 	return got
 }
 
-// describe is all that is to be the same of two trees.
+// describe returns all properties of a tree that a copy must preserve.
 func describe(t *testing.T, directory string) string {
 	t.Helper()
 	tr, err := openTree(directory)
@@ -169,7 +169,7 @@ func same(t *testing.T, from, to string) {
 	}
 }
 
-// TestCopy copies one of each kind of file, and then what has changed of them.
+// TestCopy copies a file of each type, changes the files and copies them again.
 func TestCopy(t *testing.T) {
 	if os.Getuid() != 0 {
 		t.Skip("only root may give files away")
@@ -209,14 +209,14 @@ func TestCopy(t *testing.T) {
 	must(t, os.Remove(in("z-linked")), os.WriteFile(in("z-linked"), []byte("its own"), 0o600))
 	pass(t, from, to, true, &memory)
 	same(t, from, to)
-	// A stale copy is a good start: what was there before is gone, and links are cut.
+	// A pass can start from a stale copy. It removes extra files and separates wrong hard links.
 	must(t, os.WriteFile(filepath.Join(to, "stale"), nil, 0o600), os.Remove(filepath.Join(to, "a/b/large")),
 		os.Link(filepath.Join(to, "z-linked"), filepath.Join(to, "a/b/large")))
 	pass(t, from, to, true, &Memory{})
 	same(t, from, to)
 }
 
-// TestCopyWhileWritten lets somebody write all the time, and stops that for the last pass alone.
+// TestCopyWhileWritten writes to the source continuously, and stops only for the final pass.
 func TestCopyWhileWritten(t *testing.T) {
 	from, to := t.TempDir(), t.TempDir()
 	random := rand.New(rand.NewPCG(1, 2))
@@ -266,8 +266,8 @@ func TestCopyWhileWritten(t *testing.T) {
 	same(t, from, to)
 }
 
-// TestNothingOutside has another node try to write and read outside of the volume.
-func TestNothingOutside(t *testing.T) {
+// TestNoAccessOutsideVolume checks that the other node cannot read or write outside the volume.
+func TestNoAccessOutsideVolume(t *testing.T) {
 	dir, file := uint32(unix.S_IFDIR|0o755), uint32(unix.S_IFREG|0o644)
 	root := &jacov1.CopyEntry{Mode: dir}
 	for name, list := range map[string][]*jacov1.CopyEntry{
@@ -311,8 +311,8 @@ func TestNothingOutside(t *testing.T) {
 	}
 }
 
-// TestLargeFilesAreRemembered changes, cuts and grows a large file between passes, of which some fail: what is
-// remembered of it must never stand for what is not there.
+// TestLargeFilesAreRemembered modifies, truncates and extends a large file between passes, some of
+// which fail. The remembered hashes must always match the local data.
 func TestLargeFilesAreRemembered(t *testing.T) {
 	from, to := t.TempDir(), t.TempDir()
 	random := rand.New(rand.NewPCG(3, 4))
@@ -325,7 +325,7 @@ func TestLargeFilesAreRemembered(t *testing.T) {
 		for range random.IntN(4) {
 			data := make([]byte, random.IntN(3*blockSize))
 			if random.IntN(2) == 0 {
-				_, _ = rand.NewChaCha8([32]byte{byte(random.IntN(3))}).Read(data) // never fails; the same ones come again
+				_, _ = rand.NewChaCha8([32]byte{byte(random.IntN(3))}).Read(data) // never fails; few seeds, so data repeats
 			}
 			_, err := file.WriteAt(data, random.Int64N(largeFile+4*blockSize)/blockSize*blockSize)
 			must(t, err)
@@ -333,7 +333,7 @@ func TestLargeFilesAreRemembered(t *testing.T) {
 		if random.IntN(3) == 0 {
 			must(t, file.Truncate(largeFile-2*blockSize+random.Int64N(6*blockSize)))
 		}
-		if random.IntN(4) == 0 { // it ends in the midst of the blocks
+		if random.IntN(4) == 0 { // interrupt the pass in the middle of the blocks
 			ctx, cancel := context.WithCancel(t.Context())
 			left := random.IntN(12)
 			open := func(ctx context.Context) (Requests, error) {
@@ -349,7 +349,7 @@ func TestLargeFilesAreRemembered(t *testing.T) {
 	}
 }
 
-// broken is a stream that breaks after some messages.
+// broken is a stream that fails after a number of messages.
 type broken struct {
 	Requests
 	left   *int

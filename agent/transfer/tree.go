@@ -19,9 +19,9 @@ import (
 // writing to it.
 type tree struct {
 	root *os.File
-	// at is the path of the most recently used directory, and dir is its cached handle.
-	at  string
-	dir *os.File
+	// dirPath is the path of the most recently used directory, and dir is its cached handle.
+	dirPath string
+	dir     *os.File
 }
 
 func openTree(directory string) (*tree, error) {
@@ -53,7 +53,7 @@ func (t *tree) parent(name string) (directory int, base string, err error) {
 	}
 	at, base := path.Split(name)
 	at = strings.TrimSuffix(at, "/")
-	if at != t.at {
+	if at != t.dirPath {
 		dir, err := t.descend(at)
 		if err != nil {
 			return -1, "", err
@@ -61,7 +61,7 @@ func (t *tree) parent(name string) (directory int, base string, err error) {
 		if t.dir != t.root {
 			t.dir.Close()
 		}
-		t.at, t.dir = at, dir
+		t.dirPath, t.dir = at, dir
 	}
 	return int(t.dir.Fd()), base, nil
 }
@@ -87,7 +87,7 @@ func (t *tree) descend(name string) (*os.File, error) {
 // openAt opens a file in a directory. It does not follow a symbolic link, and does not block on a
 // FIFO.
 func openAt(directory int, base string, flags int) (*os.File, error) {
-	fd, err := retry(func() (int, error) {
+	fd, err := ignoringEINTR(func() (int, error) {
 		return unix.Openat(directory, base, flags|unix.O_NOFOLLOW|unix.O_CLOEXEC|unix.O_NONBLOCK, 0o600)
 	})
 	if err != nil {
@@ -119,7 +119,7 @@ func (t *tree) openRegular(name string) (*os.File, error) {
 	return os.OpenFile(fmt.Sprintf("/proc/self/fd/%d", handle.Fd()), os.O_RDONLY|unix.O_NONBLOCK, 0)
 }
 
-func retry[T any](call func() (T, error)) (T, error) {
+func ignoringEINTR[T any](call func() (T, error)) (T, error) {
 	for {
 		if v, err := call(); !errors.Is(err, unix.EINTR) {
 			return v, err
@@ -216,21 +216,21 @@ func walkDirectory(dir *os.File, at string, each func(*jacov1.CopyEntry) error) 
 	return nil
 }
 
-// blocks reads a file in blocks and detects holes.
-type blocks struct {
+// blockReader reads a file in blocks and detects holes.
+type blockReader struct {
 	file *os.File
 	// data is the offset of the next data, from the last SEEK_DATA. It is -1 before the first seek.
 	data   int64
 	buffer []byte
 }
 
-func newBlocks(file *os.File) *blocks {
-	return &blocks{file: file, data: -1, buffer: make([]byte, blockSize)}
+func newBlockReader(file *os.File) *blockReader {
+	return &blockReader{file: file, data: -1, buffer: make([]byte, blockSize)}
 }
 
-// at returns the block at offset, which is valid until the next call. The file's last block may be
+// readBlock returns the block at offset, which is valid until the next call. The file's last block may be
 // short, and a block past the end is empty. hole reports whether the block occupies no disk space.
-func (b *blocks) at(offset, size int64) (block []byte, hole bool, err error) {
+func (b *blockReader) readBlock(offset, size int64) (block []byte, hole bool, err error) {
 	n := min(blockSize, size-offset)
 	if n <= 0 {
 		return nil, false, nil

@@ -12,11 +12,11 @@ import (
 	jacov1 "github.com/jaco-sh/jaco/proto/jaco/v1"
 )
 
-// TestWritesThroughMemory changes a file as databases do that have it in their memory: the kernel
-// notes the first such write, and further ones only once that is on the disk.
-func TestWritesThroughMemory(t *testing.T) {
+// TestMappedWrites writes to a memory-mapped file, as databases do. The kernel updates the file's
+// timestamps on the first write to a page, and again only after the page has been flushed.
+func TestMappedWrites(t *testing.T) {
 	from := t.TempDir()
-	to, err := os.MkdirTemp("/dev/shm", "copy") // the copy is synced too, and with it all of its file system
+	to, err := os.MkdirTemp("/dev/shm", "copy") // Pull flushes this file system, so it must differ from the source's
 	must(t, err)
 	defer os.RemoveAll(to)
 	name := filepath.Join(from, "mapped")
@@ -28,14 +28,14 @@ func TestWritesThroughMemory(t *testing.T) {
 	must(t, err)
 	defer func() { must(t, unix.Munmap(memory)) }()
 	memory[blockSize] = 1
-	for { // until the pass takes the file as it reads it
+	for { // wait until the file is old enough for the pass to remember it
 		var s syscall.Stat_t
 		must(t, syscall.Stat(name, &s))
 		old := time.Since(time.Unix(s.Ctim.Unix()))
-		if old > 2*time.Duration(quiet) {
+		if old > 2*time.Duration(timestampMargin) {
 			break
 		}
-		<-time.After(2*time.Duration(quiet) - old)
+		<-time.After(2*time.Duration(timestampMargin) - old)
 	}
 	var known Memory
 	pass(t, from, to, false, &known)
@@ -45,13 +45,13 @@ func TestWritesThroughMemory(t *testing.T) {
 	same(t, from, to)
 }
 
-// TestRecentFilesAreLookedAtAgain: a file that was touched just before a pass may have changed since
-// without another time.
-func TestRecentFilesAreLookedAtAgain(t *testing.T) {
+// TestRecentFilesAreNotSkipped checks that a file modified just before a pass is not remembered,
+// because a later write might not change its timestamp.
+func TestRecentFilesAreNotSkipped(t *testing.T) {
 	began := time.Now().UnixNano()
 	p := &puller{began: began, files: map[string]*jacov1.CopyEntry{}}
-	p.remember(&jacov1.CopyEntry{Path: []byte("old"), Changed: began - 2*quiet})
-	p.remember(&jacov1.CopyEntry{Path: []byte("recent"), Changed: began - quiet/2})
+	p.remember(&jacov1.CopyEntry{Path: []byte("old"), Changed: began - 2*timestampMargin})
+	p.remember(&jacov1.CopyEntry{Path: []byte("recent"), Changed: began - timestampMargin/2})
 	if len(p.files) != 1 || p.files["old"] == nil {
 		t.Errorf("remembered: %v", p.files)
 	}

@@ -18,23 +18,23 @@ import (
 // which is possible only after all files exist.
 func (p *puller) receive() error {
 	for _, e := range p.list {
-		if !p.isFurtherLink(e) && p.isUnchanged(e) {
+		if !p.isExtraLink(e) && p.isUnchanged(e) {
 			name := string(e.GetPath())
-			p.remember(p.was[name])
-			if known := p.hadHashes[name]; known != nil {
+			p.remember(p.previous[name])
+			if known := p.previousHashes[name]; known != nil {
 				p.hashes[name] = known
 				p.remembered += len(known)
 			}
 			p.finished += e.GetUsed()
 		}
 	}
-	p.told(p.finished, p.size)
-	for e := range p.asked {
+	p.progress(p.finished, p.size)
+	for e := range p.requested {
 		if err := p.receiveFile(e); err != nil {
 			return err
 		}
 		p.finished += e.GetUsed()
-		p.told(p.finished, p.size)
+		p.progress(p.finished, p.size)
 	}
 	if _, err := p.stream.Recv(); !errors.Is(err, io.EOF) {
 		if err == nil {
@@ -42,7 +42,7 @@ func (p *puller) receive() error {
 		}
 		return err
 	}
-	if err := p.link(); err != nil {
+	if err := p.createHardLinks(); err != nil {
 		return err
 	}
 	for _, e := range slices.Backward(p.list) {
@@ -62,10 +62,10 @@ func (p *puller) receive() error {
 //
 // A source sends every block beyond the end of this node's copy, in order, even in a hole. A file
 // therefore grows only by blocks that were received, which bounds the memory for its hashes.
-func (p *puller) receiveFile(e *question) error {
-	changed := map[int64]wrote{}
+func (p *puller) receiveFile(e *requestedFile) error {
+	changed := map[int64]writtenBlock{}
 	name := string(e.GetPath())
-	blocks := (p.here[name].GetSize() + blockSize - 1) / blockSize
+	blocks := (p.local[name].GetSize() + blockSize - 1) / blockSize
 	var file *os.File
 	defer func() {
 		if file != nil {
@@ -98,30 +98,30 @@ func (p *puller) receiveFile(e *question) error {
 				return fmt.Errorf("write %q: %w", name, err)
 			}
 			if e.GetSize() >= largeFile {
-				changed[index] = wrote{hashOf(b.GetData()), int64(len(b.GetData())) + b.GetZeros()}
+				changed[index] = writtenBlock{hashOf(b.GetData()), int64(len(b.GetData())) + b.GetZeros()}
 			}
 		case end == nil:
 			return fmt.Errorf("%w: it sends nothing of %q", ErrMalformed, name)
 		case file != nil && end.GetEntry().GetSize() > blocks*blockSize:
-			return p.finish(e.CopyEntry, &jacov1.CopyEnd{}, file) // the file was truncated while it was read
+			return p.setMetadata(e.CopyEntry, &jacov1.CopyEnd{}, file) // the file was truncated while it was read
 		default:
 			if file != nil && end.GetEntry().GetSize() >= largeFile {
 				p.rememberHashes(e, end.GetEntry().GetSize(), changed)
 			}
-			return p.finish(e.CopyEntry, end, file)
+			return p.setMetadata(e.CopyEntry, end, file)
 		}
 	}
 }
 
-// wrote describes a block that was written.
-type wrote struct {
+// writtenBlock describes a block that was written.
+type writtenBlock struct {
 	hash   [hashSize]byte
 	length int64
 }
 
 // rememberHashes records the block hashes of a large file that was just written, so that the next
 // pass need not read it again.
-func (p *puller) rememberHashes(q *question, size int64, changed map[int64]wrote) {
+func (p *puller) rememberHashes(q *requestedFile, size int64, changed map[int64]writtenBlock) {
 	length := hashBytes(size)
 	if int64(p.remembered)+length > maxHashes {
 		return
@@ -150,9 +150,9 @@ func (p *puller) write(file *os.File, b *jacov1.CopyBlock) error {
 		return fmt.Errorf("%w: %d bytes and %d zeros at %d", ErrMalformed, n, b.GetZeros(), b.GetOffset())
 	}
 	p.received += n
-	if p.unchecked += n + b.GetZeros(); p.unchecked >= checkEach {
+	if p.unchecked += n + b.GetZeros(); p.unchecked >= spaceCheckBytes {
 		p.unchecked = 0
-		if err := p.room(checkEach); err != nil {
+		if err := p.checkSpace(spaceCheckBytes); err != nil {
 			return err
 		}
 	}
@@ -170,10 +170,10 @@ func (p *puller) write(file *os.File, b *jacov1.CopyBlock) error {
 	return err
 }
 
-// finish sets a file's size, owner, mode, extended attributes and modification time.
-func (p *puller) finish(listed *jacov1.CopyEntry, end *jacov1.CopyEnd, file *os.File) error {
+// setMetadata sets a file's size, owner, mode, extended attributes and modification time.
+func (p *puller) setMetadata(listed *jacov1.CopyEntry, end *jacov1.CopyEnd, file *os.File) error {
 	e, name := end.GetEntry(), string(listed.GetPath())
-	if p.still && (e == nil || e.GetChanged() != listed.GetChanged()) {
+	if p.final && (e == nil || e.GetChanged() != listed.GetChanged()) {
 		return fmt.Errorf("somebody still writes to the volume: %q has changed", name)
 	}
 	if e == nil {
@@ -189,7 +189,7 @@ func (p *puller) finish(listed *jacov1.CopyEntry, end *jacov1.CopyEnd, file *os.
 		if err := file.Truncate(e.GetSize()); err != nil {
 			return fmt.Errorf("write %q: %w", name, err)
 		}
-	} else if !isDirectory(e) && p.here[name] == nil {
+	} else if !isDirectory(e) && p.local[name] == nil {
 		if err := p.makeSpecial(e); err != nil {
 			return fmt.Errorf("make %q: %w", name, err)
 		}
@@ -247,7 +247,7 @@ func (p *puller) setAttributes(e *jacov1.CopyEntry, attributes []*jacov1.CopyAtt
 		}
 	}
 	for _, a := range attributes {
-		if !travels(a.GetName()) {
+		if !isCopiedAttribute(a.GetName()) {
 			return fmt.Errorf("%w: the attribute %q", ErrMalformed, a.GetName())
 		}
 		same := func(o *jacov1.CopyAttribute) bool {
@@ -277,15 +277,15 @@ func (p *puller) setTime(e *jacov1.CopyEntry) error {
 	return nil
 }
 
-// link creates the additional hard links of files.
-func (p *puller) link() error {
+// createHardLinks creates the additional hard links of files.
+func (p *puller) createHardLinks() error {
 	for _, e := range p.list {
-		if !p.isFurtherLink(e) {
+		if !p.isExtraLink(e) {
 			continue
 		}
-		name, first := string(e.GetPath()), p.first[e.GetInode()]
+		name, first := string(e.GetPath()), p.firstLink[e.GetInode()]
 		one, err := p.tree.stat(first)
-		if errors.Is(err, fs.ErrNotExist) && !p.still {
+		if errors.Is(err, fs.ErrNotExist) && !p.final {
 			continue // removed on the source during the pass
 		}
 		if err != nil {
