@@ -17,8 +17,8 @@ import (
 	"github.com/kopia/kopia/snapshot"
 )
 
-// careless makes a tree as volumes have them.
-func careless(t testing.TB, random *rand.Rand) string {
+// sampleTree creates a tree with the kinds of files that real volumes contain.
+func sampleTree(t testing.TB, random *rand.Rand) string {
 	t.Helper()
 	root := filepath.Join(t.TempDir(), "volume")
 	for name, size := range map[string]int{
@@ -53,7 +53,7 @@ func careless(t testing.TB, random *rand.Rand) string {
 	return root
 }
 
-// addSpecial adds what is left out.
+// addSpecial adds special files, which a snapshot skips.
 func addSpecial(t *testing.T, root string) {
 	t.Helper()
 	info, err := os.Stat(root)
@@ -66,7 +66,7 @@ func addSpecial(t *testing.T, root string) {
 func TestFiles(t *testing.T) {
 	t.Parallel()
 	random := rand.New(rand.NewPCG(1, 2))
-	client, place, root := newClient(t), newPlace(t), careless(t, random)
+	client, place, root := newClient(t), newPlace(t), sampleTree(t, random)
 	want := listing(t, root)
 	addSpecial(t, root)
 	saved, err := client.SaveFiles(t.Context(), place, volume, root)
@@ -94,8 +94,8 @@ func TestFiles(t *testing.T) {
 	}
 }
 
-// TestDraft saves as for a volume whose writers are frozen for the last part: what was read while
-// they wrote must never pass for a backup.
+// TestDraft saves drafts before a snapshot, as the agent does when it pauses writers only for the
+// final save. A draft is read during writes, and must never count as a backup.
 func TestDraft(t *testing.T) {
 	t.Parallel()
 	random := rand.New(rand.NewPCG(3, 4))
@@ -103,7 +103,7 @@ func TestDraft(t *testing.T) {
 	write(t, random, filepath.Join(root, "stays"), 1000)
 	old := time.Now().Add(-time.Hour) // recently modified files are always read
 	must(t, os.Chtimes(filepath.Join(root, "stays"), old, old))
-	for range 2 { // the first run got no further
+	for range 2 { // the first run stopped after its draft
 		_, err := client.SaveDraft(t.Context(), place, volume, root)
 		must(t, err)
 	}
@@ -117,7 +117,7 @@ func TestDraft(t *testing.T) {
 	must(t, err)
 
 	direct(t, place, func(ctx context.Context, _ *worker, writer repo.DirectRepositoryWriter) error {
-		all, err := snapshot.ListSnapshots(ctx, writer, origin(volume))
+		all, err := snapshot.ListSnapshots(ctx, writer, sourceInfo(volume))
 		if must(t, err); len(all) != 1 || string(all[0].ID) != saved.ID {
 			t.Fatalf("the repository has %d snapshots, want %s alone", len(all), saved.ID)
 		}
@@ -129,7 +129,7 @@ func TestDraft(t *testing.T) {
 	must(t, client.Compare(t.Context(), place, saved.ID, root))
 }
 
-// TestCompare changes a directory in ways that a listing of it may not show.
+// TestCompare makes changes that a directory listing might not show.
 func TestCompare(t *testing.T) {
 	t.Parallel()
 	random := rand.New(rand.NewPCG(23, 24))
@@ -170,7 +170,7 @@ func TestCompare(t *testing.T) {
 	}
 }
 
-// countOther counts what is no file.
+// countOther counts the entries that are not regular files.
 func countOther(listing map[string]string) int {
 	n := 0
 	for _, line := range listing {

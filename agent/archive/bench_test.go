@@ -11,7 +11,7 @@ import (
 	"time"
 )
 
-// restic runs Debian's restic with the priority that our own worker has.
+// restic runs Debian's restic with the same priority as the archive worker.
 func restic(b *testing.B, repository string, arguments ...string) time.Duration {
 	b.Helper()
 	command := exec.CommandContext(b.Context(), "nice", append([]string{"-n", "19", "ionice", "-c", "3", "restic", "--quiet", "--repo", repository}, arguments...)...)
@@ -23,8 +23,8 @@ func restic(b *testing.B, repository string, arguments ...string) time.Duration 
 	return time.Since(began)
 }
 
-// parts makes a volume of b.N parts of 64 MiB: a large file, some of middling size, and many
-// small ones.
+// parts creates a volume of b.N parts of 64 MiB. Each has one large file, some medium files and
+// many small files.
 func parts(b *testing.B) string {
 	b.Helper()
 	random := rand.New(rand.NewPCG(19, 20))
@@ -42,7 +42,7 @@ func parts(b *testing.B) string {
 	return root
 }
 
-// report gives both sides of a comparison.
+// report reports the results of this package and of restic.
 func report(b *testing.B, ours, theirs time.Duration) {
 	b.ReportMetric(float64(ours)/float64(b.N), "ns/part")
 	b.ReportMetric(float64(theirs)/float64(b.N), "ns/part-restic")
@@ -64,7 +64,7 @@ func BenchmarkSave(b *testing.B) {
 	report(b, time.Since(began), theirs)
 }
 
-// BenchmarkRestore brings it back.
+// BenchmarkRestore restores a volume.
 func BenchmarkRestore(b *testing.B) {
 	root, client, place := parts(b), newClient(b), newPlace(b)
 	other := filepath.Join(b.TempDir(), "restic")
@@ -76,15 +76,15 @@ func BenchmarkRestore(b *testing.B) {
 	to := b.TempDir()
 	theirs := restic(b, other, "restore", "latest", "--target", to)
 	began := time.Now()
-	must(b, syncTo(to)) // as ours does
+	must(b, syncFileSystem(to)) // RestoreFiles also syncs
 	theirs += time.Since(began)
 	began = time.Now()
 	must(b, client.RestoreFiles(b.Context(), place, saved.ID, b.TempDir()))
 	report(b, time.Since(began), theirs)
 }
 
-// BenchmarkMemory does everything with b.N times 10,000 small files, and reports how much
-// memory the largest of the processes had.
+// BenchmarkMemory runs every operation on b.N times 10,000 small files, and reports the peak memory
+// of the largest worker.
 func BenchmarkMemory(b *testing.B) {
 	random := rand.New(rand.NewPCG(21, 22))
 	client, place, root := newClient(b), newPlace(b), b.TempDir()

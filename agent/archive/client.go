@@ -20,9 +20,9 @@ const (
 	defaultStall      = 5 * time.Minute
 	defaultCheckpoint = 30 * time.Minute
 	defaultCache      = 256 << 20
-	// grace is how long a worker has to exit cleanly after SIGTERM, so that it leaves no partial
+	// workerExitTimeout is how long a worker has to exit cleanly after SIGTERM, so that it leaves no partial
 	// writes.
-	grace = 10 * time.Second
+	workerExitTimeout = 10 * time.Second
 	// tailSize is the approximate number of bytes of a crashed worker's stderr that are included in
 	// the error.
 	tailSize = 4 << 10
@@ -69,11 +69,11 @@ func (c *Client) Save(ctx context.Context, place Place, source Source, in Input)
 	if in.Stream != nil {
 		r.Task = saveStream
 	}
-	return one(c.run(ctx, r, in.Stream, nil))
+	return singleSnapshot(c.run(ctx, r, in.Stream, nil))
 }
 
-// one returns the single snapshot in a worker's answer.
-func one(a answer, err error) (Snapshot, error) {
+// singleSnapshot returns the single snapshot in a worker's answer.
+func singleSnapshot(a answer, err error) (Snapshot, error) {
 	if err != nil {
 		return Snapshot{}, err
 	}
@@ -144,13 +144,13 @@ func (c *Client) run(ctx context.Context, r request, in io.Reader, out io.Writer
 		return answer{}, fmt.Errorf("make pipe: %w", err)
 	}
 	defer answers.Close()
-	crash := &tail{}
+	crash := &tailWriter{}
 	command := exec.CommandContext(ctx, c.program, Command)
 	command.Stderr, command.ExtraFiles = crash, []*os.File{theirs}
 	// Use a new process group, because the worker lowers its whole group's priority.
 	command.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	command.Cancel = func() error { return command.Process.Signal(syscall.SIGTERM) }
-	command.WaitDelay = grace
+	command.WaitDelay = workerExitTimeout
 	stdin, err := command.StdinPipe()
 	var stdout io.ReadCloser
 	if err == nil {
@@ -195,7 +195,7 @@ func feed(stdin io.Writer, line []byte, in io.Reader) error {
 	if _, err := stdin.Write(line); err != nil || in == nil {
 		return nil
 	}
-	source := &source{Reader: in}
+	source := &errorRecorder{Reader: in}
 	chunks := httputil.NewChunkedWriter(stdin)
 	_, err := io.Copy(chunks, source)
 	if source.err != nil {
@@ -207,13 +207,13 @@ func feed(stdin io.Writer, line []byte, in io.Reader) error {
 	return nil
 }
 
-// source records read errors, to distinguish them from write errors in io.Copy.
-type source struct {
+// errorRecorder records read errors, to distinguish them from write errors in io.Copy.
+type errorRecorder struct {
 	io.Reader
 	err error
 }
 
-func (s *source) Read(p []byte) (int, error) {
+func (s *errorRecorder) Read(p []byte) (int, error) {
 	n, err := s.Reader.Read(p)
 	if err != nil && err != io.EOF { // an error that wraps io.EOF is a broken connection
 		s.err = err
@@ -232,7 +232,7 @@ func receive(r io.Reader) (answer, error) {
 
 // outcome selects the error to return. In order of preference, that is the cause of a cancellation,
 // the error that the worker reported, or the worker's exit status with its stderr.
-func outcome(cause, err, ended error, crash *tail) error {
+func outcome(cause, err, ended error, crash *tailWriter) error {
 	var told *failure
 	switch {
 	case cause != nil:
@@ -245,10 +245,10 @@ func outcome(cause, err, ended error, crash *tail) error {
 	return nil
 }
 
-// tail is an io.Writer that keeps only the last bytes written to it.
-type tail struct{ data []byte }
+// tailWriter is an io.Writer that keeps only the last bytes written to it.
+type tailWriter struct{ data []byte }
 
-func (t *tail) Write(p []byte) (int, error) {
+func (t *tailWriter) Write(p []byte) (int, error) {
 	t.data = append(t.data, p...)
 	if len(t.data) > 2*tailSize {
 		t.data = bytes.Clone(t.data[len(t.data)-tailSize:])

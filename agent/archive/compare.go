@@ -27,10 +27,10 @@ func (w *worker) compare(ctx context.Context, repository repo.Repository) error 
 	}
 	// Computing an ID would upload content that the repository lacks. Block those writes: such
 	// content differs from the snapshot anyway.
-	w.target.seal()
+	w.target.blockWrites()
 	ctx, writer, err := repository.NewWriter(ctx, repo.WriteSessionOptions{Purpose: "compare"})
 	if err != nil {
-		return as(ErrDamaged, fmt.Errorf("read the repository: %w", err))
+		return wrapAs(ErrDamaged, fmt.Errorf("read the repository: %w", err))
 	}
 	defer func() { _ = writer.Close(ctx) }() // nothing was written
 	return walk(ctx, repository, m.RootEntry, &comparer{writer: writer, directory: w.Directory, parts: sync.Pool{
@@ -106,7 +106,7 @@ func (c *comparer) leaf(ctx context.Context, path string, entry *snapshot.DirEnt
 		content = file
 	}
 	id, err := c.id(ctx, content, entry)
-	if errors.Is(err, errSealed) || err == nil && id != entry.ObjectID {
+	if errors.Is(err, errWritesBlocked) || err == nil && id != entry.ObjectID {
 		return differs(path, "has other content than in the snapshot")
 	}
 	if err != nil {
@@ -117,7 +117,7 @@ func (c *comparer) leaf(ctx context.Context, path string, entry *snapshot.DirEnt
 
 // id returns the object ID that save would assign to content.
 func (c *comparer) id(ctx context.Context, content io.Reader, entry *snapshot.DirEntry) (object.ID, error) {
-	options := object.WriterOptions{MetadataCompressor: rules().EffectivePolicy().MetadataCompressionPolicy.MetadataCompressor()}
+	options := object.WriterOptions{MetadataCompressor: uploadPolicy().EffectivePolicy().MetadataCompressionPolicy.MetadataCompressor()}
 	if entry.Type == snapshot.EntryTypeFile {
 		options.Compressor = compressor
 	}

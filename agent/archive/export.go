@@ -81,7 +81,7 @@ func ImportFiles(ctx context.Context, r io.Reader, directory string) error {
 	if err := in.restore(ctx, "", root); err != nil {
 		return err
 	}
-	return syncTo(directory)
+	return syncFileSystem(directory)
 }
 
 // importer reads an export.
@@ -102,7 +102,7 @@ func (i *importer) next() (*snapshot.DirEntry, error) {
 	}
 	var entry *snapshot.DirEntry
 	if err := json.Unmarshal(line, &entry); err != nil {
-		return nil, as(ErrDamaged, err)
+		return nil, wrapAs(ErrDamaged, err)
 	}
 	if entry != nil && entry.FileSize < 0 {
 		return nil, fmt.Errorf("%w: entry %q has a negative size", ErrDamaged, entry.Name)

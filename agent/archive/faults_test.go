@@ -21,12 +21,12 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// packFiles are those of a repository in a directory that have the content of files.
+// packFiles returns the packs with file data in a repository on the local disk.
 func packFiles(t testing.TB, place Place) []string {
 	t.Helper()
 	var found []string
 	must(t, filepath.WalkDir(place.Path, func(path string, entry fs.DirEntry, err error) error {
-		// The first parts of a pack's name are directories.
+		// kopia splits the start of a pack's name into directories.
 		if relative, _ := filepath.Rel(place.Path, path); err == nil && entry.Type().IsRegular() && strings.HasPrefix(relative, "p") {
 			found = append(found, path)
 		}
@@ -96,7 +96,7 @@ func TestErrors(t *testing.T) {
 	}
 }
 
-// mount makes a small file system.
+// mount mounts a small file system.
 func mount(t *testing.T, options string) string {
 	t.Helper()
 	if os.Geteuid() != 0 {
@@ -131,7 +131,7 @@ func TestFullAndReadOnly(t *testing.T) {
 	must(t, client.Compare(t.Context(), place, second.ID, root))
 }
 
-// endless is a stream that says when so much of it was read.
+// endless is an infinite stream that calls reached once left bytes have been read.
 type endless struct {
 	random  *rand.Rand
 	left    int
@@ -185,7 +185,7 @@ func TestStream(t *testing.T) {
 	t.Run("nobody reads", func(t *testing.T) {
 		wrong := place
 		wrong.Password = "wrong"
-		r, w := io.Pipe() // to which nothing is ever written
+		r, w := io.Pipe() // never written to
 		defer w.Close()
 		if _, err := client.SaveStream(t.Context(), wrong, volume, r); !errors.Is(err, ErrPassword) {
 			t.Errorf("error %v, want ErrPassword", err)
@@ -196,8 +196,8 @@ func TestStream(t *testing.T) {
 	}
 }
 
-// TestAbandoned has the daemon die while a worker reads a stream from it: what came until then
-// must not pass for all of it.
+// TestAbandoned simulates a daemon that dies while a worker reads a stream from it. The partial
+// stream must not become a snapshot.
 func TestAbandoned(t *testing.T) {
 	t.Parallel()
 	client, place := newClient(t), newPlace(t)
@@ -220,29 +220,30 @@ func TestAbandoned(t *testing.T) {
 	}
 }
 
-// TestYields: a worker leaves the processors and the disk to whoever else wants them.
-func TestYields(t *testing.T) {
+// TestWorkerPriority checks that a worker runs with the lowest CPU and I/O priority.
+func TestWorkerPriority(t *testing.T) {
 	t.Parallel()
 	answers, theirs, err := os.Pipe()
 	must(t, err)
 	defer answers.Close()
 	command := exec.CommandContext(t.Context(), newClient(t).program, Command)
-	command.Env = []string{} // also without hurryEnv
+	command.Env = []string{} // in particular, without hurryEnv
 	command.ExtraFiles = []*os.File{theirs}
 	command.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	stdin, err := command.StdinPipe()
 	must(t, err)
 	must(t, command.Start())
 	must(t, theirs.Close())
-	// A pipe holds less than that: the worker has begun to read, which it does after it yielded.
+	// This exceeds the pipe's buffer, so the write returns only after the worker has lowered its
+	// priority and started to read.
 	_, err = stdin.Write(make([]byte, 1<<20))
 	must(t, err)
-	const lowest, who = 1, 1 // as the system calls have them: 20 less the nice value, and a process
+	const lowest, who = 1, 1 // getpriority returns 20 minus the nice value; who is IOPRIO_WHO_PROCESS
 	priority, err := unix.Getpriority(unix.PRIO_PROCESS, command.Process.Pid)
 	must(t, err)
 	disk, _, errno := unix.Syscall(unix.SYS_IOPRIO_GET, who, uintptr(command.Process.Pid), 0)
-	if errno != 0 || priority != lowest || disk != idleClass {
-		t.Errorf("priority %d, want %d; for the disk %#x %v, want %#x", priority, lowest, disk, errno, idleClass)
+	if errno != 0 || priority != lowest || disk != ioprioIdle {
+		t.Errorf("priority %d, want %d; for the disk %#x %v, want %#x", priority, lowest, disk, errno, ioprioIdle)
 	}
 	must(t, stdin.Close())
 	if err := command.Wait(); err == nil {
@@ -250,7 +251,7 @@ func TestYields(t *testing.T) {
 	}
 }
 
-// TestCancelled ends a run whose data is partly in the repository.
+// TestCancelled cancels a save that has already uploaded part of its data.
 func TestCancelled(t *testing.T) {
 	t.Parallel()
 	random := rand.New(rand.NewPCG(11, 12))
@@ -283,9 +284,9 @@ func TestCancelled(t *testing.T) {
 	must(t, client.RestoreFiles(t.Context(), place, saved.ID, t.TempDir()))
 }
 
-// TestNodes has several nodes begin with a repository that is not there yet, and one of them
-// forget meanwhile.
-func TestNodes(t *testing.T) {
+// TestConcurrentNodes lets several nodes save to a repository that does not exist yet, while one of
+// them removes snapshots.
+func TestConcurrentNodes(t *testing.T) {
 	t.Parallel()
 	place, root := newPlace(t), t.TempDir()
 	write(t, rand.New(rand.NewPCG(13, 14)), filepath.Join(root, "a"), 1<<20)
@@ -314,8 +315,8 @@ func TestNodes(t *testing.T) {
 	}
 }
 
-// TestChanging saves files that are made, changed and removed meanwhile.
-func TestChanging(t *testing.T) {
+// TestSaveWhileFilesChange saves a directory while its files are created, changed and removed.
+func TestSaveWhileFilesChange(t *testing.T) {
 	t.Parallel()
 	client, place, root := newClient(t), newPlace(t), t.TempDir()
 	ctx, stop := context.WithCancel(t.Context())
@@ -325,7 +326,7 @@ func TestChanging(t *testing.T) {
 		group.Go(func() {
 			for ctx.Err() == nil {
 				path := filepath.Join(root, string(rune('a'+random.IntN(20))), string(rune('a'+random.IntN(20))))
-				// Each may meet what another one did.
+				// Ignore errors, because the operations may conflict.
 				switch random.IntN(4) {
 				case 0:
 					_ = os.RemoveAll(filepath.Dir(path))
@@ -347,7 +348,7 @@ func TestChanging(t *testing.T) {
 	group.Wait()
 }
 
-// TestStall has a target that takes connections and says nothing.
+// TestStall uses a target that accepts connections but never responds.
 func TestStall(t *testing.T) {
 	t.Parallel()
 	server, place := serveS3(t)

@@ -84,7 +84,7 @@ func (t *target) readIdentities(ctx context.Context) (marker, shared string, err
 	case marker != "":
 		return marker, damagedIdentity, nil // the repositories in folders stay usable
 	}
-	return "", "", as(ErrDamaged, err)
+	return "", "", wrapAs(ErrDamaged, err)
 }
 
 // damagedIdentity stands for a shared repository whose format file cannot be parsed. Opening that
@@ -121,7 +121,7 @@ func (t *target) mark(ctx context.Context, shared string) (string, error) {
 		if !errors.Is(err, errLocked) {
 			return id, err
 		}
-		if err := pause(ctx); err != nil {
+		if err := randomBackoff(ctx); err != nil {
 			return "", err
 		}
 	}

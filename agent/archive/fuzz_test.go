@@ -103,7 +103,7 @@ func FuzzRestoreTree(f *testing.F) {
 		{entryJSON("a", "f", 1, 4), entryJSON("b", "d", 2, 0), entryJSON("c", "s", 3, 10)},
 		{entryJSON("../secret", "f", 1, 4)},
 		{entryJSON("..", "d", 2, 0)},
-		{entryJSON(string(rune(strayFirst+'.'))+".", "d", 2, 0)},
+		{entryJSON(string(rune(firstEscapeRune+'.'))+".", "d", 2, 0)},
 		{entryJSON("a", "s", 3, 10), entryJSON("a", "d", 2, 0)},
 		{entryJSON("a", "s", 3, 10), entryJSON("a/secret", "f", 1, 4)},
 		{entryJSON("a", "s", 4, 9), entryJSON("a", "f", 1, 4)},
@@ -150,7 +150,7 @@ func FuzzImportFiles(f *testing.F) {
 	f.Fuzz(func(t *testing.T, data []byte) {
 		// A name or a link's target can begin anywhere, and JSON can escape its characters.
 		text := string(data)
-		if !sandbox.Contains(text) || strings.Count(text, "/") != strings.Count(text, "../") || strings.Contains(text, `\`) || strings.ContainsFunc(text, stray) {
+		if !sandbox.Contains(text) || strings.Count(text, "/") != strings.Count(text, "../") || strings.Contains(text, `\`) || strings.ContainsFunc(text, isEscapeRune) {
 			t.Skip("on purpose: the input could leave the sandbox")
 		}
 		box.Reset(t)

@@ -15,10 +15,11 @@ import (
 	"time"
 )
 
-// hurryEnv is set for workers that begin with ServeAtOnce. What is measured yields.
+// hurryEnv makes workers use ServeAtOnce. Benchmarks leave it unset, so that they measure the real
+// priority.
 const hurryEnv = "JACO_TEST_HURRY"
 
-// TestMain has the test's own program be what a Client runs, as jacod is.
+// TestMain lets the test binary act as the worker, as jacod does.
 func TestMain(m *testing.M) {
 	if len(os.Args) == 2 && os.Args[1] == Command {
 		serve := Serve
@@ -44,7 +45,7 @@ func TestMain(m *testing.M) {
 // volume is the source of most tests.
 var volume = Source{Cluster: "abe5734fce27b525", Deployment: "shop", Volume: "data"}
 
-// newClient is a client of a node of its own.
+// newClient returns a client with its own state directory, like a separate node.
 func newClient(t testing.TB) *Client {
 	t.Helper()
 	program, err := os.Executable()
@@ -72,7 +73,7 @@ func newPlace(t testing.TB) Place {
 	return Place{Path: filepath.Join(t.TempDir(), "repository"), Password: "correct horse"}
 }
 
-// must ends the test with an error, if there is one.
+// must fails the test if err is not nil.
 func must(t testing.TB, err error) {
 	t.Helper()
 	if err != nil {
@@ -80,7 +81,7 @@ func must(t testing.TB, err error) {
 	}
 }
 
-// write makes a file of random data, half of which can be compressed.
+// write creates a file of random data that compresses to about half its size.
 func write(t testing.TB, random *rand.Rand, path string, size int) {
 	t.Helper()
 	must(t, os.MkdirAll(filepath.Dir(path), 0o755))
@@ -97,7 +98,7 @@ func noise(random *rand.Rand, size int) []byte {
 	return data[:size]
 }
 
-// listing describes everything in a directory, but for the content of files.
+// listing describes every entry in a directory tree, except for file contents.
 func listing(t testing.TB, root string) map[string]string {
 	t.Helper()
 	found := map[string]string{}

@@ -15,10 +15,10 @@ import (
 
 const (
 	lockPrefix = "jaco.lock."
-	// lockAge is the age at which a lock counts as abandoned by a dead node. The holder rewrites
-	// its lock every lockRenewal.
-	lockAge     = 5 * time.Minute
-	lockRenewal = time.Minute
+	// lockExpiry is the age at which a lock counts as abandoned by a dead node. The holder rewrites
+	// its lock every lockRenewalInterval.
+	lockExpiry          = 5 * time.Minute
+	lockRenewalInterval = time.Minute
 )
 
 // errLocked is returned while another node holds a lock.
@@ -36,9 +36,9 @@ func withLock(ctx context.Context, storage blob.Storage, name string, work func(
 	if err := write(ctx); err != nil {
 		return fmt.Errorf("write lock: %w", err)
 	}
-	// If the deletion fails, the lock expires after lockAge.
+	// If the deletion fails, the lock expires after lockExpiry.
 	defer func() { _ = storage.DeleteBlob(context.WithoutCancel(ctx), own) }()
-	if err := alone(ctx, storage, prefix, own); err != nil {
+	if err := checkOtherLocks(ctx, storage, prefix, own); err != nil {
 		return err
 	}
 	ctx, cancel := context.WithCancelCause(ctx)
@@ -46,7 +46,7 @@ func withLock(ctx context.Context, storage blob.Storage, name string, work func(
 	renewed := make(chan struct{})
 	go func() {
 		defer close(renewed)
-		ticker := time.NewTicker(lockRenewal)
+		ticker := time.NewTicker(lockRenewalInterval)
 		defer ticker.Stop()
 		for {
 			select {
@@ -56,7 +56,7 @@ func withLock(ctx context.Context, storage blob.Storage, name string, work func(
 			}
 			// If the renewal fails, cancel the work before other nodes can consider the lock
 			// abandoned.
-			writing, done := context.WithTimeout(ctx, lockAge/2)
+			writing, done := context.WithTimeout(ctx, lockExpiry/2)
 			if err := write(writing); err != nil {
 				cancel(fmt.Errorf("renew lock: %w", err))
 			}
@@ -69,8 +69,8 @@ func withLock(ctx context.Context, storage blob.Storage, name string, work func(
 	return err
 }
 
-// alone returns errLocked if another node holds a lock. It removes abandoned locks.
-func alone(ctx context.Context, storage blob.Storage, prefix, own blob.ID) error {
+// checkOtherLocks returns errLocked if another node holds a lock. It removes abandoned locks.
+func checkOtherLocks(ctx context.Context, storage blob.Storage, prefix, own blob.ID) error {
 	locks, err := blob.ListAllBlobs(ctx, storage, prefix)
 	if err != nil {
 		return fmt.Errorf("list locks: %w", err)
@@ -88,7 +88,7 @@ func alone(ctx context.Context, storage blob.Storage, prefix, own blob.ID) error
 		if lock.BlobID == own {
 			continue
 		}
-		if now.Sub(lock.Timestamp) < lockAge {
+		if now.Sub(lock.Timestamp) < lockExpiry {
 			return errLocked
 		}
 		if err := storage.DeleteBlob(ctx, lock.BlobID); err != nil {
@@ -98,8 +98,8 @@ func alone(ctx context.Context, storage blob.Storage, prefix, own blob.ID) error
 	return nil
 }
 
-// pause sleeps for a random one to three seconds, so that competing nodes do not collide again.
-func pause(ctx context.Context) error {
+// randomBackoff sleeps for a random one to three seconds, so that competing nodes do not collide again.
+func randomBackoff(ctx context.Context) error {
 	select {
 	case <-ctx.Done():
 		return context.Cause(ctx)

@@ -5,23 +5,23 @@ import (
 	"unicode/utf8"
 )
 
-// strayFirst is the first of 256 runes, in Unicode's last private use plane, that represent bytes
+// firstEscapeRune is the first of 256 runes, in Unicode's last private use plane, that represent bytes
 // that are not valid UTF-8. kopia stores names as JSON, which would lose such bytes.
-const strayFirst = 0x10FF00
+const firstEscapeRune = 0x10FF00
 
 // encodeName converts any file name to valid UTF-8, and decodeName reverses that. If the name
 // already contains one of the reserved runes, that rune's bytes are escaped too, so distinct names
 // stay distinct.
 func encodeName(name string) string {
-	if utf8.ValidString(name) && !strings.ContainsFunc(name, stray) {
+	if utf8.ValidString(name) && !strings.ContainsFunc(name, isEscapeRune) {
 		return name
 	}
 	var b strings.Builder
 	for len(name) > 0 {
 		r, size := utf8.DecodeRuneInString(name)
-		if r == utf8.RuneError && size == 1 || stray(r) {
+		if r == utf8.RuneError && size == 1 || isEscapeRune(r) {
 			for _, c := range []byte(name[:size]) {
-				b.WriteRune(strayFirst + rune(c))
+				b.WriteRune(firstEscapeRune + rune(c))
 			}
 		} else {
 			b.WriteString(name[:size])
@@ -32,13 +32,13 @@ func encodeName(name string) string {
 }
 
 func decodeName(name string) string {
-	if !strings.ContainsFunc(name, stray) {
+	if !strings.ContainsFunc(name, isEscapeRune) {
 		return name
 	}
 	var b strings.Builder
 	for _, r := range name {
-		if stray(r) {
-			b.WriteByte(byte(r - strayFirst))
+		if isEscapeRune(r) {
+			b.WriteByte(byte(r - firstEscapeRune))
 		} else {
 			b.WriteRune(r)
 		}
@@ -46,4 +46,4 @@ func decodeName(name string) string {
 	return b.String()
 }
 
-func stray(r rune) bool { return r >= strayFirst && r < strayFirst+256 }
+func isEscapeRune(r rune) bool { return r >= firstEscapeRune && r < firstEscapeRune+256 }

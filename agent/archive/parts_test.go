@@ -23,7 +23,7 @@ import (
 func TestNames(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		pieces := rapid.SliceOf(rapid.OneOf(rapid.String(), rapid.Map(rapid.SliceOf(rapid.Byte()), func(b []byte) string { return string(b) }),
-			rapid.Map(rapid.Int32Range(0, 255), func(n int32) string { return string(strayFirst + n) }))).Draw(t, "pieces")
+			rapid.Map(rapid.Int32Range(0, 255), func(n int32) string { return string(firstEscapeRune + n) }))).Draw(t, "pieces")
 		name := strings.Join(pieces, "")
 		encoded := encodeName(name)
 		if !utf8.ValidString(encoded) {
@@ -61,24 +61,24 @@ func TestLock(t *testing.T) {
 	group.Wait()
 	storage, err := filesystem.New(t.Context(), &filesystem.Options{Path: directory}, false)
 	must(t, err)
-	// That of a node which died stays for its time.
+	// The lock of a dead node stays in effect until it expires.
 	dead := blob.ID(lockPrefix + "test.dead")
 	idle := func(context.Context) error { return nil }
-	must(t, storage.PutBlob(t.Context(), dead, lockData("x"), blob.PutOptions{SetModTime: time.Now().Add(time.Minute - lockAge)}))
+	must(t, storage.PutBlob(t.Context(), dead, lockData("x"), blob.PutOptions{SetModTime: time.Now().Add(time.Minute - lockExpiry)}))
 	if err := withLock(t.Context(), storage, "test", idle); !errors.Is(err, errLocked) {
 		t.Errorf("beside a young lock: %v, want errLocked", err)
 	}
 	must(t, withLock(t.Context(), storage, "other", idle))
-	must(t, storage.PutBlob(t.Context(), dead, lockData("x"), blob.PutOptions{SetModTime: time.Now().Add(-time.Minute - lockAge)}))
+	must(t, storage.PutBlob(t.Context(), dead, lockData("x"), blob.PutOptions{SetModTime: time.Now().Add(-time.Minute - lockExpiry)}))
 	must(t, withLock(t.Context(), storage, "test", idle))
 	if left, err := blob.ListAllBlobs(t.Context(), storage, lockPrefix); err != nil || len(left) > 0 {
 		t.Errorf("left behind: %v %v", left, err)
 	}
 }
 
-// TestSwapped has links and pipes take the place of files between the listing of a directory
-// and their reading.
-func TestSwapped(t *testing.T) {
+// TestFileReplacedDuringSave replaces files with symbolic links and FIFOs after their directory is
+// listed and before they are read.
+func TestFileReplacedDuringSave(t *testing.T) {
 	outside, root := t.TempDir(), t.TempDir()
 	must(t, os.WriteFile(filepath.Join(outside, "file"), []byte("the host's"), 0o600))
 	must(t, os.Mkdir(filepath.Join(root, "directory"), 0o700))
@@ -140,7 +140,7 @@ func TestPlace(t *testing.T) {
 	must(t, s3(func(*S3) {}).Validate())
 }
 
-// TestOldCaches has the cache of a repository go that was not used for long.
+// TestOldCaches checks that the cache of a long-unused repository is removed.
 func TestOldCaches(t *testing.T) {
 	w := &worker{request: request{Place: Place{Path: "/one"}, State: t.TempDir()}}
 	old, err := w.configure()
@@ -148,7 +148,7 @@ func TestOldCaches(t *testing.T) {
 	w.Place.Path = "/two"
 	recent, err := w.configure()
 	must(t, err)
-	long := time.Now().Add(-unused - time.Hour)
+	long := time.Now().Add(-cacheExpiry - time.Hour)
 	must(t, os.Chtimes(old, long, long))
 	w.Place.Path = "/three"
 	_, err = w.configure()
@@ -160,7 +160,7 @@ func TestOldCaches(t *testing.T) {
 	must(t, err)
 }
 
-// wantNoSecrets looks for them where a node keeps files.
+// wantNoSecrets checks that the client's state directory contains none of the place's secrets.
 func wantNoSecrets(t *testing.T, client *Client, place Place) {
 	t.Helper()
 	secrets := []string{place.Password}

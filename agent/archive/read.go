@@ -54,7 +54,7 @@ func (t *target) retry(ctx context.Context, read func() error) error {
 // or too short, because kopia's storages also return them for broken connections.
 func (t *target) fetch(ctx context.Context, p piece, output blob.OutputBuffer) error {
 	return t.retry(ctx, func() error {
-		err := t.Storage.GetBlob(ctx, p.pack, p.offset, p.length, received{output, t})
+		err := t.Storage.GetBlob(ctx, p.pack, p.offset, p.length, downloadProgress{output, t})
 		// The file system storage reports a short file with a plain error.
 		short := errors.Is(err, blob.ErrInvalidRange) || err != nil && err.Error() == "invalid length"
 		if !short && (err != nil || p.length >= 0) {
@@ -119,7 +119,7 @@ func (t *target) ListBlobs(ctx context.Context, prefix blob.ID, callback func(bl
 	err := t.retry(ctx, func() error {
 		all = all[:0]
 		err := t.Storage.ListBlobs(ctx, prefix, func(m blob.Metadata) error {
-			t.moved.Add(1)
+			t.progress.Add(1)
 			all = append(all, m)
 			return nil
 		})

@@ -32,8 +32,8 @@ const (
 	// database small, because its changes are scattered.
 	hash     = "BLAKE3-256-128"
 	splitter = "DYNAMIC-1M-BUZHASH"
-	// unused is how long a repository's cache is kept after its last use.
-	unused = 30 * 24 * time.Hour
+	// cacheExpiry is how long a repository's cache is kept after its last use.
+	cacheExpiry = 30 * 24 * time.Hour
 	// streamTag is the tag of snapshots that hold a stream, and the name of its only file.
 	streamTag = "stream"
 	// identityBytes is the size of the identity of a repository or a target.
@@ -82,7 +82,7 @@ func (w *worker) open(ctx context.Context, create bool) (repo.DirectRepository, 
 		return nil, fmt.Errorf("open the local cache of the repository: %w", err)
 	}
 	if err != nil {
-		return nil, as(ErrDamaged, fmt.Errorf("open repository: %w", err))
+		return nil, wrapAs(ErrDamaged, fmt.Errorf("open repository: %w", err))
 	}
 	direct, ok := opened.(repo.DirectRepository)
 	if !ok {
@@ -104,7 +104,7 @@ func (w *worker) identify(ctx context.Context) error {
 	w.target.found.Store(true)
 	header, err := format.ParseKopiaRepositoryJSON(data.Bytes())
 	if err != nil {
-		return as(ErrDamaged, err)
+		return wrapAs(ErrDamaged, err)
 	}
 	if found, want := identity(header.UniqueID), w.Place.Repository; w.Place.Folder == "" && want != "" && found != want {
 		return fmt.Errorf("%w: %s has repository %s, expected %s", ErrWrongRepository, w.Place, found, want)
@@ -128,7 +128,7 @@ func (w *worker) create(ctx context.Context) error {
 		if !errors.Is(err, errLocked) {
 			return fmt.Errorf("create the repository: %w", err)
 		}
-		if err := pause(ctx); err != nil {
+		if err := randomBackoff(ctx); err != nil {
 			return err
 		}
 		if _, err := w.target.GetMetadata(ctx, format.KopiaRepositoryBlobID); !errors.Is(err, blob.ErrBlobNotFound) {
@@ -169,18 +169,18 @@ func (w *worker) configure() (string, error) {
 	if err := atomicfile.Write(file, data); err != nil {
 		return "", fmt.Errorf("write kopia's configuration: %w", err)
 	}
-	return file, w.clean()
+	return file, w.removeOldCaches()
 }
 
-// clean removes the caches of repositories that have not been used recently.
-func (w *worker) clean() error {
+// removeOldCaches removes the caches of repositories that have not been used recently.
+func (w *worker) removeOldCaches() error {
 	files, err := filepath.Glob(filepath.Join(w.State, "*", "repository.config"))
 	if err != nil {
 		return fmt.Errorf("list caches: %w", err)
 	}
 	for _, file := range files {
 		info, err := os.Stat(file)
-		if err == nil && time.Since(info.ModTime()) > unused {
+		if err == nil && time.Since(info.ModTime()) > cacheExpiry {
 			err = os.RemoveAll(filepath.Dir(file))
 		}
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -190,8 +190,8 @@ func (w *worker) clean() error {
 	return nil
 }
 
-// origin converts a Source to kopia's SourceInfo.
-func origin(s Source) snapshot.SourceInfo {
+// sourceInfo converts a Source to kopia's SourceInfo.
+func sourceInfo(s Source) snapshot.SourceInfo {
 	return snapshot.SourceInfo{Host: s.Cluster, UserName: s.Deployment, Path: s.Volume}
 }
 
@@ -207,11 +207,11 @@ func (w *worker) manifests(ctx context.Context, repository repo.Repository) ([]*
 	}
 	ids, err := snapshot.ListSnapshotManifests(ctx, repository, nil, labels)
 	if err != nil {
-		return nil, as(ErrDamaged, fmt.Errorf("list snapshots: %w", err))
+		return nil, wrapAs(ErrDamaged, fmt.Errorf("list snapshots: %w", err))
 	}
 	found, err := snapshot.LoadSnapshots(ctx, repository, ids)
 	if err != nil {
-		return nil, as(ErrDamaged, fmt.Errorf("read snapshots: %w", err))
+		return nil, wrapAs(ErrDamaged, fmt.Errorf("read snapshots: %w", err))
 	}
 	// Drafts and checkpoints are incomplete.
 	found = slices.DeleteFunc(found, func(m *snapshot.Manifest) bool { return m.IncompleteReason != "" || m.RootEntry == nil })
@@ -230,7 +230,7 @@ func (w *worker) list(ctx context.Context, repository repo.Repository) ([]Snapsh
 	}
 	snapshots := make([]Snapshot, 0, len(found))
 	for _, m := range found {
-		s := described(m)
+		s := snapshotFromManifest(m)
 		s.Verification = results[m.ID]
 		snapshots = append(snapshots, s)
 	}
@@ -243,8 +243,8 @@ func identity(uniqueID []byte) string {
 	return hex.EncodeToString(sum[:identityBytes])
 }
 
-// described converts a manifest to a Snapshot.
-func described(m *snapshot.Manifest) Snapshot {
+// snapshotFromManifest converts a manifest to a Snapshot.
+func snapshotFromManifest(m *snapshot.Manifest) Snapshot {
 	s := Snapshot{
 		ID: string(m.ID), Source: Source{Cluster: m.Source.Host, Deployment: m.Source.UserName, Volume: m.Source.Path},
 		At: m.StartTime.ToTime(), Took: m.EndTime.Sub(m.StartTime), Stream: m.Tags[streamTag] != "", Labels: labelsOf(m.Tags),
@@ -265,7 +265,7 @@ func (w *worker) load(ctx context.Context, repository repo.Repository) (*snapsho
 		return nil, fmt.Errorf("%w: %q", ErrNoSnapshot, w.ID)
 	}
 	if err != nil {
-		return nil, as(ErrDamaged, fmt.Errorf("read snapshot %s: %w", w.ID, err))
+		return nil, wrapAs(ErrDamaged, fmt.Errorf("read snapshot %s: %w", w.ID, err))
 	}
 	return m, nil
 }

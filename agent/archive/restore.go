@@ -23,7 +23,7 @@ import (
 func copyEntry(ctx context.Context, repository repo.Repository, entry *snapshot.DirEntry, w io.Writer) error {
 	content, err := repository.OpenObject(ctx, entry.ObjectID)
 	if err != nil {
-		return as(ErrDamaged, err)
+		return wrapAs(ErrDamaged, err)
 	}
 	defer content.Close()
 	if content.Length() != entry.FileSize {
@@ -33,7 +33,7 @@ func copyEntry(ctx context.Context, repository repo.Repository, entry *snapshot.
 	for left := entry.FileSize; left > 0; left -= int64(len(part)) {
 		part = part[:min(left, holeSize)]
 		if _, err := io.ReadFull(content, part); err != nil {
-			return as(ErrDamaged, err)
+			return wrapAs(ErrDamaged, err)
 		}
 		if _, err := w.Write(part); err != nil {
 			return err
@@ -57,7 +57,7 @@ func (w *worker) restoreFiles(ctx context.Context, repository repo.Repository) e
 	if err := walk(ctx, repository, m.RootEntry, r); err != nil {
 		return err
 	}
-	return syncTo(w.Directory)
+	return syncFileSystem(w.Directory)
 }
 
 // holeSize is the length of an aligned run of zeros that becomes a hole in a restored file.

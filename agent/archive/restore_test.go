@@ -56,7 +56,7 @@ func TestRestoreRefusesMalformedSnapshots(t *testing.T) {
 			"dot":                   encode(folder(".")),
 			"empty name":            encode(folder("")),
 			"slash":                 encode(folder("a"), file("a/b")),
-			"encoded slash":         encode(file(".." + string(rune(strayFirst+'/')) + "outside")),
+			"encoded slash":         encode(file(".." + string(rune(firstEscapeRune+'/')) + "outside")),
 			"NUL":                   encode(file("a\x00b")),
 			"file twice":            encode(file("a"), file("a")),
 			"link, then directory":  encode(entry("a", snapshot.EntryTypeSymlink, parent), folder("a")),
@@ -68,7 +68,7 @@ func TestRestoreRefusesMalformedSnapshots(t *testing.T) {
 			"listing without end":   whole[:len(whole)-len(`],"summary":null}`)],
 			"listing of other data": `{"a":1}`,
 		} {
-			m := &snapshot.Manifest{Source: origin(volume), RootEntry: entry("/", snapshot.EntryTypeDirectory, listing)}
+			m := &snapshot.Manifest{Source: sourceInfo(volume), RootEntry: entry("/", snapshot.EntryTypeDirectory, listing)}
 			if name == "stream too short" {
 				m.Tags = map[string]string{streamTag: "yes"}
 			}

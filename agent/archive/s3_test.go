@@ -13,19 +13,19 @@ import (
 	"time"
 )
 
-// server is a program that a test talks to.
+// server is a server process that a test has started.
 type server struct {
 	t       testing.TB
 	address string
 	command *exec.Cmd
 	ended   chan error
-	log     *tail
+	log     *tailWriter
 }
 
 // serve starts a program and waits until it listens.
 func serve(t testing.TB, address, program string, arguments ...string) *server {
 	t.Helper()
-	s := &server{t: t, address: address, command: exec.CommandContext(t.Context(), program, arguments...), ended: make(chan error, 1), log: &tail{}}
+	s := &server{t: t, address: address, command: exec.CommandContext(t.Context(), program, arguments...), ended: make(chan error, 1), log: &tailWriter{}}
 	s.command.Stdout, s.command.Stderr = s.log, s.log
 	must(t, s.command.Start())
 	go func() { s.ended <- s.command.Wait() }()
@@ -48,13 +48,13 @@ func (s *server) stop() {
 	if s.ended == nil {
 		return
 	}
-	_ = s.command.Process.Signal(syscall.SIGCONT) // one that is stopped does not end
+	_ = s.command.Process.Signal(syscall.SIGCONT) // a stopped process would not exit
 	_ = s.command.Process.Kill()
 	<-s.ended
 	s.ended = nil
 }
 
-// freeAddress is one of loopback where nobody listens.
+// freeAddress returns an unused loopback address.
 func freeAddress(t testing.TB) string {
 	t.Helper()
 	listener, err := (&net.ListenConfig{}).Listen(t.Context(), "tcp", "127.0.0.1:0")
@@ -73,7 +73,7 @@ func tool(t testing.TB, module, name string) string {
 	return strings.TrimSpace(string(program))
 }
 
-// serveS3 starts a real S3 server with one bucket over a directory.
+// serveS3 starts a real S3 server with one bucket, backed by a directory.
 func serveS3(t testing.TB) (*server, Place) {
 	t.Helper()
 	program := tool(t, "s3", "versitygw")
@@ -87,8 +87,8 @@ func serveS3(t testing.TB) (*server, Place) {
 	}}
 }
 
-// sidecar is where the server keeps what it would else keep in extended attributes, which
-// not every file system has.
+// sidecar creates the directory for the server's object metadata. The server would otherwise use
+// extended attributes, which some file systems lack.
 func sidecar(t testing.TB, root string) string {
 	t.Helper()
 	directory := filepath.Join(root, "sidecar")
@@ -131,7 +131,7 @@ func roundTrip(t *testing.T, place Place, random *rand.Rand) {
 		t.Errorf("listed %+v, want %+v and %+v", listed, first, second)
 	}
 	to := t.TempDir()
-	// Another node, which has nothing of the repository yet.
+	// Restore as another node, which has no cache of the repository.
 	other := newClient(t)
 	must(t, other.RestoreFiles(t.Context(), place, second.ID, to))
 	must(t, other.Compare(t.Context(), place, second.ID, to))

@@ -26,10 +26,10 @@ import (
 const (
 	// compressor is the fastest compressor that still halves the size of text.
 	compressor = "zstd-fastest"
-	// A save flushes after flushAfter or flushFiles, whichever comes first. This limits the work
+	// A save flushes after flushInterval or flushFiles, whichever comes first. This limits the work
 	// that is lost if a long save is interrupted, and the memory for pending index entries.
-	flushAfter = 5 * time.Minute
-	flushFiles = 50_000
+	flushInterval = 5 * time.Minute
+	flushFiles    = 50_000
 	// draft is the IncompleteReason of a draft. Because a draft is incomplete, kopia's CLI does not
 	// treat it as a backup either.
 	draft = "draft"
@@ -39,10 +39,10 @@ const (
 	timeGranularity = 2 * time.Second
 )
 
-// rules returns kopia's policy for a save. The default policy is unsuitable: it skips files that a
+// uploadPolicy returns kopia's policy for a save. The default policy is unsuitable: it skips files that a
 // .kopiaignore lists, does not compress, and uploads large files in parallel parts, whose IDs
 // Compare cannot reproduce.
-func rules() *policy.Tree {
+func uploadPolicy() *policy.Tree {
 	p := *policy.DefaultPolicy
 	p.CompressionPolicy.CompressorName = compressor
 	p.UploadPolicy.ParallelUploadAboveSize = nil
@@ -72,7 +72,7 @@ func (w *worker) save(ctx context.Context, repository repo.DirectRepository) ([]
 		return nil, fmt.Errorf("%w: %w", ErrUnreadable, err)
 	}
 	defer func() { _ = root.root.Close() }() // opened only for reading
-	if err := syncTo(w.Directory); err != nil {
+	if err := syncFileSystem(w.Directory); err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrUnreadable, err)
 	}
 	p.root, p.tags[flushedTag] = root, w.Began.UTC().Format(time.RFC3339Nano)
@@ -85,9 +85,9 @@ func (w *worker) save(ctx context.Context, repository repo.DirectRepository) ([]
 
 // previous returns the source's latest snapshot, or nil, and its drafts and checkpoints.
 func (w *worker) previous(ctx context.Context, repository repo.Repository) (last *snapshot.Manifest, unfinished []*snapshot.Manifest, err error) {
-	all, err := snapshot.ListSnapshots(ctx, repository, origin(w.Source))
+	all, err := snapshot.ListSnapshots(ctx, repository, sourceInfo(w.Source))
 	if err != nil {
-		return nil, nil, as(ErrDamaged, fmt.Errorf("find the previous snapshot: %w", err))
+		return nil, nil, wrapAs(ErrDamaged, fmt.Errorf("find the previous snapshot: %w", err))
 	}
 	for _, m := range snapshot.SortByTime(all, false) {
 		switch {
@@ -174,7 +174,7 @@ func (w *worker) store(ctx context.Context, repository repo.Repository, p pass) 
 	if err != nil {
 		return nil, err
 	}
-	return []Snapshot{described(saved)}, nil
+	return []Snapshot{snapshotFromManifest(saved)}, nil
 }
 
 // upload runs kopia's uploader. It returns the complete snapshot, not yet stored, and the ID of the
@@ -188,7 +188,7 @@ func (w *worker) upload(ctx context.Context, writer repo.RepositoryWriter, p pas
 	uploader.ParallelUploads = runtime.GOMAXPROCS(0)
 	uploader.CheckpointInterval, uploader.CheckpointLabels = w.Checkpoint, p.tags
 	defer context.AfterFunc(ctx, uploader.Cancel)()
-	m, err := uploader.Upload(ctx, p.root, rules(), origin(w.Source), p.reuse...)
+	m, err := uploader.Upload(ctx, p.root, uploadPolicy(), sourceInfo(w.Source), p.reuse...)
 	checkpoint := checkpoints.finish()
 	if err := errors.Join(progress.failed(), context.Cause(ctx)); err != nil {
 		return nil, "", err
@@ -248,7 +248,7 @@ func (p *progress) maybeFlush(files int) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.files += files
-	if p.err != nil || p.files < flushFiles && time.Since(p.flushed) < flushAfter {
+	if p.err != nil || p.files < flushFiles && time.Since(p.flushed) < flushInterval {
 		return
 	}
 	if err := p.flush(); err != nil {

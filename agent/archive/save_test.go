@@ -76,7 +76,7 @@ func TestCheckpoints(t *testing.T) {
 	}
 	direct(t, place, func(ctx context.Context, _ *worker, writer repo.DirectRepositoryWriter) error {
 		one, none := policy.OptionalInt(1), policy.OptionalInt(0)
-		return policy.SetPolicy(ctx, writer, origin(volume), &policy.Policy{RetentionPolicy: policy.RetentionPolicy{
+		return policy.SetPolicy(ctx, writer, sourceInfo(volume), &policy.Policy{RetentionPolicy: policy.RetentionPolicy{
 			KeepLatest: &one, KeepHourly: &none, KeepDaily: &none, KeepWeekly: &none, KeepMonthly: &none, KeepAnnual: &none,
 		}})
 	})
@@ -122,7 +122,7 @@ func TestCheckpoints(t *testing.T) {
 	must(t, <-done)
 	must(t, sample{dump: dump}.restore(t, client, place, saved))
 	direct(t, place, func(ctx context.Context, _ *worker, writer repo.DirectRepositoryWriter) error {
-		all, err := snapshot.ListSnapshots(ctx, writer, origin(volume))
+		all, err := snapshot.ListSnapshots(ctx, writer, sourceInfo(volume))
 		if len(all) != 3 {
 			t.Errorf("the repository has %d snapshots, want three backups and no checkpoint", len(all))
 		}

@@ -13,7 +13,7 @@ import (
 	"testing"
 )
 
-// newKey makes an SSH key and returns its private and public text.
+// newKey generates an SSH key pair and returns both keys as text.
 func newKey(t *testing.T, kind, path string) (private, public string) {
 	t.Helper()
 	if output, err := exec.CommandContext(t.Context(), "ssh-keygen", "-q", "-t", kind, "-N", "", "-f", path).CombinedOutput(); err != nil {
@@ -58,7 +58,7 @@ PasswordAuthentication no
 PermitRootLogin yes
 Subsystem sftp internal-sftp
 `, address, directory), 0o600))
-	must(t, os.MkdirAll("/run/sshd", 0o755)) // sshd wants it, and on a machine where it never ran it is not there
+	must(t, os.MkdirAll("/run/sshd", 0o755)) // sshd requires it, but it is missing if sshd never ran
 	program, err := exec.LookPath("/usr/sbin/sshd")
 	must(t, err)
 	serve(t, address, program, "-D", "-e", "-f", config)

@@ -16,8 +16,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// errMark is the error for a file that kopia would treat as one of its own placeholders.
-var errMark = errors.New(`names that end with "` + localfs.ShallowEntrySuffix + `" cannot be saved: rename it`)
+// errPlaceholderName is the error for a file that kopia would treat as one of its own placeholders.
+var errPlaceholderName = errors.New(`names that end with "` + localfs.ShallowEntrySuffix + `" cannot be saved: rename it`)
 
 // folder wraps kopia's view of a directory to save. It encodes file names, and opens files only
 // beneath root. Otherwise a container could replace a file with a symbolic link at the right
@@ -53,7 +53,7 @@ func (f *folder) Name() string { return f.name }
 func (f *folder) Iterate(ctx context.Context) (kopiafs.DirectoryIterator, error) {
 	iterator, err := f.Directory.Iterate(ctx)
 	if err != nil {
-		return nil, as(ErrUnreadable, err)
+		return nil, wrapAs(ErrUnreadable, err)
 	}
 	return &entries{DirectoryIterator: iterator, folder: f}, nil
 }
@@ -67,10 +67,10 @@ type entries struct {
 func (e *entries) Next(ctx context.Context) (kopiafs.Entry, error) {
 	entry, err := e.DirectoryIterator.Next(ctx)
 	if err != nil || entry == nil {
-		return nil, as(ErrUnreadable, err)
+		return nil, wrapAs(ErrUnreadable, err)
 	}
 	if _, mark := entry.(snapshot.HasDirEntryOrNil); mark {
-		return unreadable{entry, as(ErrUnreadable, errMark)}, nil
+		return unreadable{entry, wrapAs(ErrUnreadable, errPlaceholderName)}, nil
 	}
 	name := encodeName(entry.Name())
 	switch entry := entry.(type) {
@@ -112,7 +112,7 @@ func (f file) Size() int64 {
 func (f file) Open(context.Context) (kopiafs.Reader, error) {
 	opened, err := f.folder.root.OpenFile(filepath.Join(f.folder.path, f.File.Name()), os.O_RDONLY|unix.O_NONBLOCK, 0)
 	if err != nil {
-		return nil, as(ErrUnreadable, err)
+		return nil, wrapAs(ErrUnreadable, err)
 	}
 	info, err := opened.Stat()
 	if err == nil && !info.Mode().IsRegular() {
@@ -134,7 +134,7 @@ func (f openFile) Entry() (kopiafs.Entry, error) { return f.entry, nil }
 func (f openFile) Read(p []byte) (int, error) {
 	n, err := f.File.Read(p)
 	if err != nil && !errors.Is(err, io.EOF) {
-		err = as(ErrUnreadable, err)
+		err = wrapAs(ErrUnreadable, err)
 	}
 	return n, err
 }

@@ -45,18 +45,18 @@ type target struct {
 	found        atomic.Bool // the repository has been seen in this storage
 	indexSizes   sync.Map    // blob.ID to int64; index blobs never change
 
-	blocks blocks
-	moved  atomic.Int64 // progress counter, for stall detection
-	read   atomic.Int64 // bytes requested in small reads from packs
+	blocks   blockCache
+	progress atomic.Int64 // progress counter, for stall detection
+	read     atomic.Int64 // bytes requested in small reads from packs
 
 	mu      sync.Mutex // guards the fields below
-	waiting int        // number of running operations
+	running int        // number of running operations
 	timer   *time.Timer
-	seen    int64 // value of moved when the timer was set
+	seen    int64 // value of progress when the timer was set
 	failed  error // the first storage failure; see isAnswer
 	// unwritable is the error of a failed PutBlob.
-	unwritable error
-	sealed     bool // writes are blocked
+	unwritable    error
+	writesBlocked bool // writes are blocked
 }
 
 func newTarget(place Place, stall time.Duration, end context.CancelCauseFunc) *target {
@@ -137,30 +137,30 @@ func fileSystemType(path string) uint32 {
 // it cancels the worker. A context deadline would not do, because some storages ignore contexts.
 func (t *target) watch(operation func() error) error {
 	t.mu.Lock()
-	t.waiting++
-	if t.waiting == 1 {
-		t.seen = t.moved.Load()
-		t.timer = time.AfterFunc(t.stall, t.check)
+	t.running++
+	if t.running == 1 {
+		t.seen = t.progress.Load()
+		t.timer = time.AfterFunc(t.stall, t.checkStall)
 	}
 	t.mu.Unlock()
 	err := operation()
-	t.moved.Add(1)
+	t.progress.Add(1)
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.waiting--
-	if t.waiting == 0 {
+	t.running--
+	if t.running == 0 {
 		t.timer.Stop()
 	}
 	return err
 }
 
-func (t *target) check() {
+func (t *target) checkStall() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.waiting == 0 {
+	if t.running == 0 {
 		return
 	}
-	if now := t.moved.Load(); now != t.seen {
+	if now := t.progress.Load(); now != t.seen {
 		t.seen = now
 		t.timer.Reset(t.stall)
 		return
@@ -230,21 +230,21 @@ func classifyS3(err minio.ErrorResponse) error {
 	return ErrUnreachable
 }
 
-// errSealed is returned for a write after seal.
-var errSealed = errors.New("the repository is only read")
+// errWritesBlocked is returned for a write after blockWrites.
+var errWritesBlocked = errors.New("the repository is only read")
 
-// seal makes all later PutBlob calls fail.
-func (t *target) seal() {
+// blockWrites makes all later PutBlob calls fail.
+func (t *target) blockWrites() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.sealed = true
+	t.writesBlocked = true
 }
 
 func (t *target) writable() error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.sealed {
-		return errSealed
+	if t.writesBlocked {
+		return errWritesBlocked
 	}
 	return t.unwritable
 }
@@ -261,7 +261,7 @@ func (t *target) PutBlob(ctx context.Context, id blob.ID, data blob.Bytes, optio
 		err = t.sync()
 	}
 	if err == nil {
-		err = t.watch(func() error { return t.Storage.PutBlob(ctx, id, sent{data, t}, options) })
+		err = t.watch(func() error { return t.Storage.PutBlob(ctx, id, uploadProgress{data, t}, options) })
 	}
 	if err == nil {
 		return nil
@@ -284,11 +284,11 @@ func (t *target) sync() error {
 	if t.place.Path == "" {
 		return nil
 	}
-	return t.watch(func() error { return syncTo(t.place.Path) })
+	return t.watch(func() error { return syncFileSystem(t.place.Path) })
 }
 
-// syncTo flushes the file system that contains path.
-func syncTo(path string) error {
+// syncFileSystem flushes the file system that contains path.
+func syncFileSystem(path string) error {
 	directory, err := os.Open(path)
 	if err != nil {
 		return err
@@ -310,39 +310,41 @@ func (t *target) ConnectionInfo() blob.ConnectionInfo {
 	return blob.ConnectionInfo{Type: storageType, Config: struct{}{}}
 }
 
-// sent reports progress as a blob is uploaded.
-type sent struct {
+// uploadProgress reports progress as a blob is uploaded.
+type uploadProgress struct {
 	blob.Bytes
 	t *target
 }
 
-func (s sent) Reader() io.ReadSeekCloser { return sentReader{s.Bytes.Reader(), s.t} }
+func (s uploadProgress) Reader() io.ReadSeekCloser {
+	return uploadProgressReader{s.Bytes.Reader(), s.t}
+}
 
-func (s sent) WriteTo(w io.Writer) (int64, error) {
+func (s uploadProgress) WriteTo(w io.Writer) (int64, error) {
 	return s.Bytes.WriteTo(writerFunc(func(p []byte) (int, error) {
-		s.t.moved.Add(1)
+		s.t.progress.Add(1)
 		return w.Write(p)
 	}))
 }
 
-type sentReader struct {
+type uploadProgressReader struct {
 	io.ReadSeekCloser
 	t *target
 }
 
-func (s sentReader) Read(p []byte) (int, error) {
-	s.t.moved.Add(1)
+func (s uploadProgressReader) Read(p []byte) (int, error) {
+	s.t.progress.Add(1)
 	return s.ReadSeekCloser.Read(p)
 }
 
-// received reports progress as a blob is downloaded.
-type received struct {
+// downloadProgress reports progress as a blob is downloaded.
+type downloadProgress struct {
 	blob.OutputBuffer
 	t *target
 }
 
-func (r received) Write(p []byte) (int, error) {
-	r.t.moved.Add(1)
+func (r downloadProgress) Write(p []byte) (int, error) {
+	r.t.progress.Add(1)
 	return r.OutputBuffer.Write(p)
 }
 

@@ -125,7 +125,7 @@ func firstCause(a, b error) error {
 // readDirectory decodes a directory listing one entry at a time, so that memory does not grow with
 // its size. It fails unless the listing is complete.
 func readDirectory(ctx context.Context, repository repo.Repository, id object.ID, each func(*snapshot.DirEntry) error) error {
-	damaged := func(err error) error { return as(ErrDamaged, fmt.Errorf("read directory %s: %w", id, err)) }
+	damaged := func(err error) error { return wrapAs(ErrDamaged, fmt.Errorf("read directory %s: %w", id, err)) }
 	r, err := repository.OpenObject(ctx, id)
 	if err != nil {
 		return damaged(err)

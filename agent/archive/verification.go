@@ -25,7 +25,7 @@ func findVerifications(ctx context.Context, repository repo.Repository, id manif
 	}
 	found, err := repository.FindManifests(ctx, labels)
 	if err != nil {
-		return nil, as(ErrDamaged, fmt.Errorf("read verification results: %w", err))
+		return nil, wrapAs(ErrDamaged, fmt.Errorf("read verification results: %w", err))
 	}
 	return found, nil
 }

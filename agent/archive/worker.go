@@ -22,11 +22,11 @@ const (
 	// memoryLimit and memoryGrowth are the worker's GOMEMLIMIT and GOGC.
 	memoryLimit  = 200 << 20
 	memoryGrowth = 50
-	// processors limits GOMAXPROCS, because each parallel upload has its own buffers.
-	processors = 4
-	// idleClass is the idle I/O scheduling class of ioprio_set(2).
-	idleClass = 3 << 13
-	groupWho  = 2 // IOPRIO_WHO_PGRP
+	// maxProcs limits GOMAXPROCS, because each parallel upload has its own buffers.
+	maxProcs = 4
+	// ioprioIdle is the idle I/O scheduling class of ioprio_set(2).
+	ioprioIdle     = 3 << 13
+	ioprioWhoGroup = 2 // IOPRIO_WHO_PGRP
 )
 
 // errAbandoned cancels a worker whose client has gone.
@@ -36,7 +36,7 @@ var errAbandoned = errors.New("nobody waits for the answer any more")
 // priority of the process group and limits the process's memory, so the process must do nothing
 // else. If the target hangs, goroutines may outlive the call until the process exits.
 func Serve(ctx context.Context, stdin io.Reader, stdout io.Writer) error {
-	return runWorker(ctx, stdin, stdout, yieldToOthers)
+	return runWorker(ctx, stdin, stdout, lowerPriority)
 }
 
 // ServeAtOnce is like Serve but keeps the process's priority. It is for tests, where a low-priority
@@ -54,7 +54,7 @@ func runWorker(ctx context.Context, stdin io.Reader, stdout io.Writer, yield fun
 	if err := yield(); err != nil {
 		return err
 	}
-	runtime.GOMAXPROCS(min(runtime.GOMAXPROCS(0), processors))
+	runtime.GOMAXPROCS(min(runtime.GOMAXPROCS(0), maxProcs))
 	debug.SetMemoryLimit(memoryLimit)
 	debug.SetGCPercent(memoryGrowth)
 	input := bufio.NewReader(stdin)
@@ -67,25 +67,25 @@ func runWorker(ctx context.Context, stdin io.Reader, stdout io.Writer, yield fun
 		return errors.New("the request is no JSON of this version") // the error could quote a secret
 	}
 	clear(line)
-	if err := json.NewEncoder(output).Encode(answerTo(ctx, r, input, stdout)); err != nil {
+	if err := json.NewEncoder(output).Encode(handleRequest(ctx, r, input, stdout)); err != nil {
 		return fmt.Errorf("write answer: %w", err)
 	}
 	return nil
 }
 
-// yieldToOthers gives the process group the lowest CPU and I/O priority.
-func yieldToOthers() error {
+// lowerPriority gives the process group the lowest CPU and I/O priority.
+func lowerPriority() error {
 	if err := unix.Setpriority(unix.PRIO_PGRP, 0, 19); err != nil {
 		return fmt.Errorf("lower the priority: %w", err)
 	}
-	if _, _, errno := unix.Syscall(unix.SYS_IOPRIO_SET, groupWho, 0, idleClass); errno != 0 {
+	if _, _, errno := unix.Syscall(unix.SYS_IOPRIO_SET, ioprioWhoGroup, 0, ioprioIdle); errno != 0 {
 		return fmt.Errorf("lower the I/O priority: %w", errno)
 	}
 	return nil
 }
 
-// answerTo runs a request until it ends, ctx ends, the client disconnects or the target stalls.
-func answerTo(ctx context.Context, r request, input io.Reader, stdout io.Writer) answer {
+// handleRequest runs a request until it ends, ctx ends, the client disconnects or the target stalls.
+func handleRequest(ctx context.Context, r request, input io.Reader, stdout io.Writer) answer {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	data := newStream(input)
@@ -111,7 +111,7 @@ func answerTo(ctx context.Context, r request, input io.Reader, stdout io.Writer)
 		if a.Error == "" {
 			return a
 		}
-	case <-time.After(min(grace/2, r.Stall)):
+	case <-time.After(min(workerExitTimeout/2, r.Stall)):
 	}
 	var a answer
 	a.report(context.Cause(ctx))

@@ -89,8 +89,8 @@ func (a *answer) err() error {
 	return &failure{kind: sentinels()[a.Kind], text: a.Error}
 }
 
-// as wraps err in sentinel, unless it is nil or already wraps one of the sentinels.
-func as(sentinel, err error) error {
+// wrapAs wraps err in sentinel, unless it is nil or already wraps one of the sentinels.
+func wrapAs(sentinel, err error) error {
 	if err == nil {
 		return nil
 	}

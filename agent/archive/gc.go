@@ -95,7 +95,7 @@ func (m *marker) mark(ctx context.Context, path string, id object.ID) (known boo
 	}
 	chunks, err := object.LoadIndexObject(ctx, contentSource{m.repository}, list)
 	if err != nil {
-		return false, as(ErrDamaged, fmt.Errorf("read the chunk list of %q: %w", path, err))
+		return false, wrapAs(ErrDamaged, fmt.Errorf("read the chunk list of %q: %w", path, err))
 	}
 	for _, chunk := range chunks {
 		if _, err := m.mark(ctx, path, chunk.Object); err != nil {

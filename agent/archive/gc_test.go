@@ -15,8 +15,8 @@ import (
 	"github.com/kopia/kopia/snapshot/snapshotgc"
 )
 
-// TestCollect wants what kopia itself would find, without its reserve of time, and all that is
-// left to be whole after that.
+// TestCollect checks that garbage collection finds the same contents as kopia's own, with the
+// safety margin disabled, and that the remaining snapshots stay intact.
 func TestCollect(t *testing.T) {
 	random := rand.New(rand.NewPCG(23, 24))
 	client, place, root := newClient(t), newPlace(t), t.TempDir()
@@ -60,7 +60,7 @@ func TestCollect(t *testing.T) {
 	}
 }
 
-// direct works on a repository in this process.
+// direct runs work on a repository in this process, without a worker process.
 func direct(t *testing.T, place Place, work func(context.Context, *worker, repo.DirectRepositoryWriter) error) {
 	t.Helper()
 	w := &worker{request: request{Task: remove, Place: place, State: t.TempDir(), Cache: defaultCache}, target: newTarget(place, time.Minute, func(error) {})}
@@ -72,7 +72,7 @@ func direct(t *testing.T, place Place, work func(context.Context, *worker, repo.
 	must(t, repository.Close(t.Context()))
 }
 
-// lastCollected is what the last collection has noted in the repository.
+// lastCollected returns the statistics of the last garbage collection.
 func lastCollected(t *testing.T, repository repo.DirectRepository) maintenancestats.SnapshotGCStats {
 	t.Helper()
 	schedule, err := maintenance.GetSchedule(t.Context(), repository)

@@ -16,21 +16,21 @@ const (
 	// Reads of up to pieceSize bytes are served from cached blocks of blockSize bytes.
 	blockSize = 4 << 20
 	pieceSize = 128 << 10
-	// blocksHeld is the number of cached blocks, not counting blocks that are being read.
-	// blocksTidying replaces it during maintenance, which needs the memory elsewhere and reads one
+	// maxCachedBlocks is the number of cached blocks, not counting blocks that are being read.
+	// maintenanceCachedBlocks replaces it during maintenance, which needs the memory elsewhere and reads one
 	// pack at a time.
-	blocksHeld, blocksTidying = 12, 3
-	// blocksKnown is the number of blocks whose reads are counted.
-	blocksKnown = 256
-	// blockWorth is the number of reads from a block at which the whole block is fetched.
-	blockWorth = 3
+	maxCachedBlocks, maintenanceCachedBlocks = 12, 3
+	// maxTrackedBlocks is the number of blocks whose reads are counted.
+	maxTrackedBlocks = 256
+	// blockFetchThreshold is the number of reads from a block at which the whole block is fetched.
+	blockFetchThreshold = 3
 )
 
-// blocks is an LRU cache for parts of pack blobs, which speeds up restores. kopia stores small
+// blockCache is an LRU cache for parts of pack blobs, which speeds up restores. kopia stores small
 // files together in packs, but reads them with one request to the target per file. Files from one
 // directory are usually adjacent, so one block serves many reads.
-type blocks struct {
-	most  int        // maximum number of cached blocks; 0 means blocksHeld
+type blockCache struct {
+	limit int        // maximum number of cached blocks; 0 means maxCachedBlocks
 	mu    sync.Mutex // guards the fields below
 	known []*block   // least recently used first
 	spare []*buffer  // buffers of evicted blocks, for reuse
@@ -42,13 +42,13 @@ type block struct {
 	pack  blob.ID
 	index int64
 	mu    sync.Mutex // guards the fields below
-	asked int
+	reads int
 	data  *buffer // nil until the block is fetched
 }
 
 // read writes a piece to output from the cache. It returns false if the caller must fetch the piece
 // directly.
-func (b *blocks) read(ctx context.Context, t *target, p piece, output blob.OutputBuffer) (bool, error) {
+func (b *blockCache) read(ctx context.Context, t *target, p piece, output blob.OutputBuffer) (bool, error) {
 	index := p.offset / blockSize
 	if !p.small() || (p.offset+p.length-1)/blockSize != index {
 		return false, nil
@@ -56,8 +56,8 @@ func (b *blocks) read(ctx context.Context, t *target, p piece, output blob.Outpu
 	found := b.find(p.pack, index)
 	found.mu.Lock()
 	defer found.mu.Unlock()
-	found.asked++
-	if found.asked < blockWorth {
+	found.reads++
+	if found.reads < blockFetchThreshold {
 		return false, nil
 	}
 	if found.data == nil {
@@ -79,7 +79,7 @@ func (b *blocks) read(ctx context.Context, t *target, p piece, output blob.Outpu
 }
 
 // size returns the size of a pack. The result is cached, because packs are immutable.
-func (b *blocks) size(ctx context.Context, t *target, pack blob.ID) (int64, error) {
+func (b *blockCache) size(ctx context.Context, t *target, pack blob.ID) (int64, error) {
 	b.mu.Lock()
 	size, known := b.sizes[pack]
 	b.mu.Unlock()
@@ -100,7 +100,7 @@ func (b *blocks) size(ctx context.Context, t *target, pack blob.ID) (int64, erro
 }
 
 // buffer returns a buffer with capacity for one block.
-func (b *blocks) buffer() *buffer {
+func (b *blockCache) buffer() *buffer {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if n := len(b.spare); n > 0 {
@@ -115,7 +115,7 @@ func (b *blocks) buffer() *buffer {
 
 // find returns the entry for a block, creating it if necessary, and evicts the least recently used
 // blocks.
-func (b *blocks) find(pack blob.ID, index int64) *block {
+func (b *blockCache) find(pack blob.ID, index int64) *block {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	found := &block{pack: pack, index: index}
@@ -132,13 +132,13 @@ func (b *blocks) find(pack blob.ID, index int64) *block {
 		if known.data != nil {
 			held++
 		}
-		if held > cmp.Or(b.most, blocksHeld) && known.data != nil {
+		if held > cmp.Or(b.limit, maxCachedBlocks) && known.data != nil {
 			b.spare = append(b.spare, known.data)
-			known.data, known.asked = nil, 0
+			known.data, known.reads = nil, 0
 		}
 		known.mu.Unlock()
 	}
-	if len(b.known) > blocksKnown && b.known[0].data == nil {
+	if len(b.known) > maxTrackedBlocks && b.known[0].data == nil {
 		b.known = slices.Delete(b.known, 0, 1)
 	}
 	return found

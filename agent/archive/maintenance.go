@@ -23,7 +23,7 @@ func (w *worker) remove(ctx context.Context, repository repo.DirectRepository) e
 				continue
 			}
 			if err != nil {
-				return as(ErrDamaged, fmt.Errorf("read snapshot %s: %w", id, err))
+				return wrapAs(ErrDamaged, fmt.Errorf("read snapshot %s: %w", id, err))
 			}
 			if m.Source.Host != w.Source.Cluster || len(m.Pins) > 0 {
 				continue
@@ -54,7 +54,7 @@ func (w *worker) maintain(ctx context.Context, repository repo.DirectRepository)
 	if now := repository.Time(); now.Before(schedule.NextQuickMaintenanceTime) && now.Before(schedule.NextFullMaintenanceTime) {
 		return nil
 	}
-	w.target.blocks.most = blocksTidying
+	w.target.blocks.limit = maintenanceCachedBlocks
 	err = withLock(ctx, w.target, "maintain", func(ctx context.Context) error {
 		return repo.DirectWriteSession(ctx, repository, repo.WriteSessionOptions{Purpose: "maintain"}, func(ctx context.Context, writer repo.DirectRepositoryWriter) error {
 			if has, err := maintenance.HasParams(ctx, writer); err != nil || !has {
@@ -91,7 +91,7 @@ func (w *worker) maintainWith(ctx context.Context, writer repo.DirectRepositoryW
 			}
 			debug.FreeOSMemory() // the next step needs as much memory again
 		}
-		return w.flushing(ctx, writer, func() error { return maintenance.Run(ctx, run, safety) })
+		return w.withPeriodicFlush(ctx, writer, func() error { return maintenance.Run(ctx, run, safety) })
 	})
 }
 
@@ -100,8 +100,8 @@ func (w *worker) maintainWith(ctx context.Context, writer repo.DirectRepositoryW
 // next maintenance would rewrite smaller packs again.
 const flushBytes = 14 << 20
 
-// flushing runs work, and flushes the repository after every flushBytes of data that work reads.
-func (w *worker) flushing(ctx context.Context, writer repo.DirectRepositoryWriter, work func() error) error {
+// withPeriodicFlush runs work, and flushes the repository after every flushBytes of data that work reads.
+func (w *worker) withPeriodicFlush(ctx context.Context, writer repo.DirectRepositoryWriter, work func() error) error {
 	done, ended := make(chan struct{}), make(chan error, 1)
 	go func() {
 		ticker := time.NewTicker(100 * time.Millisecond)
