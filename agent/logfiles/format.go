@@ -83,13 +83,13 @@ func (p *packer) add(l agent.LogLine) error {
 		return fmt.Errorf("compress a log: %w", err)
 	}
 	if p.plain += len(p.line); p.plain >= memberBytes {
-		return p.cut()
+		return p.endMember()
 	}
 	return nil
 }
 
-// cut ends the current gzip member, and drops the oldest members that exceed the limit.
-func (p *packer) cut() error {
+// endMember ends the current gzip member, and drops the oldest members that exceed the limit.
+func (p *packer) endMember() error {
 	if p.plain == 0 {
 		return nil
 	}
@@ -110,7 +110,7 @@ func (p *packer) cut() error {
 
 // pack returns the file's content, or nil if no line was added. It sets log.First and log.Last.
 func (p *packer) pack(log *agent.SavedLog) ([]byte, error) {
-	if err := p.cut(); err != nil || len(p.members) == 0 {
+	if err := p.endMember(); err != nil || len(p.members) == 0 {
 		return nil, err
 	}
 	log.First, log.Last = p.members[0].first.UTC(), p.last.UTC()
@@ -129,27 +129,27 @@ func (p *packer) pack(log *agent.SavedLog) ([]byte, error) {
 	return data, nil
 }
 
-// lines reads a log file one line at a time.
-type lines struct {
+// logReader reads a log file one line at a time.
+type logReader struct {
 	file *os.File
 	*bufio.Reader
 }
 
 // open opens a log file and reads its header.
-func open(path string) (*lines, agent.SavedLog, error) {
+func open(path string) (*logReader, agent.SavedLog, error) {
 	file, err := os.Open(path)
 	if err != nil {
 		return nil, agent.SavedLog{}, err //nolint:wrapcheck // the callers do
 	}
-	l := &lines{file: file}
-	about, err := l.begin()
+	l := &logReader{file: file}
+	about, err := l.readHeader()
 	if err != nil {
 		return nil, agent.SavedLog{}, errors.Join(fmt.Errorf("%s: %w", path, err), file.Close())
 	}
 	return l, about, nil
 }
 
-func (l *lines) begin() (agent.SavedLog, error) {
+func (l *logReader) readHeader() (agent.SavedLog, error) {
 	plain, err := gzip.NewReader(bufio.NewReader(l.file))
 	if err != nil {
 		return agent.SavedLog{}, fmt.Errorf("%w: %w", ErrDamaged, err)

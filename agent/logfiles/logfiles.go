@@ -44,7 +44,7 @@ type Config struct {
 // DefaultConfig returns limits that keep logs for one day. The limit per container fits the 30 MiB
 // that the engine keeps by default, which compress to about 3 MiB.
 func DefaultConfig() Config {
-	return Config{Age: 24 * time.Hour, Container: 8 << 20, Total: 512 << 20, Clock: time.Now, Full: full}
+	return Config{Age: 24 * time.Hour, Container: 8 << 20, Total: 512 << 20, Clock: time.Now, Full: isDiskFull}
 }
 
 // Directory stores logs in a directory. No other writer may use that directory.
@@ -64,11 +64,11 @@ type entry struct {
 
 var _ agent.LogFiles = (*Directory)(nil)
 
-// A log's file name is its container ID followed by suffix. block is the minimum disk usage of a
+// A log's file name is its container ID followed by suffix. minFileSize is the minimum disk usage of a
 // file.
 const (
-	suffix = ".log.gz"
-	block  = 4096
+	suffix      = ".log.gz"
+	minFileSize = 4096
 )
 
 // New returns a Directory for an absolute path. It does not access the disk.
@@ -182,7 +182,7 @@ func (d *Directory) loadLocked() error {
 func (d *Directory) pruneLocked() error {
 	var total int64
 	for _, e := range d.logs {
-		total += max(e.size, block)
+		total += max(e.size, minFileSize)
 	}
 	since := d.Since()
 	byAge := slices.SortedFunc(maps.Keys(d.logs), func(a, b string) int {
@@ -198,7 +198,7 @@ func (d *Directory) pruneLocked() error {
 			errs = append(errs, fmt.Errorf("remove a saved log: %w", err))
 			continue
 		}
-		total -= max(e.size, block)
+		total -= max(e.size, minFileSize)
 		delete(d.logs, container)
 	}
 	return errors.Join(errs...)

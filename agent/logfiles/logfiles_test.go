@@ -18,7 +18,7 @@ import (
 
 var noon = time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
 
-// newDirectory is one whose clock stands at *now, on a disk with room.
+// newDirectory returns a Directory whose clock reads *now and whose disk is never full.
 func newDirectory(path string, now *time.Time, change func(*Config)) *Directory {
 	cfg := DefaultConfig()
 	cfg.Clock, cfg.Full = func() time.Time { return *now }, func(string) (bool, error) { return false, nil }
@@ -53,7 +53,7 @@ func log(container string) agent.SavedLog {
 	return agent.SavedLog{Container: container, Deployment: "shop", Service: "web", Slot: 2, Replica: "r" + container}
 }
 
-// TestRoundTrip: another process reads what was written, byte for byte.
+// TestRoundTrip checks that a new Directory reads back exactly what was written.
 func TestRoundTrip(t *testing.T) {
 	root := t.TempDir()
 	number := 0
@@ -89,8 +89,8 @@ func TestRoundTrip(t *testing.T) {
 	})
 }
 
-// TestBounds: of one log the newest lines stay, of all the newest logs, and nothing for longer
-// than its time.
+// TestBounds checks the three limits: a log keeps its newest lines, the directory keeps the newest
+// logs, and old logs expire.
 func TestBounds(t *testing.T) {
 	now := noon
 	path := t.TempDir()
@@ -139,7 +139,8 @@ func TestBounds(t *testing.T) {
 	}
 }
 
-// TestNotSaved: a log that breaks off, a full disk and a setting of 0 leave nothing behind.
+// TestNotSaved checks that no file is left after a read error, on a full disk, or with a limit of
+// 0.
 func TestNotSaved(t *testing.T) {
 	now, broken := noon, errors.New("broken")
 	line := agent.LogLine{Time: noon, Text: "x"}
@@ -172,8 +173,8 @@ func TestNotSaved(t *testing.T) {
 	}
 }
 
-// TestLeftovers: what a killed process was writing goes, and a file that says nothing of itself
-// goes when it is old; the others stay readable.
+// TestLeftovers checks that a partial file from a killed process is removed, that a file without a
+// valid header is removed when it expires, and that other logs stay readable.
 func TestLeftovers(t *testing.T) {
 	now, path := time.Now(), t.TempDir()
 	if err := newDirectory(path, &now, nil).Save(log("a"), give(agent.LogLine{Time: now, Text: "kept"})); err != nil {
@@ -203,7 +204,7 @@ func TestLeftovers(t *testing.T) {
 	}
 }
 
-// FuzzRead: whatever a file holds, reading it ends, and what it returns was in it.
+// FuzzRead checks that reading any file terminates, and returns only data from that file.
 func FuzzRead(f *testing.F) {
 	p := newPacker(1 << 20)
 	for i := range 3 {
