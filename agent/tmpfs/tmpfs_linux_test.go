@@ -15,7 +15,7 @@ import (
 	"github.com/jaco-sh/jaco/agent"
 )
 
-// newDirectory is one below a directory that counts as being on a disk.
+// newDirectory returns a Directory whose parent is not on a tmpfs.
 func newDirectory(t *testing.T) *Directory {
 	t.Helper()
 	if os.Geteuid() != 0 {
@@ -30,9 +30,8 @@ func newDirectory(t *testing.T) *Directory {
 	return New(path)
 }
 
-// disk returns a directory outside any file system in memory. Where the machine
-// keeps its temporary files in one, as Debian does from 13 on, an overlay of it
-// has a type of its own.
+// disk returns a directory that is not on a tmpfs. If the temporary directory is a tmpfs, as on
+// Debian 13 and later, it mounts an overlay, which has a different file system type.
 func disk(t *testing.T) string {
 	t.Helper()
 	dir := t.TempDir()
@@ -89,7 +88,7 @@ func TestFiles(t *testing.T) {
 	if owner, ok := info.Sys().(*syscall.Stat_t); !ok || owner.Uid != 1001 || owner.Gid != 1002 {
 		t.Errorf("owner %+v", info.Sys())
 	}
-	// Another process, and another time.
+	// Put again, as after a restart of the daemon.
 	again := New(d.path)
 	paths, err = again.Put("a", []agent.SecretFile{{Data: []byte("three"), Mode: 0o444}})
 	if err != nil || len(paths) != 1 {
@@ -112,7 +111,7 @@ func TestFiles(t *testing.T) {
 	}
 }
 
-// TestAfterAReboot has the directory empty and on a disk again.
+// TestAfterAReboot checks that Put works when the directory is empty and no longer on a tmpfs.
 func TestAfterAReboot(t *testing.T) {
 	d := newDirectory(t)
 	if _, err := d.Put("a", []agent.SecretFile{{Data: []byte("one"), Mode: 0o444}}); err != nil {
