@@ -55,7 +55,7 @@ func (d *Directory) put(own string, mounts []desired.Mount) (paths []string, err
 		made := map[string]bool{".": true}
 		for _, file := range mounts[i].Files {
 			name := path.Join(at, file.Path)
-			if err := folders(root, path.Dir(name), made, file); err != nil {
+			if err := makeParents(root, path.Dir(name), made, file); err != nil {
 				return nil, err
 			}
 			if err := write(root, name, file); err != nil {
@@ -67,13 +67,13 @@ func (d *Directory) put(own string, mounts []desired.Mount) (paths []string, err
 	return paths, nil
 }
 
-// folders creates the directory name and its parents, with the same owner as file. made records the
+// makeParents creates the directory name and its parents, with the same owner as file. made records the
 // directories that already exist.
-func folders(root *os.Root, name string, made map[string]bool, file desired.File) error {
+func makeParents(root *os.Root, name string, made map[string]bool, file desired.File) error {
 	if made[name] {
 		return nil
 	}
-	if err := folders(root, path.Dir(name), made, file); err != nil {
+	if err := makeParents(root, path.Dir(name), made, file); err != nil {
 		return err
 	}
 	made[name] = true

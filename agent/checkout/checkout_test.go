@@ -14,7 +14,7 @@ import (
 
 var _ agent.MountedFiles = (*Directory)(nil)
 
-// TestPut: files are there as the repository has them, and go with their replica.
+// TestPut checks that the files match the repository, and are removed with their replica.
 func TestPut(t *testing.T) {
 	d := New(filepath.Join(t.TempDir(), "files"))
 	uid := uint32(os.Getuid())
@@ -22,7 +22,7 @@ func TestPut(t *testing.T) {
 		{Files: []desired.File{{Data: "events {}\n", Mode: 0o644, UID: uid}}},
 		{Files: []desired.File{{Path: "a.conf", Data: "a", Mode: 0o440, UID: uid}, {Path: "more/deep/run.sh", Data: "#!/bin/sh\n", Mode: 0o755, UID: uid}}},
 	}
-	for range 2 { // a second start finds what the first one left
+	for range 2 { // the second start finds the files of the first
 		paths, err := d.Put("r1", mounts)
 		if err != nil {
 			t.Fatal(err)
@@ -62,8 +62,8 @@ func TestPut(t *testing.T) {
 	}
 }
 
-// TestPutStaysInside: no path of a file leads out of its replica's folder, and what failed
-// leaves nothing.
+// TestPutStaysInside checks that no file path can escape the replica's directory, and that a failed
+// Put leaves nothing behind.
 func TestPutStaysInside(t *testing.T) {
 	d := New(filepath.Join(t.TempDir(), "files"))
 	for _, name := range []string{"../x", "a/../../../x", "../../x"} {
@@ -85,7 +85,7 @@ func TestPutStaysInside(t *testing.T) {
 	}
 }
 
-// BenchmarkPut places 2,000 files of 16 MiB in all.
+// BenchmarkPut writes 2,000 files with a total size of 16 MiB.
 func BenchmarkPut(b *testing.B) {
 	d := New(filepath.Join(b.TempDir(), "files"))
 	var files []desired.File
