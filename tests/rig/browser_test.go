@@ -26,7 +26,7 @@ import (
 	"github.com/jaco-sh/jaco/tests/rig/browser"
 )
 
-// authority signs a certificate for a name, and is returned as PEM.
+// authority creates a CA, and returns its PEM certificate and a server certificate for name.
 func authority(t *testing.T, name string) ([]byte, tls.Certificate) {
 	t.Helper()
 	key := rig.Must[*ecdsa.PrivateKey](t)(ecdsa.GenerateKey(elliptic.P256(), rand.Reader))
@@ -43,9 +43,8 @@ func authority(t *testing.T, name string) ([]byte, tls.Certificate) {
 	return pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: signed}), tls.Certificate{Certificate: [][]byte{certificate}, PrivateKey: key}
 }
 
-// TestBrowser opens a page whose authority the browser's user has installed, and
-// wants it refused without. The machine gets an address while the page loads, which
-// makes Chromium drop its requests.
+// TestBrowser checks that a page loads if its CA is installed, and is rejected otherwise. During
+// the first load the node gains an address, which makes Chromium abort the request.
 func TestBrowser(t *testing.T) {
 	r := rig.Start(t, rig.Config{NoEngine: true})
 	node := r.Node()
@@ -54,7 +53,7 @@ func TestBrowser(t *testing.T) {
 	var first sync.Once
 	server := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, request *http.Request) {
 		first.Do(func() {
-			// Not in the request's context: that ends as soon as the address is there.
+			// Do not use the request's context, which is canceled as soon as the address is added.
 			if _, err := node.Run(t.Context(), "ip", "address", "add", "192.0.2.1/32", "dev", "lo"); err != nil {
 				t.Error(err)
 			}

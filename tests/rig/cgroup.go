@@ -16,16 +16,16 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// group is one cgroup in the unified hierarchy. It is used for ownership only:
-// which processes are ours, and killing all of them at once.
+// group is a cgroup in the unified (v2) hierarchy. The rig uses it to list, freeze and kill the
+// processes that it started, and sets no resource limits.
 type group struct {
-	// path is the group's path inside every hierarchy, with a leading slash, as
-	// the engine's --cgroup-parent wants it.
+	// path is relative to the root of each hierarchy. It has a leading slash, which is the form
+	// that dockerd's --cgroup-parent expects.
 	path string
 }
 
-// cgroupRoot finds the unified hierarchy: all of /sys/fs/cgroup on a current
-// system, a subdirectory where the controllers still live in version 1.
+// cgroupRoot returns the mount point of the unified hierarchy. That is /sys/fs/cgroup on current
+// systems, and a subdirectory of it on systems whose controllers still use cgroup v1.
 func cgroupRoot() (string, error) {
 	for _, dir := range []string{"/sys/fs/cgroup", "/sys/fs/cgroup/unified"} {
 		var st unix.Statfs_t
@@ -47,8 +47,8 @@ func newGroup(path string) (*group, error) {
 	return &group{path: path}, nil
 }
 
-// leaf makes a child for processes: version 2 with controllers forbids
-// processes in a group that has children.
+// leaf creates and opens a child cgroup to start a process in. With controllers enabled, cgroup v2
+// forbids processes in a group that has children.
 func (g *group) leaf(name string) (*os.File, error) {
 	child, err := newGroup(filepath.Join(g.path, name))
 	if err != nil {
@@ -65,8 +65,8 @@ func (g *group) leaf(name string) (*os.File, error) {
 	return f, nil
 }
 
-// kill ends every process of the group and its children and waits until the
-// last one is gone. Children of this process must be reaped by their owner.
+// kill kills every process in the group and its descendants, and waits until all have exited. It
+// does not reap them.
 func (g *group) kill(ctx context.Context) error {
 	root, err := cgroupRoot()
 	if err != nil {
@@ -76,8 +76,8 @@ func (g *group) kill(ctx context.Context) error {
 	tick := time.NewTicker(10 * time.Millisecond)
 	defer tick.Stop()
 	for {
-		// Kernels before 5.14 have no cgroup.kill: the loop over the processes
-		// does the same, with a race that the next turn closes.
+		// Kernels before 5.14 have no cgroup.kill, so each process is also killed individually. The
+		// next iteration catches any process that was forked in the meantime.
 		_ = os.WriteFile(filepath.Join(dir, "cgroup.kill"), []byte("1"), 0)
 		pids, err := g.pids()
 		if err != nil {
@@ -98,8 +98,8 @@ func (g *group) kill(ctx context.Context) error {
 	}
 }
 
-// freeze stops every process of the group and its children, or lets them go
-// on, and waits until that is so.
+// freeze freezes or thaws every process in the group and its descendants, and waits until the
+// kernel reports the new state.
 func (g *group) freeze(ctx context.Context, frozen bool) error {
 	root, err := cgroupRoot()
 	if err != nil {
@@ -121,18 +121,18 @@ func (g *group) freeze(ctx context.Context, frozen bool) error {
 	})
 }
 
-// thaw lets frozen processes take the signal that ends them: those of a paused
-// container do not in the version 1 hierarchy, where there is one.
+// thaw thaws the group in the cgroup v1 freezer, if the machine has one. While frozen there, the
+// processes of a paused container do not act on SIGKILL.
 func (g *group) thaw() {
 	_ = filepath.WalkDir(filepath.Join("/sys/fs/cgroup/freezer", g.path), func(path string, d fs.DirEntry, err error) error {
 		if err == nil && d.Name() == "freezer.state" {
-			_ = os.WriteFile(path, []byte("THAWED"), 0) // it may be gone
+			_ = os.WriteFile(path, []byte("THAWED"), 0) // the group may have been removed
 		}
 		return nil
 	})
 }
 
-// pids lists the processes of the group and its children, zombies left out.
+// pids lists the processes in the group and its descendants, except zombies.
 func (g *group) pids() ([]int, error) {
 	root, err := cgroupRoot()
 	if err != nil {
@@ -146,7 +146,7 @@ func (g *group) pids() ([]int, error) {
 		if err != nil || d.Name() != "cgroup.procs" {
 			return err
 		}
-		data, _ := os.ReadFile(path) // fails when the group was removed since
+		data, _ := os.ReadFile(path) // fails if the group has just been removed
 		for _, line := range strings.Fields(string(data)) {
 			if pid, err := strconv.Atoi(line); err == nil && pid > 0 && !zombie(pid) {
 				pids = append(pids, pid)
@@ -165,14 +165,14 @@ func zombie(pid int) bool {
 	return state == 'Z' || state == 0
 }
 
-// processState is the letter that the kernel gives: R, S, D, T, Z; 0 for a
-// process that is gone.
+// processState returns the state letter from /proc/PID/stat (R, S, D, T or Z), or 0 if the process
+// does not exist.
 func processState(pid int) byte {
 	stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
 	if err != nil {
 		return 0
 	}
-	// The name before it may hold anything, parentheses too.
+	// The state follows the command name, which may itself contain parentheses.
 	_, rest, found := strings.Cut(string(stat[bytes.LastIndexByte(stat, ')')+1:]), " ")
 	if !found || rest == "" {
 		return 0
@@ -180,8 +180,8 @@ func processState(pid int) byte {
 	return rest[0]
 }
 
-// remove deletes the group and its children from every hierarchy. The engine's
-// runtime makes them in the version 1 hierarchies too, where there are any.
+// remove deletes the group and its descendants from every hierarchy. The container runtime also
+// creates them in the v1 hierarchies, if the machine has any.
 func (g *group) remove(ctx context.Context) error {
 	roots, err := filepath.Glob("/sys/fs/cgroup/*")
 	if err != nil {
@@ -197,7 +197,7 @@ func (g *group) remove(ctx context.Context) error {
 		if last == nil {
 			return nil
 		}
-		select { // a killed process holds its group a moment longer
+		select { // a group stays busy for a moment after its processes are killed
 		case <-ctx.Done():
 			return fmt.Errorf("remove cgroup %s: %w", g.path, last)
 		case <-tick.C:
@@ -205,7 +205,8 @@ func (g *group) remove(ctx context.Context) error {
 	}
 }
 
-// removeTree removes a cgroup directory: only rmdir works there, children first.
+// removeTree removes a cgroup directory, children first. It uses rmdir, because the files in a
+// cgroup cannot be unlinked.
 func removeTree(dir string) error {
 	entries, err := os.ReadDir(dir)
 	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ENOTDIR) {

@@ -14,24 +14,22 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
-// DaemonConfig says which programs to run and how.
+// DaemonConfig holds the options of a Daemon.
 type DaemonConfig struct {
-	// Jacod and Jaco are the programs' paths; empty ones are taken from Bin.
+	// Jacod and Jaco are the paths of the binaries. They default to the result of Bin.
 	Jacod, Jaco string
-	// Settings go into jacod.yaml on top of what the rig sets: data_dir,
-	// socket, name, advertise_address, engine, edge, wireguard. A nil value
-	// removes a key.
+	// Settings are top-level keys for jacod.yaml. They override the rig's defaults for data_dir,
+	// socket, name, advertise_address, engine, edge and wireguard. A nil value removes a key.
 	Settings map[string]any
 	// Env is added to the environment of jacod.
 	Env []string
-	// DataSize, in bytes, puts the data directory on a disk of its own of that
-	// size, so that FillDisk can fill it; 0: it is on the machine's disk. The
-	// disk's content outlives a power failure, like that of the node's own.
+	// DataSize, if not 0, puts the data directory on a separate file system of that many bytes, so
+	// that FillDisk can fill it. Like the node's directory, that file system survives PowerOff.
 	DataSize int64
 }
 
-// Daemon is jacod on a node, the edge that it starts, and jaco as its operator.
-// Its methods are not for concurrent use, except Run, Status and Tail.
+// Daemon controls jacod on a node and the edge that jacod starts, and runs jaco commands against
+// it. Only Run, Status and Tail are safe for concurrent use.
 type Daemon struct {
 	Node   *Node
 	Socket string
@@ -40,15 +38,15 @@ type Daemon struct {
 
 	jacod, jaco string
 	env         []string
-	disk        string // where DataSize was given
+	disk        string // mount point of the separate file system; empty without DataSize
 	proc        *Proc
 }
 
 // readyTimeout bounds the wait for jacod's socket.
 const readyTimeout = 30 * time.Second
 
-// NewDaemon writes jacod's configuration, makes its disk where it is to have
-// one, and starts nothing.
+// NewDaemon writes jacod's configuration and, if DataSize is set, mounts the file system for its
+// data. It does not start jacod.
 func NewDaemon(node *Node, cfg DaemonConfig) (*Daemon, error) {
 	dir := filepath.Join(node.Dir, "jacod")
 	d := &Daemon{
@@ -97,13 +95,13 @@ func NewDaemon(node *Node, cfg DaemonConfig) (*Daemon, error) {
 	return d, nil
 }
 
-// Start starts jacod and waits until its socket takes connections. A jacod
-// that ends instead is an error with the end of its log.
+// Start starts jacod and waits until its socket accepts connections. If jacod exits first, the
+// error includes the end of its log.
 func (d *Daemon) Start(ctx context.Context) error {
 	if d.Running() {
 		return errors.New("start jacod: it is running")
 	}
-	// A socket that a killed jacod left must not pass for the new one's.
+	// Remove the socket of a killed jacod, so that it is not mistaken for the new one.
 	if err := os.Remove(d.Socket); err != nil && !errors.Is(err, os.ErrNotExist) {
 		return fmt.Errorf("remove stale socket: %w", err)
 	}
@@ -121,7 +119,7 @@ func (d *Daemon) Start(ctx context.Context) error {
 	})
 }
 
-// environment is what jacod runs with.
+// environment returns the environment variables for jacod and the edge.
 func (d *Daemon) environment() []string {
 	env := os.Environ()
 	if d.Node.Engine != nil {
@@ -130,12 +128,10 @@ func (d *Daemon) environment() []string {
 	return append(env, d.env...)
 }
 
-// Kill ends jacod with SIGKILL; one that does not run is no error. The edge runs
-// on.
+// Kill sends SIGKILL to jacod, if it is running, and waits for it to exit. The edge keeps running.
 func (d *Daemon) Kill(ctx context.Context) error { return d.end(ctx, syscall.SIGKILL) }
 
-// Stop ends jacod with SIGTERM and waits for it; one that does not run is no
-// error. The edge runs on.
+// Stop sends SIGTERM to jacod, if it is running, and waits for it to exit. The edge keeps running.
 func (d *Daemon) Stop(ctx context.Context) error { return d.end(ctx, syscall.SIGTERM) }
 
 func (d *Daemon) end(ctx context.Context, sig syscall.Signal) error {
@@ -145,8 +141,8 @@ func (d *Daemon) end(ctx context.Context, sig syscall.Signal) error {
 	return d.proc.Stop(ctx, sig)
 }
 
-// Pause freezes jacod alone, as a debugger or a long stall of its host does;
-// containers run on. A paused jacod can be killed; Stop waits for Resume.
+// Pause suspends only jacod, with SIGSTOP, to simulate a debugger or a long stall. Containers keep
+// running. Kill works on a paused jacod, but Stop blocks until Resume is called.
 func (d *Daemon) Pause(ctx context.Context) error {
 	if err := d.signal(syscall.SIGSTOP); err != nil {
 		return err
@@ -157,7 +153,7 @@ func (d *Daemon) Pause(ctx context.Context) error {
 	}, d)
 }
 
-// Resume lets a paused jacod go on.
+// Resume continues a paused jacod.
 func (d *Daemon) Resume(context.Context) error { return d.signal(syscall.SIGCONT) }
 
 func (d *Daemon) signal(sig syscall.Signal) error {
@@ -167,7 +163,7 @@ func (d *Daemon) signal(sig syscall.Signal) error {
 	return d.proc.Signal(sig)
 }
 
-// Restart is Stop, then Start.
+// Restart stops jacod and starts it again.
 func (d *Daemon) Restart(ctx context.Context) error {
 	if err := d.Stop(ctx); err != nil {
 		return err
@@ -175,20 +171,19 @@ func (d *Daemon) Restart(ctx context.Context) error {
 	return d.Start(ctx)
 }
 
-// Running says whether jacod runs, paused or not.
+// Running reports whether the jacod process is alive. A paused jacod counts as running.
 func (d *Daemon) Running() bool { return d.proc != nil && d.proc.Running() }
 
-// Proc is the running or last process, nil before the first Start.
+// Proc returns the most recently started jacod process, or nil before the first Start.
 func (d *Daemon) Proc() *Proc { return d.proc }
 
-// Tail returns the end of jacod's log, all starts in one file.
+// Tail returns the last lines of jacod's log. Every start appends to the same log.
 func (d *Daemon) Tail(lines int) string {
 	return tailFile(filepath.Join(d.Node.Dir, "jacod.log"), lines)
 }
 
-// Run runs "jaco --socket SOCKET ARGS…" and returns its trimmed standard
-// output, also beside an error. The error is a *CommandError with the exit
-// code and standard error.
+// Run runs "jaco --socket SOCKET ARGS…" and returns its trimmed standard output, even if the
+// command fails. The error is a *CommandError with the exit code and standard error.
 func (d *Daemon) Run(ctx context.Context, args ...string) (string, error) {
 	return d.Node.Run(ctx, d.jaco, append([]string{"--socket", d.Socket}, args...)...)
 }
@@ -206,8 +201,8 @@ func (d *Daemon) Status(ctx context.Context, out any) error {
 	return nil
 }
 
-// ExitCode is the status that a command of the rig ended with: 0 for no error,
-// -1 when the error is of another kind.
+// ExitCode returns the exit code in a *CommandError. It returns 0 if err is nil, and -1 for any
+// other error.
 func ExitCode(err error) int {
 	if err == nil {
 		return 0

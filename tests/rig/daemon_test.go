@@ -43,7 +43,7 @@ func TestDaemonThatEnds(t *testing.T) {
 	}
 }
 
-// initialize makes a cluster of one and returns its id.
+// initialize creates a single-node cluster and returns its ID.
 func initialize(t *testing.T, d *rig.Daemon) string {
 	t.Helper()
 	key := rig.Must[*rig.Key](t)(rig.StartGit(t).NewSSHKey(t.Context(), "alice", "ed25519"))
@@ -51,7 +51,8 @@ func initialize(t *testing.T, d *rig.Daemon) string {
 	return clusterID(t, d)
 }
 
-// clusterID waits for it: after a start the state comes with the first election.
+// clusterID waits for the cluster's ID. After a start, the state is available only after the first
+// election.
 func clusterID(t *testing.T, d *rig.Daemon) string {
 	t.Helper()
 	var status struct{ Cluster struct{ ID string } }
@@ -64,7 +65,7 @@ func clusterID(t *testing.T, d *rig.Daemon) string {
 	return status.Cluster.ID
 }
 
-// TestDaemon does to jacod what can happen to one.
+// TestDaemon pauses and kills jacod, fills its disk, cuts its power and wipes its data.
 func TestDaemon(t *testing.T) {
 	ctx := t.Context()
 	r := rig.Start(t, rig.Config{NoEngine: true})
@@ -124,7 +125,7 @@ func TestDaemon(t *testing.T) {
 	}
 }
 
-// TestDaemonWithoutDisk has nothing that could be filled safely.
+// TestDaemonWithoutDisk checks that FillDisk refuses to fill the machine's own disk.
 func TestDaemonWithoutDisk(t *testing.T) {
 	r := rig.Start(t, rig.Config{NoEngine: true})
 	d, err := rig.NewDaemon(r.Node(), rig.DaemonConfig{Jacod: "/bin/ls", Jaco: "/bin/ls"})

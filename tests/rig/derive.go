@@ -9,9 +9,9 @@ import (
 	"net/url"
 )
 
-// Derive makes an image of another one with more configuration, as the engine's API
-// writes it: Env, Volumes, StopSignal. The two share their layers, on the engine and
-// where they are copied to.
+// Derive creates the image ref from the image from, with additional configuration. The keys of
+// config are those of the Engine API, such as Env, Volumes and StopSignal. The two images share
+// their layers, also on engines that they are copied to.
 func (d *Docker) Derive(ctx context.Context, from, ref string, config map[string]any) (err error) {
 	defer func() {
 		if err != nil {

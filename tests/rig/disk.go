@@ -12,9 +12,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// mountDisk makes a file system of that size at the path, or resizes the one
-// that is there. It lies in memory, beside the node's directory: a power failure
-// takes what is mounted below that.
+// mountDisk mounts a tmpfs of the given size at path, or resizes the tmpfs that is already mounted
+// there. The path must be outside the node's directory, because PowerOff unmounts everything below
+// that directory.
 func mountDisk(path string, size int64) error {
 	if err := os.MkdirAll(path, 0o755); err != nil {
 		return fmt.Errorf("make disk: %w", err)
@@ -33,12 +33,13 @@ func mountDisk(path string, size int64) error {
 	return nil
 }
 
-// ballast is what fills a disk.
+// ballast is the name of the file that FillDisk writes.
 const ballast = "ballast"
 
 var errNoDisk = errors.New("the daemon has no disk of its own; give it a DataSize")
 
-// FillDisk takes all that is left on the disk of the data directory.
+// FillDisk uses up all free space on the data directory's file system. It requires
+// DaemonConfig.DataSize.
 func (d *Daemon) FillDisk(ctx context.Context) error {
 	if d.disk == "" {
 		return fmt.Errorf("fill disk: %w", errNoDisk)
@@ -65,7 +66,7 @@ func (d *Daemon) FillDisk(ctx context.Context) error {
 	return nil
 }
 
-// FreeDisk gives back what FillDisk took.
+// FreeDisk releases the space that FillDisk used.
 func (d *Daemon) FreeDisk(context.Context) error {
 	if d.disk == "" {
 		return fmt.Errorf("free disk: %w", errNoDisk)
@@ -76,9 +77,9 @@ func (d *Daemon) FreeDisk(context.Context) error {
 	return nil
 }
 
-// Wipe empties the data directory, the embedded repository in it included, as
-// a disk that was replaced. jacod must not run; its edge, which keeps what it
-// knows there, is ended.
+// Wipe empties the data directory, including the embedded repository, to simulate a replaced disk.
+// jacod must not be running. Wipe kills the edge first, because the edge also stores its state
+// there.
 func (d *Daemon) Wipe(ctx context.Context) error {
 	if d.Running() {
 		return errors.New("wipe data directory: jacod is running")

@@ -1,19 +1,24 @@
-// Package rig builds what the end-to-end suites run on: real Docker Engines,
-// real git servers, the real jacod, each in network namespaces of their own on
-// one machine. The demo uses the same parts on the host's own network.
+// Package rig provides the environment for the end-to-end suites. It runs real Docker Engines, git
+// servers and jacod processes in separate network namespaces on one machine. The demo uses the same
+// parts on the host's network.
 //
-// A Rig is a LAN of nodes that faults can be done to: Partition, Isolate and
-// Heal; Node.PowerOff, PowerOn, Pause and Resume; Engine.Kill, Stop, Start;
-// Daemon.Kill, Stop, Pause, Wipe, FillDisk, and a program that was linked with a
-// wrong clock. Beside the nodes, in the LAN, are git servers and a registry.
+// A Rig is a LAN of nodes. Git servers and an image registry can run on the same LAN. Tests can
+// inject these faults:
 //
-// Rules of the package:
+//   - network: Rig.Partition, Isolate and Heal
+//   - node: Node.PowerOff, PowerOn, Pause and Resume
+//   - Docker Engine: Engine.Kill, Stop and Start
+//   - jacod: Daemon.Kill, Stop, Pause, Wipe and FillDisk, or a binary that was linked with a clock
+//     offset
 //
-//   - Nothing is mocked. A suite that cannot have its parts says so and fails
-//     where the environment asks for it (see Main).
-//   - Everything started belongs to a cgroup of the rig; Close kills the group
-//     as a whole, so that a process that forked away cannot survive.
-//   - Every name on the machine (namespace, cgroup, directory, bridge) starts
-//     with the rig's id; Sweep removes what a killed run left, by that id alone.
-//   - Waiting is on conditions with a deadline from the context, never by time.
+// The package follows these rules:
+//
+//   - Nothing is mocked. If the machine lacks a prerequisite, the suite prints the reason and is
+//     skipped or fails (see Main).
+//   - Background processes run in a cgroup of the rig. Close kills the whole cgroup, so even a
+//     process that has daemonized cannot survive.
+//   - The names of namespaces, cgroups, directories and bridges on the machine are derived from the
+//     rig's ID. Sweep needs only that ID to clean up after a run that was killed.
+//   - Code waits for a condition, with a deadline from the context, and never sleeps for a fixed
+//     time.
 package rig

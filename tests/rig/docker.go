@@ -17,17 +17,17 @@ import (
 	"time"
 )
 
-// apiVersion is the oldest that the project supports (Engine 20.10).
+// apiVersion is the oldest Engine API version that JACO supports (Engine 20.10).
 const apiVersion = "v1.41"
 
-// Docker speaks to an engine on a unix socket. It holds just what suites need to
-// look at an engine behind jacod's back and to disturb it.
+// Docker is a minimal Engine API client for a unix socket. Suites use it to inspect and modify an
+// engine without going through jacod.
 type Docker struct {
 	socket string
 	http   *http.Client
 }
 
-// NewDocker takes the path of the engine's socket.
+// NewDocker returns a client for the engine at the given socket path.
 func NewDocker(socket string) *Docker {
 	dial := func(ctx context.Context, _, _ string) (net.Conn, error) {
 		return (&net.Dialer{}).DialContext(ctx, "unix", socket)
@@ -35,8 +35,8 @@ func NewDocker(socket string) *Docker {
 	return &Docker{socket: socket, http: &http.Client{Transport: &http.Transport{DialContext: dial, DisableKeepAlives: true}}}
 }
 
-// FindDocker returns the engine that the machine already has, at DOCKER_HOST
-// or the default socket, or nil when none answers.
+// FindDocker returns a client for the machine's own engine, at DOCKER_HOST or the default socket.
+// It returns nil if that engine does not respond.
 func FindDocker(ctx context.Context) *Docker {
 	socket := "/var/run/docker.sock"
 	if host, ok := strings.CutPrefix(os.Getenv("DOCKER_HOST"), "unix://"); ok {
@@ -49,13 +49,13 @@ func FindDocker(ctx context.Context) *Docker {
 	return d
 }
 
-// Socket is the path of the engine's socket.
+// Socket returns the path of the engine's socket.
 func (d *Docker) Socket() string { return d.socket }
 
-// Host is the socket as DOCKER_HOST and jacod.yaml write it.
+// Host returns the socket as a unix:// URL, for DOCKER_HOST and jacod.yaml.
 func (d *Docker) Host() string { return "unix://" + d.socket }
 
-// APIError is an engine's refusal.
+// APIError is an error response from the engine.
 type APIError struct {
 	Status  int
 	Message string
@@ -63,14 +63,15 @@ type APIError struct {
 
 func (e *APIError) Error() string { return fmt.Sprintf("engine: %s (%d)", e.Message, e.Status) }
 
-// NotFound says whether the engine answered that there is no such object.
+// NotFound reports whether err is a 404 response from the engine.
 func NotFound(err error) bool {
 	var api *APIError
 	return errors.As(err, &api) && api.Status == http.StatusNotFound
 }
 
-// Do makes one call. The path goes without version ("/containers/json?all=1");
-// in and out are JSON and may be nil. A refusal is an *APIError.
+// Do sends one API request. The path omits the API version, as in "/containers/json?all=1". in is
+// encoded as the JSON body and the response is decoded into out; either may be nil. An error
+// response is returned as an *APIError.
 func (d *Docker) Do(ctx context.Context, method, path string, in, out any) error {
 	var body io.Reader
 	if in != nil {
@@ -101,7 +102,7 @@ func (d *Docker) send(ctx context.Context, method, path, contentType string, bod
 	if body != nil {
 		req.Header.Set("Content-Type", contentType)
 	}
-	req.Header.Set("X-Registry-Auth", "e30=") // {}: a push insists on it
+	req.Header.Set("X-Registry-Auth", "e30=") // base64 of "{}"; a push requires this header
 	resp, err := d.http.Do(req)
 	if err != nil {
 		return nil, fmt.Errorf("ask engine: %w", err)
@@ -121,24 +122,24 @@ func (d *Docker) send(ctx context.Context, method, path, contentType string, bod
 	return data, nil
 }
 
-// Ping says whether the engine answers.
+// Ping returns an error if the engine does not respond.
 func (d *Docker) Ping(ctx context.Context) error {
 	return d.Do(ctx, http.MethodGet, "/_ping", nil, nil)
 }
 
-// Container is a line of the engine's list.
+// Container is an entry in the engine's container list.
 type Container struct {
 	ID     string `json:"Id"`
 	Names  []string
 	Image  string
 	State  string // created, running, exited, …
-	Status string // in words, with the health
+	Status string // human-readable, includes the health
 	Labels map[string]string
 	Ports  []struct{ PrivatePort, PublicPort int }
 }
 
-// Containers lists containers in every state that have all the labels, each
-// written "name" or "name=value".
+// Containers lists the containers, running or not, that have all the given labels. Each label has
+// the form "name" or "name=value".
 func (d *Docker) Containers(ctx context.Context, labels ...string) ([]Container, error) {
 	filter, err := json.Marshal(map[string][]string{"label": labels})
 	if err != nil {
@@ -152,7 +153,7 @@ func (d *Docker) Containers(ctx context.Context, labels ...string) ([]Container,
 	}), err
 }
 
-// Details is what suites ask about one container.
+// Details holds the fields of a container inspection that suites use.
 type Details struct {
 	ID           string `json:"Id"`
 	Name         string
@@ -174,7 +175,7 @@ type Details struct {
 	}
 }
 
-// Inspect looks at one container, by id or name.
+// Inspect returns the details of a container, given its ID or name.
 func (d *Docker) Inspect(ctx context.Context, container string) (Details, error) {
 	var out Details
 	err := d.Do(ctx, http.MethodGet, "/containers/"+url.PathEscape(container)+"/json", nil, &out)
@@ -186,7 +187,7 @@ type RunSpec struct {
 	Name, Image string
 	Cmd, Env    []string
 	Labels      map[string]string
-	// Publish maps container ports to ports of the host, TCP.
+	// Publish maps TCP ports of the container to ports of the host.
 	Publish map[int]int
 	Network string
 }
@@ -217,21 +218,21 @@ func (d *Docker) Remove(ctx context.Context, container string) error {
 	return d.Do(ctx, http.MethodDelete, "/containers/"+url.PathEscape(container)+"?force=1&v=1", nil, nil)
 }
 
-// Event is something that the engine tells of a container.
+// Event is a container event from the engine.
 type Event struct {
 	Action   string
-	TimeNano int64 // the engine's clock, which is the machine's
+	TimeNano int64 // the engine uses the same clock as the test
 	Actor    struct {
 		ID         string
 		Attributes map[string]string
 	}
 }
 
-// At is when it happened.
+// At returns the time of the event.
 func (e Event) At() time.Time { return time.Unix(0, e.TimeNano) }
 
-// Events tells of containers from now on, until the context ends or the engine
-// does; ready is called once nothing will be missed.
+// Events calls each for every new container event, until the context is done or the engine closes
+// the stream. It calls ready once the subscription is active.
 func (d *Docker) Events(ctx context.Context, ready func(), each func(Event)) error {
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://engine/"+apiVersion+"/events?filters="+url.QueryEscape(`{"type":["container"]}`), nil)
 	if err != nil {

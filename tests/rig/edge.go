@@ -14,28 +14,28 @@ import (
 	"time"
 )
 
-// wireGuardSockets is where user-space WireGuard has its sockets, by interface,
-// for the whole machine whatever the network namespace.
+// wireGuardSockets is the directory in which userspace WireGuard creates one socket per interface.
+// All network namespaces on the machine share it.
 const wireGuardSockets = "/var/run/wireguard"
 
-// maxInterface is how long the name of an interface may be (IFNAMSIZ without the
-// byte that ends it).
+// maxInterface is the maximum length of an interface name: IFNAMSIZ minus the terminating NUL.
 const maxInterface = 15
 
-// wireGuardPrefix starts the interfaces of all rigs whose ids start so. With a j
-// some ids would give what jacod refuses as the name of a bridge.
+// wireGuardPrefix returns the prefix of the mesh interface names of all rigs whose ID starts with
+// id. It starts with "w" because, with "j", some IDs would produce a name that jacod reserves for
+// bridges and rejects.
 func wireGuardPrefix(id string) string {
 	return "w" + strings.ReplaceAll(strings.TrimPrefix(id, idPrefix), "-", "")
 }
 
-// wireGuardName is the mesh interface of a node: the ids of a run and a rig have
-// six letters each, which leaves room for two digits.
+// wireGuardName returns the name of a node's mesh interface. The run ID and the rig ID have six
+// characters each, which leaves room for a two-digit node number.
 func wireGuardName(id string, number int) string {
 	name := wireGuardPrefix(id) + strconv.Itoa(number)
 	return name[:min(len(name), maxInterface)]
 }
 
-// removeWireGuardSockets removes what edges that were killed left.
+// removeWireGuardSockets removes the sockets that killed edges left behind.
 func removeWireGuardSockets(prefix string) error {
 	files, err := filepath.Glob(filepath.Join(wireGuardSockets, prefix+"*.sock"))
 	if err != nil {
@@ -49,11 +49,11 @@ func removeWireGuardSockets(prefix string) error {
 	return nil
 }
 
-// EdgeSocket is where the edge listens.
+// EdgeSocket returns the path of the edge's socket.
 func (d *Daemon) EdgeSocket() string { return filepath.Join(filepath.Dir(d.ConfigFile), "edge.sock") }
 
-// EdgePID is the process id of the edge that jacod started with this
-// configuration, 0 when there is none.
+// EdgePID returns the PID of the edge that uses this daemon's configuration file, or 0 if no such
+// edge is running.
 func (d *Daemon) EdgePID() (int, error) {
 	pids, err := d.Node.group.pids()
 	if err != nil {
@@ -62,7 +62,7 @@ func (d *Daemon) EdgePID() (int, error) {
 	for _, pid := range pids {
 		line, err := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", pid))
 		if err != nil {
-			continue // it has ended since
+			continue // the process has exited
 		}
 		args := strings.Split(string(line), "\x00")
 		if len(args) > 1 && args[1] == "edge" && slices.ContainsFunc(args, func(arg string) bool { return strings.HasSuffix(arg, d.ConfigFile) }) {
@@ -72,8 +72,8 @@ func (d *Daemon) EdgePID() (int, error) {
 	return 0, nil
 }
 
-// WaitEdge waits until an edge runs that is not the one before, and returns it;
-// 0 is before the first.
+// WaitEdge waits for an edge whose PID differs from before, and returns the new PID. Pass 0 to wait
+// for the first edge.
 func (d *Daemon) WaitEdge(ctx context.Context, before int) (pid int, err error) {
 	err = WaitFor(ctx, "another edge on "+d.Node.Name, func(context.Context) (bool, string) {
 		pid, err = d.EdgePID()
@@ -82,23 +82,23 @@ func (d *Daemon) WaitEdge(ctx context.Context, before int) (pid int, err error) 
 	return pid, err
 }
 
-// StartEdge starts an edge where there is none, as the machine's service manager does
-// while jacod is away.
+// StartEdge starts the edge directly, as the service manager does while jacod is down. No edge may
+// be running yet.
 func (d *Daemon) StartEdge(ctx context.Context) (*Proc, error) {
 	return d.Node.Start(ctx, ProcConfig{Name: "edge", Path: d.jacod, Args: []string{"edge", "--config", d.ConfigFile}, Env: d.environment()})
 }
 
-// KillEdge ends the edge with SIGKILL. A jacod that runs starts another one.
-// None is no error.
+// KillEdge sends SIGKILL to the edge, if one is running, and waits for it to exit. A running jacod
+// then starts a new edge.
 func (d *Daemon) KillEdge(ctx context.Context) error { return d.endEdge(ctx, syscall.SIGKILL) }
 
-// StopEdge ends the edge with SIGTERM, like KillEdge.
+// StopEdge is like KillEdge, but sends SIGTERM.
 func (d *Daemon) StopEdge(ctx context.Context) error { return d.endEdge(ctx, syscall.SIGTERM) }
 
-// PauseEdge freezes the edge alone until ResumeEdge.
+// PauseEdge suspends only the edge, with SIGSTOP, until ResumeEdge is called.
 func (d *Daemon) PauseEdge(context.Context) error { return d.signalEdge(syscall.SIGSTOP) }
 
-// ResumeEdge lets a paused edge go on.
+// ResumeEdge continues a paused edge.
 func (d *Daemon) ResumeEdge(context.Context) error { return d.signalEdge(syscall.SIGCONT) }
 
 func (d *Daemon) signalEdge(sig syscall.Signal) error {
@@ -115,7 +115,7 @@ func (d *Daemon) signalEdge(sig syscall.Signal) error {
 	return nil
 }
 
-// edgeTimeout bounds the end of an edge.
+// edgeTimeout limits the wait for the edge to exit.
 const edgeTimeout = 15 * time.Second
 
 func (d *Daemon) endEdge(ctx context.Context, sig syscall.Signal) error {
@@ -128,15 +128,15 @@ func (d *Daemon) endEdge(ctx context.Context, sig syscall.Signal) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, edgeTimeout)
 	defer cancel()
-	// It is no child of this process: its owner reaps it.
+	// The edge is usually not a child of this process, so poll its state. Its parent reaps it.
 	return WaitFor(ctx, "the end of the edge of "+d.Node.Name, func(context.Context) (bool, string) {
 		state := processState(pid)
 		return state == 0 || state == 'Z', fmt.Sprintf("process state %q", state)
 	}, d)
 }
 
-// CleanUpEdge undoes what the edge did to the node, as an operator does who
-// takes a node away: "jacod edge cleanup". It returns what that printed.
+// CleanUpEdge runs "jacod edge cleanup" and returns its output. Operators run this command when
+// they retire a node, to undo the edge's changes to the host.
 func (d *Daemon) CleanUpEdge(ctx context.Context) (string, error) {
 	cmd := d.Node.NetNS.Command(ctx, d.jacod, "edge", "cleanup", "--config", d.ConfigFile)
 	cmd.Env = d.environment()

@@ -5,8 +5,8 @@ import (
 	"testing"
 )
 
-// TestWireGuardName wants names that fit, differ by node, and are found by the
-// id of their run alone.
+// TestWireGuardName checks that interface names are short enough, are unique, and start with a
+// prefix that depends only on the run ID.
 func TestWireGuardName(t *testing.T) {
 	names := map[string]bool{}
 	for _, id := range []string{"jaco-a1b2c3-d4e5f6", "jaco-a1b2c3-000000", "jaco-b4e5f6"} {
@@ -42,7 +42,7 @@ func TestDemultiplex(t *testing.T) {
 	}
 }
 
-// TestBlockedRules has a pair that UDP is blocked between beside a partition.
+// TestBlockedRules checks the nftables rules for BlockUDP.
 func TestBlockedRules(t *testing.T) {
 	a, b := &Node{number: 1}, &Node{number: 2}
 	rules := split{deaf: [][2]*Node{{a, b}}}.rules([]*Node{a, b})

@@ -16,40 +16,39 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// EngineConfig says how an engine differs from the rig's usual one.
+// EngineConfig holds the options of an Engine.
 type EngineConfig struct {
-	// Subnet, a /16, holds the default bridge (first /24) and the pool for the
-	// networks that name no subnet (upper half, a /28 each). Required.
+	// Subnet is a /16 and is required. Its first /24 is used for the default bridge. Its upper half
+	// is the address pool for networks without an explicit subnet, which get a /28 each.
 	Subnet netip.Prefix
-	// Bridge names the default bridge. Empty: the engine makes its docker0,
-	// right in a namespace of its own. A named one is made and removed here.
+	// Bridge is the name of the default bridge, which the rig then creates and removes. If it is
+	// empty, dockerd creates docker0, which is only suitable in a separate network namespace.
 	Bridge string
-	// NoLiveRestore ends the containers with the engine; Swarm needs it.
+	// NoLiveRestore disables live restore, so containers stop with dockerd. Swarm requires this.
 	NoLiveRestore bool
-	// LegacyTables has the engine, and jacod beside it, write packet filter rules
-	// by iptables-legacy instead of the machine's iptables.
+	// LegacyTables makes the engine and jacod on the same node use iptables-legacy instead of the
+	// machine's default iptables.
 	LegacyTables bool
 
-	// insecure is where registries are reached without TLS.
+	// insecure is the address range in which registries are accessed without TLS.
 	insecure netip.Prefix
 }
 
-// Engine is a Docker Engine of the rig: a containerd and a dockerd of its own,
-// as separate processes, as on a real host: a dockerd that crashes leaves
-// containerd and the containers alone. Its methods are not for concurrent use,
-// those of the embedded Docker are.
+// Engine is a Docker Engine that the rig runs. As on a real host, containerd and dockerd are
+// separate processes, so containerd and the containers survive a crash of dockerd. The methods of
+// the embedded Docker are safe for concurrent use, but Engine's own methods are not.
 type Engine struct {
 	*Docker
 
 	space   *Space
 	cfg     EngineConfig
 	storage string
-	host    *hostNet // nil in a namespace of its own
+	host    *hostNet // nil unless the engine runs on the host's network
 	ctrd    *Proc
 	dockerd *Proc
 }
 
-// containerdConfig leaves out what dockerd does not use.
+// containerdConfig disables the plugins that dockerd does not use.
 const containerdConfig = `version = 2
 root = %q
 state = %q
@@ -58,8 +57,8 @@ disabled_plugins = ["io.containerd.grpc.v1.cri", "io.containerd.snapshotter.v1.a
   address = %q
 `
 
-// startEngine starts an engine in the space and waits until it answers. On an
-// error the caller closes the space, which ends what was started.
+// startEngine starts an engine in the space and waits until it responds. After an error, the caller
+// must close the space to kill any processes that were started.
 func startEngine(ctx context.Context, space *Space, cfg EngineConfig) (*Engine, error) {
 	e := &Engine{Docker: NewDocker(filepath.Join(space.Dir, "docker.sock")), space: space, cfg: cfg, storage: storageDriver(space.Dir)}
 	if space.NetNS == "" {
@@ -71,11 +70,11 @@ func startEngine(ctx context.Context, space *Space, cfg EngineConfig) (*Engine, 
 	return e, e.boot(ctx)
 }
 
-// boot starts containerd and dockerd on a host where neither runs.
+// boot starts containerd and dockerd. Neither may be running.
 func (e *Engine) boot(ctx context.Context) error {
 	if e.host == nil {
-		// With forwarding off before, the engine sets the FORWARD policy to
-		// DROP, as on a production host.
+		// dockerd sets the FORWARD policy to DROP, as on a production host, only if it finds
+		// forwarding disabled.
 		if err := e.space.NetNS.setSysctl("net/ipv4/ip_forward", "0"); err != nil {
 			return err
 		}
@@ -126,17 +125,17 @@ func (e *Engine) startContainerd(ctx context.Context) error {
 	})
 }
 
-// env keeps proxies and client settings of this machine away from the engine.
+// env returns a minimal environment, so that the engine does not inherit this machine's proxy and
+// Docker client settings.
 func (e *Engine) env() []string {
 	return []string{e.path(), "HOME=" + e.space.Dir, "TMPDIR=" + e.space.Dir}
 }
 
-// Start starts dockerd (not containerd) and waits until it answers. It is for
-// an engine that was stopped or killed.
+// Start starts dockerd, but not containerd, and waits until it responds. Use it after Stop or Kill.
 func (e *Engine) Start(ctx context.Context) error {
 	dir := e.space.Dir
 	pidfile := filepath.Join(dir, "docker.pid")
-	// A pid that is taken again by another process would stop the start.
+	// dockerd refuses to start if another process has reused the PID in its old PID file.
 	if err := os.Remove(pidfile); err != nil && !errors.Is(err, os.ErrNotExist) {
 		return fmt.Errorf("remove stale pid file: %w", err)
 	}
@@ -147,7 +146,7 @@ func (e *Engine) Start(ctx context.Context) error {
 	half := e.cfg.Subnet.Addr().As4()
 	half[2] = 128
 	args := []string{
-		"--config-file", config, // never the machine's own
+		"--config-file", config, // ignore the machine's daemon.json
 		"--containerd", filepath.Join(dir, "containerd.sock"),
 		"--data-root", filepath.Join(dir, "data"), "--exec-root", filepath.Join(dir, "exec"),
 		"--host", e.Host(), "--pidfile", pidfile,
@@ -181,7 +180,7 @@ func (e *Engine) Start(ctx context.Context) error {
 // Stop stops dockerd gracefully; containers keep running unless NoLiveRestore.
 func (e *Engine) Stop(ctx context.Context) error { return e.dockerd.Stop(ctx, syscall.SIGTERM) }
 
-// Kill ends dockerd as a crash does; containerd and containers keep running.
+// Kill sends SIGKILL to dockerd to simulate a crash. containerd and the containers keep running.
 func (e *Engine) Kill(ctx context.Context) error { return e.dockerd.Stop(ctx, syscall.SIGKILL) }
 
 // Restart stops and starts dockerd.
@@ -200,18 +199,18 @@ func (e *Engine) Tail(lines int) string {
 	return e.dockerd.Tail(lines)
 }
 
-// Version is the engine's own, "20.10.24+dfsg1".
+// Version returns the engine's version, such as "20.10.24+dfsg1".
 func (e *Engine) Version(ctx context.Context) (string, error) {
 	var v struct{ Version string }
 	err := e.Do(ctx, http.MethodGet, "/version", nil, &v)
 	return v.Version, err
 }
 
-// Storage is the storage driver in use, overlay2 or vfs.
+// Storage returns the storage driver in use, overlay2 or vfs.
 func (e *Engine) Storage() string { return e.storage }
 
-// storageDriver is overlay2 where an overlay can be mounted over the directory
-// and vfs, slow and large, where not (an overlay root file system).
+// storageDriver returns "overlay2" if an overlay can be mounted in dir. Otherwise, for example if
+// dir is itself on an overlay, it returns "vfs", which is slow and uses more space.
 func storageDriver(dir string) string {
 	probe := filepath.Join(dir, "probe")
 	defer func() { _ = os.RemoveAll(probe) }()
@@ -231,7 +230,7 @@ func storageDriver(dir string) string {
 	return "overlay2"
 }
 
-// bridges are the bridges of the engine's networks, where it still answers.
+// bridges returns the bridge names of the engine's networks, or nil if the engine does not respond.
 func (e *Engine) bridges(ctx context.Context) []string {
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()
@@ -241,7 +240,7 @@ func (e *Engine) bridges(ctx context.Context) []string {
 		Options map[string]string
 	}
 	if err := e.Do(ctx, http.MethodGet, "/networks", nil, &networks); err != nil {
-		return nil // bridges inside the subnet are found without it
+		return nil // hostNet.restore still finds the bridges inside the engine's subnet
 	}
 	var names []string
 	for _, n := range networks {
@@ -257,8 +256,8 @@ func (e *Engine) bridges(ctx context.Context) []string {
 	return names
 }
 
-// removeShimSockets removes what shims leave in a directory that all engines
-// of the machine share; the names are only known from the bundles.
+// removeShimSockets removes the sockets that containerd shims leave in a directory shared by all
+// engines on the machine. Their paths are recorded only in the task bundles below dir.
 func removeShimSockets(dir string) error {
 	files, err := filepath.Glob(filepath.Join(dir, "ctrd-state/io.containerd.runtime.v2.task/*/*/address"))
 	if err != nil {
@@ -267,7 +266,7 @@ func removeShimSockets(dir string) error {
 	for _, f := range files {
 		data, err := os.ReadFile(f)
 		if err != nil {
-			continue // removed since
+			continue // the bundle has just been removed
 		}
 		var params struct{ Address string }
 		address := string(data)

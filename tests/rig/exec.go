@@ -9,8 +9,8 @@ import (
 	"strings"
 )
 
-// Exec runs a program inside a container, as "docker exec" does, and returns its
-// standard output, trimmed. A status other than 0 is a *CommandError.
+// Exec runs a command in a container, like "docker exec", and returns its trimmed standard output.
+// A non-zero exit status is returned as a *CommandError.
 func (d *Docker) Exec(ctx context.Context, container string, command ...string) (string, error) {
 	var made struct{ ID string }
 	in := map[string]any{"AttachStdout": true, "AttachStderr": true, "Cmd": command}
@@ -32,11 +32,11 @@ func (d *Docker) Exec(ctx context.Context, container string, command ...string) 
 	return stdout, nil
 }
 
-// frameHeader is what the engine puts before each piece of output: the stream's
-// number, three zero bytes, and the length (API 1.41, "Stream format").
+// frameHeader is the size of the header before each chunk of output: the stream number, three zero
+// bytes and the length (API 1.41, "Stream format").
 const frameHeader = 8
 
-// demultiplex takes apart what a program wrote to its two streams.
+// demultiplex splits the engine's multiplexed output into stdout and stderr.
 func demultiplex(data []byte) (stdout, stderr string) {
 	var streams [3]strings.Builder
 	for len(data) >= frameHeader {
@@ -51,8 +51,8 @@ func demultiplex(data []byte) (stdout, stderr string) {
 	return strings.TrimSpace(streams[1].String()), strings.TrimSpace(streams[2].String())
 }
 
-// SharedFiles are a program of this machine and the libraries that it loads, as
-// Image.Copies takes them: for an image that has the machine's own C library.
+// SharedFiles returns the given programs of this machine and the shared libraries that they load,
+// in the form of Image.Copies. Use it to build an image with the machine's C library.
 func SharedFiles(ctx context.Context, programs ...string) (map[string]string, error) {
 	files := map[string]string{}
 	for _, program := range programs {
@@ -61,8 +61,8 @@ func SharedFiles(ctx context.Context, programs ...string) (map[string]string, er
 		if err != nil {
 			return nil, fmt.Errorf("libraries of %s: %w", program, err)
 		}
-		// "libc.so.6 => /lib/x86_64-linux-gnu/libc.so.6 (0x…)", and the loader
-		// without an arrow.
+		// ldd prints lines such as "libc.so.6 => /lib/x86_64-linux-gnu/libc.so.6 (0x…)". The line
+		// for the dynamic loader has no arrow.
 		for line := range strings.Lines(out) {
 			for field := range strings.FieldsSeq(line) {
 				if strings.HasPrefix(field, "/") {

@@ -11,14 +11,15 @@ import (
 	"time"
 )
 
-// Git is a hermetic home for git, ssh and gpg: nothing of the user's own
-// configuration, agents or keys is read or written.
+// Git is an isolated home directory for git, ssh and gpg. Commands that use it neither read nor
+// modify the user's configuration, agents or keys.
 type Git struct {
-	// Dir is short: gpg keeps sockets in it.
+	// Dir must be a short path, because gpg creates unix sockets in it.
 	Dir string
 }
 
-// gitConfig has no identity that matters: verification looks at keys alone.
+// gitConfig is the global git configuration. The user name and email are arbitrary, because
+// verification only checks keys.
 const gitConfig = `[user]
 	name = Rig
 	email = rig@example.com
@@ -43,7 +44,7 @@ const gitConfig = `[user]
 	detachedHead = false
 `
 
-// NewGit makes the home in a directory below the system's temporary one.
+// NewGit creates a Git home below the system's temporary directory.
 func NewGit(ctx context.Context) (*Git, error) {
 	if err := ctx.Err(); err != nil {
 		return nil, fmt.Errorf("make git home: %w", err)
@@ -60,7 +61,7 @@ func NewGit(ctx context.Context) (*Git, error) {
 	return g, nil
 }
 
-// Close ends gpg's agents and removes the home with everything in it.
+// Close stops gpg's agents and removes the home directory.
 func (g *Git) Close(ctx context.Context) error {
 	var errs error
 	if used, _ := os.ReadDir(filepath.Join(g.Dir, "gnupg")); len(used) > 0 {
@@ -72,7 +73,7 @@ func (g *Git) Close(ctx context.Context) error {
 	return errs
 }
 
-// Env is the environment for git commands that a suite or the demo runs itself.
+// Env returns the environment for git commands that a suite or the demo runs directly.
 func (g *Git) Env() []string {
 	return []string{
 		"PATH=" + os.Getenv("PATH"), "HOME=" + g.Dir, "GNUPGHOME=" + filepath.Join(g.Dir, "gnupg"), "LC_ALL=C",
@@ -88,15 +89,15 @@ func (g *Git) command(ctx context.Context, ns NetNS, name string, args ...string
 	return cmd
 }
 
-// InitBare makes an empty bare repository that takes pushes, signed or not.
+// InitBare creates an empty bare repository that accepts any push, signed or not.
 func (g *Git) InitBare(ctx context.Context, path string) error {
 	_, err := output(g.command(ctx, "", "git", "init", "-q", "--bare", path))
 	return err
 }
 
-// Clone clones into a new directory below the home. The namespace is where
-// git runs, then and later: a server inside the rig is not reached from the
-// host's network. For a path it is empty.
+// Clone clones url into a new directory below the home. All git commands for the clone run in the
+// namespace ns, because servers inside the rig are unreachable from the host's network. Pass an
+// empty ns if url is a local path.
 func (g *Git) Clone(ctx context.Context, url string, ns NetNS) (*Repo, error) {
 	dir, err := os.MkdirTemp(g.Dir, "clone")
 	if err != nil {
@@ -108,8 +109,7 @@ func (g *Git) Clone(ctx context.Context, url string, ns NetNS) (*Repo, error) {
 	return &Repo{Dir: dir, git: g, ns: ns}, nil
 }
 
-// Repo is a clone with a work tree, as a developer has it. Nothing leaves it
-// without Push.
+// Repo is a developer's clone with a work tree. Changes stay local until Push is called.
 type Repo struct {
 	Dir string
 
@@ -122,7 +122,8 @@ func (r *Repo) Git(ctx context.Context, args ...string) (string, error) {
 	return output(r.git.command(ctx, r.ns, "git", append([]string{"-C", r.Dir}, args...)...))
 }
 
-// Write writes files, by path in the repository; directories are made.
+// Write writes files to the work tree, creating directories as needed. The keys are paths relative
+// to the repository root.
 func (r *Repo) Write(files map[string]string) error {
 	for name, data := range files {
 		path := filepath.Join(r.Dir, name)
@@ -136,7 +137,7 @@ func (r *Repo) Write(files map[string]string) error {
 	return nil
 }
 
-// Remove removes files or folders, by path in the repository.
+// Remove removes files or directories, given their paths relative to the repository root.
 func (r *Repo) Remove(names ...string) error {
 	for _, name := range names {
 		if err := os.RemoveAll(filepath.Join(r.Dir, name)); err != nil {
@@ -146,18 +147,18 @@ func (r *Repo) Remove(names ...string) error {
 	return nil
 }
 
-// CommitOptions says how to make a commit; only Message is required.
+// CommitOptions holds the options for a commit or tag. Only Message is required.
 type CommitOptions struct {
 	Message string
-	// Key signs; nil leaves the commit unsigned.
+	// Key is the signing key. If it is nil, the commit is unsigned.
 	Key *Key
-	// Date is that of author, committer and tagger; zero means now.
+	// Date is the author, committer and tagger date. Zero means now.
 	Date time.Time
 	// Amend replaces the last commit.
 	Amend bool
 }
 
-// dates is the environment that has git take the date.
+// dates returns the environment variables that make git use o.Date.
 func (o CommitOptions) dates() []string {
 	if o.Date.IsZero() {
 		return nil
@@ -166,8 +167,7 @@ func (o CommitOptions) dates() []string {
 	return []string{"GIT_AUTHOR_DATE=" + stamp, "GIT_COMMITTER_DATE=" + stamp}
 }
 
-// Commit commits everything in the work tree, also when nothing changed, and
-// returns the hash.
+// Commit commits everything in the work tree, even if nothing changed, and returns the commit hash.
 func (r *Repo) Commit(ctx context.Context, opts CommitOptions) (string, error) {
 	if _, err := r.Git(ctx, "add", "-A"); err != nil {
 		return "", err
@@ -179,7 +179,7 @@ func (r *Repo) Commit(ctx context.Context, opts CommitOptions) (string, error) {
 	return r.sign(ctx, opts.Key, opts.Date, args...)
 }
 
-// CommitFiles is Write, then Commit.
+// CommitFiles writes the files and commits the work tree.
 func (r *Repo) CommitFiles(ctx context.Context, files map[string]string, opts CommitOptions) (string, error) {
 	if err := r.Write(files); err != nil {
 		return "", err
@@ -193,7 +193,8 @@ func (r *Repo) Merge(ctx context.Context, rev string, opts CommitOptions) (strin
 	return r.sign(ctx, opts.Key, opts.Date, "merge", "-q", "--no-ff", "-m", opts.Message, rev)
 }
 
-// sign runs a git command that makes a commit and returns the new head.
+// sign runs a git command that creates a commit, signed unless key is nil, and returns the new
+// HEAD.
 func (r *Repo) sign(ctx context.Context, key *Key, date time.Time, args ...string) (string, error) {
 	full := []string{"-C", r.Dir}
 	if key != nil {
@@ -208,8 +209,8 @@ func (r *Repo) sign(ctx context.Context, key *Key, date time.Time, args ...strin
 	return r.head()
 }
 
-// head is the commit that was just made. A process to ask git would take as long as the
-// commit itself.
+// head returns the hash of the commit that was just created. It reads the ref files directly,
+// because running git again would take as long as the commit did.
 func (r *Repo) head() (string, error) {
 	name := "HEAD"
 	for {
@@ -243,8 +244,8 @@ func (r *Repo) Tag(ctx context.Context, name, rev string, opts CommitOptions) (s
 	return r.Git(ctx, "rev-parse", "refs/tags/"+name)
 }
 
-// Checkout switches to a branch; a new one starts at the revision, which is
-// empty for a branch that exists.
+// Checkout switches to a branch. If from is not empty, it first creates or resets the branch at
+// that revision.
 func (r *Repo) Checkout(ctx context.Context, branch, from string) error {
 	args := []string{"checkout", "-q", branch}
 	if from != "" {
@@ -254,16 +255,16 @@ func (r *Repo) Checkout(ctx context.Context, branch, from string) error {
 	return err
 }
 
-// Reset makes a revision the tip of the current branch, work tree included.
+// Reset resets the current branch and the work tree to a revision.
 func (r *Repo) Reset(ctx context.Context, rev string) error {
 	_, err := r.Git(ctx, "reset", "-q", "--hard", rev)
 	return err
 }
 
-// Push pushes refs to the origin; without any, the current head to main.
+// Push pushes refs to origin. Without arguments it pushes HEAD to main.
 func (r *Repo) Push(ctx context.Context, refs ...string) error { return r.push(ctx, nil, refs) }
 
-// ForcePush is Push that may rewrite what is there.
+// ForcePush is like Push, with --force.
 func (r *Repo) ForcePush(ctx context.Context, refs ...string) error {
 	return r.push(ctx, []string{"--force"}, refs)
 }
@@ -276,8 +277,8 @@ func (r *Repo) push(ctx context.Context, flags, refs []string) error {
 	return err
 }
 
-// SignWith makes the clone sign with the key by itself, as a developer sets
-// their clone up: git commit -S and git rebase -S need no more options.
+// SignWith stores the key in the clone's git configuration, as a developer would, so that "git
+// commit -S" and "git rebase -S" need no further options.
 func (r *Repo) SignWith(ctx context.Context, key *Key) error {
 	options := key.gitConfig()
 	for i := 1; i < len(options); i += 2 { // pairs of -c and name=value
@@ -289,8 +290,8 @@ func (r *Repo) SignWith(ctx context.Context, key *Key) error {
 	return nil
 }
 
-// Shell runs a command line in the clone, such as an advice, and returns what
-// it prints. An editor that it opens keeps the text as it is.
+// Shell runs a shell command line in the clone, such as a command that jaco suggested, and returns
+// its output. If git opens an editor, the text is accepted unchanged.
 func (r *Repo) Shell(ctx context.Context, line string) (string, error) {
 	cmd := r.git.command(ctx, r.ns, "sh", "-c", line)
 	cmd.Dir = r.Dir

@@ -21,8 +21,8 @@ import (
 	"time"
 )
 
-// GitHTTP serves the bare repositories of a directory by git's own smart HTTP
-// program behind basic authentication, for reading and pushing.
+// GitHTTP serves the bare repositories in a directory for fetch and push, using git-http-backend
+// with basic authentication.
 type GitHTTP struct {
 	Addr           string // host:port
 	User, Password string
@@ -34,8 +34,8 @@ type GitHTTP struct {
 	counts map[string]int
 }
 
-// ServeGitHTTP serves the directory in the space, at its address and a free
-// port, until Close.
+// ServeGitHTTP serves the repositories in root on a free port of the space's address, until Close
+// is called.
 func ServeGitHTTP(ctx context.Context, s *Space, root string) (*GitHTTP, error) {
 	execPath, err := output(exec.CommandContext(ctx, "git", "--exec-path"))
 	if err != nil {
@@ -45,7 +45,7 @@ func ServeGitHTTP(ctx context.Context, s *Space, root string) (*GitHTTP, error) 
 	if err != nil {
 		return nil, fmt.Errorf("serve git: %w", err)
 	}
-	// A password of its own can be looked for in what jacod leaves behind.
+	// The password is random, so that tests can search jacod's files and output for it.
 	h := &GitHTTP{Addr: l.Addr().String(), User: "jaco", Password: rand.Text(), served: make(chan error, 1), counts: map[string]int{}}
 	backend := &cgi.Handler{
 		Path: filepath.Join(execPath, "git-http-backend"),
@@ -84,32 +84,32 @@ func (h *GitHTTP) password() string {
 	return h.Password
 }
 
-// Renew ends the password's life and makes another.
+// Renew replaces the password. The old password stops working.
 func (h *GitHTTP) Renew() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.Password = rand.Text()
 }
 
-// URL is a repository's, "fleet.git", without credentials.
+// URL returns the URL of a repository such as "fleet.git", without credentials.
 func (h *GitHTTP) URL(repo string) string { return "http://" + h.Addr + "/" + repo }
 
-// PushURL is URL with credentials, for Git.Clone.
+// PushURL is like URL, but includes the credentials. Use it with Git.Clone.
 func (h *GitHTTP) PushURL(repo string) string {
 	u := url.URL{Scheme: "http", User: url.UserPassword(h.User, h.Password), Host: h.Addr, Path: "/" + repo}
 	return u.String()
 }
 
-// Counts says how often each request came: "GET /fleet.git/info/refs
-// git-upload-pack" is a query of the refs, "POST /fleet.git/git-upload-pack"
-// with it a fetch (or, in protocol 2, the query itself). Refused ones count.
+// Counts returns the number of requests of each kind, including rejected requests. The key "GET
+// /fleet.git/info/refs git-upload-pack" counts ref queries. The key "POST
+// /fleet.git/git-upload-pack" counts fetches and, in protocol version 2, ref queries as well.
 func (h *GitHTTP) Counts() map[string]int {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return maps.Clone(h.counts)
 }
 
-// Close ends the server and cuts its connections.
+// Close stops the server and closes its connections.
 func (h *GitHTTP) Close(context.Context) error {
 	err := h.srv.Close()
 	if served := <-h.served; !errors.Is(served, http.ErrServerClosed) {
@@ -118,22 +118,22 @@ func (h *GitHTTP) Close(context.Context) error {
 	return err
 }
 
-// GitSSH is an sshd of its own: own configuration, host key and port; one
-// client key may log in.
+// GitSSH is a private sshd with its own configuration, host key and port. It accepts a single
+// client key.
 type GitSSH struct {
 	Addr string // host:port
-	// KnownHosts is the line that a client pins.
+	// KnownHosts is the server's line for a known_hosts file.
 	KnownHosts string
-	// ClientKey is the file of the private key that may log in; commands of
-	// Git use it and the known host by themselves.
+	// ClientKey is the path of the private key that the server accepts. Commands run through Git
+	// use this key and KnownHosts automatically.
 	ClientKey string
 
 	root string
 	proc *Proc
 }
 
-// sshdConfig points the session's shell to an empty home: bash reads the
-// account's .bashrc when sshd starts it, which may do anything, and slowly.
+// sshdConfig sets HOME for sessions to a directory without dotfiles. When started by sshd, bash
+// would otherwise read the account's .bashrc, which may be slow or have side effects.
 const sshdConfig = `ListenAddress %s
 HostKey %s
 AuthorizedKeysFile %s
@@ -148,8 +148,9 @@ Subsystem sftp internal-sftp
 SetEnv HOME=%s GIT_CONFIG_GLOBAL=%s GIT_CONFIG_NOSYSTEM=1
 `
 
-// ServeGitSSH serves the repositories of a directory in the space, and all files of this
-// machine by SFTP. Host and client key are made in the git home; a home has one such server.
+// ServeGitSSH starts an sshd in the space. It serves the repositories in root, and all files of
+// this machine over SFTP. The host key and client key are created in g, so each Git home supports
+// only one such server.
 func ServeGitSSH(ctx context.Context, s *Space, g *Git, root string) (*GitSSH, error) {
 	host, err := g.NewSSHKey(ctx, "host", "ed25519")
 	if err != nil {
@@ -179,7 +180,7 @@ func ServeGitSSH(ctx context.Context, s *Space, g *Git, root string) (*GitSSH, e
 			return nil, fmt.Errorf("configure sshd: %w", err)
 		}
 	}
-	// Debian's sshd insists on the directory its service would have made.
+	// Debian's sshd requires this directory, which its service unit normally creates.
 	if err := os.MkdirAll("/run/sshd", 0o755); err != nil {
 		return nil, fmt.Errorf("make sshd's directory: %w", err)
 	}
@@ -199,7 +200,7 @@ func sshdPath() string {
 	return "/usr/sbin/sshd"
 }
 
-// URL is a repository's, "fleet.git".
+// URL returns the URL of a repository such as "fleet.git".
 func (h *GitSSH) URL(repo string) string {
 	return "ssh://root@" + h.Addr + filepath.Join(h.root, repo)
 }
@@ -207,5 +208,5 @@ func (h *GitSSH) URL(repo string) string {
 // Tail returns the end of sshd's log.
 func (h *GitSSH) Tail(lines int) string { return h.proc.Tail(lines) }
 
-// Close ends the server; connections of clients end with the rig.
+// Close stops the server. Open client connections last until the rig is closed.
 func (h *GitSSH) Close(ctx context.Context) error { return h.proc.Stop(ctx, syscall.SIGTERM) }

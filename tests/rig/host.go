@@ -10,15 +10,14 @@ import (
 	"strings"
 )
 
-// Host is a node on the machine's own network, for the demo: what it publishes
-// is reached at 127.0.0.1.
+// Host is a node on the machine's own network, used by the demo. Its published ports are reachable
+// at 127.0.0.1.
 type Host struct {
 	Node
 	id string
 }
 
-// NewHost makes a node without a namespace and without an engine. Close
-// removes what it made.
+// NewHost creates a node without a network namespace or an engine. Call Close to remove it.
 func NewHost(ctx context.Context) (*Host, error) {
 	if err := ctx.Err(); err != nil {
 		return nil, fmt.Errorf("make host: %w", err)
@@ -44,14 +43,14 @@ func (h *Host) StartEngine(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	// 15 characters are all that a link's name may have.
+	// An interface name has at most 15 characters.
 	cfg := EngineConfig{Subnet: subnet, Bridge: "jaco" + h.id[len(h.id)-6:]}
 	h.Engine, err = startEngine(ctx, &h.Space, cfg)
 	return err
 }
 
-// Close ends every process of the host node at once, its containers included,
-// and removes what they made on the machine, packet filter rules included.
+// Close kills every process of the node, including its containers, and undoes their changes to the
+// machine, including iptables rules.
 func (h *Host) Close(ctx context.Context) error {
 	var bridges []string
 	if h.Engine != nil {

@@ -12,18 +12,17 @@ import (
 	"strings"
 )
 
-// hostNet undoes what an engine without a namespace of its own did to the
-// host's network: bridges, packet filter rules, forwarding. It removes only
-// what names a bridge or an address of that engine, and Docker's own chains
-// where there were none before.
+// hostNet undoes the changes that an engine on the host's network made to bridges, iptables rules
+// and IP forwarding. It removes only that engine's bridges, the rules that mention its bridges or
+// addresses, and the Docker chains that did not exist before it started.
 type hostNet struct {
 	subnet  netip.Prefix
-	chains  map[string]bool   // Docker's chains that were there, "iptables nat DOCKER"
-	policy  map[string]string // FORWARD's policy by program
-	forward string            // the ip_forward setting
+	chains  map[string]bool   // chains that existed before, with keys like "iptables nat DOCKER"
+	policy  map[string]string // original FORWARD policy, by program
+	forward string            // original ip_forward setting
 }
 
-// filterPrograms are asked for rules; the second one may be missing.
+// filterPrograms are the programs whose rules are restored. ip6tables is optional.
 var filterPrograms = [...]string{"iptables", "ip6tables"}
 
 // freeSubnet returns a /16 that overlaps no address or route of the host.
@@ -70,7 +69,7 @@ func parsePrefix(s string) (netip.Prefix, bool) {
 	return netip.PrefixFrom(a, a.BitLen()), true
 }
 
-// remember records the state to return to.
+// remember records the state that restore returns to.
 func (h *hostNet) remember(ctx context.Context) error {
 	forward, err := os.ReadFile("/proc/sys/net/ipv4/ip_forward")
 	if err != nil {
@@ -94,8 +93,8 @@ func (h *hostNet) remember(ctx context.Context) error {
 	return nil
 }
 
-// restore removes bridges and rules and sets forwarding back. The engine must
-// have ended.
+// restore removes the engine's bridges and rules, and restores the forwarding setting. The engine
+// must have exited.
 func (h *hostNet) restore(ctx context.Context, bridges []string) error {
 	links, err := h.bridgesInSubnet(ctx)
 	if err != nil {
@@ -159,7 +158,7 @@ func (h *hostNet) restoreFilter(ctx context.Context, prog string, bridges []stri
 			run(r.table, append([]string{"-D"}, r.fields[1:]...)...)
 		}
 	}
-	// Chains that refer to each other go only when all of them are empty.
+	// Chains may refer to each other, so flush all of them before deleting any.
 	for _, verb := range []string{"-F", "-X"} {
 		for _, r := range rules {
 			if chain, _, ok := r.chain(); ok && isNew(r.table, chain) {
@@ -169,7 +168,7 @@ func (h *hostNet) restoreFilter(ctx context.Context, prog string, bridges []stri
 	}
 	before := h.policy[prog]
 	if before == "" {
-		before = "ACCEPT" // nobody had looked at the table yet
+		before = "ACCEPT" // the filter table did not exist yet
 	}
 	for _, r := range rules {
 		if chain, policy, ok := r.chain(); ok && r.table == "filter" && chain == "FORWARD" && policy != before {
@@ -179,7 +178,7 @@ func (h *hostNet) restoreFilter(ctx context.Context, prog string, bridges []stri
 	return errs
 }
 
-// names says whether a rule mentions a bridge or an address of the engine.
+// names reports whether a rule mentions a bridge or an address of the engine.
 func (h *hostNet) names(r filterRule, bridges []string) bool {
 	return slices.ContainsFunc(r.fields[2:], func(f string) bool {
 		if slices.Contains(bridges, f) {
@@ -191,13 +190,13 @@ func (h *hostNet) names(r filterRule, bridges []string) bool {
 	})
 }
 
-// filterRule is a line of iptables-save.
+// filterRule is a line of iptables-save output.
 type filterRule struct {
 	table  string
 	fields []string
 }
 
-// chain reads a line that declares a chain: ":FORWARD DROP [0:0]".
+// chain parses a chain declaration such as ":FORWARD DROP [0:0]".
 func (r filterRule) chain() (name, policy string, ok bool) {
 	name, ok = strings.CutPrefix(r.fields[0], ":")
 	if !ok || len(r.fields) < 2 {

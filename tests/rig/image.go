@@ -10,28 +10,28 @@ import (
 	"slices"
 )
 
-// Image is an image made without network and without a builder: one file
-// system of a few files.
+// Image describes a single-layer image with a few files. Building it needs neither network access
+// nor a builder.
 type Image struct {
-	// Ref is the tag, "web:1".
+	// Ref is the name and tag, such as "web:1".
 	Ref string
-	// Binary is a static program on this machine; it lies in the root folder of
-	// the image under its own name and is the entrypoint.
+	// Binary is the path of a static binary on this machine. It is copied into the image's root
+	// directory under its base name, and becomes the entrypoint.
 	Binary string
-	// Env is baked into the image, so that tags differ in their ids.
+	// Env is stored in the image, so different values give different image IDs.
 	Env map[string]string
-	// Files are more files, by absolute path.
+	// Files maps absolute paths in the image to file contents.
 	Files map[string]string
-	// Copies are files of this machine, by absolute path in the image, with their
+	// Copies maps absolute paths in the image to files on this machine, which are copied with their
 	// permissions.
 	Copies map[string]string
-	// Healthcheck is the image's own, "CMD …" in Dockerfile form; usually left
-	// to the compose file.
+	// Healthcheck is the argument of a Dockerfile HEALTHCHECK instruction, "CMD …". Most tests
+	// define the health check in the compose file instead.
 	Healthcheck string
 }
 
-// WebImage is examples/web under the tag, with its VERSION. The binary is what
-// Bin("web") or BuildStatic made.
+// WebImage returns an image of examples/web with the given ref and VERSION variable. The binary
+// comes from Bin("web") or BuildStatic.
 func WebImage(ref, version, binary string) Image {
 	return Image{Ref: ref, Binary: binary, Env: map[string]string{"VERSION": version}}
 }
@@ -50,7 +50,7 @@ func (img Image) changes() []string {
 
 func (img Image) entrypoint() string { return "/" + filepath.Base(img.Binary) }
 
-// rootfs is the image's file system as a tar archive.
+// rootfs returns the image's file system as a tar archive.
 func (img Image) rootfs() ([]byte, error) {
 	binary, err := os.ReadFile(img.Binary)
 	if err != nil {

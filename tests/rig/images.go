@@ -13,7 +13,7 @@ import (
 	"strings"
 )
 
-// Build makes the image on the engine and returns its id.
+// Build imports the image into the engine and returns its ID.
 func (d *Docker) Build(ctx context.Context, img Image) (string, error) {
 	rootfs, err := img.rootfs()
 	if err != nil {
@@ -32,8 +32,8 @@ func (d *Docker) Build(ctx context.Context, img Image) (string, error) {
 	return id, nil
 }
 
-// record is a line of the stream that answers calls which move images. An error
-// arrives inside it.
+// record is one message in the progress stream of an image import, load, push or pull. The engine
+// reports errors in this stream rather than in the HTTP status.
 type record struct {
 	Status, Error string
 	Aux           struct{ Digest string }
@@ -54,15 +54,15 @@ func progress(data []byte, each func(record)) error {
 	}
 }
 
-// Tag gives an image one more name.
+// Tag adds a name to an image.
 func (d *Docker) Tag(ctx context.Context, ref, name string) error {
 	repo, tag := splitRef(name)
 	q := url.Values{"repo": {repo}, "tag": {tag}}
 	return d.Do(ctx, http.MethodPost, "/images/"+ref+"/tag?"+q.Encode(), nil, nil)
 }
 
-// Push pushes an image to the registry that its name begins with, and returns
-// the digest that the registry knows it by.
+// Push pushes an image to the registry in its name, and returns the image's digest in that
+// registry.
 func (d *Docker) Push(ctx context.Context, ref string) (string, error) {
 	repo, tag := splitRef(ref)
 	data, err := d.send(ctx, http.MethodPost, "/images/"+repo+"/push?"+url.Values{"tag": {tag}}.Encode(), "", nil)
@@ -91,20 +91,20 @@ func (d *Docker) Pull(ctx context.Context, ref string) error {
 	return nil
 }
 
-// ImageID is the id of an image that the engine holds.
+// ImageID returns the ID of an image on the engine.
 func (d *Docker) ImageID(ctx context.Context, ref string) (string, error) {
 	var out struct{ ID string }
 	err := d.Do(ctx, http.MethodGet, "/images/"+ref+"/json", nil, &out)
 	return out.ID, err
 }
 
-// RemoveImage removes a name, and the image with its last one.
+// RemoveImage removes an image name. Removing the last name also removes the image.
 func (d *Docker) RemoveImage(ctx context.Context, ref string) error {
 	return d.Do(ctx, http.MethodDelete, "/images/"+ref, nil, nil)
 }
 
-// CopyImages loads images of this engine into others, with their ids: an image
-// that each engine builds for itself is another one everywhere.
+// CopyImages copies images from this engine to other engines, preserving their IDs. Building an
+// image separately on each engine would give it a different ID on each.
 func (d *Docker) CopyImages(ctx context.Context, refs []string, to ...*Docker) error {
 	data, err := d.send(ctx, http.MethodGet, "/images/get?"+url.Values{"names": refs}.Encode(), "", nil)
 	if err != nil {
@@ -130,7 +130,8 @@ func (d *Docker) CopyImages(ctx context.Context, refs []string, to ...*Docker) e
 	return nil
 }
 
-// splitRef cuts "host:5000/name:tag"; the tag is latest where there is none.
+// splitRef splits a reference such as "host:5000/name:tag" into repository and tag. The tag
+// defaults to "latest".
 func splitRef(ref string) (repo, tag string) {
 	if i := strings.LastIndexByte(ref, ':'); i > strings.LastIndexByte(ref, '/') {
 		return ref[:i], ref[i+1:]

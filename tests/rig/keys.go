@@ -11,21 +11,21 @@ import (
 	"golang.org/x/crypto/ssh"
 )
 
-// Key signs commits and tags.
+// Key is an SSH or OpenPGP key for signing commits and tags.
 type Key struct {
 	Name string
-	// Public is what trust.yaml takes: an authorized_keys line, or an armored
-	// OpenPGP key for a file in keys/.
+	// Public is the public key as the trust policy expects it: an authorized_keys line for
+	// trust.yaml, or an armored OpenPGP key for a file in keys/.
 	Public string
 	// Fingerprint is "SHA256:…" for SSH, 40 hex digits for OpenPGP.
 	Fingerprint string
-	// Private is the private key's file, SSH only.
+	// Private is the path of the private key. It is empty for OpenPGP keys.
 	Private string
-	// OpenPGP says which of the two it is.
+	// OpenPGP is false for SSH keys.
 	OpenPGP bool
 }
 
-// gitConfig are the settings with which git signs by this key.
+// gitConfig returns the -c options that make git sign with this key.
 func (k *Key) gitConfig() []string {
 	if k.OpenPGP {
 		return []string{"-c", "gpg.format=openpgp", "-c", "user.signingkey=" + k.Fingerprint + "!"}
@@ -33,8 +33,8 @@ func (k *Key) gitConfig() []string {
 	return []string{"-c", "gpg.format=ssh", "-c", "user.signingkey=" + k.Private}
 }
 
-// NewSSHKey makes a key of a type that ssh-keygen knows: ed25519, ecdsa (P-256)
-// or rsa (3072 bits).
+// NewSSHKey generates an SSH key. kind is an ssh-keygen key type: ed25519, ecdsa (P-256) or rsa
+// (3072 bits).
 func (g *Git) NewSSHKey(ctx context.Context, name, kind string) (*Key, error) {
 	k := &Key{Name: name, Private: filepath.Join(g.Dir, "ssh", name)}
 	if _, err := output(g.command(ctx, "", "ssh-keygen", "-q", "-t", kind, "-N", "", "-C", name, "-f", k.Private)); err != nil {
@@ -53,9 +53,9 @@ func (g *Git) NewSSHKey(ctx context.Context, name, kind string) (*Key, error) {
 	return k, nil
 }
 
-// NewOpenPGPKey makes a signing key of a type that gpg knows, ed25519 or
-// rsa3072. It expires at that time; zero means never. For one that has expired
-// already give a time in the past: the key is then made a year before it.
+// NewOpenPGPKey generates an OpenPGP signing key. kind is a gpg algorithm: ed25519 or rsa3072. If
+// expires is zero, the key never expires. Otherwise its creation time is set to one year before
+// expires, so a time in the past gives an expired key.
 func (g *Git) NewOpenPGPKey(ctx context.Context, name, kind string, expires time.Time) (*Key, error) {
 	uid := name + " <" + name + "@example.com>"
 	args := []string{"--batch", "--pinentry-mode", "loopback", "--passphrase", ""}

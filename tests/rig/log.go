@@ -6,8 +6,9 @@ import (
 	"sync"
 )
 
-// Logger logs warnings to a test. What comes after the test's end is dropped: a library's
-// connections may still say then that they were closed, and the test would panic.
+// Logger returns a logger that writes warnings and errors to the test's output. It drops messages
+// after the test has ended, because libraries may still log closed connections then, and writing
+// them would panic.
 func Logger(t interface {
 	TB
 	Output() io.Writer
@@ -18,7 +19,7 @@ func Logger(t interface {
 	return slog.New(slog.NewTextHandler(out, &slog.HandlerOptions{Level: slog.LevelWarn}))
 }
 
-// untilEnd passes on what is written before end.
+// untilEnd is a writer that discards its input once end has been called.
 type untilEnd struct {
 	mu sync.Mutex // guards the field below
 	to io.Writer

@@ -19,15 +19,15 @@ import (
 
 const netnsDir = "/run/netns"
 
-// NetNS names a network namespace under /run/netns, or is the path of its file;
-// the empty name is the host's own network.
+// NetNS identifies a network namespace, by its name under /run/netns or by an absolute path. The
+// empty string means the host's network.
 type NetNS string
 
-// NetNSOf is the network namespace of a process, for as long as the process
-// lives: that of a container, by the process id that the engine tells.
+// NetNSOf returns the network namespace of a process, such as a container's PID from Inspect. The
+// result is valid only while the process is alive.
 func NetNSOf(pid int) NetNS { return NetNS(fmt.Sprintf("/proc/%d/ns/net", pid)) }
 
-// path is the namespace's file.
+// path returns the path of the namespace's file.
 func (n NetNS) path() string {
 	if filepath.IsAbs(string(n)) {
 		return string(n)
@@ -42,7 +42,7 @@ func (n NetNS) create(ctx context.Context) error {
 	return n.ip(ctx, "link set lo up")
 }
 
-// ip runs one ip(8) command, written as on a command line, in the namespace.
+// ip runs ip(8) in the namespace, with the space-separated arguments in line.
 func (n NetNS) ip(ctx context.Context, line string) error {
 	_, err := output(n.Command(ctx, "ip", strings.Fields(line)...))
 	return err
@@ -56,8 +56,8 @@ func (n NetNS) remove(ctx context.Context) error {
 	return err
 }
 
-// Command is exec.CommandContext inside the namespace. nsenter replaces itself
-// by the program, so that the process id is the program's own.
+// Command is like exec.CommandContext, but runs the program in the namespace. nsenter execs the
+// program without forking, so the command's PID is the program's PID.
 func (n NetNS) Command(ctx context.Context, name string, args ...string) *exec.Cmd {
 	if n == "" {
 		return exec.CommandContext(ctx, name, args...)
@@ -65,16 +65,16 @@ func (n NetNS) Command(ctx context.Context, name string, args ...string) *exec.C
 	return exec.CommandContext(ctx, "nsenter", append([]string{"--net=" + n.path(), "--", name}, args...)...)
 }
 
-// Do runs fn on a thread inside the namespace. Sockets that fn opens on its own
-// goroutine belong to the namespace for their whole life.
+// Do runs fn on a thread in the namespace. Sockets that fn opens directly, not in another
+// goroutine, stay in the namespace for their lifetime.
 func (n NetNS) Do(fn func() error) error {
 	if n == "" {
 		return fn()
 	}
 	done := make(chan error, 1)
 	go func() {
-		// Never unlocked: the runtime throws the thread away, no other
-		// goroutine can end up in the namespace.
+		// The thread is never unlocked. The runtime therefore discards it when this goroutine
+		// exits, and no other goroutine runs in the namespace.
 		runtime.LockOSThread()
 		f, err := os.Open(n.path())
 		if err != nil {
@@ -91,8 +91,8 @@ func (n NetNS) Do(fn func() error) error {
 	return <-done
 }
 
-// DialContext connects from inside the namespace; address must be literal, not
-// a name: looking names up leaves the thread.
+// DialContext connects from inside the namespace. The address must be an IP literal, because name
+// resolution runs on other threads, outside the namespace.
 func (n NetNS) DialContext(ctx context.Context, network, address string) (conn net.Conn, err error) {
 	err = n.Do(func() error {
 		conn, err = (&net.Dialer{}).DialContext(ctx, network, address)
@@ -110,7 +110,7 @@ func (n NetNS) Listen(ctx context.Context, network, address string) (l net.Liste
 	return l, err
 }
 
-// FreePort returns a TCP port that nobody listens on at that address just now.
+// FreePort returns a TCP port that is currently unused on the given address.
 func (n NetNS) FreePort(ctx context.Context, host string) (int, error) {
 	l, err := n.Listen(ctx, "tcp", net.JoinHostPort(host, "0"))
 	if err != nil {
@@ -145,9 +145,8 @@ func (n NetNS) FreeUDPPort(ctx context.Context, host string) (port int, err erro
 	return port, nil
 }
 
-// HTTPClient makes requests from inside the namespace. Connections are not
-// re-used: suites ask what answers now, not what answered before. A request
-// takes 10 s at most.
+// HTTPClient returns a client that connects from inside the namespace, with a timeout of 10 s. It
+// does not reuse connections, so each request tests whether a new connection works.
 func (n NetNS) HTTPClient() *http.Client {
 	return &http.Client{
 		Timeout:   10 * time.Second,
@@ -155,8 +154,8 @@ func (n NetNS) HTTPClient() *http.Client {
 	}
 }
 
-// output runs a command to its end and returns its trimmed output; the error
-// carries what it printed.
+// output runs a command and returns its trimmed standard output. The error is a *CommandError,
+// which includes standard error.
 func output(cmd *exec.Cmd) (string, error) {
 	var stdout, stderr strings.Builder
 	cmd.Stdout, cmd.Stderr = &stdout, &stderr
@@ -168,8 +167,8 @@ func output(cmd *exec.Cmd) (string, error) {
 	return strings.TrimSpace(stdout.String()), nil
 }
 
-// CommandError is returned when a command that the rig ran ended with a status
-// other than 0, or could not be started (Code is -1 then).
+// CommandError is returned when a command exits with a non-zero status. Code is -1 if the command
+// could not be started.
 type CommandError struct {
 	Args   []string
 	Code   int
@@ -181,10 +180,10 @@ func (e *CommandError) Error() string {
 	return fmt.Sprintf("run %s: %v: %s", strings.Join(e.Args, " "), e.Err, e.Stderr)
 }
 
-// Unwrap gives the error of os/exec.
+// Unwrap returns the underlying os/exec error.
 func (e *CommandError) Unwrap() error { return e.Err }
 
-// setSysctl writes a setting below /proc/sys that belongs to a namespace.
+// setSysctl sets a per-namespace sysctl. The name is a path below /proc/sys.
 func (n NetNS) setSysctl(name, value string) error {
 	return n.Do(func() error {
 		if err := os.WriteFile(filepath.Join("/proc/sys", name), []byte(value), 0o644); err != nil {

@@ -10,25 +10,23 @@ import (
 	"path/filepath"
 )
 
-// Node is one host. Its disk is the directory; it outlives a power failure.
+// Node is a simulated host. Its directory acts as its disk and survives PowerOff.
 type Node struct {
 	Space
-	// Engine is nil where the node has none of its own. It stays the same value
-	// when the node's power is cut and comes back.
+	// Engine is nil if the node has no engine of its own. The pointer stays valid across PowerOff
+	// and PowerOn.
 	Engine *Engine
 
-	// WireGuard is the name of the node's mesh interface. The socket of a
-	// user-space one is named by it in a directory of the whole machine, so that
-	// it is unique on that.
+	// WireGuard is the name of the node's mesh interface. It is unique on the machine, because
+	// userspace WireGuard names a socket after the interface in a machine-wide directory.
 	WireGuard string
 
 	number int
-	lan    *LAN // nil on the machine's own network
+	lan    *LAN // nil if the node is on the host's network
 }
 
-// AddNode makes one more node with a running engine. Numbers, and with them
-// names and addresses, are never given twice. Where the LAN is partitioned the
-// node belongs to the rest.
+// AddNode adds a node and starts its engine. Node numbers, names and addresses are never reused.
+// During a partition, the new node joins the nodes that are not in any listed group.
 func (r *Rig) AddNode(ctx context.Context) (*Node, error) {
 	node, err := r.makeNode(ctx)
 	if err != nil {
@@ -42,7 +40,7 @@ func (r *Rig) AddNode(ctx context.Context) (*Node, error) {
 	return node, r.startEngine(ctx, node)
 }
 
-// makeNode makes a node with its uplink and without an engine.
+// makeNode creates a node and connects it to the LAN. It does not start an engine.
 func (r *Rig) makeNode(ctx context.Context) (*Node, error) {
 	number := len(r.Nodes) + 1
 	if number > maxNodes {
@@ -52,7 +50,7 @@ func (r *Rig) makeNode(ctx context.Context) (*Node, error) {
 	address[3] = byte(number)
 	node := &Node{number: number, lan: r.LAN, WireGuard: wireGuardName(r.ID, number)}
 	node.describe(r, fmt.Sprintf("n%d", number), netip.AddrFrom4(address))
-	// Whatever goes wrong from here on, Close finds what was made.
+	// Register the node first, so that Close cleans up even if boot fails.
 	r.Nodes = append(r.Nodes, node)
 	return node, node.boot(ctx)
 }
@@ -72,15 +70,14 @@ func (r *Rig) startEngine(ctx context.Context, node *Node) error {
 	return err
 }
 
-// boot makes what a host has when its kernel is up: an empty network with its
-// uplink, and no process.
+// boot creates the node's network namespace and connects it to the LAN. It starts no processes.
 func (n *Node) boot(ctx context.Context) error {
 	if err := n.make(ctx); err != nil {
 		return err
 	}
-	// Both ends are made inside namespaces: nothing appears in the host's own
-	// network. The hardware address is the same after every boot, as others
-	// remember it.
+	// Both ends of the veth pair are created inside namespaces, so nothing appears on the host's
+	// network. The MAC address is the same after every boot, because other nodes have it in their
+	// ARP caches.
 	for _, step := range []struct {
 		in   NetNS
 		line string
@@ -97,18 +94,18 @@ func (n *Node) boot(ctx context.Context) error {
 	return nil
 }
 
-// port is the node's port of the LAN's bridge.
+// port returns the name of the node's port on the LAN bridge.
 func (n *Node) port() string { return fmt.Sprintf("p%d", n.number) }
 
-// hardware is the uplink's hardware address.
+// hardware returns the MAC address of the node's eth0.
 func (n *Node) hardware() string { return fmt.Sprintf("02:00:0a:be:00:%02x", n.number) }
 
 var errNoPower = errors.New("the node shares the machine's network: it has no power of its own")
 
-// PowerOff is a power failure: all at once every process of the node ends, its
-// containers and their shims included, and its network and mounts are gone.
-// Nobody is told: connections of others to the node just fall silent. What was
-// written stays, synced or not. A node that is off already is no error.
+// PowerOff simulates a power failure. It kills every process of the node, including containers and
+// their shims, and removes the node's network and mounts. Peers receive no FIN or RST, so their
+// connections just stop responding. Unlike in a real power failure, unsynced writes are kept.
+// PowerOff does nothing if the node is already off.
 func (n *Node) PowerOff(ctx context.Context) error {
 	if n.lan == nil {
 		return fmt.Errorf("power off %s: %w", n.Name, errNoPower)
@@ -116,16 +113,16 @@ func (n *Node) PowerOff(ctx context.Context) error {
 	if n.setOff(true) {
 		return nil
 	}
-	// The cable goes first. Sockets of killed processes would tell their peers,
-	// which a host without power does not.
+	// Take the link down first. Otherwise the kernel would close the connections of the killed
+	// processes and notify their peers, which a host without power cannot do.
 	if err := n.lan.NetNS.ip(ctx, "link set "+n.port()+" down"); err != nil {
 		return err
 	}
 	if err := n.kill(ctx); err != nil {
 		return err
 	}
-	// With the port its other end goes, at once; the namespace itself is taken
-	// apart by the kernel some time after it was removed.
+	// Deleting the port removes both ends of the veth pair immediately. The kernel tears down a
+	// removed namespace only some time later.
 	if err := n.lan.NetNS.ip(ctx, "link del "+n.port()); err != nil {
 		return err
 	}
@@ -146,9 +143,9 @@ func (n *Node) PowerOff(ctx context.Context) error {
 	return n.group.remove(ctx)
 }
 
-// PowerOn boots a node that was powered off: the network as it was at first,
-// the same address and disk, and the engine. Containers are not running, jacod
-// is started by its own Start.
+// PowerOn boots a node that is powered off, with its original address, its disk and a fresh network
+// namespace, and starts its engine. No containers are running afterwards. Call Daemon.Start to
+// start jacod.
 func (n *Node) PowerOn(ctx context.Context) error {
 	if n.lan == nil {
 		return fmt.Errorf("power on %s: %w", n.Name, errNoPower)
@@ -165,14 +162,14 @@ func (n *Node) PowerOn(ctx context.Context) error {
 	return n.Engine.boot(ctx)
 }
 
-// Off says whether the node is powered off.
+// Off reports whether the node is powered off.
 func (n *Node) Off() bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return n.off
 }
 
-// setOff says what was before.
+// setOff sets the power state and returns the previous value.
 func (n *Node) setOff(off bool) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -181,19 +178,19 @@ func (n *Node) setOff(off bool) bool {
 	return was
 }
 
-// Pause freezes every process of the node, containers included, until Resume.
-// The kernel goes on, as it does on a host that hangs: it takes connections
-// and acknowledges what arrives, and nobody answers.
+// Pause freezes every process of the node, including containers, until Resume is called. As on a
+// hung host, the kernel still accepts connections and acknowledges packets, but no process
+// responds.
 func (n *Node) Pause(ctx context.Context) error { return n.group.freeze(ctx, true) }
 
-// Resume lets a paused node go on.
+// Resume continues a paused node.
 func (n *Node) Resume(ctx context.Context) error { return n.group.freeze(ctx, false) }
 
-// volatile are the engine's files that a host keeps in memory, below /run.
+// volatile lists the engine's files that a real host keeps under /run and loses on reboot.
 var volatile = []string{"ctrd-state", "exec", "containerd.sock", "containerd.sock.ttrpc", "docker.sock", "docker.pid"}
 
-// Hardware is the hardware address of the node's uplink, for frames that a test
-// makes itself.
+// Hardware returns the MAC address of the node's eth0, for tests that build their own Ethernet
+// frames.
 func (n *Node) Hardware() (net.HardwareAddr, error) {
 	address, err := net.ParseMAC(n.hardware())
 	if err != nil {
@@ -202,9 +199,9 @@ func (n *Node) Hardware() (net.HardwareAddr, error) {
 	return address, nil
 }
 
-// Readdress gives the uplink another address instead of the one it has, as a
-// lease that ran out does; nobody is told. Address stays what it was at first,
-// and is what PowerOn gives. Connections of the old address fall silent.
+// Readdress replaces the address of the node's eth0, as an expired DHCP lease would. Peers are not
+// notified, and connections to the old address stop responding. The Address field keeps its
+// original value, which PowerOn assigns again.
 func (n *Node) Readdress(ctx context.Context, address netip.Addr) error {
 	if n.lan == nil {
 		return fmt.Errorf("readdress %s: it shares the machine's network", n.Name)
@@ -215,14 +212,14 @@ func (n *Node) Readdress(ctx context.Context, address netip.Addr) error {
 	return n.NetNS.ip(ctx, fmt.Sprintf("addr add %s/%d dev eth0", address, lanPrefix.Bits()))
 }
 
-// SpareAddress is an address of the LAN that only this node may take.
+// SpareAddress returns a second LAN address that is reserved for this node.
 func (n *Node) SpareAddress() netip.Addr {
 	address := lanPrefix.Addr().As4()
 	address[3] = byte(100 + n.number)
 	return netip.AddrFrom4(address)
 }
 
-// forget removes what a reboot loses.
+// forget removes the engine's files that a reboot would lose.
 func (e *Engine) forget() error {
 	for _, name := range volatile {
 		if err := os.RemoveAll(filepath.Join(e.space.Dir, name)); err != nil {

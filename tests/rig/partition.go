@@ -7,21 +7,20 @@ import (
 	"strings"
 )
 
-// split is how the LAN is cut: whom each node reaches.
+// split describes the current network faults on the LAN.
 type split struct {
-	group    map[*Node]int // nodes of different groups do not reach each other
-	isolated []*Node       // these reach nobody
-	deaf     [][2]*Node    // no UDP passes between these
+	group    map[*Node]int // nodes in different groups cannot reach each other
+	isolated []*Node       // nodes that are cut off completely
+	deaf     [][2]*Node    // pairs of nodes between which UDP is dropped
 }
 
-// Partition cuts the LAN between groups of nodes: nodes of different groups do
-// not reach each other. Nodes that are in none of the groups, and those that
-// are added later, are one more group together. All of them reach the LAN's
-// servers. A partition replaces the one before; isolated nodes stay isolated.
+// Partition splits the LAN so that nodes in different groups cannot reach each other. Nodes that
+// are not listed, including nodes added later, form one additional group. All groups can still
+// reach the LAN's servers. A new partition replaces the previous one, but isolated nodes stay
+// isolated.
 //
-// Frames are dropped in the middle of the LAN: no link goes down, connections
-// are not reset, and what is sent meanwhile arrives after Heal if its sender
-// still repeats it.
+// The bridge drops the frames. No link goes down and no connection is reset, so data that is sent
+// during the partition arrives after Heal if the sender is still retransmitting it.
 func (r *Rig) Partition(ctx context.Context, groups ...[]*Node) error {
 	assigned := map[*Node]int{}
 	for i, group := range groups {
@@ -29,15 +28,14 @@ func (r *Rig) Partition(ctx context.Context, groups ...[]*Node) error {
 			if _, twice := assigned[node]; twice {
 				return fmt.Errorf("partition: %s is in two groups", node.Name)
 			}
-			assigned[node] = i + 1 // 0 is the rest
+			assigned[node] = i + 1 // 0 is the group of unlisted nodes
 		}
 	}
 	r.split.group = assigned
 	return r.cut(ctx)
 }
 
-// Isolate cuts a node off from everybody, the LAN's servers included, until
-// Heal.
+// Isolate cuts a node off from all other nodes and from the LAN's servers, until Heal is called.
 func (r *Rig) Isolate(ctx context.Context, node *Node) error {
 	if !slices.Contains(r.split.isolated, node) {
 		r.split.isolated = append(r.split.isolated, node)
@@ -45,20 +43,20 @@ func (r *Rig) Isolate(ctx context.Context, node *Node) error {
 	return r.cut(ctx)
 }
 
-// BlockUDP drops UDP between two nodes, both ways, until Heal: a firewall in
-// between that nobody thought of. TCP passes.
+// BlockUDP drops UDP in both directions between two nodes until Heal is called, like a
+// misconfigured firewall. TCP is not affected.
 func (r *Rig) BlockUDP(ctx context.Context, a, b *Node) error {
 	r.split.deaf = append(r.split.deaf, [2]*Node{a, b})
 	return r.cut(ctx)
 }
 
-// Heal makes the LAN whole again.
+// Heal undoes Partition, Isolate and BlockUDP.
 func (r *Rig) Heal(ctx context.Context) error {
 	r.split = split{}
 	return r.cut(ctx)
 }
 
-// cut installs the rules that the split asks for, in one transaction.
+// cut installs the nftables rules for r.split in one transaction.
 func (r *Rig) cut(ctx context.Context) error {
 	cmd := r.LAN.NetNS.Command(ctx, "nft", "-f", "-")
 	cmd.Stdin = strings.NewReader(r.split.rules(r.Nodes))
@@ -68,11 +66,11 @@ func (r *Rig) cut(ctx context.Context) error {
 	return nil
 }
 
-// rules are the whole table of the LAN's bridge, for nft. Ports are named, so
-// that a rule holds for a node that comes back with a new port, too.
+// rules returns an nft script that replaces the LAN bridge's table. The rules match ports by name,
+// so they still apply after PowerOn has recreated a node's port.
 func (s split) rules(nodes []*Node) string {
 	var b strings.Builder
-	// To delete a table it must be there.
+	// Add the table first, because deleting a missing table is an error.
 	b.WriteString("add table bridge rig\ndelete table bridge rig\n")
 	var pairs []string
 	for _, from := range nodes {

@@ -12,7 +12,7 @@ import (
 	"github.com/jaco-sh/jaco/tests/rig"
 )
 
-// silence is how long nothing must come through.
+// silence is how long a test waits to confirm that nothing arrives.
 const silence = 150 * time.Millisecond
 
 // line is one TCP connection between two spaces of a rig.
@@ -22,7 +22,7 @@ type line struct {
 	again    func(context.Context) (net.Conn, error)
 }
 
-// connect opens a line to a server that keeps listening.
+// connect opens a connection. The server keeps listening, so that again can open more.
 func connect(t *testing.T, from, to *rig.Space) *line {
 	t.Helper()
 	l := rig.Must[net.Listener](t)(to.NetNS.Listen(t.Context(), "tcp", net.JoinHostPort(to.Address.String(), "0")))
@@ -38,7 +38,7 @@ func connect(t *testing.T, from, to *rig.Space) *line {
 	return n
 }
 
-// say sends a byte that may arrive at any time.
+// say sends a byte without waiting for it to arrive.
 func (n *line) say(t *testing.T, b byte) {
 	t.Helper()
 	if _, err := n.from.Write([]byte{b}); err != nil {
@@ -46,7 +46,7 @@ func (n *line) say(t *testing.T, b byte) {
 	}
 }
 
-// hears wants a byte, within the time that TCP takes to repeat itself.
+// hears expects a byte, and allows enough time for TCP retransmissions.
 func (n *line) hears(t *testing.T, want byte) {
 	t.Helper()
 	got := []byte{0}
@@ -56,7 +56,7 @@ func (n *line) hears(t *testing.T, want byte) {
 	}
 }
 
-// silent wants neither data nor the end of the connection, at either end.
+// silent checks that neither end receives data or a close.
 func (n *line) silent(t *testing.T) {
 	t.Helper()
 	for _, end := range []net.Conn{n.to, n.from} {
@@ -67,8 +67,7 @@ func (n *line) silent(t *testing.T) {
 	}
 }
 
-// TestPartition cuts and heals, and looks at connections that were open before
-// and at new ones.
+// TestPartition checks the effect of partitions and Heal on existing and new connections.
 func TestPartition(t *testing.T) {
 	ctx := t.Context()
 	r := rig.Start(t, rig.Config{Nodes: 3, NoEngine: true})
@@ -80,13 +79,14 @@ func TestPartition(t *testing.T) {
 	}
 	space := func(i int) *rig.Space { return &r.Nodes[i].Space }
 	lan := &r.LAN.Space
-	// Both directions: what the name says first sends.
+	// Each name lists the sender first.
 	lines := map[string]*line{
 		"12": connect(t, space(0), space(1)), "21": connect(t, space(1), space(0)), "23": connect(t, space(1), space(2)),
 		"31": connect(t, space(2), space(0)), "1lan": connect(t, space(0), lan), "lan1": connect(t, lan, space(0)), "3lan": connect(t, space(2), lan),
 	}
 	b := byte('a')
-	// step says something on every line and wants those to be cut, and no other.
+	// step sends a byte on every connection and checks that exactly the named connections are
+	// blocked. It then heals the LAN.
 	step := func(what string, cut ...string) {
 		t.Helper()
 		b++
@@ -135,7 +135,7 @@ func TestPartition(t *testing.T) {
 	}
 }
 
-// dialTimesOut wants silence for a new connection too, not a refusal.
+// dialTimesOut checks that a new connection times out instead of being refused.
 func dialTimesOut(t *testing.T, what string, n *line) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), silence)

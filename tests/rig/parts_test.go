@@ -18,7 +18,7 @@ import (
 	"github.com/jaco-sh/jaco/tests/rig"
 )
 
-// TestGit signs with every kind of key, and has git itself check what it made.
+// TestGit signs with every kind of key and verifies the signatures with git.
 func TestGit(t *testing.T) {
 	ctx := t.Context()
 	g := rig.StartGit(t)
@@ -61,7 +61,7 @@ func TestGit(t *testing.T) {
 	mergeAndRewrite(t, repo, keys["ssh-ed25519"])
 }
 
-// mergeAndRewrite ends with a branch on the server that was rewritten.
+// mergeAndRewrite pushes a merge and then rewrites the branch with a force push.
 func mergeAndRewrite(t *testing.T, repo *rig.Repo, key *rig.Key) {
 	t.Helper()
 	ctx := t.Context()
@@ -114,7 +114,7 @@ func TestGitServers(t *testing.T) {
 	shell := rig.StartGitSSH(t, &r.LAN.Space, g, root)
 	for i, url := range []string{web.PushURL("fleet.git"), shell.URL("fleet.git")} {
 		repo := rig.Must[*rig.Repo](t)(g.Clone(ctx, url, r.LAN.NetNS))
-		// More than git sends without chunks by default.
+		// Larger than git's default http.postBuffer, above which git uses chunked encoding.
 		big := map[string]string{fmt.Sprintf("big%d", i): strings.Repeat(fmt.Sprint(url, time.Now()), 1<<16)}
 		tip := rig.Must[string](t)(repo.CommitFiles(ctx, big, rig.CommitOptions{Message: url}))
 		if err := repo.Push(ctx); err != nil {
@@ -183,7 +183,7 @@ func TestProxy(t *testing.T) {
 	}
 }
 
-// attachProbe runs the image's own probe by a hijacked exec.
+// attachProbe runs the image's probe command through a hijacked exec connection.
 func attachProbe(t *testing.T, socket string, d *rig.Docker, id string) {
 	t.Helper()
 	ctx := t.Context()

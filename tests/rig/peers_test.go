@@ -16,8 +16,8 @@ import (
 
 //rig:program peer ./tests/rig/cmd/peer
 
-// TestPeers has containers of one engine talk in every way that suites of the
-// mesh use, and wants an exchange that cannot be whole to be told so.
+// TestPeers runs the checks of package reach between containers on one engine. They must succeed
+// within a network and fail across networks.
 func TestPeers(t *testing.T) {
 	ctx := t.Context()
 	node := rig.Start(t, rig.Config{}).Node()
@@ -85,7 +85,7 @@ func TestPeers(t *testing.T) {
 	if out, err := node.Engine.Exec(ctx, a.ID, "/peer", "-probe", "http://127.0.0.1:1/"); rig.ExitCode(err) != 1 || !strings.Contains(err.Error(), "refused") {
 		t.Errorf("a probe of nothing: %v\n%s", err, out)
 	}
-	// The engine itself answers the names of containers.
+	// Docker's embedded DNS server resolves container names.
 	if err := reach.All(ctx, []*stage.Endpoint{a, b}); err != nil {
 		t.Errorf("names of the engine's own: %v", err)
 	}
@@ -99,7 +99,7 @@ func TestPeers(t *testing.T) {
 	}
 }
 
-// cutOff has exchanges fail that cannot be whole.
+// cutOff checks that impossible exchanges are reported as failures.
 func cutOff(t *testing.T, a, b, other *stage.Endpoint) {
 	t.Helper()
 	ctx := t.Context()

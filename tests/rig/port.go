@@ -6,21 +6,21 @@ import (
 	"strconv"
 )
 
-// Ports below those that Linux gives to whoever asks for any, and to connections.
+// LoopbackPort picks from this range, which is below Linux's ephemeral ports.
 const (
 	firstPort = 10_000
 	lastPort  = 32_000
 )
 
-// LoopbackPort returns a port that nobody has on any loopback address, neither for TCP nor
-// for UDP. It is the test's until that ends, also while nothing listens there: a port that
-// the system chose is another's as soon as it is closed.
+// LoopbackPort returns a port that is free for TCP and UDP on all IPv4 loopback addresses. The port
+// is reserved against other callers until the test ends, even while nothing listens on it. A port
+// chosen by the kernel, in contrast, can be reused as soon as it is closed.
 func LoopbackPort(t TB) uint16 {
 	t.Helper()
 	var config net.ListenConfig
 	for range 1000 {
 		port := strconv.Itoa(firstPort + rand.IntN(lastPort-firstPort))
-		// The name of a socket without a file, so that it ends with the process.
+		// An abstract unix socket serves as the lock, because it disappears when the process exits.
 		claim, err := config.Listen(t.Context(), "unix", "@jaco-test-port-"+port)
 		if err != nil {
 			continue
@@ -37,7 +37,7 @@ func LoopbackPort(t TB) uint16 {
 	return 0
 }
 
-// LoopbackAddress is 127.0.0.1 with a LoopbackPort.
+// LoopbackAddress returns 127.0.0.1 with a port from LoopbackPort.
 func LoopbackAddress(t TB) string {
 	t.Helper()
 	return net.JoinHostPort("127.0.0.1", strconv.Itoa(int(LoopbackPort(t))))

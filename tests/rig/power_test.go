@@ -14,8 +14,8 @@ import (
 	"github.com/jaco-sh/jaco/tests/rig"
 )
 
-// TestPower cuts a node's power under a running container, brings it back,
-// freezes it, adds another node, and closes the rig in the middle of all that.
+// TestPower freezes a node with a running container, powers it off and on, and adds a second node.
+// It then closes the rig while one node is frozen and the other is off.
 func TestPower(t *testing.T) {
 	ctx := t.Context()
 	before := machine(t)
@@ -51,7 +51,7 @@ func TestPower(t *testing.T) {
 	})
 
 	t.Run("off", func(t *testing.T) {
-		// An open connection must fall silent, not end.
+		// An open connection must stop responding without being closed.
 		conn := rig.Must[net.Conn](t)(r.LAN.NetNS.DialContext(ctx, "tcp", node.Address.String()+":8000"))
 		defer conn.Close()
 		_, err := conn.Write([]byte("GET / HTTP/1.1\r\nHost: n\r\n\r\n"))
@@ -62,7 +62,7 @@ func TestPower(t *testing.T) {
 		check(node.PowerOff(ctx))
 		t.Logf("power off took %s", time.Since(start).Round(time.Millisecond))
 		check(conn.SetReadDeadline(time.Now().Add(silence)))
-		for err = nil; err == nil; { // the rest of the answer
+		for err = nil; err == nil; { // drain the rest of the response
 			_, err = conn.Read(make([]byte, 4096))
 		}
 		if timeout, ok := err.(net.Error); !ok || !timeout.Timeout() {
@@ -127,7 +127,8 @@ func wantSilence(t *testing.T, r *rig.Rig, url string) {
 	}
 }
 
-// wantNothingOf looks for traces that a host loses with its power.
+// wantNothingOf checks that a powered-off node has no interface, namespace, cgroup, mount or
+// process left.
 func wantNothingOf(t *testing.T, r *rig.Rig, node *rig.Node) {
 	t.Helper()
 	links := rig.Must[string](t)(r.LAN.Run(t.Context(), "ip", "-o", "link"))

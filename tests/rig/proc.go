@@ -12,32 +12,32 @@ import (
 	"syscall"
 )
 
-// Space is where processes run: a network namespace, an address in it, a
-// directory for their files, and a cgroup that ends them all.
+// Space is an environment for processes. It consists of a network namespace, an address in that
+// namespace, a directory, and a cgroup through which all of its processes can be killed.
 type Space struct {
 	// Name is short and unique within the rig: "n1", "lan", "host".
 	Name string
 	// NetNS is empty for the host's own network.
 	NetNS NetNS
-	// Address is how others in the rig reach what listens here.
+	// Address is the space's IP address on the LAN.
 	Address netip.Addr
-	// Dir holds everything the space's processes write; Close removes it.
+	// Dir holds the files that the space's processes write. Closing the rig removes it.
 	Dir string
 
 	group *group
 
 	mu    sync.Mutex // guards the fields below
 	procs []*Proc
-	off   bool // powered off: nothing can be started
+	off   bool // powered off; Start fails
 }
 
-// describe settles the names; nothing is made yet.
+// describe sets the space's names, paths and address. It does not create anything.
 func (s *Space) describe(r *Rig, name string, address netip.Addr) {
 	s.Name, s.NetNS, s.Address, s.Dir = name, NetNS(r.ID+"-"+name), address, filepath.Join(r.Dir, name)
 	s.group = &group{path: filepath.Join(r.group.path, name)}
 }
 
-// make makes what the space does not have yet: directory, cgroup, namespace.
+// make creates the space's network namespace, and its directory and cgroup if they are missing.
 func (s *Space) make(ctx context.Context) error {
 	if err := os.MkdirAll(s.Dir, 0o755); err != nil {
 		return fmt.Errorf("make directory of %s: %w", s.Name, err)
@@ -50,8 +50,8 @@ func (s *Space) make(ctx context.Context) error {
 
 // ProcConfig describes a process to start.
 type ProcConfig struct {
-	// Name names the log file, NAME.log in the space's directory; a restarted
-	// process appends to it.
+	// Name determines the log file, NAME.log in the space's directory. A restarted process appends
+	// to the same file.
 	Name string
 	Path string
 	Args []string
@@ -59,20 +59,20 @@ type ProcConfig struct {
 	Env []string
 }
 
-// Proc is a running process of a Space.
+// Proc is a process that was started in a Space.
 type Proc struct {
 	Name string
 	PID  int
-	// Log is the file that takes standard output and error.
+	// Log is the path of the file that receives standard output and standard error.
 	Log string
 
 	done chan struct{} // closed after the process was reaped
 	err  error         // set before done is closed
 }
 
-// Start starts a process in the space, in a session of its own so that a
-// Ctrl-C on the terminal does not reach it, and reaps it when it ends. The
-// context bounds starting only: the process lives until it ends or is killed.
+// Start starts a process in the space and reaps it when it exits. The process gets its own session,
+// so Ctrl-C in the terminal does not reach it. The context applies only to starting, and canceling
+// it later does not kill the process.
 func (s *Space) Start(ctx context.Context, cfg ProcConfig) (*Proc, error) {
 	if err := ctx.Err(); err != nil {
 		return nil, fmt.Errorf("start %s: %w", cfg.Name, err)
@@ -101,7 +101,7 @@ func (s *Space) Start(ctx context.Context, cfg ProcConfig) (*Proc, error) {
 		return nil, fmt.Errorf("start %s: %w", cfg.Name, err)
 	}
 	p.PID = cmd.Process.Pid
-	go func() { // awaited by Wait, and by Close after it killed the group
+	go func() { // Proc.Stop and Space.kill wait for this goroutine
 		p.err = cmd.Wait()
 		close(p.done)
 	}()
@@ -111,16 +111,16 @@ func (s *Space) Start(ctx context.Context, cfg ProcConfig) (*Proc, error) {
 	return p, nil
 }
 
-// Run runs a command in the space's network to its end and returns its trimmed
-// standard output. The error is a *CommandError.
+// Run runs a command in the space's network namespace and returns its trimmed standard output. The
+// error is a *CommandError.
 func (s *Space) Run(ctx context.Context, name string, args ...string) (string, error) {
 	return output(s.NetNS.Command(ctx, name, args...))
 }
 
-// kill ends everything in the space and waits for it.
+// kill kills all processes in the space and waits for them to exit.
 func (s *Space) kill(ctx context.Context) error {
 	if s.group == nil {
-		return nil // it was never made
+		return nil // the space was never set up
 	}
 	if err := s.group.kill(ctx); err != nil {
 		return err
@@ -138,7 +138,7 @@ func (s *Space) kill(ctx context.Context) error {
 	return nil
 }
 
-// Signal sends a signal; a process that has ended already is no error.
+// Signal sends a signal to the process. It returns nil if the process has already exited.
 func (p *Proc) Signal(sig syscall.Signal) error {
 	select {
 	case <-p.done:
@@ -151,8 +151,7 @@ func (p *Proc) Signal(sig syscall.Signal) error {
 	return nil
 }
 
-// Stop sends the signal and waits for the end of the process, for as long as
-// the context allows.
+// Stop sends the signal and waits until the process exits or the context is done.
 func (p *Proc) Stop(ctx context.Context, sig syscall.Signal) error {
 	if err := p.Signal(sig); err != nil {
 		return err
@@ -165,14 +164,14 @@ func (p *Proc) Stop(ctx context.Context, sig syscall.Signal) error {
 	}
 }
 
-// Done is closed when the process has ended.
+// Done returns a channel that is closed when the process has exited.
 func (p *Proc) Done() <-chan struct{} { return p.done }
 
-// Err says how the process ended: nil for status 0, an *exec.ExitError
-// otherwise. It may be called once Done is closed.
+// Err returns nil if the process exited with status 0, and an *exec.ExitError otherwise. Call it
+// only after Done is closed.
 func (p *Proc) Err() error { return p.err }
 
-// Running says whether the process has not ended yet.
+// Running reports whether the process is still alive.
 func (p *Proc) Running() bool {
 	select {
 	case <-p.done:
@@ -182,7 +181,7 @@ func (p *Proc) Running() bool {
 	}
 }
 
-// waitFor is WaitFor that gives up when the process ends.
+// waitFor is like WaitFor, but fails as soon as the process exits.
 func (p *Proc) waitFor(ctx context.Context, desc string, cond func(context.Context) error) error {
 	ended := false
 	err := WaitFor(ctx, desc, func(ctx context.Context) (bool, string) {
@@ -200,7 +199,7 @@ func (p *Proc) waitFor(ctx context.Context, desc string, cond func(context.Conte
 	return err
 }
 
-// dialable says whether something takes connections at the address.
+// dialable returns an error unless the address accepts connections.
 func dialable(ctx context.Context, ns NetNS, network, address string) error {
 	conn, err := ns.DialContext(ctx, network, address)
 	if err != nil {

@@ -10,8 +10,8 @@ import (
 	"strings"
 )
 
-// BinEnv names the directory with the programs that a suite uses, built once
-// by the suite runner: see BuildPrograms.
+// BinEnv is the environment variable that names the directory of binaries for the suites. The suite
+// runner builds them once, with BuildPrograms.
 const BinEnv = "JACO_BIN"
 
 // Bin returns the path of a program that the suite runner built.
@@ -27,20 +27,20 @@ func Bin(name string) (string, error) {
 	return p, nil
 }
 
-// programDirective is a line that names one more program of a suite, in any of
-// its files:
+// programDirective starts a line that requests an additional binary. It may appear in any Go file
+// of a suite:
 //
 //	//rig:program jacod-fast ./cmd/jacod -X main.clockOffset=1h
 //
-// is a name for Bin, a package of this module, and flags for the linker.
+// The fields are the name to pass to Bin, a package of this module, and optional linker flags.
 const programDirective = "//rig:program "
 
-// program is what is built, and as what.
+// program describes a binary to build.
 type program struct{ name, pkg, ldflags string }
 
-// BuildPrograms builds into a directory what suites find there by Bin: jacod,
-// jaco and web for every suite, and what each of them, named by its path below
-// tests/, asks for itself.
+// BuildPrograms builds the binaries that Bin returns into dir. It always builds jacod, jaco and
+// web, and adds the binaries that the given suites request with rig:program directives. Suites are
+// named by their path below tests/.
 func BuildPrograms(ctx context.Context, dir string, suites ...string) error {
 	root, err := ModuleRoot()
 	if err != nil {
@@ -98,8 +98,8 @@ func programsOf(dir string) ([]program, error) {
 	return programs, nil
 }
 
-// BuildStatic builds a package of this module, "./examples/web", as a static
-// binary. It needs no network when the module cache is filled.
+// BuildStatic builds a package of this module, such as "./examples/web", as a static binary. It
+// needs no network access if the module cache is populated.
 func BuildStatic(ctx context.Context, pkg, out string) error { return buildStatic(ctx, pkg, out, "") }
 
 func buildStatic(ctx context.Context, pkg, out, ldflags string) error {
@@ -107,8 +107,9 @@ func buildStatic(ctx context.Context, pkg, out, ldflags string) error {
 	if err != nil {
 		return err
 	}
-	// Without -trimpath what tests are built of serves for the programs too. They are stripped
-	// like those of a release: that links faster, and every engine has less to load as an image.
+	// Omitting -trimpath lets the build share cached packages with the tests. The binaries are
+	// stripped, as in a release, which speeds up linking and shrinks the images that every engine
+	// has to load.
 	cmd := exec.CommandContext(ctx, "go", "build", "-ldflags", "-s -w "+ldflags, "-o", out, pkg)
 	cmd.Dir = root
 	cmd.Env = append(os.Environ(), "CGO_ENABLED=0")
@@ -116,15 +117,15 @@ func buildStatic(ctx context.Context, pkg, out, ldflags string) error {
 	return err
 }
 
-// FirstRelease is the commit whose data directories and programs every later version takes
-// over.
+// FirstRelease is the commit of the first release. Every later version must be able to upgrade from
+// its binaries and data directories.
 const FirstRelease = "813dd17"
 
 // SecondRelease is the released commit with log format 8.
 const SecondRelease = "5095a4cb"
 
-// BuildRelease builds jacod and jaco as they were at a commit, from the repository's own
-// history, and returns the directory that they are in, below dir.
+// BuildRelease builds jacod and jaco from a commit in this repository's history. It returns the
+// subdirectory of dir that contains the binaries.
 func BuildRelease(ctx context.Context, commit, dir string) (string, error) {
 	root, err := ModuleRoot()
 	if err != nil {
@@ -146,7 +147,7 @@ func BuildRelease(ctx context.Context, commit, dir string) (string, error) {
 	return bin, nil
 }
 
-// ModuleRoot is the directory of go.mod, at or above the working directory.
+// ModuleRoot returns the closest directory with a go.mod, at or above the working directory.
 func ModuleRoot() (string, error) {
 	dir, err := os.Getwd()
 	if err != nil {

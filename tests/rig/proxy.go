@@ -15,9 +15,9 @@ import (
 	"time"
 )
 
-// Proxy stands between jacod and the engine on a unix socket of its own and
-// counts requests. Event streams, logs that are followed, and hijacked
-// connections (attach, exec) pass through as they are.
+// Proxy is a unix socket proxy between jacod and the engine that counts requests and can make them
+// fail. Event streams, followed logs and hijacked connections (attach, exec) pass through
+// unchanged.
 type Proxy struct {
 	Socket string
 
@@ -44,7 +44,7 @@ func ServeProxy(ctx context.Context, socket string, engine *Docker) (*Proxy, err
 		Transport: &http.Transport{DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
 			return (&net.Dialer{}).DialContext(ctx, "unix", engine.Socket())
 		}, DisableCompression: true},
-		FlushInterval: -1, // at once: events are streams
+		FlushInterval: -1, // flush immediately, for event streams
 		ErrorHandler: func(w http.ResponseWriter, _ *http.Request, err error) {
 			http.Error(w, fmt.Sprintf(`{"message":%q}`, err.Error()), http.StatusBadGateway)
 		},
@@ -54,7 +54,7 @@ func ServeProxy(ctx context.Context, socket string, engine *Docker) (*Proxy, err
 	return p, nil
 }
 
-// Host is the socket as jacod.yaml's "engine" wants it.
+// Host returns the socket as a unix:// URL, for the "engine" key of jacod.yaml.
 func (p *Proxy) Host() string { return "unix://" + p.Socket }
 
 func (p *Proxy) count(next http.Handler) http.Handler {
@@ -74,30 +74,30 @@ func (p *Proxy) count(next http.Handler) http.Handler {
 	})
 }
 
-// Counts says how often each call was made, by "GET /containers/{id}/json".
+// Counts returns the number of requests per Pattern, such as "GET /containers/{id}/json".
 func (p *Proxy) Counts() map[string]int {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return maps.Clone(p.counts)
 }
 
-// Reset forgets the counts.
+// Reset clears the counts.
 func (p *Proxy) Reset() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	clear(p.counts)
 }
 
-// Fail makes the calls for which the function says true end with status 500;
-// nil lets all pass. The function is called under a lock and must not block.
+// Fail makes requests for which fn returns true fail with status 500. A nil fn lets all requests
+// through. fn is called with a lock held and must not block.
 func (p *Proxy) Fail(fn func(method, path string) bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.fail = fn
 }
 
-// Close ends the proxy and cuts what goes through it, except hijacked
-// connections: those end with either of their ends.
+// Close stops the proxy and closes its connections. Hijacked connections stay open until the client
+// or the engine closes them.
 func (p *Proxy) Close(context.Context) error {
 	err := p.srv.Close()
 	if served := <-p.served; !errors.Is(served, http.ErrServerClosed) {
@@ -111,12 +111,13 @@ func (p *Proxy) Close(context.Context) error {
 
 var versionPrefix = regexp.MustCompile(`^/v\d+\.\d+/`)
 
-// collectionCalls are what follows a collection's name where no id stands.
+// collectionCalls are the path segments after a collection name that are not IDs, as in
+// /containers/json.
 var collectionCalls = map[string]bool{
 	"json": true, "create": true, "prune": true, "search": true, "load": true, "get": true,
 }
 
-// Pattern names an engine call without API version and ids:
+// Pattern normalizes an Engine API request by removing the API version and replacing IDs, as in
 // "GET /containers/{id}/json".
 func Pattern(method, path string) string {
 	path = versionPrefix.ReplaceAllString(path, "/")

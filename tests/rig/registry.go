@@ -12,10 +12,10 @@ import (
 	"golang.org/x/crypto/bcrypt"
 )
 
-// Registry is a local image registry without TLS, which every engine of the rig
-// pulls from and pushes to. It has no accounts until Protect.
+// Registry is a local image registry without TLS that all engines of the rig can use. It requires
+// no authentication until Protect is called.
 type Registry struct {
-	Addr string // host:port, with which the images' names begin
+	Addr string // host:port, the prefix of image names
 
 	space *Space
 	proc  *Proc
@@ -27,11 +27,11 @@ storage: {filesystem: {rootdirectory: %s}, delete: {enabled: true}}
 http: {addr: %q}
 `
 
-// registryPort is the usual one: nothing else listens in the rig's LAN there.
+// registryPort is the conventional registry port, which is always free in a rig's namespaces.
 const registryPort = "5000"
 
-// ServeRegistry starts a registry in the space and waits until it listens. A
-// space has one. On the machine's own network it takes a free port.
+// ServeRegistry starts a registry in the space and waits until it listens. A space can have only
+// one registry. On the host's network it uses a free port instead of registryPort.
 func ServeRegistry(ctx context.Context, s *Space) (*Registry, error) {
 	port := registryPort
 	if s.NetNS == "" {
@@ -45,7 +45,7 @@ func ServeRegistry(ctx context.Context, s *Space) (*Registry, error) {
 	return r, r.start(ctx, "")
 }
 
-// Protect has the registry ask everybody for a name and password from now on.
+// Protect restarts the registry so that it requires the given username and password.
 func (r *Registry) Protect(ctx context.Context, username, password string) error {
 	hash, err := bcrypt.GenerateFromPassword([]byte(password), bcrypt.MinCost)
 	if err != nil {
@@ -79,12 +79,11 @@ func (r *Registry) start(ctx context.Context, more string) error {
 	})
 }
 
-// Name is the name of an image in this registry.
+// Name returns ref prefixed with the registry's address.
 func (r *Registry) Name(ref string) string { return r.Addr + "/" + ref }
 
-// Push pushes an image of the engine and returns its name by digest:
-// "10.190.0.254:5000/web@sha256:…". The engine keeps the image under its name in
-// the registry too.
+// Push pushes an image from the engine and returns its reference by digest, such as
+// "10.190.0.254:5000/web@sha256:…". The image also stays tagged as r.Name(ref) on the engine.
 func (r *Registry) Push(ctx context.Context, engine *Docker, ref string) (string, error) {
 	name := r.Name(ref)
 	if err := engine.Tag(ctx, ref, name); err != nil {
@@ -101,5 +100,5 @@ func (r *Registry) Push(ctx context.Context, engine *Docker, ref string) (string
 // Tail returns the end of the registry's log.
 func (r *Registry) Tail(lines int) string { return r.proc.Tail(lines) }
 
-// Close ends the registry; its images go with the rig's directory.
+// Close stops the registry. Its images are removed with the rig's directory.
 func (r *Registry) Close(ctx context.Context) error { return r.proc.Stop(ctx, syscall.SIGTERM) }

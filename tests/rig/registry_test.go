@@ -7,8 +7,7 @@ import (
 	"github.com/jaco-sh/jaco/tests/rig"
 )
 
-// TestImages brings an image from one engine to another, by copy and through
-// the registry.
+// TestImages transfers images between two engines, with CopyImages and through the registry.
 func TestImages(t *testing.T) {
 	ctx := t.Context()
 	r := rig.Start(t, rig.Config{Nodes: 2})

@@ -12,27 +12,27 @@ import (
 	"strings"
 )
 
-// Config says what a rig has; its zero value is one node.
+// Config holds the options of a Rig. The zero value gives one node with an engine.
 type Config struct {
-	// Nodes is the number of nodes; 0 means 1, at most 40, with those that are
-	// added later.
+	// Nodes is the initial number of nodes; 0 means 1. A rig can have at most 40 nodes, including
+	// those added later.
 	Nodes int
 	// Engine applies to every node; Subnet is chosen per node.
 	Engine EngineConfig
-	// EngineOf, when it is there, changes the configuration for one node, by its
-	// number from 1. It is called at once for several nodes.
+	// EngineOf, if set, adjusts the engine configuration of one node. Nodes are numbered from 1. It
+	// is called concurrently for different nodes.
 	EngineOf func(number int, config *EngineConfig)
-	// NoEngine leaves the engines out.
+	// NoEngine creates nodes without engines.
 	NoEngine bool
 }
 
-// maxNodes bounds a rig: each node has a /16 of its own.
+// maxNodes limits the size of a rig, because each node needs its own /16.
 const maxNodes = 40
 
-// Rig is a LAN with nodes. Its methods are not for concurrent use; those of
-// different nodes may run at the same time.
+// Rig is a LAN with nodes. Its methods are not safe for concurrent use, but methods of different
+// nodes may be called concurrently.
 type Rig struct {
-	// ID starts every name that the rig has on the machine.
+	// ID is the prefix of the rig's namespace, cgroup and directory names.
 	ID string
 	// Dir holds a directory per node.
 	Dir   string
@@ -44,35 +44,35 @@ type Rig struct {
 	split split
 }
 
-// LAN is the network that joins the nodes: a namespace with a bridge and an
-// address of its own, where git servers listen. There is no way out of it: what
-// a node asks of the internet fails at once.
+// LAN is the network that connects the nodes. It is a namespace with a bridge, which has its own
+// address for servers such as git. It has no route to the outside, so connections to the internet
+// fail immediately.
 type LAN struct {
 	Space
 }
 
-// idPrefix starts every id; RunEnv extends it, so that one run's leftovers can
-// be told from another's.
+// idPrefix is the prefix of every rig ID. The value of RunEnv follows it, so that the leftovers of
+// different runs can be distinguished.
 const idPrefix = "jaco-"
 
-// RunEnv names a suite run; the runner sets it and sweeps up afterwards.
+// RunEnv is the environment variable that holds the ID of a suite run. The suite runner sets it,
+// and passes the ID to Sweep afterwards.
 const RunEnv = "JACO_RIG_RUN"
 
-// LANs use an address range outside of the mesh's default pool 10.64.0.0/10:
-// the mesh checks its pool against the routes of the host.
+// lanPrefix is outside the mesh's default pool, 10.64.0.0/10, because the mesh checks its pool for
+// overlaps with the host's routes.
 var lanPrefix = netip.MustParsePrefix("10.190.0.0/24")
 
-// lanAddress is the LAN's own, for servers; nodes count from 1.
+// lanAddress is the bridge's address, where servers listen. Node addresses start at 10.190.0.1.
 var lanAddress = netip.MustParseAddr("10.190.0.254")
 
-// lanHardware is the bridge's own hardware address. Without one of its own a
-// bridge takes the lowest of its ports', and changes it when a node is added:
-// open connections to the LAN stand still until the nodes ask for it again.
+// lanHardware is the bridge's fixed MAC address. By default a bridge uses the lowest MAC address of
+// its ports, which can change when a node is added. Open connections to the LAN's servers would
+// then stall until the nodes refresh their ARP caches.
 const lanHardware = "02:00:0a:be:00:fe"
 
-// New makes a LAN and its nodes with running engines, the nodes at once.
-// Whatever it returns, what was made is removed by Close or, on an error,
-// already gone.
+// New creates a LAN and its nodes, and starts their engines in parallel. The caller must Close the
+// rig. If New fails, it removes everything that it created.
 func New(ctx context.Context, cfg Config) (*Rig, error) {
 	if cfg.Nodes == 0 {
 		cfg.Nodes = 1
@@ -118,8 +118,8 @@ func (r *Rig) build(ctx context.Context, cfg Config) error {
 			return err
 		}
 	}
-	// Frames between nodes must not pass the LAN's own packet filter. Without
-	// the kernel module there is nothing to switch off.
+	// Bridged frames between nodes must bypass iptables in the LAN's namespace. The error is
+	// ignored because the setting only exists if br_netfilter is loaded.
 	_ = r.LAN.NetNS.setSysctl("net/bridge/bridge-nf-call-iptables", "0")
 
 	started := make(chan error, cfg.Nodes)
@@ -137,11 +137,11 @@ func (r *Rig) build(ctx context.Context, cfg Config) error {
 	return errs
 }
 
-// Node returns the first node, all that most suites have.
+// Node returns the first node.
 func (r *Rig) Node() *Node { return r.Nodes[0] }
 
-// Close ends every process of the rig at once and removes what it made on the
-// machine: mounts, namespaces, links, cgroups, directories.
+// Close kills every process of the rig and removes its mounts, namespaces, links, cgroups and
+// directories.
 func (r *Rig) Close(ctx context.Context) error {
 	spaces := make([]*Space, 0, len(r.Nodes)+1)
 	for _, n := range r.Nodes {

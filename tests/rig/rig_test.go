@@ -65,7 +65,7 @@ func TestNode(t *testing.T) {
 	nothingLeft(t, r.ID, before)
 }
 
-// survives disturbs the engine and wants the container's process untouched.
+// survives restarts and kills dockerd, and checks that the container keeps running.
 func survives(t *testing.T, engine *rig.Engine, id string) {
 	t.Helper()
 	ctx := t.Context()
@@ -95,7 +95,7 @@ func survives(t *testing.T, engine *rig.Engine, id string) {
 	}
 }
 
-// TestHost does the same on the machine's own network.
+// TestHost runs a container on the host's network and checks that Close leaves nothing behind.
 func TestHost(t *testing.T) {
 	ctx := t.Context()
 	before := machine(t)
@@ -112,11 +112,11 @@ func TestHost(t *testing.T) {
 	if err := h.StartEngine(ctx); err != nil {
 		t.Fatal(err)
 	}
-	// Its power is the machine's.
+	// A Host cannot be powered off or on.
 	if h.PowerOff(ctx) == nil || h.PowerOn(ctx) == nil {
 		t.Error("the machine itself was powered off")
 	}
-	// A network of the engine's pool, and one with a subnet of its own.
+	// Create one network from the engine's pool and one with an explicit subnet.
 	for name, ipam := range map[string]any{"pool": nil, "own": map[string]any{"Config": []map[string]string{{"Subnet": "10.251.7.0/24"}}}} {
 		in := map[string]any{"Name": name, "Driver": "bridge", "IPAM": ipam}
 		if err := h.Engine.Do(ctx, http.MethodPost, "/networks/create", in, nil); err != nil {
@@ -136,8 +136,7 @@ func TestHost(t *testing.T) {
 	nothingLeft(t, filepath.Base(filepath.Dir(h.Dir)), before)
 }
 
-// TestSweep removes a rig whose maker never called Close, in whatever state its
-// nodes are.
+// TestSweep removes a rig that was never closed, with nodes that are off, frozen and partitioned.
 func TestSweep(t *testing.T) {
 	ctx := t.Context()
 	before := machine(t)
@@ -150,7 +149,7 @@ func TestSweep(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, node := range r.Nodes {
-		// What an edge that was killed leaves.
+		// Simulate the socket that a killed edge leaves behind.
 		if err := os.WriteFile(filepath.Join(sockets, node.WireGuard+".sock"), nil, 0o600); err != nil {
 			t.Fatal(err)
 		}
@@ -229,7 +228,7 @@ func wantAnswer(t *testing.T, client *http.Client, url string) {
 	})
 }
 
-// facts is what a rig could leave on the machine in places that it shares.
+// facts is the machine-wide state that a rig could leave modified.
 type facts struct {
 	Links, Filter, ShimSockets, Forward string
 }
@@ -242,7 +241,7 @@ func machine(t *testing.T) facts {
 		cmd  string
 	}{
 		{&f.Links, "ls /sys/class/net"},
-		// Counters and comments with the time differ from call to call.
+		// Strip counters and timestamps, which differ between calls.
 		{&f.Filter, "iptables-save | grep -v '^#' | sed 's/ \\[.*//'; ip6tables-save | grep -v '^#' | sed 's/ \\[.*//'"},
 		{&f.ShimSockets, "ls /run/containerd/s 2>/dev/null || true"},
 		{&f.Forward, "cat /proc/sys/net/ipv4/ip_forward"},
@@ -256,7 +255,8 @@ func machine(t *testing.T) facts {
 	return f
 }
 
-// nothingLeft looks for the id wherever a rig leaves traces.
+// nothingLeft checks that the machine's state is unchanged and that nothing with the rig's ID
+// remains.
 func nothingLeft(t *testing.T, id string, before facts) {
 	t.Helper()
 	if id == "" {
@@ -289,8 +289,8 @@ func nothingLeft(t *testing.T, id string, before facts) {
 	}
 }
 
-// withoutEmptyTables drops the lines that iptables-save prints for a table as
-// soon as somebody looked at it: the name, built-in chains, and COMMIT.
+// withoutEmptyTables drops the lines that iptables-save prints for any table that has been
+// accessed, even an empty one: its name, the built-in chains and COMMIT.
 func withoutEmptyTables(rules string) string {
 	var keep []string
 	for line := range strings.Lines(rules) {

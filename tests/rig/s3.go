@@ -11,11 +11,11 @@ import (
 	"syscall"
 )
 
-// S3 is a server that speaks S3 over a directory, without TLS, with one bucket.
+// S3 is an S3-compatible server with one bucket, backed by a directory. It does not use TLS.
 type S3 struct {
 	Addr                         string // host:port
 	Bucket, AccessKey, SecretKey string
-	// Data is where the bucket's objects are.
+	// Data is the server's root directory. The objects are in its subdirectory Bucket.
 	Data string
 
 	proc *Proc
@@ -23,7 +23,7 @@ type S3 struct {
 
 const s3Port = "7070"
 
-// ServeS3 starts a server in the space and waits until it listens. A space has one.
+// ServeS3 starts an S3 server in the space and waits until it listens. A space can have only one.
 func ServeS3(ctx context.Context, s *Space) (*S3, error) {
 	root, err := ModuleRoot()
 	if err != nil {
@@ -36,7 +36,7 @@ func ServeS3(ctx context.Context, s *Space) (*S3, error) {
 		return nil, fmt.Errorf("build the S3 server: %w", err)
 	}
 	server := &S3{Addr: net.JoinHostPort(s.Address.String(), s3Port), Bucket: "backups", AccessKey: "rig", SecretKey: "rig-secret", Data: filepath.Join(s.Dir, "s3")}
-	sidecar := filepath.Join(s.Dir, "sidecar") // for what would be in extended attributes
+	sidecar := filepath.Join(s.Dir, "sidecar") // holds metadata instead of extended attributes
 	for _, directory := range []string{filepath.Join(server.Data, server.Bucket), sidecar} {
 		if err := os.MkdirAll(directory, 0o755); err != nil {
 			return nil, fmt.Errorf("make the bucket: %w", err)
@@ -56,5 +56,5 @@ func ServeS3(ctx context.Context, s *Space) (*S3, error) {
 // Tail returns the end of the server's log.
 func (s *S3) Tail(lines int) string { return s.proc.Tail(lines) }
 
-// Close ends the server; its objects go with the rig's directory.
+// Close stops the server. Its objects are removed with the rig's directory.
 func (s *S3) Close(ctx context.Context) error { return s.proc.Stop(ctx, syscall.SIGTERM) }

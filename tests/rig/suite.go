@@ -8,14 +8,15 @@ import (
 	"strings"
 )
 
-// RequireEnv names the variable that, set to anything, makes a suite that cannot
-// run fail instead of being skipped; CI=true does the same.
+// RequireEnv is the environment variable that, if not empty, makes a suite fail instead of being
+// skipped when it cannot run. CI=true has the same effect under the suite runner.
 const RequireEnv = "JACO_REQUIRE_RIG"
 
-// Required says whether what cannot run here must fail instead of being skipped.
+// Required reports whether tests that cannot run on this machine must fail instead of being
+// skipped.
 func Required() bool { return os.Getenv(RequireEnv) != "" || os.Getenv("CI") == "true" }
 
-// Missing says what this machine lacks for a rig, or nil.
+// Missing returns an error that describes what this machine lacks to run a rig, or nil.
 func Missing() error {
 	if os.Geteuid() != 0 {
 		return errors.New("root is needed for namespaces and engines; run as root")
@@ -33,11 +34,12 @@ func Missing() error {
 	return err
 }
 
-// Main runs a suite: TestMain calls it and nothing else. A suite runs only
-// under the suite runner (make e2e SUITE=name), which sets JACO_BIN, so that
-// "go test ./..." stays a matter of seconds and marks it "[no tests to run]".
-// One that was asked for and cannot run says so loudly and fails where CI=true
-// or JACO_REQUIRE_RIG is set.
+// Main runs a suite and exits. It should be the only call in the suite's TestMain.
+//
+// A suite runs only under the suite runner (make e2e SUITE=name), which sets JACO_BIN. A plain "go
+// test ./..." therefore stays fast, and reports the suite as "[no tests to run]". If a suite cannot
+// run, Main prints the reason. It then fails if JACO_REQUIRE_RIG is set, or if CI=true under the
+// suite runner.
 func Main(m interface{ Run() int }, name string) {
 	var why error
 	if os.Getenv(BinEnv) == "" {
@@ -48,8 +50,8 @@ func Main(m interface{ Run() int }, name string) {
 	if why == nil {
 		os.Exit(m.Run())
 	}
-	// Of a package that passes go test shows nothing but "ok", unless it finds
-	// the second line, which is package testing's own.
+	// go test prints only "ok" for a package that passes. The second line is the testing package's
+	// own warning, which makes go test add "[no tests to run]".
 	fmt.Printf("suite %s SKIPPED: %v\ntesting: warning: no tests to run\n", name, why)
 	asked := os.Getenv(BinEnv) != "" && os.Getenv("CI") == "true"
 	if asked || os.Getenv(RequireEnv) != "" {

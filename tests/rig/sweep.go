@@ -12,9 +12,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Sweep removes whatever rigs whose id starts with "jaco-" and the prefix left
-// on the machine, whoever made them. The prefix must not be empty: other runs
-// may be at work.
+// Sweep removes everything that belongs to rigs whose ID starts with "jaco-"+prefix, even if
+// another process created them. The prefix must not be empty, because other runs may be in
+// progress.
 func Sweep(ctx context.Context, prefix string) error {
 	if prefix == "" {
 		return errors.New("sweep rigs: empty prefix")
@@ -79,13 +79,13 @@ func removeDir(dir string) error {
 	return nil
 }
 
-// unmountUnder unmounts everything below a directory, whoever still uses it.
+// unmountUnder lazily unmounts everything below dir, even mounts that are still in use.
 func unmountUnder(dir string) error {
 	mounts, err := mountsUnder(dir)
 	if err != nil {
 		return err
 	}
-	for _, m := range slices.Backward(mounts) { // inner ones first
+	for _, m := range slices.Backward(mounts) { // nested mounts first
 		if err := unix.Unmount(m, unix.MNT_DETACH); err != nil && !errors.Is(err, unix.EINVAL) {
 			return fmt.Errorf("unmount %s: %w", m, err)
 		}

@@ -12,12 +12,11 @@ import (
 	"strings"
 )
 
-// legacyPrograms are what an engine and jacod look for by these names.
+// legacyPrograms are the names under which dockerd and jacod look up the iptables programs.
 var legacyPrograms = [...]string{"iptables", "iptables-save", "iptables-restore", "ip6tables", "ip6tables-save", "ip6tables-restore"}
 
-// linkLegacyTables fills a directory with the programs that write to the
-// kernel's older packet filter, under their usual names. The machine's own
-// choice stays what it is.
+// linkLegacyTables creates symlinks in dir from the usual iptables names to the iptables-legacy
+// programs. It does not change the machine's default.
 func linkLegacyTables(dir string) error {
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return fmt.Errorf("make directory of iptables-legacy: %w", err)
@@ -37,8 +36,8 @@ func linkLegacyTables(dir string) error {
 
 func (e *Engine) legacyDir() string { return filepath.Join(e.space.Dir, "legacy") }
 
-// path is the PATH of the engine and of jacod beside it: both must write to the
-// same packet filter.
+// path returns the PATH variable for the engine and for jacod on the same node. Both must use the
+// same iptables backend.
 func (e *Engine) path() string {
 	path := os.Getenv("PATH") + ":/usr/sbin:/sbin"
 	if e.cfg.LegacyTables {
@@ -47,34 +46,35 @@ func (e *Engine) path() string {
 	return "PATH=" + path
 }
 
-// dropForwarded sets the policy that a production host has: an engine that
-// finds forwarding on leaves it as it is.
+// dropForwarded sets the FORWARD policy to DROP, as on a production host. dockerd leaves the policy
+// unchanged if forwarding is already enabled.
 func (e *Engine) dropForwarded(ctx context.Context) error {
 	_, err := output(e.Tables(ctx, "iptables", "-w", "10", "-P", "FORWARD", "DROP"))
 	return err
 }
 
-// Tables is a command of the engine's own iptables on its node: "iptables" or
-// "iptables-save".
+// Tables returns a command that runs a program such as "iptables" or "iptables-save" on the
+// engine's node, with the backend that the engine uses.
 func (e *Engine) Tables(ctx context.Context, name string, args ...string) *exec.Cmd {
-	// Looked up here: the node has the machine's files.
+	// The path is valid on the node, because nodes share the machine's file system.
 	if e.cfg.LegacyTables {
 		name = filepath.Join(e.legacyDir(), name)
 	}
 	return e.space.NetNS.Command(ctx, name, args...)
 }
 
-// HeldTable is a packet filter table that nobody else can change.
+// HeldTable is an nftables table that no other process can change.
 type HeldTable struct {
 	cmd   *exec.Cmd
 	stdin io.WriteCloser
 }
 
-// HoldTable takes the table inet NAME away and keeps an empty one in its place,
-// owned by a process of the rig: the kernel refuses every change by others until
-// Release (NFT_TABLE_F_OWNER, Linux 5.12).
+// HoldTable replaces the table "inet NAME" with an empty table that is owned by a process of the
+// rig. The kernel rejects changes by any other process until Release is called (NFT_TABLE_F_OWNER,
+// Linux 5.12).
 func (s *Space) HoldTable(ctx context.Context, name string) (*HeldTable, error) {
-	// An interactive nft keeps its socket, and the kernel ties the table to that.
+	// The kernel ties the table to the netlink socket that created it, and an interactive nft keeps
+	// that socket open.
 	cmd := s.NetNS.Command(context.WithoutCancel(ctx), "nft", "--interactive")
 	stdin, err := cmd.StdinPipe()
 	if err != nil {
@@ -98,7 +98,7 @@ func (s *Space) HoldTable(ctx context.Context, name string) (*HeldTable, error) 
 	return held, nil
 }
 
-// Release lets go of the table, which ends with it.
+// Release ends the owning process, which makes the kernel delete the table.
 func (h *HeldTable) Release() error {
 	if err := errors.Join(h.stdin.Close(), h.cmd.Wait()); err != nil {
 		return fmt.Errorf("release table: %w", err)
@@ -106,6 +106,6 @@ func (h *HeldTable) Release() error {
 	return nil
 }
 
-// PathVariable is "PATH=…" for a process that must write to the same packet
-// filter as the engine.
+// PathVariable returns "PATH=…" for a process that must use the same iptables backend as the
+// engine.
 func (e *Engine) PathVariable() string { return e.path() }

@@ -12,7 +12,7 @@ import (
 	"github.com/jaco-sh/jaco/tests/rig/packet"
 )
 
-// TestHoldTable keeps a table from everybody, and gives it back.
+// TestHoldTable checks that other processes cannot change a held table until it is released.
 func TestHoldTable(t *testing.T) {
 	ctx := t.Context()
 	r := rig.Start(t, rig.Config{NoEngine: true})
@@ -45,7 +45,7 @@ func TestHoldTable(t *testing.T) {
 	})
 }
 
-// TestTap sends over the LAN what no stack would, and sees it arrive.
+// TestTap sends packets with forged addresses over the LAN and checks that a tap sees them.
 func TestTap(t *testing.T) {
 	r := rig.Start(t, rig.Config{Nodes: 2, NoEngine: true})
 	var mu sync.Mutex
@@ -96,7 +96,7 @@ func TestTap(t *testing.T) {
 	}
 }
 
-// TestBlockUDP cuts two nodes off from each other for UDP, and for that alone.
+// TestBlockUDP checks that BlockUDP drops only UDP, and only between the two nodes.
 func TestBlockUDP(t *testing.T) {
 	ctx := t.Context()
 	r := rig.Start(t, rig.Config{Nodes: 3, NoEngine: true})

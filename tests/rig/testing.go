@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// TB is what the helpers need of a *testing.T; the demo links this package
-// without linking testing.
+// TB is the subset of *testing.T that the helpers use. It lets the demo import this package without
+// linking the testing package.
 type TB interface {
 	Helper()
 	Cleanup(func())
@@ -19,8 +19,8 @@ type TB interface {
 // closeTimeout bounds the removal of a rig.
 const closeTimeout = time.Minute
 
-// Start is New for a test: the rig is closed when the test ends, and when the
-// test failed, the ends of the engines' logs are printed before.
+// Start is New for a test. It closes the rig when the test ends. If the test failed, it first
+// prints the end of each engine's log.
 func Start(t TB, cfg Config) *Rig {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
@@ -40,8 +40,8 @@ func Start(t TB, cfg Config) *Rig {
 	return r
 }
 
-// cleanup runs a Close when the test ends, when the test's own context has
-// ended already.
+// cleanup calls closeFn when the test ends. It passes a new context, because the test's context is
+// already canceled by then.
 func cleanup(t TB, closeFn func(context.Context) error) {
 	t.Cleanup(func() {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(t.Context()), closeTimeout)
@@ -53,8 +53,8 @@ func cleanup(t TB, closeFn func(context.Context) error) {
 	})
 }
 
-// Eventually is WaitFor for a test, which ends when the condition does not hold
-// within the time.
+// Eventually is WaitFor for a test. It fails the test if the condition does not become true in
+// time.
 func Eventually(t TB, within time.Duration, desc string, cond func(context.Context) (bool, string), logs ...Tailer) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), within)
@@ -64,7 +64,7 @@ func Eventually(t TB, within time.Duration, desc string, cond func(context.Conte
 	}
 }
 
-// Must ends the test on an error and returns the value otherwise.
+// Must returns a function that fails the test on an error and otherwise returns the value.
 //
 //	hash := rig.Must[string](t)(repo.Commit(ctx, opts))
 func Must[T any](t TB) func(T, error) T {
@@ -132,8 +132,8 @@ func StartProxy(t TB, socket string, engine *Docker) *Proxy {
 	return p
 }
 
-// StartDaemon is NewDaemon and Start for a test; the end of its log is printed
-// when the test fails. It ends with the rig.
+// StartDaemon creates and starts a Daemon for a test, and prints the end of its log if the test
+// fails. The daemon is killed when the rig is closed.
 func StartDaemon(t TB, node *Node, cfg DaemonConfig) *Daemon {
 	t.Helper()
 	d, err := NewDaemon(node, cfg)

@@ -8,28 +8,27 @@ import (
 )
 
 const (
-	// pollInterval is the time between two looks at a condition that costs little to
-	// look at.
+	// pollInterval is the minimum delay between two checks of a condition.
 	pollInterval = 25 * time.Millisecond
-	// lookShare bounds what looking takes from the machine, and so from what the test
-	// waits for: at most one part of its time in so many.
+	// lookShare limits checking to 1/lookShare of the elapsed time, so that expensive checks do not
+	// take CPU from the work that the test is waiting for.
 	lookShare = 10
-	// maxPollInterval is for a look that waits itself, as for a node that hangs.
+	// maxPollInterval caps the delay after a check that was slow because it blocked, for example on
+	// a hung node.
 	maxPollInterval = 500 * time.Millisecond
 )
 
-// untilNext is the time to the next look after one that took so long.
+// untilNext returns the delay before the next check, given how long the last check took.
 func untilNext(took time.Duration) time.Duration {
 	return min(max(pollInterval, (lookShare-1)*took), maxPollInterval)
 }
 
-// Tailer has a log whose end helps to understand a failure: Proc, Engine,
-// Daemon.
+// Tailer provides the end of a log for failure messages. Proc, Engine and Daemon implement it.
 type Tailer interface{ Tail(lines int) string }
 
-// WaitFor looks at a condition until it holds or the context ends. The
-// condition returns what it saw, in words; the error shows the last of these
-// and the ends of the logs given.
+// WaitFor polls cond until it returns true or the context is done. cond also returns a description
+// of the state that it observed. The error includes the last description and the ends of the given
+// logs.
 func WaitFor(ctx context.Context, desc string, cond func(context.Context) (ok bool, state string), logs ...Tailer) error {
 	start := time.Now()
 	last := "the condition was never looked at"
@@ -39,7 +38,7 @@ func WaitFor(ctx context.Context, desc string, cond func(context.Context) (ok bo
 		if ok {
 			return nil
 		}
-		// A look that the deadline cut short says less than the one before.
+		// If the deadline interrupted this check, the previous state is more informative.
 		if ctx.Err() == nil {
 			last = state
 		}

@@ -1,10 +1,9 @@
-// Package browser runs Chromium without a window in a space of the rig, as
-// somebody who knows nothing of the cluster: it finds names where it is told to,
-// and trusts the authorities that are in its user's database, as a person's would
-// be who installed one.
+// Package browser runs headless Chromium in a rig.Space. The browser has no special knowledge of
+// the cluster: it resolves the host names in its Config, and trusts a CA only after it was
+// installed in the user's certificate database, as a real user would do.
 //
-// It is led by the DevTools protocol over a websocket that is opened inside the
-// network namespace, which the libraries for it cannot do.
+// The package speaks the DevTools protocol itself, because the websocket must be opened inside the
+// network namespace, which existing libraries cannot do.
 package browser
 
 import (
@@ -28,27 +27,27 @@ import (
 )
 
 const (
-	// startTime is how long Chromium may take to listen on a busy machine.
+	// startTime limits the wait for Chromium to listen. It allows for a busy machine.
 	startTime = time.Minute
-	// maxAnswer of DevTools: a screenshot is the largest.
+	// maxAnswer limits the size of a DevTools message. Screenshots are the largest.
 	maxAnswer = 32 << 20
 )
 
-// Config says what the browser's user has set up.
+// Config holds the browser's settings.
 type Config struct {
-	// Hosts are names and where they lead.
+	// Hosts maps host names to the addresses that they resolve to.
 	Hosts map[string]netip.Addr
-	// Root is an authority that the user installed, in PEM; nil: none.
+	// Root is an optional PEM CA certificate to trust.
 	Root []byte
 }
 
 // Browser is one page of a running Chromium.
 type Browser struct {
 	conn *websocket.Conn
-	last int // number of the last command
+	last int // ID of the last command
 }
 
-// Start starts Chromium with an empty page. It ends with the test.
+// Start starts Chromium with a blank page. Chromium runs until the rig is closed.
 func Start(t rig.TB, space *rig.Space, config Config) *Browser {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), startTime)
@@ -71,7 +70,7 @@ func Start(t rig.TB, space *rig.Space, config Config) *Browser {
 		Args: []string{
 			"--headless=new", "--remote-debugging-port=0", "--user-data-dir=" + profile,
 			"--host-resolver-rules=" + strings.Join(rules, ","), "--window-size=900,600",
-			// Its sandbox is not for root, and the suites' pages are their own.
+			// Chromium's sandbox does not work as root, and the suites load only their own pages.
 			"--no-sandbox", "--disable-gpu", "--disable-dev-shm-usage",
 			"--no-first-run", "--disable-background-networking", "--disable-component-update", "--disable-sync",
 			"about:blank",
@@ -83,17 +82,16 @@ func Start(t rig.TB, space *rig.Space, config Config) *Browser {
 	var b *Browser
 	rig.Eventually(t, startTime, "the browser to listen", func(ctx context.Context) (bool, string) {
 		if b, err = connect(ctx, space.NetNS, profile); err != nil {
-			log, _ := os.ReadFile(proc.Log) // what it says is only more to read
+			log, _ := os.ReadFile(proc.Log) // only used in the failure message
 			return false, fmt.Sprintf("%v\n%s", err, log)
 		}
 		return true, ""
 	})
-	t.Cleanup(func() { _ = b.conn.CloseNow() }) // the space ends the process
+	t.Cleanup(func() { _ = b.conn.CloseNow() }) // closing the rig kills the process
 	return b
 }
 
-// trust installs an authority as a user of Chromium does on Linux: in the shared
-// database of NSS.
+// trust installs a CA certificate in the shared NSS database, where Chromium on Linux looks for it.
 func trust(ctx context.Context, home string, root []byte) error {
 	database := filepath.Join(home, ".pki", "nssdb")
 	if err := os.MkdirAll(database, 0o700); err != nil {
@@ -115,9 +113,9 @@ func trust(ctx context.Context, home string, root []byte) error {
 	return nil
 }
 
-// connect finds the page of the browser with that profile.
+// connect opens a DevTools connection to the page of the browser that uses the given profile.
 func connect(ctx context.Context, ns rig.NetNS, profile string) (*Browser, error) {
-	// Its first line is the port.
+	// The first line of this file is the port.
 	data, err := os.ReadFile(filepath.Join(profile, "DevToolsActivePort"))
 	if err != nil {
 		return nil, fmt.Errorf("find the browser's port: %w", err)
@@ -141,7 +139,7 @@ func connect(ctx context.Context, ns rig.NetNS, profile string) (*Browser, error
 		if target.Type != "page" {
 			continue
 		}
-		conn, _, err := websocket.Dial(ctx, target.WebSocketDebuggerURL, &websocket.DialOptions{HTTPClient: client}) //nolint:bodyclose // the websocket has it
+		conn, _, err := websocket.Dial(ctx, target.WebSocketDebuggerURL, &websocket.DialOptions{HTTPClient: client}) //nolint:bodyclose // the websocket owns the response body
 		if err != nil {
 			return nil, fmt.Errorf("connect to page: %w", err)
 		}
@@ -151,8 +149,7 @@ func connect(ctx context.Context, ns rig.NetNS, profile string) (*Browser, error
 	return nil, errors.New("the browser has no page yet")
 }
 
-// do runs one command of the DevTools protocol and reads its result into out,
-// unless that is nil.
+// do runs one DevTools command and decodes its result into out, unless out is nil.
 func (b *Browser) do(ctx context.Context, method string, params map[string]any, out any) error {
 	b.last++
 	if err := wsjson.Write(ctx, b.conn, map[string]any{"id": b.last, "method": method, "params": params}); err != nil {
@@ -183,16 +180,16 @@ func (b *Browser) do(ctx context.Context, method string, params map[string]any, 
 }
 
 const (
-	// networkChanged is what Chromium says of a page that it was asking for when its
-	// machine got or lost an address. A new namespace gets one by itself: IPv6 takes
-	// its link-local address into use a second or two after the link is up.
+	// networkChanged is Chromium's error for a page load during which the machine gained or lost an
+	// address. This happens in every new namespace, because the IPv6 link-local address becomes
+	// usable a second or two after the link comes up.
 	networkChanged = "net::ERR_NETWORK_CHANGED"
-	// maxReloads of a page for that reason: a person presses the button too.
+	// maxReloads limits how often Open retries after networkChanged.
 	maxReloads = 5
 )
 
-// Open goes to a URL and returns when the answer has begun. What cannot be
-// reached or is not trusted is an error.
+// Open navigates to a URL and returns when the response has started. It returns an error if the
+// server is unreachable or its certificate is not trusted.
 func (b *Browser) Open(ctx context.Context, url string) error {
 	for reloads := 0; ; reloads++ {
 		var result struct{ ErrorText string }
@@ -208,8 +205,8 @@ func (b *Browser) Open(ctx context.Context, url string) error {
 	}
 }
 
-// Text is what the first element shows that matches a selector of CSS; "" when
-// there is none yet.
+// Text returns the visible text of the first element that matches a CSS selector, or "" if no
+// element matches yet.
 func (b *Browser) Text(ctx context.Context, selector string) (string, error) {
 	quoted, err := json.Marshal(selector)
 	if err != nil {
@@ -222,7 +219,7 @@ func (b *Browser) Text(ctx context.Context, selector string) (string, error) {
 	return result.Result.Value, err
 }
 
-// Screenshot is a picture of the page, as PNG.
+// Screenshot returns the visible part of the page as a PNG.
 func (b *Browser) Screenshot(ctx context.Context) ([]byte, error) {
 	var result struct{ Data string }
 	if err := b.do(ctx, "Page.captureScreenshot", nil, &result); err != nil {

@@ -7,8 +7,8 @@ import (
 	"fmt"
 )
 
-// See has the page shown in a colour scheme, "light" or "dark", and a window of a width; below
-// phoneWidth it is a phone's.
+// See sets the color scheme, "light" or "dark", and the viewport width. Below 600 pixels it
+// emulates a phone.
 func (b *Browser) See(ctx context.Context, scheme string, width int) error {
 	const height, phoneWidth = 800, 600
 	if err := b.do(ctx, "Emulation.setEmulatedMedia", map[string]any{
@@ -21,7 +21,7 @@ func (b *Browser) See(ctx context.Context, scheme string, width int) error {
 	}, nil)
 }
 
-// Picture is the whole page as PNG, also what one would have to scroll to.
+// Picture returns the whole page as a PNG, including the parts outside the viewport.
 func (b *Browser) Picture(ctx context.Context) ([]byte, error) {
 	var layout struct {
 		CSSContentSize struct{ Width, Height float64 } `json:"cssContentSize"`
@@ -43,7 +43,8 @@ func (b *Browser) Picture(ctx context.Context) ([]byte, error) {
 	return picture, nil
 }
 
-// Eval computes an expression in the page. Out may be nil.
+// Eval evaluates a JavaScript expression in the page and decodes the result into out, which may be
+// nil.
 func (b *Browser) Eval(ctx context.Context, expression string, out any) error {
 	var result struct {
 		Result           struct{ Value json.RawMessage }
@@ -64,7 +65,7 @@ func (b *Browser) Eval(ctx context.Context, expression string, out any) error {
 	return nil
 }
 
-// Click presses the mouse in the middle of the first element that matches a selector of CSS.
+// Click clicks the center of the first element that matches a CSS selector.
 func (b *Browser) Click(ctx context.Context, selector string) error {
 	quoted, err := json.Marshal(selector)
 	if err != nil {
@@ -105,7 +106,7 @@ func (b *Browser) Press(ctx context.Context, key string) error {
 	return b.do(ctx, "Input.dispatchKeyEvent", map[string]any{"type": "keyUp", "key": key, "code": key, "windowsVirtualKeyCode": codes[key]}, nil)
 }
 
-// Type types a text where the focus is.
+// Type inserts text into the focused element.
 func (b *Browser) Type(ctx context.Context, text string) error {
 	return b.do(ctx, "Input.insertText", map[string]any{"text": text}, nil)
 }

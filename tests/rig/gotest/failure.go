@@ -2,11 +2,11 @@ package gotest
 
 import "strings"
 
-// lastWords is how many messages of a failed test are worth repeating.
+// lastWords is the maximum number of messages that LastWords returns.
 const lastWords = 3
 
-// LastWords are the first lines of the last messages in a test's output, which say why it
-// failed. The ends of logs, which come after them under a heading "--- path", are left out.
+// LastWords returns the first line of each of the last few messages in a test's output, which
+// usually explain why it failed. It skips log excerpts, which start with a "--- path" heading.
 func LastWords(lines []string) []string {
 	var words []string
 	for _, line := range lines {

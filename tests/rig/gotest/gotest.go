@@ -1,5 +1,4 @@
-// Package gotest runs "go test -json" and reads what it says. The commands that
-// run suites and unit tests share it.
+// Package gotest runs "go test -json" and parses its output. The suite and unit commands use it.
 package gotest
 
 import (
@@ -21,7 +20,7 @@ type Event struct {
 	Action, Package, Test, Output string
 }
 
-// Command is one call of go test.
+// Command is one invocation of go test.
 type Command struct {
 	Dir string
 	// Env is added to the environment of this process.
@@ -33,14 +32,16 @@ type Command struct {
 // interruptTime is how long tests may clean up after an interrupt.
 const interruptTime = 10 * time.Second
 
-// Run runs the command, hands each event to take, and writes what is none, the
-// go command's own words, to out. Its error is of type *exec.ExitError when
-// tests failed. Vet is left to make check, which looks at the tests too: here it
-// would go through every dependency once more.
+// Run runs go test and calls take for each event. Other output, such as messages from the go
+// command, is written to out. If tests failed, the error is an *exec.ExitError.
+//
+// Vet is disabled because make check already vets the tests, and running it here would analyze
+// every dependency again.
 func (c Command) Run(ctx context.Context, out io.Writer, take func(Event)) error {
 	cmd := exec.CommandContext(ctx, "go", append([]string{"test", "-json", "-vet=off"}, c.Args...)...)
 	cmd.Dir, cmd.Env = c.Dir, append(os.Environ(), c.Env...)
-	// A Ctrl-C reaches go test and the tests with it; they get time to clean up.
+	// Ctrl-C reaches go test and the test binaries. Give them time to clean up instead of killing
+	// them.
 	cmd.Cancel = func() error { return cmd.Process.Signal(os.Interrupt) }
 	cmd.WaitDelay = interruptTime
 	var stderr bytes.Buffer
@@ -61,7 +62,7 @@ func (c Command) Run(ctx context.Context, out io.Writer, take func(Event)) error
 	return waitErr
 }
 
-// Read hands each event of in to take and writes other lines to out.
+// Read calls take for each event in the input, and writes all other lines to out.
 func Read(in io.Reader, out io.Writer, take func(Event)) error {
 	lines := bufio.NewReader(in)
 	for {
@@ -83,10 +84,10 @@ func Read(in io.Reader, out io.Writer, take func(Event)) error {
 	}
 }
 
-// Counts are of tests and subtests.
+// Counts holds the number of tests and subtests with each result.
 type Counts struct{ Passed, Failed, Skipped int }
 
-// Take counts the end of a test.
+// Take counts ev if it is the result of a test.
 func (c *Counts) Take(ev Event) {
 	switch {
 	case ev.Test == "":
@@ -103,8 +104,8 @@ func (c Counts) String() string {
 	return fmt.Sprintf("%d passed, %d failed, %d skipped", c.Passed, c.Failed, c.Skipped)
 }
 
-// Noise says whether a line of output only tells that a test started, paused
-// and went on, or how the whole package ended, which another line says better.
+// Noise reports whether an output line can be omitted. These are the lines that mark a test as
+// started, paused or resumed, and the bare PASS or FAIL that the package's result line repeats.
 func Noise(line string) bool {
 	for _, prefix := range []string{"=== RUN", "=== PAUSE", "=== CONT", "=== NAME"} {
 		if strings.HasPrefix(line, prefix) {

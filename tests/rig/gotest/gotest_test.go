@@ -57,8 +57,8 @@ func TestSkipReason(t *testing.T) {
 	}
 }
 
-// TestRun plays a module with each outcome, so that a change in what go test
-// prints does not make skips silent.
+// TestRun runs the real go test on passing, failing and skipped tests, so that a change in its
+// output format cannot hide skips.
 func TestRun(t *testing.T) {
 	dir := t.TempDir()
 	for name, text := range map[string]string{

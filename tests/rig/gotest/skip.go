@@ -5,18 +5,17 @@ import (
 	"strings"
 )
 
-// OnPurpose begins the reason of every skip that is no gap: that of a test
-// which another run plays, or which is asked for by name. Whatever skips for
-// want of root, a program or a file system does not say so, and fails where
-// JACO_REQUIRE_RIG is set.
+// OnPurpose is the prefix of the reason for an intentional skip, such as a test that another run
+// covers or that only runs on request. A test that is skipped because root, a program or a file
+// system is missing must not use it, so that the skip fails the run if JACO_REQUIRE_RIG is set.
 const OnPurpose = "on purpose: "
 
-// logLine is how package testing prints a test's message; what follows on
-// further lines is indented by as much again.
+// logLine matches the first line of a message that the testing package prints. Continuation lines
+// are indented twice as far.
 var logLine = regexp.MustCompile(`^    \S+\.go:\d+: (.*)`)
 
-// SkipReason finds why a test skipped in the lines of its output: its last
-// message, on one line. It is empty when the test gave none.
+// SkipReason returns the last message in a skipped test's output, joined into one line. It returns
+// "" if the test logged nothing.
 func SkipReason(lines []string) string {
 	var reason string
 	for _, line := range lines {

@@ -13,8 +13,7 @@ import (
 	"github.com/coder/websocket"
 )
 
-// ask makes requests at the client's pace until ctx ends; the one in flight then
-// is finished.
+// ask sends a request every Config.Every until ctx is done. It lets the request in flight finish.
 func (c *client) ask(ctx context.Context) {
 	tick := time.NewTicker(c.load.config.Every)
 	defer tick.Stop()
@@ -29,9 +28,9 @@ func (c *client) ask(ctx context.Context) {
 	}
 }
 
-// request asks once, for something that no other request asks for. By turns it is
-// one that an ingress may repeat and one that it may not; every fourth takes its
-// time.
+// request sends the client's nth request and checks the response. It alternates between GET, which
+// an ingress may retry, and POST with a unique body, which it must not retry. Every fourth request
+// asks for a slow response.
 func (c *client) request(ctx context.Context, n int) (replica string, err error) {
 	ctx, cancel := context.WithTimeout(ctx, c.load.config.Patience)
 	defer cancel()
@@ -72,7 +71,7 @@ func (c *client) request(ctx context.Context, n int) (replica string, err error)
 	return replica, nil
 }
 
-// outcome counts a request that began then.
+// outcome records the result of a request.
 func (c *client) outcome(began time.Time, replica string, err error) {
 	if replica != "" {
 		c.last = replica
@@ -84,15 +83,14 @@ func (c *client) outcome(began time.Time, replica string, err error) {
 	c.load.tally.answered(c, began)
 }
 
-// talk keeps a websocket open until ctx ends, and opens another when its replica
-// stops.
+// talk keeps a websocket open until ctx is done, and reconnects whenever it is closed.
 func (c *client) talk(ctx context.Context) {
 	for ctx.Err() == nil {
 		began := time.Now()
 		s, err := c.open(context.WithoutCancel(ctx))
 		if err != nil {
 			c.outcome(began, "", err)
-			select { // at its pace, as every client
+			select { // retry at the normal request rate
 			case <-ctx.Done():
 			case <-time.After(c.load.config.Every):
 			}
@@ -115,16 +113,16 @@ type session struct {
 	client   *client
 	conn     *websocket.Conn
 	replica  string
-	received chan []byte   // what the replica says
-	ended    chan error    // holds why nothing more comes
-	done     chan struct{} // closed when nobody listens any more
+	received chan []byte   // messages from the replica
+	ended    chan error    // receives the error that ended the read loop
+	done     chan struct{} // closed by close
 }
 
 // open connects and waits for the replica's name.
 func (c *client) open(ctx context.Context) (*session, error) {
 	limited, cancel := context.WithTimeout(ctx, c.load.config.Patience)
 	defer cancel()
-	conn, _, err := websocket.Dial(limited, c.load.base.JoinPath(socketPath).String(), &websocket.DialOptions{HTTPClient: c.http}) //nolint:bodyclose // the websocket has it
+	conn, _, err := websocket.Dial(limited, c.load.base.JoinPath(socketPath).String(), &websocket.DialOptions{HTTPClient: c.http}) //nolint:bodyclose // the websocket owns the response body
 	if err != nil {
 		return nil, err
 	}
@@ -134,11 +132,11 @@ func (c *client) open(ctx context.Context) (*session, error) {
 		return nil, fmt.Errorf("no word after it was opened: %w", err)
 	}
 	s := &session{client: c, conn: conn, replica: string(name), received: make(chan []byte), ended: make(chan error, 1), done: make(chan struct{})}
-	go s.listen(ctx) // ended by close
+	go s.listen(ctx) // stopped by close
 	return s, nil
 }
 
-// listen reads all the time, so that the end is seen when it comes.
+// listen reads continuously, so that a close is noticed immediately.
 func (s *session) listen(ctx context.Context) {
 	for {
 		_, data, err := s.conn.Read(ctx)
@@ -155,14 +153,14 @@ func (s *session) listen(ctx context.Context) {
 	}
 }
 
-// close ends the websocket, in order if it is open still.
+// close closes the websocket, with a close handshake if it is still open.
 func (s *session) close() {
 	close(s.done)
 	_ = s.conn.Close(websocket.StatusNormalClosure, "")
 }
 
-// exchange says something at the client's pace and wants to hear it again. It
-// returns nil when ctx ends, and otherwise why the websocket did.
+// exchange sends a message every Config.Every and expects it to be echoed. It returns nil when ctx
+// is done, and otherwise the error that ended the session.
 func (s *session) exchange(ctx context.Context) error {
 	tick := time.NewTicker(s.client.load.config.Every)
 	defer tick.Stop()
@@ -186,7 +184,7 @@ func (s *session) say(ctx context.Context, message []byte) error {
 	ctx, cancel := context.WithTimeout(ctx, s.client.load.config.Patience)
 	defer cancel()
 	if err := s.conn.Write(ctx, websocket.MessageText, message); err != nil {
-		// What was read last says more.
+		// The read error is more informative than the write error.
 		select {
 		case ended := <-s.ended:
 			return errors.Join(ended, err)

@@ -1,13 +1,14 @@
-// Package load keeps a service under constant load through several ingress
-// nodes, and says what became of every request. The service's side is here too:
-// Server, which names the replica that answers.
+// Package load sends constant traffic to a service through several ingress nodes, and reports the
+// outcome of every request. It also provides the service itself: Server, which names the replica in
+// each response.
 //
-// Rules:
-//   - Nothing is forgiven: a request that was not answered in whole is a failure
-//     with a name, and it is not sent again. A websocket may end in one way only,
-//     by the close frame 1001 because its own replica stops.
-//   - A replica that said so may answer nothing that is asked later: then it did
-//     not stop, and its websockets were cut for nothing.
-//   - Clients keep their connections. How many were opened is in the report, so
-//     that a connection which broke between two requests is seen.
+// The checks are strict:
+//
+//   - A request without a complete response is recorded as a failure and is not retried. A
+//     websocket may only end with close code 1001 (going away), sent because its own replica is
+//     stopping.
+//   - After a websocket has ended that way, its replica must not answer any later request.
+//     Otherwise the replica was not stopping, and the close counts as a failure.
+//   - Clients reuse their connections. The report counts the connections, which reveals any that
+//     broke between two requests.
 package load

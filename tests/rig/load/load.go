@@ -15,40 +15,41 @@ import (
 	"time"
 )
 
-// Kind is how a client talks.
+// Kind is the protocol that a client uses.
 type Kind string
 
 // The kinds of clients.
 const (
-	HTTP1     Kind = "http/1.1" // keep-alive, a connection for each client
-	HTTP2     Kind = "h2"       // one connection to each node, by TLS
+	HTTP1     Kind = "http/1.1" // keep-alive, one connection per client
+	HTTP2     Kind = "h2"       // over TLS, one connection per node
 	Websocket Kind = "websocket"
 )
 
-// Config says who asks whom, and how much.
+// Config describes the target and the amount of traffic.
 type Config struct {
-	// URL is where a Server is: "https://shop.example.com/", or http. Its name is
-	// not looked up: each node is asked for it.
+	// URL is the http or https URL of a Server, such as "https://shop.example.com/". The host name
+	// is not resolved; requests go to the addresses in Nodes.
 	URL string
 	// Nodes are the ingress nodes.
 	Nodes []Node
-	// Dial connects from where the clients are; nil: from this process.
+	// Dial opens connections, for example from another namespace. It defaults to a plain
+	// net.Dialer.
 	Dial func(ctx context.Context, network, address string) (net.Conn, error)
-	// Roots are the authorities that https is checked by; nil: those of the host.
+	// Roots are the CAs to trust for https. They default to the system's.
 	Roots *x509.CertPool
-	// HTTP1 and HTTP2 are how many clients ask each node at once; HTTP2 needs
-	// https. Websockets is how many there are in all, over the nodes by turns.
+	// HTTP1 and HTTP2 are the numbers of concurrent clients per node. HTTP2 requires https.
+	// Websockets is the total number of websockets, which are spread over the nodes round-robin.
 	HTTP1, HTTP2, Websockets int
-	// Every is the pace of each client; 0: 50 ms.
+	// Every is the interval between a client's requests. The default is 50 ms.
 	Every time.Duration
-	// Slow is how long every fourth answer takes, so that something is always in
-	// flight; 0: 300 ms.
+	// Slow is the duration of every fourth response, which keeps some requests in flight at all
+	// times. The default is 300 ms.
 	Slow time.Duration
-	// Patience is how long an answer may take; 0: 10 s.
+	// Patience is the request timeout. The default is 10 s.
 	Patience time.Duration
 }
 
-// Node is one way in.
+// Node is an ingress node.
 type Node struct {
 	Name    string
 	Address netip.AddrPort
@@ -78,28 +79,28 @@ func (c Config) complete() (Config, *url.URL, error) {
 	return c, base, nil
 }
 
-// Load is a load that goes on until Stop.
+// Load is a running load generator.
 type Load struct {
 	config Config
 	base   *url.URL
 	stop   context.CancelFunc
 	ended  sync.WaitGroup
 	tally  tally
-	idle   []func() // closes connections that are kept
+	idle   []func() // functions that close each transport's idle connections
 }
 
-// client is one that asks again and again.
+// client sends requests in a loop.
 type client struct {
 	load *Load
 	kind Kind
 	node Node
-	name string // no other client has it
+	name string // unique
 	http *http.Client
 	last string // the replica that answered last; "" at first
 }
 
-// Start begins; Stop must be called. It does not wait for anything to answer:
-// what is not there yet is a failure.
+// Start starts the clients. The caller must call Stop. Start does not wait for the service, so
+// requests count as failures until it is up.
 func Start(ctx context.Context, config Config) (*Load, error) {
 	config, base, err := config.complete()
 	if err != nil {
@@ -120,8 +121,7 @@ func Start(ctx context.Context, config Config) (*Load, error) {
 	return l, nil
 }
 
-// ask starts so many clients of a kind at a node. Those that talk h2 share a
-// connection.
+// ask starts the given number of clients for a node. HTTP/2 clients share one connection.
 func (l *Load) ask(ctx context.Context, kind Kind, node Node, clients int) {
 	transport := l.transport(kind, node)
 	for i := range clients {
@@ -137,14 +137,15 @@ func (l *Load) client(kind Kind, node Node, number int, transport *http.Transpor
 	c := &client{load: l, kind: kind, node: node, name: fmt.Sprintf("%s %s %d", kind, node.Name, number)}
 	c.http = &http.Client{
 		Transport: transport,
-		// A redirect is not the answer that was wanted.
+		// A redirect counts as a failure, so do not follow it.
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 	}
 	l.tally.expect(c.name)
 	return c
 }
 
-// transport keeps one connection to a node, whatever is asked for.
+// transport returns a transport that keeps one connection to the node, regardless of the request's
+// host.
 func (l *Load) transport(kind Kind, node Node) *http.Transport {
 	t := &http.Transport{
 		DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
@@ -156,7 +157,7 @@ func (l *Load) transport(kind Kind, node Node) *http.Transport {
 			return &watched{Conn: conn, broke: func() { l.tally.broke(kind) }}, nil
 		},
 		TLSClientConfig: &tls.Config{RootCAs: l.config.Roots},
-		MaxConnsPerHost: 1, // another one is opened when the first has broken
+		MaxConnsPerHost: 1, // a new connection is opened only after the previous one has broken
 		Protocols:       new(http.Protocols),
 	}
 	t.Protocols.SetHTTP1(kind != HTTP2)
@@ -165,7 +166,7 @@ func (l *Load) transport(kind Kind, node Node) *http.Transport {
 	return t
 }
 
-// watched is a connection that tells when the other side was the first to end it.
+// watched is a connection that calls broke when the remote side closes it first.
 type watched struct {
 	net.Conn
 	broke func()
@@ -180,14 +181,14 @@ func (w *watched) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// Steady reports whether the last thing that each client asked was answered,
-// and who waits.
+// Steady reports whether every client's most recent request succeeded. If not, state lists the
+// clients that are still waiting for a success.
 func (l *Load) Steady() (ok bool, state string) { return l.tally.steady() }
 
-// Report is what became of all that was asked so far.
+// Report returns the results so far.
 func (l *Load) Report() Report { return l.tally.report() }
 
-// Stop lets what is in flight end, and reports.
+// Stop waits for the requests in flight and returns the final report.
 func (l *Load) Stop() Report {
 	l.stop()
 	l.ended.Wait()

@@ -17,8 +17,7 @@ import (
 	"time"
 )
 
-// way is a reverse proxy to the replicas that it is told of: as little of an
-// ingress as a load needs.
+// way is a minimal ingress: a round-robin reverse proxy with a replaceable list of replicas.
 type way struct {
 	Node
 	roots *x509.CertPool
@@ -59,7 +58,7 @@ func newWay(t *testing.T, replicas ...*url.URL) *way {
 	return w
 }
 
-// replicaOf runs a Server until stop.
+// replicaOf runs a Server until stop is called.
 func replicaOf(t *testing.T, name string, grace time.Duration) (at *url.URL, stop func()) {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
@@ -113,8 +112,8 @@ func start(t *testing.T, w *way) *Load {
 	return l
 }
 
-// TestStop takes a replica out of its way in order: nothing fails, and its
-// websockets are told.
+// TestStop removes a replica from the proxy and stops it gracefully. No request may fail, and its
+// websockets must be reported as closed.
 func TestStop(t *testing.T) {
 	a, stopA := replicaOf(t, "a", patience)
 	b, _ := replicaOf(t, "b", patience)
@@ -126,7 +125,7 @@ func TestStop(t *testing.T) {
 		return len(r.Replicas) == 2, r.String()
 	})
 	w.set(b)
-	// What was on its way when the way changed is answered.
+	// Let the requests that were already routed to replica a reach it.
 	time.AfterFunc(50*time.Millisecond, stopA)
 	eventually(t, "the websockets to be told", func() (bool, string) {
 		r := l.Report()
@@ -149,8 +148,7 @@ func TestStop(t *testing.T) {
 	}
 }
 
-// TestBroken has the way end its connections between requests: nothing fails, and it is
-// told.
+// TestBroken checks that connections which the proxy closes between requests are counted as broken.
 func TestBroken(t *testing.T) {
 	a, _ := replicaOf(t, "a", patience)
 	w := newWay(t, a)
@@ -163,7 +161,7 @@ func TestBroken(t *testing.T) {
 	l.Stop()
 }
 
-// TestFailures has everything go wrong that can, and wants it told.
+// TestFailures checks that each kind of failure appears in the report.
 func TestFailures(t *testing.T) {
 	for name, c := range map[string]struct {
 		grace time.Duration
@@ -174,7 +172,7 @@ func TestFailures(t *testing.T) {
 		"a replica is cut off": {0, func(_ *way, stop func()) { stop() }, []Kind{HTTP1, HTTP2, Websocket}, "502 Bad Gateway"},
 		"closed for nothing": {patience, func(w *way, stop func()) {
 			stop()
-			// Another one answers by its name.
+			// A new server with the same name looks like a replica that never stopped.
 			again, _ := replicaOf(t, "a", patience)
 			w.set(again)
 		}, []Kind{Websocket}, "closed as if its replica stopped"},
@@ -228,7 +226,7 @@ func TestConfig(t *testing.T) {
 	}
 }
 
-// TestServer asks for what the load does not.
+// TestServer covers the endpoints that the load generator does not use.
 func TestServer(t *testing.T) {
 	at, _ := replicaOf(t, "a", patience)
 	get := func(method, path string) *http.Response {

@@ -10,17 +10,17 @@ import (
 	"time"
 )
 
-// Failure is one request, or one websocket, that did not go as it should.
-type Failure struct { //nolint:errname // it is counted and printed more than returned
-	At      time.Time // when that was known
+// Failure describes a failed request or websocket.
+type Failure struct { //nolint:errname // mainly a report entry, rarely returned as an error
+	At      time.Time // when the failure was detected
 	Took    time.Duration
 	Kind    Kind
 	Node    string
-	Replica string // that answered this client last; "" for none
+	Replica string // the last replica that answered this client, if any
 	Err     error
 }
 
-// Error tells all of it.
+// Error describes the failure in one line.
 func (f Failure) Error() string {
 	replica := f.Replica
 	if replica == "" {
@@ -30,44 +30,44 @@ func (f Failure) Error() string {
 		f.At.Format("15:04:05.000"), f.Kind, f.Node, f.Took.Round(time.Millisecond), replica, f.Err)
 }
 
-// Unwrap gives the error itself.
+// Unwrap returns the underlying error.
 func (f Failure) Unwrap() error { return f.Err }
 
-// Closing is the end of a websocket whose replica said that it goes away.
+// Closing records a websocket that was closed with code 1001 (going away).
 type Closing struct {
 	At      time.Time
 	Node    string
 	Replica string
 }
 
-// Count is what was asked in one way.
+// Count holds the statistics for one Kind.
 type Count struct {
-	Answered    int // requests; of websockets, those that were opened
-	Messages    int // that came back by websocket
+	Answered    int // successful requests, or websockets that were opened
+	Messages    int // websocket messages that were echoed
 	Failed      int
-	Connections int // that were opened
-	// Broken counts how often the other side ended a connection, or said that it will. A
-	// client gives one up by itself too: Go's does when it has not heard 50 ms after an
-	// answer that its request was written.
+	Connections int // connection attempts
+	// Broken counts how often the remote side closed a connection or announced that it would.
+	// Connections can rise without Broken, because Go's HTTP client also drops a connection if the
+	// write of the request is not confirmed within 50 ms after the response.
 	Broken  int
 	Slowest time.Duration
 }
 
-// Report is what became of a load.
+// Report holds the results of a Load.
 type Report struct {
 	Took     time.Duration
 	Kinds    map[Kind]Count
-	Replicas map[string]int // what each answered
-	Closed   []Closing      // websockets, by their own replica's stop
-	// Failures are websockets that were closed for nothing, and the first maxFailures
-	// others; Count.Failed has them all.
+	Replicas map[string]int // successful requests per replica
+	Closed   []Closing      // websockets that were closed because their replica stopped
+	// Failures lists the websockets that were closed although their replica kept running, followed
+	// by the first maxFailures other failures. Count.Failed counts all of them.
 	Failures []Failure
 }
 
-// maxFailures are kept with their names.
+// maxFailures limits the number of failures that are recorded in detail.
 const maxFailures = 1000
 
-// Failed is how many failures there were.
+// Failed returns the total number of failures.
 func (r Report) Failed() int {
 	n := 0
 	for _, count := range r.Kinds {
@@ -76,10 +76,10 @@ func (r Report) Failed() int {
 	return n
 }
 
-// printed failures tell enough; the rest is a number.
+// printed is the number of failures that Err lists in full.
 const printed = 20
 
-// Err is nil when nothing failed.
+// Err returns an error that lists the failures, or nil if there were none.
 func (r Report) Err() error {
 	failed := r.Failed()
 	if failed == 0 {
@@ -96,7 +96,7 @@ func (r Report) Err() error {
 	return errors.Join(errs...)
 }
 
-// String is one line a kind, and the failures.
+// String returns one line per Kind, followed by the failures.
 func (r Report) String() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "load for %s, answered by %d replicas:\n", r.Took.Round(time.Millisecond), len(r.Replicas))
@@ -114,7 +114,7 @@ func (r Report) String() string {
 	return b.String()
 }
 
-// tally counts for all clients.
+// tally collects the results of all clients.
 type tally struct {
 	mu       sync.Mutex // guards the fields below
 	start    time.Time
@@ -122,14 +122,14 @@ type tally struct {
 	replicas map[string]*replica
 	closings []Closing
 	failures []Failure
-	well     map[string]bool // by client: its last request was answered
+	well     map[string]bool // by client, whether its last request succeeded
 }
 
-// replica is what is known of one.
+// replica holds the statistics for one replica.
 type replica struct {
 	answers int
-	asked   time.Time // when the newest request began that it answered
-	client  *client   // whose that was
+	asked   time.Time // start time of the newest request that the replica answered
+	client  *client   // the client that sent that request
 }
 
 func (t *tally) begin() {
@@ -156,7 +156,7 @@ func (t *tally) connected(kind Kind) {
 	t.count(kind).Connections++
 }
 
-// broke counts a connection that the other side ended.
+// broke counts a connection that the remote side closed.
 func (t *tally) broke(kind Kind) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -182,7 +182,7 @@ func (t *tally) answered(c *client, began time.Time) {
 	}
 }
 
-// echoed counts a message that came back.
+// echoed counts an echoed websocket message.
 func (t *tally) echoed(c *client, began time.Time) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -191,7 +191,7 @@ func (t *tally) echoed(c *client, began time.Time) {
 	count.Slowest = max(count.Slowest, time.Since(began))
 }
 
-// closed notes that c's replica said that it goes away.
+// closed records that c's websocket was closed with code 1001 (going away).
 func (t *tally) closed(c *client) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -248,14 +248,15 @@ func (t *tally) report() Report {
 			r.Closed = append(r.Closed, closing)
 			continue
 		}
-		// It said that it goes away, and went on.
+		// The websocket was closed as if the replica were stopping, but the replica answered a
+		// later request.
 		count := r.Kinds[Websocket]
 		count.Failed++
 		r.Kinds[Websocket] = count
 		r.Failures = append(r.Failures, Failure{At: closing.At, Kind: Websocket, Node: closing.Node, Replica: closing.Replica, Err: fmt.Errorf(
 			"closed as if its replica stopped, which was asked by %s %s later", late.client.name, late.asked.Sub(closing.At).Round(time.Millisecond))})
 	}
-	// Those that were known first come last: they are many when something is down.
+	// The other failures go last, because an outage produces many of them.
 	r.Failures = append(r.Failures, t.failures...)
 	return r
 }

@@ -15,43 +15,42 @@ import (
 )
 
 const (
-	// replicaHeader names who answered.
+	// replicaHeader is the response header that names the replica.
 	replicaHeader = "Replica"
-	// takeParameter is how long an answer takes, "300ms".
+	// takeParameter is the query parameter that delays the response, by a duration such as "300ms".
 	takeParameter = "take"
-	// socketPath is where the websocket is.
+	// socketPath is the path of the websocket endpoint.
 	socketPath = "/socket"
-	// maxBody of a request is given back.
+	// maxBody is the largest request body that is echoed.
 	maxBody = 1 << 20
-	// eventInterval is between two events of a stream.
+	// eventInterval is the interval between server-sent events.
 	eventInterval = 100 * time.Millisecond
 )
 
-// Server is a replica of a service that is asked all the time. It speaks HTTP/1.1
-// and, without TLS, HTTP/2:
+// Server is one replica of the service under load. It serves HTTP/1.1 and plaintext HTTP/2:
 //
-//	ANY  /?take=300ms    the body of the request, after that time
-//	GET  /socket         a websocket: the replica's name, then an echo
-//	GET  /events         server-sent events, until somebody leaves
-//	GET  /healthz        200, or 503 while it is told to be unhealthy
-//	POST /health?ok=false or true
+//	ANY  /?take=300ms  echoes the request body after that delay
+//	GET  /socket       websocket that sends the replica's name and then echoes
+//	GET  /events       server-sent events, until the client or the server stops
+//	GET  /healthz      200, or 503 while unhealthy
+//	POST /health       sets the health from ?ok=true or ?ok=false
 type Server struct {
-	// Replica is its name, in the header of that name of every answer.
+	// Replica is the name that is sent in the Replica header of every response.
 	Replica string
-	// Grace is how long requests in flight have when it ends; 0: they are cut.
+	// Grace is how long in-flight requests may take during shutdown. With 0 they are aborted.
 	Grace time.Duration
 
 	sick    atomic.Bool
-	streams sync.WaitGroup // those that http.Server does not wait for
+	streams sync.WaitGroup // websockets, which http.Server.Shutdown does not wait for
 }
 
-// SetHealthy switches what the health page says.
+// SetHealthy sets the result of /healthz.
 func (s *Server) SetHealthy(ok bool) { s.sick.Store(!ok) }
 
-// Serve answers until the context ends. Then websockets get their close frame,
-// streams of events end, and what is in flight has its grace.
+// Serve serves until the context is done. It then closes websockets, ends event streams, and gives
+// in-flight requests s.Grace to finish.
 func (s *Server) Serve(ctx context.Context, l net.Listener) error {
-	// Requests outlive ctx: it tells their handlers that the replica stops.
+	// Requests outlive ctx. The handlers use it only to learn that the replica is stopping.
 	server := &http.Server{Handler: s.handler(ctx), ReadHeaderTimeout: 5 * time.Second, Protocols: new(http.Protocols)}
 	server.Protocols.SetHTTP1(true)
 	server.Protocols.SetUnencryptedHTTP2(true)
@@ -64,14 +63,14 @@ func (s *Server) Serve(ctx context.Context, l net.Listener) error {
 	}
 	if s.Grace == 0 {
 		err := server.Close()
-		<-served //nolint:errcheck // that it was closed
+		<-served //nolint:errcheck // always http.ErrServerClosed
 		return err
 	}
 	grace, cancel := context.WithTimeout(context.WithoutCancel(ctx), s.Grace)
 	defer cancel()
 	err := server.Shutdown(grace)
-	<-served         //nolint:errcheck // that it was shut down
-	s.streams.Wait() // each ends by ctx, with a limit of its own
+	<-served         //nolint:errcheck // always http.ErrServerClosed
+	s.streams.Wait() // each handler stops when ctx is done, with its own timeout
 	if err != nil {
 		return fmt.Errorf("stop serving: %w", err)
 	}
@@ -110,7 +109,7 @@ func (s *Server) echo(w http.ResponseWriter, r *http.Request) {
 		case <-timer.C:
 		}
 	}
-	_, _ = w.Write(body) // who asked counts what is missing
+	_, _ = w.Write(body) // the client detects an incomplete body
 }
 
 func (s *Server) socket(stopping context.Context, w http.ResponseWriter, r *http.Request) {
@@ -118,11 +117,10 @@ func (s *Server) socket(stopping context.Context, w http.ResponseWriter, r *http
 	defer s.streams.Done()
 	conn, err := websocket.Accept(w, r, nil)
 	if err != nil {
-		return // Accept has answered
+		return // Accept has written the error response
 	}
 	defer func() { _ = conn.CloseNow() }()
-	// The request's context ends with the handler only, as the connection is no
-	// longer the server's.
+	// The connection is hijacked, so the request's context no longer reflects its state.
 	ctx := context.WithoutCancel(r.Context())
 	ended := make(chan struct{})
 	go func() {
@@ -141,7 +139,7 @@ func (s *Server) socket(stopping context.Context, w http.ResponseWriter, r *http
 	case <-ended:
 	case <-stopping.Done():
 		if s.Grace > 0 {
-			_ = conn.Close(websocket.StatusGoingAway, "the replica stops") // waits 5 s for the client's
+			_ = conn.Close(websocket.StatusGoingAway, "the replica stops") // waits up to 5 s for the client's close frame
 		}
 		_ = conn.CloseNow()
 		<-ended

@@ -6,17 +6,17 @@ import (
 	"net/netip"
 )
 
-// Protocol is IPv4's number of what a packet carries.
+// Protocol is an IP protocol number.
 type Protocol uint8
 
-// The protocols that packets are made of.
+// The supported protocols.
 const (
 	ICMP Protocol = 1
 	TCP  Protocol = 6
 	UDP  Protocol = 17
 )
 
-// String is the protocol's usual name.
+// String returns the protocol's name.
 func (p Protocol) String() string {
 	switch p {
 	case ICMP:
@@ -29,15 +29,15 @@ func (p Protocol) String() string {
 	return "other"
 }
 
-// magic starts every marker; a number of 8 bytes follows.
+// magic is the prefix of every marker. An 8-byte number follows it.
 var magic = []byte("jaco-probe:")
 
-// Marker is what a packet with that number carries.
+// Marker returns the payload that identifies the packet with the given number.
 func Marker(number uint64) []byte {
 	return binary.BigEndian.AppendUint64(bytes.Clone(magic), number)
 }
 
-// Number finds a marker's; 0 is none.
+// Number returns the number in the first marker in data, or 0 if there is no marker.
 func Number(data []byte) uint64 {
 	at := bytes.Index(data, magic)
 	if at < 0 || len(data) < at+len(magic)+8 {
@@ -49,12 +49,12 @@ func Number(data []byte) uint64 {
 // Packet is one packet to send.
 type Packet struct {
 	Protocol Protocol
-	// Source may be any address, whoever sends.
+	// Source need not be an address of the sender.
 	Source, Destination netip.Addr
-	// Port is the destination's, for TCP and UDP; the packet comes from
-	// SourcePort, 40000 when that is 0.
+	// Port and SourcePort apply to TCP and UDP. Port is the destination port. SourcePort defaults
+	// to 40000.
 	Port, SourcePort uint16
-	// Number is carried as a marker; not 0.
+	// Number identifies the packet in its marker. It must not be 0.
 	Number uint64
 }
 
@@ -64,9 +64,8 @@ const (
 	udpHeader = 8
 )
 
-// Bytes is the packet as it goes over the wire (RFC 791, 792, 768, 9293): a UDP
-// datagram, an ICMP echo request, or a TCP segment that opens a connection and
-// carries its marker already.
+// Bytes returns the packet in wire format (RFC 791, 792, 768, 9293). It is a UDP datagram, an ICMP
+// echo request or a TCP SYN, each with the marker as its payload.
 func (p Packet) Bytes() []byte {
 	payload := Marker(p.Number)
 	from := p.SourcePort
@@ -100,8 +99,8 @@ func (p Packet) Bytes() []byte {
 	return append(out, body...)
 }
 
-// ports fills in what TCP and UDP share: ports, and the checksum over the pseudo
-// header at that offset.
+// ports fills in the fields that TCP and UDP have in common: the ports, and the checksum at offset
+// at, which includes the pseudo header.
 func (p Packet) ports(body []byte, from uint16, at int) []byte {
 	binary.BigEndian.PutUint16(body[0:], from)
 	binary.BigEndian.PutUint16(body[2:], p.Port)
@@ -111,13 +110,13 @@ func (p Packet) ports(body []byte, from uint16, at int) []byte {
 	pseudo = binary.BigEndian.AppendUint16(pseudo, uint16(len(body)))
 	sum := checksum(body, partial(pseudo, 0))
 	if sum == 0 && p.Protocol == UDP {
-		sum = 0xffff // 0 says that there is none
+		sum = 0xffff // in UDP, 0 means no checksum
 	}
 	binary.BigEndian.PutUint16(body[at:], sum)
 	return body
 }
 
-// checksum is the internet checksum (RFC 1071).
+// checksum computes the internet checksum (RFC 1071).
 func checksum(data []byte, sum uint32) uint16 {
 	sum = partial(data, sum)
 	for sum > 0xffff {

@@ -1,12 +1,9 @@
-// Package packet makes single IPv4 packets inside network namespaces and watches
-// which of them arrive where. Isolation is judged by it: by what a receiver's
-// interface saw, never by what a sender was told.
+// Package packet sends individual IPv4 packets from network namespaces and observes where they
+// arrive. The isolation tests use it, so that they depend on what reached the receiver's interface
+// and not on errors reported to the sender.
 //
-// Rules of the package:
+// Every test packet carries a Marker, which identifies it regardless of its addresses.
 //
-//   - A packet that a test made carries a Marker, so that its way can be told
-//     whatever its addresses say.
-//   - A Tap sees what arrives at every interface of a namespace before the
-//     namespace's own packet filter, with the kernel's time stamp, and knows
-//     how much it missed.
+// A Tap sees the packets that arrive on any interface of a namespace, before that namespace's
+// packet filter. It records the kernel's timestamps and reports how many packets it missed.
 package packet

@@ -25,7 +25,7 @@ func TestPackets(t *testing.T) {
 			if got := int(binary.BigEndian.Uint16(data[2:])); got != len(data) {
 				t.Errorf("length %d, want %d", got, len(data))
 			}
-			// A sum over data with a right checksum in it is 0.
+			// The checksum of data that includes its correct checksum is 0.
 			if sum := checksum(data[:ipHeader], 0); sum != 0 {
 				t.Errorf("header checksum is off by %#x", sum)
 			}
@@ -41,7 +41,7 @@ func TestPackets(t *testing.T) {
 	}
 }
 
-// TestNoPacket reads what is none.
+// TestNoPacket parses truncated and invalid packets.
 func TestNoPacket(t *testing.T) {
 	whole := Packet{Protocol: UDP, Source: netip.MustParseAddr("10.64.0.1"), Destination: netip.MustParseAddr("10.64.0.2"), Number: 1}.Bytes()
 	for n := range whole {

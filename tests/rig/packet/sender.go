@@ -12,13 +12,13 @@ import (
 
 // Sender sends packets from one namespace. It is safe for concurrent use.
 type Sender struct {
-	raw int // routed by the namespace, IPPROTO_RAW
-	// frames is a packet socket on one link, -1 where there is none.
+	raw int // IPPROTO_RAW socket that uses the namespace's routes, or -1
+	// frames is a packet socket, or -1. link is the index of the interface that it sends on.
 	frames, link int
 }
 
-// Open makes a sender whose packets go the way that the namespace routes them,
-// whatever their source.
+// Open returns a Sender for Send. Its packets follow the namespace's routes, whatever their source
+// address.
 func Open(ns rig.NetNS) (*Sender, error) {
 	s := &Sender{raw: -1, frames: -1}
 	err := ns.Do(func() (err error) {
@@ -31,8 +31,8 @@ func Open(ns rig.NetNS) (*Sender, error) {
 	return s, nil
 }
 
-// OpenLink makes a sender whose packets leave by a link, to a hardware address,
-// whatever the namespace's routes say.
+// OpenLink returns a Sender for SendTo. Its packets leave through the named interface and bypass
+// the namespace's routes.
 func OpenLink(ns rig.NetNS, name string) (*Sender, error) {
 	s := &Sender{raw: -1, frames: -1}
 	err := ns.Do(func() error {
@@ -50,7 +50,7 @@ func OpenLink(ns rig.NetNS, name string) (*Sender, error) {
 	return s, nil
 }
 
-// Close ends the sender.
+// Close closes the sender's socket.
 func (s *Sender) Close() error {
 	var errs error
 	for _, fd := range []int{s.raw, s.frames} {
@@ -61,8 +61,8 @@ func (s *Sender) Close() error {
 	return errs
 }
 
-// Send sends one packet. The kernel's refusal to send, by a rule or for want of
-// a route, is an error; no error says nothing.
+// Send sends one packet. It returns an error if the kernel refuses to send it, because of a filter
+// rule or a missing route. A nil error does not mean that the packet arrived.
 func (s *Sender) Send(p Packet) error {
 	if err := unix.Sendto(s.raw, p.Bytes(), 0, &unix.SockaddrInet4{Addr: p.Destination.As4()}); err != nil {
 		return fmt.Errorf("send %s to %s: %w", p.Protocol, p.Destination, err)
@@ -70,7 +70,7 @@ func (s *Sender) Send(p Packet) error {
 	return nil
 }
 
-// SendTo sends one packet over the link to a hardware address.
+// SendTo sends one packet through the sender's interface to a MAC address.
 func (s *Sender) SendTo(hardware net.HardwareAddr, p Packet) error {
 	to := &unix.SockaddrLinklayer{Protocol: bigEndian(unix.ETH_P_IP), Ifindex: s.link, Halen: uint8(len(hardware))}
 	copy(to.Addr[:], hardware)
@@ -80,5 +80,6 @@ func (s *Sender) SendTo(hardware net.HardwareAddr, p Packet) error {
 	return nil
 }
 
-// bigEndian puts a number into the order of the network, as these sockets want.
+// bigEndian converts n to network byte order, as packet sockets require. It assumes a little-endian
+// machine.
 func bigEndian(n uint16) uint16 { return n<<8 | n>>8 }

@@ -15,27 +15,28 @@ import (
 	"github.com/jaco-sh/jaco/tests/rig"
 )
 
-// Arrival is one packet that came in.
+// Arrival is a received packet.
 type Arrival struct {
-	At   time.Time // the kernel's
+	At   time.Time // kernel timestamp
 	Link int       // the index of the interface
-	// EtherType is the frame's; what follows is for IPv4 alone.
+	// EtherType is the frame's type. The protocol, addresses, ports and number below are set only
+	// for IPv4.
 	EtherType           uint16
 	Protocol            Protocol
 	Source, Destination netip.Addr
-	// Ports are 0 for what has none, and for all but the first fragment.
+	// The ports are 0 for protocols without ports, and for all but the first fragment.
 	SourcePort, Port uint16
-	Number           uint64 // of its marker; 0: it has none
-	Size             int    // bytes, of the IP packet
-	Data             []byte // the IP packet; valid during the call only
+	Number           uint64 // from the marker; 0 if there is no marker
+	Size             int    // size of the IP packet in bytes
+	Data             []byte // the IP packet; valid only during the callback
 }
 
-// String prints it for failures.
+// String formats the packet for failure messages.
 func (a Arrival) String() string {
 	return fmt.Sprintf("%s %s %s:%d > %s:%d, %d bytes, number %d", a.At.Format("15:04:05.000"), a.Protocol, a.Source, a.SourcePort, a.Destination, a.Port, a.Size, a.Number)
 }
 
-// Tap watches a namespace.
+// Tap captures the packets that arrive in a namespace.
 type Tap struct {
 	file    *os.File
 	done    chan struct{}
@@ -46,13 +47,12 @@ type Tap struct {
 	err    error
 }
 
-// The kernel keeps so much of what a tap has not read yet. A burst of the whole
-// mesh fits.
+// tapBuffer is the size of the socket's receive buffer. It is large enough for a burst from the
+// whole mesh.
 const tapBuffer = 32 << 20
 
-// Listen calls see, from one goroutine, for every packet that comes in over a
-// link of the namespace; loopback is none, and what leaves is not told. Links
-// that are added later are watched too.
+// Listen calls see, from a single goroutine, for every packet that arrives on an interface of the
+// namespace, including interfaces that are added later. It ignores loopback and outgoing packets.
 func Listen(ns rig.NetNS, see func(Arrival)) (*Tap, error) {
 	fd := -1
 	err := ns.Do(func() (err error) {
@@ -72,11 +72,11 @@ func Listen(ns rig.NetNS, see func(Arrival)) (*Tap, error) {
 		return nil, fmt.Errorf("watch %s: %w", ns, err)
 	}
 	t := &Tap{file: os.NewFile(uintptr(fd), "tap of "+string(ns)), done: make(chan struct{})}
-	go t.read(see) // ended by Close
+	go t.read(see) // stopped by Close
 	return t, nil
 }
 
-// Close ends the tap. It says what kept it from seeing everything.
+// Close stops the tap. It returns an error if the tap missed packets or a read failed.
 func (t *Tap) Close() error {
 	t.count()
 	t.closing.Store(true)
@@ -90,7 +90,7 @@ func (t *Tap) Close() error {
 	return errors.Join(err, t.err)
 }
 
-// count asks the kernel for what it had no room for.
+// count adds the number of packets that the kernel dropped because the buffer was full to t.missed.
 func (t *Tap) count() {
 	conn, err := t.file.SyscallConn()
 	if err != nil {
@@ -129,7 +129,7 @@ func (t *Tap) read(see func(Arrival)) {
 			t.fail(err)
 			return
 		case errors.Is(failed, unix.ENETDOWN), errors.Is(failed, unix.EINTR):
-			continue // a link went; the others are watched on
+			continue // an interface went down or the call was interrupted; keep reading
 		case failed != nil:
 			t.fail(failed)
 			return
@@ -150,7 +150,8 @@ func (t *Tap) fail(err error) {
 	t.err = errors.Join(t.err, fmt.Errorf("%s: %w", t.file.Name(), err))
 }
 
-// stamp is when the kernel took the packet, or now.
+// stamp returns the kernel's receive timestamp from the control messages, or the current time if
+// there is none.
 func stamp(control []byte) time.Time {
 	messages, err := unix.ParseSocketControlMessage(control)
 	if err != nil {
@@ -164,7 +165,7 @@ func stamp(control []byte) time.Time {
 	return time.Now()
 }
 
-// parse reads an IP packet as far as it is one.
+// parse decodes an IPv4 packet. For any other data it sets only Size and Data.
 func parse(data []byte) Arrival {
 	a := Arrival{Size: len(data), Data: data}
 	if len(data) < ipHeader || data[0]>>4 != 4 {

@@ -16,13 +16,15 @@ import (
 	"time"
 )
 
-// shortLife is below what pebble advises well on when to renew: it names two days
-// around two thirds of a certificate's life, cut to that life. A client that chooses
-// a moment of them, as RFC 9773 has it, may replace a certificate at once.
+// shortLife is the certificate lifetime below which pebble's renewal information (RFC 9773) is
+// unusable. Pebble suggests a two-day window around two thirds of the lifetime, clamped to the
+// lifetime. A client that picks a random time in that window may renew a short-lived certificate
+// immediately.
 const shortLife = 6 * 24 * time.Hour
 
-// advise has clients reach pebble at config.Port, where it is advised to renew at two
-// thirds of a certificate's life, as other authorities do. It ends with ctx.
+// advise runs a reverse proxy on config.Port in front of pebble, which listens on the port behind.
+// The proxy changes the renewal window to start at two thirds of the certificate's lifetime, as
+// other CAs do. It stops when ctx is done.
 func advise(ctx context.Context, config Config, behind int, certificate, key []byte) error {
 	pair, err := tls.X509KeyPair(certificate, key)
 	if err != nil {
@@ -36,7 +38,7 @@ func advise(ctx context.Context, config Config, behind int, certificate, key []b
 	server := &http.Server{ReadHeaderTimeout: 10 * time.Second, Handler: &httputil.ReverseProxy{
 		Rewrite: func(r *httputil.ProxyRequest) {
 			r.SetURL(target)
-			r.Out.Host = r.In.Host // of which pebble makes its links, and which clients sign
+			r.Out.Host = r.In.Host // pebble builds its URLs from Host, and clients sign those URLs
 		},
 		Transport: trust(config.Client, certificate).Transport,
 		ModifyResponse: func(r *http.Response) error {
@@ -48,12 +50,13 @@ func advise(ctx context.Context, config Config, behind int, certificate, key []b
 	}}
 	context.AfterFunc(ctx, func() { _ = server.Close() })
 	go func() {
-		_ = server.Serve(tls.NewListener(listener, &tls.Config{Certificates: []tls.Certificate{pair}})) // until it is closed
+		_ = server.Serve(tls.NewListener(listener, &tls.Config{Certificates: []tls.Certificate{pair}})) // returns when the server is closed
 	}()
 	return nil
 }
 
-// adviseTwoThirds narrows a window that is a certificate's whole life.
+// adviseTwoThirds replaces a renewal window that spans a certificate's whole lifetime with a
+// two-second window at two thirds of it.
 func adviseTwoThirds(r *http.Response) error {
 	var info struct {
 		SuggestedWindow struct {

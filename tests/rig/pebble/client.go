@@ -6,7 +6,7 @@ import (
 	"net/http"
 )
 
-// trust is a client with the way of another that trusts a certificate alone.
+// trust returns a copy of client that trusts only the given PEM certificate.
 func trust(client *http.Client, certificate []byte) *http.Client {
 	roots := x509.NewCertPool()
 	roots.AppendCertsFromPEM(certificate)

@@ -1,9 +1,7 @@
-// Package pebble runs pebble, Let's Encrypt's small test authority, and its DNS
-// server for tests. It is as strict as it can be: -strict, and 15 of 100 good
-// nonces are rejected.
+// Package pebble runs Pebble, Let's Encrypt's ACME server for tests, and its mock DNS server.
+// Pebble runs with -strict and rejects 15% of valid nonces.
 //
-// Rules:
-//   - Where the processes run is the caller's matter (Start): the machine's
-//     loopback, or a network namespace of the rig.
-//   - What happened is counted from pebble's own log, not from what its clients say.
+// The caller decides through Start where the processes run: on the machine's loopback interface or
+// in a network namespace of the rig. Orders and certificates are counted from Pebble's own log, so
+// the counts do not depend on the clients under test.
 package pebble

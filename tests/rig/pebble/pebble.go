@@ -25,17 +25,17 @@ import (
 	"time"
 )
 
-// Start starts a program that goes on until the test ends, and returns the file that
-// takes its output.
+// Start is a function that starts a process, which runs until the test ends, and returns the path
+// of its log.
 type Start func(ctx context.Context, name, path string, args, env []string) (log string, err error)
 
-// Programs builds pebble and its DNS server, or finds them built, and returns where
-// they are by name. Root is the directory of go.mod.
+// Programs builds pebble and its DNS server, unless they are cached, and returns their paths by
+// name. root is the directory of go.mod.
 func Programs(ctx context.Context, root string) (map[string]string, error) {
 	out := map[string]string{}
 	for _, name := range []string{"pebble", "pebble-challtestsrv"} {
 		cmd := exec.CommandContext(ctx, "go", "tool", "-n", "-modfile=build/tools/pebble.mod", name)
-		// With the race detector on they would be built once more.
+		// Disable cgo, so that runs with the race detector reuse the cached binaries.
 		cmd.Dir, cmd.Env = root, append(os.Environ(), "CGO_ENABLED=0")
 		var failed bytes.Buffer
 		cmd.Stderr = &failed
@@ -48,38 +48,41 @@ func Programs(ctx context.Context, root string) (map[string]string, error) {
 	return out, nil
 }
 
-// Config is how an authority works.
+// Config holds the options of a CA or a DNS server.
 type Config struct {
 	Programs map[string]string
 	Start    Start
-	Client   *http.Client // that reaches Address
-	// Listen listens where Client reaches it; for a short Lifetime alone.
+	Client   *http.Client // must be able to reach Address
+	// Listen opens a listener that Client can reach. It is needed only if Lifetime is under six
+	// days.
 	Listen  func(ctx context.Context, network, address string) (net.Listener, error)
-	Dir     string // for files
-	Name    string // of the processes, and of the authority's
+	Dir     string // directory for configuration and key files
+	Name    string // name of the process and prefix of its files
 	Address netip.Addr
-	// Port is the directory's; the two after it are for management, and for pebble
-	// itself when its advice on renewals is changed.
+	// Port is the port of the ACME directory or the DNS server. Port+1 is the management port. If
+	// Lifetime is under six days, pebble itself listens on Port+2, behind a proxy that changes its
+	// renewal information.
 	Port int
-	// HTTPPort and TLSPort are where challenges are answered.
+	// HTTPPort and TLSPort are the ports on which pebble validates HTTP-01 and TLS-ALPN-01
+	// challenges.
 	HTTPPort, TLSPort int
-	Lifetime          time.Duration // of what is issued
+	Lifetime          time.Duration // of the issued certificates
 	DNS               *DNS
-	// Accounts are external accounts by key id, with their keys in base64url; with
-	// any, one is required.
+	// Accounts maps the key IDs of external accounts to their base64url keys. If it is not empty,
+	// external account binding is required.
 	Accounts map[string]string
 }
 
-// CA is an authority that runs.
+// CA is a running pebble.
 type CA struct {
 	Directory string // URL
-	Roots     string // file with the root of the directory's own certificate
+	Roots     string // path of the certificate that clients must trust to reach Directory
 	config    Config
 	log       string
 }
 
-// New starts an authority and waits until it answers. With a Lifetime of some days or
-// less a part of it ends with ctx.
+// New starts a CA and waits until it responds. If Lifetime is under six days, the CA is behind a
+// proxy that stops when ctx is done.
 func New(ctx context.Context, config Config) (*CA, error) {
 	ca := &CA{config: config, Directory: fmt.Sprintf("https://%s/dir", net.JoinHostPort(config.Address.String(), strconv.Itoa(config.Port)))}
 	certificate, key, err := selfSigned(config.Address)
@@ -121,7 +124,7 @@ func New(ctx context.Context, config Config) (*CA, error) {
 	return ca, err
 }
 
-// Root is the certificate, in PEM, below which it issues.
+// Root returns the PEM root certificate of the certificates that the CA issues.
 func (c *CA) Root(ctx context.Context) ([]byte, error) {
 	address := net.JoinHostPort(c.config.Address.String(), strconv.Itoa(c.config.Port+1))
 	trusted, err := os.ReadFile(c.Roots)
@@ -131,13 +134,13 @@ func (c *CA) Root(ctx context.Context) ([]byte, error) {
 	return get(ctx, trust(c.config.Client, trusted), "https://"+address+"/roots/0")
 }
 
-// Orders counts the orders that it was asked for.
+// Orders returns the number of orders that the CA has received.
 func (c *CA) Orders() (int, error) { return c.count("Added order ") }
 
-// Issued counts the certificates that it issued.
+// Issued returns the number of certificates that the CA has issued.
 func (c *CA) Issued() (int, error) { return c.count("Issued certificate serial ") }
 
-// Log is the file with what it says.
+// Log returns the path of pebble's log.
 func (c *CA) Log() string { return c.log }
 
 func (c *CA) count(what string) (int, error) {
@@ -148,14 +151,14 @@ func (c *CA) count(what string) (int, error) {
 	return bytes.Count(data, []byte(what)), nil
 }
 
-// DNS is what an authority resolves names with.
+// DNS is the mock DNS server that a CA uses to resolve names.
 type DNS struct {
 	Address    string // host:port, UDP and TCP
 	management string
 	client     *http.Client
 }
 
-// NewDNS starts a server that knows no name.
+// NewDNS starts a DNS server without any records.
 func NewDNS(ctx context.Context, config Config) (*DNS, error) {
 	at := func(port int) string { return net.JoinHostPort(config.Address.String(), strconv.Itoa(port)) }
 	d := &DNS{Address: at(config.Port), management: "http://" + at(config.Port+1), client: config.Client}
@@ -169,7 +172,7 @@ func NewDNS(ctx context.Context, config Config) (*DNS, error) {
 	return d, d.post(ctx, "clear-a", map[string]any{"host": "nobody.test."})
 }
 
-// Point has a name lead to addresses, and nowhere else; to none: the name has none.
+// Point replaces the A records of a name. Without addresses it removes them.
 func (d *DNS) Point(ctx context.Context, name string, to ...netip.Addr) error {
 	if err := d.post(ctx, "clear-a", map[string]any{"host": name + "."}); err != nil || len(to) == 0 {
 		return err
@@ -194,7 +197,8 @@ func get(ctx context.Context, client *http.Client, url string) ([]byte, error) {
 	})
 }
 
-// until asks until somebody answers, or ctx ends.
+// until retries a request until it gets a response or ctx is done. A status other than 200 is an
+// error.
 func until(ctx context.Context, client *http.Client, ask func() (*http.Request, error)) ([]byte, error) {
 	tick := time.NewTicker(50 * time.Millisecond)
 	defer tick.Stop()
@@ -219,7 +223,7 @@ func until(ctx context.Context, client *http.Client, ask func() (*http.Request, 
 	}
 }
 
-// selfSigned is a certificate for an address, with its key, in PEM.
+// selfSigned returns a self-signed certificate for an address and its key, both in PEM.
 func selfSigned(address netip.Addr) (certificate, key []byte, err error) {
 	private, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {

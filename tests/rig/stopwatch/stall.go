@@ -10,20 +10,22 @@ import (
 // userTick is the unit of times in /proc/stat.
 const userTick = 10 * time.Millisecond
 
-// stalled is for how long, since the machine's start, some process waited for a
-// processor, the disk or memory, or a processor for the hypervisor. What the kernel does not
-// tell of counts as none.
+// stalled returns the total time since boot that some process waited for a CPU, disk I/O or memory,
+// plus the CPU time that the hypervisor stole. Figures that the kernel does not provide count as
+// zero.
 func stalled(proc fs.FS, processors int) time.Duration {
 	// some avg10=0.00 avg60=0.00 avg300=0.00 total=23075460
 	pressure := func(resource string) time.Duration { return number(proc, "pressure/"+resource, 4) * time.Microsecond }
 	// cpu user nice system idle iowait irq softirq steal
 	stolen := number(proc, "stat", 8) * userTick
-	// Pressure is a mean over the processors: one process that waits for the disk, on one of two,
-	// is half. Those that wait for a processor are spread over all of them.
+	// Pressure is averaged over the CPUs, so one process waiting for the disk on a two-CPU machine
+	// counts as half. I/O and memory pressure are therefore scaled up. CPU pressure is not, because
+	// processes that wait for a CPU are spread over all CPUs.
 	return pressure("cpu") + (pressure("io")+pressure("memory"))*time.Duration(processors) + stolen
 }
 
-// number is a field of a file's first line, without a name before it.
+// number parses a field in the first line of a file, ignoring a "total=" prefix. It returns 0 on
+// any error.
 func number(proc fs.FS, file string, field int) time.Duration {
 	data, err := fs.ReadFile(proc, file)
 	if err != nil {

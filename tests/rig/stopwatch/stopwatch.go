@@ -1,7 +1,7 @@
-// Package stopwatch measures what the product promises to do within a short
-// time. It leaves out the time in which the machine may have held a process up:
-// how busy the machine is must decide no test. So it counts too little on a busy
-// one, and the product's own pauses need a test in virtual time as well.
+// Package stopwatch measures elapsed time for tests of short latency guarantees. It subtracts the
+// time during which the machine may have stalled a process, so that a busy machine does not fail a
+// test. As a result it underestimates on a busy machine, and delays in the product also need a test
+// in virtual time.
 package stopwatch
 
 import (
@@ -12,7 +12,7 @@ import (
 	"time"
 )
 
-// Watch measures from its start on.
+// Watch samples the machine's stall time in the background.
 type Watch struct {
 	stop chan struct{}
 	done sync.WaitGroup
@@ -21,21 +21,21 @@ type Watch struct {
 	looks []look
 }
 
-// look is what the kernel knew of stalls at a moment.
+// look is the cumulative stall time at one moment.
 type look struct {
 	at      time.Time
 	stalled time.Duration
 }
 
 const (
-	// lookEvery is the time between two looks.
+	// lookEvery is the interval between samples.
 	lookEvery = 5 * time.Millisecond
-	// lookLatest is when a look is so late that the machine stood still. The kernel of a
-	// virtual machine does not always learn of that.
+	// lookLatest is the longest normal gap between samples. Any time beyond it counts as a stall,
+	// because the kernel of a virtual machine does not always notice that the machine was paused.
 	lookLatest = 2 * lookEvery
 )
 
-// Start begins to look, until the test ends.
+// Start starts sampling until the test ends.
 func Start(t interface{ Cleanup(func()) }) *Watch {
 	w := &Watch{stop: make(chan struct{})}
 	w.look()
@@ -64,7 +64,8 @@ func (w *Watch) look() {
 	w.looks = append(w.looks, look{time.Now(), stalled(os.DirFS("/proc"), runtime.NumCPU())})
 }
 
-// Between is the time between two moments since the start that counts.
+// Between returns the time from from to to, minus stalls. Both times must be after the call to
+// Start.
 func (w *Watch) Between(from, to time.Time) time.Duration {
 	w.look()
 	w.mu.Lock()
@@ -72,18 +73,18 @@ func (w *Watch) Between(from, to time.Time) time.Duration {
 	return between(w.looks, from, to)
 }
 
-// Since is the time since a moment that counts.
+// Since returns the time since from, minus stalls.
 func (w *Watch) Since(from time.Time) time.Duration { return w.Between(from, time.Now()) }
 
-// Median is the middle one of several measurements, the longer one of two. A limit of
-// a fraction of a second is held against it: the kernel does not tell of every stall, and
-// one that it hides is in a single measurement, while a pause of the product's is in all.
+// Median returns the median of the measurements, or the larger of the two middle values. Compare
+// sub-second limits with the median: a stall that the kernel did not report affects only one
+// measurement, while a delay in the product affects all of them.
 func Median(measured []time.Duration) time.Duration {
 	return slices.Sorted(slices.Values(measured))[len(measured)/2]
 }
 
-// between goes by the last look before from and the first after to: the kernel tells of
-// some stalls only when they are over.
+// between subtracts all stalls from the last sample before from to the first sample after to,
+// because the kernel reports some stalls only after they have ended.
 func between(looks []look, from, to time.Time) time.Duration {
 	byTime := func(l look, at time.Time) int { return l.at.Compare(at) }
 	first, exact := slices.BinarySearchFunc(looks, from, byTime)

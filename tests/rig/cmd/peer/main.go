@@ -1,20 +1,23 @@
-// Command peer is what the suites of the mesh and the ingress put into
-// containers: it answers over TCP and UDP with what it was sent, and is as
-// healthy as it was told.
+// Command peer is the test workload that the mesh and ingress suites run in containers. It echoes
+// TCP and UDP, and its health can be switched.
 //
-//	peer                 serves, until a signal ends it:
-//	                       TCP and UDP 7007  an echo
-//	                       UDP 7008          another, with a receive buffer of its own
-//	                       TCP 8080          HTTP, websockets, events: see load.Server;
-//	                                         GET /healthz; POST /health?ok=false or true
-//	peer -probe URL      one request; status 0 when it was answered with 200
-//	peer -resolve NAME   looks a name up with Go's own resolver and prints the
-//	                     addresses, one a line, sorted
+//	peer                serve until SIGTERM or SIGINT
+//	peer -probe URL     send one request; exit with 0 if the response is 200
+//	peer -resolve NAME  resolve NAME with Go's resolver and print the sorted addresses
 //
-// START_UNHEALTHY=yes has it unhealthy from the start. GRACE is how long requests
-// have to end after the signal, "5s" unless it is set; with "0s" they are cut, as
-// by programs that know nothing of a graceful stop. END_AFTER=20s has it fail by itself
-// after that time, in the same way.
+// It serves these ports:
+//
+//	TCP and UDP 7007  echo
+//	UDP 7008          a second echo, with a separate receive buffer
+//	TCP 8080          HTTP, websockets, events and health; see load.Server
+//
+// It reads these environment variables:
+//
+//   - START_UNHEALTHY=yes makes it start unhealthy.
+//   - GRACE is how long in-flight requests may take after the signal, "5s" by default. With "0s"
+//     they are aborted, as in a program without graceful shutdown.
+//   - END_AFTER, such as "20s", makes it shut down in the same way after that time, and exit with
+//     an error.
 package main
 
 import (
@@ -99,7 +102,7 @@ func resolve(ctx context.Context, name string) error {
 	return nil
 }
 
-// serve answers until the context ends or a listener fails.
+// serve runs the servers until the context is done or a listener fails.
 func serve(ctx context.Context) error {
 	ctx, cancel := lifetime(ctx, os.Getenv("END_AFTER"))
 	defer cancel()
@@ -149,7 +152,8 @@ func serve(ctx context.Context) error {
 
 var errLifetime = errors.New("ends, as END_AFTER says")
 
-// lifetime ends the context after that time; "" is never.
+// lifetime returns a context that is canceled after the given duration. An empty or invalid
+// duration means no limit.
 func lifetime(ctx context.Context, after string) (context.Context, context.CancelFunc) {
 	if d, err := time.ParseDuration(after); err == nil {
 		return context.WithTimeoutCause(ctx, d, errLifetime)
@@ -157,7 +161,7 @@ func lifetime(ctx context.Context, after string) (context.Context, context.Cance
 	return context.WithCancel(ctx)
 }
 
-// replica is this process as one of a service; its name is the container's.
+// replica returns the HTTP server, configured from env and named after the container's host name.
 func replica(env func(string) string) (*load.Server, error) {
 	name, err := os.Hostname()
 	if err != nil {
@@ -179,7 +183,7 @@ func echoTCP(l net.Listener) error {
 		if err != nil {
 			return err
 		}
-		go func() { // ends with its peer, or with the process
+		go func() { // runs until the client disconnects or the process exits
 			defer conn.Close()
 			_, _ = io.Copy(conn, conn)
 		}()
@@ -194,7 +198,7 @@ func echoUDP(conn net.PacketConn) error {
 			return err
 		}
 		if err == nil {
-			_, _ = conn.WriteTo(buffer[:n], from) // what cannot be answered is lost, as packets are
+			_, _ = conn.WriteTo(buffer[:n], from) // a failed reply is just a lost packet
 		}
 	}
 }

@@ -1,17 +1,15 @@
-// Command suite runs end-to-end suites: Go test packages under tests/ that need
-// real engines. It builds the programs once, shows the tests' output as it
-// comes, ends each suite with the line
+// Command suite runs end-to-end suites, which are the Go test packages under tests/ that need real
+// Docker Engines. It builds the binaries once, streams the test output, and cleans up after a suite
+// that crashed or timed out. Each suite ends with this line, which counts tests and subtests:
 //
 //	suite NAME: N passed, N failed, N skipped in 1m15s
 //
-// (top-level tests and subtests), and removes what a suite that crashed or ran
-// out of time left on the machine. Its status is 1 when a test failed, when a
-// suite ran no test and, where JACO_REQUIRE_RIG is set or CI=true, when a test
-// skipped whose reason does not start with "on purpose: ".
+// The exit status is 1 if a test failed or a suite ran no tests. If JACO_REQUIRE_RIG is set or
+// CI=true, it is also 1 if a test was skipped with a reason that does not start with "on purpose:
+// ".
 //
-// With -at-once, several suites run at the same time: each waits for its engines
-// for much of it. What they print does not mix. The last messages of the tests that
-// failed are repeated at the very end.
+// Suites spend much of their time waiting for engines, so -at-once can run several in parallel.
+// Their output is not interleaved. The last messages of the failed tests are repeated at the end.
 //
 //	go run ./tests/rig/cmd/suite [-short] [-run REGEXP] [-timeout 20m] [-count N] [-race] [-at-once N] NAME...
 package main
@@ -50,7 +48,7 @@ func main() {
 	}
 }
 
-// options are passed on to go test.
+// options holds the command line. Most flags are passed on to go test.
 type options struct {
 	run     string
 	timeout time.Duration
@@ -107,7 +105,7 @@ func run(ctx context.Context, args []string, out io.Writer) (ok bool, err error)
 	return all(ctx, opts, bin, out)
 }
 
-// all runs the suites, and says whether all is well.
+// all runs the suites and reports whether all of them passed.
 func all(ctx context.Context, opts options, bin string, out io.Writer) (bool, error) {
 	group, ctx := errgroup.WithContext(ctx)
 	group.SetLimit(opts.atOnce)
@@ -125,7 +123,7 @@ func all(ctx context.Context, opts options, bin string, out io.Writer) (bool, er
 		})
 	}
 	err := group.Wait()
-	// Whoever sees only the end of a long output learns there why it failed.
+	// Repeat the failures, for readers who see only the end of a long log.
 	for i, t := range tallies {
 		for _, fault := range t.faults {
 			_, _ = fmt.Fprintf(out, "suite %s FAILED %s\n", opts.names[i], fault)
@@ -134,7 +132,7 @@ func all(ctx context.Context, opts options, bin string, out io.Writer) (bool, er
 	return err == nil && !slices.Contains(passed, false), err
 }
 
-// suite runs one suite and prints its last line.
+// suite runs one suite, prints its summary and reports whether it passed.
 func suite(ctx context.Context, name string, opts options, bin string, t *tally) (bool, error) {
 	begun := time.Now()
 	var id [3]byte
@@ -155,7 +153,7 @@ func suite(ctx context.Context, name string, opts options, bin string, t *tally)
 	runErr := gotest.Command{
 		Dir: root, Env: []string{rig.BinEnv + "=" + bin, rig.RunEnv + "=" + runID}, Args: append(args, "./tests/"+name),
 	}.Run(ctx, t.out, t.take)
-	// The context may have ended: what is left is removed all the same.
+	// Clean up even if the context has been canceled.
 	clean, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Minute)
 	defer cancel()
 	if err := rig.Sweep(clean, runID); err != nil {

@@ -32,8 +32,8 @@ func TestUnknownSuite(t *testing.T) {
 	}
 }
 
-// TestNotAskedFor has go test alone meet a suite: it must be seen that it did
-// not run, and where suites are required it fails.
+// TestNotAskedFor runs a suite with plain go test. The output must show that the suite did not run,
+// and the run must fail if suites are required.
 func TestNotAskedFor(t *testing.T) {
 	t.Setenv(rig.BinEnv, "")
 	for value, want := range map[string]string{"": "[no tests to run]", "1": "suite plan SKIPPED: not asked for"} {

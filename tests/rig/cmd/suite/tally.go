@@ -10,13 +10,13 @@ import (
 	"github.com/jaco-sh/jaco/tests/rig/gotest"
 )
 
-// tally shows the events of a suite as they come and keeps what they come to.
+// tally prints a suite's output as it arrives and collects the results.
 type tally struct {
 	out    io.Writer
 	counts gotest.Counts
-	said   map[string][]string // output of each test that has not ended
-	gaps   []string            // tests that skipped, and not on purpose, with their reasons
-	faults []string            // the last words of tests that failed
+	said   map[string][]string // output of each running test
+	gaps   []string            // tests that were skipped without gotest.OnPurpose, with their reasons
+	faults []string            // last messages of the failed tests
 }
 
 func newTally(out io.Writer) *tally { return &tally{out: out, said: map[string][]string{}} }
@@ -46,11 +46,11 @@ func (t *tally) take(ev gotest.Event) {
 	}
 }
 
-// finish prints the suite's last lines. It says whether all is well, given
-// whether go test said so; with strict, a skip that is not on purpose is not.
+// finish prints the suite's summary and reports whether the suite passed. ok is whether go test
+// succeeded. If strict is set, a skip without gotest.OnPurpose counts as a failure.
 func (t *tally) finish(name string, took time.Duration, ok, strict bool) bool {
 	if !ok && t.counts.Failed == 0 {
-		t.counts.Failed = 1 // it did not compile, crashed or ran out of time
+		t.counts.Failed = 1 // the suite did not compile, crashed or timed out
 	}
 	for _, gap := range t.gaps {
 		_, _ = fmt.Fprintf(t.out, "suite %s SKIPPED %s\n", name, gap)

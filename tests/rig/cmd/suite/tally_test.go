@@ -32,7 +32,7 @@ func TestTally(t *testing.T) {
 	)
 	for name, c := range map[string]struct {
 		events      string
-		bad, strict bool // what go test said; whether this is CI
+		bad, strict bool // whether go test failed; whether this is CI
 		want        bool
 		output      string
 	}{

@@ -7,20 +7,20 @@ import (
 	"sync"
 )
 
-// turns lets several writers share an output without mixing what they say: the
-// first one's comes at once, each other's when all before it have closed.
+// turns lets several writers share an output without interleaving. The first writer writes
+// directly. Each of the others is buffered until all writers before it are closed.
 type turns struct {
 	out  io.Writer
 	mu   sync.Mutex
-	next int // whose turn it is
+	next int // index of the writer that writes directly
 	all  []*turn
 }
 
-// turn is one writer of several.
+// turn is one of the writers.
 type turn struct {
 	of     *turns
 	number int
-	kept   bytes.Buffer // until its turn comes
+	kept   bytes.Buffer // buffered until it is this writer's turn
 	closed bool
 }
 
@@ -41,7 +41,7 @@ func (w *turn) Write(data []byte) (int, error) {
 	return w.of.out.Write(data)
 }
 
-// Close passes the turn on.
+// Close marks the writer as finished and flushes the writers that are next in line.
 func (w *turn) Close() error {
 	t := w.of
 	t.mu.Lock()

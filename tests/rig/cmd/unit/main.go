@@ -1,12 +1,11 @@
-// Command unit runs the unit tests of packages. It prints a line per package
-// and what failing tests said; every skipped test is listed at the end with its
-// reason, so that a test that did not run is seen. The last line is
+// Command unit runs unit tests. It prints one line per package and the output of failed tests. At
+// the end it lists every skipped test with its reason, so that skips are noticed. The last line
+// counts tests and subtests:
 //
 //	unit: N passed, N failed, N skipped
 //
-// (tests and subtests). Its status is 1 when a test failed, when none ran and,
-// where JACO_REQUIRE_RIG is set or CI=true, when one skipped whose reason does
-// not start with "on purpose: ".
+// The exit status is 1 if a test failed or no test ran. If JACO_REQUIRE_RIG is set or CI=true, it
+// is also 1 if a test was skipped with a reason that does not start with "on purpose: ".
 //
 //	go run ./tests/rig/cmd/unit [-timeout 20m] [-race] [-short] [-run REGEXP] PACKAGE...
 package main
@@ -40,12 +39,12 @@ func main() {
 	}
 }
 
-// perCPU is how many packages are tested at once for each CPU: the longest of them mostly
-// wait, for packets that must not come and for certificates.
+// perCPU is the number of packages tested in parallel per CPU. It is above 1 because the slowest
+// packages mostly wait, for certificates or to confirm that a packet does not arrive.
 const perCPU = 3
 
-// run runs the tests in the current module. With strict, a skip that is not on
-// purpose counts as a failure.
+// run runs the tests in the current module and reports whether they passed. If strict is set, a
+// skip without gotest.OnPurpose counts as a failure.
 func run(ctx context.Context, args []string, strict bool, out io.Writer) (bool, error) {
 	fs := flag.NewFlagSet("unit", flag.ContinueOnError)
 	timeout := fs.Duration("timeout", 20*time.Minute, "end the tests of a package that take longer")
@@ -64,12 +63,12 @@ func run(ctx context.Context, args []string, strict bool, out io.Writer) (bool, 
 	}
 	var env []string
 	if *race {
-		// The detector needs cgo. Each program that ends would wait a second for more races,
-		// and tests of the network run hundreds of small ones.
+		// The race detector needs cgo. By default it also delays each process exit by a second, and
+		// the network tests run hundreds of short processes.
 		env = []string{"CGO_ENABLED=1", "GORACE=atexit_sleep_ms=0"}
 	}
 	if *short {
-		env = append(env, "RAPID_SEED=1") // few cases, which fail each time or never
+		env = append(env, "RAPID_SEED=1") // with few cases, a fixed seed keeps the results repeatable
 	}
 	r := newReport(out)
 	err := gotest.Command{Env: env, Args: append(testArgs, fs.Args()...)}.Run(ctx, out, r.take)

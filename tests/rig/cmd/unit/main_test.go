@@ -100,7 +100,7 @@ func TestReportFailures(t *testing.T) {
 	}
 }
 
-// TestRun plays a module whose one test skips for want of something.
+// TestRun runs a module whose only test is skipped for a missing prerequisite.
 func TestRun(t *testing.T) {
 	dir := t.TempDir()
 	for name, text := range map[string]string{

@@ -11,14 +11,14 @@ import (
 	"github.com/jaco-sh/jaco/tests/rig/gotest"
 )
 
-// report prints what is worth reading of the events of go test, as it comes.
+// report prints the relevant parts of go test's events as they arrive.
 type report struct {
 	out    io.Writer
 	counts gotest.Counts
-	// said holds the output of what has not ended, by package and test; that of
-	// a package itself is under the empty test.
+	// said holds the output of running tests, by package and test name. A package's own output is
+	// stored under the empty test name.
 	said    map[string]map[string][]string
-	failed  map[string][]string // by package the tests that failed, or had not ended with it
+	failed  map[string][]string // by package, the tests that failed or were still running when it failed
 	skipped []skip
 }
 
@@ -67,8 +67,8 @@ func (r *report) endTest(ev gotest.Event) {
 	}
 }
 
-// endPackage prints the package's line. When it failed, what its unfinished
-// tests said comes before: one of them ended the process.
+// endPackage prints the package's result line. If the package failed, it first prints the output of
+// the unfinished tests, because one of them probably ended the process.
 func (r *report) endPackage(ev gotest.Event) {
 	tests := r.said[ev.Package]
 	delete(r.said, ev.Package)
@@ -78,7 +78,7 @@ func (r *report) endPackage(ev gotest.Event) {
 		}
 		return
 	}
-	crashed := len(r.failed[ev.Package]) == 0 // or did not compile, or ran out of time
+	crashed := len(r.failed[ev.Package]) == 0 // or did not compile, or timed out
 	for _, test := range slices.Sorted(maps.Keys(tests)) {
 		if test != "" {
 			r.print(tests[test]...)
@@ -100,8 +100,8 @@ func (r *report) print(lines ...string) {
 	}
 }
 
-// finish lists what was skipped and prints the last line. It says whether all
-// is well, given whether go test said so.
+// finish lists the skipped and failed tests, prints the summary and reports whether the run passed.
+// ok is whether go test succeeded.
 func (r *report) finish(ok, strict bool) bool {
 	gaps := 0
 	if len(r.skipped) > 0 {
@@ -117,7 +117,7 @@ func (r *report) finish(ok, strict bool) bool {
 		r.print(fmt.Sprintf("%s%s %s: %s\n", mark, s.pkg, s.test, cmp.Or(s.reason, "no reason given")))
 	}
 	if len(r.failed) > 0 {
-		r.print("\nFAILED, and why is further up:\n") // which may be far: a test that hangs leaves all its goroutines
+		r.print("\nFAILED, and why is further up:\n") // possibly far up, because a timeout dumps all goroutines
 	}
 	for _, pkg := range slices.Sorted(maps.Keys(r.failed)) {
 		for _, test := range r.failed[pkg] {
