@@ -15,34 +15,33 @@ import (
 	"github.com/jaco-sh/jaco/tests/rig"
 )
 
-// Image is the repository name of the staged images; tags are ImageTags.
+// Image is the repository name of the test web server's images. Its tags are ImageTags.
 const Image = "jaco-stage/web"
 
-// ImageTags are the tags that every staged engine holds.
+// ImageTags are the tags of Image that are loaded into every engine.
 var ImageTags = []string{"1", "2", "3"}
 
-// ClusterConfig says what to stage.
+// ClusterConfig holds the options of a Cluster.
 type ClusterConfig struct {
 	// Nodes is the number of members; 0 means 3.
 	Nodes     int
 	Transport Transport
-	// Registry starts an image registry that holds the staged images too.
+	// Registry starts an image registry and pushes all tags of Image to it.
 	Registry bool
-	// Images are held by every engine, beside the staged ones.
+	// Images are additional images to load into every engine.
 	Images []rig.Image
-	// Engine changes the configuration of one node's engine, by its number from 1.
+	// Engine adjusts the engine configuration of one node. Nodes are numbered from 1.
 	Engine func(number int, config *rig.EngineConfig)
 	// Settings are added to every jacod.yaml.
 	Settings map[string]any
-	// Daemon changes how one node's jacod is run: another program, a disk of its
-	// own, settings (the map is the node's own). It is called for added nodes too.
+	// Daemon adjusts one node's jacod configuration, such as its binary, disk size or settings.
+	// Each node has its own Settings map. Daemon is also called for nodes that are added later.
 	Daemon func(node *rig.Node, config *rig.DaemonConfig)
-	// NoInit leaves the daemons running and without a cluster.
+	// NoInit starts the daemons but does not initialize a cluster.
 	NoInit bool
 }
 
-// Cluster is what a suite works with. Its methods belong to the test's own
-// goroutine.
+// Cluster is a JACO cluster under test. Call its methods only from the test's goroutine.
 type Cluster struct {
 	T      rig.TB
 	Rig    *rig.Rig
@@ -50,8 +49,8 @@ type Cluster struct {
 	Alice  *rig.Key
 	Repo   *rig.Repo // alice's clone, which signs with her key
 	Anchor string
-	// Registry is nil where none was asked for; Digests are the names by digest
-	// of the images in it, by tag.
+	// Registry is nil unless ClusterConfig.Registry is set. Digests maps each tag of Image to its
+	// reference by digest in that registry.
 	Registry *rig.Registry
 	Digests  map[string]string
 
@@ -61,7 +60,7 @@ type Cluster struct {
 	ssh     *rig.GitSSH
 }
 
-// NewCluster sets everything up and returns when every node is a member and
+// NewCluster creates a cluster and, unless NoInit is set, waits until every node has joined and is
 // ready.
 func NewCluster(t rig.TB, config ClusterConfig) *Cluster {
 	t.Helper()
@@ -75,8 +74,8 @@ func NewCluster(t rig.TB, config ClusterConfig) *Cluster {
 	for _, m := range c.Members()[1:] {
 		c.Join(m)
 	}
-	// The first may be ready after those that joined it, and a node is for a moment before it
-	// is in the mesh: until then it takes no replicas.
+	// The first node may become ready after the nodes that joined it. A ready node also needs a
+	// moment to join the mesh, and receives no replicas until then.
 	c.Eventually(joinTimeout, "all to be ready", func(status *cluster.Status) (bool, string) {
 		outside := slices.ContainsFunc(status.Nodes, func(n cluster.NodeStatus) bool { return n.Firewall == nil || !n.Firewall.Ready })
 		return status.Cluster.Ready == config.Nodes && !outside, Summary(status)
@@ -84,7 +83,7 @@ func NewCluster(t rig.TB, config ClusterConfig) *Cluster {
 	return c
 }
 
-// newCluster has every daemon running and the first node initialized.
+// newCluster starts all daemons and, unless NoInit is set, initializes the first node.
 func newCluster(t rig.TB, config ClusterConfig) *Cluster {
 	t.Helper()
 	if config.Transport == "" {
@@ -105,7 +104,7 @@ func newCluster(t rig.TB, config ClusterConfig) *Cluster {
 	return c
 }
 
-// Check ends the test on an error.
+// Check fails the test if err is not nil.
 func (c *Cluster) Check(err error) {
 	c.T.Helper()
 	if err != nil {
@@ -113,7 +112,7 @@ func (c *Cluster) Check(err error) {
 	}
 }
 
-// imageRefs are the images that every engine holds.
+// imageRefs returns the images that are loaded into every engine.
 func (c *Cluster) imageRefs() []string {
 	var refs []string
 	for _, tag := range ImageTags {
@@ -125,8 +124,8 @@ func (c *Cluster) imageRefs() []string {
 	return refs
 }
 
-// buildImages builds on the first engine and copies to the others: what an
-// engine builds for itself has an id of its own.
+// buildImages builds the images on the first engine and copies them to the others, so that they
+// have the same IDs everywhere.
 func (c *Cluster) buildImages() {
 	c.T.Helper()
 	binary := rig.Must[string](c.T)(rig.Bin("web"))
@@ -165,7 +164,7 @@ func (c *Cluster) copyImages(nodes ...*rig.Node) {
 	c.T.Fatal("no node is left to copy images from")
 }
 
-// startDaemon starts jacod on a node that has none.
+// startDaemon starts jacod on a new node.
 func (c *Cluster) startDaemon(node *rig.Node) Member {
 	c.T.Helper()
 	config := rig.DaemonConfig{Settings: map[string]any{"log": map[string]string{"format": "text", "level": "debug"}}}
@@ -182,10 +181,10 @@ func (c *Cluster) startDaemon(node *rig.Node) Member {
 	return c.Member(len(c.daemons) - 1)
 }
 
-// Member is the node at an index, from 0; added ones come last.
+// Member returns the node at index i, counting from 0. Added nodes come last.
 func (c *Cluster) Member(i int) Member { return Member{T: c.T, Daemon: c.daemons[i]} }
 
-// Members are all nodes, whether they run, and belong to the cluster, or not.
+// Members returns all nodes, including those that are stopped or have not joined the cluster.
 func (c *Cluster) Members() []Member {
 	var all []Member
 	for i := range c.daemons {
@@ -194,7 +193,7 @@ func (c *Cluster) Members() []Member {
 	return all
 }
 
-// Running are the nodes whose jacod runs.
+// Running returns the nodes on which jacod is running.
 func (c *Cluster) Running() []Member {
 	var running []Member
 	for _, m := range c.Members() {
@@ -205,7 +204,7 @@ func (c *Cluster) Running() []Member {
 	return running
 }
 
-// Any is a node whose jacod runs.
+// Any returns a node on which jacod is running.
 func (c *Cluster) Any() Member {
 	c.T.Helper()
 	running := c.Running()
@@ -215,7 +214,7 @@ func (c *Cluster) Any() Member {
 	return running[0]
 }
 
-// Named is the node of that name.
+// Named returns the node with the given name.
 func (c *Cluster) Named(name string) Member {
 	c.T.Helper()
 	for _, m := range c.Members() {
@@ -227,14 +226,14 @@ func (c *Cluster) Named(name string) Member {
 	return Member{}
 }
 
-// answer is what one node says of itself and the others.
+// answer is one node's response to a status request.
 type answer struct {
 	member Member
-	status *cluster.Status // nil beside an error
+	status *cluster.Status // nil if err is set
 	err    error
 }
 
-// ask asks the nodes for their statuses, all at once.
+// ask requests the status from all given nodes in parallel.
 func ask(ctx context.Context, members []Member) []answer {
 	answers := make([]answer, len(members))
 	done := make(chan struct{})
@@ -251,11 +250,11 @@ func ask(ctx context.Context, members []Member) []answer {
 	return answers
 }
 
-// leaderTimeout is ample for an election.
+// leaderTimeout limits the wait for an election, with a wide margin.
 const leaderTimeout = 30 * time.Second
 
-// Leader waits until there is a leader and returns it: one that says so itself,
-// in the newest term that anybody knows of.
+// Leader waits for a leader and returns it. The node must report itself as the leader, in the
+// highest term that any running node reports.
 func (c *Cluster) Leader() Member {
 	c.T.Helper()
 	leader := ""
@@ -266,7 +265,7 @@ func (c *Cluster) Leader() Member {
 	return c.Named(leader)
 }
 
-// leaderOf finds the leader, or says what it saw.
+// leaderOf returns the leader's name, or "" if there is no leader, and a summary of the answers.
 func leaderOf(answers []answer) (leader, state string) {
 	var saw []string
 	var newest uint64
@@ -287,15 +286,15 @@ func leaderOf(answers []answer) (leader, state string) {
 	return leader, strings.Join(saw, "; ")
 }
 
-// Eventually waits until the condition holds on the status of every one of the
-// nodes at once; without any, of all that run.
+// Eventually waits until cond holds for the statuses of all the given nodes at the same time. The
+// default is all running nodes.
 func (c *Cluster) Eventually(within time.Duration, desc string, cond func(*cluster.Status) (bool, string), on ...Member) {
 	c.T.Helper()
 	c.eventually(within, desc, cond, on, func(holds, of int) bool { return holds == of })
 }
 
-// EventuallyAny waits until the condition holds on the status of any of the
-// nodes; without any, of all that run.
+// EventuallyAny waits until cond holds for the status of at least one of the given nodes. The
+// default is all running nodes.
 func (c *Cluster) EventuallyAny(within time.Duration, desc string, cond func(*cluster.Status) (bool, string), on ...Member) {
 	c.T.Helper()
 	c.eventually(within, desc, cond, on, func(holds, _ int) bool { return holds > 0 })
@@ -330,8 +329,8 @@ type Placed struct {
 	rig.Container
 }
 
-// Containers lists the cluster's containers on every node with power, by asking
-// the engines themselves.
+// Containers lists the cluster's containers on every powered-on node. It queries the engines
+// directly.
 func (c *Cluster) Containers() []Placed {
 	c.T.Helper()
 	placed, err := c.TryContainers(c.T.Context())
@@ -339,8 +338,8 @@ func (c *Cluster) Containers() []Placed {
 	return placed
 }
 
-// TryContainers is Containers for engines that may be down: theirs are missing
-// then.
+// TryContainers is like Containers, but if an engine is down it returns an error along with the
+// containers of the other engines.
 func (c *Cluster) TryContainers(ctx context.Context) ([]Placed, error) {
 	var placed []Placed
 	var errs error
@@ -357,7 +356,7 @@ func (c *Cluster) TryContainers(ctx context.Context) ([]Placed, error) {
 	return placed, errs
 }
 
-// Kill ends the daemons with SIGKILL, all at once; without any, all that run.
+// Kill sends SIGKILL to the given daemons in parallel. The default is all running daemons.
 func (c *Cluster) Kill(members ...Member) {
 	c.T.Helper()
 	if len(members) == 0 {
@@ -366,8 +365,8 @@ func (c *Cluster) Kill(members ...Member) {
 	c.together(members, func(m Member) error { return m.Kill(c.T.Context()) })
 }
 
-// Start starts the daemons, all at once; without any, all that do not run on a
-// node with power.
+// Start starts the given daemons in parallel. The default is all stopped daemons on powered-on
+// nodes.
 func (c *Cluster) Start(members ...Member) {
 	c.T.Helper()
 	if len(members) == 0 {
@@ -380,7 +379,7 @@ func (c *Cluster) Start(members ...Member) {
 	c.together(members, func(m Member) error { return m.Start(c.T.Context()) })
 }
 
-// StopAll ends all daemons that run as an operator does.
+// StopAll stops all running daemons gracefully, with SIGTERM.
 func (c *Cluster) StopAll() {
 	c.T.Helper()
 	c.together(c.Running(), func(m Member) error { return m.Stop(c.T.Context()) })

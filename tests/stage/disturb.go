@@ -10,27 +10,27 @@ import (
 	"github.com/jaco-sh/jaco/tests/rig"
 )
 
-// Disturbance is something that happens to a node of a mesh, or that somebody
-// does to it. All is well again some time after Do, and after Undo where there
-// is one.
+// Disturbance is a fault or an operator action on one node of a mesh. The mesh must recover some
+// time after Do, or after Undo if it is set.
 type Disturbance struct {
 	Name string
 	Do   func(ctx context.Context, c *Cluster, m Member) error
-	// Undo takes back what does not go by itself; nil: nothing.
+	// Undo, if set, reverts the effects that the cluster cannot repair automatically.
 	Undo func(ctx context.Context, c *Cluster, m Member) error
-	// Ends says that the node's containers end by it.
+	// Ends is true if the disturbance kills the node's containers.
 	Ends bool
-	// Felt says that the mesh itself stands still meanwhile; all others must not
-	// lose a packet between containers that stay.
+	// Felt is true if the disturbance interrupts the mesh. Other disturbances must not cause any
+	// packet loss between containers that keep running.
 	Felt bool
-	// Uncalled says that the other nodes cannot call it meanwhile: where it takes long, it
-	// counts as lost, and its replicas move.
+	// Uncalled is true if other nodes cannot connect to the node during the disturbance. If that
+	// lasts long enough, the node counts as lost and its replicas are moved.
 	Uncalled bool
-	// Rare ones are what suite mesh does with -short; suite isolation does the others.
+	// Rare marks the disturbances that the mesh suite runs with -short. The isolation suite runs
+	// the others.
 	Rare bool
 }
 
-// Disturbances are those that a mesh has to get over.
+// Disturbances returns the disturbances that the mesh must recover from.
 func Disturbances() []Disturbance {
 	return []Disturbance{
 		{Name: "jacod restarted", Rare: true, Do: func(ctx context.Context, _ *Cluster, m Member) error { return m.Restart(ctx) }},
@@ -41,7 +41,7 @@ func Disturbances() []Disturbance {
 		{Name: "edge killed", Felt: true, Do: func(ctx context.Context, _ *Cluster, m Member) error { return endEdge(ctx, m, m.KillEdge) }},
 		{Name: "engine restarted", Do: func(ctx context.Context, _ *Cluster, m Member) error { return m.Node.Engine.Restart(ctx) }},
 		{Name: "ruleset flushed", Felt: true, Do: flushRuleset, Undo: func(ctx context.Context, _ *Cluster, m Member) error {
-			// The engine's own rules went too, and only it makes them.
+			// The flush also removed Docker's rules, which only dockerd can recreate.
 			return m.Node.Engine.Restart(ctx)
 		}},
 		{Name: "mesh interface deleted", Felt: true, Rare: true, Do: func(ctx context.Context, _ *Cluster, m Member) error {
@@ -57,7 +57,7 @@ func Disturbances() []Disturbance {
 			if err := c.Rig.Partition(ctx, []*rig.Node{m.Node}); err != nil {
 				return err
 			}
-			// Shorter than the time after which a silent node's replicas move.
+			// The partition heals before the scheduler would move an unreachable node's replicas.
 			return errors.Join(pass(ctx, partitionTime), c.Rig.Heal(ctx))
 		}},
 		{Name: "node power cycled", Felt: true, Ends: true, Do: func(ctx context.Context, _ *Cluster, m Member) error {
@@ -73,7 +73,7 @@ func flushRuleset(ctx context.Context, _ *Cluster, m Member) error {
 	return err
 }
 
-// endEdge ends an edge and waits for the next.
+// endEdge stops the edge by calling end, and waits for jacod to start a new one.
 func endEdge(ctx context.Context, m Member, end func(context.Context) error) error {
 	pid, err := m.EdgePID()
 	if err != nil {
@@ -100,7 +100,7 @@ func pass(ctx context.Context, d time.Duration) error {
 	}
 }
 
-// Follower is a node that does not lead.
+// Follower returns a running node that is not the leader.
 func (c *Cluster) Follower() Member {
 	c.T.Helper()
 	leader := c.Leader()
@@ -113,8 +113,7 @@ func (c *Cluster) Follower() Member {
 	return Member{}
 }
 
-// MeshReady waits until every running node says of all that they are ready, and
-// that their firewalls are.
+// MeshReady waits until every running node reports all nodes and their firewalls as ready.
 func (c *Cluster) MeshReady(within time.Duration) {
 	c.T.Helper()
 	c.Eventually(within, "every firewall to be ready", firewallsReady)

@@ -10,27 +10,29 @@ import (
 	"github.com/jaco-sh/jaco/tests/rig"
 )
 
-// Service is one service of a staged deployment.
+// Service describes one service for Compose.
 type Service struct {
 	Name       string
-	Tag        string // of Image
-	Image      string // instead of Image and Tag: the whole name, pulled where it is missing
+	Tag        string // tag of the package's Image
+	Image      string // full image reference that overrides Tag; pulled if missing
 	Replicas   int
 	Env        map[string]string
-	Check      time.Duration // between two healthchecks, each at most 1 s; 0: 20 s, and 5 s
-	CheckLimit time.Duration // instead of that 1 s
-	Monitor    time.Duration // that a new replica must stay well; 0: no longer than its healthcheck asks
-	Extra      string        // more lines of the service, indented by four
+	Check      time.Duration // health check interval, with a timeout of 1 s; 0 means 20 s with a timeout of 5 s
+	CheckLimit time.Duration // overrides the timeout of 1 s
+	Monitor    time.Duration // update_config.monitor; omitted if 0
+	Extra      string        // additional YAML lines for the service, indented by four spaces
 }
 
-// Compose renders a compose file: services that answer HTTP and stop at once. They
-// publish no port, so that replicas share a node. The engine checks them seldom unless a test
-// is about that: each check takes as much of the machine as a tenth of a second does, and the
-// cluster checks what it has started by itself. With many
-// containers on a busy machine, checks of replicas that are well take longer than a
-// second, and have failed by their time-out three times in a row: it takes ten, so
-// that a short spell of bad health passes unseen. A check that an engine's crash
-// interrupts can block its container for half a minute.
+// Compose renders a compose file of services that serve HTTP and stop immediately on SIGTERM. They
+// publish no ports, so several replicas can share a node.
+//
+// Health checks are infrequent unless a test sets Check. Each one costs about 0.1 s of CPU time,
+// and JACO itself checks the containers that it has just started. A check that is interrupted by an
+// engine crash can also block its container for 30 s.
+//
+// A replica becomes unhealthy only after ten failed checks, so a short period of bad health goes
+// unnoticed. Three are too few: with many containers on a busy machine, checks of healthy replicas
+// can exceed a 1 s timeout three times in a row.
 func Compose(services ...Service) string {
 	var b strings.Builder
 	b.WriteString("services:\n")
@@ -58,7 +60,7 @@ func Compose(services ...Service) string {
 	return b.String()
 }
 
-// monitor is the field of update_config after others; it may be left out.
+// monitor returns the text that appends a monitor field to update_config, or "" if d is 0.
 func monitor(d time.Duration) string {
 	if d == 0 {
 		return ""
@@ -66,10 +68,11 @@ func monitor(d time.Duration) string {
 	return ", monitor: " + d.String()
 }
 
-// Path is the compose file of a deployment.
+// Path returns the path of a deployment's compose file in the fleet repository.
 func Path(deployment string) string { return "deployments/" + deployment + "/compose.yaml" }
 
-// Nine is a deployment of three services with three replicas each.
+// Nine returns the files of the deployment "shop", which has three services with three replicas
+// each.
 func Nine() map[string]string {
 	var services []Service
 	for _, name := range []string{"api", "web", "worker"} {
@@ -78,7 +81,7 @@ func Nine() map[string]string {
 	return map[string]string{Path("shop"): Compose(services...)}
 }
 
-// Pass lets time pass, when that nothing happens in it is the point.
+// Pass sleeps for d. Use it only to check that nothing happens during that time.
 func Pass(t rig.TB, d time.Duration) {
 	t.Helper()
 	timer := time.NewTimer(d)
@@ -90,7 +93,7 @@ func Pass(t rig.TB, d time.Duration) {
 	}
 }
 
-// Deployment finds one in a status; nil when it is not there.
+// Deployment returns the named deployment in a status, or nil.
 func Deployment(status *cluster.Status, name string) *cluster.DeploymentState {
 	for i := range status.Deployments {
 		if status.Deployments[i].Name == name {
@@ -100,7 +103,7 @@ func Deployment(status *cluster.Status, name string) *cluster.DeploymentState {
 	return nil
 }
 
-// FindService finds a service of a deployment; nil when it is not there.
+// FindService returns the named service of a deployment in a status, or nil.
 func FindService(status *cluster.Status, deployment, service string) *cluster.ServiceStatus {
 	d := Deployment(status, deployment)
 	if d == nil {
@@ -114,7 +117,7 @@ func FindService(status *cluster.Status, deployment, service string) *cluster.Se
 	return nil
 }
 
-// Node finds a node in a status; nil when it is not there.
+// Node returns the named node in a status, or nil.
 func Node(status *cluster.Status, name string) *cluster.NodeStatus {
 	for i := range status.Nodes {
 		if status.Nodes[i].Name == name {

@@ -2,7 +2,8 @@ package stage
 
 import "testing"
 
-// Full is for what make test leaves out, as the simulation or another suite has the like.
+// Full skips the test under -short, which make test uses. It marks tests whose subject is also
+// covered by the simulation or another suite.
 func Full(t *testing.T) {
 	t.Helper()
 	if testing.Short() {

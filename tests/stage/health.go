@@ -13,25 +13,25 @@ import (
 )
 
 const (
-	// ownTime and allTime are how long after its engine told of it a replica that is
-	// not healthy may still be used, by its own node and by all.
+	// ownTime and allTime limit how long a replica may still be used after its engine reported it
+	// unhealthy. ownTime applies to the replica's own node, and allTime to all nodes.
 	ownTime = 50 * time.Millisecond
 	allTime = 250 * time.Millisecond
-	// healthRuns is how often that is measured.
+	// healthRuns is the number of measurements.
 	healthRuns = 5
 )
 
-// LastUse follows how a node uses a replica and returns when it did so last, as soon as
-// it does no more.
+// LastUse watches one node's use of a replica. It blocks until the node stops using the replica,
+// and returns the time of the last use.
 type LastUse func(ctx context.Context) (time.Time, error)
 
-// Reporter takes what a test found, and goes on; *testing.T is one.
+// Reporter receives log messages and non-fatal failures. *testing.T implements it.
 type Reporter interface {
 	Logf(format string, args ...any)
 	Errorf(format string, args ...any)
 }
 
-// TellHealth has a peer say of itself that it is well, or that it is not.
+// TellHealth sets the result of a peer's health endpoint.
 func (c *Cluster) TellHealth(e *Endpoint, ok bool) {
 	c.T.Helper()
 	request, err := http.NewRequestWithContext(c.T.Context(), http.MethodPost, fmt.Sprintf("http://127.0.0.1:8080/health?ok=%t", ok), nil)
@@ -41,7 +41,7 @@ func (c *Cluster) TellHealth(e *Endpoint, ok bool) {
 	c.Check(response.Body.Close())
 }
 
-// Recover has a peer say that it is well, if it was not replaced meanwhile.
+// Recover makes a peer healthy again, unless it has been replaced.
 func (c *Cluster) Recover(sick *Endpoint) {
 	c.T.Helper()
 	for _, e := range c.Endpoints() {
@@ -51,13 +51,15 @@ func (c *Cluster) Recover(sick *Endpoint) {
 	}
 }
 
-// HoldsHealth makes replicas of a service unhealthy, one after another, and holds how
-// long nodes go on using them against the limits. Uses are those of one replica by
-// node's name. Recovered makes it well again, and returns when all use it.
+// HoldsHealth checks that nodes stop using an unhealthy replica quickly enough. It makes one
+// replica of the service unhealthy at a time, and compares the median delays with the limits.
+//
+// uses returns a LastUse for the replica per node name. recovered must make the replica healthy
+// again and wait until all nodes use it.
 func (c *Cluster) HoldsHealth(t Reporter, deployment, service string, uses func(*Endpoint) map[string]LastUse, recovered func(*Endpoint)) {
 	c.T.Helper()
 	watch := stopwatch.Start(c.T)
-	var own, all []time.Duration // of each run: by the replica's node, and by the last one
+	var own, all []time.Duration // delay per run, on the replica's node and on the slowest node
 	for run := range healthRuns {
 		peers := PeersOf(c.Endpoints(), deployment, service)
 		sick := peers[run%len(peers)]
@@ -74,8 +76,8 @@ func (c *Cluster) HoldsHealth(t Reporter, deployment, service string, uses func(
 	}
 }
 
-// timeGone makes a replica sick and returns how long after its engine's word it was
-// used last, as package stopwatch counts.
+// timeGone makes a replica unhealthy. For each node, it returns the time from the engine's event to
+// the last use of the replica, excluding machine stalls.
 func (c *Cluster) timeGone(watch *stopwatch.Watch, sick *Endpoint, uses map[string]LastUse) map[string]time.Duration {
 	c.T.Helper()
 	ctx, cancel := context.WithTimeout(c.T.Context(), 30*time.Second)
@@ -89,7 +91,7 @@ func (c *Cluster) timeGone(watch *stopwatch.Watch, sick *Endpoint, uses map[stri
 	}
 	lasts := make(chan last, len(uses))
 	for node, use := range uses {
-		go func() { // ends with ctx
+		go func() { // returns when ctx is done, at the latest
 			at, err := use(ctx)
 			lasts <- last{node, at, err}
 		}()
@@ -113,7 +115,8 @@ func (c *Cluster) timeGone(watch *stopwatch.Watch, sick *Endpoint, uses map[stri
 	return took
 }
 
-// hear listens to a replica's engine for when it finds it unhealthy.
+// hear subscribes to the events of a replica's engine. The channel receives the time at which the
+// engine marks the replica as unhealthy.
 func (c *Cluster) hear(ctx context.Context, sick *Endpoint) (told <-chan time.Time, stop func()) {
 	c.T.Helper()
 	at, listening, ended := make(chan time.Time, 1), make(chan struct{}), make(chan error, 1)

@@ -8,10 +8,10 @@ import (
 	"github.com/jaco-sh/jaco/tests/rig"
 )
 
-// joinTimeout bounds how long a node may take to be a member that is ready.
+// joinTimeout limits the wait for a node to join and become ready.
 const joinTimeout = 60 * time.Second
 
-// AddMember makes one more node and joins it.
+// AddMember creates a node and joins it to the cluster.
 func (c *Cluster) AddMember() Member {
 	c.T.Helper()
 	m := c.AddDaemon()
@@ -19,14 +19,14 @@ func (c *Cluster) AddMember() Member {
 	return m
 }
 
-// AddDaemon makes one more node with an engine, the images and a running jacod
-// that belongs to no cluster yet.
+// AddDaemon creates a node with an engine, the images and a running jacod, but does not join it to
+// the cluster.
 func (c *Cluster) AddDaemon() Member {
 	c.T.Helper()
 	return c.AddDaemonAfter(func(*rig.Node) {})
 }
 
-// AddDaemonAfter is AddDaemon that shows the node before jacod is started.
+// AddDaemonAfter is like AddDaemon, but calls prepare with the node before it starts jacod.
 func (c *Cluster) AddDaemonAfter(look func(*rig.Node)) Member {
 	c.T.Helper()
 	node := rig.Must[*rig.Node](c.T)(c.Rig.AddNode(c.T.Context()))
@@ -35,8 +35,8 @@ func (c *Cluster) AddDaemonAfter(look func(*rig.Node)) Member {
 	return c.startDaemon(node)
 }
 
-// Join joins a node by a new token of the leader and waits until both say that
-// it is ready.
+// Join joins a node with a new token from the leader, and waits until both report the node as
+// ready.
 func (c *Cluster) Join(m Member) {
 	c.T.Helper()
 	leader := c.Leader()
@@ -46,7 +46,8 @@ func (c *Cluster) Join(m Member) {
 	}, m, leader)
 }
 
-// Token makes a token for one node to join with, or what the flags ask for.
+// Token creates a token with "jaco bootstrap token". Without flags, it is a join token for one
+// node.
 func (m Member) Token(flags ...string) string {
 	m.T.Helper()
 	out := m.Jaco(append([]string{"bootstrap", "token"}, flags...)...)
@@ -57,8 +58,7 @@ func (m Member) Token(flags ...string) string {
 	return token
 }
 
-// tokenIn finds the token in what `jaco bootstrap token` prints: the longest
-// word, as everything else is for people.
+// tokenIn extracts the token, which is the longest word, from the output of "jaco bootstrap token".
 func tokenIn(out string) string {
 	token := ""
 	for _, word := range strings.Fields(out) {
@@ -69,13 +69,12 @@ func tokenIn(out string) string {
 	return token
 }
 
-// JoinArgs is the command that a new node's operator runs.
+// JoinArgs returns the jaco arguments that join a node to a cluster.
 func JoinArgs(server, token string) []string {
 	return []string{"bootstrap", "join", "--server", server, "--token", token}
 }
 
-// Joined says whether a status lists the node as ready, with a commit that it
-// accepted by itself.
+// Joined reports whether the status lists the node as ready and as having accepted a commit.
 func Joined(status *cluster.Status, name string) bool {
 	node := Node(status, name)
 	return node != nil && node.State == cluster.NodeReady && node.Accepted != ""

@@ -7,8 +7,8 @@ import (
 	"github.com/jaco-sh/jaco/tests/rig/load"
 )
 
-// Load keeps a service under load from the LAN, at the public port of every node
-// unless config names other ones. It ends with the test at the latest.
+// Load starts sending traffic to a service from the LAN. Unless config.Nodes is set, it uses port
+// 80 or 443 of every node. The load stops when the test ends, if Stop was not called earlier.
 func (c *Cluster) Load(config load.Config) *load.Load {
 	c.T.Helper()
 	if config.Nodes == nil {

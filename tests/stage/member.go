@@ -12,26 +12,26 @@ import (
 	"github.com/jaco-sh/jaco/tests/rig"
 )
 
-// Member is one node of a cluster and its operator. It is a handle for the test
-// T; its daemon and node are the same for every handle.
+// Member is a handle to one node of a cluster that reports failures to the test T. All handles to a
+// node share the same Daemon.
 type Member struct {
 	T rig.TB
 	*rig.Daemon
 }
 
-// Name is the node's.
+// Name returns the node's name.
 func (m Member) Name() string { return m.Node.Name }
 
-// Server is the control port as other nodes reach it.
+// Server returns the address of the node's control port on the LAN.
 func (m Member) Server() string { return m.Node.Address.String() + ":7000" }
 
-// WebhookAddress is where the daemon takes deliveries from the LAN.
+// WebhookAddress returns the address of the node's webhook listener on the LAN.
 func (m Member) WebhookAddress() string { return webhookAddress(m.Node) }
 
 func webhookAddress(node *rig.Node) string { return node.Address.String() + ":9000" }
 
-// Jaco runs the CLI on the node and returns what it prints; a failure ends the
-// test.
+// Jaco runs jaco on the node and returns its standard output. It fails the test if the command
+// fails.
 func (m Member) Jaco(args ...string) string {
 	m.T.Helper()
 	out, err := m.Run(m.T.Context(), args...)
@@ -41,8 +41,8 @@ func (m Member) Jaco(args ...string) string {
 	return out
 }
 
-// JacoFails runs the CLI, wants that exit code, and returns everything that
-// was printed.
+// JacoFails runs jaco on the node and returns its standard output followed by its standard error.
+// It fails the test unless the command exits with the given code.
 func (m Member) JacoFails(code int, args ...string) string {
 	m.T.Helper()
 	out, err := m.Run(m.T.Context(), args...)
@@ -55,13 +55,14 @@ func (m Member) JacoFails(code int, args ...string) string {
 	return out
 }
 
-// Converge asks the remote and waits until its head runs.
+// Converge runs "jaco status --wait", which fetches the repository and waits until its head is
+// deployed.
 func (m Member) Converge() {
 	m.T.Helper()
 	m.Jaco("status", "--wait", "--timeout", "90s")
 }
 
-// Status returns the status document as this node gives it.
+// Status returns the cluster status as reported by this node.
 func (m Member) Status() *cluster.Status {
 	m.T.Helper()
 	status, err := m.TryStatus(m.T.Context())
@@ -71,12 +72,12 @@ func (m Member) Status() *cluster.Status {
 	return status
 }
 
-// answerTimeout bounds how long a node that does not answer is waited for.
+// answerTimeout limits the wait for a node's status.
 const answerTimeout = 5 * time.Second
 
-// TryStatus is Status for a daemon that may be down or paused. It asks as the CLI
-// does, but in this process: a process for each of the many looks would take from
-// the machine what the test waits for.
+// TryStatus is like Status, but returns an error if the daemon is down or paused. It makes the same
+// RPC as the CLI from this process, because starting a process for every poll would take CPU from
+// the work that the test is waiting for.
 func (m Member) TryStatus(ctx context.Context) (_ *cluster.Status, err error) {
 	ctx, cancel := context.WithTimeout(ctx, answerTimeout)
 	defer cancel()
@@ -100,12 +101,11 @@ func (m Member) Eventually(within time.Duration, desc string, cond func(*cluster
 	}, m.Daemon)
 }
 
-// Containers lists the cluster's containers on this node by asking the engine
-// itself.
+// Containers lists the cluster's containers on this node. It queries the engine directly.
 func (m Member) Containers() []rig.Container {
 	m.T.Helper()
 	return rig.Must[[]rig.Container](m.T)(m.Node.Engine.Containers(m.T.Context(), containerLabel))
 }
 
-// containerLabel is on every container of a cluster.
+// containerLabel is set on every container that JACO manages.
 const containerLabel = "sh.jaco.cluster"

@@ -16,18 +16,18 @@ import (
 	"github.com/jaco-sh/jaco/tests/rig"
 )
 
-// PeerImage is the reference of the image that Peers run: tests/rig/cmd/peer.
+// PeerImage is the reference of the image of tests/rig/cmd/peer.
 const PeerImage = "jaco-stage/peer:1"
 
-// EchoPort is where a peer answers over TCP and UDP with what it was sent.
+// EchoPort is a peer's TCP and UDP echo port.
 const EchoPort = 7007
 
-// FlowPort is where it does so over UDP for those who count what is lost: a few
-// datagrams of 64 KiB fill the receive buffer of a socket, and EchoPort gets them.
+// FlowPort is a second UDP echo port, for measuring packet loss. It is separate because the 64 KiB
+// datagrams that are sent to EchoPort can fill that socket's receive buffer.
 const FlowPort = 7008
 
-// NewPeerImage is what ClusterConfig.Images needs for PeerCompose. The suite
-// builds the program:
+// NewPeerImage returns the image to add to ClusterConfig.Images when using PeerCompose. The suite
+// must request the binary with this directive:
 //
 //	//rig:program peer ./tests/rig/cmd/peer
 func NewPeerImage(t rig.TB) rig.Image {
@@ -35,16 +35,16 @@ func NewPeerImage(t rig.TB) rig.Image {
 	return rig.Image{Ref: PeerImage, Binary: rig.Must[string](t)(rig.Bin("peer"))}
 }
 
-// Peers is a service of peers.
+// Peers describes a service that runs the peer program.
 type Peers struct {
 	Name     string
-	Image    string // instead of PeerImage
+	Image    string // overrides PeerImage
 	Replicas int
 	Networks []string
-	Check    time.Duration // between two healthchecks; 0: there is none
-	Monitor  time.Duration // of its updates; 0: as short as can be
-	Publish  int           // the host's port for the health page; 0: none
-	Extra    string        // more lines of the service, indented by four
+	Check    time.Duration // health check interval; 0 means no health check
+	Monitor  time.Duration // update_config.monitor; 0 means 1 s without a health check, and omitted with one
+	Publish  int           // host port for the HTTP server; 0 publishes nothing
+	Extra    string        // additional YAML lines for the service, indented by four spaces
 }
 
 // PeerCompose renders a compose file of peers.
@@ -55,13 +55,14 @@ func PeerCompose(services ...Peers) string {
 	for _, s := range services {
 		fmt.Fprintf(&b, "  %s:\n    image: %s\n    pull_policy: never\n    stop_grace_period: 1s\n", s.Name, cmp.Or(s.Image, PeerImage))
 		fmt.Fprintf(&b, "    networks: [%s]\n", strings.Join(s.Networks, ", "))
-		if s.Check == 0 { // every rollout waits for that at least
+		if s.Check == 0 { // keep the monitor period short, because every rollout waits for it
 			s.Monitor = cmp.Or(s.Monitor, time.Second)
 		}
 		fmt.Fprintf(&b, "    deploy: {replicas: %d, update_config: {parallelism: 1%s}}\n", s.Replicas, monitor(s.Monitor))
 		if s.Check > 0 {
 			b.WriteString("    healthcheck:\n      test: [CMD, /peer, -probe, \"http://127.0.0.1:8080/healthz\"]\n")
-			// One bad answer is enough; a busy machine may take long to ask.
+			// A single failed check marks the replica as unhealthy, so the timeout must allow for a
+			// busy machine.
 			fmt.Fprintf(&b, "      interval: %s\n      timeout: 15s\n      retries: 1\n", s.Check)
 		}
 		if s.Publish > 0 {
@@ -79,27 +80,28 @@ func PeerCompose(services ...Peers) string {
 	return b.String()
 }
 
-// Endpoint is the running container of a replica, as its packets see it.
+// Endpoint describes the network attachments of a replica's running container.
 type Endpoint struct {
 	Node                *rig.Node
 	Deployment, Service string
 	Slot                int
-	ID                  string // the container's
-	// NetNS is the container's own network: what a test opens there is, for the
-	// kernel, the container's. It ends with the container.
+	ID                  string // container ID
+	// NetNS is the container's network namespace. To the kernel, sockets that a test opens there
+	// belong to the container. It is valid only while the container runs.
 	NetNS rig.NetNS
-	// Addresses are by network (cluster.Slice.Network).
+	// Addresses holds the container's address on each network. The keys are cluster.Slice.Network
+	// values.
 	Addresses map[string]netip.Addr
-	// Gateways are the bridges' own addresses, by network.
+	// Gateways holds the bridge's address on each network.
 	Gateways map[string]netip.Addr
 }
 
-// String names it for failures.
+// String identifies the endpoint in failure messages.
 func (e *Endpoint) String() string {
 	return fmt.Sprintf("%s/%s/%d on %s", e.Deployment, e.Service, e.Slot, e.Node.Name)
 }
 
-// Shared are the networks that two endpoints have in common, sorted.
+// Shared returns the sorted names of the networks that both endpoints are on.
 func (e *Endpoint) Shared(other *Endpoint) []string {
 	var shared []string
 	for _, network := range slices.Sorted(maps.Keys(e.Addresses)) {
@@ -110,8 +112,8 @@ func (e *Endpoint) Shared(other *Endpoint) []string {
 	return shared
 }
 
-// Endpoints asks the engines for every container of the cluster that runs on a
-// node with power, in the order of deployment, service and slot.
+// Endpoints returns the cluster's running containers on all powered-on nodes, sorted by deployment,
+// service and slot.
 func (c *Cluster) Endpoints() []*Endpoint {
 	c.T.Helper()
 	endpoints, err := c.TryEndpoints(c.T.Context())
@@ -119,7 +121,7 @@ func (c *Cluster) Endpoints() []*Endpoint {
 	return endpoints
 }
 
-// TryEndpoints is Endpoints for engines that may be down.
+// TryEndpoints is like Endpoints, but returns an error if an engine is down.
 func (c *Cluster) TryEndpoints(ctx context.Context) ([]*Endpoint, error) {
 	placed, err := c.TryContainers(ctx)
 	if err != nil {
@@ -171,7 +173,7 @@ func inspect(ctx context.Context, node *rig.Node, container rig.Container) (*End
 	return e, nil
 }
 
-// PeersOf are the endpoints of a deployment's service.
+// PeersOf returns the endpoints that belong to a service.
 func PeersOf(endpoints []*Endpoint, deployment, service string) []*Endpoint {
 	var found []*Endpoint
 	for _, e := range endpoints {

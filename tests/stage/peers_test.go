@@ -10,7 +10,7 @@ import (
 	"github.com/jaco-sh/jaco/desired"
 )
 
-// TestPeerCompose compiles what suites deploy.
+// TestPeerCompose checks that the output of PeerCompose compiles.
 func TestPeerCompose(t *testing.T) {
 	text := PeerCompose(
 		Peers{Name: "web", Replicas: 3, Networks: []string{"front", "back"}, Check: time.Second, Publish: 8080},

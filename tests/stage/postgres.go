@@ -10,12 +10,12 @@ import (
 	"github.com/jaco-sh/jaco/tests/rig"
 )
 
-// postgresFiles are the server's files beside its programs: what a new data set is made
-// from. Manuals, other extensions, and code for the just-in-time compiler stay out.
+// postgresFiles match the shared files that initdb needs to create a database. Manuals, other
+// extensions and JIT code are omitted.
 var postgresFiles = []string{"*.sample", "*.sql", "*.bki", "*.txt", "timezonesets/*", "tsearch_data/*", "extension/plpgsql*"}
 
-// Postgres is an image of the PostgreSQL that the machine has from its packages. Its entrypoint
-// is the program database.
+// Postgres returns an image built from the machine's PostgreSQL packages. Its entrypoint is the
+// suite's "database" binary; see rig.Bin.
 func Postgres(ctx context.Context, ref string) (rig.Image, error) {
 	homes, err := filepath.Glob("/usr/lib/postgresql/*/bin/postgres")
 	if err != nil || len(homes) == 0 {
@@ -24,7 +24,7 @@ func Postgres(ctx context.Context, ref string) (rig.Image, error) {
 	newest := slices.Max(homes)
 	bin := filepath.Dir(newest)
 	home := filepath.Dir(bin)
-	// initdb runs the server by a shell.
+	// initdb needs a shell to run the server.
 	files, err := rig.SharedFiles(ctx, "/bin/sh", newest, bin+"/initdb", bin+"/pg_isready", bin+"/psql", bin+"/pg_dump", bin+"/pg_restore", home+"/lib/plpgsql.so", home+"/lib/dict_snowball.so")
 	if err != nil {
 		return rig.Image{}, err

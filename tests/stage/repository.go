@@ -9,20 +9,20 @@ import (
 	"github.com/jaco-sh/jaco/tests/rig"
 )
 
-// Transport is how jacod reaches the repository.
+// Transport selects how jacod accesses the fleet repository.
 type Transport string
 
 // The transports of a fleet repository.
 const (
-	Embedded Transport = "embedded" // made by init, watched by fsnotify
-	HTTP     Transport = "http"     // smart HTTP with basic auth, told by webhook
+	Embedded Transport = "embedded" // created by bootstrap init, watched with fsnotify
+	HTTP     Transport = "http"     // smart HTTP with basic auth, and a webhook
 	SSH      Transport = "ssh"      // sshd, polled
 )
 
-// WebhookSecret authenticates deliveries to the staged daemons.
+// WebhookSecret is the webhook secret that the daemons are configured with.
 const WebhookSecret = "a secret of the stage"
 
-// TrustFile names alice alone.
+// TrustFile is a trust.yaml with alice as the only signer.
 const TrustFile = `version: 1
 root: {threshold: 1, signers: [alice]}
 signers:
@@ -31,13 +31,14 @@ rules:
   - {paths: ["deployments/**"], approvals: 1}
 `
 
-// NewKey makes an ed25519 SSH key.
+// NewKey generates an ed25519 SSH key.
 func (c *Cluster) NewKey(name string) *rig.Key {
 	c.T.Helper()
 	return rig.Must[*rig.Key](c.T)(c.Git.NewSSHKey(c.T.Context(), name, "ed25519"))
 }
 
-// serve makes the repository's server; the embedded repository has none.
+// serve starts the git server, clones the repository and commits the trust policy. It does nothing
+// for the Embedded transport.
 func (c *Cluster) serve() {
 	c.T.Helper()
 	if c.config.Transport == Embedded {
@@ -68,8 +69,8 @@ func (c *Cluster) clone(url string) {
 	c.Check(c.Repo.SignWith(c.T.Context(), c.Alice))
 }
 
-// Clone makes another person's clone of the served repository, which signs with
-// their key. The transport is not Embedded.
+// Clone returns an additional clone of the fleet repository that signs with key. It does not work
+// with the Embedded transport.
 func (c *Cluster) Clone(key *rig.Key) *rig.Repo {
 	c.T.Helper()
 	url := rig.Must[string](c.T)(c.Repo.Git(c.T.Context(), "remote", "get-url", "origin"))
@@ -78,7 +79,7 @@ func (c *Cluster) Clone(key *rig.Key) *rig.Repo {
 	return repo
 }
 
-// Init makes the cluster of the first node, as an operator does.
+// Init runs "jaco bootstrap init" on the first node.
 func (c *Cluster) Init() {
 	c.T.Helper()
 	first := c.Member(0)
@@ -107,13 +108,13 @@ func (c *Cluster) Init() {
 	c.Anchor = rig.Must[string](c.T)(c.Repo.Git(c.T.Context(), "rev-parse", "HEAD"))
 }
 
-// Commit commits files in alice's clone, signed by her.
+// Commit commits files in alice's clone, signed with her key, and returns the hash.
 func (c *Cluster) Commit(files map[string]string) string {
 	c.T.Helper()
 	return c.CommitAs(c.Alice, files)
 }
 
-// CommitAs commits files with another's signature, or with none.
+// CommitAs is like Commit, but signs with key. A nil key gives an unsigned commit.
 func (c *Cluster) CommitAs(key *rig.Key, files map[string]string) string {
 	c.T.Helper()
 	return rig.Must[string](c.T)(c.Repo.CommitFiles(c.T.Context(), files, rig.CommitOptions{Message: "change", Key: key}))
@@ -125,7 +126,8 @@ func (c *Cluster) Push() {
 	c.Check(c.Repo.Push(c.T.Context()))
 }
 
-// Deploy commits files as alice, pushes, and waits until they run.
+// Deploy commits files as alice, pushes, and waits until the commit is deployed. It returns the
+// hash.
 func (c *Cluster) Deploy(files map[string]string) string {
 	c.T.Helper()
 	commit := c.Commit(files)
@@ -134,14 +136,13 @@ func (c *Cluster) Deploy(files map[string]string) string {
 	return commit
 }
 
-// Converge asks the remote, by any node that runs, and waits until its head
-// runs.
+// Converge calls Member.Converge on any running node.
 func (c *Cluster) Converge() {
 	c.T.Helper()
 	c.Any().Converge()
 }
 
-// RepositoryURL is the served repository's; empty for the embedded one.
+// RepositoryURL returns the URL of the fleet repository, or "" for the Embedded transport.
 func (c *Cluster) RepositoryURL() string {
 	switch c.config.Transport {
 	case HTTP:
@@ -153,7 +154,7 @@ func (c *Cluster) RepositoryURL() string {
 	return ""
 }
 
-// Port is the TCP port in a URL, 0 where there is none.
+// Port returns the port in a URL, or 0 if it has none.
 func (c *Cluster) Port(address string) uint16 {
 	c.T.Helper()
 	parsed := rig.Must[*url.URL](c.T)(url.Parse(address))
@@ -164,8 +165,8 @@ func (c *Cluster) Port(address string) uint16 {
 	return uint16(port)
 }
 
-// Credential is what init hands over for the served repository: "user:password"
-// or a private key; nil for the embedded one.
+// Credential returns the repository credential that Init passes to jaco: "user:password" or a
+// private key. It returns nil for the Embedded transport.
 func (c *Cluster) Credential() []byte {
 	c.T.Helper()
 	switch c.config.Transport {
@@ -178,8 +179,7 @@ func (c *Cluster) Credential() []byte {
 	return nil
 }
 
-// InitAlone makes a cluster of its own of a node, with a repository of its own,
-// that has nothing to do with the staged one.
+// InitAlone initializes a separate single-node cluster on m, with its own embedded repository.
 func (c *Cluster) InitAlone(m Member) {
 	c.T.Helper()
 	path := filepath.Join(m.Node.Dir, "alone.pub")

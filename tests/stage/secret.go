@@ -20,9 +20,9 @@ import (
 	"github.com/jaco-sh/jaco/tests/rig"
 )
 
-// SecretFile is a *.sops.json with texts by key, encrypted to a recipient: what
-// `sops encrypt --age RECIPIENT` makes, without that program, which takes minutes to
-// build.
+// SecretFile returns the content of a *.sops.json file with the values encrypted to an age
+// recipient. The format matches "sops encrypt --age RECIPIENT". It is implemented here because sops
+// takes minutes to build.
 func SecretFile(t rig.TB, recipient string, values map[string]string) string {
 	t.Helper()
 	dataKey := make([]byte, 32)
@@ -39,7 +39,7 @@ func SecretFile(t rig.TB, recipient string, values map[string]string) string {
 	}
 	mac := sha512.New()
 	file := map[string]any{}
-	for _, key := range slices.Sorted(maps.Keys(values)) { // as they stand in the file
+	for _, key := range slices.Sorted(maps.Keys(values)) { // the MAC covers the values in file order
 		file[key] = seal(values[key], key+":")
 		mac.Write([]byte(values[key]))
 	}
@@ -52,7 +52,7 @@ func SecretFile(t rig.TB, recipient string, values map[string]string) string {
 	return string(rig.Must[[]byte](t)(json.MarshalIndent(file, "", "\t"))) + "\n"
 }
 
-// Encrypt makes an age file in armor.
+// Encrypt encrypts plaintext to an age recipient and returns it ASCII-armored.
 func Encrypt(recipient string, plaintext []byte) (string, error) {
 	r, err := age.ParseX25519Recipient(recipient)
 	if err != nil {

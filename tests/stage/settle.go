@@ -12,16 +12,18 @@ import (
 	"github.com/jaco-sh/jaco/tests/rig"
 )
 
-// Head is the commit of alice's clone.
+// Head returns the HEAD commit of alice's clone.
 func (c *Cluster) Head() string {
 	c.T.Helper()
 	return rig.Must[string](c.T)(c.Repo.Git(c.T.Context(), "rev-parse", "HEAD"))
 }
 
-// Settle waits until all that run say the same of the clone's head: they
-// accepted it by themselves, every member is ready, each deployment runs whole
-// at its own newest commit, and no engine holds more or less than one running
-// container in each slot.
+// Settle waits until the cluster has converged on the HEAD of alice's clone:
+//
+//   - every running node has accepted that commit
+//   - every member is ready
+//   - every deployment is fully rolled out and healthy at its newest revision
+//   - the engines have exactly one running container per slot
 func (c *Cluster) Settle(within time.Duration) {
 	c.T.Helper()
 	head := c.Head()
@@ -33,7 +35,7 @@ func (c *Cluster) Settle(within time.Duration) {
 		if err != nil {
 			return false, err.Error()
 		}
-		// Once more: right after a quick reboot the first answers are those from before it.
+		// Check again, because right after a quick reboot the first statuses may predate it.
 		answers, why := c.allWell(ctx, head)
 		if why != "" {
 			return false, why
@@ -46,7 +48,8 @@ func (c *Cluster) Settle(within time.Duration) {
 	}, c)
 }
 
-// allWell asks all that run for their status, and says what is not well: "" for nothing.
+// allWell requests the status from all running nodes. why describes the nodes that have not
+// converged on head, and is empty if all have.
 func (c *Cluster) allWell(ctx context.Context, head string) (answers []answer, why string) {
 	if answers = ask(ctx, c.Running()); len(answers) == 0 {
 		return nil, "no jacod runs"
@@ -61,7 +64,8 @@ func (c *Cluster) allWell(ctx context.Context, head string) (answers []answer, w
 	return answers, why
 }
 
-// well reports whether the answering node accepted the head and everything runs.
+// well reports whether a status shows that its node has accepted head, there is a leader, all nodes
+// are ready and all deployments have converged.
 func well(status *cluster.Status, head string) bool {
 	own := Node(status, status.Cluster.Node)
 	if own == nil || own.Accepted != head || status.Sync.Accepted != head || status.Cluster.Leader == "" {
@@ -81,8 +85,8 @@ func well(status *cluster.Status, head string) bool {
 	return len(status.Deployments) > 0
 }
 
-// Whole reports whether a deployment runs its accepted revision with as many
-// healthy replicas as wanted, and no others.
+// Whole reports whether a deployment has converged: it runs its accepted revision with the desired
+// number of healthy replicas, and no other replicas.
 func Whole(d *cluster.DeploymentState) bool {
 	if d == nil || d.Sync != cluster.AxisSynced || d.Health != cluster.HealthHealthy || len(d.Services) == 0 {
 		return false
@@ -95,8 +99,9 @@ func Whole(d *cluster.DeploymentState) bool {
 	return true
 }
 
-// equalSlots says whether the engines hold exactly the containers that a status names, one in
-// each slot, all running. What did its work has none. names are the members', by the rig's own.
+// equalSlots reports whether the engines have exactly one running container for each replica in the
+// status, and no others. Completed replicas must have no container. names maps the rig's node names
+// to the cluster's.
 func equalSlots(status *cluster.Status, placed []Placed, names map[string]string) (bool, string) {
 	var want, have []string
 	for i := range status.Deployments {
@@ -121,8 +126,8 @@ func equalSlots(status *cluster.Status, placed []Placed, names map[string]string
 	return running && slices.Equal(want, have), fmt.Sprintf("status:\n%s\nengines:\n%s", strings.Join(want, "\n"), strings.Join(have, "\n"))
 }
 
-// WantSpread fails the test unless each service of the deployment has its
-// replicas on different nodes, as many on each as there are services.
+// WantSpread fails the test unless the deployment's containers are spread evenly over the given
+// number of nodes, and no node has two replicas of the same service.
 func (c *Cluster) WantSpread(deployment string, nodes int) {
 	c.T.Helper()
 	perNode, perService := map[string]int{}, map[string]int{}
@@ -148,8 +153,8 @@ func (c *Cluster) WantSpread(deployment string, nodes int) {
 	}
 }
 
-// Started maps the ids of a deployment's containers to when they were started:
-// equal maps mean that nothing was replaced or restarted.
+// Started returns the start times of a deployment's containers, keyed by node and container ID. If
+// two results are equal, no container was replaced or restarted between the calls.
 func (c *Cluster) Started(deployment string) map[string]string {
 	c.T.Helper()
 	started := map[string]string{}
@@ -165,12 +170,12 @@ func (c *Cluster) Started(deployment string) map[string]string {
 	return started
 }
 
-// quietTime is how long the log must not have grown to be quiet: longer than
-// reports are held back.
+// quietTime is how long the raft log must stay unchanged to count as quiet. It exceeds the time for
+// which nodes batch their reports.
 const quietTime = 3 * time.Second
 
-// Quiet waits until the logs of all that run have not grown for a while and end
-// at the same index, and returns it.
+// Quiet waits until all running nodes have had the same log index for quietTime, and returns that
+// index.
 func (c *Cluster) Quiet(within time.Duration) uint64 {
 	c.T.Helper()
 	var index uint64
@@ -195,7 +200,7 @@ func (c *Cluster) Quiet(within time.Duration) uint64 {
 	return index
 }
 
-// In has the cluster report to a subtest until that ends.
+// In makes the cluster report failures to the subtest t until that subtest ends.
 func (c *Cluster) In(t rig.TB) {
 	before := c.T
 	c.T = t

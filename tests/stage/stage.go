@@ -1,9 +1,9 @@
-// Package stage sets a cluster up for a suite: nodes with engines of their own,
-// a repository served in one of three ways, a signer, and jacod made a cluster
-// of them. Everything goes when the test ends.
+// Package stage sets up a JACO cluster for an end-to-end suite. It creates nodes with their own
+// Docker Engines, a fleet repository (embedded, HTTP or SSH) and a signer named alice, and
+// bootstraps jacod on the nodes. Everything is removed when the test ends.
 //
-// A Cluster has any number of nodes; a Stage is a cluster of one, whose methods
-// need not say which node they mean.
+// A Cluster has any number of nodes. A Stage is a single-node cluster whose methods act on that
+// node.
 package stage
 
 import (
@@ -14,15 +14,15 @@ import (
 	"github.com/jaco-sh/jaco/tests/rig"
 )
 
-// Config says what to stage. The zero value is the embedded default.
+// Config holds the options of a Stage. The zero value uses the embedded repository.
 type Config struct {
 	Transport Transport
-	// Engine is where jacod finds its engine; empty: the node's own. A suite
-	// puts a proxy there.
+	// Engine, if set, returns the engine address for jacod to use instead of the node's own engine.
+	// Suites use it to insert a proxy.
 	Engine func(*rig.Node) string
-	// NoInit leaves the daemon without a cluster.
+	// NoInit starts the daemon but does not initialize a cluster.
 	NoInit bool
-	// DataSize, in bytes, gives the data directory a disk of its own.
+	// DataSize, if not 0, puts the data directory on a separate file system of that many bytes.
 	DataSize int64
 	// Settings are added to jacod.yaml.
 	Settings map[string]any
@@ -35,7 +35,7 @@ type Stage struct {
 	Daemon *rig.Daemon
 }
 
-// New sets everything up and returns when jacod has its cluster.
+// New creates a single-node cluster and, unless NoInit is set, initializes it.
 func New(t rig.TB, config Config) *Stage {
 	t.Helper()
 	c := newCluster(t, ClusterConfig{
@@ -50,20 +50,20 @@ func New(t rig.TB, config Config) *Stage {
 	return &Stage{Cluster: *c, Node: c.Rig.Node(), Daemon: c.daemons[0]}
 }
 
-// member is the one node, for the test that runs now.
+// member returns a handle to the node for the current test.
 func (s *Stage) member() Member { return s.Member(0) }
 
-// WebhookAddress is where the daemon takes deliveries from the LAN.
+// WebhookAddress returns the address of the node's webhook listener on the LAN.
 func (s *Stage) WebhookAddress() string { return s.member().WebhookAddress() }
 
-// Jaco runs the CLI and returns what it prints; a failure ends the test.
+// Jaco runs jaco and returns its standard output. It fails the test if the command fails.
 func (s *Stage) Jaco(args ...string) string {
 	s.T.Helper()
 	return s.member().Jaco(args...)
 }
 
-// JacoFails runs the CLI, wants that exit code, and returns everything that
-// was printed.
+// JacoFails runs jaco and returns its standard output followed by its standard error. It fails the
+// test unless the command exits with the given code.
 func (s *Stage) JacoFails(code int, args ...string) string {
 	s.T.Helper()
 	return s.member().JacoFails(code, args...)
@@ -75,7 +75,7 @@ func (s *Stage) Status() *cluster.Status {
 	return s.member().Status()
 }
 
-// TryStatus is Status for a daemon that may be down.
+// TryStatus is like Status, but returns an error if the daemon is down.
 func (s *Stage) TryStatus(ctx context.Context) (*cluster.Status, error) {
 	return s.member().TryStatus(ctx)
 }
@@ -86,7 +86,7 @@ func (s *Stage) Eventually(within time.Duration, desc string, cond func(*cluster
 	s.member().Eventually(within, desc, cond)
 }
 
-// Containers lists the cluster's containers by asking the engine itself.
+// Containers lists the cluster's containers. It queries the engine directly.
 func (s *Stage) Containers() []rig.Container {
 	s.T.Helper()
 	return s.member().Containers()

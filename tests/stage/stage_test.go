@@ -70,8 +70,8 @@ func TestJoined(t *testing.T) {
 	}
 }
 
-// TestCluster works with a member and two nodes that have not joined, and lets one
-// join.
+// TestCluster exercises Cluster's methods with one member and two nodes that have not joined, and
+// then joins one of them.
 func TestCluster(t *testing.T) {
 	c := NewCluster(t, ClusterConfig{Nodes: 2, Registry: true, NoInit: true, Daemon: func(node *rig.Node, config *rig.DaemonConfig) {
 		if node.Name == "n2" {
@@ -140,7 +140,7 @@ func TestCluster(t *testing.T) {
 	}
 }
 
-// probe is a test that may fail.
+// probe is a rig.TB that records failures instead of failing the test.
 type probe struct {
 	rig.TB
 	ctx  context.Context

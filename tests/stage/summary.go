@@ -9,7 +9,7 @@ import (
 	"github.com/jaco-sh/jaco/cluster"
 )
 
-// Summary prints a status in short, for failures.
+// Summary formats a status compactly, for failure messages.
 func Summary(status *cluster.Status) string {
 	var b strings.Builder
 	c := status.Cluster
@@ -32,17 +32,17 @@ func Summary(status *cluster.Status) string {
 	return b.String()
 }
 
-// Snapshot prints what every node says of the cluster, what its engine holds,
-// the end of its log, and what broken deployments wrote, for failures.
+// Snapshot returns diagnostics for failure messages: the container logs of deployments that have
+// not converged, and each node's status, containers and last log lines.
 func (c *Cluster) Snapshot(lines int) string {
-	// The test's own context may have ended by the failure.
+	// The test's context may already be canceled.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(c.T.Context()), answerTimeout)
 	defer cancel()
 	said := map[string]answer{}
 	var b strings.Builder
 	for _, a := range ask(ctx, c.Running()) {
 		said[a.member.Name()] = a
-		if a.err == nil && b.Len() == 0 { // every node tells of all
+		if a.err == nil && b.Len() == 0 { // any one node can return the logs of all replicas
 			b.WriteString(a.brokenLogs(ctx, lines))
 		}
 	}
@@ -72,7 +72,7 @@ func (c *Cluster) Snapshot(lines int) string {
 	return b.String()
 }
 
-// brokenLogs is what the replicas of all deployments that are not whole wrote last.
+// brokenLogs returns the last log lines of all deployments that have not converged.
 func (a answer) brokenLogs(ctx context.Context, lines int) string {
 	var b strings.Builder
 	for i := range a.status.Deployments {
@@ -80,7 +80,7 @@ func (a answer) brokenLogs(ctx context.Context, lines int) string {
 		if Whole(d) {
 			continue
 		}
-		// As JSON, since what came by standard error goes there otherwise.
+		// Use JSON, because in text mode jaco writes the containers' stderr to its own stderr.
 		out, err := a.member.Run(ctx, "status", "logs", d.Name, "--tail", strconv.Itoa(lines), "-o", "json")
 		fmt.Fprintf(&b, "=== %s is not whole, and wrote:\n%s", d.Name, out)
 		if err != nil {

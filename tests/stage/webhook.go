@@ -13,11 +13,11 @@ import (
 	"github.com/jaco-sh/jaco/tests/rig"
 )
 
-// Deliver posts a push notification to a node as a git host does, after a forged
-// one that must be refused. The transport is HTTP.
+// Deliver sends a push webhook to a node, as a git host would. It first checks that the node
+// rejects the same request with a wrong signature. It requires the HTTP transport.
 func (c *Cluster) Deliver(to Member) {
 	c.T.Helper()
-	// Every push has a body of its own: one that was taken before wakes nobody.
+	// The body must be unique, because jacod ignores repeated deliveries.
 	body := fmt.Appendf(nil, `{"ref":"refs/heads/main","pushed_at":%d}`, time.Now().UnixNano())
 	mac := hmac.New(sha256.New, []byte(WebhookSecret))
 	mac.Write(body)

@@ -18,28 +18,30 @@ import (
 )
 
 const (
-	// requestEvery is the pace of one client, and requestSeldom with -short.
+	// requestEvery is the interval between a client's requests. requestSeldom replaces it under
+	// -short.
 	requestEvery  = 20 * time.Millisecond
 	requestSeldom = 60 * time.Millisecond
-	// requestTime is ample for a request on a busy machine.
+	// requestTime is the request timeout. It allows for a busy machine.
 	requestTime = 5 * time.Second
-	// connectTime is how long a client that knows other addresses tries one, as Go's dialer does:
-	// nothing answers in the place of a container that ended by itself.
+	// connectTime is how long a client tries one address before it moves to the next, as Go's
+	// dialer does. A timeout is needed because the address of a crashed container does not respond
+	// at all.
 	connectTime = 2 * time.Second
 	peerPort    = 8080
 )
 
-// client asks a service by its name from inside a container, as a program does that
-// keeps an answer for as long as it lives, and no longer.
+// client sends requests to a service by name from inside a container. It caches DNS answers for
+// exactly their TTL.
 type client struct {
 	from *stage.Endpoint
 	name string
-	// next has it go on to the next address where one does not accept, as most programs do.
+	// next makes the client try the next address if a connection fails, as most programs do.
 	next bool
 	http *http.Client
 
 	addresses []netip.Addr
-	until     time.Time // when the addresses have to be asked for again
+	until     time.Time // expiry time of addresses
 	turn      int
 
 	mu       sync.Mutex // guards the fields below
@@ -54,8 +56,8 @@ func newClient(from *stage.Endpoint, name string, next bool) *client {
 	}
 	return &client{from: from, name: name, next: next, http: &http.Client{
 		Timeout: requestTime,
-		// Each request has a connection of its own: what is open already says nothing
-		// about names.
+		// Use a new connection for each request, because an existing connection would not test the
+		// DNS answer.
 		Transport: &http.Transport{DisableKeepAlives: true, DialContext: func(ctx context.Context, network, address string) (net.Conn, error) {
 			ctx, cancel := context.WithTimeout(ctx, connect)
 			defer cancel()
@@ -64,7 +66,7 @@ func newClient(from *stage.Endpoint, name string, next bool) *client {
 	}}
 }
 
-// run asks until ctx ends.
+// run sends requests until ctx is done.
 func (c *client) run(ctx context.Context) {
 	every := requestEvery
 	if testing.Short() {
@@ -144,16 +146,16 @@ func (c *client) resolve(ctx context.Context) error {
 	return nil
 }
 
-// Crowd is several clients at once.
+// Crowd is a group of concurrent clients.
 type Crowd struct {
 	clients []*client
 	stop    context.CancelFunc
 	running sync.WaitGroup
 }
 
-// StartCrowd asks a service of peers by its name from each of the endpoints, until End. next
-// has clients go on to the next address of the name where one does not accept: without it,
-// each address that a name has must answer.
+// StartCrowd sends requests to the named service of peers from each of the endpoints, until End is
+// called. If next is true, a client tries the name's other addresses when a connection fails.
+// Otherwise every address that DNS returns must work.
 func StartCrowd(ctx context.Context, name string, next bool, from ...*stage.Endpoint) *Crowd {
 	ctx, stop := context.WithCancel(ctx)
 	all := &Crowd{stop: stop}
@@ -165,7 +167,7 @@ func StartCrowd(ctx context.Context, name string, next bool, from ...*stage.Endp
 	return all
 }
 
-// End stops the clients and returns how often they asked, and what failed.
+// End stops the clients and returns the number of requests and the failures.
 func (c *Crowd) End() (asked int, failures []string) {
 	c.stop()
 	c.running.Wait()

@@ -14,8 +14,8 @@ import (
 	"github.com/jaco-sh/jaco/tests/stage"
 )
 
-// Flow is an exchange that goes on while something happens: small datagrams at a
-// steady pace, each of which is answered.
+// Flow measures packet loss during a test. It sends small UDP datagrams to an echo port at a
+// constant rate.
 type Flow struct {
 	name string
 	conn net.Conn
@@ -46,7 +46,7 @@ func Start(ctx context.Context, from, to *stage.Endpoint, network string, every 
 	return f, nil
 }
 
-// lastAnswers is how long answers to the last datagrams are waited for.
+// lastAnswers is how long Stop waits for the last replies.
 const lastAnswers = time.Second
 
 func (f *Flow) send(ctx context.Context, every time.Duration) {
@@ -64,7 +64,7 @@ func (f *Flow) send(ctx context.Context, every time.Duration) {
 		binary.BigEndian.PutUint64(data, uint64(len(f.sent)))
 		f.sent = append(f.sent, time.Now())
 		f.mu.Unlock()
-		// A refusal by ICMP is told here; the datagram counts as lost.
+		// Write may return an ICMP error. The datagram then counts as lost.
 		_, _ = f.conn.Write(data)
 	}
 }
@@ -76,7 +76,7 @@ func (f *Flow) receive() {
 		if errors.Is(err, os.ErrDeadlineExceeded) || errors.Is(err, net.ErrClosed) {
 			return
 		}
-		// Other errors are refusals by ICMP, of one datagram.
+		// Other errors are ICMP errors that concern a single datagram.
 		if err == nil && n >= 8 {
 			f.mu.Lock()
 			f.answered[binary.BigEndian.Uint64(data)] = time.Now()
@@ -85,20 +85,20 @@ func (f *Flow) receive() {
 	}
 }
 
-// Result is what became of a flow.
+// Result holds the statistics of a flow.
 type Result struct {
 	Name       string
 	Sent, Lost int
-	// Gap is the longest time in which no datagram was sent that was answered.
+	// Gap is the longest period in which all sent datagrams were lost.
 	Gap time.Duration
 }
 
-// String prints it for failures.
+// String formats the result for failure messages.
 func (r Result) String() string {
 	return fmt.Sprintf("%s: %d of %d datagrams lost, longest gap %s", r.Name, r.Lost, r.Sent, r.Gap.Round(time.Millisecond))
 }
 
-// Stop ends the flow and says what was lost.
+// Stop stops the flow and returns its statistics.
 func (f *Flow) Stop() Result {
 	f.stop()
 	<-f.done
@@ -121,8 +121,7 @@ func (f *Flow) Stop() Result {
 	return r
 }
 
-// Answered says how many datagrams were answered so far, and when the last of
-// them was.
+// Answered returns the number of replies so far and the time of the latest.
 func (f *Flow) Answered() (n int, last time.Time) {
 	f.mu.Lock()
 	defer f.mu.Unlock()

@@ -1,11 +1,9 @@
-// Package reach has endpoints of a cluster talk to each other as their programs
-// would: over real connections, from inside the containers' own networks.
+// Package reach checks connectivity between the containers of a cluster, using real connections
+// from inside their network namespaces.
 //
-// Rules of the package:
-//
-//   - Nothing here decides whether a packet may pass; it says whether an
-//     exchange was whole, and why not.
-//   - Every call has a deadline of its own: what is lost is lost.
+// It reports whether an exchange succeeded and why it failed. Whether the traffic should be allowed
+// is for the caller to decide. Every exchange has its own timeout, so lost packets cause an error
+// instead of a hang.
 package reach
 
 import (
@@ -28,15 +26,15 @@ import (
 	"github.com/jaco-sh/jaco/tests/stage"
 )
 
-// patience is how long one exchange may take on a busy machine.
+// patience is the timeout of one exchange. It allows for a busy machine.
 const patience = 2 * time.Second
 
-// exchanges makes payloads differ, so that an answer to one is not taken for
-// that to another.
+// exchanges numbers the payloads, so that a late reply is not mistaken for the reply to a newer
+// request.
 var exchanges atomic.Uint64
 
-// Plaintext is in every payload that has room for it: who finds it has read what
-// a container said.
+// Plaintext is repeated in every payload that is large enough. Finding it in captured packets shows
+// that container traffic was not encrypted.
 const Plaintext = "said by one container to another;"
 
 func payload(size int) []byte {
@@ -48,7 +46,7 @@ func payload(size int) []byte {
 	return data
 }
 
-// TCP sends so many bytes over a connection and wants them back.
+// TCP sends size bytes over a new connection and checks that they are echoed.
 func TCP(ctx context.Context, from rig.NetNS, to netip.AddrPort, size int) error {
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
@@ -63,7 +61,7 @@ func TCP(ctx context.Context, from rig.NetNS, to netip.AddrPort, size int) error
 	}
 	sent := payload(size)
 	written := make(chan error, 1)
-	go func() { // ended by the deadline
+	go func() { // the deadline unblocks this write
 		_, err := conn.Write(sent)
 		written <- err
 	}()
@@ -78,10 +76,11 @@ func TCP(ctx context.Context, from rig.NetNS, to netip.AddrPort, size int) error
 	return nil
 }
 
-// attempts of an exchange by UDP, which may lose a datagram on a busy machine.
+// attempts is the number of tries for UDP and ICMP, because a busy machine may drop a packet.
 const attempts = 3
 
-// UDP sends one datagram and wants it back. With whole it must not be fragmented.
+// UDP sends a datagram of the given size and checks that it is echoed. If whole is true,
+// fragmentation is forbidden.
 func UDP(ctx context.Context, from rig.NetNS, to netip.AddrPort, size int, whole bool) error {
 	conn, err := from.DialContext(ctx, "udp4", to.String())
 	if err != nil {
@@ -115,7 +114,7 @@ func echo(conn net.Conn, size int) error {
 			return err
 		}
 		if bytes.Equal(got[:n], sent) {
-			return nil // others are late answers
+			return nil // anything else is a late reply to an earlier attempt
 		}
 	}
 }
@@ -136,7 +135,7 @@ func neverFragment(conn net.Conn) error {
 	return errors.Join(err, set)
 }
 
-// Ping wants an echo by ICMP.
+// Ping sends an ICMP echo request and waits for the reply.
 func Ping(ctx context.Context, from rig.NetNS, to netip.Addr) error {
 	conn, err := from.DialContext(ctx, "ip4:icmp", to.String())
 	if err != nil {
@@ -151,7 +150,7 @@ func Ping(ctx context.Context, from rig.NetNS, to netip.Addr) error {
 	return fmt.Errorf("ping, %d times: %w", attempts, err)
 }
 
-// pingOnce sends an echo request (RFC 792) with an identifier of its own.
+// pingOnce sends an echo request (RFC 792) with a unique payload and waits for the matching reply.
 func pingOnce(conn net.Conn) error {
 	request := append([]byte{8, 0, 0, 0}, payload(32)...)
 	var sum uint32
@@ -172,14 +171,14 @@ func pingOnce(conn net.Conn) error {
 		if err != nil {
 			return err
 		}
-		// The IP header comes with it; type 0 is the reply.
+		// The data includes the 20-byte IP header. ICMP type 0 is an echo reply.
 		if n >= 20+len(request) && got[20] == 0 && bytes.Equal(got[24:n], request[4:]) {
 			return nil
 		}
 	}
 }
 
-// MTU is that of the link in the namespace that has the address.
+// MTU returns the MTU of the interface in ns that has the given address.
 func MTU(ns rig.NetNS, address netip.Addr) (mtu int, err error) {
 	err = ns.Do(func() error {
 		links, err := net.Interfaces()
@@ -204,10 +203,10 @@ func MTU(ns rig.NetNS, address netip.Addr) (mtu int, err error) {
 	return mtu, err
 }
 
-// Embedded is the resolver that an engine gives its containers.
+// Embedded is the address of Docker's embedded DNS server inside a container.
 var Embedded = netip.MustParseAddrPort("127.0.0.11:53")
 
-// Ask asks a resolver once, over "udp" or "tcp".
+// Ask sends one DNS query, over "udp" or "tcp".
 func Ask(ctx context.Context, from rig.NetNS, network string, server netip.AddrPort, name string, kind uint16) (*dns.Msg, error) {
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
@@ -224,7 +223,7 @@ func Ask(ctx context.Context, from rig.NetNS, network string, server netip.AddrP
 	return answer, nil
 }
 
-// Resolve asks for IPv4 addresses and returns them sorted.
+// Resolve looks up the IPv4 addresses of a name and returns them sorted.
 func Resolve(ctx context.Context, from rig.NetNS, server netip.AddrPort, name string) ([]netip.Addr, error) {
 	answer, err := Ask(ctx, from, "udp", server, name, dns.TypeA)
 	if err != nil {
@@ -236,7 +235,7 @@ func Resolve(ctx context.Context, from rig.NetNS, server netip.AddrPort, name st
 	return Addresses(answer), nil
 }
 
-// Addresses are those of an answer, sorted.
+// Addresses returns the sorted IPv4 addresses in a DNS response.
 func Addresses(answer *dns.Msg) []netip.Addr {
 	var found []netip.Addr
 	for _, record := range answer.Answer {
@@ -250,9 +249,8 @@ func Addresses(answer *dns.Msg) []netip.Addr {
 	return found
 }
 
-// Pair checks everything that one endpoint must be able to do with another over
-// a network that both are on: by address, every protocol, packets as large as
-// the network takes, and datagrams that are larger.
+// Pair checks that one endpoint can reach another by address on a shared network. It tests ICMP,
+// TCP and UDP, including packets of exactly the MTU and datagrams that need fragmentation.
 func Pair(ctx context.Context, from, to *stage.Endpoint, network string) error {
 	address := to.Addresses[network]
 	echo := netip.AddrPortFrom(address, stage.EchoPort)
@@ -264,7 +262,7 @@ func Pair(ctx context.Context, from, to *stage.Endpoint, network string) error {
 		func() error { return Ping(ctx, from.NetNS, address) },
 		func() error { return TCP(ctx, from.NetNS, echo, 1<<17) },
 		func() error { return UDP(ctx, from.NetNS, echo, 64, false) },
-		// IPv4's header and UDP's take 28 bytes.
+		// The IPv4 and UDP headers take 28 bytes.
 		func() error { return UDP(ctx, from.NetNS, echo, mtu-28, true) },
 		func() error { return UDP(ctx, from.NetNS, echo, 65000, false) },
 	} {
@@ -275,12 +273,11 @@ func Pair(ctx context.Context, from, to *stage.Endpoint, network string) error {
 	return nil
 }
 
-// workers talk at once: two cores have no use for more.
+// workers is the number of concurrent checks. More would not help on two cores.
 const workers = 6
 
-// All checks every pair that shares a network, and every name: each endpoint
-// must find all endpoints of every service on its networks. The error tells all
-// that failed.
+// All runs Pair for every two endpoints that share a network, and Names for every endpoint. The
+// error lists all failures.
 func All(ctx context.Context, endpoints []*stage.Endpoint) error {
 	var work []func() error
 	for _, from := range endpoints {
@@ -299,7 +296,7 @@ func All(ctx context.Context, endpoints []*stage.Endpoint) error {
 func together(work []func() error) error {
 	todo, done := make(chan func() error), make(chan error)
 	for range workers {
-		go func() { // ends with the work
+		go func() { // exits when todo is closed
 			var errs error
 			for do := range todo {
 				errs = errors.Join(errs, do())
@@ -318,11 +315,11 @@ func together(work []func() error) error {
 	return errs
 }
 
-// maxAnswers is how many endpoints of a service one answer has at most.
+// maxAnswers is the maximum number of a service's endpoints in one DNS response.
 const maxAnswers = 8
 
-// Names asks as an endpoint's program does, by the engine's resolver, for every
-// service that it shares a network with.
+// Names checks that an endpoint can resolve every service that it shares a network with. It uses
+// Docker's embedded DNS server, as a program in the container would.
 func Names(ctx context.Context, from *stage.Endpoint, endpoints []*stage.Endpoint) error {
 	want := map[string][]netip.Addr{}
 	for _, to := range endpoints {
@@ -357,8 +354,8 @@ func Names(ctx context.Context, from *stage.Endpoint, endpoints []*stage.Endpoin
 	return nil
 }
 
-// sameService says whether an answer names every endpoint that has one of the
-// addresses, on some network.
+// sameService reports whether got covers every endpoint that has an address in addresses. An
+// address on any shared network counts.
 func sameService(got, addresses []netip.Addr, from *stage.Endpoint, endpoints []*stage.Endpoint) bool {
 	for _, to := range endpoints {
 		wanted, named := false, false
