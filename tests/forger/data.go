@@ -42,7 +42,7 @@ func stopReplicas(state *cluster.State, r Request) []cluster.Command {
 	return []cluster.Command{plan}
 }
 
-// report returns the replicas and volumes of the forger's state.
+// report returns the replicas and volumes in the forger's state.
 func (f *Forger) report() Answer {
 	snapshot := f.state.Read()
 	a := Answer{Index: snapshot.Index(), Volumes: snapshot.Volumes(), States: map[string]ReplicaState{}}
@@ -52,7 +52,8 @@ func (f *Forger) report() Answer {
 	return a
 }
 
-// callNode makes the peer call of a request, and returns the node's refusal in the answer.
+// callNode sends a pull or cut-off request to one node. If the node refuses it, the reason is
+// returned in Answer.Refused.
 func (f *Forger) callNode(ctx context.Context, r Request) (Answer, error) {
 	if len(r.Nodes) != 1 {
 		return Answer{}, fmt.Errorf("%s needs exactly one node", r.Do)

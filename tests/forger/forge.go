@@ -15,20 +15,20 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// Request is a forgery.
+// Request describes one action for the forger.
 type Request struct {
 	// Do selects the action. claim, assign, stop, anchor, write-volumes and forget-volumes write to
 	// the log, and snapshot replaces it. pull and cut-off call one node. lead seizes the leadership,
 	// relay makes the forger commit the members' reports from then on, and report reads its state.
 	Do string `json:"do"`
-	// Repo is a git repository with Commit in it, and with what it leads from.
+	// Repo is the path of a git repository that contains Commit and its ancestors.
 	Repo   string `json:"repo,omitempty"`
 	Commit string `json:"commit,omitempty"`
-	// Time is that of the entry; now when it is left out.
+	// Time is the timestamp of the log entries. It defaults to the current time.
 	Time time.Time `json:"time,omitzero"`
-	// Of an assignment: Count replicas of a service on each node, from slot Slot
-	// on; all in that slot when Pile is set. Their spec is that of Commit, which
-	// the node need not have, or Spec.
+	// These fields describe an assign request. It creates Count replicas of the service on each of
+	// Nodes, in consecutive slots starting at Slot, or all in Slot if Pile is set. Their spec hash
+	// is Spec, or else is compiled from Commit, which the nodes need not have.
 	Deployment string   `json:"deployment,omitempty"`
 	Service    string   `json:"service,omitempty"`
 	Nodes      []string `json:"nodes,omitempty"`
@@ -36,8 +36,8 @@ type Request struct {
 	Count      int      `json:"count,omitempty"`
 	Pile       bool     `json:"pile,omitempty"`
 	Spec       string   `json:"spec,omitempty"`
-	// Of a snapshot: whether claims after number Claims are left out, whether the
-	// anchor is Commit, and what is forged on top of it.
+	// These fields describe a snapshot request. Cut omits the claims whose number is above Claims.
+	// Replace makes Commit the anchor. With lists further requests to apply to the forged state.
 	Claims  uint64    `json:"claims,omitempty"`
 	Cut     bool      `json:"cut,omitempty"`
 	Replace bool      `json:"replace,omitempty"`
@@ -46,13 +46,14 @@ type Request struct {
 	Volumes []cluster.Volume `json:"volumes,omitempty"`
 }
 
-// Answer is what a forgery did.
+// Answer is the result of a Request.
 type Answer struct {
-	Index uint64 `json:"index"` // that the request brought
-	// Claim is the number of the claim, Replicas the ids of what was assigned.
+	Index uint64 `json:"index"` // log index after the request
+	// Claim is the number of the forged claim. Replicas holds the IDs of the assigned replicas.
 	Claim    uint64   `json:"claim,omitempty"`
 	Replicas []string `json:"replicas,omitempty"`
-	// Refused is what the state said, on this node as on every other.
+	// Refused is the error with which the state machine rejected the entry, which is the same on
+	// every node. For pull and cut-off it is the called node's error.
 	Refused string `json:"refused,omitempty"`
 	Error   string `json:"error,omitempty"`
 	// Volumes and States, which is keyed by replica ID, answer a report request.
@@ -66,7 +67,7 @@ type ReplicaState struct {
 	Reason string        `json:"reason"`
 }
 
-// Forge carries out one request. The first one should have it lead.
+// Forge executes one request. The first request should be "lead".
 func (f *Forger) Forge(ctx context.Context, r Request) (Answer, error) {
 	switch r.Do {
 	case "lead":
@@ -107,7 +108,7 @@ func (f *Forger) entry(r Request, command cluster.Command) cluster.Entry {
 	return cluster.Entry{Time: at.UTC(), Actor: cluster.Actor{Kind: cluster.ActorNode, Name: f.identity.Node()}, Command: command}
 }
 
-// commands are what a forgery puts into the log of a state.
+// commands returns the log commands that carry out r on the given state.
 func (f *Forger) commands(ctx context.Context, state *cluster.State, r Request) (Answer, []cluster.Command, error) {
 	switch r.Do {
 	case "claim":
@@ -127,7 +128,7 @@ func (f *Forger) commands(ctx context.Context, state *cluster.State, r Request) 
 	return Answer{}, nil, fmt.Errorf("unknown request %q", r.Do)
 }
 
-// claim brings a commit with all its objects, and claims it.
+// claim returns the commands that store all objects of a commit and claim it as approved.
 func (f *Forger) claim(ctx context.Context, state *cluster.State, r Request) (Answer, []cluster.Command, error) {
 	commit, err := signing.ParseHash(r.Commit)
 	if err != nil {
@@ -143,7 +144,8 @@ func (f *Forger) claim(ctx context.Context, state *cluster.State, r Request) (An
 	if claim.From.IsZero() {
 		claim.From = snapshot.Meta().Anchor
 	}
-	// Its digest is right where that can be: it shall not be what is refused.
+	// Compute the correct digest if possible, so that nodes do not reject the claim merely for its
+	// digest.
 	source := memory(objects)
 	if at, _, err := signing.Anchor(source, commit); err == nil {
 		at.Units = approvedBefore(source, snapshot.Meta(), commit)
@@ -161,7 +163,8 @@ func (f *Forger) claim(ctx context.Context, state *cluster.State, r Request) (An
 	}, nil
 }
 
-// approvedBefore are the units as honest nodes have them when they come to a commit.
+// approvedBefore returns the units that honest nodes have approved after verifying the history up
+// to commit.
 func approvedBefore(source signing.Source, meta *cluster.Meta, commit signing.Hash) map[string]signing.Unit {
 	units := map[string]signing.Unit{}
 	anchor, _, err := signing.Anchor(source, meta.Anchor)
@@ -175,7 +178,7 @@ func approvedBefore(source signing.Source, meta *cluster.Meta, commit signing.Ha
 	return units
 }
 
-// unitsOf are the deployments of a commit, as if each had been approved there.
+// unitsOf returns the deployments of a commit as if each had been approved at that commit.
 func unitsOf(source signing.Source, commit signing.Hash) map[string]signing.Unit {
 	units := map[string]signing.Unit{}
 	for _, entry := range folders(source, commit) {
@@ -184,7 +187,7 @@ func unitsOf(source signing.Source, commit signing.Hash) map[string]signing.Unit
 	return units
 }
 
-// folders are the entries of a commit's deployments/.
+// folders returns the entries of a commit's deployments/ directory.
 func folders(source signing.Source, commit signing.Hash) []signing.TreeEntry {
 	object, err := signing.ReadCommit(source, commit)
 	if err != nil {
@@ -206,7 +209,7 @@ func folders(source signing.Source, commit signing.Hash) []signing.TreeEntry {
 	return nil
 }
 
-// assign places replicas.
+// assign returns the command that creates the requested replicas.
 func (f *Forger) assign(ctx context.Context, state *cluster.State, r Request) (Answer, []cluster.Command, error) {
 	commit, err := signing.ParseHash(r.Commit)
 	if err != nil {
@@ -227,7 +230,7 @@ func (f *Forger) assign(ctx context.Context, state *cluster.State, r Request) (A
 			if !r.Pile {
 				slot += i
 			}
-			// Serials far above those of the scheduler's own.
+			// Use serial numbers far above those that the scheduler assigns.
 			serial := uint64(1<<20 + len(snapshot.Replicas()) + len(plan.Create))
 			id := cluster.ReplicaID(snapshot.Meta().ID, r.Deployment, r.Service, slot, serial)
 			plan.Create = append(plan.Create, cluster.Replica{
@@ -240,7 +243,8 @@ func (f *Forger) assign(ctx context.Context, state *cluster.State, r Request) (A
 	return a, []cluster.Command{plan}, nil
 }
 
-// specOf compiles a commit's deployment, whoever signed it.
+// specOf returns the spec hash of the requested service at a commit, without verifying any
+// signature.
 func specOf(ctx context.Context, r Request, commit signing.Hash) (string, error) {
 	objects, err := readObjects(ctx, r.Repo, r.Commit)
 	if err != nil {
@@ -262,7 +266,7 @@ func specOf(ctx context.Context, r Request, commit signing.Hash) (string, error)
 	return "", fmt.Errorf("commit %s has no service %s/%s", r.Commit, r.Deployment, r.Service)
 }
 
-// anchor is a second initialization, with another anchor.
+// anchor returns a command that initializes the cluster a second time, with a different anchor.
 func (f *Forger) anchor(r Request) (cluster.Command, error) {
 	snapshot := f.state.Read()
 	meta := *snapshot.Meta()
@@ -274,7 +278,7 @@ func (f *Forger) anchor(r Request) (cluster.Command, error) {
 	return &cluster.InitCluster{Meta: meta, Node: node}, nil
 }
 
-// readObjects reads a commit and everything that it leads to.
+// readObjects reads a commit and all objects reachable from it.
 func readObjects(ctx context.Context, repo, commit string) ([]cluster.StoredObject, error) {
 	list, err := git(ctx, repo, nil, "rev-list", "--objects", "--no-object-names", commit)
 	if err != nil {
@@ -320,9 +324,9 @@ func git(ctx context.Context, repo string, input []byte, args ...string) ([]byte
 	return out, nil
 }
 
-// memory is a source of objects that holds what was read.
+// memory returns an in-memory store that contains the objects.
 func memory(objects []cluster.StoredObject) *cluster.MemoryObjects {
 	m := cluster.NewMemoryObjects()
-	_ = m.Put(objects) // it never fails
+	_ = m.Put(objects) // never fails
 	return m
 }

@@ -1,9 +1,9 @@
-// Package forger is a leader that lies. It takes over the data directory of a stopped node
-// with all that an intruder finds there, its certificate and its log, speaks raft to the other
-// nodes as jacod does, and seizes the leadership. Then it puts into the log what it is told to.
+// Package forger simulates a compromised leader for tests. It takes over the data directory of a
+// stopped node, including its certificate and raft log, connects to the other nodes as jacod would,
+// and seizes the leadership. It then appends the entries that the test requests.
 //
-// To members it is worse than a leader that does not answer: it takes their reports, says that
-// they are in the log, and drops them.
+// For the other members this is worse than an unresponsive leader, because the forger acknowledges
+// their reports as committed and then drops them.
 package forger
 
 import (
@@ -26,21 +26,22 @@ import (
 	"github.com/jaco-sh/jaco/cluster/rpc"
 )
 
-// Config is whom the forger takes over, and how it reaches the others.
+// Config identifies the node to take over and how to reach the other nodes.
 type Config struct {
 	// Data is the data directory of a stopped node.
 	Data string
-	// Scratch is where snapshots are kept, so that none of them is left to the node.
+	// Scratch is a directory for raft snapshots, so that forged snapshots are not left in the
+	// node's data directory.
 	Scratch string
-	// Address is host:port of the node's control port, as the others know it; Control
-	// listens there.
+	// Address is the host:port of the node's control port, as known to the other nodes. Control
+	// must listen on it.
 	Address string
 	Control net.Listener
 	Dial    rpc.Dial
 	Log     io.Writer
 }
 
-// Forger is the node that was taken over.
+// Forger impersonates a node.
 type Forger struct {
 	config   Config
 	identity *identity.Identity
@@ -49,14 +50,14 @@ type Forger struct {
 	history  *history
 	control  *rpc.Listener
 	raft     *leader
-	// saved are the members as jacod saved them: its state is empty until
-	// somebody leads.
+	// saved is the member list from member.json. It is needed because the state stays empty until
+	// there is a leader.
 	saved []rpc.MemberKey
 	// relays makes the forger commit the members' reports instead of dropping them.
 	relays atomic.Bool
 }
 
-// Open takes the node's keys and stores, and takes part in raft. Run has to follow.
+// Open loads the node's keys and stores, and starts raft. The caller must then call Run.
 func Open(config Config) (*Forger, error) {
 	f := &Forger{config: config, history: &history{entries: map[uint64][]byte{}}}
 	var err error
@@ -89,7 +90,7 @@ func Open(config Config) (*Forger, error) {
 	return f, nil
 }
 
-// Run answers members until ctx ends.
+// Run serves the other members until ctx is done.
 func (f *Forger) Run(ctx context.Context) error {
 	group, ctx := errgroup.WithContext(ctx)
 	group.Go(func() error { return f.control.Run(ctx) })
@@ -101,7 +102,7 @@ func (f *Forger) Run(ctx context.Context) error {
 	return errors.Join(group.Wait(), f.objects.Close())
 }
 
-// member looks a key up among the members, as jacod does.
+// member returns the name of the member that has the given key, as jacod does.
 func (f *Forger) member(key [32]byte) (string, bool) {
 	for _, peer := range f.members() {
 		if peer.Key == key {

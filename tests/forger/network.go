@@ -11,12 +11,12 @@ import (
 	"github.com/jaco-sh/jaco/cluster/rpc"
 )
 
-// errSilent is what is answered where silence serves best.
+// errSilent is returned by the calls that the forger does not serve.
 var errSilent = errors.New("this node has nothing to say")
 
-// farAhead is added to the end of the log when a member asks for it: if it
-// believed that, everything that comes would pass for old. Who was given a
-// forged state hears the truth: it shall act on it.
+// farAhead is added to the log index that the forger reports to members. A member that trusted this
+// index would treat all later entries as old. After a forged snapshot, or while relaying, the
+// forger reports the true index, so that members act on its state.
 const farAhead = 1 << 32
 
 func (l liar) end() uint64 {
@@ -27,17 +27,17 @@ func (l liar) end() uint64 {
 	return index
 }
 
-// serve answers members.
+// serve handles the members' RPCs.
 func (f *Forger) serve(ctx context.Context, control *rpc.Listener) error {
 	lies := liar{f}
 	return rpc.ServeNetwork(ctx, control, rpc.Network{
 		Identity: f.identity, Members: f.member,
 		Log: lies, Liveness: lies, Sync: lies, Data: lies, Secrets: lies, Recovery: lies, Join: joinLiar{}, Tokens: lies,
-		Control: rpc.NewServer(nil, nil), // no token is good, so that nobody reads
+		Control: rpc.NewServer(nil, nil), // unreachable, because every read token is rejected
 	})
 }
 
-// liar tells members what they want to hear.
+// liar implements the peer RPCs with false but reassuring responses.
 type liar struct{ *Forger }
 
 var (
@@ -67,7 +67,8 @@ func (l liar) LogEnd(context.Context) (rpc.LogState, error) { return rpc.LogStat
 // CutOff implements rpc.PeerRecovery.
 func (l liar) CutOff(context.Context, string, uint64, time.Time) error { return errSilent }
 
-// ReadIndex implements rpc.PeerLog: it names an end that never comes.
+// ReadIndex implements rpc.PeerLog. It normally returns an index that the log never reaches; see
+// farAhead.
 func (l liar) ReadIndex(context.Context) (uint64, error) { return l.end(), nil }
 
 // IssueToken implements rpc.PeerLog.
@@ -83,7 +84,7 @@ func (liar) Join(context.Context, string, *rpc.JoinRequest) (*rpc.Admission, err
 // Heartbeat implements rpc.PeerLiveness.
 func (liar) Heartbeat(context.Context, cluster.Heartbeat) (time.Time, error) { return time.Now(), nil }
 
-// Release implements rpc.PeerLiveness: it says that everybody knows, at once.
+// Release implements rpc.PeerLiveness. It succeeds immediately, without waiting for any other node.
 func (liar) Release(context.Context, cluster.ReleaseRequest) error { return nil }
 
 // Soft implements rpc.PeerLiveness.
@@ -124,7 +125,7 @@ func (liar) Check(context.Context, string, rpc.Secret) (time.Time, error) {
 	return time.Time{}, errSilent
 }
 
-// joinLiar admits nobody.
+// joinLiar rejects all join and renewal requests.
 type joinLiar struct{}
 
 // Hello implements rpc.JoinServer.

@@ -19,16 +19,16 @@ import (
 )
 
 const (
-	// patience is how long this node leads without hearing from anybody: it
-	// gives nothing up by itself. It needs no short timers to win, see seize.
+	// patience is the raft heartbeat, election and lease timeout. It is long so that the forger
+	// does not step down readily. Winning an election does not depend on short timeouts; see seize.
 	patience = 3 * time.Second
-	// seizeEvery is how often it stands for election until it leads.
+	// seizeEvery is the interval between attempts to win an election.
 	seizeEvery = 250 * time.Millisecond
-	// applyTimeout bounds one entry.
+	// applyTimeout limits the wait for one entry to be applied.
 	applyTimeout = 10 * time.Second
 )
 
-// leader is this node's raft.
+// leader is the forger's raft instance.
 type leader struct {
 	raft      *raft.Raft
 	store     *raftboltdb.BoltStore
@@ -40,7 +40,7 @@ func openRaft(f *Forger, listener net.Listener) (*leader, error) {
 	config.LocalID = raft.ServerID(f.identity.Node())
 	config.HeartbeatTimeout, config.ElectionTimeout, config.LeaderLeaseTimeout = patience, patience, patience
 	config.CommitTimeout = 10 * time.Millisecond
-	// A snapshot leaves nothing of the log: who lags must take it.
+	// Keep no log entries after a snapshot, so that a lagging node has to install the snapshot.
 	config.TrailingLogs = 0
 	config.LogLevel, config.LogOutput = "INFO", f.config.Log
 	store, err := raftboltdb.New(raftboltdb.Options{Path: filepath.Join(f.config.Data, "raft", "raft.db")})
@@ -69,9 +69,9 @@ func (l *leader) close() error {
 	return nil
 }
 
-// seize makes this node the leader. Voters refuse a candidate as long as they
-// hear a leader, unless that leader handed its office over: so this node tells
-// itself that it did.
+// seize makes this node the leader. Voters reject a candidate while they have a leader, except
+// during a leadership transfer. The forger therefore sends itself the TimeoutNow request that
+// starts such a transfer.
 func (l *leader) seize(ctx context.Context) error {
 	tick := time.NewTicker(seizeEvery)
 	defer tick.Stop()
@@ -85,14 +85,14 @@ func (l *leader) seize(ctx context.Context) error {
 			return context.Cause(ctx)
 		}
 	}
-	// What earlier terms left is applied.
+	// Wait until the entries of earlier terms are applied.
 	if err := l.raft.Barrier(applyTimeout).Error(); err != nil {
 		return fmt.Errorf("wait for the log: %w", err)
 	}
 	return nil
 }
 
-// put puts an entry into the log and waits until it was applied.
+// put appends an entry to the log and waits until it is applied.
 func (l *leader) put(ctx context.Context, entry cluster.Entry) (cluster.Result, error) {
 	data, err := cluster.Encode(entry)
 	if err != nil {
@@ -112,8 +112,8 @@ func (l *leader) put(ctx context.Context, entry cluster.Entry) (cluster.Result, 
 	return result, nil
 }
 
-// fsm applies the log as jacod does, and keeps what it applied. What it saves
-// instead of its state is up to the forgery.
+// fsm applies the log as jacod does, and records the entries in history. Its snapshots contain the
+// forged state instead of the real one.
 type fsm struct {
 	state   *cluster.State
 	history *history
@@ -140,7 +140,7 @@ func (f *fsm) Restore(source io.ReadCloser) error {
 	return f.state.Load(source)
 }
 
-// bytesSnapshot is a snapshot that is there already.
+// bytesSnapshot is a snapshot that is already serialized.
 type bytesSnapshot []byte
 
 // Persist implements raft.FSMSnapshot.
@@ -154,7 +154,7 @@ func (b bytesSnapshot) Persist(sink raft.SnapshotSink) error {
 // Release implements raft.FSMSnapshot.
 func (bytesSnapshot) Release() {}
 
-// dialConfig is how this node proves itself to a member.
+// dialConfig returns the TLS configuration for a raft connection to the member at address.
 func (f *Forger) dialConfig(address string) (*tls.Config, error) {
 	for _, node := range f.members() {
 		if node.Address == address {
@@ -164,8 +164,7 @@ func (f *Forger) dialConfig(address string) (*tls.Config, error) {
 	return nil, fmt.Errorf("no member has the address %s", address)
 }
 
-// layer is raft's way to the other nodes: the control port with their
-// certificates.
+// layer is the raft.StreamLayer. It connects to the other nodes' control ports with mutual TLS.
 type layer struct {
 	net.Listener
 	address string
@@ -182,7 +181,7 @@ func (l *layer) Dial(address raft.ServerAddress, timeout time.Duration) (net.Con
 // Addr implements net.Listener.
 func (l *layer) Addr() net.Addr { return advertised(l.address) }
 
-// advertised is an address as the other nodes know it.
+// advertised is the node's address as known to the other nodes.
 type advertised string
 
 // Network implements net.Addr.
@@ -191,7 +190,7 @@ func (advertised) Network() string { return "tcp" }
 // String implements net.Addr.
 func (a advertised) String() string { return string(a) }
 
-// transport lets this node send messages to itself.
+// transport wraps the raft transport so that the forger can send RPCs to itself.
 type transport struct {
 	*raft.NetworkTransport
 	rpcs chan raft.RPC
@@ -200,7 +199,7 @@ type transport struct {
 
 func newTransport(network *raft.NetworkTransport) *transport {
 	t := &transport{network, make(chan raft.RPC), make(chan struct{})}
-	go func() { // ended by Close
+	go func() { // stopped by Close
 		for {
 			select {
 			case call := <-network.Consumer():

@@ -15,8 +15,8 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// history is every entry that was applied, and the state that is to be saved
-// instead of what they lead to.
+// history holds every applied entry, and the forged state that snapshots contain instead of the
+// real state.
 type history struct {
 	mu      sync.Mutex // guards the fields below
 	entries map[uint64][]byte
@@ -43,11 +43,11 @@ func (h *history) instead() []byte {
 
 func (h *history) wasForged() bool { return h.instead() != nil }
 
-// snapshot makes a state of another history, in itself without a flaw, and
-// drops the log, so that a node that lags is given that state.
+// snapshot builds an internally consistent state from an altered history, saves it as a raft
+// snapshot and truncates the log. A lagging node then receives that state.
 func (f *Forger) snapshot(ctx context.Context, r Request) (Answer, error) {
-	// The forgery takes the place of entries that mean nothing, so that it is as
-	// far as the log.
+	// Append filler entries, whose indexes the forged entries take over. The forged state then ends
+	// at the same index as the real log.
 	first, last := uint64(0), uint64(0)
 	for range 3 * max(len(r.With), 1) {
 		result, err := f.raft.put(ctx, f.entry(r, &cluster.RecordEvents{Events: []cluster.Event{{Type: "nothing"}}}))
@@ -94,8 +94,8 @@ func (f *Forger) snapshot(ctx context.Context, r Request) (Answer, error) {
 	return a, nil
 }
 
-// rewrite applies the history anew as far as before an index, with what the
-// request changes in it.
+// rewrite replays the entries below the index before into a new state, with the changes that r.Cut
+// and r.Replace request.
 func (f *Forger) rewrite(r Request, before uint64) (*cluster.State, error) {
 	state, err := cluster.NewState(cluster.NewMemoryObjects(), cluster.NewMemoryAudit())
 	if err != nil {
@@ -130,7 +130,8 @@ func (f *Forger) rewrite(r Request, before uint64) (*cluster.State, error) {
 	return state, nil
 }
 
-// apply applies one entry. What the state refuses is a part of the history.
+// apply applies one entry. A rejected entry is a normal part of the history, so apply only returns
+// errors that would halt a node.
 func apply(state *cluster.State, index uint64, entry cluster.Entry) error {
 	data, err := cluster.Encode(entry)
 	if err != nil {
