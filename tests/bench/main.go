@@ -1,8 +1,9 @@
-// Command bench runs the benchmarks behind the budgets of
-// docs/performance.md and prints one line a figure: ours, what it is held
-// against, their ratio, and the ratio that is wanted. Both sides of a ratio are
-// measured in the same run, as absolute figures of a shared machine mean
-// little. It ends with status 1 when a budget is missed.
+// Command bench runs the benchmarks for the budgets in docs/performance.md. For each figure it
+// prints JACO's result, the reference value, their ratio and the maximum allowed ratio. It exits
+// with status 1 if a budget is exceeded.
+//
+// Both sides of a ratio are measured in the same run, because absolute timings on a shared machine
+// vary too much.
 package main
 
 import (
@@ -25,21 +26,22 @@ import (
 	"github.com/jaco-sh/jaco/tests/rig"
 )
 
-// figure is one budget.
+// figure defines one performance budget. The reference value comes from reference or against, or
+// else is the fixed budget.
 type figure struct {
 	name      string
-	directory string // of the package whose benchmarks are run
-	ours      string // benchmark, without its prefix
-	reference string // benchmark; "" for a fixed budget, or against
-	against   string // metric of ours itself, which measured both sides in turns
+	directory string // package that contains the benchmarks
+	ours      string // name of JACO's benchmark, without "Benchmark"
+	reference string // name of a separate reference benchmark, if any
+	against   string // reference metric, if ours measures both sides itself
 	budget    float64
 	unit      string // the metric that is compared
 	scale     float64
-	want      float64  // ours/reference at most
+	want      float64  // maximum ratio of ours to the reference
 	suite     bool     // needs a rig
-	times     int      // a run measures so often; 0: for a second
-	parts     []string // other metrics of ours that are printed beside it
-	once      bool     // one run is enough, and takes minutes
+	times     int      // iterations per run; 0 means as many as fit in a second
+	parts     []string // additional metrics of ours to print
+	once      bool     // run only once, because a run takes minutes
 }
 
 var figures = []figure{
@@ -47,26 +49,26 @@ var figures = []figure{
 	{name: "audit-verify", directory: "cluster", ours: "AuditVerify", budget: 5000, unit: "ns/op", scale: 1e-6, want: 1},
 	{name: "compute-full", directory: "scheduler", ours: "ComputeFull", budget: 250, unit: "ns/op", scale: 1e-6, want: 1},
 	{name: "compute-one", directory: "scheduler", ours: "ComputeOne", budget: 10, unit: "ns/op", scale: 1e-6, want: 1},
-	// Services that have no room cost about as much as those that find some.
+	// Services that cannot be placed should cost about as much as services that can.
 	{name: "compute-stuck", directory: "scheduler", ours: "ComputeStuck", reference: "ComputeFull", unit: "ns/op", scale: 1e-6, want: 8},
-	// 0.8 times the queries a second is 1.25 times the time of one.
+	// 80% of the query rate equals 1.25 times the time per query.
 	{name: "dns-qps", directory: "mesh/dns", ours: "Parallel", unit: "ns/query", against: "ns/query-bare", scale: 1e-6, want: 1.25},
 	{name: "dns-qps-serial", directory: "mesh/dns", ours: "Serial", unit: "ns/query", against: "ns/query-bare", scale: 1e-6, want: 1.25},
 	{name: "firewall-replace", directory: "mesh/firewall", ours: "Replace", budget: 100, unit: "ns/replace", scale: 1e-6, want: 1, times: 20},
-	// nft reads nothing, neither before nor after.
+	// The reference only loads the rules with nft, without reading the table before or after.
 	{name: "firewall-replace-nft", directory: "mesh/firewall", ours: "Replace", unit: "ns/replace", against: "ns/replace-nft", scale: 1e-6, want: 1.5, times: 20},
-	// Somebody flushed it: it is heard of, looked at, loaded and read again.
+	// A repair after a flush includes the notification, the inspection, the load and a read-back.
 	{name: "firewall-repair", directory: "mesh/firewall", ours: "Repair", unit: "ns/repair", against: "ns/repair-nft", scale: 1e-6, want: 3, times: 20},
 	{name: "firewall-flat", directory: "mesh/firewall", ours: "Flat", unit: "ns/packet", against: "ns/packet-few", scale: 1e-6, want: 1.15, times: 4000},
-	// Between two bridges of one network on one node a packet asks one set more.
+	// Between two bridges of one network on the same node, a packet needs one more set lookup.
 	{name: "firewall-flat-beside", directory: "mesh/firewall", ours: "FlatBeside", unit: "ns/packet", against: "ns/packet-few", scale: 1e-6, want: 1.15, times: 4000},
-	// 0.9 times the requests a second is 1.11 times the time of one.
+	// 90% of the request rate equals 1.11 times the time per request.
 	{name: "ingress-vs-caddy", directory: "ingress", ours: "One", unit: "ns/request", against: "ns/request-stock", scale: 1e-6, want: 1.11, times: 1},
-	// nginx as Debian configures it; one that is told to keep its connections to the
-	// service is twice as fast as either, which the benchmark shows too.
+	// The reference is nginx with Debian's configuration. With upstream keep-alive, nginx is twice
+	// as fast as either side, which the benchmark also reports.
 	{name: "ingress-vs-nginx", directory: "ingress", ours: "Nginx", unit: "ns/request", against: "ns/request-nginx", scale: 1e-6, want: 1.25, times: 1},
 	{name: "ingress-10k", directory: "ingress", ours: "Flat", unit: "ns/request", against: "ns/request-one", scale: 1e-6, want: 1.11, times: 1},
-	// Caddy's own matching goes from route to route.
+	// Stock Caddy matches routes one by one.
 	{name: "ingress-10k-vs-caddy", directory: "ingress", ours: "Many", unit: "ns/request", against: "ns/request-stock", scale: 1e-6, want: 0.2, times: 1},
 	{name: "ingress-update", directory: "ingress", ours: "Update", budget: 10, unit: "ns/op", scale: 1e-6, want: 1},
 	{name: "ingress-memory", directory: "ingress", ours: "Memory", budget: 100, unit: "MiB", scale: 1, want: 1, times: 1},
@@ -79,18 +81,18 @@ var figures = []figure{
 	{name: "idle-cpu", directory: "tests/idle-cluster", ours: "Idle", budget: 1, unit: "%process", scale: 1, want: 1, suite: true, times: 1,
 		parts: []string{"%jacod-leader", "%edge-leader", "%jacod-follower", "%edge-follower"}},
 	{name: "leader-failover", directory: "cluster/consensus", ours: "Failover", budget: 1200, unit: "ms-p50", scale: 1, want: 1, times: 10},
-	// That nothing has changed is found out every half minute.
+	// The check that no peer has changed runs every 30 s.
 	{name: "mesh-peers", directory: "mesh/wireguard", ours: "ThousandPeers", budget: 300, unit: "ns/set", scale: 1e-6, want: 1},
 	// 2 GiB, in 32 parts.
 	{name: "backup-vs-restic", directory: "agent/archive", ours: "Save", unit: "ns/part", against: "ns/part-restic", scale: 1e-6, want: 1, times: 32},
 	{name: "restore-vs-restic", directory: "agent/archive", ours: "Restore", unit: "ns/part", against: "ns/part-restic", scale: 1e-6, want: 1, times: 32},
-	// A million files, in parts of 10,000: saved twice, restored, compared and forgotten.
+	// A million files, in parts of 10,000, are backed up twice, restored, compared and deleted.
 	{name: "backup-memory", directory: "agent/archive", ours: "Memory", budget: 300, unit: "MiB", scale: 1, want: 1, times: 100, once: true},
-	// 0.9 of the throughput is 1.11 of the time.
+	// 90% of the throughput equals 1.11 times the time.
 	{name: "mesh-throughput", directory: "mesh/wireguard", ours: "Throughput", reference: "ThroughputPlain", unit: "ms/MiB", scale: 1, want: 1.11, times: 4},
 }
 
-// runs is how often both sides run; the median of their ratios counts.
+// runs is the number of runs per figure. The median ratio is compared with the budget.
 const runs = 3
 
 func main() {
@@ -170,7 +172,7 @@ func (f figure) measure(ctx context.Context, out io.Writer) error {
 			parts[i] = append(parts[i], value)
 		}
 	}
-	// A shared machine can be twice as slow a minute later: each ratio is of one moment.
+	// Compare within each run, because a shared machine can be twice as slow a minute later.
 	ratio := median(ratios)
 	fmt.Fprintf(out, "figure %s ours=%.4g reference=%.4g ratio=%.3f unit=%s want=<=%g", f.name, median(ours), median(references), ratio, f.printedUnit(), f.want)
 	for i, part := range f.parts {
@@ -183,7 +185,7 @@ func (f figure) measure(ctx context.Context, out io.Writer) error {
 	return nil
 }
 
-// run runs both sides once, one right after the other.
+// run runs the benchmarks of both sides once, back to back, and returns the output of go test.
 func (f figure) run(ctx context.Context, environment []string) (string, error) {
 	names := f.ours
 	if f.reference != "" {
@@ -203,7 +205,8 @@ func (f figure) run(ctx context.Context, environment []string) (string, error) {
 	return output.String(), nil
 }
 
-// buildPrograms builds what a benchmark on a rig runs.
+// buildPrograms builds the binaries for a benchmark that needs a rig, and returns their temporary
+// directory.
 func buildPrograms(ctx context.Context, suite string) (string, error) {
 	bin, err := os.MkdirTemp("", "jaco-bench-")
 	if err != nil {
@@ -222,7 +225,7 @@ func (f figure) printedUnit() string {
 	return f.unit
 }
 
-// metric reads one of a benchmark from the output of go test.
+// metric extracts one metric of a benchmark from the output of go test.
 func metric(output, name, unit string) (float64, error) {
 	for line := range strings.Lines(output) {
 		fields := strings.Fields(line)

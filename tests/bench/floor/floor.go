@@ -1,5 +1,6 @@
-// Package floor is what a deploy or an update costs at the least: the engine's own work
-// on the same containers, by its plain API.
+// Package floor provides the baseline for the deploy and update benchmarks. It starts and replaces
+// the same containers directly through the Engine API, which is the least work that any
+// orchestrator has to do.
 package floor
 
 import (
@@ -15,15 +16,15 @@ import (
 )
 
 const (
-	interval = time.Second // of the healthcheck, as in stage.Compose
-	workers  = 4           // that create and start at a time
+	interval = time.Second // health check interval, as in the benchmarks' compose files
+	workers  = 4           // containers that are created and started concurrently
 )
 
 // check is the command of the healthcheck.
 var check = []string{"/web", "-probe", "http://127.0.0.1:8080/healthz"}
 
-// Create creates a network and that many containers of examples/web on it, all
-// with the label bench, and starts them.
+// Create creates a network named label, and starts the given number of containers on it. The image
+// must contain examples/web. Each container gets the label "bench=LABEL".
 func Create(ctx context.Context, engine *rig.Docker, image, label string, containers int) error {
 	network := map[string]any{"Name": label, "Driver": "bridge"}
 	if err := engine.Do(ctx, http.MethodPost, "/networks/create", network, nil); err != nil {
@@ -37,12 +38,12 @@ func Create(ctx context.Context, engine *rig.Docker, image, label string, contai
 	return group.Wait()
 }
 
-// Name is that of the i-th container that Create makes, from 0.
+// Name returns the name of the i-th container that Create starts, counting from 0.
 func Name(label string, i int) string { return fmt.Sprintf("%s-%d", label, i) }
 
-// Update replaces the container old by the container next on one engine after the other, in
-// the network that Create made. An old one is stopped once the new one passes its check, while
-// the next engine begins; Update returns when the last is removed.
+// Update replaces the container named old with one named next, on one engine at a time, in the
+// network from Create. Once a new container passes its health check, the old one is stopped in the
+// background and the next engine begins. Update returns when all old containers are removed.
 func Update(ctx context.Context, engines []*rig.Docker, image, label, old, next string) error {
 	stops, ctx := errgroup.WithContext(ctx)
 	for _, engine := range engines {
@@ -59,7 +60,8 @@ func Update(ctx context.Context, engines []*rig.Docker, image, label, old, next 
 	return stops.Wait()
 }
 
-// startChecked does not wait for the engine's first check, as a node does not.
+// startChecked starts a container and runs its health check until it passes. Like JACO's agent, it
+// does not wait for the engine's first scheduled check.
 func startChecked(ctx context.Context, engine *rig.Docker, image, label, name string) error {
 	if err := createOne(ctx, engine, image, label, name); err != nil {
 		return err
@@ -77,7 +79,8 @@ func createOne(ctx context.Context, engine *rig.Docker, image, label, name strin
 		"Healthcheck": map[string]any{
 			"Test":     append([]string{"CMD"}, check...),
 			"Interval": interval.Nanoseconds(), "Retries": 3,
-			// Engines from version 25 on check sooner then, as those of a cluster are told to.
+			// These settings make Engine 25 and later run the first checks sooner. JACO sets them
+			// too.
 			"StartPeriod": interval.Nanoseconds(), "StartInterval": (interval / 4).Nanoseconds(),
 		},
 		"HostConfig":       map[string]any{"NetworkMode": label},

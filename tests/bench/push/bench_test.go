@@ -14,7 +14,7 @@ import (
 
 func TestMain(m *testing.M) { rig.Main(m, "bench/push") }
 
-// Both sides bring 9 containers, 3 of each of 3 services, to healthy.
+// Both benchmarks start 3 services with 3 replicas each, and wait until all are healthy.
 const (
 	servicesCount = 3
 	replicas      = 3
@@ -38,7 +38,7 @@ func BenchmarkPush(b *testing.B) {
 		waitHealthy(b, s.Node.Engine.Docker, "sh.jaco.deployment="+name)
 		total += time.Since(start)
 		s.Check(s.Repo.Remove("deployments/" + name))
-		// It is the last one, which takes a root signer's word.
+		// Removing the last deployment needs an Allow-Prune trailer from a root signer.
 		rig.Must[string](b)(s.Repo.CommitFiles(b.Context(), map[string]string{"README": fmt.Sprint("round ", round)},
 			rig.CommitOptions{Message: "remove the deployment\n\nAllow-Prune: 1", Key: s.Alice}))
 		s.Push()
@@ -47,8 +47,8 @@ func BenchmarkPush(b *testing.B) {
 	report(b, total)
 }
 
-// BenchmarkEngine measures the engine's own create and start of the same
-// containers on a network of their own, up to healthy.
+// BenchmarkEngine is the baseline for BenchmarkPush. It starts the same containers on a new network
+// through the Engine API, and measures the time until they are healthy.
 func BenchmarkEngine(b *testing.B) {
 	r := rig.Start(b, rig.Config{})
 	engine := r.Node().Engine.Docker

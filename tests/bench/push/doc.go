@@ -1,3 +1,3 @@
-// Package push measures a deploy against what the engine itself needs for the
-// same containers.
+// Package push compares the time of a deploy on one node with the time that the Docker Engine alone
+// needs to start the same containers.
 package push

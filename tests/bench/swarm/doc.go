@@ -1,12 +1,11 @@
-// Package swarm has Docker Swarm do the work that a cluster of ours does, in the
-// same rig, and measures how long it takes: a stack of 3 services with 3
-// replicas each from "docker stack deploy" to all running, a rolling update of
-// one service, and the loss of a node.
+// Package swarm runs Docker Swarm in a rig, for comparison with JACO. It times three operations:
+// deploying a stack of 3 services with 3 replicas each, a rolling update of one service, and the
+// recovery from a lost node.
 //
-// Both sides are measured on equal terms: by the cluster's own word that a replica
-// is healthy, and after the loss of a node by what the engines hold. Images are on
-// every node before, health is checked every second, updates start the new replica
-// first, one at a time.
+// Both systems are measured under the same conditions. A deploy or update ends when the
+// orchestrator reports the replicas as healthy. A recovery ends when the engines run the
+// containers. Images are on every node beforehand, health checks run every second, and updates are
+// start-first, one replica at a time.
 //
-// It is its own suite too: tests/rig/cmd/suite bench/swarm.
+// The package is also a suite: make e2e SUITE=bench/swarm.
 package swarm

@@ -15,34 +15,33 @@ import (
 	"github.com/jaco-sh/jaco/tests/rig"
 )
 
-// Engines is what the rig's engines need to be: Swarm refuses those that keep
-// containers over their own restart.
+// Engines returns the engine configuration for Swarm, which does not work with live restore.
 func Engines() rig.EngineConfig { return rig.EngineConfig{NoLiveRestore: true} }
 
-// The work that is measured.
+// The size of the workload.
 const (
-	Services = 3 // of a stack
-	Replicas = 3 // of a service
+	Services = 3 // per stack
+	Replicas = 3 // per service
 )
 
 // Config tunes the swarm.
 type Config struct {
-	// Heartbeat is the dispatcher's: a node is down after three were missed.
-	// 0 leaves Swarm's default, 5 s.
+	// Heartbeat is the dispatcher's heartbeat period. A node is down after three missed heartbeats.
+	// 0 keeps Swarm's default of 5 s.
 	Heartbeat time.Duration
 }
 
-// Swarm is nodes of a rig as managers of one swarm.
+// Swarm is a swarm of rig nodes, all of which are managers.
 type Swarm struct {
 	nodes []*rig.Node
 	image string
 }
 
-// Nodes are the swarm's, the one that is asked first.
+// Nodes returns the swarm's nodes. Commands and queries go to the first node.
 func (s *Swarm) Nodes() []*rig.Node { return s.nodes }
 
-// Start makes a rig with that many nodes, a registry and an image on all of
-// them, and a swarm of them. All of it goes when the test ends.
+// Start creates a rig with the given number of nodes and a registry, puts the web image on every
+// node, and forms a swarm. Everything is removed when the test ends.
 func Start(t rig.TB, nodes int, config Config) *Swarm {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), startTimeout)
@@ -61,11 +60,11 @@ func Start(t rig.TB, nodes int, config Config) *Swarm {
 	return rig.Must[*Swarm](t)(New(ctx, r.Nodes, image, config))
 }
 
-// startTimeout bounds the making of a swarm.
+// startTimeout limits the setup of a swarm.
 const startTimeout = 2 * time.Minute
 
-// New makes a swarm of the nodes, all of them managers. Their engines hold the
-// image, which is examples/web, or can pull it.
+// New forms a swarm in which all the given nodes are managers. The image must contain examples/web,
+// and the engines must have it or be able to pull it.
 func New(ctx context.Context, nodes []*rig.Node, image string, config Config) (*Swarm, error) {
 	s := &Swarm{nodes: nodes, image: image}
 	if err := s.init(ctx, config); err != nil {
@@ -106,9 +105,9 @@ func (s *Swarm) join(ctx context.Context, node *rig.Node) error {
 	return node.Engine.Do(ctx, http.MethodPost, "/swarm/join", in, nil)
 }
 
-// stack renders the compose file. There is no IPVS in some kernels, so names
-// are answered with the replicas' own addresses. Swarm calls an update complete
-// only after one more monitor period, and takes 0 for its default: ours has none.
+// stack renders the compose file. It uses DNS round-robin because some kernels lack IPVS. It sets
+// monitor to 1ms because Swarm waits one more monitor period before it reports an update as
+// complete, and treats 0 as its default. The JACO side has no monitor period.
 func (s *Swarm) stack() string {
 	var b strings.Builder
 	b.WriteString("version: \"3.8\"\nservices:\n")
@@ -128,8 +127,7 @@ func (s *Swarm) stack() string {
 	return b.String()
 }
 
-// docker runs the engine's command line against the first node, with no
-// settings of this machine.
+// docker runs the Docker CLI against the first node, ignoring this machine's Docker configuration.
 func (s *Swarm) docker(ctx context.Context, args ...string) error {
 	node := s.nodes[0]
 	full := append([]string{"--config", filepath.Join(node.Dir, "docker-config"), "--host", node.Engine.Host()}, args...)
@@ -140,8 +138,8 @@ func (s *Swarm) docker(ctx context.Context, args ...string) error {
 	return nil
 }
 
-// Deploy deploys a stack and returns how long it took until all of it runs:
-// Swarm calls a task running once it is healthy.
+// Deploy deploys a stack and returns the time until all its tasks are running. Swarm reports a task
+// as running only once it is healthy.
 func (s *Swarm) Deploy(ctx context.Context, name string) (time.Duration, error) {
 	file := filepath.Join(s.nodes[0].Dir, "stack.yml")
 	if err := os.WriteFile(file, []byte(s.stack()), 0o600); err != nil {
@@ -194,7 +192,7 @@ func (s *Swarm) Update(ctx context.Context, stack, value string) (time.Duration,
 	return time.Since(start), err
 }
 
-// updateStatus is what Swarm tells of the last update.
+// updateStatus is Swarm's status of a service's latest update.
 type updateStatus struct{ State, StartedAt string }
 
 func (s *Swarm) update(ctx context.Context, service string) (updateStatus, error) {
@@ -203,15 +201,15 @@ func (s *Swarm) update(ctx context.Context, service string) (updateStatus, error
 	return out.UpdateStatus, err
 }
 
-// Loss is how long after a node lost its power something was so.
+// Loss holds the times from a node's power failure to each stage of the recovery.
 type Loss struct {
-	SeenDown time.Duration // the managers know
-	Running  time.Duration // all containers of the stack run on the others
-	Healthy  time.Duration // and are healthy
+	SeenDown time.Duration // the managers report the node as down
+	Running  time.Duration // all containers of the stack run on the other nodes
+	Healthy  time.Duration // all of them are healthy
 }
 
-// LoseNode cuts a node's power, which must not be the first's, and waits until
-// the whole stack runs on the others.
+// LoseNode powers off a node and waits until the whole stack is healthy on the other nodes. The
+// node must not be the first one.
 func (s *Swarm) LoseNode(ctx context.Context, node *rig.Node, stack string) (Loss, error) {
 	if node == s.nodes[0] {
 		return Loss{}, fmt.Errorf("lose %s: it is the one that is asked", node.Name)
@@ -251,7 +249,7 @@ func filters(f map[string][]string) string {
 	return url.QueryEscape(string(data))
 }
 
-// running counts the tasks of a stack that run.
+// running counts the running tasks of a stack.
 func (s *Swarm) running(ctx context.Context, stack string) (int, error) {
 	var tasks []struct{ Status struct{ State string } }
 	path := "/tasks?filters=" + filters(map[string][]string{"label": {stackLabel + "=" + stack}, "desired-state": {"running"}})
@@ -267,8 +265,7 @@ func (s *Swarm) running(ctx context.Context, stack string) (int, error) {
 	return n, nil
 }
 
-// containers counts the containers of a stack on nodes with power whose status
-// holds the word.
+// containers counts a stack's containers on powered-on nodes whose status contains word.
 func (s *Swarm) containers(ctx context.Context, stack, word string) (int, error) {
 	n := 0
 	for _, node := range s.nodes {
@@ -288,7 +285,7 @@ func (s *Swarm) containers(ctx context.Context, stack, word string) (int, error)
 	return n, nil
 }
 
-// nodesIn counts the nodes that a manager sees in a state: ready, down.
+// nodesIn counts the nodes that a manager reports in a state such as "ready" or "down".
 func (s *Swarm) nodesIn(ctx context.Context, manager *rig.Node, state string) (int, error) {
 	var nodes []struct{ Status struct{ State string } }
 	if err := manager.Engine.Do(ctx, http.MethodGet, "/nodes", nil, &nodes); err != nil {

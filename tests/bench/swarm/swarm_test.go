@@ -10,7 +10,7 @@ import (
 
 func TestMain(m *testing.M) { rig.Main(m, "bench/swarm") }
 
-// TestSwarm does everything that is measured once, and logs the figures.
+// TestSwarm runs every measured operation and logs the timings.
 func TestSwarm(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	defer cancel()

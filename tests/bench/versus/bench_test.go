@@ -21,16 +21,16 @@ import (
 
 func TestMain(m *testing.M) { rig.Main(m, "bench/versus") }
 
-// nodes of both clusters. The work is swarm's: its services and replicas.
+// nodes is the size of both clusters. Package swarm defines the numbers of services and replicas.
 const nodes = 3
 
-// stack is the name of the one deployment, on both sides.
+// stack is the name of the JACO deployment and of the Swarm stack.
 const stack = "shop"
 
 // limit bounds one measurement.
 const limit = 5 * time.Minute
 
-// files are the deployment's, with that value in the first service's
+// files returns the files of a deployment. A non-empty value is set in the first service's
 // environment.
 func files(name, value string) map[string]string {
 	var services []stage.Service
@@ -44,8 +44,8 @@ func files(name, value string) map[string]string {
 	return map[string]string{stage.Path(name): stage.Compose(services...)}
 }
 
-// count counts the containers on nodes with power whose labels and status are
-// as given.
+// count counts the containers on powered-on nodes that have the label and whose status contains the
+// given text.
 func count(ctx context.Context, c *stage.Cluster, label, status string) (int, error) {
 	n := 0
 	for _, node := range c.Rig.Nodes {
@@ -65,7 +65,7 @@ func count(ctx context.Context, c *stage.Cluster, label, status string) (int, er
 	return n, nil
 }
 
-// wait waits for that many.
+// wait waits until count returns want.
 func wait(b *testing.B, c *stage.Cluster, label, status string, want int) {
 	b.Helper()
 	rig.Eventually(b, limit, fmt.Sprintf("%d containers %s %q", want, label, status), func(ctx context.Context) (bool, string) {
@@ -74,12 +74,12 @@ func wait(b *testing.B, c *stage.Cluster, label, status string, want int) {
 	})
 }
 
-// errWhole ends a watch that has its answer.
+// errWhole stops the status watch once the deployment has converged.
 var errWhole = errors.New("it runs whole")
 
-// converged waits until the cluster says that a revision runs whole, as Swarm is
-// asked for its word: each has a healthcheck run in its own way, and sends
-// requests to a replica from then on. It watches, as "jaco status --wait" does.
+// converged watches the status, like "jaco status --wait", until the deployment has converged on a
+// revision. The Swarm side also relies on the orchestrator's report. Each system runs health checks
+// in its own way, and routes requests to a replica once it considers it healthy.
 func converged(c *stage.Cluster, deployment, revision string) {
 	c.T.Helper()
 	ctx, cancel := context.WithTimeout(c.T.Context(), limit)
@@ -104,7 +104,7 @@ func newCluster(b *testing.B) *stage.Cluster {
 	return stage.NewCluster(b, stage.ClusterConfig{Nodes: nodes, Transport: stage.HTTP})
 }
 
-// push is a push to a git host that tells of it, as every forge does.
+// push pushes and then delivers a webhook, as a git host would.
 func push(c *stage.Cluster) {
 	c.T.Helper()
 	c.Push()
@@ -118,9 +118,9 @@ func report(b *testing.B, total time.Duration) {
 
 const all = swarm.Services * swarm.Replicas
 
-// untilHealthy returns how long it takes from the call of begin until the engines have called all
-// containers healthy. It listens to their events: to ask again and again takes the processor from
-// the starts, and finds the end late.
+// untilHealthy returns the time from calling begin until the engines report all containers as
+// healthy. It uses engine events, because polling would take CPU from the starting containers and
+// detect the end late.
 func untilHealthy(b *testing.B, c *stage.Cluster, begin func()) time.Duration {
 	b.Helper()
 	ctx, cancel := context.WithTimeout(b.Context(), limit)
@@ -160,7 +160,7 @@ func untilHealthy(b *testing.B, c *stage.Cluster, begin func()) time.Duration {
 	return time.Since(start)
 }
 
-// BenchmarkPush measures from git push until the cluster says that all are healthy.
+// BenchmarkPush measures the time from git push until the cluster reports all replicas as healthy.
 func BenchmarkPush(b *testing.B) {
 	pushes(b, func(c *stage.Cluster, deployment, head string) time.Duration {
 		start := time.Now()
@@ -170,15 +170,16 @@ func BenchmarkPush(b *testing.B) {
 	})
 }
 
-// BenchmarkPushEngines measures until the engines say so, as BenchmarkEngines does. That is later:
-// a node runs the first check itself, and its engine after a whole interval.
+// BenchmarkPushEngines measures the time from git push until the engines report all containers as
+// healthy, to match BenchmarkEngines. That is later than in BenchmarkPush, because the agent runs
+// the first health check immediately and the engine only after a full interval.
 func BenchmarkPushEngines(b *testing.B) {
 	pushes(b, func(c *stage.Cluster, _, _ string) time.Duration {
 		return untilHealthy(b, c, func() { push(c) })
 	})
 }
 
-// pushes commits one deployment after the other for measure to push, and removes it again.
+// pushes commits a new deployment in each iteration, calls measure to push it, and then removes it.
 func pushes(b *testing.B, measure func(c *stage.Cluster, deployment, head string) time.Duration) {
 	b.Helper()
 	c := newCluster(b)
@@ -189,7 +190,7 @@ func pushes(b *testing.B, measure func(c *stage.Cluster, deployment, head string
 		name := fmt.Sprint(stack, "-", round)
 		total += measure(c, name, c.Commit(files(name, "")))
 		c.Check(c.Repo.Remove("deployments/" + name))
-		// It is the last one, which takes a root signer's word.
+		// Removing the last deployment needs an Allow-Prune trailer from a root signer.
 		rig.Must[string](b)(c.Repo.CommitFiles(b.Context(), map[string]string{"README": fmt.Sprint("round ", round)},
 			rig.CommitOptions{Message: "remove the deployment\n\nAllow-Prune: 1", Key: c.Alice}))
 		push(c)
@@ -198,8 +199,8 @@ func pushes(b *testing.B, measure func(c *stage.Cluster, deployment, head string
 	report(b, total)
 }
 
-// BenchmarkEngines measures the engines' own create and start of the same
-// containers, up to healthy.
+// BenchmarkEngines is the baseline for BenchmarkPushEngines. It starts the same containers through
+// the Engine API.
 func BenchmarkEngines(b *testing.B) {
 	c := stage.NewCluster(b, stage.ClusterConfig{Nodes: nodes, NoInit: true})
 	var total time.Duration
@@ -217,8 +218,8 @@ func BenchmarkEngines(b *testing.B) {
 	report(b, total)
 }
 
-// createAll has the engines start their shares of the containers, and returns how long it took
-// until all were healthy.
+// createAll starts an equal share of the containers on each engine, and returns the time until all
+// are healthy.
 func createAll(b *testing.B, c *stage.Cluster, label string) time.Duration {
 	b.Helper()
 	return untilHealthy(b, c, func() {
@@ -230,7 +231,7 @@ func createAll(b *testing.B, c *stage.Cluster, label string) time.Duration {
 	})
 }
 
-// BenchmarkSwarmDeploy is BenchmarkPush by docker stack deploy.
+// BenchmarkSwarmDeploy is the Swarm equivalent of BenchmarkPush, using docker stack deploy.
 func BenchmarkSwarmDeploy(b *testing.B) {
 	s := swarm.Start(b, nodes, swarm.Config{})
 	var total time.Duration
@@ -243,8 +244,8 @@ func BenchmarkSwarmDeploy(b *testing.B) {
 	report(b, total)
 }
 
-// BenchmarkUpdate measures a rolling update of one service's replicas, from git
-// push to converged, and wants no request to be lost in another one.
+// BenchmarkUpdate measures a rolling update of one service, from git push to convergence. It then
+// checks that an additional update loses no requests.
 func BenchmarkUpdate(b *testing.B) {
 	c := newCluster(b)
 	c.Deploy(files(stack, "0"))
@@ -262,7 +263,8 @@ func BenchmarkUpdate(b *testing.B) {
 	loseNothing(b, c)
 }
 
-// loseNothing updates once more, while others ask for the service by its name.
+// loseNothing updates the service while other containers send requests to it by name, and fails if
+// any request is lost.
 func loseNothing(b *testing.B, c *stage.Cluster) {
 	b.Helper()
 	clients := reach.StartCrowd(b.Context(), "service-0", false, stage.PeersOf(c.Endpoints(), stack, "service-1")...)
@@ -274,8 +276,8 @@ func loseNothing(b *testing.B, c *stage.Cluster) {
 	}
 }
 
-// BenchmarkEnginesUpdate measures the engines' own work in such an update, beside as many
-// containers that stay.
+// BenchmarkEnginesUpdate is the baseline for BenchmarkUpdate. It replaces the containers through
+// the Engine API, with the same number of other containers running.
 func BenchmarkEnginesUpdate(b *testing.B) {
 	c := stage.NewCluster(b, stage.ClusterConfig{Nodes: nodes, NoInit: true})
 	const label = "bench"
@@ -299,7 +301,7 @@ func BenchmarkEnginesUpdate(b *testing.B) {
 	report(b, total)
 }
 
-// BenchmarkSwarmUpdate is BenchmarkUpdate by docker service update.
+// BenchmarkSwarmUpdate is the Swarm equivalent of BenchmarkUpdate, using docker service update.
 func BenchmarkSwarmUpdate(b *testing.B) {
 	s := swarm.Start(b, nodes, swarm.Config{})
 	rig.Must[time.Duration](b)(s.Deploy(b.Context(), stack))
@@ -312,8 +314,8 @@ func BenchmarkSwarmUpdate(b *testing.B) {
 	report(b, total)
 }
 
-// BenchmarkNodeLoss measures from the power cut of a node to all replicas
-// running on the others.
+// BenchmarkNodeLoss measures the time from a node's power failure until all replicas run on the
+// other nodes.
 func BenchmarkNodeLoss(b *testing.B) {
 	var total time.Duration
 	for b.Loop() {
@@ -328,7 +330,8 @@ func BenchmarkNodeLoss(b *testing.B) {
 	report(b, total)
 }
 
-// BenchmarkSwarmNodeLoss is the same of Swarm, at its default heartbeat.
+// BenchmarkSwarmNodeLoss is the Swarm equivalent of BenchmarkNodeLoss, with Swarm's default
+// heartbeat.
 func BenchmarkSwarmNodeLoss(b *testing.B) {
 	var total time.Duration
 	for b.Loop() {

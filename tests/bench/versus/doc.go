@@ -1,3 +1,3 @@
-// Package versus measures a cluster of three nodes against Docker Swarm doing
-// the same work in the same rig, one after the other in the same run.
+// Package versus compares a three-node JACO cluster with Docker Swarm and with plain Docker
+// Engines. All do the same work in identical rigs, back to back in one run.
 package versus
