@@ -1,7 +1,6 @@
-// Command demo shows the one thing that JACO exists for, on this machine: a
-// signed push runs, an unsigned one changes nothing, and both can be proved. It
-// runs real commands and prints them with what they answer. Everything it makes
-// is its own, and goes when it ends.
+// Command demo demonstrates JACO on this machine. A signed push is deployed, an unsigned push
+// changes nothing, and the audit log proves both. The demo runs real commands and prints them with
+// their output. On exit it removes everything that it created.
 package main
 
 import (
@@ -18,7 +17,7 @@ import (
 	"github.com/jaco-sh/jaco/tests/rig"
 )
 
-// cleanUpTimeout bounds the end of the demo.
+// cleanUpTimeout limits the cleanup.
 const cleanUpTimeout = time.Minute
 
 func main() {
@@ -34,7 +33,7 @@ func main() {
 	}
 }
 
-// run sets the stage, plays, and cleans up whatever happened.
+// run sets up the demo, plays it, and always cleans up.
 func run(ctx context.Context, bin, picture string, exit bool) (err error) {
 	bin, err = filepath.Abs(bin)
 	if err != nil {
@@ -42,7 +41,7 @@ func run(ctx context.Context, bin, picture string, exit bool) (err error) {
 	}
 	d := &demo{out: os.Stdout, picture: picture}
 	defer func() {
-		// The first Ctrl-C has ended ctx; cleaning up has its own time.
+		// Ctrl-C has canceled ctx, so the cleanup needs its own context.
 		clean, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanUpTimeout)
 		defer cancel()
 		if e := d.cleanUp(clean); e != nil {
@@ -69,17 +68,17 @@ func run(ctx context.Context, bin, picture string, exit bool) (err error) {
 	return nil
 }
 
-// demo is what the demo made, in order.
+// demo holds the resources that the demo created, in order of creation.
 type demo struct {
 	out     *os.File
-	picture string // file for one of the dashboard; "" for none
+	picture string // path for a screenshot of the dashboard; "" for none
 	host    *rig.Host
 	engine  *rig.Docker
 	git     *rig.Git
 	key     *rig.Key
 	images  []string
 	daemon  *rig.Daemon
-	page    string // address of the dashboard
+	page    string // URL of the dashboard
 	repo    *rig.Repo
 	port    int
 }

@@ -18,7 +18,7 @@ const (
 	pictureTime  = 2 * time.Minute
 )
 
-// takePicture has a browser open the dashboard and keeps what it shows: the picture in the README.
+// takePicture saves a screenshot of the dashboard for the README, if -picture is set.
 func (d *demo) takePicture(ctx context.Context) error {
 	if d.picture == "" {
 		return nil
@@ -42,7 +42,7 @@ func (d *demo) takePicture(ctx context.Context) error {
 	return s.err
 }
 
-// look returns the page as it is once it is live.
+// look opens the dashboard, waits until it shows live data, and returns a screenshot.
 func look(ctx context.Context, s *session, page *browser.Browser, address string) ([]byte, error) {
 	if err := page.See(ctx, "light", pictureWidth); err != nil {
 		return nil, err
@@ -57,9 +57,9 @@ func look(ctx context.Context, s *session, page *browser.Browser, address string
 	return page.Picture(ctx)
 }
 
-// session is what the rig's helpers want of a test.
+// session implements rig.TB, so that the demo can use the rig's test helpers.
 type session struct {
-	ctx      context.Context //nolint:containedctx // rig.TB asks for it
+	ctx      context.Context //nolint:containedctx // rig.TB has a Context method
 	cleanups []func()
 	err      error
 }
@@ -72,7 +72,7 @@ func (s *session) Failed() bool             { return s.err != nil }
 func (*session) Log(args ...any)            { fmt.Fprintln(os.Stderr, args...) }
 func (s *session) Context() context.Context { return s.ctx }
 
-// Fatal ends the goroutine that the session belongs to.
+// Fatal records the error and exits the calling goroutine.
 func (s *session) Fatal(args ...any) {
 	s.err = fmt.Errorf("take a picture: %s", fmt.Sprint(args...))
 	runtime.Goexit()

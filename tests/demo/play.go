@@ -13,7 +13,7 @@ import (
 	"github.com/jaco-sh/jaco/tests/rig"
 )
 
-// play is the story, each step a real command.
+// play runs the steps of the demo.
 func (d *demo) play(ctx context.Context) error {
 	for _, act := range []func(context.Context) error{
 		d.initialise, d.signedPush, d.unsignedPush, d.takePicture, d.followAdvice, d.prove,
@@ -68,7 +68,7 @@ func (d *demo) unsignedPush(ctx context.Context) error {
 	if err := d.commitAndPush(ctx, "Deploy something else", nil); err != nil {
 		return err
 	}
-	// Exit code 3 says: refused. Anything else would be wrong.
+	// Exit code 3 means that the commit was refused.
 	err := d.jaco(ctx, "status", "--wait", "--timeout", "60s")
 	if code := rig.ExitCode(err); code != 3 {
 		return fmt.Errorf("an unsigned commit ended jaco status --wait with %d, want 3: %w", code, err)
@@ -137,7 +137,7 @@ func (d *demo) prove(ctx context.Context) error {
 	return d.jaco(ctx, "audit", "verify", "--bundle", bundle, "--anchor", strings.TrimSpace(root))
 }
 
-// files are the fleet repository's, with one deployment.
+// files returns the files of the demo's deployment.
 func (d *demo) files(version, message string) map[string]string {
 	return map[string]string{
 		"deployments/web/compose.yaml": fmt.Sprintf(`services:
@@ -171,7 +171,7 @@ func (d *demo) commitAndPush(ctx context.Context, message string, key *rig.Key) 
 	return d.repo.Push(ctx)
 }
 
-// call asks the service on its published port.
+// call sends a request to the service's published port and checks that the response contains want.
 func (d *demo) call(ctx context.Context, want string) error {
 	address := fmt.Sprintf("http://127.0.0.1:%d/", d.port)
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, address, nil)
@@ -194,7 +194,7 @@ func (d *demo) call(ctx context.Context, want string) error {
 	return nil
 }
 
-// jaco runs the CLI and prints the command with its answer.
+// jaco runs the CLI and prints the command and its output.
 func (d *demo) jaco(ctx context.Context, args ...string) error {
 	fmt.Fprintln(d.out, "$ jaco", strings.Join(args, " "))
 	out, err := d.daemon.Run(ctx, args...)
@@ -217,7 +217,7 @@ func (d *demo) show(name string) error {
 
 func (d *demo) say(line string) { fmt.Fprintf(d.out, "\n== %s\n", line) }
 
-// firstCommand is the first indented line of an advice.
+// firstCommand returns the first indented line of an advice text.
 func firstCommand(advice string) string {
 	for line := range strings.Lines(advice) {
 		if strings.HasPrefix(line, "  ") {

@@ -14,10 +14,11 @@ import (
 // imageVersions are the tags of the demo's image.
 var imageVersions = []string{"1", "2"}
 
-// image is the demo's own repository name: no image of the machine has it.
+// image is the repository name of the demo's images, chosen not to clash with the machine's images.
 const image = "jaco-demo/web"
 
-// prepare brings up an engine if none answers, an image, a key and a daemon.
+// prepare sets up the images, a signing key and jacod. It also starts an engine if the machine has
+// none running.
 func (d *demo) prepare(ctx context.Context, bin string) (err error) {
 	d.say("A machine with Docker, a signing key, and one jacod")
 	if os.Geteuid() != 0 {
@@ -75,8 +76,8 @@ func (d *demo) startDaemon(ctx context.Context, bin string) (err error) {
 			return err
 		}
 	}
-	// The mesh is on the machine's own network too. A name and a port of its own
-	// keep it apart from another one.
+	// The mesh also runs on the host's network. A unique interface name and port keep it from
+	// clashing with another mesh.
 	mesh, err := rig.NetNS("").FreeUDPPort(ctx, "127.0.0.1")
 	if err != nil {
 		return err
@@ -97,8 +98,8 @@ func (d *demo) startDaemon(ctx context.Context, bin string) (err error) {
 	return d.daemon.Start(ctx)
 }
 
-// cleanUp removes everything that the demo made, and nothing else: what it put
-// on an engine that it did not start is found by the cluster's label.
+// cleanUp removes everything that the demo created, and nothing else. The engine may be the
+// machine's own, so containers and networks are selected by the cluster's label.
 func (d *demo) cleanUp(ctx context.Context) error {
 	var errs []error
 	if d.daemon != nil {
@@ -107,8 +108,7 @@ func (d *demo) cleanUp(ctx context.Context) error {
 		if d.engine != nil && id != "" {
 			errs = append(errs, d.removeContainers(ctx, id))
 		}
-		// Links, rules, routes and the cluster's networks, as on any node that is
-		// taken away.
+		// Remove the interfaces, rules, routes and Docker networks, as when a node is retired.
 		said, err := d.daemon.CleanUpEdge(ctx)
 		errs = append(errs, err)
 		fmt.Fprintf(d.out, "\n$ jacod edge cleanup\n%s\n", said)
@@ -125,7 +125,7 @@ func (d *demo) cleanUp(ctx context.Context) error {
 		}
 	}
 	if d.git != nil {
-		errs = append(errs, d.git.Close(ctx)) // the clone is below its home
+		errs = append(errs, d.git.Close(ctx)) // also removes the clone
 	}
 	if d.host != nil {
 		errs = append(errs, d.host.Close(ctx))
@@ -140,7 +140,7 @@ func (d *demo) clusterID(ctx context.Context) string {
 		} `json:"cluster"`
 	}
 	if d.daemon.Status(ctx, &status) != nil {
-		return "" // never initialised: nothing is on the engine
+		return "" // not initialized, so the cluster has created nothing on the engine
 	}
 	return status.Cluster.ID
 }
@@ -159,7 +159,7 @@ func (d *demo) removeContainers(ctx context.Context, cluster string) error {
 	return errors.Join(errs...)
 }
 
-// removeNetworks removes what a mesh that never came up left.
+// removeNetworks removes the cluster's remaining networks, which exist if the mesh never came up.
 func (d *demo) removeNetworks(ctx context.Context, cluster string) error {
 	filters := url.Values{"filters": {fmt.Sprintf(`{"label":[%q]}`, clusterLabel(cluster))}}.Encode()
 	var networks []struct {
