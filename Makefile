@@ -2,12 +2,12 @@
 
 VERSION  ?= $(shell git describe --tags --always --dirty 2>/dev/null || echo devel)
 LDFLAGS  := -s -w -X main.version=$(VERSION)
-# "make test" runs SUITES with -short, the longest first. "make test-all" runs them in full, and MORE.
-# A test that -short leaves out begins with stage.Full.
+# "make test" runs SUITES with -short; they are ordered longest first. "make test-all" runs SUITES
+# and MORE in full. Tests that -short skips call stage.Full.
 SUITES   := data mesh isolation updates push cluster faults ingress forged-leader secrets dns rollouts attacks backups refusals folders approvals
 MORE     := dashboard upgrade recover everyday rig engine stage rotation crash idle badinput idle-cluster plan drift certificates host
-# The suites that an engine matters to run once more in a release with a newer one, which has
-# docker compose 2 too.
+# "make test-all" repeats the ENGINE suites, which depend on the Docker Engine version, in the
+# Debian release NEWER. That release has a newer engine and Docker Compose 2.
 ENGINE   := engine push mesh isolation dns drift reference
 NEWER    := trixie
 FUZZTIME ?= 60s
@@ -18,24 +18,24 @@ export CGO_ENABLED ?= 0
 .DEFAULT_GOAL := help
 
 .PHONY: build
-build: ## Build the two static binaries into bin/
+build: ## Build the static jaco and jacod binaries into bin/
 	$(GO) build -trimpath -ldflags '$(LDFLAGS)' -o bin/ ./cmd/jaco ./cmd/jacod
 
 .PHONY: packages
-packages: ## Make the files of a release in dist/: deb, rpm, apk and tarball (ARCHES="amd64 arm64")
+packages: ## Build the deb, rpm, apk and tarball into dist/ (ARCHES="amd64 arm64")
 	build/package.sh $(VERSION) $(ARCHES)
 
 .PHONY: release
-release: packages ## The same with signed checksums: KEY=file, an SSH key that build/release_signers names
+release: packages ## Build the packages and sign their checksums (KEY=file, an SSH key listed in build/release_signers)
 	build/sign.sh $(KEY)
 
 .PHONY: test
-test: ## Unit tests with the race detector, and short forms of the main suites on real engines: under 25 minutes
+test: ## Run the unit tests and the short form of the main end-to-end suites (under 25 minutes)
 	build/deps.sh test
 	$(MAKE) unit e2e SHORT=-short AT_ONCE=3
 
 .PHONY: test-all
-test-all: ## The same at full length, and all other suites: over two hours
+test-all: ## Run all unit tests and end-to-end suites in full (over two hours)
 	build/deps.sh test-all
 	$(MAKE) unit
 	$(GO) run ./tests/rig/cmd/unit -short -race $(PLAIN)
@@ -43,28 +43,29 @@ test-all: ## The same at full length, and all other suites: over two hours
 	$(MAKE) e2e SUITE='$(SUITES) $(MORE)'
 	build/release.sh $(NEWER) go run ./tests/rig/cmd/suite $(ENGINE)
 
-# What takes longest begins first.
+# The slowest packages, which are started first.
 LONG  := ./ingress ./cluster/consensus ./mesh/firewall ./cmd/jacod/node ./mesh/wireguard ./cluster/verifier ./gitsync ./cluster/rpc
-# Where nothing runs at the same time the race detector can find nothing. What signing does
-# at the same time, the tests of ./cluster/verifier do too, and what ./scheduler and ./cluster
-# do, those of ./cmd/jacod/node. What ./agent/archive does is mostly a library's work in another
-# process, which takes ten times as long under the detector. "make test-all" has it everywhere.
+# "make unit" tests the PLAIN packages without the race detector, because it would find nothing new
+# in them. Some have no concurrency. The concurrent code of ./signing is covered by the tests of
+# ./cluster/verifier, and that of ./scheduler and ./cluster by ./cmd/jacod/node. ./agent/archive
+# mostly runs a library in a subprocess, which is ten times slower under the detector. "make
+# test-all" also runs these packages with the detector.
 PLAIN := ./agent/archive ./tests/sim ./signing/... ./cmd/jaco ./cluster ./desired/... ./scheduler/... ./tests ./tests/histories ./tests/rig/gotest ./tests/rig/load ./tests/rig/packet ./tests/rig/sandbox ./tests/rig/stopwatch ./tests/rig/cmd/...
 
 .PHONY: unit
-unit: ## Unit tests alone (SHORT=-short for fewer random cases)
+unit: ## Run only the unit tests (SHORT=-short for fewer random cases)
 	$(GO) run ./tests/rig/cmd/unit $(SHORT) -race $(LONG) $$($(GO) list ./... | grep -v -e /tests -e /signing -e /desired -e /scheduler -e /agent/archive -e '/cluster$$' -e '/cmd/jaco$$')
 	$(GO) run ./tests/rig/cmd/unit $(SHORT) $(PLAIN)
 	$(GO) run ./tests/rig/cmd/unit $(SHORT) -run '^Test(Restore|Archive)' ./cmd/jacod/node
 
-# Without -count=1 go reads a log of every file that was opened, for its cache of results:
-# after 10,000 seeds that took more than 24 GB.
+# -count=1 disables the test cache, for which go test reads a log of every opened file. With 10,000
+# seeds that needed more than 24 GB.
 .PHONY: sim
-sim: ## Simulate clusters with faults: SEEDS=n histories from SEED=n on; RUN=TestDataSafety selects one test
+sim: ## Simulate clusters with faults (SEEDS=n runs, starting at SEED=n; RUN=TestDataSafety selects one test)
 	JACO_SIM_SEEDS=$(or $(SEEDS),100) JACO_SIM_SEED=$(or $(SEED),1) $(GO) test -C tests/sim -count=1 -timeout 24h -run '^($(or $(RUN),TestSimulation|TestDataSafety))$$'
 
 .PHONY: check
-check: ## Formatting, vet, lint, architecture rules, generated code up to date
+check: ## Check formatting, vet, lint, the architecture rules and generated code
 	build/check.sh
 
 .PHONY: lint
@@ -76,32 +77,32 @@ generate: ## Regenerate the code below proto/ with pinned tools
 	build/generate.sh
 
 .PHONY: attacks
-attacks: ## Make the histories of the attack corpus anew
+attacks: ## Regenerate the git histories of the attack corpus
 	signing/testdata/attacks/make.sh
 
 .PHONY: demo
-demo: ## One node, a signed push, a refused push and the proof of both (DEMO_EXIT=1 cleans up and exits)
+demo: ## Demonstrate a signed push, a refused push and the audit trail on one node (DEMO_EXIT=1 exits when done)
 	build/deps.sh demo
 	$(MAKE) build
 	$(GO) run ./tests/demo -bin bin
 
 .PHONY: picture
-picture: ## Take the README's picture of the dashboard anew, from the demo
+picture: ## Regenerate the README's dashboard screenshot from the demo
 	build/deps.sh test-all
 	$(MAKE) build
 	DEMO_EXIT=1 $(GO) run ./tests/demo -bin bin -picture docs/dashboard.png
 
 .PHONY: e2e
-e2e: ## End-to-end suites on real engines (SUITE=name for one, SHORT=-short for fewer rounds)
+e2e: ## Run end-to-end suites on real Docker Engines (SUITE=name selects one, SHORT=-short runs fewer rounds)
 	$(GO) run ./tests/rig/cmd/suite -at-once $(or $(AT_ONCE),1) $(SHORT) $(or $(SUITE),$(SUITES))
 
 .PHONY: soak
-soak: ## 100 rolling updates in a row under load from outside (JACO_UPDATES=n for another number)
+soak: ## Run 100 rolling updates under external load (JACO_UPDATES=n changes the number)
 	build/deps.sh test
 	JACO_UPDATES=$${JACO_UPDATES:-100} $(GO) run ./tests/rig/cmd/suite -timeout 4h -run '^TestUpdates$$/^routes$$' updates
 
 .PHONY: bench
-bench: ## Figures against their budgets (BENCH=name for one); status 1 when one is missed
+bench: ## Run the benchmarks and fail if one exceeds its budget (BENCH=name selects one)
 	build/deps.sh bench
 	$(GO) run ./tests/bench -run '$(BENCH)'
 

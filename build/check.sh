@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# What must hold of every commit and needs no engine: formatting, vet, lint,
-# the architecture rules, and generated code that matches its sources.
+# Runs the checks that every commit must pass and that need no Docker Engine: formatting, vet,
+# lint, the architecture rules, and whether the generated code is up to date.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
@@ -10,7 +10,7 @@ if [ -n "$unformatted" ]; then
 	exit 1
 fi
 
-# The committed hash is of the sources that the generated code was made from.
+# build/proto.sha256 records the sources from which the code was last generated.
 if ! sha256sum --check --quiet build/proto.sha256; then
 	echo "proto/ changed after its code was generated: run make generate" >&2
 	exit 1
@@ -27,6 +27,6 @@ fi
 
 go mod tidy -diff
 go test -vet=off ./tests
-# It includes all that go vet looks for.
+# golangci-lint includes all checks of go vet.
 go tool -modfile=build/tools/lint.mod golangci-lint run --allow-parallel-runners ./...
 echo "check: fine"

@@ -1,30 +1,29 @@
 #!/usr/bin/env bash
-# Installs with apt what this machine lacks; what is there stays as it is.
+# Installs missing dependencies with apt. Programs that are already installed are left alone.
 #
-#   build/deps.sh demo      for "make demo": a container engine only if none answers
-#   build/deps.sh test      for "make test": what its suites need
-#   build/deps.sh test-all  for "make test-all": the same, a browser, firewalld and what
-#                           whole machines are made with
-#   build/deps.sh bench     for "make bench": what "make test" needs, the engine's
-#                           command line, and what figures are held against
+#   build/deps.sh demo      for "make demo"; installs Docker only if no engine is running
+#   build/deps.sh test      for "make test"
+#   build/deps.sh test-all  for "make test-all"; adds a browser, firewalld, debootstrap
+#                           and systemd-nspawn
+#   build/deps.sh bench     for "make bench"; adds the Docker CLI and restic to "test"
 #
-# Nothing that it installs is started, now or at the next boot: the demo and the
-# suites start engines of their own.
+# No installed service is started, now or at the next boot. The demo and the suites start their own
+# engines.
 set -euo pipefail
 
 say() { printf 'deps: %s\n' "$*"; }
 die() { printf 'deps: %s\n' "$*" >&2; exit 1; }
 
-# /usr/sbin is not on everybody's path, and daemons live there.
+# Daemons are in /usr/sbin, which is not on every user's PATH.
 PATH=$PATH:/usr/sbin:/sbin
 
-# Packages to install, and why, collected by need.
+# The packages to install. need adds a package if its program is missing.
 missing=()
 need() { # program package
   command -v "$1" >/dev/null || missing+=("$2")
 }
 
-# One answer is enough; the path is fixed by the API since its first version.
+# Succeeds if a Docker Engine responds. /_ping exists in every API version.
 engine_answers() {
   local socket=/var/run/docker.sock
   case ${DOCKER_HOST:-} in
@@ -48,8 +47,8 @@ need_engine() {
   need iptables iptables
 }
 
-# The engine's command line is part of docker.io up to Debian 12, and a package
-# of its own since. Which, is known once the package lists are.
+# The Docker CLI is part of docker.io up to Debian 12, and in docker-cli after that. add_cli picks
+# the package, which requires apt's package lists.
 cli=
 need_cli() {
   if ! command -v docker >/dev/null; then cli=yes; fi
@@ -72,7 +71,7 @@ need_test() {
   need shellcheck shellcheck
   need nginx nginx-light
   need rclone rclone
-  # Of PostgreSQL only the server's files are used, and those are not on the path.
+  # The tests use only the PostgreSQL server's files, which are not on the PATH.
   compgen -G '/usr/lib/postgresql/*/bin/postgres' >/dev/null || missing+=(postgresql)
 }
 
@@ -100,8 +99,8 @@ need_demo() {
   [ -d /etc/ssl/certs ] && [ -n "$(ls -A /etc/ssl/certs)" ] || missing+=(ca-certificates)
 }
 
-# A policy-rc.d that refuses keeps packages from starting their services while
-# they are installed. One that the machine already has is left in place.
+# A temporary policy-rc.d stops packages from starting their services during installation. An
+# existing policy-rc.d is left in place.
 policy=/usr/sbin/policy-rc.d
 guarded=
 guard() {
@@ -112,8 +111,8 @@ guard() {
 }
 unguard() { if [ -n "$guarded" ]; then rm -f "$policy"; fi; }
 
-# Installing enables services for the next boot: take that back, for those that
-# came just now.
+# Packages enable their services on installation. Disable the services of the packages that this
+# script has just installed.
 disable_new() {
   command -v systemctl >/dev/null || return 0
   local p units=()
@@ -146,7 +145,7 @@ install_missing() {
   guard
   export DEBIAN_FRONTEND=noninteractive
   apt-get update -q >"$log" 2>&1 || { cat "$log" >&2; die "apt-get update ended with an error; see above"; }
-  add_cli # again: the lists were perhaps empty before
+  add_cli # again, because the package lists may have been empty before
   "${cmd[@]}" "${missing[@]}" >"$log" 2>&1 || { cat "$log" >&2; die "apt-get install ended with an error; see above"; }
   disable_new
   say "installed; no service was started"

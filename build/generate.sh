@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
-# Regenerates the code below proto/ with the tools pinned in build/tools, and
-# records of which sources it was made: make check compares that, so that only
-# this script has to build buf (minutes, the first time).
+# Regenerates the code below proto/ with the tools pinned in build/tools, and records the hashes of
+# the sources. "make check" only compares those hashes, so it does not have to build buf, which
+# takes minutes the first time.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 

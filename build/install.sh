@@ -1,14 +1,14 @@
 #!/bin/sh
-# Installs JACO, or another version of it, from the files of a release that stand beside
-# this script: with the machine's package manager, or below /usr/local where none of them
-# fits. Run it as root.
+# Installs JACO, or changes its version, from the release files in this script's directory. It uses
+# the machine's package manager, or installs below /usr/local if there is no supported one. Run it
+# as root.
 set -eu
 
 say() { printf 'install: %s\n' "$*"; }
 die() { printf 'install: %s\n' "$*" >&2; exit 1; }
 have() { command -v "$1" >/dev/null 2>&1; }
 
-# by_hand does what the packages do, on a machine that has systemd and none of them.
+# by_hand installs the tarball, on a machine with systemd but no supported package manager.
 by_hand() {
 	have systemctl || die "this machine has neither a package manager that fits nor systemd; unpack $file and start jacod edge and jacod yourself"
 	work=$(mktemp -d)

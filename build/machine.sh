@@ -1,10 +1,10 @@
 #!/usr/bin/env bash
-# Makes the file system of a machine that boots systemd, for suite host: Debian with the
-# container engine that the release has, git and ufw. It prints where that is.
+# Creates a Debian root file system that boots systemd, for the host suite, and prints its path. It
+# includes that release's Docker Engine, git and ufw. Run it as root.
 #
 #   build/machine.sh bookworm
 #
-# It is made once, below /var/cache/jaco-test (600 MB, or below $JACO_RELEASES). As root.
+# The result (600 MB) is cached below $JACO_RELEASES, by default /var/cache/jaco-test.
 set -euo pipefail
 
 release=${1:?the name of a Debian release, such as bookworm}

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
-# Makes the files of a release in dist/: for each architecture a deb, an rpm, an apk and
-# a tarball and jacod by itself, for an upgrade by commit; the script that installs the right
-# one, and the checksums of all.
+# Builds the release files in dist/. For each architecture there is a deb, an rpm, an apk, a
+# tarball, and a bare jacod binary for upgrades through a commit. install.sh and SHA256SUMS are
+# added once.
 #
 #   build/package.sh VERSION [ARCHITECTURE …]      default: amd64 arm64
 set -euo pipefail
@@ -11,15 +11,15 @@ version=${1:?usage: build/package.sh VERSION [ARCHITECTURE …]}
 shift
 [ $# -gt 0 ] || set -- amd64 arm64
 
-# Packages compare versions: one that is no tag is newer than the tag before it, and than
-# the builds before it.
+# Package managers compare versions. Give an untagged build a version that sorts after the previous
+# tag and after builds of earlier commits.
 package_version=${version#v}
 if ! [[ $package_version =~ ^[0-9]+\.[0-9]+\.[0-9]+(-(alpha|beta|rc)[.0-9]*)?$ ]]; then
 	tag=$(git describe --tags --abbrev=0 --match 'v[0-9]*' 2>/dev/null || echo v0.0.0)
 	package_version=${tag#v}+git$(git log -1 --format=%cd --date=format:%Y%m%d%H%M%S)
 fi
 
-# The same commit gives the same bytes, whoever builds it, when and where.
+# Make the build reproducible, so that the same commit always gives the same bytes.
 SOURCE_DATE_EPOCH=$(git log -1 --format=%ct)
 export SOURCE_DATE_EPOCH
 umask 022
@@ -30,7 +30,8 @@ trap 'rm -rf "$work"' EXIT
 rm -rf dist
 mkdir -p dist "$work"/{host,completions,scripts,units}
 
-# What the programs say of themselves, whatever they are built for.
+# Build for this machine to get the log format and the shell completions, which are the same for
+# all architectures.
 go build -trimpath -o "$work/host/" ./cmd/jaco ./cmd/jacod
 format=$("$work/host/jacod" version --format)
 "$work/host/jaco" completion bash >"$work/completions/jaco.bash"
@@ -43,7 +44,7 @@ sed 's,/usr/local/bin/,/usr/bin/,' build/jacod.service >"$work/units/jacod.servi
 sed 's,/usr/local/bin/,/usr/bin/,' build/jacod-edge.service >"$work/units/jacod-edge.service"
 cp build/package/openrc/*.openrc "$work/units/"
 cp build/package/jacod.yaml LICENSE "$work/"
-touch -d "@$SOURCE_DATE_EPOCH" "$work"/scripts/* # an apk has the times of its scripts
+touch -d "@$SOURCE_DATE_EPOCH" "$work"/scripts/* # an apk records the modification times of its scripts
 
 for arch in "$@"; do
 	rm -rf "${work:?}/bin"

@@ -1,12 +1,12 @@
 #!/usr/bin/env bash
-# Runs a command of this checkout in another Debian release, with the container engine that
-# the release has:
+# Runs a command from this checkout inside another Debian release, with that release's Docker
+# Engine. Run it as root.
 #
 #   build/release.sh trixie go run ./tests/rig/cmd/suite push dns
 #
-# The first time it makes the release's file system below /var/cache/jaco-test (650 MB, or
-# below $JACO_RELEASES) out of Debian's packages. Nothing else of the machine changes, and
-# what the command mounts or starts in it ends with it. As root.
+# The first run builds the release's root file system (650 MB) from Debian packages, below
+# $JACO_RELEASES, by default /var/cache/jaco-test. The command runs in a private mount namespace,
+# so its mounts do not affect the machine.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
@@ -16,14 +16,14 @@ release=${1:?the name of a Debian release, such as trixie} && shift
 store=${JACO_RELEASES:-/var/cache/jaco-test}
 root=$store/$release
 
-# What the suites run, as in build/deps.sh.
+# The packages that the suites need; compare build/deps.sh.
 packages=(docker.io docker-cli docker-compose containerd runc iptables nftables iproute2 git openssh-server openssh-client gnupg
   docker-registry curl ca-certificates procps util-linux bind9-dnsutils postgresql firewalld dbus-daemon)
 
 build/root.sh "$release" "$root" "${packages[@]}"
 
-# Checkout, Go and its caches are at the paths that they have outside, or all would be
-# compiled anew.
+# Mount the checkout, Go and its caches at the same paths as outside, so that the build cache stays
+# valid.
 ROOT=$root
 PATHS="$PWD
 $(go env GOROOT GOCACHE GOMODCACHE)"
@@ -31,7 +31,8 @@ export ROOT PATHS
 mkdir -p "$root/old"
 while read -r path; do mkdir -p "$path" "$root$path"; done <<<"$PATHS"
 
-# Containers want a root directory that is a mount point, which a chroot is not.
+# Use pivot_root, because containers need the root directory to be a mount point, which it is not
+# in a chroot.
 # shellcheck disable=SC2016 # the inner shell expands
 exec unshare --mount --propagation private -- bash -euc '
   mount --bind "$ROOT" "$ROOT"

@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
-# Makes the file system of a Debian release with packages in it, or adds what the one that is
-# there lacks: for build/release.sh and build/machine.sh. No service is started. As root.
+# Creates a root file system of a Debian release with the given packages, or adds the missing
+# packages to an existing one. It starts no services. build/release.sh and build/machine.sh call
+# it. Run it as root.
 #
 #   build/root.sh RELEASE DIRECTORY PACKAGE …
 set -euo pipefail
@@ -9,7 +10,7 @@ release=${1:?usage: build/root.sh RELEASE DIRECTORY PACKAGE …}
 root=${2:?a directory to make}
 shift 2
 
-# Which packages it was made for is written into it last.
+# This file lists the requested packages. It is written last, so it also marks a finished run.
 made=$root/var/lib/jaco-packages
 [ "$(cat "$made" 2>/dev/null)" != "$*" ] || exit 0
 
@@ -29,7 +30,7 @@ if [ ! -d "$root" ]; then
   mkdir -p "$(dirname "$root")"
   debootstrap --variant=minbase "$release" "$root.new" "${mirror:-http://deb.debian.org/debian}"
   add "$root.new" "$@"
-  mv "$root.new" "$root" # whole, or not there
+  mv "$root.new" "$root" # atomic, so $root is never incomplete
 else
   chroot "$root" apt-get update -q
   add "$root" "$@"

@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
-# Signs the checksums in dist/ as those of a release, and checks the signature as whoever
-# installs it does.
+# Signs dist/SHA256SUMS for a release, and verifies the signature as a user would before
+# installing.
 #
-#   build/sign.sh KEY      an SSH private key that build/release_signers names
+#   build/sign.sh KEY      an SSH private key whose public key is in build/release_signers
 set -euo pipefail
 cd "$(dirname "$0")/.."
 

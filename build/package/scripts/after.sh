@@ -1,17 +1,17 @@
 #!/bin/sh
-# After the programs are there: the first time both services are enabled and started,
-# later those that are enabled are restarted, the edge first. Containers run on.
+# Runs after an install or upgrade. A first install enables and starts both services. An upgrade
+# restarts the enabled services, the edge first. Containers keep running.
 set -eu
 
-# Debian: configure [OLD-VERSION]; RPM: how many versions are installed.
+# Debian passes "configure [OLD-VERSION]". RPM passes the number of installed versions.
 case "${1:-}:${2:-}" in
 configure: | 1:*) first=yes ;;
 configure:* | [2-9]*) first= ;;
 *) exit 0 ;;
 esac
 
-getent group jaco >/dev/null || groupadd --system jaco # whoever may open the socket
-[ -d /run/systemd/system ] || exit 0                  # an image that is being made
+getent group jaco >/dev/null || groupadd --system jaco # its members may use jacod's socket
+[ -d /run/systemd/system ] || exit 0                  # systemd is not running, as in an image build
 
 for unit in jacod jacod-edge; do
 	if [ -e /etc/systemd/system/$unit.service ]; then
@@ -19,12 +19,12 @@ for unit in jacod jacod-edge; do
 	fi
 done
 systemctl daemon-reload
-# It honours the policy of a machine that wants no services started.
+# deb-systemd-invoke honors a local policy that forbids starting services.
 invoke=systemctl
 if command -v deb-systemd-invoke >/dev/null; then invoke=deb-systemd-invoke; fi
 if [ -n "$first" ]; then
 	systemctl enable --quiet jacod-edge jacod
-	# Programs that were installed by hand may run.
+	# Use restart, because a manually installed version may already be running.
 	for unit in jacod-edge jacod; do $invoke restart $unit || true; done
 	echo "jaco: next, as root: jaco bootstrap check, and then jaco bootstrap init or join"
 else

@@ -1,8 +1,8 @@
 #!/bin/sh
-# Before the programs are replaced: refuses a version that cannot read the node's data,
-# while the present one still runs.
+# Runs before the binaries are replaced. Aborts if the new version cannot read the node's data, so
+# that the installed version keeps running.
 set -eu
-reads=@FORMAT@ # the newest format of the log that this version reads
+reads=@FORMAT@ # the newest log format that this version can read
 config=${JACO_CONFIG:-/etc/jaco/jacod.yaml}
 
 data=

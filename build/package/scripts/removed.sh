@@ -1,9 +1,9 @@
 #!/bin/sh
-# After the programs went. The node's keys, log and repository stay, unless whoever
-# purges the package says otherwise.
+# Runs after the package is removed. The node's keys, log and repository are kept, unless the user
+# purges the package and confirms their deletion.
 set -eu
 if [ -d /run/systemd/system ]; then systemctl daemon-reload; fi
-rmdir /run/jaco 2>/dev/null || true # unless somebody has files there
+rmdir /run/jaco 2>/dev/null || true # only if it is empty
 [ "${1:-}" = purge ] || exit 0
 rm -f /etc/systemd/system/multi-user.target.wants/jacod.service /etc/systemd/system/multi-user.target.wants/jacod-edge.service
 [ -d /var/lib/jaco ] || exit 0

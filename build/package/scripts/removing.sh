@@ -1,8 +1,8 @@
 #!/bin/sh
-# Before the programs go for good; an upgrade keeps the services as they are.
+# Runs before the package is removed, and stops the services. It does nothing during an upgrade.
 set -eu
 case "${1:-}" in
-remove) keep=yes ;; # Debian: enabled as before when the package comes back, until a purge
+remove) keep=yes ;; # Debian: keep the units enabled for a reinstall, until a purge
 0) keep= ;;         # RPM
 *) exit 0 ;;
 esac
