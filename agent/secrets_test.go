@@ -214,10 +214,10 @@ func TestSecretsOfOthers(t *testing.T) {
 		}},
 		"altered": {func(c *desired.Container) {
 			c.Secrets = []desired.Secret{{Name: "db", File: altered, Target: "/run/secrets/db"}}
-		}, []string{"its MAC does not match", "take it back from git as it was"}},
+		}, []string{"the MAC does not match", "take it back from git as it was"}},
 		"altered environment": {func(c *desired.Container) {
 			c.SecretEnvironment = []desired.SecretEnvironment{{File: altered, Names: []string{"PORT"}}}
-		}, []string{"its MAC does not match"}},
+		}, []string{"the MAC does not match"}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			inSecretWorld(t, test.container, func(w *world) {

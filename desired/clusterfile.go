@@ -135,9 +135,9 @@ func readNodeLabels(v *value, name string, rep *report) map[string]string {
 		here := join(name, e.key)
 		switch {
 		case len(e.key) > MaxName || !labelName.MatchString(e.key):
-			rep.addf(e.line, here, "not a label name: letters, digits, . _ / and -, at most %d", MaxName)
+			rep.addf(e.line, here, "invalid label name: use at most %d letters, digits, . _ / and -", MaxName)
 		case e.value.shape != scalar || e.value.scalar == nil || !nodeLabelValue.MatchString(e.value.text):
-			rep.addf(e.value.line, here, "a label's value must be a text without spaces, at most 255")
+			rep.addf(e.value.line, here, "a label's value must be a string of 1 to 255 characters without spaces")
 		default:
 			labels[e.key] = e.value.text
 		}
@@ -155,7 +155,7 @@ func readInterval(v *value, name string, rep *report) time.Duration {
 	}
 	d, err := time.ParseDuration(text)
 	if err != nil {
-		rep.addf(v.line, name, "%s is no duration such as 30s", quoted(text))
+		rep.addf(v.line, name, "%s is not a duration such as 30s", quoted(text))
 		return 0
 	}
 	if d < MinSyncInterval || d > MaxSyncInterval {
@@ -171,7 +171,7 @@ func readUpgrade(v *value, name string, rep *report) *Upgrade {
 	ok := rep.fields(v, name, map[string]func(entry, string){
 		"version": func(e entry, name string) {
 			if text, ok := rep.text(e.value, name); ok && !versionName.MatchString(text) {
-				rep.addf(e.line, name, "%s is no version such as v1.5.0", quoted(text))
+				rep.addf(e.line, name, "%s is not a version such as v1.5.0", quoted(text))
 			} else {
 				u.Version = text
 			}
@@ -186,7 +186,7 @@ func readUpgrade(v *value, name string, rep *report) *Upgrade {
 	rep.required(v, name, "version", "url", "sha256")
 	rep.endpoint(v, name, "url", strings.ReplaceAll(u.URL, ArchMark, "arch"), u.Insecure)
 	if u.URL != "" && len(u.SHA256) > 1 && !strings.Contains(u.URL, ArchMark) {
-		rep.addf(v.child("url").line, join(name, "url"), "must have %s where the architecture stands, as sha256 names several", ArchMark)
+		rep.addf(v.child("url").line, join(name, "url"), "must have %s as a placeholder for the architecture, because sha256 lists several", ArchMark)
 	}
 	return u
 }
@@ -204,9 +204,9 @@ func readSums(v *value, name string, rep *report) map[string]string {
 		switch {
 		case !ok:
 		case !archName.MatchString(e.key):
-			rep.addf(e.line, here, "is no architecture such as amd64")
+			rep.addf(e.line, here, "is not an architecture such as amd64")
 		case !sha256Text.MatchString(text):
-			rep.addf(e.line, here, "must be the program's SHA-256: 64 digits from 0 to 9 and a to f")
+			rep.addf(e.line, here, "must be the binary's SHA-256, as 64 lower-case hexadecimal digits")
 		default:
 			sums[e.key] = text
 		}

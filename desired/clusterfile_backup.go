@@ -101,11 +101,11 @@ func (c *Cluster) BackupTarget(name string) (*BackupTarget, error) {
 	}
 	switch {
 	case len(names) == 0:
-		return nil, fmt.Errorf("%s has no backup.targets: say there where backups go", ClusterFile)
+		return nil, fmt.Errorf("%s has no backup.targets: add a target to store backups", ClusterFile)
 	case name == "":
-		return nil, fmt.Errorf("%s has several backup.targets: name one of %s (to: %s)", ClusterFile, strings.Join(names, ", "), names[0])
+		return nil, fmt.Errorf("%s has several backup.targets: choose one of %s (to: %s)", ClusterFile, strings.Join(names, ", "), names[0])
 	}
-	return nil, fmt.Errorf("%s has no backup.targets.%s: it has %s", ClusterFile, name, strings.Join(names, ", "))
+	return nil, fmt.Errorf("%s has no backup.targets.%s: the configured targets are %s", ClusterFile, name, strings.Join(names, ", "))
 }
 
 func readBackup(v *value, name string, rep *report) *Backup {
@@ -125,7 +125,7 @@ func readBackup(v *value, name string, rep *report) *Backup {
 func readClusterBackup(v *value, name string, rep *report) *VolumeBackup {
 	plan := newVolumeBackup()
 	if ok := rep.fields(v, name, plan.fields(rep)); ok && v.child("schedule") == nil {
-		rep.addf(v.line, join(name, "schedule"), `must be set: when a backup is due, such as "*/30 * * * *"`)
+		rep.addf(v.line, join(name, "schedule"), `must be set to a cron expression, such as "*/30 * * * *"`)
 	}
 	return plan
 }
@@ -155,14 +155,14 @@ func ParseBackupTarget(data []byte) (*BackupTarget, error) {
 
 func readBackupTargets(v *value, name string, rep *report) []BackupTarget {
 	if v.shape != mapping || len(v.entries) > maxBackupTargets {
-		rep.addf(v.line, name, "must be a mapping of names of targets, at most %d", maxBackupTargets)
+		rep.addf(v.line, name, "must be a mapping of at most %d target names", maxBackupTargets)
 		return nil
 	}
 	var targets []BackupTarget
 	for _, e := range v.entries {
 		here := join(name, e.key)
 		if len(e.key) > MaxName || !channelName.MatchString(e.key) {
-			rep.addf(e.line, here, "not the name of a target: lower-case letters, digits and dashes")
+			rep.addf(e.line, here, "invalid target name: use lower-case letters, digits and dashes")
 			continue
 		}
 		targets = append(targets, readBackupTarget(e, here, rep))
@@ -188,7 +188,7 @@ func readBackupTarget(e entry, here string, rep *report) BackupTarget {
 		}
 	}
 	if ok && places != 1 {
-		rep.addf(e.line, here, "must have one of path, s3 and sftp")
+		rep.addf(e.line, here, "must have exactly one of path, s3 and sftp")
 	}
 	return t
 }
@@ -235,15 +235,15 @@ func readS3(v *value, name string, rep *report) *S3Target {
 	rep.required(v, name, "endpoint", "bucket", "access_key", "secret_key")
 	if u, err := url.Parse(t.Endpoint); err == nil && (u.Scheme == "https" || u.Scheme == "http") && u.User == nil && strings.Trim(u.Path, "/") == "" && u.RawQuery == "" {
 		if u.Scheme == "http" && !t.Insecure {
-			rep.addf(v.child("endpoint").line, join(name, "endpoint"), "is http, by which anybody on the way can read the keys' use and change what is stored: use https, or add insecure: true")
+			rep.addf(v.child("endpoint").line, join(name, "endpoint"), "http lets an attacker on the network observe requests and modify stored backups: use https, or add insecure: true")
 		}
 		t.Endpoint = u.Host
 	}
 	if t.Endpoint != "" && !hostPort.MatchString(t.Endpoint) {
-		rep.addf(v.child("endpoint").line, join(name, "endpoint"), "%s is no host, host:port or URL without a path", quoted(t.Endpoint))
+		rep.addf(v.child("endpoint").line, join(name, "endpoint"), "%s is not a host, a host:port or a URL without a path", quoted(t.Endpoint))
 	}
 	if t.Bucket != "" && !bucketName.MatchString(t.Bucket) {
-		rep.addf(v.child("bucket").line, join(name, "bucket"), "%s is not the name of a bucket", quoted(t.Bucket))
+		rep.addf(v.child("bucket").line, join(name, "bucket"), "%s is not a valid bucket name", quoted(t.Bucket))
 	}
 	return t
 }
@@ -270,12 +270,12 @@ func readSFTP(v *value, name string, rep *report) *SFTPTarget {
 		t.Host = "[" + t.Host + "]"
 	}
 	if t.Host != "" && (!hostPort.MatchString(t.Host) || strings.Contains(strings.Trim(t.Host, "[]"), ":") && !strings.HasPrefix(t.Host, "[")) {
-		rep.addf(v.child("host").line, join(name, "host"), "%s is no host: its port stands in port", quoted(t.Host))
+		rep.addf(v.child("host").line, join(name, "host"), "%s is not a valid host; set a port in the port field", quoted(t.Host))
 	}
 	t.HostKey = strings.TrimSpace(t.HostKey)
 	for line := range strings.Lines(t.HostKey) {
 		if !hostKey.MatchString(strings.TrimSpace(line)) {
-			rep.addf(v.child("host_key").line, join(name, "host_key"), "must be the server's public keys, each on a line as ssh-keyscan prints it behind the host, such as ssh-ed25519 AAAA…")
+			rep.addf(v.child("host_key").line, join(name, "host_key"), "must be the server's public keys, one per line, as ssh-keyscan prints them but without the host name, such as ssh-ed25519 AAAA…")
 			break
 		}
 	}

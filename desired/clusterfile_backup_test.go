@@ -48,14 +48,14 @@ backup:
 	if diff := cmp.Diff(want, c.Backup); diff != "" {
 		t.Errorf("(-want +got):\n%s", diff)
 	}
-	for name, want := range map[string]string{"nas": "", "": "several backup.targets", "tape": "it has box, main, nas"} {
+	for name, want := range map[string]string{"nas": "", "": "several backup.targets", "tape": "the configured targets are box, main, nas"} {
 		target, err := c.BackupTarget(name)
 		if want == "" && (err != nil || target.Name != name) || want != "" && (err == nil || !strings.Contains(err.Error(), want)) {
 			t.Errorf("target %q: %v, %v", name, target, err)
 		}
 	}
 	if _, err := new(Cluster).BackupTarget(""); err == nil {
-		t.Error("a target where there is none")
+		t.Error("BackupTarget succeeded without any targets")
 	}
 }
 
@@ -90,27 +90,27 @@ func TestTargetFingerprint(t *testing.T) {
 // password.
 func TestInvalidBackupTargets(t *testing.T) {
 	for text, want := range map[string]string{
-		"{Main: {path: /x}}":         "not the name of a target",
-		"{main: {}}":                 "must have one of path, s3 and sftp",
-		"{main: {path: /x, s3: {}}}": "must have one of path, s3 and sftp",
+		"{Main: {path: /x}}":         "invalid target name",
+		"{main: {}}":                 "must have exactly one of path, s3 and sftp",
+		"{main: {path: /x, s3: {}}}": "must have exactly one of path, s3 and sftp",
 		"{main: {path: /}}":          "absolute path of a folder",
-		"{main: {path: /x, previous_passwords: [hunter2]}}": "must be an age file in armor",
+		"{main: {path: /x, previous_passwords: [hunter2]}}": "must be an armored age file",
 		"{main: {path: /x, previous_passwords: hunter2}}":   "must be a list",
 		"{main: {path: backups}}":                           "absolute path of a folder",
-		"{main: {path: /x, password: hunter2}}":             "must be an age file in armor",
+		"{main: {path: /x, password: hunter2}}":             "must be an armored age file",
 		"{main: {s3: {endpoint: s3.example.com}}}":          "main.s3.bucket: must be set",
 		"{main: {s3: {endpoint: 'http://s3.example.com', bucket: abc, access_key: a, secret_key: hunter2}}}": "insecure: true",
-		"{main: {s3: {endpoint: 's3.example.com/x', bucket: abc}}}":                                          "is no host",
-		"{main: {s3: {endpoint: s3.example.com, bucket: a/b}}}":                                              "not the name of a bucket",
-		"{main: {sftp: {host: 'box:22'}}}":                                                                   "its port stands in port",
+		"{main: {s3: {endpoint: 's3.example.com/x', bucket: abc}}}":                                          "is not a host",
+		"{main: {s3: {endpoint: s3.example.com, bucket: a/b}}}":                                              "not a valid bucket name",
+		"{main: {sftp: {host: 'box:22'}}}":                                                                   "set a port in the port field",
 		"{main: {sftp: {host: box, host_key: hunter2}}}":                                                     "ssh-keyscan",
-		"[]": "must be a mapping of names",
+		"[]": "must be a mapping of at most 16 target names",
 	} {
 		_, err := ParseCluster([]byte("backup: {targets: " + text + "}"))
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v, want %q", text, err, want)
 		} else if strings.Contains(err.Error(), "hunter2") {
-			t.Errorf("%s: the message repeats a secret: %v", text, err)
+			t.Errorf("%s: the message quotes a secret: %v", text, err)
 		}
 	}
 }
@@ -131,11 +131,11 @@ func TestClusterBackup(t *testing.T) {
 	for text, want := range map[string]string{
 		`{schedule: {cron: "0 3 * * *", timezone: Europe/Paris, missed_fires: skip}}`: "",
 		`{}`:                                       "cluster.schedule: must be set",
-		`{schedule: soon}`:                         "is no schedule",
+		`{schedule: soon}`:                         "is not a valid schedule",
 		`{schedule: {timezone: UTC}}`:              "schedule.cron: must be set",
-		`{schedule: {cron: [1]}}`:                  "must be a text",
-		`{schedule: "0 3 * * *", to: nas}`:         "no backup.targets.nas: it has main",
-		`{schedule: "0 3 * * *", keep: {}}`:        "keeps nothing",
+		`{schedule: {cron: [1]}}`:                  "must be a non-empty string",
+		`{schedule: "0 3 * * *", to: nas}`:         "no backup.targets.nas: the configured targets are main",
+		`{schedule: "0 3 * * *", keep: {}}`:        "would keep no backups",
 		`{schedule: "0 3 * * *", dump: [pg_dump]}`: "dump",
 	} {
 		_, err := ParseCluster([]byte("backup: {targets: {main: {path: /b}}, cluster: " + text + "}"))
@@ -159,10 +159,10 @@ func TestParseBackupTarget(t *testing.T) {
 		}
 	}
 	for text, want := range map[string]string{
-		"":                                  "must have one of path, s3 and sftp",
+		"":                                  "must have exactly one of path, s3 and sftp",
 		"path: /b":                          "password: must be set",
-		"{path: /b, password: }":            "must be the secret in clear",
-		"{path: /b, password: [hunter2]}":   "must be the secret in clear",
+		"{path: /b, password: }":            "must be the plaintext secret",
+		"{path: /b, password: [hunter2]}":   "must be the plaintext secret",
 		"{path: b, password: hunter2}":      "absolute path",
 		"{path: /b, pasword: hunter2}":      "pasword",
 		"main: {path: /b}\nnas: {path: /c}": "main",

@@ -44,7 +44,7 @@ func readDashboard(v *value, name string, rep *report) *Dashboard {
 		"domain": func(e entry, name string) {
 			d.Domain = readDomain(e.value, name, rep)
 			if strings.HasPrefix(d.Domain, "*") {
-				rep.addf(e.value.line, name, "%s is no single domain", quoted(d.Domain))
+				rep.addf(e.value.line, name, "%s is a wildcard; use a single domain", quoted(d.Domain))
 			}
 		},
 		"allow": func(e entry, name string) { d.Allow = readPrefixes(e.value, name, rep) },

@@ -26,12 +26,12 @@ func TestParseDashboard(t *testing.T) {
 			want: &Cluster{Ingress: &Ingress{Dashboard: &Dashboard{Domain: "status.example.com", Login: LoginToken, TLS: TLSAuto}}},
 		},
 		{
-			name: "dashboard for everybody", text: "dashboard:\n  domain: \"*.example.com\"\n  login: none\n  tls: off\n",
-			problems: `cluster.yaml:2: dashboard.domain: "*.example.com" is no single domain
-cluster.yaml:3: dashboard.login: "none" is none of token
-cluster.yaml:4: dashboard.tls: "off" is none of auto, internal`,
+			name: "invalid dashboard", text: "dashboard:\n  domain: \"*.example.com\"\n  login: none\n  tls: off\n",
+			problems: `cluster.yaml:2: dashboard.domain: "*.example.com" is a wildcard; use a single domain
+cluster.yaml:3: dashboard.login: "none" is not one of token
+cluster.yaml:4: dashboard.tls: "off" is not one of auto, internal`,
 		},
-		{name: "dashboard nowhere", text: "dashboard: {login: token}", problems: "cluster.yaml:1: dashboard.domain: must be set"},
+		{name: "dashboard without a domain", text: "dashboard: {login: token}", problems: "cluster.yaml:1: dashboard.domain: must be set"},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			got, err := ParseCluster([]byte(test.text))

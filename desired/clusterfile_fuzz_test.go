@@ -19,7 +19,7 @@ func FuzzParseCluster(f *testing.F) {
 	f.Fuzz(func(t *testing.T, text string) {
 		cluster, err := ParseCluster([]byte(text))
 		if (cluster == nil) != (err != nil) {
-			t.Fatalf("%v beside %v", cluster, err)
+			t.Fatalf("got cluster %v and error %v, want exactly one", cluster, err)
 		}
 		if err != nil {
 			if !errors.As(err, new(Problems)) || strings.ContainsRune(strings.ReplaceAll(err.Error(), "\n", ""), 0x1b) {

@@ -98,7 +98,7 @@ func readIngress(v *value, name string, rep *report) *Ingress {
 		"webhook_domain": func(e entry, name string) {
 			ingress.WebhookDomain = readDomain(e.value, name, rep)
 			if strings.HasPrefix(ingress.WebhookDomain, "*") {
-				rep.addf(e.value.line, name, "%s is no single domain", quoted(ingress.WebhookDomain))
+				rep.addf(e.value.line, name, "%s is a wildcard; use a single domain", quoted(ingress.WebhookDomain))
 			}
 		},
 		"trusted_proxies": func(e entry, name string) { ingress.TrustedProxies = readPrefixes(e.value, name, rep) },
@@ -111,7 +111,7 @@ func readACME(v *value, name string, acme *ACME, rep *report) {
 		"email": func(e entry, name string) {
 			text, ok := rep.text(e.value, name)
 			if address, err := mail.ParseAddress(text); ok && (err != nil || address.Address != text) {
-				rep.addf(e.value.line, name, "%s is no address such as ops@example.com", quoted(text))
+				rep.addf(e.value.line, name, "%s is not an email address such as ops@example.com", quoted(text))
 			}
 			acme.Email = text
 		},
@@ -140,9 +140,9 @@ func readDirectory(v *value, name string, rep *report) string {
 	switch {
 	case !ok:
 	case err != nil || u.Scheme != "https" || u.Host == "":
-		rep.addf(v.line, name, "%s is no https URL of an ACME directory", quoted(text))
+		rep.addf(v.line, name, "%s is not the https URL of an ACME directory", quoted(text))
 	case u.User != nil || u.Fragment != "":
-		rep.addf(v.line, name, "holds more than the place of a directory; a name and password for an authority have no place in the repository")
+		rep.addf(v.line, name, "must not contain a user name, password or fragment; do not store credentials for the CA in the repository")
 	}
 	return text
 }
@@ -153,7 +153,7 @@ func readEAB(e entry, name string, rep *report) *EAB {
 		"key_id": func(e entry, name string) {
 			text, ok := rep.text(e.value, name)
 			if ok && (text == "" || strings.ContainsFunc(text, unicode.IsSpace)) {
-				rep.addf(e.value.line, name, "%s is no key identifier", quoted(text))
+				rep.addf(e.value.line, name, "%s is not a valid key identifier", quoted(text))
 			}
 			eab.KeyID = text
 		},

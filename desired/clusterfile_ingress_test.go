@@ -44,32 +44,32 @@ ingress:
   webhook_domain: "*.example.com"
 `,
 			problems: `cluster.yaml:1: nodes.n.ingress: must be true or false
-cluster.yaml:4: ingress.acme.email: "Ops <ops@example.com>" is no address such as ops@example.com
-cluster.yaml:5: ingress.acme.ca: "http://ca.example.com/dir" is no https URL of an ACME directory
+cluster.yaml:4: ingress.acme.email: "Ops <ops@example.com>" is not an email address such as ops@example.com
+cluster.yaml:5: ingress.acme.ca: "http://ca.example.com/dir" is not the https URL of an ACME directory
 cluster.yaml:6: ingress.acme.enabled: must be true or false
 cluster.yaml:7: ingress.acme.staging_first: must be true or false
 cluster.yaml:8: ingress.acme.eab.key_id: must be set
 cluster.yaml:8: ingress.acme.eab.mac_key: must be set
-cluster.yaml:9: ingress.webhook_domain: "*.example.com" is no single domain`,
+cluster.yaml:9: ingress.webhook_domain: "*.example.com" is a wildcard; use a single domain`,
 		},
 		{
-			name: "staging directory that nobody knows",
+			name: "unknown staging directory",
 			text: "ingress:\n  acme:\n    ca: https://ca.example.com/dir\n    staging_first: true\n    eab: {key_id: a b, mac_key: 's3cret in clear'}\n",
 			problems: `cluster.yaml:4: ingress.acme.staging_first: the staging directory of "https://ca.example.com/dir" is not known: write its URL instead of true
-cluster.yaml:5: ingress.acme.eab.key_id: "a b" is no key identifier
-cluster.yaml:5: ingress.acme.eab.mac_key: must be an age file in armor, printf %s "$SECRET" | age -a -r "$(jaco status recipient cluster)", or the name of a file of secret_files in jacod.yaml: lower-case letters, digits and dashes; what stood here in clear is in the history: change it`,
+cluster.yaml:5: ingress.acme.eab.key_id: "a b" is not a valid key identifier
+cluster.yaml:5: ingress.acme.eab.mac_key: must be an armored age file (printf %s "$SECRET" | age -a -r "$(jaco status recipient cluster)"), or a name from secret_files in jacod.yaml (lower-case letters, digits and dashes); if you committed a plaintext secret, rotate it, because it stays in the git history`,
 		},
 		{
 			name: "more wrong values",
 			text: "ingress:\n  acme: {email: ops, ca: \"https://me:secret@ca.example.com/dir\"}\n  webhook_domain: https://example.com/hook\n",
-			problems: `cluster.yaml:2: ingress.acme.ca: holds more than the place of a directory; a name and password for an authority have no place in the repository
-cluster.yaml:2: ingress.acme.email: "ops" is no address such as ops@example.com
-cluster.yaml:3: ingress.webhook_domain: "https://example.com/hook" is a URL; leave the scheme and all that follows the domain away`,
+			problems: `cluster.yaml:2: ingress.acme.ca: must not contain a user name, password or fragment; do not store credentials for the CA in the repository
+cluster.yaml:2: ingress.acme.email: "ops" is not an email address such as ops@example.com
+cluster.yaml:3: ingress.webhook_domain: "https://example.com/hook" is a URL; write only the domain, without scheme or path`,
 		},
 		{
 			name:     "wrong types",
 			text:     "ingress:\n  acme: [a]\n  webhook_domain: 5\n  domains: []\nnodes: {n: {ingress: }}",
-			problems: "cluster.yaml:2: ingress.acme: must be a mapping\ncluster.yaml:3: ingress.webhook_domain: must be a text\ncluster.yaml:4: ingress.domains: unknown field\ncluster.yaml:5: nodes.n.ingress: must be true or false",
+			problems: "cluster.yaml:2: ingress.acme: must be a mapping\ncluster.yaml:3: ingress.webhook_domain: must be a non-empty string\ncluster.yaml:4: ingress.domains: unknown field\ncluster.yaml:5: nodes.n.ingress: must be true or false",
 		},
 		{
 			name: "trusted proxies", text: "ingress: {trusted_proxies: [192.0.2.1, 10.0.0.0/8]}",
@@ -77,7 +77,7 @@ cluster.yaml:3: ingress.webhook_domain: "https://example.com/hook" is a URL; lea
 		},
 		{
 			name: "wrong trusted proxies", text: "ingress:\n  trusted_proxies: [10.0.0.1/8, proxy.example.com]",
-			problems: "cluster.yaml:2: ingress.trusted_proxies[0]: \"10.0.0.1/8\" has bits beyond its length; write 10.0.0.0/8\n" +
+			problems: "cluster.yaml:2: ingress.trusted_proxies[0]: \"10.0.0.1/8\" has host bits set; write 10.0.0.0/8\n" +
 				"cluster.yaml:2: ingress.trusted_proxies[1]: \"proxy.example.com\" is neither an address nor a prefix such as 10.0.0.0/8",
 		},
 		{name: "no mapping", text: "ingress: true", problems: "cluster.yaml:1: ingress: must be a mapping"},

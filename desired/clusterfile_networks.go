@@ -21,9 +21,9 @@ func readSharedNetworks(v *value, name string, rep *report) []SharedNetwork {
 		here := join(name, e.key)
 		switch {
 		case len(e.key) > maxEngineName || !objectName.MatchString(e.key):
-			rep.addf(e.line, here, "not a network name: letters, digits, . _ and -, at most %d", maxEngineName)
+			rep.addf(e.line, here, "invalid network name: use at most %d letters, digits, . _ and -", maxEngineName)
 		case slices.Contains(engineNetworks, e.key) || strings.HasPrefix(e.key, enginePrefix) || strings.Contains(e.key, bridgeMark):
-			rep.addf(e.line, here, "the name is the engine's or JACO's own; choose another")
+			rep.addf(e.line, here, "the name is reserved by Docker or JACO; choose another name")
 		}
 		n := SharedNetwork{Name: e.key}
 		if !e.value.isNull() {

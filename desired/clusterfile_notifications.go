@@ -147,7 +147,7 @@ func readChannels(v *value, name string, rep *report) []Channel {
 	for _, e := range v.entries {
 		here := join(name, e.key)
 		if len(e.key) > MaxName || !channelName.MatchString(e.key) {
-			rep.addf(e.line, here, "not a channel name: lower-case letters, digits and dashes")
+			rep.addf(e.line, here, "invalid channel name: use lower-case letters, digits and dashes")
 			continue
 		}
 		channels = append(channels, readChannel(e, here, rep))
@@ -173,13 +173,13 @@ func readChannel(of entry, name string, rep *report) Channel {
 	}
 	rep.required(of.value, name, "type")
 	if (of.value.child("url") == nil) == (of.value.child("url_secret") == nil) {
-		rep.addf(of.value.line, name, "must have one of url and url_secret")
+		rep.addf(of.value.line, name, "must have exactly one of url and url_secret")
 	}
 	switch signs := of.value.child("secret") != nil; {
 	case c.Type == WebhookChannel && !signs:
-		rep.addf(of.value.line, join(name, "secret"), "must be set: it signs what is sent")
+		rep.addf(of.value.line, join(name, "secret"), "must be set, because webhook requests are signed with it")
 	case c.Type == SlackChannel && signs:
-		rep.addf(of.value.child("secret").line, join(name, "secret"), "signs nothing here: Slack knows who posts by the URL")
+		rep.addf(of.value.child("secret").line, join(name, "secret"), "not allowed for a Slack channel, which is authenticated by its URL")
 	}
 	rep.endpoint(of.value, name, "url", c.URL, c.Insecure)
 	return c
@@ -187,7 +187,7 @@ func readChannel(of entry, name string, rep *report) Channel {
 
 func readKinds(v *value, name string, rep *report) []NoticeKind {
 	if v.shape != list || len(v.items) == 0 {
-		rep.addf(v.line, name, "must be a list of some of %s", joinWords(NoticeKinds()))
+		rep.addf(v.line, name, "must be a non-empty list with values from %s", joinWords(NoticeKinds()))
 		return nil
 	}
 	var kinds []NoticeKind
@@ -215,8 +215,8 @@ func readSecret(v *value, name string, rep *report) string {
 			return v.text
 		}
 	}
-	rep.addf(v.line, name, "%s", `must be an age file in armor, printf %s "$SECRET" | age -a -r "$(jaco status recipient cluster)", `+
-		"or the name of a file of secret_files in jacod.yaml: lower-case letters, digits and dashes; what stood here in clear is in the history: change it")
+	rep.addf(v.line, name, "%s", `must be an armored age file (printf %s "$SECRET" | age -a -r "$(jaco status recipient cluster)"), `+
+		"or a name from secret_files in jacod.yaml (lower-case letters, digits and dashes); if you committed a plaintext secret, rotate it, because it stays in the git history")
 	return ""
 }
 
@@ -270,11 +270,11 @@ func CheckEndpoint(text string, insecure bool) error {
 	case err != nil || u.Host == "" || u.Hostname() == "" || u.Scheme != "https" && u.Scheme != "http":
 		return errors.New("must be a URL such as https://host/path")
 	case u.User != nil:
-		return errors.New("must not hold a user or password")
+		return errors.New("must not contain a user name or password")
 	case u.Fragment != "":
 		return errors.New("must not end in a #fragment")
 	case u.Scheme == "http" && !insecure && !loopback(u.Hostname()):
-		return errors.New("must be https: what is sent would be readable on the way; insecure: true allows http")
+		return errors.New("must be https, because http is not encrypted; set insecure: true to allow http")
 	}
 	return nil
 }
@@ -289,7 +289,7 @@ func loopback(host string) bool {
 func oneOf[T ~string](rep *report, v *value, name string, words []T) T {
 	text, ok := rep.text(v, name)
 	if ok && !slices.Contains(words, T(text)) {
-		rep.addf(v.line, name, "%s is none of %s", quoted(text), joinWords(words))
+		rep.addf(v.line, name, "%s is not one of %s", quoted(text), joinWords(words))
 		return ""
 	}
 	return T(text)

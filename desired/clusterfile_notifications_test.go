@@ -9,7 +9,7 @@ import (
 )
 
 // noSecret is the problem for a value that is neither encrypted nor the name of a secret file.
-const noSecret = `must be an age file in armor, printf %s "$SECRET" | age -a -r "$(jaco status recipient cluster)", or the name of a file of secret_files in jacod.yaml: lower-case letters, digits and dashes; what stood here in clear is in the history: change it`
+const noSecret = `must be an armored age file (printf %s "$SECRET" | age -a -r "$(jaco status recipient cluster)"), or a name from secret_files in jacod.yaml (lower-case letters, digits and dashes); if you committed a plaintext secret, rotate it, because it stays in the git history`
 
 const (
 	statusesOf = "notifications:\n  statuses:\n    "
@@ -56,7 +56,7 @@ var notificationTests = []struct {
 	{
 		name: "unknown fields", text: "notifications:\n  status: {}\n  channels: {a: {kind: slack}}\n  statuses: {url: x}\n",
 		problems: `cluster.yaml:2: notifications.status: unknown field
-cluster.yaml:3: notifications.channels.a: must have one of url and url_secret
+cluster.yaml:3: notifications.channels.a: must have exactly one of url and url_secret
 cluster.yaml:3: notifications.channels.a.kind: unknown field
 cluster.yaml:3: notifications.channels.a.type: must be set
 cluster.yaml:4: notifications.statuses.forge: must be set
@@ -70,7 +70,7 @@ cluster.yaml:4: notifications.statuses.url: unknown field`,
 	},
 	{
 		name: "bad values", text: statusesOf + "forge: bitbucket\n    api: git.example.com\n    repository: ../b\n    token: [a]\n    insecure: 1\n    link: 'ftp://x'\n",
-		problems: `cluster.yaml:3: notifications.statuses.forge: "bitbucket" is none of github, gitlab, gitea, forgejo
+		problems: `cluster.yaml:3: notifications.statuses.forge: "bitbucket" is not one of github, gitlab, gitea, forgejo
 cluster.yaml:4: notifications.statuses.api: must be a URL such as https://host/path
 cluster.yaml:5: notifications.statuses.repository: "../b" is not owner/name
 cluster.yaml:6: notifications.statuses.token: ` + noSecret + `
@@ -82,27 +82,27 @@ cluster.yaml:8: notifications.statuses.link: must be a URL such as https://host/
 		problems: `cluster.yaml:3: notifications.statuses.repository: "a/b/c" is not owner/name`,
 	},
 	{
-		name: "a token in clear is not repeated", text: statusesOf + "{forge: github, repository: a/b, token: ghp_S3CRET}",
+		name: "a plaintext token is not quoted", text: statusesOf + "{forge: github, repository: a/b, token: ghp_S3CRET}",
 		problems: "cluster.yaml:3: notifications.statuses.token: " + noSecret,
 	},
 	{
 		name: "http to elsewhere", text: statusesOf + "{forge: gitea, api: 'http://git.lan/api/v1', repository: a/b, token: t}",
-		problems: "cluster.yaml:3: notifications.statuses.api: must be https: what is sent would be readable on the way; insecure: true allows http",
+		problems: "cluster.yaml:3: notifications.statuses.api: must be https, because http is not encrypted; set insecure: true to allow http",
 	},
 	{
 		name: "bad channels",
 		text: channelsOf + "Ops: {type: slack, url: 'https://x'}\n    a: {type: slack, url: 'https://x', url_secret: y, secret: z}\n" +
 			"    b: {type: webhook, url: 'https://u:p@x'}\n    c: {type: mail, url: 'https://x#y', events: []}\n    d: []\n    e: {type: slack, url_secret: 'https://x', events: [down]}\n",
-		problems: `cluster.yaml:3: notifications.channels.Ops: not a channel name: lower-case letters, digits and dashes
-cluster.yaml:4: notifications.channels.a: must have one of url and url_secret
-cluster.yaml:4: notifications.channels.a.secret: signs nothing here: Slack knows who posts by the URL
-cluster.yaml:5: notifications.channels.b.secret: must be set: it signs what is sent
-cluster.yaml:5: notifications.channels.b.url: must not hold a user or password
-cluster.yaml:6: notifications.channels.c.events: must be a list of some of awaiting-approval, backup, certificate, converged, degraded, drained, drift, job-failed, node-down, refused, upgrade-failed
-cluster.yaml:6: notifications.channels.c.type: "mail" is none of webhook, slack
+		problems: `cluster.yaml:3: notifications.channels.Ops: invalid channel name: use lower-case letters, digits and dashes
+cluster.yaml:4: notifications.channels.a: must have exactly one of url and url_secret
+cluster.yaml:4: notifications.channels.a.secret: not allowed for a Slack channel, which is authenticated by its URL
+cluster.yaml:5: notifications.channels.b.secret: must be set, because webhook requests are signed with it
+cluster.yaml:5: notifications.channels.b.url: must not contain a user name or password
+cluster.yaml:6: notifications.channels.c.events: must be a non-empty list with values from awaiting-approval, backup, certificate, converged, degraded, drained, drift, job-failed, node-down, refused, upgrade-failed
+cluster.yaml:6: notifications.channels.c.type: "mail" is not one of webhook, slack
 cluster.yaml:6: notifications.channels.c.url: must not end in a #fragment
 cluster.yaml:7: notifications.channels.d: must be a mapping
-cluster.yaml:8: notifications.channels.e.events[0]: "down" is none of awaiting-approval, backup, certificate, converged, degraded, drained, drift, job-failed, node-down, refused, upgrade-failed
+cluster.yaml:8: notifications.channels.e.events[0]: "down" is not one of awaiting-approval, backup, certificate, converged, degraded, drained, drift, job-failed, node-down, refused, upgrade-failed
 cluster.yaml:8: notifications.channels.e.url_secret: ` + noSecret,
 	},
 	{name: "no mapping of channels", text: "notifications: {channels: [a]}", problems: "cluster.yaml:1: notifications.channels: must be a mapping of channel names"},
@@ -148,7 +148,7 @@ func TestCheckEndpoint(t *testing.T) {
 			t.Errorf("%q: %v", text, err)
 		}
 		if err != nil && strings.Contains(err.Error(), "example") {
-			t.Errorf("%q is repeated: %v", text, err)
+			t.Errorf("the error for %q quotes the URL: %v", text, err)
 		}
 	}
 	if err := CheckEndpoint("http://example.com", true); err != nil {

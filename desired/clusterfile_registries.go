@@ -57,14 +57,14 @@ func (c *Cluster) Registry(image string) *Registry {
 
 func readRegistries(v *value, name string, rep *report) []Registry {
 	if v.shape != mapping {
-		rep.addf(v.line, name, "must be a mapping of prefixes of image names")
+		rep.addf(v.line, name, "must be a mapping of image name prefixes")
 		return nil
 	}
 	var out []Registry
 	for _, e := range v.entries {
 		here := join(name, e.key)
 		if len(e.key) > maxPrefix || !registryPrefix.MatchString(e.key) {
-			rep.addf(e.line, here, "not the start of an image's name, such as registry.example.com/team")
+			rep.addf(e.line, here, "not an image name prefix such as registry.example.com/team")
 			continue
 		}
 		r := Registry{Prefix: e.key}
@@ -96,13 +96,13 @@ func readUsername(v *value, name string, rep *report) string {
 func readPassword(v *value, name string, rep *report) string {
 	if rep.plaintextSecrets {
 		if v.shape != scalar || v.text == "" || strings.HasPrefix(strings.TrimSpace(v.text), armorHeader) {
-			rep.addf(v.line, name, "must be the secret in clear, not encrypted")
+			rep.addf(v.line, name, "must be the plaintext secret, not encrypted")
 		}
 		return v.text
 	}
 	if v.shape != scalar || len(v.text) > maxPassword || !strings.HasPrefix(strings.TrimSpace(v.text), armorHeader) {
-		rep.addf(v.line, name, "%s", `must be an age file in armor: printf %s "$PASSWORD" | age -a -r "$(jaco status recipient cluster)"; `+
-			"what stood here in clear is in the history: change it")
+		rep.addf(v.line, name, "%s", `must be an armored age file: printf %s "$PASSWORD" | age -a -r "$(jaco status recipient cluster)"; `+
+			"if you committed a plaintext secret, rotate it, because it stays in the git history")
 		return ""
 	}
 	return v.text

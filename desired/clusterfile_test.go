@@ -36,8 +36,8 @@ var clusterTests = []struct {
 		},
 	},
 	{name: "prune", text: "prune: {max_deployments: 5}", want: &Cluster{MaxPrune: 5}},
-	{name: "stay", text: "rebalance: false", want: &Cluster{NoRebalance: true}},
-	{name: "move", text: "rebalance: true", want: &Cluster{}},
+	{name: "rebalance off", text: "rebalance: false", want: &Cluster{NoRebalance: true}},
+	{name: "rebalance on", text: "rebalance: true", want: &Cluster{}},
 	{
 		name: "upgrade", text: "upgrade: {version: v1.5.0, url: \"https://example.com/v1.5.0/jacod-{arch}\", sha256: {amd64: " + sumA + ", arm64: " + sumB + "}}",
 		want: &Cluster{Upgrade: &Upgrade{Version: "v1.5.0", URL: "https://example.com/v1.5.0/jacod-{arch}", SHA256: map[string]string{"amd64": sumA, "arm64": sumB}}},
@@ -47,22 +47,22 @@ var clusterTests = []struct {
 		want: &Cluster{Upgrade: &Upgrade{Version: "v1.5.0", URL: "http://10.0.0.1/jacod", Insecure: true, SHA256: map[string]string{"amd64": sumA}}},
 	},
 	{
-		name: "no such upgrade",
+		name: "invalid upgrade",
 		text: "upgrade:\n  version: ../v1\n  url: http://example.com/jacod\n  sha256:\n    amd64: abc\n    ARM: " + sumA + "\n    arm64: " + sumA + "\n    riscv64: " + sumB + "\n  when: now\n",
-		problems: `cluster.yaml:2: upgrade.version: "../v1" is no version such as v1.5.0
-cluster.yaml:3: upgrade.url: must be https: what is sent would be readable on the way; insecure: true allows http
-cluster.yaml:3: upgrade.url: must have {arch} where the architecture stands, as sha256 names several
-cluster.yaml:5: upgrade.sha256.amd64: must be the program's SHA-256: 64 digits from 0 to 9 and a to f
-cluster.yaml:6: upgrade.sha256.ARM: is no architecture such as amd64
+		problems: `cluster.yaml:2: upgrade.version: "../v1" is not a version such as v1.5.0
+cluster.yaml:3: upgrade.url: must be https, because http is not encrypted; set insecure: true to allow http
+cluster.yaml:3: upgrade.url: must have {arch} as a placeholder for the architecture, because sha256 lists several
+cluster.yaml:5: upgrade.sha256.amd64: must be the binary's SHA-256, as 64 lower-case hexadecimal digits
+cluster.yaml:6: upgrade.sha256.ARM: is not an architecture such as amd64
 cluster.yaml:9: upgrade.when: unknown field`,
 	},
-	{name: "perhaps", text: "rebalance: 0", problems: "cluster.yaml:1: rebalance: must be true or false"},
+	{name: "rebalance is not a boolean", text: "rebalance: 0", problems: "cluster.yaml:1: rebalance: must be true or false"},
 	{name: "networks", text: "networks:\n  proxy:\n  back: {internal: true}", want: &Cluster{Networks: []SharedNetwork{{"back", true}, {"proxy", false}}}},
 	{
-		name: "no such networks", text: "networks:\n  bridge: {}\n  jaco_shop_default: {}\n  a b: {}\n  c: {driver: x}",
-		problems: `cluster.yaml:2: networks.bridge: the name is the engine's or JACO's own; choose another
-cluster.yaml:3: networks.jaco_shop_default: the name is the engine's or JACO's own; choose another
-cluster.yaml:4: networks.a b: not a network name: letters, digits, . _ and -, at most 200
+		name: "invalid networks", text: "networks:\n  bridge: {}\n  jaco_shop_default: {}\n  a b: {}\n  c: {driver: x}",
+		problems: `cluster.yaml:2: networks.bridge: the name is reserved by Docker or JACO; choose another name
+cluster.yaml:3: networks.jaco_shop_default: the name is reserved by Docker or JACO; choose another name
+cluster.yaml:4: networks.a b: invalid network name: use at most 200 letters, digits, . _ and -
 cluster.yaml:5: networks.c.driver: unknown field`,
 	},
 	{name: "networks as a list", text: "networks: [proxy]", problems: "cluster.yaml:1: networks: must be a mapping of network names"},
@@ -70,8 +70,8 @@ cluster.yaml:5: networks.c.driver: unknown field`,
 	{name: "most interval", text: "sync: {interval: 1h}", want: &Cluster{SyncInterval: time.Hour}},
 	{name: "interval too short", text: "sync: {interval: 4s}", problems: "cluster.yaml:1: sync.interval: 4s is not between 5s and 1h0m0s"},
 	{name: "interval too long", text: "sync:\n  interval: 61m", problems: "cluster.yaml:2: sync.interval: 1h1m0s is not between 5s and 1h0m0s"},
-	{name: "interval no duration", text: "sync: {interval: soon}", problems: `cluster.yaml:1: sync.interval: "soon" is no duration such as 30s`},
-	{name: "interval a number", text: "sync: {interval: 30}", problems: "cluster.yaml:1: sync.interval: must be a text"},
+	{name: "interval no duration", text: "sync: {interval: soon}", problems: `cluster.yaml:1: sync.interval: "soon" is not a duration such as 30s`},
+	{name: "interval a number", text: "sync: {interval: 30}", problems: "cluster.yaml:1: sync.interval: must be a non-empty string"},
 	{
 		name: "not yet",
 		text: `
@@ -95,8 +95,8 @@ cluster.yaml:8: prune.max_deployments: must be a whole number from 1 to 10000`,
 		name: "bad availability",
 		text: "nodes:\n  n: {availability: gone}\n  m:\n    availability: [removed]\n  o: {availability: }\n  p: {availability: Removed}\n",
 		problems: `cluster.yaml:2: nodes.n.availability: "gone" is not active, pause, drain or removed
-cluster.yaml:4: nodes.m.availability: must be a text
-cluster.yaml:5: nodes.o.availability: must be a text
+cluster.yaml:4: nodes.m.availability: must be a non-empty string
+cluster.yaml:5: nodes.o.availability: must be a non-empty string
 cluster.yaml:6: nodes.p.availability: "Removed" is not active, pause, drain or removed`,
 	},
 	{
@@ -115,11 +115,11 @@ cluster.yaml:2: sync: must be a mapping`,
 	{
 		name: "bad labels",
 		text: "nodes:\n  n:\n    labels:\n      a b: x\n      empty: \"\"\n      none:\n      list: [x]\n      spaced: \"a b\"\n  \"bad name\": {}\n  m: {labels: 5}\n  o:\n",
-		problems: `cluster.yaml:4: nodes.n.labels.a b: not a label name: letters, digits, . _ / and -, at most 63
-cluster.yaml:5: nodes.n.labels.empty: a label's value must be a text without spaces, at most 255
-cluster.yaml:6: nodes.n.labels.none: a label's value must be a text without spaces, at most 255
-cluster.yaml:7: nodes.n.labels.list: a label's value must be a text without spaces, at most 255
-cluster.yaml:8: nodes.n.labels.spaced: a label's value must be a text without spaces, at most 255
+		problems: `cluster.yaml:4: nodes.n.labels.a b: invalid label name: use at most 63 letters, digits, . _ / and -
+cluster.yaml:5: nodes.n.labels.empty: a label's value must be a string of 1 to 255 characters without spaces
+cluster.yaml:6: nodes.n.labels.none: a label's value must be a string of 1 to 255 characters without spaces
+cluster.yaml:7: nodes.n.labels.list: a label's value must be a string of 1 to 255 characters without spaces
+cluster.yaml:8: nodes.n.labels.spaced: a label's value must be a string of 1 to 255 characters without spaces
 cluster.yaml:9: nodes.bad name: not a node name
 cluster.yaml:10: nodes.m.labels: must be a mapping
 cluster.yaml:11: nodes.o: must be a mapping`,

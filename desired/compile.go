@@ -37,13 +37,13 @@ var deploymentName = regexp.MustCompile(`^[a-z0-9][a-z0-9-]*$`)
 // line or by approval tags.
 func CheckName(name string) error {
 	if len(name) > MaxName || !deploymentName.MatchString(name) {
-		return fmt.Errorf("%s is no deployment name: lower-case letters, digits and -, at most %d", quoted(name), MaxName)
+		return fmt.Errorf("%s is not a valid deployment name: use at most %d lower-case letters, digits and -", quoted(name), MaxName)
 	}
 	switch name {
 	case "all", "trust", "cluster", "reanchor":
-		return fmt.Errorf("%q is no deployment name: approval tags use it", name)
+		return fmt.Errorf("%q is not a valid deployment name: it is reserved for approval tags", name)
 	case "sync", "nodes", "routes", "certs", "events", "logs", "plan", "recipient", "help":
-		return fmt.Errorf("%q is no deployment name: it is a subcommand of jaco status", name)
+		return fmt.Errorf("%q is not a valid deployment name: it is a subcommand of jaco status", name)
 	}
 	return nil
 }
@@ -149,15 +149,15 @@ func (c *compilation) findCompose(over *overlay) []string {
 	}
 	found := slices.DeleteFunc(composeFiles(), func(name string) bool { return !c.exists(name) })
 	if len(found) == 0 {
-		c.rep.addf(0, "", "no compose file: one of %s", strings.Join(composeFiles(), ", "))
+		c.rep.addf(0, "", "no compose file: add one of %s", strings.Join(composeFiles(), ", "))
 		return nil
 	}
 	for _, name := range found[1:] {
-		c.fileReport(name).notef(0, "", "ignored: %s is read, as docker compose does", found[0])
+		c.fileReport(name).notef(0, "", "ignored: %s takes precedence, as in docker compose", found[0])
 	}
 	for _, name := range overrideFiles() {
 		if c.exists(name) {
-			c.fileReport(name).notef(0, "", "ignored: only docker compose reads it, unless `files` of %s lists it", OverlayFile)
+			c.fileReport(name).notef(0, "", "ignored: JACO reads an override file only if `files` in %s lists it", OverlayFile)
 		}
 	}
 	return found[:1]
@@ -303,7 +303,7 @@ func (b *builder) service(svc types.ServiceConfig) Service {
 	b.checkObjectName("services", svc.Name)
 	if svc.NetworkMode == "bridge" {
 		svc.NetworkMode = ""
-		b.notef([]string{"services", svc.Name, "network_mode"}, "the network default of the deployment here: containers of others are never beside it")
+		b.notef([]string{"services", svc.Name, "network_mode"}, "treated as the deployment's default network, which is not shared with other deployments")
 	}
 	over := b.overlay.service(svc.Name)
 	s := Service{Name: svc.Name, Container: b.container(svc, over)}
@@ -324,7 +324,7 @@ var objectName = regexp.MustCompile(`^[a-zA-Z0-9][a-zA-Z0-9._-]*$`)
 // host names and labels.
 func (b *builder) checkObjectName(section, name string) {
 	if len(name) > MaxName || !objectName.MatchString(name) {
-		b.failf([]string{section, name}, "not a usable name: letters, digits, . _ and -, at most %d", MaxName)
+		b.failf([]string{section, name}, "invalid name: use at most %d letters, digits, . _ and -", MaxName)
 	}
 }
 

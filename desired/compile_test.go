@@ -80,7 +80,7 @@ func checkGolden(t *testing.T, file, got string) {
 	}
 	want, err := os.ReadFile(file)
 	if err != nil {
-		t.Fatalf("%v; the answer was:\n%s", err, got)
+		t.Fatalf("%v; got:\n%s", err, got)
 	}
 	if diff := cmp.Diff(string(want), got); diff != "" {
 		t.Errorf("%s (-want +got):\n%s", file, diff)
@@ -155,9 +155,9 @@ func TestCorpus(t *testing.T) {
 			}
 		})
 	}
-	t.Logf("%d of %d are taken; %d say too little for anybody to run them as they are", taken, len(names), incomplete)
+	t.Logf("%d of %d files are accepted; %d are incomplete without other files", taken, len(names), incomplete)
 	if taken < (len(names)-incomplete)*97/100 {
-		t.Error("fewer than 97 % of the others are taken")
+		t.Error("fewer than 97 % of the complete files are accepted")
 	}
 }
 
@@ -165,5 +165,5 @@ var (
 	missingEnv = regexp.MustCompile(`env_file[^:]*: "([^"]+)": no such file`)
 	// incompleteProject matches problems that the file alone would also have in Docker Compose:
 	// images that must be built, and missing values or files.
-	incompleteProject = regexp.MustCompile(`never built|no services|an image is missing|not a valid value: ":?|no image reference|required variable|no such file`)
+	incompleteProject = regexp.MustCompile(`never built|no services|an image is missing|not a valid value: ":?|not a valid image reference|required variable|no such file`)
 )

@@ -157,7 +157,7 @@ func (m *composer) project(names []string, p project) *value {
 func (m *composer) read(name, directory string, variables map[string]string, sections ...string) *value {
 	rep := m.fileReport(name)
 	if len(*rep.sources) == MaxComposeFiles {
-		rep.addf(0, "", "more than the limit of %d compose files, each counted as often as it is included", MaxComposeFiles)
+		rep.addf(0, "", "more than the limit of %d compose files, counting a file each time it is included", MaxComposeFiles)
 		return nil
 	}
 	data, err := readFile(m.fsys, name)
@@ -206,7 +206,7 @@ func (m *composer) refuseTakeOvers(tree *value, rep *report) {
 	}
 	for _, e := range volumes.entries {
 		if from := e.value.get("x-jaco-from"); from != nil {
-			rep.addf(from.line, "volumes."+e.key+".x-jaco-from", "must stand in %s itself: who approves that file approves whose data it takes over", composeFiles()[0])
+			rep.addf(from.line, "volumes."+e.key+".x-jaco-from", "must be in %s itself, because the approvers of that file must approve the takeover", composeFiles()[0])
 		}
 	}
 }
@@ -264,7 +264,7 @@ func (m *composer) readInclude(item *value, name string, p project, rep *report)
 func (m *composer) resolveFiles(files *value, name string, rep *report) (names []string, ok bool) {
 	for _, file := range files.items {
 		if strings.Contains(file.text, "://") || strings.HasPrefix(file.text, "oci:") {
-			rep.addf(file.line, name, "%s", refused(notPlanned, "nothing outside of the deployment's folder is read; copy the file into it"))
+			rep.addf(file.line, name, "%s", refused(notPlanned, "files outside of the deployment's folder are never read; copy the file into it"))
 			return nil, false
 		}
 		found := m.resolvePath(file.line, file.text)
@@ -408,7 +408,7 @@ func (m *composer) extend(services *value, s serviceName, p project, chain []ser
 	}
 	copied := v.copy(&m.copied)
 	if m.copied > MaxNodes {
-		rep.addf(line, at, "more than the limit of %d YAML nodes, what is extended counted each time", MaxNodes)
+		rep.addf(line, at, "more than the limit of %d YAML nodes, counting a service each time it is extended", MaxNodes)
 		return e.value
 	}
 	m.found[copied] = m.found[v]

@@ -31,6 +31,10 @@ type field struct {
 	// lenient marks a nonessential field. If its value is invalid, the field is ignored with a note
 	// instead of refused.
 	lenient bool
+	// checkedOnly marks a field that has no effect, but whose verdict is honoured so that it stays
+	// in the tree. The builder inspects its value, and adds the note or problem itself. The
+	// documentation lists such a field as ignored.
+	checkedOnly bool
 }
 
 // fieldTable looks up the row of a field. An ignored or refused row covers all nested fields. Under
@@ -178,7 +182,7 @@ func (c *checker) walkLenient(e entry, path, name string) bool {
 }
 
 // extensionNameMessage is the problem for names that compose-go would silently drop.
-const extensionNameMessage = "compose takes a name that starts with x- for an extension here and drops it; choose another"
+const extensionNameMessage = "compose treats a name that starts with x- as an extension here and drops it; choose another name"
 
 // takesExtensionNames reports whether Compose treats a key that starts with "x-" at path as an
 // ordinary name.
@@ -205,11 +209,11 @@ func refused(v verdict, instead string) string {
 func unknownExtension(key string) string {
 	switch key {
 	case "x-jaco-exclusive":
-		return refused(planned, "remove it until then")
+		return refused(planned, "not implemented yet; remove it")
 	case "x-jaco-drain", "x-jaco-update":
-		return "only known on a service"
+		return "only allowed on a service"
 	case "x-jaco-prune", "x-jaco-from", "x-jaco-shared", "x-jaco-home", "x-jaco-node", "x-jaco-backup", "x-jaco-restore", "x-jaco-failover":
-		return "only known on a volume"
+		return "only allowed on a volume"
 	}
 	return "unknown field"
 }
@@ -222,7 +226,7 @@ func (c *checker) scalar(v *value, path, name string) {
 	text, isText := v.scalar.(string)
 	if isText {
 		if path == fromField && strings.Contains(text, "$") {
-			c.breakf(v, name, "must be written out, without variables: who approves this file approves whose data it takes over")
+			c.breakf(v, name, "must not contain variables, because the approvers of this file must see whose data it takes over")
 			return
 		}
 		expanded, unset, err := c.expander.expand(text, c.find)
@@ -231,10 +235,10 @@ func (c *checker) scalar(v *value, path, name string) {
 			return
 		}
 		for _, variable := range unset {
-			c.rep.notef(v.line, name, "variable %s is not set and is empty here", truncate(variable, maxQuoted))
+			c.rep.notef(v.line, name, "variable %s is not set and expands to an empty string", truncate(variable, maxQuoted))
 		}
 		if strings.ContainsRune(expanded, 0) {
-			c.breakf(v, name, "a value cannot hold a NUL character")
+			c.breakf(v, name, "a value cannot contain a NUL character")
 			return
 		}
 		v.scalar, v.text = expanded, expanded

@@ -25,7 +25,7 @@ func TestEveryFieldIsDecided(t *testing.T) {
 	}
 	for _, path := range []string{"services.*.brand_new", "services.*.env_file.[].brand_new", "brand_new", "networks.*.labels_new"} {
 		if decided(table, path) == nil {
-			t.Errorf("%s: a field without a row is not noticed", path)
+			t.Errorf("%s: a field without a row was not detected", path)
 		}
 	}
 }
@@ -77,7 +77,7 @@ func TestNoFieldIsInvented(t *testing.T) {
 				t.Errorf("%s: two rows", f.path)
 			}
 			if f.verdict != honoured && f.note == "" {
-				t.Errorf("%s: %s without a word why or what to do instead", f.path, f.verdict)
+				t.Errorf("%s: %s field has no note", f.path, f.verdict)
 			}
 			seen[f.path] = true
 		}
@@ -178,7 +178,7 @@ func TestDocs(t *testing.T) {
 		return
 	}
 	if diff := cmp.Diff(want, got); diff != "" {
-		t.Errorf("%s does not say what the table says; run go test ./desired -run TestDocs -update (-want +got):\n%s", docsFile, diff)
+		t.Errorf("%s does not match the field table; run go test ./desired -run TestDocs -update (-want +got):\n%s", docsFile, diff)
 	}
 }
 
@@ -186,9 +186,12 @@ func TestDocs(t *testing.T) {
 func renderFields() string {
 	var b strings.Builder
 	for _, section := range fieldSections() {
-		fmt.Fprintf(&b, "\n### %s\n\n| field | here | note |\n|---|---|---|\n", section.title)
+		fmt.Fprintf(&b, "\n### %s\n\n| field | status | note |\n|---|---|---|\n", section.title)
 		for _, f := range section.fields {
 			here := string(f.verdict)
+			if f.checkedOnly {
+				here = string(ignored)
+			}
 			if f.verdict == planned || f.verdict == notPlanned {
 				here = "**refused**, " + here
 			}

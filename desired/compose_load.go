@@ -44,7 +44,7 @@ func loadProject(deployment string, plain map[string]any) (project *types.Projec
 		// compose-go makes unchecked type assertions that rely on its schema. If one fails, refuse
 		// the file instead of crashing.
 		if r := recover(); r != nil {
-			project, err = nil, fmt.Errorf("compose-go cannot read it: %v", r)
+			project, err = nil, fmt.Errorf("compose-go cannot read the file: %v", r)
 		}
 	}()
 	model, err := transform.Canonical(plain, false)
@@ -100,7 +100,7 @@ func loadFields(deployment, section string, e entry, rep *report) {
 		}
 	}
 	if !found {
-		rep.addf(e.line, name, "compose-go cannot read it")
+		rep.addf(e.line, name, "compose-go cannot read this definition")
 	}
 }
 

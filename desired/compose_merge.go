@@ -81,7 +81,7 @@ func (m *merger) merge(earlier, later *value, path, name string) *value {
 	case earlier.isNull() && earlier.shape != later.shape:
 		return later
 	case earlier.shape != later.shape:
-		m.rep.addf(later.line, name, "written differently than in %s:%d, so the two cannot be merged",
+		m.rep.addf(later.line, name, "has a different type than in %s:%d, so the two values cannot be merged",
 			(*m.rep.sources)[earlier.line>>lineBits].file, earlier.line&lineMask)
 		return earlier
 	case later.shape == scalar:
@@ -204,7 +204,7 @@ func (m *merger) removeRedefined(service *value, name string) {
 		unique(v, key)
 		for i, item := range all {
 			if kept := last[key(item)]; field != "ports" && contentKey(kept) != contentKey(item) {
-				m.rep.notef(item.line, fmt.Sprintf("%s.%s[%d]", name, field, i), "ignored: line %d says otherwise, and docker compose takes the later one", kept.line&lineMask)
+				m.rep.notef(item.line, fmt.Sprintf("%s.%s[%d]", name, field, i), "ignored: line %d redefines this entry, and the later entry wins, as in docker compose", kept.line&lineMask)
 			}
 		}
 	}

@@ -27,7 +27,7 @@ func (c *compilation) dropInactive(services *value, over *overlay, rep *report) 
 			profiles.items = nil // keep compose-go from filtering by profile again
 			return false
 		}
-		rep.notef(e.line, "services."+e.key, "not deployed: none of its profiles is active; name one in %s of the environment file or in profiles of %s",
+		rep.notef(e.line, "services."+e.key, "not deployed: none of its profiles is active; activate one with %s in the environment file, or with profiles in %s",
 			profilesVariable, OverlayFile)
 		return true
 	})

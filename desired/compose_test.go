@@ -168,7 +168,7 @@ func TestSeveralFiles(t *testing.T) {
 				t.Fatalf("%v\n%s", err, one)
 			}
 			if diff := cmp.Diff(want, got, cmpopts.IgnoreFields(Deployment{}, "Ignored", "Needs"), cmpopts.EquateComparable(netip.Addr{})); diff != "" {
-				t.Errorf("otherwise than docker compose (-want +got):\n%s\n%s", diff, one)
+				t.Errorf("result differs from docker compose (-want +got):\n%s\n%s", diff, one)
 			}
 		})
 	}
@@ -283,10 +283,10 @@ configs: {c: {file: conf/c}}
 			return
 		}
 		if (err == nil) != (wantErr == nil) {
-			r.Fatalf("%v\nwhile the one file gives: %v\n%s", err, wantErr, merged)
+			r.Fatalf("%v\nbut the merged file gives: %v\n%s", err, wantErr, merged)
 		}
 		if diff := cmp.Diff(want, got, cmpopts.IgnoreFields(Deployment{}, "Ignored", "Needs"), cmpopts.EquateComparable(netip.Addr{})); diff != "" {
-			r.Errorf("otherwise than docker compose (-want +got):\n%s\n%s\nof\n%s%s", diff, merged, one, fsys["more.yaml"])
+			r.Errorf("result differs from docker compose (-want +got):\n%s\n%s\nof\n%s%s", diff, merged, one, fsys["more.yaml"])
 		}
 	})
 }
@@ -308,21 +308,21 @@ func TestComposeFilesRefused(t *testing.T) {
 		"outside":      {files("compose.yaml", "services:\n  a:\n    extends: {file: ../other/compose.yaml, service: a}"), `compose.yaml:3: services.a.extends.file: refused, not planned: "../other/compose.yaml" is outside`},
 		"outside of a folder below": {files("compose.yaml", "include: [a/a.yaml]", "a/a.yaml", "services:\n  a:\n    image: a:1\n    env_file: ../../x.env"),
 			`a/a.yaml:4: services.a.env_file: refused, not planned: "../x.env" is outside`},
-		"an address": {files("compose.yaml", "include: ['https://example.com/x.git']\nservices: {a: {image: 'a:1'}}"), "nothing outside of the deployment's folder is read"},
+		"an address": {files("compose.yaml", "include: ['https://example.com/x.git']\nservices: {a: {image: 'a:1'}}"), "files outside of the deployment's folder are never read"},
 		"itself":     {files("compose.yaml", "include: [a.yaml]\nservices: {a: {image: 'a:1'}}", "a.yaml", "include: [compose.yaml]"), `a.yaml:1: include[0]: the file includes itself: "compose.yaml → a.yaml → compose.yaml"`},
 		"each other": {files("compose.yaml", "services:\n  a: {extends: b}\n  b: {extends: a}"), "compose.yaml:3: services.b.extends: services extend each other"},
 		"by files":   {files("compose.yaml", "services: {a: {extends: {file: a.yaml, service: a}}}", "a.yaml", "services: {a: {extends: {file: a.yaml, service: a}}}"), "services extend each other"},
 		"no such service": {files("compose.yaml", "services:\n  a:\n    extends: {file: a.yaml, service: b}", "a.yaml", "services: {a: {image: 'a:1'}}"),
 			`compose.yaml:3: services.a.extends: there is no service "b" in a.yaml`},
 		"of another kind": {files(OverlayFile, "files: [a.yaml, b.yaml]", "a.yaml", "services:\n  a:\n    image: a:1\n    cap_drop: [ALL]", "b.yaml", "services:\n  a:\n    cap_drop: {ALL: 1}"),
-			"b.yaml:3: services.a.cap_drop: written differently than in deployments/shop/a.yaml:4"},
+			"b.yaml:3: services.a.cap_drop: has a different type than in deployments/shop/a.yaml:4"},
 		"in the base":        {files("compose.yaml", "services: {a: {extends: {file: a.yaml, service: a}}}", "a.yaml", "services:\n  a:\n    image: a:1\n    nonsense: 1"), "a.yaml:4: services.a.nonsense: unknown field"},
 		"a file of the list": {files(OverlayFile, "files:\n  - a.yaml"), `jaco.yaml:2: files[0]: "a.yaml": no such file`},
 		"no list":            {files(OverlayFile, "files: []"), "at least one file"},
 		"another's data": {files("compose.yaml", "include: [a.yaml]\nservices: {a: {image: 'a:1'}}", "a.yaml", "services: {b: {image: 'b:1', volumes: ['x:/x']}}\nvolumes:\n  x: {x-jaco-from: other/x}"),
-			"a.yaml:3: volumes.x.x-jaco-from: must stand in compose.yaml itself"},
+			"a.yaml:3: volumes.x.x-jaco-from: must be in compose.yaml itself"},
 		"too many files": {files("compose.yaml", "include: ["+strings.Repeat("a.yaml, ", MaxComposeFiles)+"]\nservices: {a: {image: 'a:1'}}", "a.yaml", "services: {b: {image: 'b:1'}}"), "limit of 100 compose files"},
-		"too much":       {files("compose.yaml", "services:\n  s0: {image: 'a:1', labels: {"+many(4000, "a%d: '%d', ")+"}}\n"+many(60, "  s%[2]d: {extends: s%[1]d}\n")), "limit of 100000 YAML nodes, what is extended counted each time"},
+		"too much":       {files("compose.yaml", "services:\n  s0: {image: 'a:1', labels: {"+many(4000, "a%d: '%d', ")+"}}\n"+many(60, "  s%[2]d: {extends: s%[1]d}\n")), "limit of 100000 YAML nodes, counting a service each time it is extended"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			_, err := CompileWith(test.files, "shop", "deployments/shop", Options{Ungated: true})

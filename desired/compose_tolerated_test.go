@@ -16,30 +16,30 @@ func TestToleratedFields(t *testing.T) {
 		lines, note string
 		is          func(d *Deployment, c *Container) bool
 	}{
-		"an address": {"networks: {n: {ipv4_address: 172.20.0.5}}\nnetworks: {n: {ipam: {config: [{subnet: 172.20.0.0/24}]}}}", "services.web.networks.n.ipv4_address: ignored: addresses are given out", nil},
-		"the container's own resolver": {"dns: [127.0.0.1, '::1', 192.0.2.1]", "services.web.dns[0]: ignored: the node asks, and 127.0.0.1 is the container itself",
+		"static address": {"networks: {n: {ipv4_address: 172.20.0.5}}\nnetworks: {n: {ipam: {config: [{subnet: 172.20.0.0/24}]}}}", "services.web.networks.n.ipv4_address: ignored: the cluster assigns addresses", nil},
+		"the container's own resolver": {"dns: [127.0.0.1, '::1', 192.0.2.1]", "services.web.dns[0]: ignored: 127.0.0.1 is the container's loopback address",
 			func(_ *Deployment, c *Container) bool { return len(c.DNS) == 1 }},
-		"a variable twice": {"environment: [A=1, B=1, A=1, A=2]", "services.web.environment[0]: ignored: line 4 says otherwise", func(_ *Deployment, c *Container) bool { return c.Environment["A"] == "2" && len(c.Environment) == 2 }},
+		"a variable twice": {"environment: [A=1, B=1, A=1, A=2]", "services.web.environment[0]: ignored: line 4 redefines this entry", func(_ *Deployment, c *Container) bool { return c.Environment["A"] == "2" && len(c.Environment) == 2 }},
 		"a mount twice":    {"volumes: ['one:/a', 'two:/a']\nvolumes: {one: , two: }", "services.web.volumes[0]: ignored: line 4", func(_ *Deployment, c *Container) bool { return len(c.Mounts) == 1 && c.Mounts[0].Volume == "two" }},
 		"a port twice":     {"ports: ['80:80', '80:80/tcp', '80:80']", "", func(_ *Deployment, c *Container) bool { return len(c.Ports) == 1 }},
-		"docker's bridge":  {"network_mode: bridge", "services.web.network_mode: the network default", func(_ *Deployment, c *Container) bool { return c.Networks[0].Network == "default" }},
-		"ports of the node": {"network_mode: host\n    ports: ['8080:80']", "services.web.ports: ignored: a service with network_mode: host",
+		"docker's bridge":  {"network_mode: bridge", "services.web.network_mode: treated as the deployment's default network", func(_ *Deployment, c *Container) bool { return c.Networks[0].Network == "default" }},
+		"ports with the host network": {"network_mode: host\n    ports: ['8080:80']", "services.web.ports: ignored: a service with network_mode: host",
 			func(_ *Deployment, c *Container) bool { return len(c.Ports) == 0 }},
-		"both at once": {"ports: ['8080:80']\n    deploy: {update_config: {order: start-first}}", "services.web.deploy.update_config.order: stop-first here",
+		"start-first with a host port": {"ports: ['8080:80']\n    deploy: {update_config: {order: start-first}}", "services.web.deploy.update_config.order: treated as stop-first",
 			func(d *Deployment, _ *Container) bool { return d.Services[0].Update.Order == StopFirst }},
-		"swarm's managers": {"deploy: {placement: {constraints: [node.role == manager, node.platform.os == linux, node.labels.a == b]}}", "constraints[1]: ignored: all nodes are alike",
+		"Swarm node roles": {"deploy: {placement: {constraints: [node.role == manager, node.platform.os == linux, node.labels.a == b]}}", "constraints[1]: ignored: all nodes have the same role",
 			func(d *Deployment, _ *Container) bool { return len(d.Services[0].Placement.Constraints) == 1 }},
-		"labels of engines": {"deploy: {placement: {preferences: [{spread: engine.labels.a}, {spread: node.labels.b}]}}", "preferences[0]: ignored: replicas are spread over node.labels.NAME alone",
+		"engine labels": {"deploy: {placement: {preferences: [{spread: engine.labels.a}, {spread: node.labels.b}]}}", "preferences[0]: ignored: replicas can only be spread over node.labels.NAME",
 			func(d *Deployment, _ *Container) bool {
 				return slices.Equal(d.Services[0].Placement.Preferences, []string{"b"})
 			}},
 		"spread on every node": {"deploy: {mode: global, placement: {preferences: [{spread: node.labels.b}]}}", "placement.preferences: ignored: one replica runs on each node",
 			func(d *Deployment, _ *Container) bool { return d.Services[0].Placement.Preferences == nil }},
 		"a network of swarm": {"networks: [n]\nnetworks: {n: {driver: overlay, attachable: true, driver_opts: {com.docker.network.driver.mtu: 1400}}}", "networks.n.driver_opts.com.docker.network.driver.mtu: ignored", nil},
-		"an old way": {"networks: [n]\nnetworks: {n: {external: {name: proxy}}}", "", func(d *Deployment, _ *Container) bool {
+		"external.name": {"networks: [n]\nnetworks: {n: {external: {name: proxy}}}", "", func(d *Deployment, _ *Container) bool {
 			return d.Networks[0].External && d.Networks[0].Engine == "proxy"
 		}},
-		"pulled each day": {"pull_policy: daily", "services.web.pull_policy: always here", func(_ *Deployment, c *Container) bool { return c.PullPolicy == PullAlways }},
+		"pulled each day": {"pull_policy: daily", "services.web.pull_policy: treated as always", func(_ *Deployment, c *Container) bool { return c.PullPolicy == PullAlways }},
 		"two slashes":     {"volumes: ['//var/run//docker.sock:/var/run/docker.sock']", "", func(_ *Deployment, c *Container) bool { return c.Mounts[0].Source == "/var/run/docker.sock" }},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -48,7 +48,7 @@ func TestToleratedFields(t *testing.T) {
 				t.Fatal(err)
 			}
 			if test.is != nil && !test.is(d, &d.Services[0].Container) {
-				t.Errorf("made of it: %+v", d.Services[0])
+				t.Errorf("unexpected service: %+v", d.Services[0])
 			}
 			if test.note != "" && !slices.ContainsFunc(d.Ignored, func(n Note) bool { return strings.Contains(n.Field+": "+n.Message, test.note) }) {
 				t.Errorf("notes %v, want %q", d.Ignored, test.note)
@@ -65,7 +65,7 @@ func TestToleratedFields(t *testing.T) {
 func TestStaticAddressReference(t *testing.T) {
 	const head = "services:\n  db: {image: 'db:1', networks: {n: {ipv4_address: 172.20.0.5}}}\n  web:\n    image: web:1\n    networks: [n]\n    "
 	const tail = "\nnetworks: {n: }\n"
-	const wrong = "172.20.0.5 is the address of service \"db\" with docker compose, and not here, where addresses are given out by the cluster; write db"
+	const wrong = "172.20.0.5 is the static address of service \"db\", but JACO assigns addresses itself; use the name db instead"
 	for lines, want := range map[string]string{
 		"environment: {A: 1, DB: 'tcp://172.20.0.5:5432'}": "compose.yaml:6: services.web.environment.DB: " + wrong,
 		"command: [--to, 172.20.0.5]":                      "compose.yaml:6: services.web.command: " + wrong,
@@ -98,7 +98,7 @@ func TestHooks(t *testing.T) {
 		t.Errorf("pre_stop (-want +got):\n%s", diff)
 	}
 	_, err = compose(head + "post_start: [{command: [x], privileged: true}]\n")
-	wantProblem(t, err, "services.web.post_start[0].privileged: refused: it weakens isolation")
+	wantProblem(t, err, "services.web.post_start[0].privileged: refused: this setting weakens isolation")
 }
 
 // TestMentions checks that an address does not match inside a longer address.

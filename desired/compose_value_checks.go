@@ -119,7 +119,7 @@ func (c *checker) countPorts(v *value, name string) bool {
 	}
 	c.ports += width
 	if c.ports > MaxPorts {
-		c.breakf(v, name, "more than the limit of %d published ports in a deployment, ranges expanded", MaxPorts)
+		c.breakf(v, name, "more than the limit of %d published ports in a deployment, counting each port of a range", MaxPorts)
 		return false
 	}
 	return true

@@ -299,7 +299,7 @@ func (c *conflictResolver) checkClusterDomains(name string, rep *report) {
 		what := resource{resourceDomain, domain}
 		_, had := c.active[name][what]
 		if own, wants := c.next[name][what]; wants && !had {
-			rep.forFile(own.file).addf(own.line, own.field, "refused: the domain %s belongs to the cluster, as %s in cluster.yaml; choose another", quoted(what.name), field)
+			rep.forFile(own.file).addf(own.line, own.field, "refused: the domain %s belongs to the cluster, as %s in cluster.yaml; choose another domain", quoted(what.name), field)
 		}
 	}
 }
@@ -329,16 +329,16 @@ func compareResources(a, b resource) int {
 func (c *conflictResolver) conflictMessage(what resource, own declaration, name, holder string, at declaration) string {
 	switch what.kind {
 	case resourceRoute:
-		return fmt.Sprintf("refused: the route of %s belongs to deployment %s%s; choose another, or have that one removed first",
+		return fmt.Sprintf("refused: the route of %s belongs to deployment %s%s; choose another route, or remove it from that deployment first",
 			quoted(what.name), holder, at)
 	case resourceDomain:
 		privilege := privilegeDomain + what.name
 		switch {
 		case !c.allows(name, privilege) && !c.allows(holder, privilege):
-			return fmt.Sprintf("refused: the domain %s belongs to deployment %s%s, and sharing it needs the privilege %s; root allows it with this entry of `allow` in trust.yaml: %s",
+			return fmt.Sprintf("refused: the domain %s belongs to deployment %s%s, and sharing it needs the privilege %s; a root signer can grant it with this `allow` entry in trust.yaml: %s",
 				quoted(what.name), holder, at, privilege, allowEntry(name, append(slices.Clone(c.privileges(name)), privilege)))
 		case own.tls != at.tls:
-			return fmt.Sprintf("refused: the domain %s has tls: %s in deployment %s%s, and one certificate; write the same", quoted(what.name), at.tls, holder, at)
+			return fmt.Sprintf("refused: the domain %s has tls: %s in deployment %s%s, and a domain has only one certificate; use the same tls setting", quoted(what.name), at.tls, holder, at)
 		}
 		return ""
 	case resourceVolume:
@@ -357,9 +357,9 @@ func volumeConflictMessage(own declaration, holder string, at declaration) strin
 		return fmt.Sprintf("refused: deployment %s still has the volume %s; remove that deployment, or the volume from its file, in the same commit",
 			holder, quoted(own.from))
 	case own.from != "" && at.from != "":
-		return fmt.Sprintf("refused: deployment %s has taken over the volume %s already%s, and one alone can have it", holder, quoted(own.from), at)
+		return fmt.Sprintf("refused: deployment %s has already taken over the volume %s%s, and only one deployment can own a volume", holder, quoted(own.from), at)
 	case own.own && at.from != "":
-		return fmt.Sprintf("refused: deployment %s has taken over this volume%s; call it otherwise here, or have x-jaco-from removed there first", holder, at)
+		return fmt.Sprintf("refused: deployment %s has taken over this volume%s; rename the volume here, or remove x-jaco-from from that deployment first", holder, at)
 	}
 	return ""
 }

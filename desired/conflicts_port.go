@@ -87,12 +87,12 @@ func portConflictMessage(what resource, name, holder string, at declaration) str
 	if holder == name {
 		whose = "this deployment"
 	}
-	const apart = "or have cluster.yaml say on which nodes the ingress is (nodes.NAME.ingress), and place the service on others"
+	const apart = "or limit the ingress to some nodes (nodes.NAME.ingress in cluster.yaml) and place the service on other nodes"
 	if what.kind == resourcePublishedPort {
-		return fmt.Sprintf("refused: host port %s belongs to the ingress, on every node, for a route of %s%s; publish another port, give the service a route, %s",
+		return fmt.Sprintf("refused: host port %s belongs to the ingress on every node, for a route of %s%s; publish another port, give the service a route, %s",
 			what.name, whose, at, apart)
 	}
-	return fmt.Sprintf("refused: the ingress would listen on port %s, on every node, and %s publishes it (%s); have it publish another port or use a route, %s",
+	return fmt.Sprintf("refused: the ingress would listen on port %s on every node, but %s publishes it (%s); change that service to publish another port, give it a route, %s",
 		what.name, whose, at.field, apart)
 }
 

@@ -52,19 +52,19 @@ func TestRouteConflicts(t *testing.T) {
 		{
 			"the same domain and path", setOf(routed("b", root)), setOf(routed("a", root)), nil, nil,
 			map[string]string{"a": `deployments/a/jaco.yaml:3: routes: refused: the route of "shop.example.com/" belongs to deployment b (deployments/b/jaco.yaml:3); ` +
-				`choose another, or have that one removed first`},
+				`choose another route, or remove it from that deployment first`},
 		},
 		{
 			"the same port", setOf(routed("b", "1/tcp", "5432/tcp")), setOf(routed("a", "5432/tcp")), nil, nil,
 			map[string]string{"a": `deployments/a/jaco.yaml:3: routes: refused: the route of "5432/tcp" belongs to deployment b (deployments/b/jaco.yaml:4); ` +
-				`choose another, or have that one removed first`},
+				`choose another route, or remove it from that deployment first`},
 		},
-		{"its own again", setOf(routed("a", root)), setOf(routed("a", root, root+"/api")), nil, nil, nil},
-		{"of two new ones the first by name has it", setOf(), setOf(routed("a", root), routed("b", root)), nil, nil, map[string]string{"b": "belongs to deployment a"}},
-		{"of two new ones the first by rank has it", setOf(), setOf(routed("a", root), routed("b", root)), map[string]int{"a": 1}, nil, map[string]string{"a": "belongs to deployment b"}},
+		{"the owner keeps it", setOf(routed("a", root)), setOf(routed("a", root, root+"/api")), nil, nil, nil},
+		{"of two new revisions the first by name wins", setOf(), setOf(routed("a", root), routed("b", root)), nil, nil, map[string]string{"b": "belongs to deployment a"}},
+		{"of two new revisions the first by rank wins", setOf(), setOf(routed("a", root), routed("b", root)), map[string]int{"a": 1}, nil, map[string]string{"a": "belongs to deployment b"}},
 		{"handed over in one commit", setOf(routed("b", root)), setOf(routed("a", root), routed("b", "other.example.com")), nil, nil, nil},
 		{
-			"who is refused keeps what it had", setOf(routed("b", root), routed("c", "x.example.com")), setOf(routed("a", root), routed("b", "x.example.com")), nil, nil,
+			"a refused deployment keeps its resources", setOf(routed("b", root), routed("c", "x.example.com")), setOf(routed("a", root), routed("b", "x.example.com")), nil, nil,
 			map[string]string{"a": "belongs to deployment b", "b": "belongs to deployment c"},
 		},
 		{"a wildcard and a name of it", setOf(routed("b", "*.example.com")), setOf(routed("a", root)), nil, nil, nil},
@@ -75,17 +75,17 @@ func TestRouteConflicts(t *testing.T) {
 		{
 			"another path of a domain", setOf(routed("b", root)), setOf(routed("a", root+"/api")), nil, map[string][]string{"a": {"devices"}},
 			map[string]string{"a": `deployments/a/jaco.yaml:3: routes: refused: the domain "shop.example.com" belongs to deployment b (deployments/b/jaco.yaml:3), ` +
-				`and sharing it needs the privilege domain:shop.example.com; root allows it with this entry of ` +
-				"`allow` in trust.yaml: - {deployment: a, privileges: [\"domain:shop.example.com\", devices]}"},
+				`and sharing it needs the privilege domain:shop.example.com; a root signer can grant it with this ` +
+				"`allow` entry in trust.yaml: - {deployment: a, privileges: [\"domain:shop.example.com\", devices]}"},
 		},
-		{"shared by who holds it", setOf(routed("b", root)), setOf(routed("a", root+"/api")), nil, share, nil},
-		{"shared by who comes", setOf(routed("a", root)), setOf(routed("b", root+"/api")), nil, share, nil},
+		{"the owner has the privilege", setOf(routed("b", root)), setOf(routed("a", root+"/api")), nil, share, nil},
+		{"the newcomer has the privilege", setOf(routed("a", root)), setOf(routed("b", root+"/api")), nil, share, nil},
 		{"shared, and the holder again", setOf(routed("a", root), routed("b", root+"/api")), setOf(routed("a", root, root+"/new")), nil, share, nil},
 		{"shared, but the same path", setOf(routed("a", root)), setOf(routed("b", root)), nil, share, map[string]string{"b": "the route of"}},
 		{"another domain's privilege", setOf(routed("a", root)), setOf(routed("b", root+"/api")), nil, map[string][]string{"b": {"domain:example.com"}}, map[string]string{"b": "the domain"}},
 		{
 			"shared with another certificate", setOf(routed("a", root)), setOf(routed("b", "!"+root+"/api")), nil, share,
-			map[string]string{"b": `the domain "shop.example.com" has tls: auto in deployment a (deployments/a/jaco.yaml:3), and one certificate; write the same`},
+			map[string]string{"b": `the domain "shop.example.com" has tls: auto in deployment a (deployments/a/jaco.yaml:3), and a domain has only one certificate; use the same tls setting`},
 		},
 		{"two new ones, one of them in two paths", setOf(), setOf(routed("a", root+"/a"), routed("b", root+"/b")), nil, nil, map[string]string{"b": "the domain"}},
 	} {
@@ -154,7 +154,7 @@ func TestConflictsProperty(t *testing.T) {
 		}
 		again := Conflicts(active, second, terms)
 		if fmt.Sprint(again) != fmt.Sprint(refused) {
-			t.Fatalf("a second answer differs: %v, %v", again, refused)
+			t.Fatalf("a second call returned a different result: %v, %v", again, refused)
 		}
 	})
 }
@@ -176,7 +176,7 @@ func runningAfter(active, next map[string]*Deployment, refused map[string]Proble
 
 func TestClaimsNames(t *testing.T) {
 	if routed("a").ClaimsNames() || !routed("a", "5432/tcp").ClaimsNames() || !routed("a", "a.example.com").ClaimsNames() {
-		t.Error("a route is a claim")
+		t.Error("ClaimsNames must be true exactly for deployments with routes")
 	}
 	var problems Problems
 	if errors.As(error(Conflicts(setOf(routed("a", "1/tcp")), setOf(routed("b", "1/tcp")), Terms{})["b"]), &problems); len(problems) != 1 {

@@ -88,7 +88,7 @@ func TestDiff(t *testing.T) {
 				replaced = replaced || c.Kind == Replaced
 			}
 			if old != nil && new != nil && replaced == (hashes(old) == hashes(new)) && len(old.Services) == len(new.Services) && test.name != "renamed" {
-				t.Error("a service is replaced exactly when its hash changes")
+				t.Error("Diff must report a replacement exactly when the spec hash changes")
 			}
 		})
 	}

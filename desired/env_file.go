@@ -43,7 +43,7 @@ func parseEnv(data []byte, rep *report, x *expander, from envSource) map[string]
 	}
 	for _, key := range []string{"sops_mac", "sops_version"} {
 		if _, ok := p.values[key]; ok {
-			rep.addf(0, "", "encrypted with SOPS, and its values would end up in clear here: use secrets, or env_file with a file named *.sops.env")
+			rep.addf(0, "", "encrypted with SOPS, but would be read as a plain env file: use secrets, or env_file with a file named *.sops.env")
 			break
 		}
 	}
@@ -138,7 +138,7 @@ func (p *envParser) next() bool {
 	}
 	if strings.ContainsRune(v, 0) {
 		p.line = line
-		return p.fail("%s: a value cannot hold a NUL character", quoted(key))
+		return p.fail("%s: a value cannot contain a NUL character", quoted(key))
 	}
 	p.values[key] = v
 	return true
@@ -163,7 +163,7 @@ func (p *envParser) nextRaw() bool {
 	case strings.ContainsFunc(name, unicode.IsSpace):
 		return p.fail("a variable name cannot contain a space")
 	case strings.ContainsRune(v, 0):
-		return p.fail("%s: a value cannot hold a NUL character", quoted(name))
+		return p.fail("%s: a value cannot contain a NUL character", quoted(name))
 	case len(p.values) >= MaxEntries:
 		return p.fail("more than the limit of %d variables in one file", MaxEntries)
 	}
@@ -254,7 +254,7 @@ func (p *envParser) expand(line int, text string) (string, bool) {
 		return "", p.fail("%s", err)
 	}
 	for _, name := range unset {
-		p.rep.notef(line, "", "variable %s is not set and is empty here; for a plain $ write $$, or the value in single quotes", truncate(name, maxQuoted))
+		p.rep.notef(line, "", "variable %s is not set and expands to an empty string; for a literal $ write $$, or put the value in single quotes", truncate(name, maxQuoted))
 	}
 	return v, true
 }

@@ -25,7 +25,7 @@ func TestDollar(t *testing.T) {
 		if got := d.Services[0].Container.Environment["PASSWORD"]; got != want {
 			t.Errorf("%s is %q, want %q", text, got, want)
 		}
-		if lost := text == "pa$w0rd1"; noted(d, "write $$, or the value in single quotes") != lost {
+		if lost := text == "pa$w0rd1"; noted(d, "write $$, or put the value in single quotes") != lost {
 			t.Errorf("%s: notes %v", text, d.Ignored)
 		}
 	}

@@ -23,7 +23,7 @@ func (x *expander) expand(s string, find lookup) (out string, unset []string, er
 		return s, nil, x.spend(len(s))
 	}
 	if n := strings.Count(s, "${"); n > MaxReferences {
-		return "", nil, fmt.Errorf("%d times ${ in one value, more than the limit of %d", n, MaxReferences)
+		return "", nil, fmt.Errorf("%d ${ references in one value, more than the limit of %d", n, MaxReferences)
 	}
 	e := expansion{expander: x, find: find}
 	if err := e.run(s, 0); err != nil {
@@ -81,7 +81,7 @@ func (e *expansion) reference(s string, depth int) (rest string, err error) {
 	case strings.HasPrefix(s, "{"):
 		body, rest, ok := cutBraces(s)
 		if !ok {
-			return "", fmt.Errorf("invalid variable: a ${ is not closed; write $$ for a plain $")
+			return "", fmt.Errorf("invalid variable: a ${ is not closed; write $$ for a literal $")
 		}
 		return rest, e.braced(body, depth)
 	}
@@ -106,7 +106,7 @@ func (e *expansion) braced(body string, depth int) error {
 	name := body[:nameLength(body)]
 	operator, word := cutOperator(body[len(name):])
 	if name == "" || operator == "" && word != "" {
-		return fmt.Errorf("invalid variable %s; write $$ for a plain $", quoted("${"+body+"}"))
+		return fmt.Errorf("invalid variable %s; write $$ for a literal $", quoted("${"+body+"}"))
 	}
 	if operator == "" {
 		return e.variable(name)

@@ -103,7 +103,7 @@ func sameAnswer(t *testing.T, got, again any, err, errAgain error) {
 	}
 	for _, p := range problems {
 		if p.File == "" || p.Line < 0 || p.Message == "" || len(p.Message) > 2048 {
-			t.Errorf("a problem without place, or too long: %+v", p)
+			t.Errorf("problem has no position, or is too long: %+v", p)
 		}
 	}
 }

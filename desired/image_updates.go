@@ -71,10 +71,10 @@ func (c *compilation) imageUpdates(tree *value, rep *report) (updates []ImageUpd
 		tag, image := wish.value.child("tag"), e.value.child("image")
 		switch {
 		case tag == nil:
-			rep.addf(wish.line, place, "say which tags count: {tag: \"semver:^1.4\"} or {tag: digest}")
+			rep.addf(wish.line, place, "specify which tags to follow: {tag: \"semver:^1.4\"} or {tag: digest}")
 			continue
 		case image == nil || image.variable == "":
-			rep.addf(wish.line, place, "the image beside it must have a variable as its tag, like `image: \"shop/web:${WEB_TAG}\"`: %s gives its value", ImagesFile)
+			rep.addf(wish.line, place, "the service's image must have a variable as its tag, such as `image: \"shop/web:${WEB_TAG}\"`; %s supplies the value", ImagesFile)
 			continue
 		}
 		u := ImageUpdate{Service: e.key, Variable: image.variable}
@@ -97,14 +97,14 @@ func (c *compilation) imageUpdates(tree *value, rep *report) (updates []ImageUpd
 func versionRange(text string) (*semver.Constraints, error) {
 	wanted, found := strings.CutPrefix(text, updateVersion)
 	if !found || strings.TrimSpace(wanted) == "" {
-		return nil, fmt.Errorf("%s: want digest, or semver: and a range of versions, like \"semver:^1.4\"", quoted(text))
+		return nil, fmt.Errorf("%s: want digest, or semver: followed by a version range, such as \"semver:^1.4\"", quoted(text))
 	}
 	if len(wanted) > maxVersionRange {
 		return nil, fmt.Errorf("a range of %d bytes, more than the limit of %d", len(wanted), maxVersionRange)
 	}
 	versions, err := semver.NewConstraint(wanted)
 	if err != nil {
-		return nil, fmt.Errorf("%s is no range of versions; write it like \"semver:^1.4\", \"semver:~1.4.2\" or \"semver:>=1.4, <3\"", quoted(wanted))
+		return nil, fmt.Errorf("%s is not a valid version range; write it like \"semver:^1.4\", \"semver:~1.4.2\" or \"semver:>=1.4, <3\"", quoted(wanted))
 	}
 	return versions, nil
 }

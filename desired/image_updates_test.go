@@ -116,15 +116,15 @@ func TestImageUpdateProblems(t *testing.T) {
 		files map[string]string
 		want  string
 	}{
-		"fixed tag":    {service("shop/web:1.4", "{tag: digest}"), "compose.yaml:4: services.web.x-jaco-update: the image beside it must have a variable as its tag"},
+		"fixed tag":    {service("shop/web:1.4", "{tag: digest}"), "compose.yaml:4: services.web.x-jaco-update: the service's image must have a variable as its tag"},
 		"half a tag":   {service(`"shop/web:${A:-1}-alpine"`, "{tag: digest}"), "must have a variable as its tag"},
-		"no tag":       {service(`"shop/web:${A:-1}"`, "{}"), "say which tags count"},
+		"no tag":       {service(`"shop/web:${A:-1}"`, "{}"), "specify which tags to follow"},
 		"other word":   {service(`"shop/web:${A:-1}"`, "{tag: latest}"), "compose.yaml:4: services.web.x-jaco-update.tag: \"latest\": want digest, or semver:"},
-		"no range":     {service(`"shop/web:${A:-1}"`, `{tag: "semver:new"}`), "is no range of versions"},
+		"no range":     {service(`"shop/web:${A:-1}"`, `{tag: "semver:new"}`), "is not a valid version range"},
 		"endless":      {service(`"shop/web:${A:-1}"`, `{tag: "semver:^1.4`+strings.Repeat(", !=1.4.3", 200)+`"}`), "a range of 1804 bytes, more than the limit of 1000"},
-		"a list":       {service(`"shop/web:${A:-1}"`, "[digest]"), "say which tags count"},
+		"a list":       {service(`"shop/web:${A:-1}"`, "[digest]"), "specify which tags to follow"},
 		"unknown key":  {service(`"shop/web:${A:-1}"`, "{tag: digest, platform: arm64}"), "services.web.x-jaco-update.platform: unknown field"},
-		"on a volume":  {map[string]string{"compose.yaml": "services: {a: {image: a}}\nvolumes: {v: {x-jaco-update: {}}}\n"}, "only known on a service"},
+		"on a volume":  {map[string]string{"compose.yaml": "services: {a: {image: a}}\nvolumes: {v: {x-jaco-update: {}}}\n"}, "only allowed on a service"},
 		"a wrong line": {map[string]string{"compose.yaml": updatedWeb, ".env": "REGISTRY=r", ImagesFile: "\nWEB_TAG=../other:1\n"}, "images.env:2: want VARIABLE=TAG"},
 		"set twice":    {map[string]string{"compose.yaml": updatedWeb, ".env": "REGISTRY=r", ImagesFile: "WEB_TAG=1\nWEB_TAG=2\n"}, "images.env:2: WEB_TAG is set twice"},
 	}

@@ -34,7 +34,7 @@ func (b *builder) applyJobDefaults(s *Service, svc types.ServiceConfig) {
 	s.Restart.Condition = RestartOnFailure
 	for _, at := range [][]string{{"deploy", "restart_policy", "condition"}, {"restart"}} {
 		if at = append([]string{"services", svc.Name}, at...); b.has(at) {
-			b.notef(at, "on-failure here: a job that succeeded has ended")
+			b.notef(at, "treated as on-failure, because a job that succeeded is not restarted")
 			return
 		}
 	}
@@ -49,16 +49,16 @@ const anyJob = "jobs.*"
 func jobFields() []field {
 	const triggers = anyJob + ".triggers"
 	return []field{
-		{path: "jobs", verdict: honoured, note: "one container each time that the job is due, or asked for"},
-		{path: anyJob, verdict: honoured, note: "has the fields of a service but `deploy`, `restart`, `scale`, `extends`, `container_name`, `links` and hooks; `placement` and `hosts` of `jaco.yaml` say where it may run"},
+		{path: "jobs", verdict: honoured, note: "runs one container each time the job is due or requested"},
+		{path: anyJob, verdict: honoured, note: "accepts the fields of a service except `deploy`, `restart`, `scale`, `extends`, `container_name`, `links` and hooks; `placement` and `hosts` in `jaco.yaml` select its nodes"},
 		{path: triggers, verdict: honoured},
-		{path: triggers + ".manual", verdict: honoured, note: "`true` (default with a schedule): a signed tag runs the job; `false`: none does"},
-		{path: triggers + ".schedule", verdict: honoured, note: "times, or mappings with `cron`"},
+		{path: triggers + ".manual", verdict: honoured, note: "whether a signed tag can run the job; default `true` if it has a schedule"},
+		{path: triggers + ".schedule", verdict: honoured, note: "a list of cron expressions, or of mappings with `cron`"},
 		{path: triggers + ".schedule.[]", verdict: honoured},
 		{path: triggers + ".schedule.[].cron", verdict: honoured, note: "the five fields of crontab(5)"},
 		{path: triggers + ".schedule.[].timezone", verdict: honoured, note: "default UTC"},
-		{path: triggers + ".schedule.[].concurrency", verdict: honoured, note: "`forbid` (default): what is due while a run is in progress is left out; `queue`: one run follows"},
-		{path: triggers + ".schedule.[].missed_fires", verdict: honoured, note: "`one` (default): one run makes up for what nobody could start; `skip`: none does"},
+		{path: triggers + ".schedule.[].concurrency", verdict: honoured, note: "if a run is due while another is in progress, `forbid` (default) skips it and `queue` starts one run afterwards"},
+		{path: triggers + ".schedule.[].missed_fires", verdict: honoured, note: "`one` (default): a single run makes up for missed runs; `skip`: missed runs are skipped"},
 	}
 }
 
@@ -153,7 +153,7 @@ func (b *builder) applyTriggers(s *Service, triggers *value, over *overlayServic
 	}
 	switch {
 	case len(schedules) == 0 && !s.OnDemand:
-		b.rep.addf(triggers.line, at, "it never runs: give it a schedule, or manual: true to run it on demand")
+		b.rep.addf(triggers.line, at, "the job would never run: add a schedule, or set manual: true to run it on demand")
 		return
 	case len(schedules) > maxSchedules:
 		b.rep.addf(triggers.line, at+".schedule", "%d schedules, more than the limit of %d", len(schedules), maxSchedules)
@@ -165,7 +165,7 @@ func (b *builder) applyTriggers(s *Service, triggers *value, over *overlayServic
 		}
 	}
 	if s.Mode == Global || s.Replicas != 1 {
-		b.fileReport(OverlayFile).addf(over.at.line, "services", "job %s runs one container at a time: take placement: global or replicas away", quoted(s.Name))
+		b.fileReport(OverlayFile).addf(over.at.line, "services", "job %s runs one container at a time: remove placement: global or replicas", quoted(s.Name))
 	}
 	s.Job, s.Restart, s.Update.Order = true, Restart{Condition: RestartNone}, StopFirst
 }
@@ -189,7 +189,7 @@ func readSchedule(item *value, at string, rep *report) (Schedule, bool) {
 		return s, false
 	}
 	if s.times, err = newTimetable(s.Cron, location); err != nil {
-		rep.addf(cron.line, at, "%s is no schedule: %s", quoted(cron.text), err)
+		rep.addf(cron.line, at, "%s is not a valid schedule: %s", quoted(cron.text), err)
 		return s, false
 	}
 	return s, true
@@ -201,7 +201,7 @@ func (b *builder) checkJobDependencies(d *Deployment) {
 	for i := range d.Services {
 		for _, on := range d.Services[i].DependsOn {
 			if b.triggers[on.Service] != nil {
-				b.failf([]string{"services", d.Services[i].Name, "depends_on", on.Service}, "nothing can wait for a job that has triggers; a service with deploy.mode: replicated-job runs once for each version")
+				b.failf([]string{"services", d.Services[i].Name, "depends_on", on.Service}, "cannot depend on a job that has triggers; use a service with deploy.mode: replicated-job, which runs once for each version")
 			}
 		}
 	}

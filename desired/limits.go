@@ -127,13 +127,13 @@ type fileCount struct {
 func (c *fileCount) add(file *report, entry fs.DirEntry) error {
 	switch mode := entry.Type(); {
 	case mode&fs.ModeSymlink != 0:
-		file.addf(0, "", "not a plain file: a symbolic link; put the file itself here")
+		file.addf(0, "", "not a regular file: a symbolic link; replace it with the file itself")
 		return nil
 	case mode&fs.ModeIrregular != 0:
-		file.addf(0, "", "not a plain file: a submodule, as `git add` makes of a clone; run `git rm --cached` on it, remove its .git, and add its files")
+		file.addf(0, "", "not a regular file: a submodule, which `git add` creates from a nested clone; run `git rm --cached` on it, remove its .git, and add its files")
 		return nil
 	case !mode.IsRegular():
-		file.addf(0, "", "not a plain file")
+		file.addf(0, "", "not a regular file")
 		return nil
 	}
 	info, err := entry.Info()
@@ -141,7 +141,7 @@ func (c *fileCount) add(file *report, entry fs.DirEntry) error {
 		return err
 	}
 	if info.Size() > MaxFileBytes {
-		file.addf(0, "", "%d bytes, more than the limit of %d a file", info.Size(), MaxFileBytes)
+		file.addf(0, "", "%d bytes, more than the limit of %d per file", info.Size(), MaxFileBytes)
 	}
 	c.files++
 	c.bytes += info.Size()
@@ -157,7 +157,7 @@ func (c *fileCount) exceedsLimit() bool {
 	case c.files > MaxFiles:
 		c.rep.addf(0, "", "more than the limit of %d files", MaxFiles)
 	case c.bytes > MaxTotalBytes:
-		c.rep.addf(0, "", "%d bytes and more in all files, more than the limit of %d", c.bytes, MaxTotalBytes)
+		c.rep.addf(0, "", "%d bytes or more in all files together, more than the limit of %d", c.bytes, MaxTotalBytes)
 	default:
 		return false
 	}
@@ -179,14 +179,14 @@ func readFile(fsys fs.FS, name string) ([]byte, error) {
 		return nil, err
 	}
 	if !info.Mode().IsRegular() {
-		return nil, errors.New("not a plain file")
+		return nil, errors.New("not a regular file")
 	}
 	data, err := fs.ReadFile(fsys, name)
 	if err != nil {
 		return nil, err
 	}
 	if len(data) > MaxFileBytes {
-		return nil, errors.New("larger than the limit of a file")
+		return nil, errors.New("larger than the size limit per file")
 	}
 	return data, nil
 }

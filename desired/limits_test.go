@@ -55,20 +55,20 @@ func TestHostileInput(t *testing.T) {
 		{"a range by variable", service(`    ports: ["${A:-1-60000}:${A:-1-60000}"]`), "more than the limit of 4096 published ports"},
 		{"30,000 variables", service("    environment:\n" + repeat(30_000, "      K%d: v\n")), "30000 entries in one mapping, more than the limit of 4096"},
 		{"30,000 list items", service("    command:\n" + repeat(30_000, "      - v%d\n")), "30000 entries in one list, more than the limit of 4096"},
-		{"nested defaults, 24 KB", service("    user: " + strings.Repeat("${A:-", 4800) + strings.Repeat("}", 4800)), "services.web.user: 4800 times ${ in one value, more than the limit of 256"},
+		{"nested defaults, 24 KB", service("    user: " + strings.Repeat("${A:-", 4800) + strings.Repeat("}", 4800)), "services.web.user: 4800 ${ references in one value, more than the limit of 256"},
 		{"nested defaults, few", service("    user: " + strings.Repeat("${A:-", 20) + strings.Repeat("}", 20)), "${…} nested deeper than the limit of 8"},
 		{"nested defaults, not closed", service("    user: " + strings.Repeat("${A:-", 200)), "a ${ is not closed"},
 		{"alias bomb", bomb(9) + service("    labels: *a9"), "more than the limit of 100000 YAML nodes"},
 		{"small alias bomb", bomb(4) + service(""), "more than the limit of 100000 YAML nodes"},
 		{"merge bomb", "x-a: &a {" + strings.TrimSuffix(repeat(1000, "k%d: v, "), ", ") + "}\n" + service("    labels:\n      <<: ["+strings.TrimSuffix(strings.Repeat("*a, ", 200), ", ")+"]"), "more than the limit of 100000 YAML nodes"},
-		{"more than 1 MiB", service("    user: " + strings.Repeat("x", 1<<20)), "more than the limit of 1048576 a file"},
+		{"more than 1 MiB", service("    user: " + strings.Repeat("x", 1<<20)), "more than the limit of 1048576 per file"},
 		{"1 MiB of commas", "a: [" + strings.Repeat("a,", 1<<19-10) + "]", "more than the limit of 100000 YAML nodes"},
 		{"1 MiB of dashes", strings.Repeat("-\n", 1<<19), "more than the limit of 100000 YAML nodes"},
 		{"several documents", strings.Repeat(service("")+"---\n", 100), "more than one YAML document"},
 		{"1,001 services", "services:\n" + repeat(1001, "  s%d: {image: nginx}\n"), "services: 1001 services, more than the limit of 1000"},
 		{"a long number", service("    labels: {n: " + strings.Repeat("9", 100) + "}"), "number too long"},
 		{"many problems", service(repeat(3000, "    wrong%d: 1\n")), "and 2900 more problems"},
-		{"a dependency chain of all services", "services:\n" + repeat(999, "  s%[1]d: {image: nginx, depends_on: [s%[1]d]}\n") + "  last: {image: nginx}\n", "services wait for each other"},
+		{"a dependency chain of all services", "services:\n" + repeat(999, "  s%[1]d: {image: nginx, depends_on: [s%[1]d]}\n") + "  last: {image: nginx}\n", "dependency cycle"},
 		{"a long key over many entries", "? " + strings.Repeat("s", 1<<19) + "\n: {" + repeat(4000, "k%d: 1, ") + "}\n" + service(""), "a key of 524288 bytes, more than the limit of 256"},
 		{"many unset variables", service("    command:\n" + repeat(4000, "      - $V%d\n") + "    wrong: 1\n"), "services.web.wrong: unknown field"},
 		{"escapes for a terminal", service("    \"wrong\\e[31m\\nline\": 1\n"), "services.web.wrong\ufffd[31m\ufffdline: unknown field"},
@@ -100,7 +100,7 @@ func wantCheapRefusal(t *testing.T, compile func() error, want string) {
 		t.Errorf("took %s and %d MiB", took, allocated>>20)
 	}
 	if len(err.Error()) > 64<<10 {
-		t.Errorf("the answer has %d bytes", len(err.Error()))
+		t.Errorf("the error has %d bytes", len(err.Error()))
 	}
 }
 
@@ -218,14 +218,14 @@ func TestCheckFiles(t *testing.T) {
 		{"nothing", fstest.MapFS{}, ""},
 		{"as large as can be", sizes(MaxFileBytes, 16), ""},
 		{"as many as can be", sizes(1, MaxFiles), ""},
-		{"one byte too large", sizes(MaxFileBytes+1, 1), "deployments/f00000: 1048577 bytes, more than the limit of 1048576 a file"},
-		{"too large together", sizes(MaxFileBytes, 17), "deployments: 17825792 bytes and more in all files, more than the limit of 16777216"},
-		{"too many", sizes(1, MaxFiles+1), "deployments: more than the limit of 10000 files"},
+		{"one byte too large", sizes(MaxFileBytes+1, 1), "deployments/f00000: 1048577 bytes, more than the limit of 1048576 per file"},
+		{"too large together", sizes(MaxFileBytes, 17), "deployments: 17825792 bytes or more in all files together, more than the limit of 16777216"},
+		{"the number is too large", sizes(1, MaxFiles+1), "deployments: more than the limit of 10000 files"},
 		{"as deep as can be", fstest.MapFS{strings.Repeat("d/", MaxFolders-1) + "f": {}}, ""},
 		{"too deep", fstest.MapFS{strings.Repeat("d/", MaxFolders) + "f": {}}, "deployments: folders nested deeper than the limit of 32"},
-		{"symlink", fstest.MapFS{"a/b": {Mode: fs.ModeSymlink}}, "deployments/a/b: not a plain file: a symbolic link"},
-		{"submodule", fstest.MapFS{"a/b": {Mode: fs.ModeIrregular}}, "deployments/a/b: not a plain file: a submodule"},
-		{"device", fstest.MapFS{"dev": {Mode: fs.ModeDevice}}, "deployments/dev: not a plain file"},
+		{"symlink", fstest.MapFS{"a/b": {Mode: fs.ModeSymlink}}, "deployments/a/b: not a regular file: a symbolic link"},
+		{"submodule", fstest.MapFS{"a/b": {Mode: fs.ModeIrregular}}, "deployments/a/b: not a regular file: a submodule"},
+		{"device", fstest.MapFS{"dev": {Mode: fs.ModeDevice}}, "deployments/dev: not a regular file"},
 	}
 	for _, test := range tests {
 		t.Run(test.name, func(t *testing.T) {
@@ -291,7 +291,7 @@ func TestHostIsNeverRead(t *testing.T) {
 		t.Fatal(err)
 	}
 	_, err := Compile(os.DirFS(folder), "shop", "deployments/shop")
-	wantProblem(t, err, "deployments/shop/link.env: not a plain file")
+	wantProblem(t, err, "deployments/shop/link.env: not a regular file")
 }
 
 func TestCheckName(t *testing.T) {
@@ -302,9 +302,9 @@ func TestCheckName(t *testing.T) {
 	}
 	for _, name := range []string{"", "-a", "Shop", "a_b", "a.b", "a/b", "..", "ä", "all", "trust", "cluster", "reanchor", "sync", "logs", strings.Repeat("a", 64)} {
 		if CheckName(name) == nil {
-			t.Errorf("%q passes", name)
+			t.Errorf("CheckName(%q) = nil, want an error", name)
 		}
 	}
 	_, err := Compile(files("compose.yaml", service("")), "all", "deployments/all")
-	wantProblem(t, err, `deployments/all: "all" is no deployment name: approval tags use it`)
+	wantProblem(t, err, `deployments/all: "all" is not a valid deployment name: it is reserved for approval tags`)
 }

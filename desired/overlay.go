@@ -40,7 +40,7 @@ func (o *overlay) service(name string) *overlayService {
 func (c *compilation) readOverlay() *overlay {
 	o := &overlay{}
 	if c.exists("jaco.yml") {
-		c.fileReport("jaco.yml").addf(0, "", "its name must be %s", OverlayFile)
+		c.fileReport("jaco.yml").addf(0, "", "rename this file to %s", OverlayFile)
 	}
 	if !c.exists(OverlayFile) {
 		return o
@@ -102,7 +102,7 @@ func (o *overlay) readServices(v *value, name string, rep *report) {
 			},
 			"placement": func(e entry, name string) {
 				if got, ok := rep.text(e.value, name); ok && s.setPlacement(e.value, got) != nil {
-					rep.addf(e.value.line, name, "%s is none of spread, pack, hosts, global", quoted(got))
+					rep.addf(e.value.line, name, "%s is not one of spread, pack, hosts, global", quoted(got))
 				}
 			},
 			"hosts": func(e entry, name string) {
@@ -150,9 +150,9 @@ func (s *overlayService) check(name string, rep *report) {
 	case placement == string(Hosts) && (s.hosts == nil || len(s.hosts.items) == 0):
 		rep.addf(s.placement.line, join(name, "placement"), "hosts needs a list of hosts")
 	case placement != string(Hosts) && s.hosts != nil:
-		rep.addf(s.hosts.line, join(name, "hosts"), "only means something with placement: hosts")
+		rep.addf(s.hosts.line, join(name, "hosts"), "only allowed with placement: hosts")
 	case placement == string(Global) && s.replicas != nil:
-		rep.addf(s.replicas.line, join(name, "replicas"), "cannot be set with placement: global, which runs one on each node")
+		rep.addf(s.replicas.line, join(name, "replicas"), "cannot be set with placement: global, which runs one replica on each node")
 	}
 	if s.networks != nil && len(s.networks.items) == 0 {
 		rep.addf(s.networks.line, join(name, "networks"), "at least one network is needed")

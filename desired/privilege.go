@@ -84,9 +84,9 @@ type Need struct {
 }
 
 const (
-	whyWeakensIsolation  = "it weakens isolation"
-	whyReachesOutside    = "it reaches beyond the deployment"
-	whyStoredInPlaintext = "the engine stores environment in clear"
+	whyWeakensIsolation  = "this setting weakens isolation"
+	whyReachesOutside    = "this setting reaches outside the deployment"
+	whyStoredInPlaintext = "an encrypted env_file exposes its secrets in Docker's container configuration"
 )
 
 // Gate returns an error if the deployment needs anything that the options do not allow. The error
@@ -106,16 +106,16 @@ func (d *Deployment) gate(o Options, rep *report) {
 	for _, n := range d.Needs {
 		switch {
 		case n.Privilege == unpinnedImage && o.ImagesPinned:
-			rep.forFile(n.File).addf(n.Line, n.Field, "refused: trust.yaml says `images: pinned`, and %s has no digest; write it as NAME:TAG@sha256:…", n.Why)
+			rep.forFile(n.File).addf(n.Line, n.Field, "refused: trust.yaml sets `images: pinned`, and %s has no digest; write it as NAME:TAG@sha256:…", n.Why)
 		case n.Privilege == forbidden:
 			rep.forFile(n.File).addf(n.Line, n.Field, "%s", refused(notPlanned, n.Why))
 		case n.Privilege == unpinnedImage, o.grants(n):
 		case n.From != "":
 			d.gateTakeOver(n, o, rep)
 		case said:
-			rep.forFile(n.File).addf(n.Line, n.Field, "refused: %s and needs the privilege %s, which the same entry of `allow` gives", n.Why, n.Privilege)
+			rep.forFile(n.File).addf(n.Line, n.Field, "refused: %s and needs the privilege %s, which the same `allow` entry grants", n.Why, n.Privilege)
 		default:
-			rep.forFile(n.File).addf(n.Line, n.Field, "refused: %s and needs the privilege %s; root allows it with this entry of `allow` in trust.yaml: %s",
+			rep.forFile(n.File).addf(n.Line, n.Field, "refused: %s and needs the privilege %s; a root signer can grant it with this `allow` entry in trust.yaml: %s",
 				n.Why, n.Privilege, d.allowEntry(o))
 			said = true
 		}
@@ -133,8 +133,8 @@ func (d *Deployment) gateTakeOver(n Need, o Options, rep *report) {
 		}
 		who = ": " + missing
 	}
-	rep.forFile(n.File).addf(n.Line, n.Field, "refused: %s, and who approves that must be one who may approve that deployment too%s; "+
-		"or root allows it with this entry of `allow` in trust.yaml: %s", n.Why, who, d.allowEntry(o))
+	rep.forFile(n.File).addf(n.Line, n.Field, "refused: %s, which needs approval from signers who may also approve that deployment%s; "+
+		"or a root signer can grant it with this `allow` entry in trust.yaml: %s", n.Why, who, d.allowEntry(o))
 }
 
 // allowEntry returns the `allow` entry for trust.yaml that grants everything the deployment needs.
@@ -216,11 +216,11 @@ func (b *builder) isolation(svc types.ServiceConfig) Isolation {
 		}
 	default:
 		if i.Network = b.joinedNetwork(svc.NetworkMode); i.Network.Service() == "" {
-			b.failf(field("network_mode"), "%s", refused(notPlanned, quoted(svc.NetworkMode)+" is none of host, none, bridge and service:NAME; name networks instead"))
+			b.failf(field("network_mode"), "%s", refused(notPlanned, quoted(svc.NetworkMode)+" is not one of host, none, bridge and service:NAME; use networks instead"))
 		}
 	}
 	if i.Network != "" && len(svc.Networks) > 0 {
-		b.failf(field("network_mode"), "cannot stand beside networks")
+		b.failf(field("network_mode"), "cannot be combined with networks")
 	}
 	for _, namespace := range []struct {
 		name, value, privilege string
@@ -238,7 +238,7 @@ func (b *builder) isolation(svc types.ServiceConfig) Isolation {
 				b.failf(field(namespace.name), "%s", refused(notPlanned, quoted(namespace.value)+" is not host; remove it"))
 				continue
 			}
-			b.notef(field("ipc"), "ignored: no service can join that of another")
+			b.notef(field("ipc"), "ignored: services cannot share an IPC namespace")
 		case "host":
 			*namespace.set = true
 			b.need(namespace.privilege, whyWeakensIsolation, field(namespace.name)...)
@@ -263,7 +263,7 @@ func (b *builder) capAdd(svc types.ServiceConfig) []string {
 		name := strings.TrimPrefix(strings.ToUpper(text), "CAP_")
 		at := []string{"services", svc.Name, "cap_add", strconv.Itoa(n)}
 		if name == "" || strings.Trim(name, "ABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_") != "" {
-			b.failf(at, "%s is no capability", quoted(text))
+			b.failf(at, "%s is not a valid capability name", quoted(text))
 			continue
 		}
 		if !slices.Contains(dockerCapabilities, name) {
@@ -286,12 +286,12 @@ func (b *builder) securityOpt(svc types.ServiceConfig) []string {
 			out = append(out, "no-new-privileges=true") // only restricts the container
 		case name == "no-new-privileges" && value == "false":
 		case name == "seccomp" && value != "unconfined":
-			b.failf(at, "%s", refused(planned, "a seccomp profile of your own is not read; use the engine's or seccomp=unconfined"))
+			b.failf(at, "%s", refused(planned, "custom seccomp profiles are not supported; use Docker's default profile or seccomp=unconfined"))
 		case value != "" && (name == "seccomp" || name == "apparmor" || name == "label"):
 			b.need(PrivilegeSecurityOpt, whyWeakensIsolation, at...)
 			out = append(out, name+"="+value)
 		default:
-			b.failf(at, "%s", refused(notPlanned, quoted(text)+" is none of no-new-privileges, seccomp, apparmor, label"))
+			b.failf(at, "%s", refused(notPlanned, quoted(text)+" is not one of no-new-privileges, seccomp, apparmor, label"))
 		}
 	}
 	slices.Sort(out)
@@ -312,9 +312,9 @@ func (b *builder) devices(svc types.ServiceConfig) []Device {
 		}
 		switch {
 		case !cleanAbsolute(device.Source) || !cleanAbsolute(device.Target):
-			b.failf(at, "%s is no absolute path of a device", quoted(d.Source))
+			b.failf(at, "%s is not an absolute device path", quoted(d.Source))
 		case strings.Trim(device.Permissions, "rwm") != "":
-			b.failf(at, "permissions %s are not of the letters r, w and m", quoted(d.Permissions))
+			b.failf(at, "permissions %s may contain only the letters r, w and m", quoted(d.Permissions))
 		default:
 			b.need(PrivilegeDevices, whyWeakensIsolation, at...)
 			out = append(out, device)

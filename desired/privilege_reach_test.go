@@ -16,35 +16,35 @@ var reaching = regexp.MustCompile(`port|publish|host|path|file|source|target|dri
 var within = map[string]string{
 	"services": "the section", "services.*": "a name in the deployment", "networks": "the section", "volumes": "the section", "secrets": "the section",
 	"networks.*": "see EngineNetwork", "volumes.*": "see EngineVolume", "secrets.*": "see its file",
-	"networks.*.internal": "takes a way out away", "networks.*.labels": "sh.jaco.* is refused", "networks.*.labels.*": "likewise",
+	"networks.*.internal": "only removes external access", "networks.*.labels": "sh.jaco.* is refused", "networks.*.labels.*": "likewise",
 	"volumes.*.labels": "likewise", "volumes.*.labels.*": "likewise", "volumes.*.x-jaco-prune": "its own volume",
-	"volumes.*.x-jaco-backup.dump.service": "one that mounts the volume", "volumes.*.x-jaco-backup.verify.service": "likewise",
+	"volumes.*.x-jaco-backup.dump.service": "a service that mounts the volume", "volumes.*.x-jaco-backup.verify.service": "likewise",
 	"volumes.*.x-jaco-restore.cluster": "backups of the same name in a target of cluster.yaml",
 	"volumes.*.x-jaco-restore.from":    "a target of cluster.yaml, and there its own backups",
 	"volumes.*.x-jaco-shared":          "its own volume", "volumes.*.x-jaco-home": "chooses a node", "volumes.*.x-jaco-node": "likewise",
 	"volumes.*.x-jaco-failover": "its own volume and its backups",
-	"services.*.image":          "what is pulled is run by those who approved it", "services.*.container_name": "a name in the service's own networks",
+	"services.*.image":          "the approvers chose the image", "services.*.container_name": "a name in the service's own networks",
 	"services.*.hostname": "its own", "services.*.links": "a name in networks that both have", "services.*.extra_hosts": "the container's own file",
-	"services.*.extra_hosts.*": "likewise", "services.*.networks": "declared ones alone", "services.*.networks.*": "likewise",
+	"services.*.extra_hosts.*": "likewise", "services.*.networks": "only declared names", "services.*.networks.*": "likewise",
 	"services.*.networks.*.aliases": "names of other services come first", "services.*.dns_search": "what the container asks for",
 	"services.*.ports": "see its items", "services.*.ports.[]": "see published", "services.*.ports.[].target": "its own port",
 	"services.*.ports.[].host_ip": "an address to listen at", "services.*.ports.[].protocol": "tcp or udp", "services.*.ports.[].mode": "no effect",
 	"services.*.volumes": "see its items", "services.*.volumes.[].type": "bind needs a privilege", "services.*.volumes.[].target": "in the container",
-	"services.*.volumes.[].read_only": "takes a right away", "services.*.volumes.[].volume": "its own volume", "services.*.volumes.[].volume.nocopy": "likewise",
+	"services.*.volumes.[].read_only": "only removes write access", "services.*.volumes.[].volume": "its own volume", "services.*.volumes.[].volume.nocopy": "likewise",
 	"services.*.volumes.[].tmpfs": "memory of its own", "services.*.volumes.[].tmpfs.size": "likewise", "services.*.volumes.[].tmpfs.mode": "likewise",
 	"services.*.volumes.[].bind": "the source needs a privilege", "services.*.volumes.[].bind.propagation": "likewise",
 	"services.*.volumes.[].bind.create_host_path": "likewise", "services.*.tmpfs": "in the container",
 	"services.*.env_file": "see path", "services.*.env_file.[].required": "a flag", "services.*.env_file.[].format": "raw",
-	"services.*.secrets": "declared ones alone", "services.*.secrets.[].source": "likewise", "services.*.secrets.[].target": "in the container",
+	"services.*.secrets": "only declared names", "services.*.secrets.[].source": "likewise", "services.*.secrets.[].target": "in the container",
 	"services.*.secrets.[].uid": "of its file", "services.*.secrets.[].gid": "likewise", "services.*.secrets.[].mode": "likewise",
 	"services.*.devices": "see source", "services.*.devices.[].target": "in the container", "services.*.devices.[].permissions": "the device needs a privilege",
 	"services.*.logging.options": "see its items", "services.*.cpus": "a number", "services.*.pids_limit": "a number",
 	"include.[].path": "as services.*.extends.file", "include.[].env_file": "likewise", "services.*.extends.service": "of a file in the folder",
-	"services.*.networks.*.ipv4_address": "never given", "services.*.networks.*.ipv6_address": "likewise",
+	"services.*.networks.*.ipv4_address": "never assigned", "services.*.networks.*.ipv6_address": "likewise",
 	"networks.*.driver_opts": "none is passed on", "networks.*.driver_opts.*": "likewise",
 	"configs": "the section", "configs.*": "see its file", "services.*.profiles": "a name in the file", "services.*.domainname": "its own",
-	"services.*.dns_opt": "of the container's resolver", "services.*.configs.[].source": "declared ones alone", "services.*.configs.[].target": "in the container",
-	"services.*.blkio_config.weight_device": "a bound of its own", "services.*.blkio_config.weight_device.[].path": "likewise",
+	"services.*.dns_opt": "of the container's resolver", "services.*.configs.[].source": "only declared names", "services.*.configs.[].target": "in the container",
+	"services.*.blkio_config.weight_device": "only limits the container", "services.*.blkio_config.weight_device.[].path": "likewise",
 	"services.*.blkio_config.device_read_bps": "likewise", "services.*.blkio_config.device_read_bps.[].path": "likewise",
 	"services.*.blkio_config.device_write_bps": "likewise", "services.*.blkio_config.device_write_bps.[].path": "likewise",
 	"services.*.blkio_config.device_read_iops": "likewise", "services.*.blkio_config.device_read_iops.[].path": "likewise",
@@ -54,7 +54,7 @@ var within = map[string]string{
 // attempts lists, by field, settings that would reach outside the deployment. Each is paired with a
 // part of the problem that refuses it without a privilege.
 var attempts = map[string][][2]string{
-	"services.*.network_mode":                 {{"network_mode: host", "network_mode:host"}, {"network_mode: 'container:x'", "is none of host"}, {"network_mode: 'service:db'", "there is no service"}},
+	"services.*.network_mode":                 {{"network_mode: host", "network_mode:host"}, {"network_mode: 'container:x'", "is not one of host"}, {"network_mode: 'service:db'", "there is no service"}},
 	"services.*.volumes.[].volume.subpath":    {{"volumes: [{type: volume, source: v, target: /x, volume: {subpath: ../../etc}}]\nvolumes: {v: }", "leads out of the volume"}},
 	"services.*.extends.file":                 {{"extends: {file: /etc/passwd, service: web}", "outside of the deployment's folder"}, {"extends: {file: ../other/compose.yaml, service: web}", "outside of the deployment's folder"}},
 	"services.*.pid":                          {{"pid: host", "pid:host"}, {"pid: 'container:x'", "is not host"}},
@@ -62,10 +62,10 @@ var attempts = map[string][][2]string{
 	"services.*.uts":                          {{"uts: host", "uts:host"}},
 	"services.*.userns_mode":                  {{"userns_mode: host", "userns_mode:host"}},
 	"services.*.devices.[].source":            {{"devices: ['/dev/sda:/dev/x']", "devices"}},
-	"services.*.dns":                          {{"dns: 0.0.0.0", "not the address"}}, // for loopback, see TestToleratedFields
+	"services.*.dns":                          {{"dns: 0.0.0.0", "not the unicast address"}}, // for loopback, see TestToleratedFields
 	"services.*.env_file.[].path":             {{"env_file: ../blog/x.env", "outside of the deployment's folder"}, {"env_file: /etc/passwd", "outside of the deployment's folder"}},
-	"services.*.volumes.[]":                   {{"volumes: ['/:/host']", "bind:/"}, {"volumes: ['/var/run/docker.sock:/s']", "bind:/var/run/docker.sock"}, {"volumes: ['./x/../../blog:/x']", "not written plainly"}, {"volumes: ['blog_data:/x']", "not declared"}},
-	"services.*.volumes.[].source":            {{"volumes: [{type: bind, source: /srv/../etc, target: /x}]", "not written plainly"}, {"volumes: [{type: bind, source: /etc, target: /x}]", "bind:/etc"}},
+	"services.*.volumes.[]":                   {{"volumes: ['/:/host']", "bind:/"}, {"volumes: ['/var/run/docker.sock:/s']", "bind:/var/run/docker.sock"}, {"volumes: ['./x/../../blog:/x']", "not a clean path"}, {"volumes: ['blog_data:/x']", "not declared"}},
+	"services.*.volumes.[].source":            {{"volumes: [{type: bind, source: /srv/../etc, target: /x}]", "not a clean path"}, {"volumes: [{type: bind, source: /etc, target: /x}]", "bind:/etc"}},
 	"services.*.label_file":                   {{"label_file: ../blog/x.env", "outside of the deployment's folder"}, {"label_file: /etc/passwd", "outside of the deployment's folder"}},
 	"services.*.gpus.[].device_ids":           {{"gpus: [{device_ids: ['0']}]", "devices"}, {"gpus: all", "devices"}},
 	"services.*.gpus.[].driver":               {{"gpus: [{driver: cdi, count: 1}]", "devices"}},
@@ -76,19 +76,19 @@ var attempts = map[string][][2]string{
 	"services.*.logging.driver":               {{"logging: {driver: awslogs}", "logging:awslogs"}, {"logging: {driver: gcplogs}", "logging:gcplogs"}, {"logging: {driver: fluentd}", "logging:fluentd"}},
 	"services.*.logging.options.*":            addresses(),
 	"networks.*.driver":                       {{"networks: [n]\nnetworks: {n: {driver: host}}", "is not bridge"}, {"networks: [n]\nnetworks: {n: {driver: macvlan}}", "is not bridge"}},
-	"networks.*.name":                         {{"networks: [n]\nnetworks: {n: {name: theirs}}", "network:theirs"}, {"networks: [n]\nnetworks: {n: {name: jaco_blog_default}}", "given by JACO"}},
+	"networks.*.name":                         {{"networks: [n]\nnetworks: {n: {name: theirs}}", "network:theirs"}, {"networks: [n]\nnetworks: {n: {name: jaco_blog_default}}", "reserved for JACO"}},
 	"networks.*.external.name":                {{"networks: [n]\nnetworks: {n: {external: {name: jaco_blog_default}}}", "network:jaco_blog_default"}},
 	"volumes.*.external.name":                 {{"volumes: ['v:/v']\nvolumes: {v: {external: {name: jaco_blog_data}}}", "volume:jaco_blog_data"}},
 	"services.*.device_cgroup_rules":          {{"device_cgroup_rules: ['b 8:0 rwm']", "devices"}},
 	"networks.*.external":                     {{"networks: [n]\nnetworks: {n: {external: true}}", "network:n"}, {"networks: [n]\nnetworks: {n: {external: true, name: jaco_blog_default}}", "network:jaco_blog_default"}},
 	"volumes.*.driver":                        {{"volumes: ['v:/v']\nvolumes: {v: {driver: nfs}}", "refused"}},
-	"volumes.*.name":                          {{"volumes: ['v:/v']\nvolumes: {v: {name: theirs}}", "volume:theirs"}, {"volumes: ['v:/v']\nvolumes: {v: {name: jaco_blog_data}}", "given by JACO"}},
+	"volumes.*.name":                          {{"volumes: ['v:/v']\nvolumes: {v: {name: theirs}}", "volume:theirs"}, {"volumes: ['v:/v']\nvolumes: {v: {name: jaco_blog_data}}", "reserved for JACO"}},
 	"volumes.*.external":                      {{"volumes: ['v:/v']\nvolumes: {v: {external: true, name: jaco_blog_data}}", "volume:jaco_blog_data"}},
-	"volumes.*.x-jaco-restore.volume":         {{"volumes: ['v:/v']\nvolumes: {v: {x-jaco-restore: {backup: latest, volume: blog/data}}}", "who approves that"}},
-	"volumes.*.x-jaco-from":                   {{"volumes: ['v:/v']\nvolumes: {v: {x-jaco-from: blog/data}}", "who approves that"}},
+	"volumes.*.x-jaco-restore.volume":         {{"volumes: ['v:/v']\nvolumes: {v: {x-jaco-restore: {backup: latest, volume: blog/data}}}", "signers who may also approve that deployment"}},
+	"volumes.*.x-jaco-from":                   {{"volumes: ['v:/v']\nvolumes: {v: {x-jaco-from: blog/data}}", "signers who may also approve that deployment"}},
 	"secrets.*.file":                          {{"secrets: [s]\nsecrets: {s: {file: /etc/shadow}}", "outside of the deployment's folder"}, {"secrets: [s]\nsecrets: {s: {file: ../blog/x.sops.txt}}", "outside of the deployment's folder"}},
 	"routes: domain":                          nil, // for another deployment's domain, see TestRouteConflicts
-	"routes: listen: 53/tcp":                  {{"53/tcp", "the names of the cluster"}},
+	"routes: listen: 53/tcp":                  {{"53/tcp", "the cluster's DNS server"}},
 	"routes: listen: 7000/tcp":                {{"7000/tcp", "jacod"}},
 	"routes: listen: 80/tcp":                  {{"80/tcp", "the ingress"}},
 	"routes: service: blog":                   nil, // only the file's own services are accepted; see TestWrongRoutes
@@ -133,7 +133,7 @@ func TestReach(t *testing.T) {
 	for path, row := range newFieldTable().rows {
 		_, tried := attempts[path]
 		if row.verdict == honoured && reaching.MatchString(path[strings.LastIndexAny(path, "*]")+1:]) && !tried && within[path] == "" && !strings.HasPrefix(path, "services.*.deploy") && !strings.HasPrefix(path, "services.*.healthcheck") {
-			t.Errorf("%s: say in attempts what it must not reach, or in within why it reaches nothing", path)
+			t.Errorf("%s: add the field to attempts, or to within with the reason why it is safe", path)
 		}
 	}
 	for path, all := range attempts {

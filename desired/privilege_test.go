@@ -67,13 +67,13 @@ func TestPrivileges(t *testing.T) {
 				t.Fatalf("with the privilege: %v", err)
 			}
 			if !test.check(d) {
-				t.Errorf("it got %+v, %+v, %+v", d.Services[0].Container, d.Volumes, d.Networks)
+				t.Errorf("unexpected result: %+v, %+v, %+v", d.Services[0].Container, d.Volumes, d.Networks)
 			}
 			if d.Gate(Options{Privileges: []string{test.privilege}}) != nil || d.Gate(Options{Ungated: true}) != nil {
 				t.Error("the gate refuses what was compiled")
 			}
 			if gate := d.Gate(Options{}); gate == nil || gate.Error() != errText(err2(compose(text))) {
-				t.Errorf("the gate says %v, the compiler %v", gate, err2(compose(text)))
+				t.Errorf("Gate returned %v, but Compile returned %v", gate, err2(compose(text)))
 			}
 			ungated, err := CompileWith(files("compose.yaml", text), "shop", "deployments/shop", Options{Ungated: true})
 			if diff := cmp.Diff(d, ungated, cmpopts.EquateComparable(netip.Addr{})); err != nil || diff != "" {
@@ -113,27 +113,27 @@ func TestHarmless(t *testing.T) {
 // TestRefusedIsolation covers the settings that no privilege allows.
 func TestRefusedIsolation(t *testing.T) {
 	for lines, want := range map[string]string{
-		"    network_mode: container:db\n":                                                  "is none of host, none, bridge and service:NAME",
+		"    network_mode: container:db\n":                                                  "is not one of host, none, bridge and service:NAME",
 		"    network_mode: service:db\n":                                                    "there is no service",
-		"    network_mode: host\n    networks: [default]\n":                                 "cannot stand beside networks",
+		"    network_mode: host\n    networks: [default]\n":                                 "cannot be combined with networks",
 		"    pid: service:db\n":                                                             "is not host",
 		"    ipc: service:db\n":                                                             "is not host",
 		"    device_cgroup_rules: [\"c 1:3 x\"]\n":                                          "is not of the form",
-		"    cap_add: [\"NET ADMIN\"]\n":                                                    "is no capability",
-		"    security_opt: [\"seccomp:./profile.json\"]\n":                                  "profile of your own",
-		"    security_opt: [\"systempaths=unconfined\"]\n":                                  "none of no-new-privileges",
-		"    devices: [\"vendor.com/gpu=all\"]\n":                                           "no absolute path of a device",
-		"    devices: [\"/dev/../etc:/dev/x\"]\n":                                           "no absolute path of a device",
-		"    devices: [\"/dev/fuse:/dev/fuse:rx\"]\n":                                       "not of the letters",
-		"    volumes: [\"./conf/../../etc:/c\"]\n":                                          "not written plainly",
-		"    volumes: [\"/srv/../etc:/c\"]\n":                                               "not written plainly",
+		"    cap_add: [\"NET ADMIN\"]\n":                                                    "is not a valid capability name",
+		"    security_opt: [\"seccomp:./profile.json\"]\n":                                  "custom seccomp profiles",
+		"    security_opt: [\"systempaths=unconfined\"]\n":                                  "not one of no-new-privileges",
+		"    devices: [\"vendor.com/gpu=all\"]\n":                                           "not an absolute device path",
+		"    devices: [\"/dev/../etc:/dev/x\"]\n":                                           "not an absolute device path",
+		"    devices: [\"/dev/fuse:/dev/fuse:rx\"]\n":                                       "may contain only the letters",
+		"    volumes: [\"./conf/../../etc:/c\"]\n":                                          "not a clean path",
+		"    volumes: [\"/srv/../etc:/c\"]\n":                                               "not a clean path",
 		"    volumes: [\"vol:/x\"]\nvolumes: {vol: {name: jaco_blog_posts}}\n":              "names that begin with jaco_",
 		"    networks: [net]\nnetworks: {net: {name: shared.jaco-2}}\n":                     "names with .jaco- in them",
 		"    networks: [net]\nnetworks: {net: {external: true, name: shared.jaco-2}}\n":     "names with .jaco- in them",
 		"    networks: [net.jaco-2]\nnetworks: {net.jaco-2: {}}\n":                          "names with .jaco- in them",
-		"    volumes: [\"vol:/x\"]\nvolumes: {vol: {external: true, driver: local}}\n":      "means nothing for an external one",
+		"    volumes: [\"vol:/x\"]\nvolumes: {vol: {external: true, driver: local}}\n":      "cannot be set together with external",
 		"    volumes: [\"vol:/x\"]\nvolumes: {vol: {external: true, x-jaco-prune: true}}\n": "an external volume is never removed",
-		"    volumes: [\"vol:/x\"]\nvolumes: {vol: {name: \"a b\"}}\n":                      "no name that the engine takes",
+		"    volumes: [\"vol:/x\"]\nvolumes: {vol: {name: \"a b\"}}\n":                      "not a valid Docker name",
 	} {
 		_, err := CompileWith(files("compose.yaml", privileged(lines, "")), "shop", "deployments/shop", Options{Ungated: true})
 		wantProblem(t, err, "deployments/shop/compose.yaml:", want)
@@ -148,7 +148,7 @@ func TestPinnedImages(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	want := "deployments/shop/compose.yaml:2: services.a.image: refused: trust.yaml says `images: pinned`, and \"a:1\" has no digest; write it as NAME:TAG@sha256:…"
+	want := "deployments/shop/compose.yaml:2: services.a.image: refused: trust.yaml sets `images: pinned`, and \"a:1\" has no digest; write it as NAME:TAG@sha256:…"
 	if err := d.Gate(Options{ImagesPinned: true}); err == nil || err.Error() != want {
 		t.Errorf("got %v\nwant %s", err, want)
 	}
@@ -161,7 +161,7 @@ func TestAllowEntryIsComplete(t *testing.T) {
 	_, err := CompileWith(files("compose.yaml", text), "shop", "deployments/shop", Options{Privileges: []string{"pid:host"}})
 	wantProblem(t, err, `- {deployment: shop, privileges: ["cap:SYS_TIME", "pid:host"]}`)
 	if strings.Contains(err.Error(), "services.web.pid") {
-		t.Errorf("what is allowed is refused: %v", err)
+		t.Errorf("a granted privilege is refused: %v", err)
 	}
 }
 
@@ -192,13 +192,13 @@ func TestConflicts(t *testing.T) {
 	}{
 		{"alone", set(), set(named("a", "x")), nil},
 		{"the later is refused", set(named("b", "x")), set(named("a", "x")), map[string]string{"a": "b"}},
-		{"its own again", set(named("a", "x")), set(named("a", "x")), nil},
-		{"of two new ones the first by name has it", set(), set(named("b", "x"), named("a", "x")), map[string]string{"b": "a"}},
-		{"who has it keeps it", set(named("b", "x")), set(named("b", "x"), named("a", "x")), map[string]string{"a": "b"}},
+		{"the owner keeps it", set(named("a", "x")), set(named("a", "x")), nil},
+		{"of two new revisions the first by name wins", set(), set(named("b", "x"), named("a", "x")), map[string]string{"b": "a"}},
+		{"the owner wins over a new revision", set(named("b", "x")), set(named("b", "x"), named("a", "x")), map[string]string{"a": "b"}},
 		{"handed over in one commit", set(named("a", "x")), set(named("a", ""), named("b", "x")), nil},
 		{"swapped in one commit", set(named("a", "x"), named("b", "y")), set(named("a", "y"), named("b", "x")), nil},
-		{"who is refused keeps what it had", set(named("a", "x"), named("c", "z")), set(named("a", "z"), named("b", "x")), map[string]string{"a": "c", "b": "a"}},
-		{"external is nobody's", set(named("a", "x")), set(external), nil},
+		{"a refused deployment keeps its resources", set(named("a", "x"), named("c", "z")), set(named("a", "z"), named("b", "x")), map[string]string{"a": "c", "b": "a"}},
+		{"external volumes have no owner", set(named("a", "x")), set(external), nil},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			got := Conflicts(test.active, test.next, Terms{})

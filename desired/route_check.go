@@ -24,12 +24,12 @@ func (b *builder) routes(d *Deployment) []Route {
 		b.checkRoutePort(r, rep)
 		b.routeSecret(d, r, rep)
 		if other := held[r.Key()]; other != nil {
-			rep.addf(r.Line, r.name, "%s has a route already, in line %d", quoted(r.Key()), other.Line)
+			rep.addf(r.Line, r.name, "%s already has a route on line %d", quoted(r.Key()), other.Line)
 			continue
 		}
 		held[r.Key()] = r
 		if first := domains[r.Domain]; r.Domain != "" && first != nil && first.TLS != r.TLS {
-			rep.addf(cmp.Or(r.lines["tls"], r.Line), join(r.name, "tls"), "%s has tls: %s in line %d: a domain has one certificate, so give all its routes the same",
+			rep.addf(cmp.Or(r.lines["tls"], r.Line), join(r.name, "tls"), "%s has tls: %s on line %d: a domain has only one certificate, so all its routes need the same tls setting",
 				quoted(r.Domain), first.TLS, first.Line)
 		} else if first == nil {
 			domains[r.Domain] = r
@@ -52,14 +52,14 @@ func (b *builder) checkRouteService(d *Deployment, r *overlayRoute, rep *report)
 		return
 	}
 	if owner := s.Container.Isolation.Network.Service(); owner != "" {
-		rep.addf(line, at, "service %s has the network of %s (network_mode: service:%s): name that one, with the same port", quoted(r.Service), quoted(owner), owner)
+		rep.addf(line, at, "service %s shares the network of %s (network_mode: service:%s): route to that service instead, with the same port", quoted(r.Service), quoted(owner), owner)
 	}
 	switch s.Container.Isolation.Network {
 	case HostNetwork:
-		rep.addf(line, at, "service %s is on the node's own network (network_mode: host) and has no address of its own; "+
-			"give it networks, or reach it at its nodes without a route", quoted(r.Service))
+		rep.addf(line, at, "service %s uses the host network (network_mode: host) and has no address of its own; "+
+			"attach it to a network, or connect to its nodes directly without a route", quoted(r.Service))
 	case NoNetwork:
-		rep.addf(line, at, "service %s has no network (network_mode: none), so that nothing reaches it", quoted(r.Service))
+		rep.addf(line, at, "service %s has no network (network_mode: none), so the ingress cannot reach it", quoted(r.Service))
 	}
 }
 
@@ -67,7 +67,7 @@ func (b *builder) checkRouteService(d *Deployment, r *overlayRoute, rep *report)
 // deployment publishes. Both would need the port on an ingress node.
 func (b *builder) checkRoutePort(r *overlayRoute, rep *report) {
 	if holder := nodePortOwner(r.Listen, "tcp"); holder != "" {
-		b.needAt(rep.file, forbidden, fmt.Sprintf("port %d belongs to %s; listen on another one", r.Listen, holder),
+		b.needAt(rep.file, forbidden, fmt.Sprintf("port %d belongs to %s; listen on another port", r.Listen, holder),
 			place{line: r.lines["listen"], name: join(r.name, "listen")})
 	}
 	for _, p := range b.published {
@@ -86,7 +86,7 @@ func (b *builder) routeSecret(d *Deployment, r *overlayRoute, rep *report) {
 	}
 	at, line, name := join(r.name, "tls"), r.lines["tls"], r.TLS.Secret
 	if _, ok := b.project.Secrets[name]; !ok {
-		rep.addf(line, at, "%s is none of auto, internal, off, and the compose file declares no such secret", quoted(name))
+		rep.addf(line, at, "%s is not one of auto, internal, off, and the compose file declares no such secret", quoted(name))
 		return
 	}
 	file, parsed, ok := b.secretSource(name, []string{"secrets", name})
@@ -98,7 +98,7 @@ func (b *builder) routeSecret(d *Deployment, r *overlayRoute, rep *report) {
 		keys = slices.Sorted(slices.Values(parsed.Keys()))
 	}
 	if !slices.Equal(keys, []string{SecretCertificate, SecretKey}) {
-		rep.addf(line, at, "%s is no certificate: a *.sops.yaml or *.sops.json with the keys %s and %s, each in PEM",
+		rep.addf(line, at, "%s is not a certificate file: expected a *.sops.yaml or *.sops.json with the keys %s and %s, each in PEM",
 			quoted(strings.TrimPrefix(file.Path, b.prefix+"/")), SecretCertificate, SecretKey)
 		return
 	}

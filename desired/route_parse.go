@@ -29,7 +29,7 @@ func reservedPortOwner(port int) string {
 	case 7000:
 		return "jacod"
 	case 7080:
-		return "jacod's own HTTP"
+		return "jacod's HTTP server"
 	case 51820:
 		return "WireGuard"
 	}
@@ -96,13 +96,13 @@ func (r *overlayRoute) checkFields(rep *report) {
 	domain, listen := r.has("domain"), r.has("listen")
 	switch {
 	case domain && listen:
-		rep.addf(r.lines["listen"], join(r.name, "listen"), "a route has a domain, for HTTP, or a port that it listens on, for TCP; make two of it")
+		rep.addf(r.lines["listen"], join(r.name, "listen"), "a route has either domain (HTTP) or listen (TCP); split it into two routes")
 	case !domain && !listen:
-		rep.addf(r.Line, r.name, "a domain is missing (or listen, for TCP at a port)")
+		rep.addf(r.Line, r.name, "either domain (HTTP) or listen (TCP) must be set")
 	case listen:
-		r.refuseFields(rep, "only means something with a domain", "path", "strip_path", "tls", "timeout", "max_body")
+		r.refuseFields(rep, "only allowed with a domain", "path", "strip_path", "tls", "timeout", "max_body")
 	default:
-		r.refuseFields(rep, "only means something with listen", "idle_timeout", "proxy_protocol")
+		r.refuseFields(rep, "only allowed with listen", "idle_timeout", "proxy_protocol")
 		if !r.has("path") {
 			r.Path = "/"
 		}
@@ -140,10 +140,10 @@ func (r *overlayRoute) checkACMEDomain(rep *report) {
 	line := cmp.Or(r.lines["tls"], r.lines["domain"])
 	switch {
 	case strings.HasPrefix(r.Domain, "*."):
-		rep.addf(line, join(r.name, "tls"), "auto cannot have a certificate for %s: that takes a challenge by DNS, which is not supported; "+
-			"write tls: internal, or the name of a secret that holds one", quoted(r.Domain))
+		rep.addf(line, join(r.name, "tls"), "auto cannot obtain a certificate for %s, because wildcards need a DNS challenge, which is not supported; "+
+			"write tls: internal, or the name of a secret that holds a certificate", quoted(r.Domain))
 	case !strings.Contains(r.Domain, ".") || strings.HasSuffix(r.Domain, ".localhost"):
-		rep.addf(line, join(r.name, "tls"), "auto cannot have a certificate for %s, which is no public name; write tls: internal", quoted(r.Domain))
+		rep.addf(line, join(r.name, "tls"), "auto cannot obtain a certificate for %s, which is not a public domain; write tls: internal", quoted(r.Domain))
 	}
 }
 
@@ -164,22 +164,22 @@ func readDomain(v *value, name string, rep *report) string {
 func parseDomain(text string) (domain, problem string) {
 	switch {
 	case strings.Contains(text, "://"):
-		return "", "is a URL; leave the scheme and all that follows the domain away"
+		return "", "is a URL; write only the domain, without scheme or path"
 	case strings.Contains(text, "/"):
-		return "", "holds a path; it has its own field, path"
+		return "", "contains a path; use the path field for it"
 	case strings.ContainsFunc(text, func(r rune) bool { return r >= 0x80 }):
 		return "", "is not in ASCII; write it in its xn-- form"
 	case strings.Contains(text, "${"):
-		return "", "holds a variable; they are not expanded in " + OverlayFile
+		return "", "contains a variable; variables are not expanded in " + OverlayFile
 	}
 	if _, err := netip.ParseAddr(strings.Trim(text, "[]")); err == nil {
-		return "", "is an address; name a domain, or use listen for TCP"
+		return "", "is an IP address; use a domain, or use listen for TCP"
 	}
 	switch {
 	case strings.Contains(text, ":"):
-		return "", "holds a port; domains are served at 80 and 443"
+		return "", "contains a port; domains are served on ports 80 and 443"
 	case strings.HasSuffix(text, "."):
-		return "", "ends with a dot; leave it away"
+		return "", "ends with a dot; remove the dot"
 	case len(text) > maxDomain:
 		return "", fmt.Sprintf("is longer than %d characters", maxDomain)
 	}
@@ -188,7 +188,7 @@ func parseDomain(text string) (domain, problem string) {
 	rest := labels
 	if labels[0] == "*" {
 		if rest = labels[1:]; len(rest) < 2 {
-			return "", "stands for too much; name at least two labels behind the *, as in *.example.com"
+			return "", "is too broad; a wildcard needs at least two labels after the *, as in *.example.com"
 		}
 	}
 	for _, label := range rest {
@@ -197,7 +197,7 @@ func parseDomain(text string) (domain, problem string) {
 		}
 	}
 	if strings.Trim(rest[len(rest)-1], "0123456789") == "" {
-		return "", "ends with a number, as only addresses do"
+		return "", "has a numeric top-level domain"
 	}
 	return domain, ""
 }
@@ -212,7 +212,7 @@ func labelProblem(label string) string {
 	case strings.Contains(label, "*"):
 		return "has a * that is not the whole first label"
 	case strings.Trim(label, "abcdefghijklmnopqrstuvwxyz0123456789-") != "":
-		return "is no domain: letters, digits and - between dots"
+		return "is not a valid domain: labels may contain only letters, digits and -"
 	case label[0] == '-' || label[len(label)-1] == '-':
 		return "has a label that begins or ends with -"
 	}
@@ -236,18 +236,18 @@ func readPath(v *value, name string, rep *report) string {
 	case len(text) > maxRoutePath:
 		problem = fmt.Sprintf("is longer than %d characters", maxRoutePath)
 	case strings.Contains(text, "*"):
-		problem = "holds a *; leave it away, as everything below a path is meant"
+		problem = "contains a *; remove it, because a path already matches everything below it"
 	case strings.ContainsAny(text, "?#"):
-		problem = "holds more than a path; routes go by the path alone"
+		problem = "contains a query or fragment; routes match only the path"
 	case strings.Contains(text, "%"):
-		problem = "holds an escaped character; a path is of plain ones"
+		problem = "contains a percent-encoded character, which is not supported"
 	case strings.Trim(text, routePathCharacters) != "":
-		problem = "holds a character that no path has"
+		problem = "contains a character that is not allowed in a path"
 	}
 	path := strings.TrimSuffix(text, "/")
 	for segment := range strings.SplitSeq(strings.TrimPrefix(path, "/"), "/") {
 		if problem == "" && path != "" && (segment == "" || segment == "." || segment == "..") {
-			problem = "holds a segment that is empty, . or .."
+			problem = "contains a segment that is empty, . or .."
 		}
 	}
 	if problem != "" {
@@ -260,7 +260,7 @@ func readPath(v *value, name string, rep *report) string {
 // readTLS reads a route's tls field. routeSecret later checks that a named secret exists.
 func readTLS(v *value, name string, rep *report) RouteTLS {
 	if _, isBool := v.scalar.(bool); isBool {
-		rep.addf(v.line, name, "is none of auto, internal, off and the name of a secret")
+		rep.addf(v.line, name, "must be auto, internal, off or the name of a secret")
 		return RouteTLS{}
 	}
 	text, _ := rep.text(v, name)
@@ -274,7 +274,7 @@ func readTLS(v *value, name string, rep *report) RouteTLS {
 // readListen reads a port such as "5432/tcp".
 func readListen(v *value, name string, rep *report) uint16 {
 	if n, isNumber := v.scalar.(int); isNumber {
-		rep.addf(v.line, name, "write it with its protocol: %d/tcp", n)
+		rep.addf(v.line, name, "add the protocol: %d/tcp", n)
 		return 0
 	}
 	text, ok := rep.text(v, name)
@@ -289,7 +289,7 @@ func readListen(v *value, name string, rep *report) uint16 {
 	case protocol != "tcp" || err != nil || port == 0 || strconv.FormatUint(port, 10) != number:
 		rep.addf(v.line, name, "%s is not of the form PORT/tcp, with a port from 1 to 65535", quoted(text))
 	case reservedPortOwner(int(port)) != "":
-		rep.addf(v.line, name, "port %d is reserved for %s; choose another", port, reservedPortOwner(int(port)))
+		rep.addf(v.line, name, "port %d is reserved for %s; choose another port", port, reservedPortOwner(int(port)))
 	default:
 		return uint16(port)
 	}
@@ -304,9 +304,9 @@ func readTimeout(v *value, name string, rep *report) time.Duration {
 	d, err := time.ParseDuration(text)
 	switch {
 	case err != nil:
-		rep.addf(v.line, name, "%s is no duration such as 30s", quoted(text))
+		rep.addf(v.line, name, "%s is not a duration such as 30s", quoted(text))
 	case d < minRouteTimeout || d > maxRouteTimeout:
-		rep.addf(v.line, name, "%s is not between %s and %s; leave it away for none", quoted(text), minRouteTimeout, maxRouteTimeout)
+		rep.addf(v.line, name, "%s is not between %s and %s; omit the field for the default", quoted(text), minRouteTimeout, maxRouteTimeout)
 	default:
 		return d
 	}
@@ -326,7 +326,7 @@ func readMaxBody(v *value, name string, rep *report) int64 {
 // readAllow reads a route's allow list, which must not be empty.
 func readAllow(v *value, name string, rep *report) []netip.Prefix {
 	if v.shape == list && len(v.items) == 0 {
-		rep.addf(v.line, name, "an empty list lets nobody in; leave it away to let everybody in")
+		rep.addf(v.line, name, "an empty list would block all clients; omit the field to allow all clients")
 	}
 	return readPrefixes(v, name, rep)
 }
@@ -347,9 +347,9 @@ func readPrefixes(v *value, name string, rep *report) []netip.Prefix {
 		case err != nil:
 			rep.addf(item.line, here, "%s is neither an address nor a prefix such as 10.0.0.0/8", quoted(item.text))
 		case prefix.Addr().Is4In6():
-			rep.addf(item.line, here, "%s is an IPv4 address in the form of IPv6; write it as IPv4", quoted(item.text))
+			rep.addf(item.line, here, "%s is an IPv4-mapped IPv6 address; write it as IPv4", quoted(item.text))
 		case prefix != prefix.Masked():
-			rep.addf(item.line, here, "%s has bits beyond its length; write %s", quoted(item.text), prefix.Masked())
+			rep.addf(item.line, here, "%s has host bits set; write %s", quoted(item.text), prefix.Masked())
 		default:
 			out = append(out, prefix)
 		}

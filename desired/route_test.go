@@ -176,7 +176,7 @@ func TestWrongRoutes(t *testing.T) {
 	for _, text := range all {
 		d, err := compileRoutes(t, "deployment: shop\nroutes:\n  "+strings.ReplaceAll(text, "\n", "\n  ")+"\n")
 		if err == nil {
-			t.Errorf("%s is taken: %+v", text, d.Routes)
+			t.Errorf("%s is accepted: %+v", text, d.Routes)
 			continue
 		}
 		for line := range strings.Lines(err.Error() + "\n") {
@@ -217,13 +217,13 @@ func checkRoutes(t *testing.T, d *Deployment) {
 		case keys[r.Key()]:
 			t.Errorf("two routes have %s", r.Key())
 		case (r.Domain == "") == (r.Listen == 0), r.Port == 0, d.Service(r.Service) == nil, r.File == "" || r.Line == 0:
-			t.Errorf("a route without its place or target: %+v", r)
+			t.Errorf("route has no position or target: %+v", r)
 		case r.Domain != "" && (problem != "" || domain != r.Domain || !strings.HasPrefix(r.Path, "/") || r.TLS.Mode == ""):
-			t.Errorf("a route that is not in its form: %+v", r)
+			t.Errorf("route is not normalized: %+v", r)
 		case r.Listen != 0 && (r.Path != "" || r.TLS != RouteTLS{} || reservedPortOwner(int(r.Listen)) != ""):
-			t.Errorf("a route of a port with what only domains have: %+v", r)
+			t.Errorf("TCP route has HTTP settings or a reserved port: %+v", r)
 		case r.TLS.Mode == TLSSecret && d.RouteSecret(r.TLS.Secret) == nil:
-			t.Errorf("the certificate of %s is not there", r.Key())
+			t.Errorf("the certificate of %s is missing", r.Key())
 		}
 		keys[r.Key()] = true
 	}
@@ -297,7 +297,7 @@ func TestRouteEqual(t *testing.T) {
 			t.Fatalf("a field of kind %s", field.Kind())
 		}
 		if a.Equal(&b) || b.Equal(&a) || !b.Equal(&b) {
-			t.Errorf("%s does not count", kind.Field(i).Name)
+			t.Errorf("Equal ignores %s", kind.Field(i).Name)
 		}
 	}
 }

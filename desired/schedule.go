@@ -86,7 +86,7 @@ const (
 func zoneOf(name string) (*time.Location, error) {
 	zone, err := time.LoadLocation(name)
 	if err != nil || name == "" || name == "Local" {
-		return nil, fmt.Errorf("there is no time zone %s: write one like Europe/Paris", quoted(name))
+		return nil, fmt.Errorf("unknown time zone %s: use an IANA name such as Europe/Paris", quoted(name))
 	}
 	return zone, nil
 }
@@ -111,7 +111,7 @@ func newTimetable(text string, zone *time.Location) (*timetable, error) {
 	}
 	wall.Location = time.UTC
 	if wall.Next(time.Date(2024, time.January, 1, 0, 0, 0, 0, time.UTC)).IsZero() {
-		return nil, errors.New("that day never comes")
+		return nil, errors.New("the date never occurs")
 	}
 	return &timetable{wall: wall, zone: zone, hourly: wall.Hour&hoursOfDay == hoursOfDay}, nil
 }

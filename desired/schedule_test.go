@@ -135,7 +135,7 @@ func TestScheduleByTheClock(t *testing.T) {
 		}
 		times, err := newTimetable(s.Cron, location)
 		if err != nil {
-			if strings.Contains(err.Error(), "never comes") {
+			if strings.Contains(err.Error(), "never occurs") {
 				t.Skip()
 			}
 			t.Fatalf("%s: %v", s, err)
@@ -166,7 +166,7 @@ func TestInvalidSchedules(t *testing.T) {
 		"": "five fields", "@daily": "five fields", "* * * *": "five fields", "0 * * * * *": "five fields", "TZ=UTC * * * *": "five fields",
 		"60 * * * *": "above maximum", "* 24 * * *": "above maximum", "* * 0 * *": "below minimum", "* * * 13 *": "above maximum",
 		"* * * * 8": "not from 0 to 7", "* * * * 30": "above maximum", "* * * * monday": "failed to parse", "5-1 * * * *": "beyond end",
-		"*/0 * * * *": "step", "0 0 30 2 *": "never comes", "0 0 31 4,6 *": "never comes",
+		"*/0 * * * *": "step", "0 0 30 2 *": "never occurs", "0 0 31 4,6 *": "never occurs",
 	} {
 		if _, err := newTimetable(text, time.UTC); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%q: %v, want %q", text, err, want)
@@ -174,7 +174,7 @@ func TestInvalidSchedules(t *testing.T) {
 	}
 	for _, zone := range []string{"", "Local", "Mars/Olympus", "../etc/passwd"} {
 		if _, err := zoneOf(zone); err == nil {
-			t.Errorf("%q is taken for a time zone", zone)
+			t.Errorf("%q is accepted as a time zone", zone)
 		}
 	}
 }

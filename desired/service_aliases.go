@@ -35,9 +35,9 @@ func (b *builder) containerName(d *Deployment, s *Service) {
 	at := []string{"services", s.Name, "container_name"}
 	switch other := d.serviceFold(name); {
 	case !isDomain(name):
-		b.notef(at, "ignored: %s is no name that can be looked up", quoted(name))
+		b.notef(at, "ignored: %s is not a valid DNS name", quoted(name))
 	case other != nil:
-		b.notef(at, "ignored: %s is a service of its own", quoted(name))
+		b.notef(at, "ignored: %s is the name of another service", quoted(name))
 	default:
 		s.Container.addAlias(name, nil)
 	}
@@ -56,11 +56,11 @@ func (b *builder) link(d *Deployment, from *Service, link string, at []string, l
 	case to == nil:
 		b.notef(at, "ignored: there is no service %s", quoted(name))
 	case !isDomain(alias):
-		b.notef(at, "ignored: %s is no name that can be looked up", quoted(alias))
+		b.notef(at, "ignored: %s is not a valid DNS name", quoted(alias))
 	case other != nil:
-		b.notef(at, "ignored: %s is a service of its own", quoted(alias))
+		b.notef(at, "ignored: %s is the name of another service", quoted(alias))
 	case linked[key] != "" && linked[key] != name:
-		b.notef(at, "ignored: %s is a name of service %s already", quoted(alias), quoted(linked[key]))
+		b.notef(at, "ignored: %s is already an alias of service %s", quoted(alias), quoted(linked[key]))
 	default:
 		linked[key] = name
 		to.Container.addAlias(alias, from.Container.Networks)
@@ -73,7 +73,7 @@ func (b *builder) checkHostname(d *Deployment, s *Service) {
 	first, _, _ := strings.Cut(s.Container.Hostname, ".")
 	for _, name := range []string{strings.TrimSuffix(s.Container.Hostname, "."+d.Name), first} {
 		if other := d.resolveService(name, s); other != "" {
-			b.notef([]string{"services", s.Name, "hostname"}, "ignored: %s leads to service %s, and this container would find itself under it", quoted(name), quoted(other))
+			b.notef([]string{"services", s.Name, "hostname"}, "ignored: %s is a name of service %s, and this container would resolve it to itself", quoted(name), quoted(other))
 			s.Container.Hostname = ""
 			return
 		}
@@ -139,7 +139,7 @@ const hostGateway = "host-gateway"
 
 // noteHostGateway warns that connecting to the node needs a privilege.
 func (b *builder) noteHostGateway(svc types.ServiceConfig, name string) {
-	b.notef([]string{"services", svc.Name, "extra_hosts", name}, "%s is the node itself, and connections to it time out unless root allows it with this entry of `allow` in trust.yaml: %s",
+	b.notef([]string{"services", svc.Name, "extra_hosts", name}, "%s is the node itself, and connections to it time out unless a root signer allows them with this `allow` entry in trust.yaml: %s",
 		quoted(name), allowEntry(b.name, []string{PrivilegeHostGateway}))
 }
 

@@ -30,7 +30,7 @@ func (b *builder) configs(svc types.ServiceConfig, mounts *[]Mount) {
 		case declared.Content != "" || b.has(append(at, "content")):
 			file.Data = declared.Content
 		default:
-			b.failf(at, "one of file, content and environment is missing")
+			b.failf(at, "one of file, content and environment must be set")
 		}
 		b.mountFile(mounts, source, target, file, steps)
 	}
@@ -47,7 +47,7 @@ func (b *builder) fileReference(config types.FileReferenceConfig, directory stri
 		target = path.Join(directory, target)
 	}
 	if target = path.Clean(target); target == "/" || target == secretsDirectory {
-		b.failf(append(steps, "target"), "%s is no file inside the container", quoted(config.Target))
+		b.failf(append(steps, "target"), "%s is not a valid file path in the container", quoted(config.Target))
 	}
 	file = File{Mode: defaultSecretMode, UID: b.ownerID(config.UID, append(steps, "uid")), GID: b.ownerID(config.GID, append(steps, "gid"))}
 	if config.Mode != nil {

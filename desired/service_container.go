@@ -87,7 +87,7 @@ func (b *builder) image(svc types.ServiceConfig) string {
 		return ""
 	}
 	if _, err := reference.ParseNormalizedNamed(svc.Image); err != nil {
-		b.failf(place, "%s is no image reference: %s", quoted(svc.Image), err)
+		b.failf(place, "%s is not a valid image reference: %s", quoted(svc.Image), err)
 	}
 	b.checkPinned(svc)
 	return svc.Image
@@ -148,7 +148,7 @@ func (b *builder) environment(svc types.ServiceConfig) (map[string]string, []Sec
 func (b *builder) envFile(service string, i int, file types.EnvFile, own, before map[string]string) map[string]string {
 	at := locate(b.tree, b.itemSteps(service, "env_file", i))
 	if file.Format != "" && file.Format != rawFormat {
-		b.rep.addf(at.line, at.name, "%s", refused(notPlanned, "format "+quoted(file.Format)+" is not raw; remove it, files are read as docker compose reads them"))
+		b.rep.addf(at.line, at.name, "%s", refused(notPlanned, "format "+quoted(file.Format)+" is not supported; use raw, or remove format to read the file as docker compose does"))
 		return nil
 	}
 	file.Path = b.resolvePath(at.line, file.Path)
@@ -201,7 +201,7 @@ func (b *builder) labels(labels map[string]string, place []string) map[string]st
 	out := make(map[string]string, len(labels))
 	for _, name := range sortedKeys(labels) {
 		if strings.HasPrefix(name, reservedLabelPrefix) {
-			b.failf(append(slices.Clone(place), name), "refused, not planned: labels that start with %s are JACO's own", reservedLabelPrefix)
+			b.failf(append(slices.Clone(place), name), "refused, not planned: labels that start with %s are reserved for JACO", reservedLabelPrefix)
 		}
 		out[name] = labels[name]
 	}
@@ -235,7 +235,7 @@ func (b *builder) healthcheck(svc types.ServiceConfig) *Healthcheck {
 	set(&h.StartPeriod, check.StartPeriod)
 	if check.Retries != nil {
 		if *check.Retries > math.MaxInt32 {
-			b.failf([]string{"services", svc.Name, "healthcheck", "retries"}, "too many")
+			b.failf([]string{"services", svc.Name, "healthcheck", "retries"}, "the number is too large")
 		} else if *check.Retries > 0 {
 			h.Retries = int(*check.Retries)
 		}
@@ -269,14 +269,14 @@ func (b *builder) pullPolicy(svc types.ServiceConfig) PullPolicy {
 	case types.PullPolicyNever:
 		return PullNever
 	case types.PullPolicyBuild:
-		b.notef([]string{"services", svc.Name, "pull_policy"}, "missing here: nothing is built")
+		b.notef([]string{"services", svc.Name, "pull_policy"}, "treated as missing, because JACO never builds images")
 		return PullMissing
 	}
 	if svc.PullPolicy == "daily" || svc.PullPolicy == "weekly" || strings.HasPrefix(svc.PullPolicy, "every_") {
-		b.notef([]string{"services", svc.Name, "pull_policy"}, "always here: whenever a container is made")
+		b.notef([]string{"services", svc.Name, "pull_policy"}, "treated as always: the image is pulled whenever a container is created")
 		return PullAlways
 	}
 	b.failf([]string{"services", svc.Name, "pull_policy"}, "%s", refused(notPlanned,
-		fmt.Sprintf("%s is none of always, missing, if_not_present, never", quoted(svc.PullPolicy))))
+		fmt.Sprintf("%s is not one of always, missing, if_not_present, never", quoted(svc.PullPolicy))))
 	return PullMissing
 }

@@ -26,11 +26,11 @@ func (b *builder) resolvers(svc types.ServiceConfig) []netip.Addr {
 		place := b.itemSteps(svc.Name, "dns", i)
 		switch {
 		case err != nil || address.Zone() != "":
-			b.failf(place, "%s is no address", quoted(text))
+			b.failf(place, "%s is not an IP address", quoted(text))
 		case address.IsLoopback():
-			b.notef(place, "ignored: the node asks, and %s is the container itself", address)
+			b.notef(place, "ignored: %s is the container's loopback address, but DNS queries are sent from the node", address)
 		case address.IsUnspecified() || address.IsMulticast():
-			b.failf(place, "%s is not the address of one resolver that the node can ask", quoted(text))
+			b.failf(place, "%s is not the unicast address of a DNS server", quoted(text))
 		case !slices.Contains(out, address.Unmap()):
 			out = append(out, address.Unmap())
 		}
@@ -45,9 +45,9 @@ func (b *builder) searchDomains(svc types.ServiceConfig) []string {
 		place := b.itemSteps(svc.Name, "dns_search", i)
 		switch {
 		case domain == "." && len(svc.DNSSearch) > 1:
-			b.failf(place, "\".\" is no search domain at all, and stands alone")
+			b.failf(place, "\".\" disables search domains and must be the only entry")
 		case domain != "." && !isDomain(domain):
-			b.failf(place, "%s is no domain name", quoted(domain))
+			b.failf(place, "%s is not a valid domain name", quoted(domain))
 		case !slices.Contains(out, domain):
 			out = append(out, domain)
 		}

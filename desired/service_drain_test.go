@@ -45,6 +45,6 @@ func TestDrain(t *testing.T) {
 		})
 	}
 	if got := (*Service)(nil).DrainTime(); got != DefaultDrain {
-		t.Errorf("a service that is not known drains for %s, want %s", got, DefaultDrain)
+		t.Errorf("a nil service drains for %s, want %s", got, DefaultDrain)
 	}
 }

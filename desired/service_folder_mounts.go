@@ -58,7 +58,7 @@ func (b *builder) folderMount(m Mount, v types.ServiceVolumeConfig, place []stri
 				for i := range files {
 					files[i].UID, files[i].GID = uid, gid
 				}
-				b.notef(place, "%s is copied for each replica, as the repository holds it: what a container writes there goes with it", quoted(v.Source))
+				b.notef(place, "%s is copied for each replica from the repository: anything that a container writes there is lost when the container is replaced", quoted(v.Source))
 			}
 			return m, nil
 		}
@@ -67,10 +67,10 @@ func (b *builder) folderMount(m Mount, v types.ServiceVolumeConfig, place []stri
 		return m, fmt.Errorf("%s is not in the deployment's folder; commit it, or remove create_host_path", quoted(v.Source))
 	}
 	m.Kind, m.Volume = VolumeMount, folderVolume(name)
-	b.notef(place, "%s is not in the deployment's folder: the volume %s stands for it, and begins empty", quoted(v.Source), m.Volume)
+	b.notef(place, "%s is not in the deployment's folder, so the volume %s is mounted instead and starts empty", quoted(v.Source), m.Volume)
 	for _, volume := range sortedKeys(b.folders) {
 		if other := b.folders[volume]; strings.HasPrefix(other, name+"/") || strings.HasPrefix(name, other+"/") {
-			b.notef(place, "%s and %s are two volumes here: neither shows what the other holds", quoted(v.Source), quoted(other))
+			b.notef(place, "%s and %s are separate volumes: files in one are not visible in the other", quoted(v.Source), quoted(other))
 		}
 	}
 	b.folders[m.Volume] = name
@@ -98,12 +98,12 @@ func folderPath(source string) (string, error) {
 	case len(source) > maxPath:
 		return "", fmt.Errorf("a path of %d bytes, more than the limit of %d", len(source), maxPath)
 	case strings.ContainsAny(source, "\\\x00"):
-		return "", fmt.Errorf("%s is no path", quoted(source))
+		return "", fmt.Errorf("%s is not a valid path", quoted(source))
 	}
 	below := false
 	for step := range strings.SplitSeq(source, "/") {
 		if step == ".." && below {
-			return "", fmt.Errorf("%s is not written plainly: `..` stands at the beginning alone", quoted(source))
+			return "", fmt.Errorf("%s is not a clean path: `..` is allowed only at the start", quoted(source))
 		}
 		below = below || step != "" && step != "." && step != ".."
 	}
@@ -135,7 +135,7 @@ func (b *builder) folderFiles(name string) ([]File, error) {
 			b.folderData[at] = data
 		}
 		if b.mounted += len(data); b.mounted > MaxMountedBytes {
-			return fmt.Errorf("more than the limit of %d bytes of files that containers mount, each counted as often as it is", MaxMountedBytes)
+			return fmt.Errorf("more than the limit of %d bytes of mounted files, counting a file each time it is mounted", MaxMountedBytes)
 		}
 		below := ""
 		if at != name {
@@ -239,7 +239,7 @@ func hiddenDataProblems(was, is *Deployment) Problems {
 			if was.writes(volume) {
 				problems = append(problems, Problem{
 					File: "deployments/" + is.Name, Field: sanitize("services." + service + ".volumes"),
-					Message: sanitize(fmt.Sprintf("refused: %s is data, in the volume %s, and now the repository has files there, which would take its place; "+
+					Message: sanitize(fmt.Sprintf("refused: %s holds data in the volume %s, and the files that the repository now has at that path would hide it; "+
 						"remove them from the repository, or mount them from another path", quoted(name), volume)),
 				})
 			}

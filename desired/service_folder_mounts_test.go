@@ -53,7 +53,7 @@ volumes:
 		t.Errorf("volumes %+v", d.Volumes)
 	}
 	if got := d.Services[0].Update.Order; got != StopFirst {
-		t.Errorf("data is updated %s", got)
+		t.Errorf("update order is %s, want stop-first", got)
 	}
 	notes := ""
 	for _, n := range d.Ignored {
@@ -61,7 +61,7 @@ volumes:
 	}
 	for _, part := range []string{`"./settings" is copied for each replica`, `"data/db" is not in the deployment's folder`} {
 		if !strings.Contains(notes, part) {
-			t.Errorf("no note says %q:\n%s", part, notes)
+			t.Errorf("no note contains %q:\n%s", part, notes)
 		}
 	}
 }
@@ -94,8 +94,8 @@ func TestFolderContentIsSpec(t *testing.T) {
 // volume, so that it never leaves the folder.
 func TestFolderPaths(t *testing.T) {
 	for source, want := range map[string]string{
-		"./a/../../etc":                      "not written plainly",
-		"a/..":                               "not written plainly",
+		"./a/../../etc":                      "not a clean path",
+		"a/..":                               "not a clean path",
 		"./" + strings.Repeat("x", 4_096):    "more than the limit of 4095",
 		"./" + strings.Repeat("x/", 2_000):   "",
 		"~/data":                             "",
@@ -216,10 +216,10 @@ func TestAwaitedJobRestart(t *testing.T) {
 func TestEncodings(t *testing.T) {
 	const text = "services:\n  web:\n    image: web\n    env_file: app.env\n"
 	for name, test := range map[string]struct{ compose, env, want string }{
-		"an env file in Latin-1": {text, "A=1\nNAME=Gr\xfc\xdfe\n", "deployments/shop/app.env:2: refused, not planned: a character here is not in UTF-8"},
+		"an env file in Latin-1": {text, "A=1\nNAME=Gr\xfc\xdfe\n", "deployments/shop/app.env:2: refused, not planned: this line is not valid UTF-8"},
 		"no comment":             {text, "# gr\xfcn\nNAME=\xfc\n", "deployments/shop/app.env:2: refused"},
-		"a compose file":         {"services:\n  web:\n    image: web # gr\xfcn\n", "", "deployments/shop/compose.yaml:3: a character here is not in UTF-8"},
-		"a tab":                  {"services:\n  web:\n\t\timage: web\n", "", "YAML is indented with spaces"},
+		"a compose file":         {"services:\n  web:\n    image: web # gr\xfcn\n", "", "deployments/shop/compose.yaml:3: this line is not valid UTF-8"},
+		"a tab":                  {"services:\n  web:\n\t\timage: web\n", "", "YAML requires spaces"},
 	} {
 		_, err := Compile(files("compose.yaml", test.compose, "app.env", test.env), "shop", "deployments/shop")
 		if err == nil || !strings.Contains(err.Error(), test.want) {
@@ -247,10 +247,10 @@ func TestDataIsNotHidden(t *testing.T) {
 	}
 	data, files := compile(), compile("data/README", "what is here")
 	if !files.ClaimsNames() {
-		t.Error("it is not looked at")
+		t.Error("ClaimsNames is false, so Conflicts would skip the deployment")
 	}
 	refused := Conflicts(setOf(data), setOf(files), Terms{})
-	if len(refused["shop"]) != 1 || !strings.Contains(refused["shop"].Error(), `"data" is data, in the volume folder-data`) {
+	if len(refused["shop"]) != 1 || !strings.Contains(refused["shop"].Error(), `"data" holds data in the volume folder-data`) {
 		t.Errorf("refused %v", refused)
 	}
 	for name, pair := range map[string][2]*Deployment{"the same": {data, data}, "files for long": {files, files}, "data again": {files, data}, "new": {nil, files}} {

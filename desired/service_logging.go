@@ -23,9 +23,9 @@ func (b *builder) logging(svc types.ServiceConfig) Logging {
 	at := []string{"services", svc.Name, "logging"}
 	switch {
 	case l.Driver == "awslogs" || l.Driver == "gcplogs":
-		b.need(privilegeLogging+l.Driver, "its driver writes with the node's own credentials for the cloud", append(at, "driver")...)
+		b.need(privilegeLogging+l.Driver, "this log driver uses the node's cloud credentials", append(at, "driver")...)
 	case l.Driver == "fluentd" && l.Options["fluentd-address"] == "":
-		b.need(privilegeLogging+l.Driver, "without fluentd-address it sends to the node itself", append(at, "driver")...)
+		b.need(privilegeLogging+l.Driver, "fluentd without fluentd-address sends to the node itself", append(at, "driver")...)
 	}
 	for _, name := range sortedKeys(l.Options) {
 		if why := logReach(name, l.Options[name]); why != "" {
@@ -43,7 +43,7 @@ var logFileOptions = []string{"syslog-tls-ca-cert", "syslog-tls-cert", "syslog-t
 func logReach(option, value string) string {
 	for _, end := range []string{"-cert", "-key", "-capath", "-file", "-path"} {
 		if strings.HasSuffix(option, end) && (strings.HasPrefix(value, "/") || value != "" && slices.Contains(logFileOptions, option)) {
-			return quoted(value) + " is a file of the node"
+			return quoted(value) + " is a file on the node"
 		}
 	}
 	scheme, rest, hasScheme := strings.Cut(value, "://")
@@ -54,10 +54,10 @@ func logReach(option, value string) string {
 		rest = value
 	}
 	if strings.HasPrefix(scheme, "unix") && hasScheme || strings.HasPrefix(rest, "/") {
-		return quoted(value) + " is a socket of the node"
+		return quoted(value) + " is a socket on the node"
 	}
 	if host := hostOf(rest); isNodeAddress(host) {
-		return quoted(value) + " leads to the node itself or into the mesh"
+		return quoted(value) + " points to the node itself or into the mesh"
 	}
 	return ""
 }

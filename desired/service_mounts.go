@@ -21,7 +21,7 @@ func (b *builder) mounts(svc types.ServiceConfig) []Mount {
 		case err != nil:
 			b.failf(place, "%s", err)
 		case !path.IsAbs(m.Target) || path.Clean(m.Target) == "/":
-			b.failf(place, "%s is no absolute path inside the container", quoted(m.Target))
+			b.failf(place, "%s is not an absolute path in the container", quoted(m.Target))
 		default:
 			m.Target = path.Clean(m.Target)
 			if slices.ContainsFunc(out, func(other Mount) bool { return other.Target == m.Target }) {
@@ -59,7 +59,7 @@ func (b *builder) volumeMount(v types.ServiceVolumeConfig, place []string) (Moun
 			case !filepath.IsLocal(m.Subpath):
 				return m, fmt.Errorf("subpath %s leads out of the volume", quoted(m.Subpath))
 			case v.Source == "":
-				return m, fmt.Errorf("a subpath needs a volume with a name")
+				return m, fmt.Errorf("a subpath needs a named volume")
 			}
 		}
 		if _, ok := b.project.Volumes[v.Source]; v.Source != "" && !ok {
@@ -69,7 +69,7 @@ func (b *builder) volumeMount(v types.ServiceVolumeConfig, place []string) (Moun
 	case types.VolumeTypeTmpfs:
 		m.Kind = TmpfsMount
 		if v.Source != "" {
-			return m, fmt.Errorf("a tmpfs has no source")
+			return m, fmt.Errorf("a tmpfs cannot have a source")
 		}
 		if v.Tmpfs != nil {
 			m.Size, m.FileMode = int64(v.Tmpfs.Size), v.Tmpfs.Mode
@@ -83,7 +83,7 @@ func (b *builder) volumeMount(v types.ServiceVolumeConfig, place []string) (Moun
 	case types.VolumeTypeImage:
 		return m, fmt.Errorf("%s", refused(planned, "put the files into the image"))
 	}
-	return m, fmt.Errorf("%s", refused(notPlanned, quoted(v.Type)+" is none of volume, tmpfs, bind"))
+	return m, fmt.Errorf("%s", refused(notPlanned, quoted(v.Type)+" is not one of volume, tmpfs, bind"))
 }
 
 // harmlessPaths are the host paths that can be mounted read-only without a privilege. They hold the
@@ -100,14 +100,14 @@ func (b *builder) bindMount(m Mount, v types.ServiceVolumeConfig, place []string
 		m.Source = path.Clean(m.Source) // the privilege names the cleaned path
 	}
 	if !cleanAbsolute(m.Source) {
-		return m, fmt.Errorf("%s is not written plainly, without `..`", quoted(v.Source))
+		return m, fmt.Errorf("%s is not a clean path: remove `..`", quoted(v.Source))
 	}
 	if wish := b.createHostPath(place); wish != nil {
 		m.MustExist = !*wish
 	}
 	if bind := v.Bind; bind != nil {
 		if bind.SELinux != "" {
-			b.notef(place, "ignored: z and Z; where SELinux is on, label the path on the node")
+			b.notef(place, "ignored: z and Z have no effect; if SELinux is enabled, label the path on the node")
 		}
 		if !slices.Contains(propagations, bind.Propagation) {
 			return m, propagationError(bind.Propagation)
@@ -118,7 +118,7 @@ func (b *builder) bindMount(m Mount, v types.ServiceVolumeConfig, place []string
 }
 
 func propagationError(wish string) error {
-	return fmt.Errorf("propagation %s is none of private, shared, slave and their recursive forms", quoted(wish))
+	return fmt.Errorf("propagation %s is not one of private, shared, slave and their recursive forms", quoted(wish))
 }
 
 // createHostPath returns a mount's create_host_path setting, or nil if it is not set. It reads the
@@ -159,7 +159,7 @@ func parseTmpfs(text string) (Mount, error) {
 		case "size":
 			var size types.UnitBytes
 			if err := checkBytes(v); err != nil {
-				return m, fmt.Errorf("size %s is no number of bytes", quoted(v))
+				return m, fmt.Errorf("size %s is not a valid number of bytes", quoted(v))
 			}
 			if err := size.DecodeMapstructure(v); err != nil {
 				return m, fmt.Errorf("size %s: %w", quoted(v), err)
@@ -168,7 +168,7 @@ func parseTmpfs(text string) (Mount, error) {
 		case "mode":
 			mode, err := strconv.ParseUint(v, 8, 12)
 			if err != nil {
-				return m, fmt.Errorf("mode %s is no octal file mode", quoted(v))
+				return m, fmt.Errorf("mode %s is not an octal file mode", quoted(v))
 			}
 			m.FileMode = uint32(mode)
 		case "ro":
@@ -176,7 +176,7 @@ func parseTmpfs(text string) (Mount, error) {
 		case "rw":
 		default:
 			if strings.Trim(option, "abcdefghijklmnopqrstuvwxyz0123456789_=:") != "" || option == "" {
-				return m, fmt.Errorf("%s is no mount option", quoted(option))
+				return m, fmt.Errorf("%s is not a valid mount option", quoted(option))
 			}
 			m.Options = append(m.Options, option)
 		}
@@ -201,15 +201,15 @@ func (b *builder) explicitEngineName(section, key, name string, external bool, p
 		return "", false
 	}
 	if len(engine) > maxEngineName || !objectName.MatchString(engine) {
-		b.failf(at, "%s is no name that the engine takes: letters, digits, . _ and -, at most %d", quoted(engine), maxEngineName)
+		b.failf(at, "%s is not a valid Docker name: use at most %d letters, digits, . _ and -", quoted(engine), maxEngineName)
 		return "", false
 	}
 	if !external && strings.HasPrefix(engine, enginePrefix) {
-		b.failf(at, "names that begin with %s are given by JACO; choose another", enginePrefix)
+		b.failf(at, "names that begin with %s are reserved for JACO; choose another name", enginePrefix)
 	}
 	for _, field := range []string{"driver", "labels", "internal"} {
 		if external && b.has([]string{section, key, field}) {
-			b.failf([]string{section, key, field}, "means nothing for an external one, which is there already")
+			b.failf([]string{section, key, field}, "cannot be set together with external, because an external volume or network already exists")
 		}
 	}
 	b.need(privilege+engine, whyReachesOutside, at...)

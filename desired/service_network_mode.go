@@ -33,13 +33,13 @@ func (b *builder) shareNetworks(d *Deployment) {
 		case owner == nil:
 			b.failf(at, "there is no service %s", quoted(name))
 		case owner.Container.Isolation.Network == HostNetwork:
-			b.failf(at, "service %s is on the node's own network: write network_mode: host here too", quoted(name))
+			b.failf(at, "service %s uses the host network: set network_mode: host here too", quoted(name))
 		case owner.Container.Isolation.Network.Service() != "":
-			b.failf(at, "service %s has no network of its own either; name the one that has", quoted(name))
+			b.failf(at, "service %s also shares another service's network; name the service that owns the network", quoted(name))
 		case b.triggers[name] != nil, b.triggers[s.Name] != nil:
-			b.failf(at, "a job under jobs has a network of its own: name one under networks")
+			b.failf(at, "a job under jobs cannot share a network namespace; use networks instead")
 		case owner.Mode != Global && owner.Replicas > 1:
-			b.failf(at, "service %s has %d replicas, and one network belongs to one; give each a deployment of its own, or run both with deploy.mode: global", quoted(name), owner.Replicas)
+			b.failf(at, "service %s has %d replicas, and only a single replica's network can be shared; use a separate deployment for each replica, or run both services with deploy.mode: global", quoted(name), owner.Replicas)
 		default:
 			b.shareNetwork(s, owner)
 		}
@@ -51,11 +51,11 @@ func (b *builder) shareNetworks(d *Deployment) {
 func (b *builder) shareNetwork(s, owner *Service) {
 	c, at := &s.Container, []string{"services", s.Name}
 	if len(c.Ports) > 0 {
-		b.failf(append(at, "ports"), "publish them in service %s, whose network it has", quoted(owner.Name))
+		b.failf(append(at, "ports"), "publish the ports in service %s, whose network this service shares", quoted(owner.Name))
 	}
 	for _, field := range []string{"hostname", "domainname", "extra_hosts", "dns", "dns_search", "dns_opt"} {
 		if place := append(slices.Clone(at), field); b.has(place) {
-			b.notef(place, "ignored: it is that of service %s, whose network it has", quoted(owner.Name))
+			b.notef(place, "ignored: this service shares the network of service %s and uses its setting", quoted(owner.Name))
 		}
 	}
 	c.Hostname, c.DomainName, c.ExtraHosts, c.DNS, c.DNSSearch, c.DNSOptions = "", "", nil, nil, nil, nil

@@ -20,11 +20,11 @@ func TestJoinedNetwork(t *testing.T) {
 		t.Errorf("app is %+v", app)
 	}
 	for lines, want := range map[string]string{
-		"network_mode: 'service:vpn', ports: ['80:80']":    "services.app.ports: publish them in service \"vpn\"",
-		"network_mode: 'service:vpn', networks: [default]": "cannot stand beside networks",
-		"network_mode: 'service:app'":                      "has no network of its own either",
+		"network_mode: 'service:vpn', ports: ['80:80']":    "services.app.ports: publish the ports in service \"vpn\"",
+		"network_mode: 'service:vpn', networks: [default]": "cannot be combined with networks",
+		"network_mode: 'service:app'":                      "also shares another service's network",
 		"network_mode: 'service:many'":                     "has 2 replicas",
-		"network_mode: 'service:node'":                     "write network_mode: host here too",
+		"network_mode: 'service:node'":                     "set network_mode: host here too",
 		"network_mode: 'service:gone'":                     "there is no service \"gone\"",
 	} {
 		_, err := CompileWith(files("compose.yaml", "services:\n  app: {image: 'app:1', "+lines+"}\n"+vpn+

@@ -21,7 +21,7 @@ func (b *builder) attachments(svc types.ServiceConfig, over *overlayService) []A
 	names := sortedKeys(svc.Networks)
 	if svc.NetworkMode != "" {
 		if over.networks != nil {
-			b.fileReport(OverlayFile).addf(over.networks.line, "services", "service %s has no networks: the compose file sets its network_mode", quoted(svc.Name))
+			b.fileReport(OverlayFile).addf(over.networks.line, "services", "service %s cannot have networks, because the compose file sets its network_mode", quoted(svc.Name))
 		}
 		return nil
 	}
@@ -81,20 +81,20 @@ func (b *builder) networks(d *Deployment) []Network {
 		place := []string{"networks", name}
 		b.checkObjectName("networks", name)
 		if !slices.Contains([]string{"", "bridge", "overlay"}, config.Driver) {
-			b.failf(append(place, "driver"), "%s", refused(notPlanned, quoted(config.Driver)+" is not bridge; remove it, JACO connects the nodes itself"))
+			b.failf(append(place, "driver"), "%s", refused(notPlanned, quoted(config.Driver)+" is not bridge; remove the driver, because JACO connects the nodes itself"))
 		}
 		for _, option := range sortedKeys(config.DriverOpts) {
 			at := append(slices.Clone(place), "driver_opts", option)
 			if slices.Contains(isolatingDriverOptions, option) {
-				b.failf(at, "%s", refused(notPlanned, "JACO makes the bridges, and does not know it; give services that must not reach each other networks of their own"))
+				b.failf(at, "%s", refused(notPlanned, "JACO creates the bridges and does not support this option; to isolate services, put them on separate networks"))
 				continue
 			}
-			b.notef(at, "ignored: JACO makes the bridges")
+			b.notef(at, "ignored: JACO creates the bridges with its own options")
 		}
 		n := Network{Name: name, Internal: config.Internal, Labels: b.labels(config.Labels, append(place, "labels"))}
 		n.Engine, n.External = b.explicitEngineName("networks", name, config.Name, bool(config.External), privilegeNetwork)
 		if strings.Contains(cmp.Or(n.Engine, name), bridgeMark) {
-			b.failf(place, "names with %s in them are given by JACO; choose another", bridgeMark)
+			b.failf(place, "names with %s in them are reserved for JACO; choose another name", bridgeMark)
 		}
 		if used[name] {
 			out = append(out, n)
@@ -145,10 +145,10 @@ func (b *builder) markAwaitedJobs(d *Deployment) {
 			switch {
 			case svc.Restart != "":
 				s.Restart.Condition = RestartOnFailure
-				b.notef([]string{"services", s.Name, "restart"}, "on-failure here: %s waits for its end", quoted(d.Services[i].Name))
+				b.notef([]string{"services", s.Name, "restart"}, "treated as on-failure, because %s waits for this service to complete", quoted(d.Services[i].Name))
 			case svc.Deploy != nil && svc.Deploy.RestartPolicy != nil:
 				s.Restart.Condition = RestartOnFailure
-				b.notef([]string{"services", s.Name, "deploy", "restart_policy"}, "on-failure here: %s waits for its end", quoted(d.Services[i].Name))
+				b.notef([]string{"services", s.Name, "deploy", "restart_policy"}, "treated as on-failure, because %s waits for this service to complete", quoted(d.Services[i].Name))
 			}
 		}
 	}
@@ -173,7 +173,7 @@ func (b *builder) checkCycles(d *Deployment) {
 				visit(dep.Service)
 			case 1:
 				cycle := append(slices.Clone(way[slices.Index(way, dep.Service):]), dep.Service)
-				b.failf([]string{"services", name, "depends_on", dep.Service}, "services wait for each other: %s", quoted(strings.Join(cycle, " → ")))
+				b.failf([]string{"services", name, "depends_on", dep.Service}, "dependency cycle: %s", quoted(strings.Join(cycle, " → ")))
 			}
 		}
 		way = way[:len(way)-1]

@@ -69,10 +69,10 @@ func (b *builder) composePlacement(s *Service, deploy *types.DeployConfig, at []
 	case string(Global), globalJob:
 		s.Mode, s.Job = Global, deploy.Mode == globalJob
 		if deploy.Replicas != nil {
-			b.failf(append(at, "replicas"), "cannot be set with mode: %s, which runs one on each node", deploy.Mode)
+			b.failf(append(at, "replicas"), "cannot be set with mode: %s, which runs one replica on each node", deploy.Mode)
 		}
 	default:
-		b.failf(append(at, "mode"), "%s is none of replicated, global, replicated-job, global-job", quoted(deploy.Mode))
+		b.failf(append(at, "mode"), "%s is not one of replicated, global, replicated-job, global-job", quoted(deploy.Mode))
 	}
 	if deploy.Replicas != nil {
 		s.Replicas = *deploy.Replicas
@@ -88,7 +88,7 @@ func (b *builder) composePlacement(s *Service, deploy *types.DeployConfig, at []
 	for i, text := range deploy.Placement.Constraints {
 		c, problem := parseConstraint(text)
 		if c.Key == "node.role" || c == (Constraint{"node.platform.os", true, "linux"}) {
-			b.notef(append(at, "placement", "constraints", strconv.Itoa(i)), "ignored: all nodes are alike in that")
+			b.notef(append(at, "placement", "constraints", strconv.Itoa(i)), "ignored: all nodes have the same role and run Linux")
 			continue
 		}
 		if problem != "" {
@@ -103,7 +103,7 @@ func (b *builder) composePlacement(s *Service, deploy *types.DeployConfig, at []
 		label, isLabel := strings.CutPrefix(preference.Spread, "node.labels.")
 		switch {
 		case !isLabel || label == "":
-			b.notef(append(at, "placement", "preferences", strconv.Itoa(i)), "ignored: replicas are spread over node.labels.NAME alone")
+			b.notef(append(at, "placement", "preferences", strconv.Itoa(i)), "ignored: replicas can only be spread over node.labels.NAME")
 		case !slices.Contains(s.Placement.Preferences, label):
 			s.Placement.Preferences = append(s.Placement.Preferences, label)
 		}
@@ -129,7 +129,7 @@ func parseConstraint(text string) (c Constraint, problem string) {
 	case c.Key == "node.platform.os", c.Key == "node.platform.arch":
 		return c, refused(planned, "use a node label")
 	case c.Key == "node.id", strings.HasPrefix(c.Key, "engine.labels."):
-		return c, refused(notPlanned, quoted(c.Key)+" is docker swarm's; use node.hostname or a node label")
+		return c, refused(notPlanned, quoted(c.Key)+" is specific to Docker Swarm; use node.hostname or a node label")
 	}
 	return c, "unknown constraint " + quoted(c.Key) + ": use node.hostname or node.labels.NAME"
 }
@@ -155,7 +155,7 @@ func (b *builder) restart(svc types.ServiceConfig) Restart {
 		r.Condition = condition
 	case types.RestartPolicyAlways, types.RestartPolicyUnlessStopped: // Docker Compose also accepts these here
 	default:
-		b.failf(append(at, "condition"), "%s is none of any, on-failure, none", quoted(policy.Condition))
+		b.failf(append(at, "condition"), "%s is not one of any, on-failure, none", quoted(policy.Condition))
 	}
 	if policy.Delay != nil {
 		r.Delay = time.Duration(*policy.Delay)
@@ -165,7 +165,7 @@ func (b *builder) restart(svc types.ServiceConfig) Restart {
 	}
 	if policy.MaxAttempts != nil {
 		if *policy.MaxAttempts > math.MaxInt32 {
-			b.failf(append(at, "max_attempts"), "too many")
+			b.failf(append(at, "max_attempts"), "the number is too large")
 		} else {
 			r.MaxAttempts = int(*policy.MaxAttempts)
 		}
@@ -195,7 +195,7 @@ func (b *builder) plainRestart(svc types.ServiceConfig) Restart {
 		ok = false
 	}
 	if !ok {
-		b.failf([]string{"services", svc.Name, "restart"}, "%s is none of no, always, unless-stopped, on-failure[:max]", quoted(svc.Restart))
+		b.failf([]string{"services", svc.Name, "restart"}, "%s is not one of no, always, unless-stopped, on-failure[:max]", quoted(svc.Restart))
 	}
 	return r
 }

@@ -41,7 +41,7 @@ func (b *builder) ports(svc types.ServiceConfig) []Port {
 	for _, port := range out {
 		b.publish(port, svc.Name)
 		if holder := nodePortOwner(port.Host, port.Protocol); holder != "" {
-			b.need(forbidden, fmt.Sprintf("host port %d/%s belongs to %s, on every node; publish another one", port.Host, port.Protocol, holder), place...)
+			b.need(forbidden, fmt.Sprintf("host port %d/%s belongs to %s on every node; publish another port", port.Host, port.Protocol, holder), place...)
 		}
 	}
 	return out
@@ -53,11 +53,11 @@ func (b *builder) ports(svc types.ServiceConfig) []Port {
 func nodePortOwner(port uint16, protocol string) string {
 	switch {
 	case port == 53:
-		return "the names of the cluster"
+		return "the cluster's DNS server"
 	case port == 7000 && protocol == "tcp":
 		return "jacod"
 	case port == 7080 && protocol == "tcp":
-		return "jacod's own HTTP"
+		return "jacod's HTTP server"
 	case port == 51820 && protocol == "udp":
 		return "WireGuard"
 	}
@@ -104,7 +104,7 @@ func readPort(p types.ServicePortConfig) (Port, error) {
 	}
 	if p.HostIP != "" {
 		if _, err := netip.ParseAddr(p.HostIP); err != nil {
-			return Port{}, fmt.Errorf("%s is no address", quoted(p.HostIP))
+			return Port{}, fmt.Errorf("%s is not an IP address", quoted(p.HostIP))
 		}
 	}
 	if p.Target < 1 || p.Target > 65535 {
@@ -115,7 +115,7 @@ func readPort(p types.ServicePortConfig) (Port, error) {
 		return port, nil
 	}
 	if strings.Contains(p.Published, "-") {
-		return Port{}, fmt.Errorf("refused, not planned: %s is a range for one container port; name one host port", quoted(p.Published))
+		return Port{}, fmt.Errorf("refused, not planned: %s is a range for one container port; use a single host port", quoted(p.Published))
 	}
 	host, err := strconv.ParseUint(p.Published, 10, 16)
 	if err != nil {

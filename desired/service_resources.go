@@ -35,13 +35,13 @@ func (b *builder) resources(svc types.ServiceConfig) Resources {
 	}
 	place := []string{"services", svc.Name, "deploy", "resources"}
 	if r.CPULimit > 0 && r.CPUReservation > r.CPULimit {
-		b.failf(append(place, "reservations", "cpus"), "more is reserved than the limit allows")
+		b.failf(append(place, "reservations", "cpus"), "the reservation exceeds the limit")
 	}
 	if r.MemoryLimit > 0 && r.MemoryReservation > r.MemoryLimit {
-		b.failf(append(place, "reservations", "memory"), "more is reserved than the limit allows")
+		b.failf(append(place, "reservations", "memory"), "the reservation exceeds the limit")
 	}
 	if r.CPULimit > 0 && r.CPUQuota != 0 {
-		b.failf([]string{"services", svc.Name, "cpu_quota"}, "cannot stand beside a limit of cores; remove one of the two")
+		b.failf([]string{"services", svc.Name, "cpu_quota"}, "cannot be combined with a cpus limit; remove one of the two")
 	}
 	return r
 }
@@ -51,7 +51,7 @@ func (b *builder) resources(svc types.ServiceConfig) Resources {
 func (b *builder) deployResources(r *Resources, svc types.ServiceConfig) {
 	one := func(field string, to *int64, value int64) {
 		if *to != 0 && value != 0 && *to != value {
-			b.failf([]string{"services", svc.Name, field}, "is another value than that of deploy.resources; remove one of the two")
+			b.failf([]string{"services", svc.Name, field}, "differs from the value in deploy.resources; remove one of the two")
 		}
 		*to = cmp.Or(value, *to)
 	}
@@ -127,7 +127,7 @@ func (b *builder) ulimits(svc types.ServiceConfig) []Ulimit {
 			limit.Soft, limit.Hard = int64(u.Single), int64(u.Single)
 		}
 		if limit.Hard >= 0 && limit.Soft > limit.Hard {
-			b.failf([]string{"services", svc.Name, "ulimits", name}, "the soft limit is above the hard one")
+			b.failf([]string{"services", svc.Name, "ulimits", name}, "the soft limit is above the hard limit")
 		}
 		out = append(out, limit)
 	}
@@ -140,7 +140,7 @@ func (b *builder) runtime(svc types.ServiceConfig) string {
 		return ""
 	}
 	if !objectName.MatchString(svc.Runtime) {
-		b.failf([]string{"services", svc.Name, "runtime"}, "%s is no name of a runtime", quoted(svc.Runtime))
+		b.failf([]string{"services", svc.Name, "runtime"}, "%s is not a valid runtime name", quoted(svc.Runtime))
 	}
 	b.need(privilegeRuntime+svc.Runtime, whyWeakensIsolation, "services", svc.Name, "runtime")
 	return svc.Runtime

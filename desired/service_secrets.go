@@ -64,7 +64,7 @@ func (b *builder) plaintextSecret(name string) (data, source string, ok bool) {
 		return "", "", true
 	}
 	source = b.resolvePathAt(declared.File, steps)
-	b.need(PrivilegeClearSecrets, "everybody who reads the repository reads it (to encrypt it, rename it to *.sops.env, *.sops.yaml, "+
+	b.need(PrivilegeClearSecrets, "this secret file is not encrypted (to encrypt it, rename it to *.sops.env, *.sops.yaml, "+
 		"*.sops.json or *.sops.txt: "+b.encryptCommand(path.Join(b.prefix, source))+")", steps...)
 	return data, source, true
 }
@@ -76,7 +76,7 @@ func (b *builder) ownerID(text string, steps []string) uint32 {
 	}
 	id, err := strconv.ParseUint(text, 10, 31)
 	if err != nil {
-		b.failf(steps, "%s is no number: who a name belongs to is known inside of the image only", quoted(text))
+		b.failf(steps, "%s is not a numeric ID; user and group names cannot be resolved outside the image", quoted(text))
 	}
 	return uint32(id)
 }
@@ -114,7 +114,7 @@ func (b *builder) readEncrypted(name string, at place) (EncryptedFile, *sops.Fil
 	file := EncryptedFile{Path: path.Join(b.prefix, name)}
 	if !isEncrypted(name) {
 		b.rep.addf(at.line, at.name, "%s", refused(notPlanned,
-			quoted(name)+" has not the name of an encrypted file: rename it to *.sops.env, *.sops.yaml, *.sops.json or *.sops.txt, and encrypt it: "+b.encryptCommand(file.Path)))
+			quoted(name)+" is not named like an encrypted file: rename it to *.sops.env, *.sops.yaml, *.sops.json or *.sops.txt, and encrypt it: "+b.encryptCommand(file.Path)))
 		return none, nil, false
 	}
 	data, known := b.envFiles[name]
@@ -133,7 +133,7 @@ func (b *builder) readEncrypted(name string, at place) (EncryptedFile, *sops.Fil
 	parsed, err := sops.Parse(name, data)
 	switch {
 	case errors.Is(err, sops.ErrNotEncrypted):
-		b.fileReport(name).addf(0, "", "%s, so everybody who reads the repository reads it: encrypt it (%s), and change what it holds, which stays in the history",
+		b.fileReport(name).addf(0, "", "%s, so anyone with access to the repository can read it: encrypt it (%s), and rotate its secrets, because the plaintext stays in the history",
 			err, b.encryptCommand(file.Path))
 		return none, nil, false
 	case err != nil:
@@ -165,7 +165,7 @@ func (b *builder) envSecret(service string, i int, config types.EnvFile) SecretE
 		return secret
 	}
 	if parsed.Format() != sops.Dotenv {
-		b.rep.addf(at.line, at.name, "%s holds no variables: an encrypted env_file is named *.sops.env", quoted(name))
+		b.rep.addf(at.line, at.name, "%s is not a dotenv file: an encrypted env_file must be named *.sops.env", quoted(name))
 		return secret
 	}
 	names := parsed.Keys()
@@ -175,7 +175,7 @@ func (b *builder) envSecret(service string, i int, config types.EnvFile) SecretE
 	}
 	for _, key := range names {
 		if !variableName.MatchString(key) {
-			b.fileReport(name).addf(0, "", "%s is no name of a variable", quoted(key))
+			b.fileReport(name).addf(0, "", "%s is not a valid variable name", quoted(key))
 		}
 	}
 	slices.Sort(names)
@@ -221,7 +221,7 @@ func (b *builder) limitSecrets(service string, c *Container) {
 		total += len(s.File.Data)
 	}
 	if total > MaxSecretBytes {
-		b.failf([]string{"services", service}, "%d bytes of encrypted files, more than the limit of %d a service", total, MaxSecretBytes)
+		b.failf([]string{"services", service}, "%d bytes of encrypted files, more than the limit of %d per service", total, MaxSecretBytes)
 	}
 }
 

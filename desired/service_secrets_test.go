@@ -141,7 +141,7 @@ func TestSecretsAreRefused(t *testing.T) {
 	}{
 		"not declared": {head + "    secrets: [db]\n", []string{"compose.yaml:4: services.web.secrets[0]: secret \"db\" is not declared under secrets"}},
 		"in clear": {head + "    secrets: [db]\nsecrets:\n  db: {file: clear.sops.env}\n", []string{
-			"deployments/shop/clear.sops.env: it is not encrypted with SOPS, so everybody who reads the repository reads it",
+			"deployments/shop/clear.sops.env: the file is not encrypted with SOPS, so anyone with access to the repository can read it",
 			`sops encrypt --in-place --age "$(jaco status recipient shop)" deployments/shop/clear.sops.env`, "stays in the history",
 		}},
 		"a plain name":   {head + "    secrets: [db]\nsecrets:\n  db: {file: plain.env}\n", []string{"compose.yaml:6: secrets.db.file: refused", "rename it to *.sops.env"}},
@@ -152,22 +152,22 @@ func TestSecretsAreRefused(t *testing.T) {
 		"of the host":    {head + "    secrets: [db]\nsecrets:\n  db: {environment: HOME}\n", []string{"secrets.db.environment: variable \"HOME\" is not set in the environment file"}},
 		"of others":      {head + "    secrets: [db]\nsecrets:\n  db: {external: true}\n", []string{"secrets.db.external: refused, not planned"}},
 		"unknown field":  {head + "    secrets: [db]\nsecrets:\n  db: {file: db.sops.env, fil: x}\n", []string{"secrets.db.fil: unknown field"}},
-		"a named owner":  {head + "    secrets: [{source: db, uid: root}]\nsecrets:\n  db: {file: db.sops.env}\n", []string{"services.web.secrets[0].uid: \"root\" is no number"}},
+		"a named owner":  {head + "    secrets: [{source: db, uid: root}]\nsecrets:\n  db: {file: db.sops.env}\n", []string{"services.web.secrets[0].uid: \"root\" is not a numeric ID"}},
 		"a strange mode": {head + "    secrets: [{source: db, mode: 04755}]\nsecrets:\n  db: {file: db.sops.env}\n", []string{"services.web.secrets[0].mode: must be a file mode"}},
 		"a target twice": {head + "    secrets: [db, {source: db, target: ./db}]\nsecrets:\n  db: {file: db.sops.env}\n", []string{"something is already mounted at \"/run/secrets/db\""}},
 		"on a volume": {head + "    tmpfs: [/run/secrets/db]\n    secrets: [db]\nsecrets:\n  db: {file: db.sops.env}\n", []string{
 			"something is already mounted at \"/run/secrets/db\"",
 		}},
-		"the root":         {head + "    secrets: [{source: db, target: /}]\nsecrets:\n  db: {file: db.sops.env}\n", []string{"is no file inside the container"}},
-		"variables":        {head + "    env_file: [all.sops.yaml]\n", []string{"\"all.sops.yaml\" holds no variables: an encrypted env_file is named *.sops.env"}},
-		"another name":     {head + "    env_file: [hidden.env]\n", []string{"hidden.env: encrypted with SOPS, and its values would end up in clear here"}},
-		"env not allowed":  {head + "    env_file: [db.sops.env]\n", []string{"compose.yaml:4: services.web.env_file[0]: refused: the engine stores environment in clear"}},
-		"a name of spaces": {head + "    env_file: [spaces.sops.env]\n", []string{"spaces.sops.env: \"export NAME_unencrypted\" is no name of a variable"}},
+		"the root":         {head + "    secrets: [{source: db, target: /}]\nsecrets:\n  db: {file: db.sops.env}\n", []string{"is not a valid file path in the container"}},
+		"variables":        {head + "    env_file: [all.sops.yaml]\n", []string{"\"all.sops.yaml\" is not a dotenv file: an encrypted env_file must be named *.sops.env"}},
+		"another name":     {head + "    env_file: [hidden.env]\n", []string{"hidden.env: encrypted with SOPS, but would be read as a plain env file"}},
+		"env not allowed":  {head + "    env_file: [db.sops.env]\n", []string{"compose.yaml:4: services.web.env_file[0]: refused: an encrypted env_file exposes its secrets in Docker's container configuration"}},
+		"a name of spaces": {head + "    env_file: [spaces.sops.env]\n", []string{"spaces.sops.env: \"export NAME_unencrypted\" is not a valid variable name"}},
 		"too much in all": {"services:\n" + manyServices(5) + "secrets:\n  db: {file: big.sops.txt}\n", []string{
 			"big.sops.txt: all values together expand to more than the limit of 16777216 bytes",
 		}},
 		"too much": {head + "    secrets:" + manySecrets(900) + "secrets:\n  db: {file: big.sops.txt}\n", []string{
-			"services.web: ", "bytes of encrypted files, more than the limit of 4194304 a service",
+			"services.web: ", "bytes of encrypted files, more than the limit of 4194304 per service",
 		}},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -179,7 +179,7 @@ func TestSecretsAreRefused(t *testing.T) {
 			), "shop", "deployments/shop")
 			wantProblem(t, err, test.parts...)
 			if strings.Contains(err.Error(), "horse") {
-				t.Errorf("a secret is repeated: %v", err)
+				t.Errorf("the error quotes a secret: %v", err)
 			}
 		})
 	}
@@ -228,15 +228,15 @@ func TestRegistries(t *testing.T) {
 		}
 	}
 	for name, test := range map[string]struct{ text, want string }{
-		"in clear":        {"registries:\n  registry.example.com: {username: x, password: correct horse}\n", "cluster.yaml:2: registries.registry.example.com.password: must be an age file in armor"},
-		"a number":        {"registries:\n  registry.example.com: {username: x, password: 12345}\n", "must be an age file in armor"},
+		"in clear":        {"registries:\n  registry.example.com: {username: x, password: correct horse}\n", "cluster.yaml:2: registries.registry.example.com.password: must be an armored age file"},
+		"a number":        {"registries:\n  registry.example.com: {username: x, password: 12345}\n", "must be an armored age file"},
 		"no password":     {"registries:\n  registry.example.com: {username: x}\n", "registries.registry.example.com.password: is missing"},
 		"no user":         {"registries:\n  registry.example.com: {password: x}\n", "registries.registry.example.com.username: is missing"},
 		"a bad user":      {"registries:\n" + entry("registry.example.com", `"a:b"`), "must be a name without spaces and colons"},
-		"Hub's own names": {"registries:\n" + entry("acme", "x"), "not the start of an image's name"},
-		"a tag":           {"registries:\n" + entry("registry.example.com/web:1", "x"), "not the start of an image's name"},
+		"Hub's own names": {"registries:\n" + entry("acme", "x"), "not an image name prefix"},
+		"a tag":           {"registries:\n" + entry("registry.example.com/web:1", "x"), "not an image name prefix"},
 		"an address":      {"registries:\n" + entry("https://registry.example.com", "x"), "cluster.yaml"},
-		"a list":          {"registries: []\n", "must be a mapping of prefixes"},
+		"a list":          {"registries: []\n", "must be a mapping of image name prefixes"},
 		"an unknown key":  {"registries:\n  registry.example.com: {username: x, pass: y}\n", "registries.registry.example.com.pass: unknown field"},
 	} {
 		_, err := ParseCluster([]byte(test.text))
@@ -244,7 +244,7 @@ func TestRegistries(t *testing.T) {
 			t.Errorf("%s: %v", name, err)
 		}
 		if err != nil && strings.Contains(err.Error(), "horse") {
-			t.Errorf("%s: a password is repeated: %v", name, err)
+			t.Errorf("%s: the error quotes a password: %v", name, err)
 		}
 	}
 }

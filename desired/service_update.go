@@ -67,7 +67,7 @@ func (b *builder) applyUpdateConfig(s *Service, svc types.ServiceConfig) {
 	if u.FailureAction == Rollback {
 		u.FailureAction = Pause
 		if back.FailureAction != "" {
-			b.notef(append(at, "failure_action"), "pause here: there is nothing further to go back to")
+			b.notef(append(at, "failure_action"), "treated as pause, because a rollback cannot be rolled back")
 		}
 	}
 	s.Rollback = &u
@@ -85,7 +85,7 @@ func (b *builder) update(s *Service, at []string, config *types.UpdateConfig) Up
 		u.Order, u.OrderGiven = Order(config.Order), true
 		if u.Order == StartFirst && s.Container.hasFixedPort() {
 			u.Order = StopFirst
-			b.notef(append(at, "order"), "stop-first here: the old replica holds the host port until it ends")
+			b.notef(append(at, "order"), "treated as stop-first, because the old replica holds the host port until it stops")
 		}
 	}
 	if config.Parallelism != nil {
@@ -108,7 +108,7 @@ func (b *builder) update(s *Service, at []string, config *types.UpdateConfig) Up
 	case Rollback, Pause, Continue:
 		u.FailureAction = action
 	default:
-		b.failf(append(at, "failure_action"), "%s is none of rollback, pause, continue", quoted(config.FailureAction))
+		b.failf(append(at, "failure_action"), "%s is not one of rollback, pause, continue", quoted(config.FailureAction))
 	}
 	return u
 }

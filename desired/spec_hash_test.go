@@ -111,7 +111,7 @@ func expectNewHash(t *testing.T, d *Deployment, name string, seen map[string]str
 	t.Helper()
 	got := hashOf(d)
 	if other, ok := seen[got]; ok {
-		t.Errorf("%s: the hash is that of %s", name, other)
+		t.Errorf("%s: the hash is the same as for %s", name, other)
 	}
 	seen[got] = name
 }

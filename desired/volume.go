@@ -57,7 +57,7 @@ func (b *builder) volume(name string, config types.VolumeConfig) Volume {
 	v.Home = b.volumeNodeName(name, config, "x-jaco-home")
 	v.Engine, v.External = b.explicitEngineName("volumes", name, config.Name, bool(config.External), privilegeVolume)
 	if v.External && v.Prune {
-		b.failf(append(place, "x-jaco-prune"), "an external volume is never removed; take one of the two away")
+		b.failf(append(place, "x-jaco-prune"), "an external volume is never removed; remove one of the two")
 	}
 	b.volumeNode(&v, config)
 	b.volumeFrom(&v, config)
@@ -106,7 +106,7 @@ func (b *builder) volumeNodeName(name string, config types.VolumeConfig, extensi
 	}
 	node, _ := wish.(string)
 	if len(node) > MaxName || !nodeName.MatchString(node) {
-		b.failf([]string{"volumes", name, extension}, "must be the name of a node, as text: letters, digits, . and -, at most %d", MaxName)
+		b.failf([]string{"volumes", name, extension}, "must be a node name: a string of at most %d letters, digits, . and -", MaxName)
 		return ""
 	}
 	return node
@@ -146,11 +146,11 @@ func (b *builder) volumeFrom(v *Volume, config types.VolumeConfig) {
 	deployment, volume, _ := strings.Cut(text, "/")
 	switch {
 	case text != FromNothing && (!isText || !isVolumeReference(text)):
-		b.failf(place, "%s is no DEPLOYMENT/VOLUME: write the folder's old name and the volume's name in it, as in shop/data, "+
-			"or %s for a volume that begins empty", quoted(text), FromNothing)
+		b.failf(place, "%s is not of the form DEPLOYMENT/VOLUME: write the old deployment name and volume name, as in shop/data, "+
+			"or %s for a volume that starts empty", quoted(text), FromNothing)
 		return
 	case config.Name != "" || bool(config.External):
-		b.failf(place, "cannot stand beside name or external, which say by themselves what volume it is; take one of the two away")
+		b.failf(place, "cannot be combined with name or external, which already identify the volume; remove one of the two")
 		return
 	case deployment == b.name && volume == v.Name:
 		b.failf(place, "%s is this volume itself; remove the line", quoted(text))
@@ -162,7 +162,7 @@ func (b *builder) volumeFrom(v *Volume, config types.VolumeConfig) {
 	}
 	v.Engine = defaultVolumeName(deployment, volume)
 	if deployment != b.name {
-		b.need(privilegeVolume+v.Engine, "it takes over the volume "+quoted(text), place...)
+		b.need(privilegeVolume+v.Engine, "this deployment takes over the volume "+quoted(text), place...)
 		b.needs[len(b.needs)-1].From = deployment
 	}
 }
@@ -207,7 +207,7 @@ func (b *builder) checkDuplicateVolumes(volumes []Volume) {
 			continue
 		}
 		if other, twice := names[v.Engine]; twice {
-			b.failf([]string{"volumes", v.Name, "x-jaco-from"}, "%s is the volume %s of this file too; declare one of the two", quoted(v.From), quoted(other))
+			b.failf([]string{"volumes", v.Name, "x-jaco-from"}, "%s is also declared as the volume %s in this file; keep only one of the two", quoted(v.From), quoted(other))
 		}
 		names[v.Engine] = v.Name
 	}

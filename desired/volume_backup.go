@@ -63,24 +63,24 @@ const (
 func backupFields() []field {
 	const backup = "volumes.*.x-jaco-backup"
 	rows := []field{
-		{path: backup, verdict: honoured, note: "backups by a schedule, each proved by restoring it: see [backup.md](backup.md)"},
+		{path: backup, verdict: honoured, note: "scheduled backups, verified by restoring them; see [backup.md](backup.md)"},
 	}
 	for _, row := range [][2]string{
-		{"to", "a target of `cluster.yaml`; default: the only one"},
-		{"schedule", "as a job's, or a mapping"}, {"schedule.cron", ""}, {"schedule.timezone", "default UTC"},
-		{"schedule.missed_fires", "`one` (default): one backup makes up for what was missed; `skip`: none does"},
-		{"jitter", "how much later than due a backup begins at most, so that not all begin at once"},
-		{"dump", "what a command prints is kept, in the place of the files"}, {"dump.service", "default: the one that writes to the volume"},
-		{"dump.command", "a list, or a text for the container's shell"}, {"dump.command.[]", ""},
-		{"pause", "`true`: containers that write to the volume are frozen while files are read"},
+		{"to", "a target in `cluster.yaml`; optional if there is only one"},
+		{"schedule", "a cron expression, or a mapping with `cron`"}, {"schedule.cron", ""}, {"schedule.timezone", "default UTC"},
+		{"schedule.missed_fires", "`one` (default): a single backup makes up for missed backups; `skip`: missed backups are skipped"},
+		{"jitter", "the maximum delay after the due time, so that backups do not all start at once"},
+		{"dump", "backs up a command's output instead of the files"}, {"dump.service", "default: the service that writes to the volume"},
+		{"dump.command", "a list, or a string for the container's shell"}, {"dump.command.[]", ""},
+		{"pause", "`true`: containers that write to the volume are paused while files are read"},
 		{"keep", "default `{last: 5, daily: 7, weekly: 4, monthly: 6}`"}, {"keep.last", ""}, {"keep.hourly", ""}, {"keep.daily", ""},
 		{"keep.weekly", ""}, {"keep.monthly", ""}, {"keep.yearly", ""},
 		{"before_update", "`true`: a rollout that could change the data waits for a backup; see [backup-on-demand.md](backup-on-demand.md)"},
 		{"keep_on_demand", "how long a backup requested by a tag or by `before_update` is exempt from `keep`, such as `30d` or `12h`; default `14d`"},
-		{"verify", "how a restored backup is proved"}, {"verify.service", "default: the one that writes to the volume"},
-		{"verify.restore", "reads a dump from its standard input"}, {"verify.restore.[]", ""},
-		{"verify.check", "succeeds when the restored data is right"}, {"verify.check.[]", ""},
-		{"verify.every", "one of how many backups is proved; default 1"},
+		{"verify", "how a backup is verified after a test restore"}, {"verify.service", "default: the service that writes to the volume"},
+		{"verify.restore", "a command that loads a dump from its standard input"}, {"verify.restore.[]", ""},
+		{"verify.check", "a command that succeeds if the restored data is valid"}, {"verify.check.[]", ""},
+		{"verify.every", "verify one in this many backups; default 1"},
 	} {
 		rows = append(rows, field{path: backup + "." + row[0], verdict: honoured, note: row[1]})
 	}
@@ -117,7 +117,7 @@ func (b *builder) volumeBackup(v *Volume) {
 			rep.fields(e.value, name, map[string]func(entry, string){
 				"service": func(e entry, name string) {
 					if text, ok := rep.text(e.value, name); ok && service != nil && text != plan.Service {
-						rep.addf(e.line, name, "is another one than dump.service: what is dumped is read again by the same")
+						rep.addf(e.line, name, "must be the same as dump.service, because one service creates and loads the dump")
 					} else if ok {
 						plan.Service, service = text, e.value
 					}
@@ -133,13 +133,13 @@ func (b *builder) volumeBackup(v *Volume) {
 	}
 	switch {
 	case e.value.child("schedule") == nil:
-		rep.addf(e.line, at+".schedule", `must be set: when a backup is due, such as "15 3 * * *"`)
+		rep.addf(e.line, at+".schedule", `must be set to a cron expression, such as "15 3 * * *"`)
 	case plan.Dump != nil && plan.Restore == nil:
-		rep.addf(e.line, at+".verify.restore", "must be set beside dump: the command that reads the dump again from its standard input, such as [pg_restore, -U, app, -d, app]")
+		rep.addf(e.line, at+".verify.restore", "must be set when dump is used: the command that loads the dump from its standard input, such as [pg_restore, -U, app, -d, app]")
 	case plan.Dump == nil && plan.Restore != nil:
-		rep.addf(e.line, at+".verify.restore", "only a dump is read by a command: files are put back as they were")
+		rep.addf(e.line, at+".verify.restore", "only allowed with dump, because files are restored without a command")
 	case plan.Dump != nil && plan.Pause:
-		rep.addf(e.line, at+".pause", "a dump is made by a container that runs; take one of the two away")
+		rep.addf(e.line, at+".pause", "cannot be combined with dump, which needs a running container; remove one of the two")
 	}
 	v.Backup = plan
 }
@@ -218,7 +218,7 @@ func readKeep(v *value, name string, rep *report) BackupKeep {
 		"weekly": read(&k.Weekly), "monthly": read(&k.Monthly), "yearly": read(&k.Yearly),
 	})
 	if k == (BackupKeep{}) && len(*rep.problems) == known {
-		rep.addf(v.line, name, "keeps nothing: say how many, such as {daily: 7, weekly: 4}")
+		rep.addf(v.line, name, "would keep no backups: set at least one count, such as {daily: 7, weekly: 4}")
 	}
 	return k
 }
@@ -269,7 +269,7 @@ func (b *builder) checkBackups(d *Deployment) {
 				writers = append(writers, s.Name)
 			}
 			if !v.Shared && (s.Mode == Global || s.Replicas > 1) {
-				b.failf([]string{"volumes", v.Name, extension}, "is about one set of data, and each replica of service %s has its own; run one replica, or say x-jaco-shared: true where they share it", quoted(s.Name))
+				b.failf([]string{"volumes", v.Name, extension}, "needs a single copy of the data, but each replica of service %s has its own; run one replica, or set x-jaco-shared: true if the replicas share the volume", quoted(s.Name))
 			}
 		}
 		if v.Backup == nil || v.Backup.Dump == nil && v.Backup.Check == nil {
@@ -277,9 +277,9 @@ func (b *builder) checkBackups(d *Deployment) {
 		}
 		switch service := v.Backup.Service; {
 		case service != "" && !slices.Contains(all, service):
-			b.failf(at, "service %s does not mount this volume: %s does", quoted(service), strings.Join(all, ", "))
+			b.failf(at, "service %s does not mount this volume; it is mounted by %s", quoted(service), strings.Join(all, ", "))
 		case service == "" && len(writers) != 1:
-			b.failf(at, "say which service runs the commands: verify: {service: %s}", cmp.Or(strings.Join(writers, " or "), strings.Join(all, " or ")))
+			b.failf(at, "specify which service runs the commands: verify: {service: %s}", cmp.Or(strings.Join(writers, " or "), strings.Join(all, " or ")))
 		case service == "":
 			v.Backup.Service = writers[0]
 		}

@@ -44,9 +44,9 @@ func (d *Deployment) FencedAfter(volume string) time.Duration {
 func failoverFields() []field {
 	const failover = "volumes.*.x-jaco-failover"
 	return []field{
-		{path: failover, verdict: honoured, note: "`restore`: begins on another node from its newest backup when its own is lost; or a mapping: see [restore.md](restore.md#failover)"},
-		{path: failover + ".max_age", verdict: honoured, note: "how old that backup may be; default 25h"},
-		{path: failover + ".after", verdict: honoured, note: "how long the node must be away; default: as long as it takes to be safe"},
+		{path: failover, verdict: honoured, note: "`restore` or a mapping: restores the newest backup on another node if the volume's node is lost; see [restore.md](restore.md#failover)"},
+		{path: failover + ".max_age", verdict: honoured, note: "the maximum age of that backup; default 25h"},
+		{path: failover + ".after", verdict: honoured, note: "how long the node must be unreachable; default: the shortest safe time"},
 	}
 }
 
@@ -74,13 +74,13 @@ func (b *builder) volumeFailover(v *Volume) {
 	}
 	switch {
 	case v.External:
-		rep.addf(e.line, at, "an external volume is not JACO's to make anew; take one of the two away")
+		rep.addf(e.line, at, "cannot be combined with external, because JACO never creates an external volume; remove one of the two")
 	case v.Driver != "" || len(v.Options) > 0:
-		rep.addf(e.line, at, "is for files that the node itself keeps, and this volume has a driver or options of its own: they may be elsewhere already; remove the line")
+		rep.addf(e.line, at, "needs a volume on the node's own disk, but this volume has a driver or driver_opts, so its data may be stored elsewhere; remove the line")
 	case v.Home != "":
-		rep.addf(e.line, at, "lets the data begin on another node, and x-jaco-home keeps it on one; take one of the two away")
+		rep.addf(e.line, at, "cannot be combined with x-jaco-home, which pins the volume to one node; remove one of the two")
 	case v.Backup == nil:
-		rep.addf(e.line, at, "restores a backup, and there is none of this volume: add x-jaco-backup")
+		rep.addf(e.line, at, "restores a backup, but this volume has no backups configured: add x-jaco-backup")
 	}
 }
 
@@ -102,7 +102,7 @@ func (b *builder) checkFailover(d *Deployment, v *Volume) {
 	}
 	place := []string{"volumes", v.Name, "x-jaco-failover"}
 	if least := d.FencedAfter(v.Name); v.Failover.After != 0 && v.Failover.After < least {
-		b.failf(append(place, "after"), "is %s, and a node that is cut off may let its containers write for %s: %s, their stop_grace_period, and %s to be sure; write more, or remove the line",
+		b.failf(append(place, "after"), "is %s, but containers on a disconnected node may keep writing for %s (%s, plus their stop_grace_period, plus a margin of %s); increase the value, or remove the line",
 			v.Failover.After, least, FenceAfter, fenceSlack)
 	}
 	for _, s := range d.Services {
@@ -112,12 +112,12 @@ func (b *builder) checkFailover(d *Deployment, v *Volume) {
 		}
 		for _, m := range mounts {
 			if m.Kind == BindMount && !m.ReadOnly {
-				b.failf(place, "service %s writes to the path %s of its node, which would stay behind; use a volume there, or mount it read-only where nothing of it has to go along",
+				b.failf(place, "service %s writes to the host path %s, which would stay behind; use a volume instead, or mount the path read-only if its data need not move",
 					quoted(s.Name), m.Source)
 			}
 			i := slices.IndexFunc(d.Volumes, func(o Volume) bool { return o.Name == m.Volume })
 			if m.Volume != "" && i >= 0 && d.Volumes[i].Failover == nil {
-				b.failf(place, "service %s has the volume %s too, which would stay behind; write x-jaco-failover there too", quoted(s.Name), quoted(m.Volume))
+				b.failf(place, "service %s also uses the volume %s, which would stay behind; add x-jaco-failover to that volume too", quoted(s.Name), quoted(m.Volume))
 			}
 		}
 	}

@@ -15,11 +15,11 @@ func (b *builder) volumeNode(v *Volume, config types.VolumeConfig) {
 	place := []string{"volumes", v.Name, "x-jaco-node"}
 	switch {
 	case v.Home != "":
-		b.failf(place, "moves the data, and x-jaco-home says that it is there already; take one of the two away")
+		b.failf(place, "cannot be combined with x-jaco-home, which selects an existing copy instead of moving the data; remove one of the two")
 	case v.External:
-		b.failf(place, "an external volume is not JACO's to move: stop who uses it, copy it by hand, and name the node with x-jaco-home")
+		b.failf(place, "JACO does not move external volumes: stop the services that use the volume, copy it manually, and name the node with x-jaco-home")
 	case v.Driver != "" || len(v.Options) > 0:
-		b.failf(place, "only files that the engine itself keeps can be moved, and this volume has a driver or options of its own; copy what is in it by hand, or remove the line")
+		b.failf(place, "only volumes on the node's own disk can be moved, but this volume has a driver or driver_opts; copy its content manually, or remove the line")
 	}
 }
 
@@ -39,23 +39,23 @@ func (b *builder) checkNode(d *Deployment, v *Volume) {
 		case s.Mode == Global:
 			b.failf(place, "names one node, and service %s has a replica on every node; remove the line", quoted(s.Name))
 		case s.Replicas > 1 && !v.Shared:
-			b.failf(place, "is about one set of data, and each of the %d replicas of service %s has its own; run one replica, or say x-jaco-shared: true where they share it",
+			b.failf(place, "needs a single copy of the data, but each of the %d replicas of service %s has its own; run one replica, or set x-jaco-shared: true if the replicas share the volume",
 				s.Replicas, quoted(s.Name))
 		}
 		for _, m := range mounts {
 			if m.Kind == BindMount && !m.ReadOnly {
-				b.failf(place, "service %s writes to the path %s of its node, which would stay behind; use a volume there, or mount it read-only where nothing of it has to go along (a socket works so too)",
+				b.failf(place, "service %s writes to the host path %s, which would stay behind; use a volume instead, or mount the path read-only if its data need not move (sockets work on read-only mounts)",
 					quoted(s.Name), m.Source)
 			}
 			i := slices.IndexFunc(d.Volumes, func(o Volume) bool { return o.Name == m.Volume })
 			if m.Volume == "" || m.Volume == v.Name || i < 0 || d.Volumes[i].Node == v.Node {
 				continue
 			}
-			way := fmt.Sprintf("write x-jaco-node: %s there too", v.Node)
+			way := fmt.Sprintf("add x-jaco-node: %s to that volume too", v.Node)
 			if d.Volumes[i].External {
-				way = "it is external: take the line away, and copy both by hand"
+				way = "that volume is external, so remove x-jaco-node and copy both volumes manually"
 			}
-			b.failf(place, "service %s has the volume %s too, which would stay behind; %s", quoted(s.Name), quoted(m.Volume), way)
+			b.failf(place, "service %s also uses the volume %s, which would stay behind; %s", quoted(s.Name), quoted(m.Volume), way)
 		}
 	}
 }

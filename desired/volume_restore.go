@@ -101,7 +101,7 @@ func restoreFields() []field {
 		{path: restore, verdict: honoured, note: "restores a backup into a new volume: `latest`, a time, `none`, or a mapping; see [restore.md](restore.md)"},
 		{path: restore + ".backup", verdict: honoured, note: "`latest`, or a time in UTC such as `\"2026-12-19T03:15\"`"},
 		{path: restore + ".exact", verdict: honoured, note: "`true`: restores only the backup that started at the given second"},
-		{path: restore + ".from", verdict: honoured, note: "a target of `cluster.yaml`; default: the target of `x-jaco-backup`, or the only one"},
+		{path: restore + ".from", verdict: honoured, note: "a target in `cluster.yaml`; default: the target of `x-jaco-backup`, or the only target"},
 		{path: restore + ".volume", verdict: honoured, note: "`DEPLOYMENT/VOLUME`: restores a backup of another volume"},
 		{path: restore + ".cluster", verdict: honoured, note: "the id of another cluster that made the backup"},
 	}
@@ -119,7 +119,7 @@ func (b *builder) volumeRestore(v *Volume, config types.VolumeConfig) {
 	if e.value.shape == mapping {
 		ok = rep.fields(e.value, at, r.fields(rep))
 		if text = e.value.child("backup"); text == nil {
-			rep.addf(e.line, join(at, "backup"), `must be set: %s, or a time of jaco status backups, such as "2026-12-19T03:15"`, restoreLatest)
+			rep.addf(e.line, join(at, "backup"), `must be set: %s, or a time from jaco status backups, such as "2026-12-19T03:15"`, restoreLatest)
 			return
 		}
 	}
@@ -136,7 +136,7 @@ func (b *builder) volumeRestore(v *Volume, config types.VolumeConfig) {
 	case written != restoreLatest:
 		var err error
 		if r.At, r.Started, err = parseRestoreTime(written); err != nil {
-			rep.addf(text.line, at, "%s is neither %s nor a time such as 2026-12-19T03:15, which is in UTC without a zone", quoted(written), restoreLatest)
+			rep.addf(text.line, at, "%s is neither %s nor a time such as 2026-12-19T03:15 (UTC unless a zone is given)", quoted(written), restoreLatest)
 			return
 		}
 	}
@@ -150,7 +150,7 @@ func (b *builder) volumeRestore(v *Volume, config types.VolumeConfig) {
 	}
 	v.Restore, v.Engine = r, base+r.suffix()
 	if source, volume, _ := strings.Cut(r.Volume, "/"); source != "" && source != b.name {
-		b.need(privilegeVolume+defaultVolumeName(source, volume), "it restores a backup of the volume "+quoted(r.Volume), "volumes", v.Name, "x-jaco-restore", "volume")
+		b.need(privilegeVolume+defaultVolumeName(source, volume), "this deployment restores a backup of the volume "+quoted(r.Volume), "volumes", v.Name, "x-jaco-restore", "volume")
 		need := &b.needs[len(b.needs)-1]
 		need.From, need.Into = source, v.Engine
 	}

@@ -50,13 +50,13 @@ func TestVolumeConflicts(t *testing.T) {
 		{"the old folder drops it in the same commit", setOf(holding("a", "data")), setOf(holding("a"), holding("b", "data<a/data")), nil, nil},
 		{
 			"another has taken it over", setOf(holding("c", "data<a/data")), setOf(holding("b", "data<a/data")), nil,
-			map[string]string{"b": `refused: deployment c has taken over the volume "a/data" already (deployments/c/compose.yaml:5), and one alone can have it`},
+			map[string]string{"b": `refused: deployment c has already taken over the volume "a/data" (deployments/c/compose.yaml:5), and only one deployment can own a volume`},
 		},
-		{"two at once", nil, setOf(holding("c", "data<a/data"), holding("b", "data<a/data")), nil, map[string]string{"c": "deployment b has taken over"}},
+		{"two at once", nil, setOf(holding("c", "data<a/data"), holding("b", "data<a/data")), nil, map[string]string{"c": "deployment b has already taken over"}},
 		{
 			"the old folder comes back", setOf(holding("b", "data<a/data")), setOf(holding("a", "data")), nil,
 			map[string]string{"a": `deployments/a: volumes.data: refused: deployment b has taken over this volume (deployments/b/compose.yaml:5); ` +
-				`call it otherwise here, or have x-jaco-from removed there first`},
+				`rename the volume here, or remove x-jaco-from from that deployment first`},
 		},
 		{"it has it already", setOf(holding("b", "data<a/data")), setOf(holding("b", "data<a/data", "more")), nil, nil},
 		{"renamed twice, by the first name", nil, setOf(holding("c", "data<a/data")), setOf(holding("b", "data<a/data")), nil},
@@ -159,13 +159,13 @@ func TestTakeOverGate(t *testing.T) {
 		return CompileWith(files("compose.yaml", text), "shop", "deployments/shop", o)
 	}
 	_, err := compile(Options{Privileges: []string{"volume:jaco_shop_data", "volume:jaco_old"}})
-	wantProblem(t, err, "deployments/shop/compose.yaml:2: volumes.data.x-jaco-from: refused: it takes over the volume \"old/data\"", `"volume:jaco_old_data"`)
+	wantProblem(t, err, "deployments/shop/compose.yaml:2: volumes.data.x-jaco-from: refused: this deployment takes over the volume \"old/data\"", `"volume:jaco_old_data"`)
 	var asked []Need
 	_, err = compile(Options{TakeOver: func(n Need) string { asked = append(asked, n); return "ask bob" }})
-	wantProblem(t, err, "one who may approve that deployment too: ask bob; or root allows it")
+	wantProblem(t, err, "signers who may also approve that deployment: ask bob; or a root signer can grant it")
 	want := []Need{{
 		Privilege: "volume:jaco_old_data", File: "deployments/shop/compose.yaml", Line: 2, Field: "volumes.data.x-jaco-from",
-		Why: `it takes over the volume "old/data"`, From: "old",
+		Why: `this deployment takes over the volume "old/data"`, From: "old",
 	}}
 	if diff := cmp.Diff(want, asked); diff != "" {
 		t.Errorf("asked for (-want +got):\n%s", diff)
@@ -197,6 +197,6 @@ func TestVolumeHash(t *testing.T) {
 		}
 	}
 	if old := hash("x-jaco-from: old/data"); old == plain || old == hash("x-jaco-from: older/data") {
-		t.Error("another volume replaces nothing")
+		t.Error("a different engine volume does not change the spec hash")
 	}
 }

@@ -145,7 +145,7 @@ func parseComposeFile(data []byte, rep *report) *value { return parse(data, rep,
 
 func parse(data []byte, rep *report, overrides bool) *value {
 	if len(data) > MaxFileBytes {
-		rep.addf(0, "", "%d bytes, more than the limit of %d a file", len(data), MaxFileBytes)
+		rep.addf(0, "", "%d bytes, more than the limit of %d per file", len(data), MaxFileBytes)
 		return nil
 	}
 	if tooManyItems(data) {
@@ -187,7 +187,7 @@ func parse(data []byte, rep *report, overrides bool) *value {
 }
 
 // saveAsUTF8 is the message for a file in another encoding.
-const saveAsUTF8 = "a character here is not in UTF-8: save the file as UTF-8"
+const saveAsUTF8 = "this line is not valid UTF-8: save the file as UTF-8"
 
 // notUTF8 returns the number of the first line that is not valid UTF-8. It returns 0 if data is
 // valid or starts with a UTF-16 byte order mark.
@@ -211,7 +211,7 @@ func tabHint(data []byte, line int) string {
 	for text := range bytes.Lines(data) {
 		n++
 		if indent := text[:len(text)-len(bytes.TrimLeft(text, " \t"))]; n == line && bytes.ContainsRune(indent, '\t') {
-			return "; the line begins with a tab, and YAML is indented with spaces"
+			return "; the line is indented with a tab, but YAML requires spaces"
 		}
 	}
 	return ""
@@ -286,7 +286,7 @@ type converter struct {
 func (c *converter) convert(n *yaml.Node, depth int) (*value, error) {
 	c.nodes++
 	if c.nodes > MaxNodes {
-		return nil, &lineError{n.Line, fmt.Sprintf("more than the limit of %d YAML nodes, aliases counted each time", MaxNodes)}
+		return nil, &lineError{n.Line, fmt.Sprintf("more than the limit of %d YAML nodes, counting an alias each time it is used", MaxNodes)}
 	}
 	if depth > MaxDepth {
 		return nil, &lineError{n.Line, fmt.Sprintf("nested deeper than the limit of %d", MaxDepth)}

@@ -26,7 +26,7 @@ func (r *report) fields(v *value, name string, known map[string]func(e entry, na
 func (r *report) text(v *value, name string) (string, bool) {
 	s, ok := v.scalar.(string)
 	if v.shape != scalar || !ok || s == "" {
-		r.addf(v.line, name, "must be a text")
+		r.addf(v.line, name, "must be a non-empty string")
 		return "", false
 	}
 	return s, true

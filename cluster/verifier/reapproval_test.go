@@ -224,7 +224,7 @@ func TestTagDoesNotRestorePrivilege(t *testing.T) {
 	b.claimWithEvidence(tip)
 	d := b.status().Deployments[0]
 	if d.Sync != cluster.AxisPolicyOutdated || strings.Contains(d.Reason, "git tag") ||
-		!strings.Contains(d.Reason, "entry of `allow`") || !strings.Contains(d.Reason, "an approval does not lift") {
+		!strings.Contains(d.Reason, "`allow` entry") || !strings.Contains(d.Reason, "an approval does not lift") {
 		t.Errorf("deployment %+v", d)
 	}
 }

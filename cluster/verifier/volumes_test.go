@@ -63,10 +63,10 @@ func TestTakeOver(t *testing.T) {
 	const file, from = "deployments/new/compose.yaml", "x-jaco-from: old/data"
 	b, bob := newTeams(t)
 	b.claim(b.commit(bob, map[string]string{file: volumeFile(from)}), nil)
-	b.wantVolume("while old runs", "new", `deployments/new/compose.yaml:6: volumes.data.x-jaco-from: refused: it takes over the volume "old/data"`)
+	b.wantVolume("while old runs", "new", `deployments/new/compose.yaml:6: volumes.data.x-jaco-from: refused: this deployment takes over the volume "old/data"`)
 	b.remove("deployments/old")
 	b.claim(b.deploy(b.alice, "blog", "blog:1"), nil)
-	b.wantVolume("by bob alone", "new", "alice may: have one of them change this file and sign that; or root allows it with this entry")
+	b.wantVolume("by bob alone", "new", "alice may: have one of them change this file and sign that; or a root signer can grant it with this `allow` entry")
 	b.claim(b.commit(b.alice, map[string]string{"deployments/new/notes": "harmless"}), nil)
 	b.wantVolume("with another file by alice", "new", "refused")
 	b.claim(b.commit(bob, map[string]string{file: volumeFile(from) + "# again\n", "deployments/new/notes": "by bob"}), nil)
@@ -105,7 +105,7 @@ func TestRestoreIntoAnotherDeployment(t *testing.T) {
 	}
 	b, bob := newTeams(t)
 	b.claim(b.commit(bob, map[string]string{file: restore("latest")}), nil)
-	b.wantVolume("by bob", "new", `refused: it restores a backup of the volume "old/data"`)
+	b.wantVolume("by bob", "new", `refused: this deployment restores a backup of the volume "old/data"`)
 	b.claim(b.commit(b.alice, map[string]string{file: restore("latest") + "# by alice\n"}), nil)
 	b.claim(b.commit(bob, map[string]string{file: strings.Replace(restore("latest"), "web:1", "web:2", 1)}), nil)
 	b.wantVolume("approved by alice, changed by bob", "new", "jaco_new_data.latest-")

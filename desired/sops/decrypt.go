@@ -31,11 +31,11 @@ type decrypter struct {
 
 func newDecrypter(dataKey []byte, meta *metadata) (*decrypter, error) {
 	if len(dataKey) != keyBytes {
-		return nil, fmt.Errorf("%w: its data key has %d bytes", ErrMalformed, len(dataKey))
+		return nil, fmt.Errorf("%w: the data key has the wrong length of %d bytes", ErrMalformed, len(dataKey))
 	}
 	block, err := aes.NewCipher(dataKey)
 	if err != nil {
-		return nil, fmt.Errorf("%w: data key", ErrMalformed)
+		return nil, fmt.Errorf("%w: invalid data key", ErrMalformed)
 	}
 	d := &decrypter{meta: meta, block: block, mac: sha512.New()}
 	if meta.onlyEncrypted {
@@ -80,7 +80,7 @@ func (d *decrypter) value(v any, path []string) (any, error) {
 	if encrypted {
 		sealed, isText := v.(string)
 		if !isText {
-			return nil, fmt.Errorf("%w: a value that should be encrypted stands in clear", ErrTampered)
+			return nil, fmt.Errorf("%w: a value that should be encrypted is in plaintext", ErrTampered)
 		}
 		var err error
 		if v, err = d.open(sealed, strings.Join(path, ":")+":"); err != nil {
@@ -110,7 +110,7 @@ func (d *decrypter) open(sealed, place string) (any, error) {
 	}
 	m := sealedForm.FindStringSubmatch(sealed)
 	if m == nil {
-		return nil, fmt.Errorf("%w: a value that should be encrypted stands in clear", ErrTampered)
+		return nil, fmt.Errorf("%w: a value that should be encrypted is in plaintext", ErrTampered)
 	}
 	var parts [3][]byte
 	for i := range parts {
@@ -129,11 +129,11 @@ func (d *decrypter) open(sealed, place string) (any, error) {
 	}
 	plain, err := gcm.Open(nil, iv, append(data, tag...), []byte(place))
 	if err != nil {
-		return nil, fmt.Errorf("%w: a value does not belong where it stands, or is damaged", ErrTampered)
+		return nil, fmt.Errorf("%w: an encrypted value was moved or is damaged", ErrTampered)
 	}
 	v, err := parseTyped(plain, m[4])
 	if err != nil {
-		return nil, fmt.Errorf("%w: a value is not of the type that it says", ErrMalformed)
+		return nil, fmt.Errorf("%w: a value does not match its declared type", ErrMalformed)
 	}
 	return v, nil
 }
@@ -177,16 +177,16 @@ func scalarBytes(v any) ([]byte, error) {
 	case time.Time:
 		data, err := v.MarshalText()
 		if err != nil {
-			return nil, fmt.Errorf("%w: a time that cannot be written", ErrMalformed)
+			return nil, fmt.Errorf("%w: a timestamp is out of range", ErrMalformed)
 		}
 		return data, nil
 	}
-	return nil, fmt.Errorf("%w: a value of a type that SOPS does not take", ErrMalformed)
+	return nil, fmt.Errorf("%w: a value has a type that SOPS does not support", ErrMalformed)
 }
 
 // checkMAC compares the accumulated MAC with the MAC stored in the file.
 func (d *decrypter) checkMAC() error {
-	wrong := fmt.Errorf("%w: its MAC does not match: a value or key was changed, added or removed", ErrTampered)
+	wrong := fmt.Errorf("%w: the MAC does not match: a value or key was changed, added or removed", ErrTampered)
 	sealed, err := d.open(d.meta.mac, d.meta.lastModified.Format(time.RFC3339))
 	if err != nil {
 		return wrong

@@ -28,7 +28,7 @@ func readDotenv(data []byte) (values, meta branch, err error) {
 			return nil, nil, fmt.Errorf("%w: a line without =", ErrMalformed)
 		}
 		if seen[key] {
-			return nil, nil, fmt.Errorf("%w: a name stands there twice", ErrMalformed)
+			return nil, nil, fmt.Errorf("%w: duplicate variable name", ErrMalformed)
 		}
 		seen[key] = true
 		value = strings.ReplaceAll(value, `\n`, "\n")
@@ -56,7 +56,7 @@ func unflatten(flat map[string]string) (branch, error) {
 		if m := flatAge.FindStringSubmatch(name); m != nil {
 			i, err := strconv.Atoi(m[1])
 			if err != nil {
-				return nil, fmt.Errorf("%w: metadata age", ErrMalformed)
+				return nil, fmt.Errorf("%w: invalid age metadata", ErrMalformed)
 			}
 			entries[i] = append(entries[i], item{m[2], flat[name]})
 			continue

@@ -19,13 +19,13 @@ const (
 var (
 	// ErrNotEncrypted is returned for a file without SOPS metadata, whose content is therefore
 	// plaintext.
-	ErrNotEncrypted = errors.New("it is not encrypted with SOPS")
+	ErrNotEncrypted = errors.New("the file is not encrypted with SOPS")
 	// ErrMalformed is returned for a file that is not valid SOPS output.
 	ErrMalformed = errors.New("not readable as a SOPS file")
 	// ErrUnsupported is returned for SOPS features that this package does not implement.
 	ErrUnsupported = errors.New("not supported")
 	// ErrTampered is returned if the file was modified after SOPS wrote it.
-	ErrTampered = errors.New("it was changed without SOPS")
+	ErrTampered = errors.New("the file was changed without SOPS")
 )
 
 // Format is the syntax of an encrypted file.
@@ -72,7 +72,7 @@ func Parse(name string, data []byte) (*File, error) {
 	format, ok := FormatOf(name)
 	switch {
 	case !ok:
-		return nil, fmt.Errorf("%w: the name of an encrypted file is *.sops.env, *.sops.yaml, *.sops.json, or *.sops.* for one value", ErrUnsupported)
+		return nil, fmt.Errorf("%w: an encrypted file must be named *.sops.env, *.sops.yaml, *.sops.json, or *.sops.* for one value", ErrUnsupported)
 	case path.Ext(name) == ".ini":
 		return nil, fmt.Errorf("%w: INI; use *.sops.env, *.sops.yaml or *.sops.json", ErrUnsupported)
 	case len(data) > MaxBytes:
@@ -96,7 +96,7 @@ func Parse(name string, data []byte) (*File, error) {
 		return nil, err
 	}
 	if format == Binary && (len(f.root) != 1 || f.root[0].key != binaryKey) {
-		return nil, fmt.Errorf("%w: a file of one value has %q alone beside the metadata", ErrMalformed, binaryKey)
+		return nil, fmt.Errorf("%w: a single-value file must contain only %q and the metadata", ErrMalformed, binaryKey)
 	}
 	return f, nil
 }
@@ -113,7 +113,7 @@ func splitMetadata(root branch, err error) (values, meta branch, _ error) {
 		}
 		var ok bool
 		if meta, ok = it.value.(branch); !ok {
-			return nil, nil, fmt.Errorf("%w: %q is no mapping", ErrMalformed, metadataKey)
+			return nil, nil, fmt.Errorf("%w: %q is not a mapping", ErrMalformed, metadataKey)
 		}
 	}
 	if meta == nil {

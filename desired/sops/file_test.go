@@ -49,7 +49,7 @@ func dataKey(t testing.TB, f *File) []byte {
 		}
 		return key.Bytes()
 	}
-	t.Fatal("the fixture is for somebody else")
+	t.Fatal("the fixture is not encrypted to the test identity")
 	return nil
 }
 
@@ -163,7 +163,7 @@ func TestVariables(t *testing.T) {
 	}
 	for _, printed := range []string{fmt.Sprint(plain), fmt.Sprintf("%+v %#v %s", plain, plain, plain)} {
 		if strings.Contains(printed, "horse") {
-			t.Errorf("it prints %s", printed)
+			t.Errorf("formatting reveals the plaintext: %s", printed)
 		}
 	}
 }
@@ -239,7 +239,7 @@ func noSecretIn(t *testing.T, err error) {
 	t.Helper()
 	for _, part := range []string{"horse", "ENC[", "5432", "postgres"} {
 		if err != nil && strings.Contains(err.Error(), part) {
-			t.Errorf("an error holds a value: %v", err)
+			t.Errorf("the error quotes a value: %v", err)
 		}
 	}
 }

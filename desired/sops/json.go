@@ -18,10 +18,10 @@ func readJSON(data []byte) (branch, error) {
 	}
 	root, ok := v.(branch)
 	if !ok {
-		return nil, fmt.Errorf("%w: the document is no object", ErrMalformed)
+		return nil, fmt.Errorf("%w: the document is not an object", ErrMalformed)
 	}
 	if _, err := r.decoder.Token(); !errors.Is(err, io.EOF) {
-		return nil, fmt.Errorf("%w: something follows the document", ErrMalformed)
+		return nil, fmt.Errorf("%w: unexpected data after the document", ErrMalformed)
 	}
 	return root, nil
 }
@@ -35,7 +35,7 @@ type jsonReader struct {
 func (r *jsonReader) token() (json.Token, error) {
 	t, err := r.decoder.Token()
 	if err != nil {
-		return nil, fmt.Errorf("%w: it is not readable as JSON", ErrMalformed)
+		return nil, fmt.Errorf("%w: invalid JSON", ErrMalformed)
 	}
 	return t, nil
 }
@@ -77,7 +77,7 @@ func (r *jsonReader) object(depth int) (any, error) {
 		}
 		key, ok := t.(string)
 		if !ok || seen[key] {
-			return nil, fmt.Errorf("%w: a key stands there twice", ErrMalformed)
+			return nil, fmt.Errorf("%w: duplicate key", ErrMalformed)
 		}
 		seen[key] = true
 		v, err := r.value(depth + 1)
@@ -110,7 +110,7 @@ func writeJSON(root branch) ([]byte, error) {
 		return nil, err
 	}
 	if err := json.Indent(&out, compact.Bytes(), "", "\t"); err != nil {
-		return nil, fmt.Errorf("%w: it cannot be written as JSON", ErrMalformed)
+		return nil, fmt.Errorf("%w: the content cannot be encoded as JSON", ErrMalformed)
 	}
 	return out.Bytes(), nil
 }
@@ -142,7 +142,7 @@ func appendJSON(to *bytes.Buffer, v any) error {
 	default:
 		data, err := json.Marshal(v)
 		if err != nil {
-			return fmt.Errorf("%w: it cannot be written as JSON", ErrMalformed)
+			return fmt.Errorf("%w: the content cannot be encoded as JSON", ErrMalformed)
 		}
 		to.Write(data)
 	}

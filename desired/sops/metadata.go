@@ -46,14 +46,14 @@ func readMetadata(raw branch) (metadata, error) {
 		case "unencrypted_suffix", "encrypted_suffix", "unencrypted_regex", "encrypted_regex":
 			rules[it.key], err = text(it)
 		case "unencrypted_comment_regex", "encrypted_comment_regex":
-			err = fmt.Errorf("%w: %s: comments decide nothing here; use a suffix or %s", ErrUnsupported, it.key, strings.Replace(it.key, "comment_", "", 1))
+			err = fmt.Errorf("%w: %s: comments cannot select which values are encrypted; use a suffix or %s", ErrUnsupported, it.key, strings.Replace(it.key, "comment_", "", 1))
 		case "key_groups":
 			if !empty(it.value) {
-				err = fmt.Errorf("%w: %s: encrypt the file to single recipients", ErrUnsupported, unsupportedGroups)
+				err = fmt.Errorf("%w: %s: encrypt the file to individual recipients", ErrUnsupported, unsupportedGroups)
 			}
 		case "shamir_threshold":
 			if !slices.Contains([]any{nil, 0, 1, "", "0", "1"}, it.value) {
-				err = fmt.Errorf("%w: %s: encrypt the file to single recipients", ErrUnsupported, unsupportedGroups)
+				err = fmt.Errorf("%w: %s: encrypt the file to individual recipients", ErrUnsupported, unsupportedGroups)
 			}
 		case "version", "kms", "gcp_kms", "hckms", "azure_kv", "hc_vault", "pgp":
 			// The version and other kinds of recipients are irrelevant here.
@@ -66,9 +66,9 @@ func readMetadata(raw branch) (metadata, error) {
 	}
 	switch {
 	case m.mac == "" || m.lastModified.IsZero():
-		return m, fmt.Errorf("%w: its metadata has no mac or no lastmodified", ErrMalformed)
+		return m, fmt.Errorf("%w: the metadata lacks mac or lastmodified", ErrMalformed)
 	case len(m.age) == 0:
-		return m, fmt.Errorf("%w: it is encrypted to no age recipient, and no other kind of key is consulted", ErrUnsupported)
+		return m, fmt.Errorf("%w: the file has no age recipient, and JACO uses only age keys", ErrUnsupported)
 	}
 	var err error
 	m.encrypts, err = readRule(rules)
@@ -84,7 +84,7 @@ func text(it item) (string, error) {
 		return "", nil
 	}
 	if !ok {
-		return "", fmt.Errorf("%w: metadata %s is no text", ErrMalformed, it.key)
+		return "", fmt.Errorf("%w: metadata %s is not a string", ErrMalformed, it.key)
 	}
 	return s, nil
 }
@@ -112,7 +112,7 @@ func readTime(it item) (time.Time, error) {
 	}
 	t, err := time.Parse(time.RFC3339, s)
 	if err != nil {
-		return time.Time{}, fmt.Errorf("%w: metadata %s is no time", ErrMalformed, it.key)
+		return time.Time{}, fmt.Errorf("%w: metadata %s is not a timestamp", ErrMalformed, it.key)
 	}
 	return t, nil
 }
@@ -123,7 +123,7 @@ func readWrapped(v any) ([]WrappedKey, error) {
 	}
 	entries, ok := v.(sequence)
 	if !ok {
-		return nil, fmt.Errorf("%w: metadata age is no list", ErrMalformed)
+		return nil, fmt.Errorf("%w: metadata age is not a list", ErrMalformed)
 	}
 	var keys []WrappedKey
 	for _, e := range entries {
@@ -159,14 +159,14 @@ func readRule(rules map[string]string) (func(path []string) bool, error) {
 		}
 	}
 	if len(rules) > 1 {
-		return nil, fmt.Errorf("%w: its metadata has more than one rule of what is encrypted", ErrMalformed)
+		return nil, fmt.Errorf("%w: the metadata has more than one rule for which values are encrypted", ErrMalformed)
 	}
 	for name, rule := range rules {
 		matches := func(s string) bool { return strings.HasSuffix(s, rule) }
 		if strings.HasSuffix(name, "_regex") {
 			expression, err := regexp.Compile(rule)
 			if err != nil {
-				return nil, fmt.Errorf("%w: metadata %s is no regular expression", ErrMalformed, name)
+				return nil, fmt.Errorf("%w: metadata %s is not a valid regular expression", ErrMalformed, name)
 			}
 			matches = expression.MatchString
 		}

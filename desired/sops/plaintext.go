@@ -32,7 +32,7 @@ func (p *Plaintext) Bytes() ([]byte, error) {
 	}
 	value, ok := p.root[0].value.(string)
 	if !ok {
-		return nil, fmt.Errorf("%w: its one value is no text", ErrMalformed)
+		return nil, fmt.Errorf("%w: the file's single value is not a string", ErrMalformed)
 	}
 	return []byte(value), nil
 }
@@ -50,7 +50,7 @@ func (p *Plaintext) Variables() (map[string]string, error) {
 			return nil, err
 		}
 		if strings.ContainsRune(value, 0) {
-			return nil, fmt.Errorf("%w: a value holds a NUL character, which no variable can", ErrMalformed)
+			return nil, fmt.Errorf("%w: a value contains a NUL character, which is not allowed in a variable", ErrMalformed)
 		}
 		if n := len(value); n >= 2 && (value[0] == '"' || value[0] == '\'') && value[n-1] == value[0] {
 			value = value[1 : n-1]

@@ -28,7 +28,7 @@ func readYAML(data []byte) (root branch, err error) {
 	}
 	root, ok := v.(branch)
 	if !ok && v != nil {
-		return nil, fmt.Errorf("%w: the document is no mapping", ErrMalformed)
+		return nil, fmt.Errorf("%w: the document is not a mapping", ErrMalformed)
 	}
 	return root, nil
 }
@@ -36,7 +36,7 @@ func readYAML(data []byte) (root branch, err error) {
 // yamlNode returns the file's only document, or nil if the file is empty. It discards the parser's
 // errors, which may quote the file.
 func yamlNode(data []byte) (node *yaml.Node, err error) {
-	unreadable := fmt.Errorf("%w: it is not readable as YAML", ErrMalformed)
+	unreadable := fmt.Errorf("%w: invalid YAML", ErrMalformed)
 	defer func() {
 		if r := recover(); r != nil {
 			node, err = nil, unreadable
@@ -92,10 +92,10 @@ func yamlBranch(n *yaml.Node, c *counter, depth int) (branch, error) {
 	for i := 0; i+1 < len(n.Content); i += 2 {
 		key := n.Content[i]
 		if key.Kind != yaml.ScalarNode || key.ShortTag() != "!!str" {
-			return nil, fmt.Errorf("%w: line %d: a key that is no text", ErrUnsupported, key.Line)
+			return nil, fmt.Errorf("%w: line %d: a key is not a string", ErrUnsupported, key.Line)
 		}
 		if seen[key.Value] {
-			return nil, fmt.Errorf("%w: line %d: a key stands there twice", ErrMalformed, key.Line)
+			return nil, fmt.Errorf("%w: line %d: duplicate key", ErrMalformed, key.Line)
 		}
 		seen[key.Value] = true
 		v, err := yamlValue(n.Content[i+1], c, depth+1)
@@ -110,13 +110,13 @@ func yamlBranch(n *yaml.Node, c *counter, depth int) (branch, error) {
 func yamlScalar(n *yaml.Node) (any, error) {
 	var v any
 	if err := n.Decode(&v); err != nil {
-		return nil, fmt.Errorf("%w: line %d: a value that is not of its type", ErrMalformed, n.Line)
+		return nil, fmt.Errorf("%w: line %d: a value does not match its YAML tag", ErrMalformed, n.Line)
 	}
 	switch v := v.(type) {
 	case nil, string, int, float64, bool, time.Time:
 		return v, nil
 	}
-	return nil, fmt.Errorf("%w: line %d: a value of a type that SOPS does not take", ErrUnsupported, n.Line)
+	return nil, fmt.Errorf("%w: line %d: a value has a type that SOPS does not support", ErrUnsupported, n.Line)
 }
 
 // writeYAML is the inverse of readYAML.
@@ -129,7 +129,7 @@ func writeYAML(root branch) ([]byte, error) {
 	encoder := yaml.NewEncoder(&out)
 	encoder.SetIndent(yamlIndent)
 	if err := errors.Join(encoder.Encode(node), encoder.Close()); err != nil {
-		return nil, fmt.Errorf("%w: it cannot be written as YAML", ErrMalformed)
+		return nil, fmt.Errorf("%w: the content cannot be encoded as YAML", ErrMalformed)
 	}
 	return out.Bytes(), nil
 }
@@ -148,7 +148,7 @@ func yamlTree(v any) (*yaml.Node, error) {
 		parts = v
 	default:
 		if err := node.Encode(v); err != nil {
-			return nil, fmt.Errorf("%w: it cannot be written as YAML", ErrMalformed)
+			return nil, fmt.Errorf("%w: the content cannot be encoded as YAML", ErrMalformed)
 		}
 		return node, nil
 	}

@@ -275,7 +275,7 @@ func altered(t *testing.T, c *stage.Cluster) {
 			}
 		}
 		said += d.Reason
-		return d.Revision != commit && strings.Contains(said, "its MAC does not match"), stage.Summary(status)
+		return d.Revision != commit && strings.Contains(said, "the MAC does not match"), stage.Summary(status)
 	}, c.Any())
 	for _, id := range before {
 		if !slices.Contains(containers(c, "shop"), id) {

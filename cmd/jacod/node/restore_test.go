@@ -101,7 +101,7 @@ func TestRestoreRefuses(t *testing.T) {
 	}{
 		"another node":     {node: "n9", want: "there is no backup of node n9, but of n1: set name in jacod.yaml"},
 		"a wrong password": {change: func(r *rpc.RestoreRequest) { r.Target = []byte("path: " + folder + "\npassword: wrong") }, want: "the password that `jaco bootstrap backup key` printed last"},
-		"no target":        {change: func(r *rpc.RestoreRequest) { r.Target = nil }, want: "must have one of path, s3 and sftp"},
+		"no target":        {change: func(r *rpc.RestoreRequest) { r.Target = nil }, want: "must have exactly one of path, s3 and sftp"},
 		"another place":    {change: func(r *rpc.RestoreRequest) { r.Target = []byte("path: " + t.TempDir() + "\npassword: x") }, want: "give the target that backup.cluster of cluster.yaml names"},
 		"another cluster":  {change: func(r *rpc.RestoreRequest) { r.Cluster = "c0ffee" }, want: "there is no backup of a cluster's state"},
 		"too early":        {change: func(r *rpc.RestoreRequest) { r.Before = time.Unix(0, 0) }, want: "there is no backup of node n1 as of then"},
