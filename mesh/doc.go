@@ -16,7 +16,8 @@
 //     are left alone.
 //   - DNS is updated immediately. It never waits for changes to the kernel or the engine.
 //   - WireGuard, the firewall and the bridges each have their own repair loop. It reverts external
-//     changes immediately and records an event that describes them.
+//     changes immediately and records an event that describes them. Changes that no watch reports,
+//     such as those to WireGuard's peers, are reverted by the next periodic pass.
 //   - The network outlives the process: Run leaves the host unchanged when it returns. Only a
 //     userspace WireGuard interface disappears with the process.
 package mesh

@@ -27,7 +27,9 @@ type WireGuard interface {
 	// Handshakes returns the time of the last handshake with each peer, by peer name. The time is
 	// zero if there was none.
 	Handshakes(ctx context.Context) (map[string]time.Time, error)
-	// Watch calls changed after every external change to the interface, until ctx is done.
+	// Watch calls changed after an external change to the interface, its addresses or its routes,
+	// until ctx is done. It does not see changes to WireGuard's key, port or peers. Only Set finds
+	// those.
 	Watch(ctx context.Context, changed func()) error
 }
 
@@ -43,7 +45,8 @@ type Firewall interface {
 // Bridges manages the engine's networks.
 type Bridges interface {
 	// Set creates, repairs and removes networks to match config. It is idempotent. An error means
-	// that the engine did not respond, so the state of all networks is unknown.
+	// that config is invalid or the engine did not respond, so the state of all networks is
+	// unknown. Problems with individual networks are reported in the Result.
 	Set(ctx context.Context, config bridge.Config) (bridge.Result, error)
 	// Watch calls changed after every external change to the networks, and whenever the engine
 	// becomes reachable again, until ctx is done.

@@ -25,7 +25,7 @@ type Lookout struct {
 	Network string // the network's name in the engine
 	Address netip.Addr
 	Gateway netip.Addr
-	Others  []wireguard.Target // containers to ping: same network, one per node, named after the node
+	Others  []wireguard.Target // containers to ping, one per other node; Name is the node's name
 }
 
 // Outlook is the result of probing from a Lookout.
@@ -46,7 +46,7 @@ const (
 // lookouts chooses up to maxLookouts local containers to probe from. Together they cover as many as
 // possible of the nodes that have containers on the same networks.
 func lookouts(state *cluster.EdgeState, here []slice) (out []Lookout) {
-	skip := map[string]bool{state.Node: true} // nodes to skip: this one, down or already covered
+	skip := map[string]bool{state.Node: true} // this node, Down nodes and covered nodes
 	for i := range state.Nodes {
 		if n := &state.Nodes[i]; n.Down {
 			skip[n.Name] = true

@@ -20,9 +20,9 @@ type status struct {
 
 	refused      string // why the latest state was refused
 	waiting      string // why there is no plan yet
-	wireguardErr string // error of WireGuard
-	firewallErr  string // error of the firewall
-	bridgesErr   string // error of the bridges
+	wireguardErr string // last error from configuring WireGuard, or ""
+	firewallErr  string // last error from loading the firewall, or ""
+	bridgesErr   string // last error from setting up the bridges, or ""
 
 	mode       wireguard.Mode
 	mtu        int // MTU of the WireGuard interface
