@@ -28,7 +28,7 @@ type Options struct {
 // two Devices for the same interface.
 type Device struct {
 	logger              *slog.Logger
-	memoryCheckInterval time.Duration  // memoryCheckInterval, except in tests
+	memoryCheckInterval time.Duration  // the constant of that name, unless a test shortens it
 	tasks               sync.WaitGroup // running calls of startHandshakes
 
 	// watched is the filter that Watch applies to netlink events. It is nil unless the last Set
@@ -84,7 +84,7 @@ type PeerStatus struct {
 	SentBytes     int64
 }
 
-// errNoDevice is returned by Read before the first Set.
+// errNoDevice is returned by Read unless the last Set succeeded and the Device is still open.
 var errNoDevice = errors.New("the mesh interface is not set up yet")
 
 // New returns a Device. It does not touch the system until Set is called.

@@ -49,7 +49,8 @@ func (f *Finding) Problem(mtu int) string {
 	return ""
 }
 
-// Prober pings peers over the mesh interface. It requires CAP_NET_RAW.
+// Prober pings peers over the mesh interface. It requires CAP_NET_RAW for its raw socket, and
+// CAP_NET_ADMIN to enlarge the socket's receive buffer.
 type Prober struct {
 	// Interface is the interface that probes are sent from. If it is empty, the routing table
 	// decides.

@@ -37,6 +37,8 @@ const watchBuffer = 4 << 20
 // the last Set left, until ctx is done. It compares the state after each event, so changes made by
 // Set do not trigger a call. changed must not block, and may be called several times for the same
 // drift.
+//
+// Watch does not see changes to WireGuard's key, port or peers. Only Set finds those.
 func (d *Device) Watch(ctx context.Context, changed func()) error {
 	socket, err := nl.Subscribe(unix.NETLINK_ROUTE, unix.RTNLGRP_LINK, unix.RTNLGRP_IPV4_IFADDR, unix.RTNLGRP_IPV4_ROUTE)
 	if err != nil {
@@ -166,8 +168,8 @@ func (d *Device) checkDrift(changed func()) {
 	}
 }
 
-// compare returns the differences between the interface and the result of the last Set. The caller
-// must hold d.mu.
+// compare returns the differences between the interface and the result of the last Set, ignoring
+// WireGuard's key, port and peers. The caller must hold d.mu.
 func (d *Device) compare() ([]string, error) {
 	if d.last == nil {
 		return nil, nil
