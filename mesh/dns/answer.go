@@ -12,8 +12,8 @@ import (
 )
 
 const (
-	// ttl is the time to live of answers, in seconds. Before a replica is stopped, its agent waits
-	// for answers with its address to expire (see Forgotten).
+	// ttl is the time to live of answers, in seconds. By default, a replaced replica keeps serving
+	// until the answers with its address have expired (see Forgotten).
 	ttl = 2
 	// maxAnswers limits the endpoints in an answer, so that it fits in 512 bytes.
 	maxAnswers = 8

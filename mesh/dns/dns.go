@@ -61,7 +61,8 @@ type Client struct {
 	Address    netip.Addr
 	Deployment string   // the client may omit this suffix from service names
 	Networks   []string // attached networks; only services on them are visible
-	// Upstreams replaces Config.Upstreams for this client if it is not empty.
+	// Upstreams replaces Config.Upstreams for this client if it is not empty. Loopback addresses
+	// and addresses in Config.Pool are ignored. If no entry is left, forwarded queries fail.
 	Upstreams []netip.AddrPort
 }
 
