@@ -256,8 +256,8 @@ func (b *Bridges) resetClient() {
 }
 
 // Interface returns the name of the bridge interface for an engine network. The name is "jb"
-// followed by 13 hex digits of a hash of the network's name, the longest that the kernel allows
-// (IFNAMSIZ). With 52 bits, collisions are unlikely even among thousands of networks.
+// followed by 13 hex digits of a hash of the network's name. Together they fill the 15 bytes that
+// the kernel allows. With 52 bits, collisions are unlikely even among thousands of networks.
 func Interface(network string) string {
 	sum := sha256.Sum256([]byte(network))
 	return "jb" + hex.EncodeToString(sum[:])[:13]

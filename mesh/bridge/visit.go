@@ -12,9 +12,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Visit runs do in the network namespace of the container that has address on the named engine
-// network. Sockets that do opens belong to that namespace. Goroutines that do starts run outside
-// it.
+// Visit calls the function do in the network namespace of the container that has address on the
+// named engine network. Sockets opened by that function belong to the container's namespace.
+// Goroutines started by it run outside the namespace.
 func (b *Bridges) Visit(ctx context.Context, network string, address netip.Addr, do func() error) error {
 	b.mu.Lock()
 	api := b.api
