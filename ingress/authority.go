@@ -35,8 +35,8 @@ const (
 	// authorityRetryDelay is the minimum time between reloads while the renewal of the intermediate
 	// certificate is overdue.
 	authorityRetryDelay = 10 * time.Minute
-	// An intermediate certificate is renewed when 1/renewalWindow of its lifetime is left. Leaf
-	// certificates last 12 hours.
+	// An intermediate certificate is renewed when 1/renewalWindow of its lifetime is left. With
+	// Caddy's lifetime of 7 days, that is well over the 12 hours that a leaf certificate lasts.
 	renewalWindow = 5
 	// rootWindow is how long before it expires the root is replaced, along with the intermediate.
 	// Caddy does not load a root that expires within the lifetime of an intermediate.

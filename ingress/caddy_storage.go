@@ -36,8 +36,8 @@ const (
 	tokensPath       = "challenges"
 	certificatesPath = "certificates/"
 	// probePrefix starts the keys that certmagic writes, reads and deletes before each order to
-	// test the storage. Caddy does not pass disable_storage_check on to certmagic, so these values
-	// are kept in memory to keep them out of the raft log.
+	// test the storage. Caddy does not apply disable_storage_check to automation policies, so the
+	// test cannot be turned off. These values stay in memory to keep them out of the raft log.
 	probePrefix = "rw_test_"
 )
 

@@ -45,8 +45,8 @@ type Options struct {
 	MaxHeader int
 	// Connections limits the number of concurrent connections and, separately, of concurrent
 	// requests. The default is 16,384. ConnectionsPerClient is the same limit for one client
-	// address. Its default is as high as half of Connections, because a TCP load balancer looks
-	// like a single client.
+	// address. Its default is half of Connections, which is generous because a TCP load balancer
+	// looks like a single client.
 	Connections, ConnectionsPerClient int
 	// Storage stores certificates, keys, locks and challenge tokens. It is required.
 	Storage certmagic.Storage

@@ -23,7 +23,8 @@ type Order struct {
 	CA string `json:"ca"`
 	// Failures counts failed orders. Putting a name on hold does not count.
 	Failures int `json:"failures,omitempty"`
-	// Staged is true if the staging step has passed and can be skipped on the next attempt.
+	// Staged is true if the next attempt skips the staging directory. That is the case after
+	// the production CA was unreachable or reported a rate limit.
 	Staged bool      `json:"staged,omitempty"`
 	Held   bool      `json:"held,omitempty"`
 	Since  time.Time `json:"since"` // time of the first failure, or start of the hold

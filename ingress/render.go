@@ -238,7 +238,8 @@ func renderTLS(o Options, p Plan) object {
 		certificates[o.Name] = object{"digest": p.Own}
 	}
 	tls := object{
-		// Otherwise every order would write and delete a test value.
+		// Caddy does not apply this setting to automation policies, so orders still test the
+		// storage. See probePrefix.
 		"disable_storage_check": true,
 		// Every certificate must fit in the cache, because evicted ones are not loaded on demand.
 		"cache": object{"capacity": maxNames},

@@ -255,7 +255,8 @@ func (o *OwnCertificates) Problem() error {
 	return errors.New(strings.Join(all, "; "))
 }
 
-// Ending returns the certificates that are overdue for renewal, ordered by expiry.
+// Ending returns the certificates that are overdue for renewal, earliest expiry first. It returns
+// at most cluster.MaxEndingCertificates.
 func (o *OwnCertificates) Ending(now time.Time) []cluster.EndingCertificate {
 	o.mu.Lock()
 	defer o.mu.Unlock()
