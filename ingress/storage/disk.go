@@ -64,7 +64,8 @@ type cacheFile struct {
 const cacheFileVersion = 1
 
 // OpenDisk opens the cache in directory, creating it with mode 0700 if necessary. It deletes files
-// that it cannot parse.
+// that it cannot read, including those in a newer format. That is safe, because the cached values
+// can be fetched again.
 func OpenDisk(directory string, sealer Sealer, logger *slog.Logger) (*Disk, error) {
 	if err := os.Mkdir(directory, 0o700); err != nil && !errors.Is(err, fs.ErrExist) {
 		return nil, fmt.Errorf("open the certificate cache: %w", err)

@@ -14,7 +14,8 @@ import (
 	"github.com/caddyserver/certmagic"
 )
 
-// Config holds the settings of a Storage.
+// Config holds the settings of a Storage. Both must be positive. DefaultConfig returns the
+// defaults.
 type Config struct {
 	// Patience is how long a write waits for an unavailable backend. The default is one minute. If
 	// certmagic cannot store a certificate in that time, it orders it again.
