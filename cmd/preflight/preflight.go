@@ -33,7 +33,8 @@ type Finding struct {
 	Check string `json:"check"` // rights, engine, port, firewall, address, pool, clock, data, server
 	Level Level  `json:"level"`
 	Text  string `json:"text"`
-	// Command is a shell command that fixes the problem, or "" if there is none.
+	// Command is a shell command that fixes the problem or helps to diagnose it, or "" if there is
+	// none.
 	Command string `json:"command"`
 	// Others is true if the problem affects other nodes.
 	Others bool `json:"-"`
@@ -102,7 +103,8 @@ type Node struct {
 	Fixed bool
 	// Server is the member through which the node will join, or nil.
 	Server *Server
-	// Data is the reason why this version cannot read DataDir, or nil if it can.
+	// DataDir is the data directory. Data is the reason why this version cannot read it, or nil if
+	// it can.
 	DataDir string
 	Data    error
 }
