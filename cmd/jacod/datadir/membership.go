@@ -19,7 +19,8 @@ type Membership struct {
 	Node    string `json:"node"`
 	Address string `json:"address"` // advertised host:port
 	Branch  string `json:"branch"`  // pinned branch, against which require_target in trust.yaml is checked
-	// Joining is true if the node had not yet received the raft log when the file was written.
+	// Joining is true from the time the node joins until it has received the raft log. An empty log
+	// is expected while Joining is set. Afterwards, an empty log means that the log was lost.
 	Joining bool `json:"joining,omitempty"`
 	// Peers are the last known members, initially those at the time of joining. They are used until
 	// the node's state has caught up.
