@@ -62,7 +62,7 @@ const (
 )
 
 // connectionsFor returns the default connection limit for a machine with the given memory in bytes.
-// It lets the ingress use half of that memory.
+// It lets the ingress use half of that memory, but is never less than minConnections.
 func connectionsFor(memory uint64) int {
 	return int(max(memory/2/connectionMemory, minConnections))
 }

@@ -58,8 +58,9 @@ func (s *store) memory() mesh.Memory {
 }
 
 // load decodes the named file and reports whether it succeeded. It renames an unreadable file, so
-// that it can be inspected later. A file from a newer version is ignored but not renamed. In both
-// cases the edge leaves the host's network as it is until jacod sends a state.
+// that it can be inspected later. A file from a newer version is ignored but not renamed. The edge
+// can start without the file in both cases. If it has no saved state, it leaves the host's network
+// as it is until jacod sends one.
 func (s *store) load(name string, into any) bool {
 	path := filepath.Join(s.directory, name)
 	data, err := os.ReadFile(path)
