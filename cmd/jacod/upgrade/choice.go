@@ -22,7 +22,8 @@ type Choice struct {
 	Trial *Trial `json:"trial,omitempty"`
 	// GivenUp is set if Asked failed its trial on this node.
 	GivenUp *GivenUp `json:"given_up,omitempty"`
-	// Overruled is true if a package at least as new as Asked was installed after the request.
+	// Overruled is true if a package was installed after the request, and its version is not known
+	// to be older than Asked. The installed binary then runs instead of Asked.
 	Overruled bool `json:"overruled,omitempty"`
 }
 

@@ -2,8 +2,8 @@
 //
 // Every start begins in the installed binary, which the service manager runs. That binary execs the
 // selected version, so the service manager sees a single process. A new version first runs on
-// trial. If it fails the trial, the installed binary rolls back to the previous version, so
-// recovery never depends on a binary that may be broken.
+// trial, and is rolled back to the previous version if it fails. The installed binary counts its
+// starts and runs a watchdog beside it, so a rollback never depends on a binary that may be broken.
 //
 // The files are:
 //   - turn.go decides which node upgrades next. It is pure, and the same on every node.

@@ -30,8 +30,8 @@ type Situation struct {
 // explains what blocks the upgrade. Both are "" once all nodes are done.
 //
 // Nodes upgrade one at a time, in name order, with the leader last. A single unhealthy node goes
-// first, because the new version may fix it. While two or more nodes are unhealthy, no node is
-// stopped.
+// first, because the new version may fix it. If that node has already upgraded, or if two or more
+// nodes are unhealthy, no node is stopped.
 func Turn(in Situation, version string) (node, why string) {
 	if in.Leader == nil {
 		return "", "there is no leader"
