@@ -131,10 +131,10 @@ func (c Config) Validate() error {
 		return err
 	}
 	if !c.Repository.Local() && !filepath.IsAbs(c.Directory) {
-		return fmt.Errorf("directory of the mirror %q: want an absolute path", c.Directory)
+		return fmt.Errorf("mirror directory %q: want an absolute path", c.Directory)
 	}
 	if c.Limits.Bytes < 0 || c.Limits.Objects < 0 || c.Limits.Commits < 0 || c.Limits.Tags < 0 || c.Limits.ObjectBytes < 0 {
-		return errors.New("limits of the repository must not be negative")
+		return errors.New("repository limits must not be negative")
 	}
 	return nil
 }
@@ -182,7 +182,7 @@ func (r Repository) validateHTTP(where endpoint) error {
 		return fmt.Errorf("repository %s: the token must be a single line", r.URL)
 	}
 	if token != "" && where.scheme == schemeHTTP && !where.private() {
-		return fmt.Errorf("repository %s: a token would cross the network in clear; use https, or leave the token out (the content is signed and needs no protection)", r.URL)
+		return fmt.Errorf("repository %s: the token would be sent in plaintext; use https, or omit the token (signatures protect the content)", r.URL)
 	}
 	return nil
 }
@@ -191,7 +191,7 @@ func parseSSHKey(key []byte) (ssh.Signer, error) {
 	signer, err := ssh.ParsePrivateKey(key)
 	var locked *ssh.PassphraseMissingError
 	if errors.As(err, &locked) {
-		return nil, errors.New("the ssh key has a passphrase; make a deploy key without one (ssh-keygen -t ed25519 -N '' -f deploy)")
+		return nil, errors.New("the ssh key has a passphrase; create a deploy key without one (ssh-keygen -t ed25519 -N '' -f deploy)")
 	}
 	if err != nil {
 		return nil, fmt.Errorf("read ssh private key: %w", err)
@@ -214,7 +214,7 @@ func validateBranch(name string) error {
 		bad = bad || r <= ' ' || r == 0x7f || strings.ContainsRune("~^:?*[\\", r)
 	}
 	if bad {
-		return fmt.Errorf("branch %q: not a branch's name (as in \"main\", without refs/heads/)", name)
+		return fmt.Errorf("branch %q: invalid branch name (use a name such as \"main\", without refs/heads/)", name)
 	}
 	return nil
 }

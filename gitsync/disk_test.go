@@ -158,8 +158,8 @@ func TestAdviseDisk(t *testing.T) {
 func TestSyncerReportsDiskError(t *testing.T) {
 	timed(t, func(t *testing.T, _ *Syncer, r *fakeRepository, _ *yesJudge, l *fakeLog) {
 		l.take()
-		r.set(signing.Hash{}, fmt.Errorf("make mirror: %w", &fs.PathError{Op: "mkdir", Path: "/m", Err: syscall.ENOSPC}))
+		r.set(signing.Hash{}, fmt.Errorf("create mirror: %w", &fs.PathError{Op: "mkdir", Path: "/m", Err: syscall.ENOSPC}))
 		pass(t, time.Minute)
-		wantTranscript(t, l, "Stalled at h1: make mirror: mkdir /m: no space left on device")
+		wantTranscript(t, l, "Stalled at h1: create mirror: mkdir /m: no space left on device")
 	})
 }

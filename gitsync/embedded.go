@@ -43,11 +43,11 @@ func buildEmbedded(dir, branch string, files map[string][]byte, message string, 
 		return signing.Hash{}, errors.Join(fmt.Errorf("embedded repository: branch %q", branch), err)
 	}
 	if err := os.MkdirAll(filepath.Dir(dir), 0o755); err != nil {
-		return signing.Hash{}, fmt.Errorf("make embedded repository: %w", err)
+		return signing.Hash{}, fmt.Errorf("create embedded repository: %w", err)
 	}
 	temp, err := os.MkdirTemp(filepath.Dir(dir), "."+filepath.Base(dir)+"-")
 	if err != nil {
-		return signing.Hash{}, fmt.Errorf("make embedded repository: %w", err)
+		return signing.Hash{}, fmt.Errorf("create embedded repository: %w", err)
 	}
 	defer os.RemoveAll(temp) // already renamed on success
 	share, err := findGroup(group)
@@ -56,14 +56,14 @@ func buildEmbedded(dir, branch string, files map[string][]byte, message string, 
 	}
 	head, err := writeEmbedded(temp, branch, files, message, when, share)
 	if err != nil {
-		return signing.Hash{}, fmt.Errorf("make embedded repository: %w", err)
+		return signing.Hash{}, fmt.Errorf("create embedded repository: %w", err)
 	}
 	if err := setModes(temp, share); err != nil {
-		return signing.Hash{}, fmt.Errorf("make embedded repository: %w", err)
+		return signing.Hash{}, fmt.Errorf("create embedded repository: %w", err)
 	}
 	// The rename fails if dir exists and is not an empty directory.
 	if err := os.Rename(temp, dir); err != nil {
-		return signing.Hash{}, fmt.Errorf("make embedded repository: %w", err)
+		return signing.Hash{}, fmt.Errorf("create embedded repository: %w", err)
 	}
 	return head, nil
 }
@@ -162,7 +162,7 @@ func writeTree(storage *filesystem.Storage, files map[string][]byte) (plumbing.H
 	}
 	for name, inner := range below {
 		if _, both := files[name]; both {
-			return plumbing.ZeroHash, fmt.Errorf("file %q: it is a directory too", name)
+			return plumbing.ZeroHash, fmt.Errorf("file %q: the same path is also a directory", name)
 		}
 		id, err := writeTree(storage, inner)
 		if err != nil {

@@ -214,7 +214,7 @@ func TestCreateEmbeddedFails(t *testing.T) {
 		"absolute path":      {"main", map[string][]byte{"/x": nil}, "not a path"},
 		"git directory":      {"main", map[string][]byte{"a/.git/config": nil}, "not a path"},
 		"directory":          {"main", map[string][]byte{"a/": nil}, "not a path"},
-		"file and directory": {"main", map[string][]byte{"a": nil, "a/b": nil}, "directory too"},
+		"file and directory": {"main", map[string][]byte{"a": nil, "a/b": nil}, "also a directory"},
 		"branch":             {"a..b", nil, "branch"},
 		"no branch":          {"", nil, "branch"},
 	} {

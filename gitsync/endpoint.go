@@ -65,7 +65,7 @@ func endpointOf(u *url.URL, raw, want string) (endpoint, error) {
 	switch u.Scheme {
 	case schemeHTTP, schemeHTTPS:
 		if where.user != "" {
-			return endpoint{}, fmt.Errorf("repository %s: a user in the URL; put user:token into the token file", u.Redacted())
+			return endpoint{}, fmt.Errorf("repository %s: the URL must not contain a user name; put user:token in the token file", u.Redacted())
 		}
 	case schemeSSH:
 		where.port = 22
@@ -84,12 +84,12 @@ func endpointOf(u *url.URL, raw, want string) (endpoint, error) {
 		return endpoint{}, fmt.Errorf("repository %q: host or path is missing", raw)
 	}
 	if u.RawQuery != "" || u.Fragment != "" {
-		return endpoint{}, fmt.Errorf("repository %q: a query or fragment has no meaning here", raw)
+		return endpoint{}, fmt.Errorf("repository %q: the URL must not contain a query or fragment", raw)
 	}
 	if p := u.Port(); p != "" {
 		n, err := strconv.Atoi(p)
 		if err != nil || n < 1 || n > 65535 {
-			return endpoint{}, fmt.Errorf("repository %q: port %s is not a port", raw, p)
+			return endpoint{}, fmt.Errorf("repository %q: invalid port %s", raw, p)
 		}
 		where.port = n
 	}

@@ -26,11 +26,11 @@ func (m *Mirror) Contains(head signing.Hash, prefix string) (bool, error) {
 			return true, nil
 		}
 		if len(seen) > m.config.Limits.Commits {
-			return false, fmt.Errorf("look for %s: %w: it is not among the newest %d commits", prefix, ErrTooLarge, m.config.Limits.Commits)
+			return false, fmt.Errorf("find commit %s: %w: not among the newest %d commits", prefix, ErrTooLarge, m.config.Limits.Commits)
 		}
 		parents, err := parentsOf(m, queue[0])
 		if err != nil {
-			return false, fmt.Errorf("look for %s: %w", prefix, err)
+			return false, fmt.Errorf("find commit %s: %w", prefix, err)
 		}
 		for _, p := range parents {
 			if !seen[p] {

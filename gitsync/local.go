@@ -98,10 +98,10 @@ func checkFormat(repository *filesystem.Storage) error {
 	}
 	extensions := config.Raw.Section("extensions")
 	if format := extensions.Option("objectFormat"); format != "" && !strings.EqualFold(format, "sha1") {
-		return fmt.Errorf("%w: its objects have %s ids; make one with the default format (git init --object-format=sha1)", ErrFormat, format)
+		return fmt.Errorf("%w: the repository uses %s object ids; create a repository with the default format (git init --object-format=sha1)", ErrFormat, format)
 	}
 	if refs := extensions.Option("refStorage"); refs != "" && !strings.EqualFold(refs, "files") {
-		return fmt.Errorf("%w: its refs are stored as %s; convert it (git refs migrate --ref-format=files)", ErrFormat, refs)
+		return fmt.Errorf("%w: the repository stores its refs as %s; convert it (git refs migrate --ref-format=files)", ErrFormat, refs)
 	}
 	return nil
 }

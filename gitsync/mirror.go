@@ -100,7 +100,7 @@ func prepareDirectory(dir string) error {
 func initMirror(dir string) error {
 	for _, d := range []string{"objects/pack", "objects/info", "refs/jaco", "refs/heads"} {
 		if err := os.MkdirAll(filepath.Join(dir, d), 0o700); err != nil {
-			return fmt.Errorf("make mirror: %w", err)
+			return fmt.Errorf("create mirror: %w", err)
 		}
 	}
 	for name, content := range map[string]string{
@@ -110,7 +110,7 @@ func initMirror(dir string) error {
 		path := filepath.Join(dir, name)
 		if _, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) {
 			if err := os.WriteFile(path, []byte(content), 0o600); err != nil {
-				return fmt.Errorf("make mirror: %w", err)
+				return fmt.Errorf("create mirror: %w", err)
 			}
 		}
 	}

@@ -207,7 +207,7 @@ func TestFetchLimits(t *testing.T) {
 		"objects":        {func(l *Limits) { l.Objects = 9 }, "objects, more than 9"},
 		"commits":        {func(l *Limits) { l.Commits = 1 }, "more than 1 commits"},
 		"inflated bytes": {func(l *Limits) { l.Bytes = 200_000 }, "an object of 300000 bytes"},
-		"inflated total": {func(l *Limits) { l.Bytes = 300_000 }, "in all"},
+		"inflated total": {func(l *Limits) { l.Bytes = 300_000 }, "objects total more than"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			c := httpConfig(t, h)

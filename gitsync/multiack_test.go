@@ -113,7 +113,7 @@ func TestDeniedToken(t *testing.T) {
 	t.Cleanup(server.Close)
 	for token, want := range map[string]string{
 		"gldt-x":                       "write USER:TOKEN into the file, as in gitlab+deploy-token-1:TOKEN",
-		"gitlab+deploy-token-7:gldt-y": "or lack the right to read the repository; a running cluster",
+		"gitlab+deploy-token-7:gldt-y": "or lack read access to the repository; to replace it in a running cluster",
 		"gitlab+deploy-token-7:gldt-x": "404 Not Found", // authenticated
 	} {
 		c := testConfig(t, server.URL+"/fleet.git")

@@ -175,7 +175,7 @@ func checkPackSizes(ctx context.Context, file *os.File, limits Limits) (empty bo
 			return false, fmt.Errorf("%w: an object of more than %d bytes", ErrTooLarge, limits.Bytes)
 		}
 		if total += size.size; total/maxInflation > limits.Bytes {
-			return false, fmt.Errorf("%w: the objects have more than %d bytes in all", ErrTooLarge, maxInflation*limits.Bytes)
+			return false, fmt.Errorf("%w: the uncompressed objects total more than %d bytes", ErrTooLarge, maxInflation*limits.Bytes)
 		}
 	}
 	return count == 0, nil
@@ -257,5 +257,5 @@ func (c *commitCounter) OnInflatedObjectContent(plumbing.Hash, int64, uint32, []
 
 // badPack wraps an error that an invalid pack from the server caused.
 func badPack(err error) error {
-	return fmt.Errorf("%w: the server sent a broken pack: %w", ErrUnreachable, err)
+	return fmt.Errorf("%w: the server sent an invalid pack: %w", ErrUnreachable, err)
 }

@@ -63,7 +63,7 @@ func readAdvertisement(c session) (*advertised, error) {
 	refs := packp.NewAdvRefs()
 	err := refs.Decode(io.TeeReader(limited, &prefixWriter{buffer: &start, left: 4096}))
 	if strings.Contains(start.String(), "object-format=sha256") {
-		return nil, fmt.Errorf("%w: its objects have SHA-256 ids; make one with the default format (git init --object-format=sha1)", ErrFormat)
+		return nil, fmt.Errorf("%w: the repository uses SHA-256 object ids; create a repository with the default format (git init --object-format=sha1)", ErrFormat)
 	}
 	if errors.Is(err, packp.ErrEmptyAdvRefs) {
 		return &advertised{}, nil
@@ -264,7 +264,7 @@ type idleWatch struct {
 
 func newIdleWatch(cancel context.CancelCauseFunc) *idleWatch {
 	return &idleWatch{timer: time.AfterFunc(idleTimeout, func() {
-		cancel(fmt.Errorf("%w: no byte for %s", ErrUnreachable, idleTimeout))
+		cancel(fmt.Errorf("%w: no data received for %s", ErrUnreachable, idleTimeout))
 	})}
 }
 

@@ -74,7 +74,7 @@ func (m *Mirror) push(ctx context.Context, from, to signing.Hash, objects []sign
 	stream := newPackStream(answer)
 	stream.started = true // the response to a push has no acknowledgements
 	const most = mebibyte
-	report, err := io.ReadAll(&capReader{r: stream, left: most, what: "the answer to the push", limit: most})
+	report, err := io.ReadAll(&capReader{r: stream, left: most, what: "the push response", limit: most})
 	if err != nil {
 		return c.explain(err)
 	}
@@ -147,10 +147,10 @@ func readReport(report []byte, messages string) error {
 		}
 	}
 	if err := lines.Err(); err != nil {
-		return fmt.Errorf("%w: read the answer to the push: %w", ErrUnreachable, err)
+		return fmt.Errorf("%w: read the push response: %w", ErrUnreachable, err)
 	}
 	if !took {
-		return fmt.Errorf("%w: the server does not say whether it took the push", ErrUnreachable)
+		return fmt.Errorf("%w: the server did not report the result of the push", ErrUnreachable)
 	}
 	return nil
 }

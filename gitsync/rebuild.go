@@ -56,7 +56,7 @@ func (m *Mirror) rebuild(ctx context.Context, c session, refs *advertised, head 
 	err = checkCommit(check, head)
 	check.release()
 	if err != nil {
-		return fmt.Errorf("%w: the server left out objects: %w", ErrUnreachable, err)
+		return fmt.Errorf("%w: the server omitted objects: %w", ErrUnreachable, err)
 	}
 	if err := writeHead(fresh, head); err != nil {
 		return err
@@ -64,7 +64,7 @@ func (m *Mirror) rebuild(ctx context.Context, c session, refs *advertised, head 
 	if err := m.replace(fresh); err != nil {
 		return err
 	}
-	m.config.Logger.Info("the mirror was made anew", "head", head.Short())
+	m.config.Logger.Info("rebuilt the mirror", "head", head.Short())
 	clear(m.storedTags)
 	m.mu.Lock()
 	m.broken, m.rebuilt = false, head
@@ -152,7 +152,7 @@ func allButLargest(packs string, names []string) ([]string, error) {
 	for i, name := range names {
 		info, err := os.Stat(filepath.Join(packs, name+".pack"))
 		if err != nil {
-			return nil, fmt.Errorf("look at pack: %w", err)
+			return nil, fmt.Errorf("stat pack: %w", err)
 		}
 		if info.Size() > size {
 			largest, size = i, info.Size()

@@ -52,9 +52,9 @@ func (s *Syncer) runTag(tag tagRef) (RunTag, error) {
 		if tag.name == signing.BackupPrefix {
 			action = "backups"
 		}
-		request.Problem = fmt.Sprintf("the repository has more than %d tags that ask for %s, so all of them are ignored: delete old tags (git push --delete origin TAG)", s.config.Limits.Tags, action)
+		request.Problem = fmt.Sprintf("the repository has more than %d tags that request %s, so all of them are ignored: delete old tags (git push --delete origin TAG)", s.config.Limits.Tags, action)
 	case tag.light:
-		request.Problem = "it is a lightweight tag, which carries no signature: delete it, and make it with git tag -s"
+		request.Problem = "a lightweight tag has no signature: delete the tag and create it with git tag -s"
 	default:
 		object, err := s.mirror.Object(tag.id)
 		if err != nil {

@@ -39,7 +39,7 @@ run/shop/report/old: signed, from before`)
 		wantTranscript(t, l, `
 advance one to two with 1 objects
 Synced at two
-run/shop/report/light: it is a lightweight tag, which carries no signature: delete it, and make it with git tag -s
+run/shop/report/light: a lightweight tag has no signature: delete the tag and create it with git tag -s
 run/shop/report/new: signed`)
 
 		const post = "POST /fleet.git/git-upload-pack"
@@ -94,7 +94,7 @@ func TestTooManyRunTags(t *testing.T) {
 			p.tag(tag+name, one.String())
 		}
 		wantRefresh(t, s, one)
-		if said := l.take(); !strings.Contains(said, "run/: the repository has more than 2 tags that ask for runs") || strings.Contains(said, "run/a") {
+		if said := l.take(); !strings.Contains(said, "run/: the repository has more than 2 tags that request runs") || strings.Contains(said, "run/a") {
 			t.Errorf("%s: the log was told\n%s", name, said)
 		}
 		two := p.push("two" + name)
@@ -125,12 +125,12 @@ func TestBackupTags(t *testing.T) {
 		wantRefresh(t, s, one)
 		wantTranscript(t, l, `
 backup/shop/1: signed
-backup/shop/light: it is a lightweight tag, which carries no signature: delete it, and make it with git tag -s`)
+backup/shop/light: a lightweight tag has no signature: delete the tag and create it with git tag -s`)
 
 		p.tag("backup/shop/2", one.String())
 		p.tag("run/shop/report/1", one.String())
 		wantRefresh(t, s, one)
-		if got := l.take(); !strings.Contains(got, "backup/: the repository has more than 2 tags that ask for backups") || !strings.Contains(got, "run/shop/report/1: signed") {
+		if got := l.take(); !strings.Contains(got, "backup/: the repository has more than 2 tags that request backups") || !strings.Contains(got, "run/shop/report/1: signed") {
 			t.Errorf("with too many backup tags, the log received\n%s", got)
 		}
 	}

@@ -98,7 +98,7 @@ func (s *store) readLocked(id signing.Hash) (signing.Object, error) {
 		return signing.Object{}, fmt.Errorf("read %s from %s: %w: %w", id, s.dir, ErrCorrupt, err)
 	}
 	if hashOf(object.Type(), data) != id {
-		return signing.Object{}, fmt.Errorf("read %s from %s: %w: the bytes have another id", id, s.dir, ErrCorrupt)
+		return signing.Object{}, fmt.Errorf("read %s from %s: %w: the content does not match the id", id, s.dir, ErrCorrupt)
 	}
 	return signing.Object{Type: signing.ObjectType(object.Type()), Data: data}, nil //nolint:gosec // object types are 1 to 4
 }
@@ -205,7 +205,7 @@ func (s *store) alternates() ([]*store, error) {
 		}
 		path = filepath.Clean(path)
 		if filepath.Base(path) != "objects" || path == objects || len(stores) == maxAlternates {
-			return nil, fmt.Errorf("%w: it borrows objects from %s", ErrFormat, path)
+			return nil, fmt.Errorf("%w: cannot use the alternate object directory %s", ErrFormat, path)
 		}
 		stores = append(stores, &store{dir: filepath.Dir(path), max: s.max, depth: s.depth + 1})
 	}

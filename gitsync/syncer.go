@@ -238,7 +238,7 @@ func (s *Syncer) round(ctx context.Context, state *runState) (retry bool) {
 		err = s.fetchFailed(ctx, state, err)
 	}
 	if err != nil && ctx.Err() == nil {
-		s.config.Logger.Warn("sync round not finished", "error", err)
+		s.config.Logger.Warn("sync round failed", "error", err)
 	}
 	s.update(func() { s.roundsFinished = s.roundsStarted; s.soft.Fetching, s.soft.LastError = false, err })
 	return err != nil && !isPermanent(err)

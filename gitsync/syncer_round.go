@@ -118,7 +118,7 @@ func (s *Syncer) syncHead(ctx context.Context, state *runState, head signing.Has
 		}
 		// A long range needs several claims, and each must make progress.
 		if !e.Moved || e.To == reached {
-			return fmt.Errorf("judge %s: it stands still at %s without a refusal", head.Short(), e.To.Short())
+			return fmt.Errorf("verify %s: no progress after commit %s, although nothing was refused", head.Short(), e.To.Short())
 		}
 		reached = e.To
 	}
@@ -127,7 +127,7 @@ func (s *Syncer) syncHead(ctx context.Context, state *runState, head signing.Has
 // evaluateFailed handles an error from the Judge. It records Stalled if another fetch cannot fix
 // the error.
 func (s *Syncer) evaluateFailed(ctx context.Context, state *runState, head signing.Hash, err error) error {
-	err = fmt.Errorf("judge %s: %w", head.Short(), err)
+	err = fmt.Errorf("verify %s: %w", head.Short(), err)
 	if ctx.Err() != nil {
 		return err
 	}
@@ -150,8 +150,8 @@ func (s *Syncer) reportDamage(ctx context.Context, state *runState, head signing
 	if errors.Is(outcome, ErrCorrupt) {
 		refusal := s.refuseOnce(ctx, state, Refusal{Head: head, Refusal: signing.Refusal{
 			Commit: head, Chain: head, Reason: signing.ReasonTampered, Detail: outcome.Error(),
-			Advice: "The objects of the repository are damaged or forged. Where the branch is kept, run:\n  git fsck --full\n" +
-				"Restore what it names from another clone; the same commit is then judged again.",
+			Advice: "Objects in the repository are corrupt or were tampered with. In the repository on the git server, run:\n  git fsck --full\n" +
+				"Restore the objects that it reports from another clone. The same commit is then verified again.",
 		}})
 		if refusal != nil {
 			return refusal
@@ -210,7 +210,7 @@ func (s *Syncer) refuseOnce(ctx context.Context, state *runState, r Refusal) err
 	if err := s.log.Refuse(ctx, r); err != nil {
 		return fmt.Errorf("record refusal of %s: %w", r.Head.Short(), err)
 	}
-	s.config.Logger.Warn("a revision is refused", "head", r.Head.String(), "commit", r.Commit.String(), "reason", string(r.Reason), "detail", r.Detail)
+	s.config.Logger.Warn("refused a revision", "head", r.Head.String(), "commit", r.Commit.String(), "reason", string(r.Reason), "detail", r.Detail)
 	if len(state.refused) >= maxRefusals {
 		clear(state.refused)
 	}

@@ -231,7 +231,7 @@ func TestSyncerJudgeAndLogFail(t *testing.T) {
 		j.setFail(fmt.Errorf("read: %w", ErrObjectTooLarge))
 		r.set(signing.Hash{3}, nil)
 		pass(t, 5*time.Minute)
-		wantTranscript(t, l, "Stalled at h3: judge h3: read: git object exceeds the limit")
+		wantTranscript(t, l, "Stalled at h3: verify h3: read: git object exceeds the limit")
 
 		// Missing objects trigger a rebuild. If that cannot help, the state becomes Stalled.
 		j.setFail(fmt.Errorf("read: %w", signing.ErrNotFound))
@@ -249,7 +249,7 @@ func TestSyncerJudgeAndLogFail(t *testing.T) {
 			t.Error("the mirror was not doubted")
 		}
 		pass(t, 5*time.Minute)
-		wantTranscript(t, l, "Stalled at h4: the repository is damaged: judge h4: read: object not found")
+		wantTranscript(t, l, "Stalled at h4: the repository is damaged: verify h4: read: object not found")
 		j.setFail(nil)
 		pass(t, time.Minute)
 		wantTranscript(t, l, "advance h2 to h4 with 0 objects\nSynced at h4")

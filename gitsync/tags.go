@@ -49,7 +49,7 @@ func sortTags(tags []tagRef, most int) ([]tagRef, error) {
 	}
 	approvals := strings.TrimPrefix(approveRefs, tagRefs)
 	if n := counts[approvals]; n > most {
-		return nil, fmt.Errorf("%w: it has %d tags below %s, more than %d; those that have approved something may be deleted",
+		return nil, fmt.Errorf("%w: found %d tags below %s, more than %d; delete the tags whose approvals have already been accepted",
 			ErrTooLarge, n, approvals, most)
 	}
 	for _, prefix := range []string{signing.RunPrefix, signing.BackupPrefix} {
@@ -111,7 +111,7 @@ func (m *Mirror) receiveWithTags(ctx context.Context, c session, refs *advertise
 		t.want = []signing.Hash{tag}
 		switch err := m.receiveAgain(ctx, t); {
 		case errors.Is(err, ErrTooLarge):
-			m.config.Logger.Warn("a tag was left out", "tag", tag.String(), "error", err)
+			m.config.Logger.Warn("skipping a tag that exceeds a limit", "tag", tag.String(), "error", err)
 			m.oversizedTags[tag] = true
 		case err != nil:
 			return err
@@ -181,11 +181,11 @@ func (m *Mirror) kindOf(tag tagRef, object signing.Object) tagKind {
 	}
 	decoded, err := signing.DecodeTag(object.Data)
 	if err == nil && len(object.Data) > signing.MaxApprovalTag {
-		err = fmt.Errorf("%w: it has %d bytes, at most %d count", ErrTooLarge, len(object.Data), signing.MaxApprovalTag)
+		err = fmt.Errorf("%w: the tag has %d bytes, and the limit is %d", ErrTooLarge, len(object.Data), signing.MaxApprovalTag)
 	}
 	if err != nil || decoded.Name != tag.name {
-		m.config.Logger.Warn("a tag counts for nothing", "ref", tagRefs+tag.name, "error", err,
-			"advice", "make a signed tag whose own name is that of its ref")
+		m.config.Logger.Warn("ignoring an invalid tag", "ref", tagRefs+tag.name, "error", err,
+			"advice", "create the tag with git tag -s, and push it under the same name")
 		return tagInvalid
 	}
 	return tagValid

@@ -30,7 +30,7 @@ func (d *httpDialer) adviseUser() string {
 	if d.user != defaultTokenUser {
 		return ""
 	}
-	return "; a deploy token of GitLab counts with its own user name only: write USER:TOKEN into the file, as in gitlab+deploy-token-1:TOKEN"
+	return "; a GitLab deploy token needs its user name: write USER:TOKEN into the file, as in gitlab+deploy-token-1:TOKEN"
 }
 
 func newHTTPDialer(rawURL string, c Credentials) *httpDialer {
@@ -61,10 +61,10 @@ func newHTTPDialer(rawURL string, c Credentials) *httpDialer {
 func checkRedirect(next *http.Request, before []*http.Request) error {
 	first := before[0].URL
 	if next.URL.Hostname() != first.Hostname() || first.Scheme == schemeHTTPS && next.URL.Scheme != schemeHTTPS {
-		return fmt.Errorf("the server redirects to %s://%s%s: if that is right, use it as the repository's URL", next.URL.Scheme, next.URL.Host, next.URL.Path)
+		return fmt.Errorf("the server redirects to %s://%s%s: if you trust that address, use it as the repository's URL", next.URL.Scheme, next.URL.Host, next.URL.Path)
 	}
 	if len(before) >= 5 {
-		return errors.New("the server redirects without end")
+		return errors.New("the server sent too many redirects")
 	}
 	return nil
 }
@@ -165,17 +165,17 @@ func (c *httpSession) checkResponse(response *http.Response, want string) error 
 			return fmt.Errorf("%w: %w: %s asks for credentials (%s); give a token with --token-file", ErrUnreachable, ErrDenied, host, response.Status)
 		}
 		if c.service == receivePack {
-			return fmt.Errorf("%w: %w: %s refuses the push (%s): the token may lack the right to write to the repository%s", ErrUnreachable, ErrDenied, host, response.Status, c.serverMessage(response))
+			return fmt.Errorf("%w: %w: %s refuses the push (%s): the token may lack write access to the repository%s", ErrUnreachable, ErrDenied, host, response.Status, c.serverMessage(response))
 		}
-		return fmt.Errorf("%w: %w: %s refuses the token (%s); it may have expired or lack the right to read the repository%s; a running cluster takes another with `jaco bootstrap repo --token-file FILE`",
+		return fmt.Errorf("%w: %w: %s refuses the token (%s); it may have expired or lack read access to the repository%s; to replace it in a running cluster, run `jaco bootstrap repo --token-file FILE`",
 			ErrUnreachable, ErrDenied, host, response.Status, c.dialer.adviseUser())
 	case http.StatusNotFound, http.StatusGone:
-		return fmt.Errorf("%w: %w: %s answers %s; the path is wrong, or the token may not see it", ErrUnreachable, ErrGone, host, response.Status)
+		return fmt.Errorf("%w: %w: %s answers %s; the path is wrong, or the token has no access to the repository", ErrUnreachable, ErrGone, host, response.Status)
 	default:
 		return fmt.Errorf("%w: %s answers %s%s", ErrUnreachable, host, response.Status, c.serverMessage(response))
 	}
 	if kind := response.Header.Get("Content-Type"); kind != want {
-		return fmt.Errorf("%w: %s is not a git server there: it answers with %q", ErrUnreachable, host, printable([]byte(kind)))
+		return fmt.Errorf("%w: %s is not a git server at this URL: the response has the content type %q", ErrUnreachable, host, printable([]byte(kind)))
 	}
 	return nil
 }

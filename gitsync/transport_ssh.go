@@ -132,7 +132,7 @@ func (d *sshDialer) explainHostKey(err error, key ssh.PublicKey) error {
 	if errors.As(err, &mismatch) && len(mismatch.Want) == 0 {
 		return fmt.Errorf("%w: %w: no key is pinned for host %s; %s", ErrUnreachable, ErrHostKey, d.where.host, d.where.keyscanAdvice())
 	}
-	return fmt.Errorf("%w: %w: host %s shows %s %s, which is not the pinned key; if the host says that it changed its key, %s",
+	return fmt.Errorf("%w: %w: host %s presented %s %s, which is not the pinned key; if the host has announced a new key, %s",
 		ErrUnreachable, ErrHostKey, d.where.host, key.Type(), ssh.FingerprintSHA256(key), d.where.keyscanAdvice())
 }
 
@@ -143,7 +143,7 @@ func (d *sshDialer) explainHandshake(ctx context.Context, err error) error {
 		return fmt.Errorf("%w: %w", ErrUnreachable, cause)
 	}
 	if strings.Contains(err.Error(), "unable to authenticate") {
-		return fmt.Errorf("%w: %w: %s refuses user %s with the key %s; add its public half as a deploy key, or give a running cluster another with `jaco bootstrap repo --ssh-key FILE`",
+		return fmt.Errorf("%w: %w: %s refuses user %s with the key %s; add the public key as a deploy key, or replace the key in a running cluster with `jaco bootstrap repo --ssh-key FILE`",
 			ErrUnreachable, ErrDenied, d.where.host, d.where.user, ssh.FingerprintSHA256(d.signer.PublicKey()))
 	}
 	return fmt.Errorf("%w: ssh to %s: %w", ErrUnreachable, d.where.address(), err)

@@ -65,7 +65,7 @@ func (w *refWatcher) run(ctx context.Context) {
 			}
 			timer.Reset(min(debounce, max(0, debounceCeiling-time.Since(first))))
 		case err := <-watcher.Errors:
-			w.logger.Warn("watch of the repository lost events, looking again", "error", err)
+			w.logger.Warn("the repository watcher lost events, checking for changes", "error", err)
 			timer.Reset(debounce)
 		case <-timer.C:
 			first = time.Time{}

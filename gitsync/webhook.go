@@ -46,7 +46,7 @@ func (w *webhook) ServeHTTP(rw http.ResponseWriter, r *http.Request) {
 	switch {
 	case r.Method != http.MethodPost:
 		rw.Header().Set("Allow", http.MethodPost)
-		http.Error(rw, "the webhook takes POST requests", http.StatusMethodNotAllowed)
+		http.Error(rw, "the webhook accepts only POST requests", http.StatusMethodNotAllowed)
 		return
 	case len(w.secrets) == 0:
 		http.Error(rw, "no webhook secret is configured (webhook.secret_file in jacod.yaml)", http.StatusForbidden)
@@ -73,7 +73,7 @@ func (w *webhook) ServeHTTP(rw http.ResponseWriter, r *http.Request) {
 	found, late := d.authenticate(w.now())
 	switch {
 	case len(found) == 0 && late:
-		http.Error(rw, "the signature is right, but webhook-timestamp is more than 5 minutes off this node's clock", http.StatusUnauthorized)
+		http.Error(rw, "the signature is valid, but webhook-timestamp is more than 5 minutes off this node's clock", http.StatusUnauthorized)
 	case len(found) == 0:
 		http.Error(rw, "missing or wrong signature", http.StatusUnauthorized)
 	case !w.seen.add(found):

@@ -19,7 +19,7 @@ const (
 const signingPrefix = "whsec_"
 
 // ErrNoWebhookSecret is returned for a secret file that contains no secret.
-var ErrNoWebhookSecret = errors.New("the file is empty: write a secret into it, for example of openssl rand -hex 32")
+var ErrNoWebhookSecret = errors.New("the file is empty: write a secret into it, such as the output of openssl rand -hex 32")
 
 // WebhookSecret is a secret shared with a git host. A secret that starts with whsec_ verifies only
 // Standard Webhooks signatures. If it were valid for the other formats too, a delivery could be
@@ -62,10 +62,10 @@ func parseWebhookSecret(text []byte) (WebhookSecret, error) {
 	}
 	key, err := base64.StdEncoding.Strict().DecodeString(string(encoded))
 	if err != nil { // not wrapped, because it could reveal information about the secret
-		return WebhookSecret{}, errors.New("a secret that begins with whsec_ continues in base64")
+		return WebhookSecret{}, errors.New("the text after whsec_ must be base64")
 	}
 	if len(key) < minSigningKeyBytes || len(key) > maxSigningKeyBytes {
-		return WebhookSecret{}, fmt.Errorf("a signing secret of %d bytes: it has %d to %d, in base64 behind whsec_", len(key), minSigningKeyBytes, maxSigningKeyBytes)
+		return WebhookSecret{}, fmt.Errorf("a signing secret of %d bytes: want %d to %d bytes, in base64 after whsec_", len(key), minSigningKeyBytes, maxSigningKeyBytes)
 	}
 	return WebhookSecret{key: key, standard: true}, nil
 }

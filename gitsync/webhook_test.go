@@ -231,7 +231,7 @@ func TestParseWebhookSecrets(t *testing.T) {
 		"one":                       "one",
 		"  one two \r\n\nthree\n":   "one two|three",
 		signingSecret + "\nplain\n": "signing|plain",
-		"plain\n\nwhsec_!secret":    "line 3: a secret that begins with whsec_ continues in base64",
+		"plain\n\nwhsec_!secret":    "line 3: the text after whsec_ must be base64",
 		"whsec_c2hvcnQ=":            "line 1: a signing secret of 5 bytes",
 		long:                        "line 1: a signing secret of 65 bytes",
 		strings.Repeat("a\n", 9):    "line 9: more than 8 secrets",

@@ -26,7 +26,7 @@ type Author struct {
 func (a *Author) SetKey(private []byte) error {
 	key, err := ssh.ParsePrivateKey(private)
 	if _, locked := errors.AsType[*ssh.PassphraseMissingError](err); locked {
-		return errors.New("the key has a passphrase, which nobody can type here; make one for the bot alone: ssh-keygen -t ed25519 -N '' -f bot")
+		return errors.New("the key has a passphrase, which is not supported; create a separate key for the bot: ssh-keygen -t ed25519 -N '' -f bot")
 	}
 	if err != nil {
 		return fmt.Errorf("read the private SSH key: %w", err)

@@ -54,7 +54,7 @@ func NewRegistry() (Registry, error) {
 	}
 	puller, err := remote.NewPuller(remote.WithTransport(boundedTransport{direct}), remote.WithAuthFromKeychain(authn.DefaultKeychain), remote.WithUserAgent("jaco"))
 	if err != nil {
-		return nil, fmt.Errorf("prepare for registries: %w", err)
+		return nil, fmt.Errorf("create registry client: %w", err)
 	}
 	return &remoteRegistry{puller, defaultTimeout}, nil
 }
@@ -117,11 +117,11 @@ func (r *remoteRegistry) explain(ctx context.Context, repository name.Repository
 	}
 	switch answer.StatusCode {
 	case http.StatusUnauthorized, http.StatusForbidden:
-		return fmt.Errorf("%s wants a login for %s, or has no such image; use docker login, or set DOCKER_CONFIG to a directory whose config.json has an account that may pull it", host, repository.RepositoryStr())
+		return fmt.Errorf("%s requires a login for %s, or has no such image; use docker login, or set DOCKER_CONFIG to a directory whose config.json has credentials for the image", host, repository.RepositoryStr())
 	case http.StatusNotFound:
 		return fmt.Errorf("%s has no such image or tag: %s", host, repository.RepositoryStr())
 	case http.StatusTooManyRequests:
-		return fmt.Errorf("%s wants fewer requests; log in there, or run this less often", host)
+		return fmt.Errorf("%s is rate limiting requests; log in to the registry, or run the update less often", host)
 	}
 	return err
 }
@@ -147,7 +147,7 @@ type boundedBody struct {
 func (b *boundedBody) Read(p []byte) (int, error) {
 	n, err := b.ReadCloser.Read(p)
 	if b.left -= n; b.left < 0 {
-		return 0, fmt.Errorf("the registry's answer has more than %d bytes", maxResponseSize)
+		return 0, fmt.Errorf("the registry's response has more than %d bytes", maxResponseSize)
 	}
 	return n, err
 }

@@ -33,7 +33,7 @@ func TestBadRegistries(t *testing.T) {
 			w.Header().Set("Link", "<http://other.invalid/v2/>; rel=next")
 			fmt.Fprint(w, `{"tags": []}`)
 		}, "does not match"},
-		"wants fewer": {func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusTooManyRequests) }, "wants fewer requests"},
+		"rate limit": {func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusTooManyRequests) }, "is rate limiting requests"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

@@ -94,7 +94,7 @@ func (u *Updater) Run(ctx context.Context) (*Report, error) {
 			return report, err
 		}
 		if attempt == maxPushAttempts {
-			return nil, fmt.Errorf("others pushed each of the %d times that this was tried; run it again: %w", maxPushAttempts, err)
+			return nil, fmt.Errorf("all %d attempts conflicted with other pushes; run the update again: %w", maxPushAttempts, err)
 		}
 	}
 }
@@ -164,7 +164,7 @@ func readTrackedImages(files fs.FS, report *Report) ([]trackedImage, error) {
 				tracked = append(tracked, trackedImage{folder.Name(), update})
 			case same.Image != update.Image || rangeOf(same) != rangeOf(update):
 				report.Problems = append(report.Problems, Problem{folder.Name(), update.Image, fmt.Errorf(
-					"services %s and %s share %s, but not the image and x-jaco-update; give each a variable of its own", same.Service, update.Service, update.Variable)})
+					"services %s and %s share %s, but differ in image or x-jaco-update; give each service its own variable", same.Service, update.Service, update.Variable)})
 			}
 		}
 	}
@@ -220,13 +220,13 @@ func (u *Updater) newest(ctx context.Context, w trackedImage) (string, error) {
 		newest := choose(w.Versions, tag, tags)
 		switch {
 		case newest == "" && tag != "":
-			return "", fmt.Errorf("tag %s is no version, so that none is newer; write one into %s: %s=1.2.3", tag, desired.ImagesFile, w.Variable)
+			return "", fmt.Errorf("tag %s is not a version, so it cannot be compared with other tags; set a version in %s: %s=1.2.3", tag, desired.ImagesFile, w.Variable)
 		case newest == "":
-			return "", fmt.Errorf("none of its %d tags is a version in the range %s", len(tags), w.Versions)
+			return "", fmt.Errorf("none of the image's %d tags is a version in the range %s", len(tags), w.Versions)
 		}
 		tag = newest
 	case tag == "":
-		return "", fmt.Errorf("it has no tag yet whose digest could be taken; write one into %s: %s=latest", desired.ImagesFile, w.Variable)
+		return "", fmt.Errorf("the image has no tag to resolve to a digest; set a tag in %s: %s=latest", desired.ImagesFile, w.Variable)
 	}
 	digest, err := u.Registry.Digest(ctx, w.Image, tag)
 	return tag + "@" + digest, err
@@ -240,7 +240,7 @@ func (u *Updater) commitAll(builder *commitBuilder, files fs.FS, report *Report)
 	}
 	trust, err := signing.LoadTrust(builder, builder.head)
 	if err != nil {
-		return fmt.Errorf("this is no fleet repository: %w", err)
+		return fmt.Errorf("not a fleet repository: %w", err)
 	}
 	for changes := range byDeployment(report.Changes) {
 		file := path.Join(deployments, changes[0].Deployment, desired.ImagesFile)
@@ -259,7 +259,7 @@ func (u *Updater) commitAll(builder *commitBuilder, files fs.FS, report *Report)
 		// Check the signature first, because a refused commit would block all later commits.
 		signer, err := trust.SignerOf(commit, u.Now())
 		if err != nil {
-			return fmt.Errorf("nothing was pushed, as the cluster would refuse it: %w; trust.yaml must list the bot's public key, with class: bot", err)
+			return fmt.Errorf("nothing was pushed, because the cluster would refuse the commit: %w; trust.yaml must list the bot's public key, with class: bot", err)
 		}
 		report.Commits = append(report.Commits, commit.ID)
 		waits, err := u.missingApprovals(builder, trust, before.Tree, commit.Tree, signer.Signer)

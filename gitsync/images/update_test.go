@@ -291,7 +291,7 @@ func TestRegistry(t *testing.T) {
 		t.Fatal(err)
 	}
 	registry = rig.Must[Registry](t)(NewRegistry())
-	if _, err := registry.Tags(t.Context(), image); err == nil || !strings.Contains(err.Error(), "wants a login") {
+	if _, err := registry.Tags(t.Context(), image); err == nil || !strings.Contains(err.Error(), "requires a login") {
 		t.Errorf("error %v, want that a login is wanted", err)
 	}
 	config := fmt.Sprintf(`{"auths": {%q: {"auth": %q}}}`, server.Addr, base64.StdEncoding.EncodeToString([]byte("bot:secret")))
