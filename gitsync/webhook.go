@@ -26,7 +26,7 @@ type webhook struct {
 }
 
 // NewWebhook returns a handler for push notifications from a git host. A request must be a POST
-// that is authenticated by one of the secrets (see docs/configuration.md for the supported
+// that is authenticated by one of the secrets (see docs/webhook.md for the supported
 // formats). The handler calls poke and responds with 202. It never parses the body. A duplicate
 // delivery, which is a retry or a replay, gets 200 and does not call poke. If there are no secrets,
 // every POST gets 403.
