@@ -382,7 +382,7 @@ func (p *pass) findHome(s *service, sl *slot, spec *desired.Service) bool {
 		return true
 	}
 	if why := p.mayHaveData(sl); why != "" {
-		s.addReason(reasonVolume, volumeReason(why))
+		s.addReason(reasonVolume, otherReason(why))
 		return false
 	}
 	var homes []*dataSet

@@ -132,3 +132,19 @@ func TestRaisingFormatRewritesNoReason(t *testing.T) {
 		})
 	}
 }
+
+// TestAwaitingInventoryIsNoFault checks that the short wait for a new node's list of volumes does
+// not degrade a service.
+func TestAwaitingInventoryIsNoFault(t *testing.T) {
+	for _, format := range []uint32{cluster.FormatTypedReasons - 1, cluster.FormatTypedReasons} {
+		m := newSim(t, "n1")
+		m.volumes.format = format
+		m.accept("shop", svc("web", "v1", 1))
+		in := m.input()
+		in.Inventories = nil
+		result := Compute(in)
+		if s := result.Plan.Services[0]; s.Code() != cluster.ServiceOther || len(result.Events) > 0 {
+			t.Errorf("format %d: reason %q with code %q, events %v", format, s.Reason, s.Code(), result.Events)
+		}
+	}
+}
