@@ -50,7 +50,8 @@ type socket struct {
 
 // require opens the given ports unless they are open. It returns the ports that it could not open,
 // and an error for each.
-func (s *sockets) require(ctx context.Context, ports []uint16) (lost []uint16, err error) {
+func (s *sockets) require(ctx context.Context, ports []uint16) ([]uint16, error) {
+	var lost []uint16
 	var errs []error
 	for _, port := range ports {
 		s.mu.Lock()
@@ -59,6 +60,7 @@ func (s *sockets) require(ctx context.Context, ports []uint16) (lost []uint16, e
 		if found {
 			continue
 		}
+		var err error
 		l := s.takeInherited(port)
 		if l == nil {
 			l, err = new(net.ListenConfig).Listen(ctx, "tcp", listenAddress(s.host, port))

@@ -3,6 +3,8 @@ package ingress
 import (
 	"io"
 	"net"
+	"os"
+	"slices"
 	"syscall"
 	"testing"
 )
@@ -91,5 +93,30 @@ func TestSocketReleasedWhileAccepting(t *testing.T) {
 	}
 	if ports := all.ports(); len(ports) > 0 {
 		t.Errorf("ports %d are open", ports)
+	}
+}
+
+// TestInheritedPortAfterFailedPort checks that the failure to open one port does not affect a later
+// port that the previous process handed over.
+func TestInheritedPortAfterFailedPort(t *testing.T) {
+	var ports []uint16
+	var listeners []*net.TCPListener
+	for range 2 {
+		l, err := net.ListenTCP("tcp", &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer l.Close()
+		ports, listeners = append(ports, l.Addr().(*net.TCPAddr).AddrPort().Port()), append(listeners, l)
+	}
+	file, err := listeners[1].File()
+	if err != nil {
+		t.Fatal(err)
+	}
+	all := &sockets{host: "127.0.0.1", inherited: map[uint16]*os.File{ports[1]: file}, open: map[uint16]*socket{}}
+	defer all.closeExcept(nil)
+	lost, err := all.require(t.Context(), ports)
+	if err == nil || !slices.Equal(lost, ports[:1]) || !slices.Equal(all.ports(), ports[1:]) {
+		t.Errorf("require(%v) lost %v and opened %v, with error %v; want only the first port lost", ports, lost, all.ports(), err)
 	}
 }
