@@ -99,7 +99,7 @@ func serviceFields() []field {
 		{path: s + ".labels.*", verdict: honoured},
 		{path: s + ".label_file", verdict: honoured, note: "inside the deployment's folder; `labels` takes precedence"},
 		{path: s + ".annotations", verdict: honoured},
-		{path: s + ".annotations.*", verdict: honoured, note: "keys that a runtime interprets need `allow: annotation:KEY`, see [Annotations](#annotations)"},
+		{path: s + ".annotations.*", verdict: honoured, note: "keys that a runtime interprets need `allow: annotation:KEY`, see [Annotations](privileges.md#annotations)"},
 	}
 }
 

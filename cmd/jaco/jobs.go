@@ -21,7 +21,7 @@ func newJobs(global *globals, flags *statusFlags) *cobra.Command {
 // renderJobs prints each job with its runs, the newest first.
 func renderJobs(out io.Writer, status *cluster.Status, wide bool) error {
 	if len(status.Jobs) == 0 {
-		_, err := fmt.Fprintln(out, "No job: a compose file has them under `jobs`, or with deploy.mode: replicated-job (docs/compose.md).")
+		_, err := fmt.Fprintln(out, "No job: a compose file has them under `jobs`, or with deploy.mode: replicated-job (docs/jobs.md).")
 		return err
 	}
 	t := newTable(out, "JOB", "DUE", "PHASE", "EXIT", "NODE", "STARTED", "TOOK", "RUN", "ASKED BY", "REASON")
