@@ -71,7 +71,7 @@ func (s *store) load(name string, into any) bool {
 		err = datadir.CheckVersion(data)
 	}
 	if errors.Is(err, datadir.ErrNewerFile) {
-		s.logger.Error("ignoring a state file from a newer version; the network stays unchanged until jacod connects", "file", path, "error", err)
+		s.logger.Error("ignoring a file from a newer version", "file", path, "error", err)
 		return false
 	}
 	if err == nil {
