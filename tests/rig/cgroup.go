@@ -47,9 +47,9 @@ func newGroup(path string) (*group, error) {
 	return &group{path: path}, nil
 }
 
-// leaf creates and opens a child cgroup to start a process in. With controllers enabled, cgroup v2
+// openLeaf creates and opens a child cgroup to start a process in. With controllers enabled, cgroup v2
 // forbids processes in a group that has children.
-func (g *group) leaf(name string) (*os.File, error) {
+func (g *group) openLeaf(name string) (*os.File, error) {
 	child, err := newGroup(filepath.Join(g.path, name))
 	if err != nil {
 		return nil, err

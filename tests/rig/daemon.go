@@ -115,7 +115,7 @@ func (d *Daemon) Start(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, readyTimeout)
 	defer cancel()
 	return d.proc.waitFor(ctx, "jacod's socket", func(ctx context.Context) error {
-		return dialable(ctx, "", "unix", d.Socket)
+		return checkDial(ctx, "", "unix", d.Socket)
 	})
 }
 
@@ -129,12 +129,12 @@ func (d *Daemon) environment() []string {
 }
 
 // Kill sends SIGKILL to jacod, if it is running, and waits for it to exit. The edge keeps running.
-func (d *Daemon) Kill(ctx context.Context) error { return d.end(ctx, syscall.SIGKILL) }
+func (d *Daemon) Kill(ctx context.Context) error { return d.stopWith(ctx, syscall.SIGKILL) }
 
 // Stop sends SIGTERM to jacod, if it is running, and waits for it to exit. The edge keeps running.
-func (d *Daemon) Stop(ctx context.Context) error { return d.end(ctx, syscall.SIGTERM) }
+func (d *Daemon) Stop(ctx context.Context) error { return d.stopWith(ctx, syscall.SIGTERM) }
 
-func (d *Daemon) end(ctx context.Context, sig syscall.Signal) error {
+func (d *Daemon) stopWith(ctx context.Context, sig syscall.Signal) error {
 	if d.proc == nil {
 		return nil
 	}

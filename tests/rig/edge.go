@@ -18,8 +18,8 @@ import (
 // All network namespaces on the machine share it.
 const wireGuardSockets = "/var/run/wireguard"
 
-// maxInterface is the maximum length of an interface name: IFNAMSIZ minus the terminating NUL.
-const maxInterface = 15
+// maxInterfaceName is the maximum length of an interface name: IFNAMSIZ minus the terminating NUL.
+const maxInterfaceName = 15
 
 // wireGuardPrefix returns the prefix of the mesh interface names of all rigs whose ID starts with
 // id. It starts with "w" because, with "j", some IDs would produce a name that jacod reserves for
@@ -32,7 +32,7 @@ func wireGuardPrefix(id string) string {
 // characters each, which leaves room for a two-digit node number.
 func wireGuardName(id string, number int) string {
 	name := wireGuardPrefix(id) + strconv.Itoa(number)
-	return name[:min(len(name), maxInterface)]
+	return name[:min(len(name), maxInterfaceName)]
 }
 
 // removeWireGuardSockets removes the sockets that killed edges left behind.
@@ -90,10 +90,10 @@ func (d *Daemon) StartEdge(ctx context.Context) (*Proc, error) {
 
 // KillEdge sends SIGKILL to the edge, if one is running, and waits for it to exit. A running jacod
 // then starts a new edge.
-func (d *Daemon) KillEdge(ctx context.Context) error { return d.endEdge(ctx, syscall.SIGKILL) }
+func (d *Daemon) KillEdge(ctx context.Context) error { return d.stopEdgeWith(ctx, syscall.SIGKILL) }
 
 // StopEdge is like KillEdge, but sends SIGTERM.
-func (d *Daemon) StopEdge(ctx context.Context) error { return d.endEdge(ctx, syscall.SIGTERM) }
+func (d *Daemon) StopEdge(ctx context.Context) error { return d.stopEdgeWith(ctx, syscall.SIGTERM) }
 
 // PauseEdge suspends only the edge, with SIGSTOP, until ResumeEdge is called.
 func (d *Daemon) PauseEdge(context.Context) error { return d.signalEdge(syscall.SIGSTOP) }
@@ -115,10 +115,10 @@ func (d *Daemon) signalEdge(sig syscall.Signal) error {
 	return nil
 }
 
-// edgeTimeout limits the wait for the edge to exit.
-const edgeTimeout = 15 * time.Second
+// edgeExitTimeout limits the wait for the edge to exit.
+const edgeExitTimeout = 15 * time.Second
 
-func (d *Daemon) endEdge(ctx context.Context, sig syscall.Signal) error {
+func (d *Daemon) stopEdgeWith(ctx context.Context, sig syscall.Signal) error {
 	pid, err := d.EdgePID()
 	if err != nil || pid == 0 {
 		return err
@@ -126,7 +126,7 @@ func (d *Daemon) endEdge(ctx context.Context, sig syscall.Signal) error {
 	if err := syscall.Kill(pid, sig); err != nil && !errors.Is(err, syscall.ESRCH) {
 		return fmt.Errorf("end the edge of %s: %w", d.Node.Name, err)
 	}
-	ctx, cancel := context.WithTimeout(ctx, edgeTimeout)
+	ctx, cancel := context.WithTimeout(ctx, edgeExitTimeout)
 	defer cancel()
 	// The edge is usually not a child of this process, so poll its state. Its parent reaps it.
 	return WaitFor(ctx, "the end of the edge of "+d.Node.Name, func(context.Context) (bool, string) {

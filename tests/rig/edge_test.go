@@ -12,7 +12,7 @@ func TestWireGuardName(t *testing.T) {
 	for _, id := range []string{"jaco-a1b2c3-d4e5f6", "jaco-a1b2c3-000000", "jaco-b4e5f6"} {
 		for _, number := range []int{0, 1, 9, 10, maxNodes} {
 			name := wireGuardName(id, number)
-			if len(name) > maxInterface || names[name] || strings.HasPrefix(name, "jb") {
+			if len(name) > maxInterfaceName || names[name] || strings.HasPrefix(name, "jb") {
 				t.Errorf("node %d of %s: %s", number, id, name)
 			}
 			names[name] = true
@@ -45,11 +45,11 @@ func TestDemultiplex(t *testing.T) {
 // TestBlockedRules checks the nftables rules for BlockUDP.
 func TestBlockedRules(t *testing.T) {
 	a, b := &Node{number: 1}, &Node{number: 2}
-	rules := split{deaf: [][2]*Node{{a, b}}}.rules([]*Node{a, b})
+	rules := networkFaults{udpBlocked: [][2]*Node{{a, b}}}.rules([]*Node{a, b})
 	if want := `meta l4proto udp iifname . oifname { "p1" . "p2", "p2" . "p1" } drop`; !strings.Contains(rules, want) {
 		t.Errorf("want %q in\n%s", want, rules)
 	}
-	if rules := (split{}).rules([]*Node{a, b}); strings.Contains(rules, "drop") {
+	if rules := (networkFaults{}).rules([]*Node{a, b}); strings.Contains(rules, "drop") {
 		t.Errorf("a whole LAN drops:\n%s", rules)
 	}
 }

@@ -63,7 +63,7 @@ func startEngine(ctx context.Context, space *Space, cfg EngineConfig) (*Engine, 
 	e := &Engine{Docker: NewDocker(filepath.Join(space.Dir, "docker.sock")), space: space, cfg: cfg, storage: storageDriver(space.Dir)}
 	if space.NetNS == "" {
 		e.host = &hostNet{subnet: cfg.Subnet}
-		if err := e.host.remember(ctx); err != nil {
+		if err := e.host.saveState(ctx); err != nil {
 			return e, err
 		}
 	}
@@ -121,7 +121,7 @@ func (e *Engine) startContainerd(ctx context.Context) error {
 		return err
 	}
 	return e.ctrd.waitFor(ctx, "containerd to listen", func(ctx context.Context) error {
-		return dialable(ctx, "", "unix", socket)
+		return checkDial(ctx, "", "unix", socket)
 	})
 }
 
@@ -174,7 +174,7 @@ func (e *Engine) Start(ctx context.Context) error {
 	if err := e.dockerd.waitFor(ctx, "the engine to answer", e.Ping); err != nil || e.host != nil {
 		return err
 	}
-	return e.dropForwarded(ctx)
+	return e.setForwardDrop(ctx)
 }
 
 // Stop stops dockerd gracefully; containers keep running unless NoLiveRestore.

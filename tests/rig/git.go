@@ -176,7 +176,7 @@ func (r *Repo) Commit(ctx context.Context, opts CommitOptions) (string, error) {
 	if opts.Amend {
 		args = append(args, "--amend")
 	}
-	return r.sign(ctx, opts.Key, opts.Date, args...)
+	return r.runCommit(ctx, opts.Key, opts.Date, args...)
 }
 
 // CommitFiles writes the files and commits the work tree.
@@ -190,12 +190,12 @@ func (r *Repo) CommitFiles(ctx context.Context, files map[string]string, opts Co
 // Merge merges a branch or commit into the current branch, always with a
 // merge commit, and returns its hash.
 func (r *Repo) Merge(ctx context.Context, rev string, opts CommitOptions) (string, error) {
-	return r.sign(ctx, opts.Key, opts.Date, "merge", "-q", "--no-ff", "-m", opts.Message, rev)
+	return r.runCommit(ctx, opts.Key, opts.Date, "merge", "-q", "--no-ff", "-m", opts.Message, rev)
 }
 
-// sign runs a git command that creates a commit, signed unless key is nil, and returns the new
+// runCommit runs a git command that creates a commit, signed unless key is nil, and returns the new
 // HEAD.
-func (r *Repo) sign(ctx context.Context, key *Key, date time.Time, args ...string) (string, error) {
+func (r *Repo) runCommit(ctx context.Context, key *Key, date time.Time, args ...string) (string, error) {
 	full := []string{"-C", r.Dir}
 	if key != nil {
 		full = append(full, key.gitConfig()...)

@@ -189,7 +189,7 @@ func ServeGitSSH(ctx context.Context, s *Space, g *Git, root string) (*GitSSH, e
 		return nil, err
 	}
 	return h, h.proc.waitFor(ctx, "sshd to listen", func(ctx context.Context) error {
-		return dialable(ctx, s.NetNS, "tcp", addr)
+		return checkDial(ctx, s.NetNS, "tcp", addr)
 	})
 }
 

@@ -69,8 +69,8 @@ func parsePrefix(s string) (netip.Prefix, bool) {
 	return netip.PrefixFrom(a, a.BitLen()), true
 }
 
-// remember records the state that restore returns to.
-func (h *hostNet) remember(ctx context.Context) error {
+// saveState records the state that restore returns to.
+func (h *hostNet) saveState(ctx context.Context) error {
 	forward, err := os.ReadFile("/proc/sys/net/ipv4/ip_forward")
 	if err != nil {
 		return fmt.Errorf("read forwarding setting: %w", err)
@@ -154,7 +154,7 @@ func (h *hostNet) restoreFilter(ctx context.Context, prog string, bridges []stri
 		return strings.HasPrefix(chain, "DOCKER") && !h.chains[prog+" "+table+" "+chain]
 	}
 	for _, r := range rules {
-		if r.fields[0] == "-A" && (h.names(r, bridges) || slices.ContainsFunc(r.fields[2:], func(f string) bool { return isNew(r.table, f) })) {
+		if r.fields[0] == "-A" && (h.mentionsEngine(r, bridges) || slices.ContainsFunc(r.fields[2:], func(f string) bool { return isNew(r.table, f) })) {
 			run(r.table, append([]string{"-D"}, r.fields[1:]...)...)
 		}
 	}
@@ -178,8 +178,8 @@ func (h *hostNet) restoreFilter(ctx context.Context, prog string, bridges []stri
 	return errs
 }
 
-// names reports whether a rule mentions a bridge or an address of the engine.
-func (h *hostNet) names(r filterRule, bridges []string) bool {
+// mentionsEngine reports whether a rule mentions a bridge or an address of the engine.
+func (h *hostNet) mentionsEngine(r filterRule, bridges []string) bool {
 	return slices.ContainsFunc(r.fields[2:], func(f string) bool {
 		if slices.Contains(bridges, f) {
 			return true

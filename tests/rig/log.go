@@ -14,24 +14,24 @@ func Logger(t interface {
 	Output() io.Writer
 },
 ) *slog.Logger {
-	out := &untilEnd{to: t.Output()}
+	out := &closableWriter{to: t.Output()}
 	t.Cleanup(out.end)
 	return slog.New(slog.NewTextHandler(out, &slog.HandlerOptions{Level: slog.LevelWarn}))
 }
 
-// untilEnd is a writer that discards its input once end has been called.
-type untilEnd struct {
+// closableWriter is a writer that discards its input once end has been called.
+type closableWriter struct {
 	mu sync.Mutex // guards the field below
 	to io.Writer
 }
 
-func (w *untilEnd) Write(line []byte) (int, error) {
+func (w *closableWriter) Write(line []byte) (int, error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.to.Write(line)
 }
 
-func (w *untilEnd) end() {
+func (w *closableWriter) end() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.to = io.Discard

@@ -32,8 +32,8 @@ func (r *Rig) AddNode(ctx context.Context) (*Node, error) {
 	if err != nil {
 		return nil, err
 	}
-	if len(r.split.group) > 0 {
-		if err := r.cut(ctx); err != nil {
+	if len(r.faults.group) > 0 {
+		if err := r.applyFaults(ctx); err != nil {
 			return node, err
 		}
 	}
@@ -49,7 +49,7 @@ func (r *Rig) makeNode(ctx context.Context) (*Node, error) {
 	address := lanPrefix.Addr().As4()
 	address[3] = byte(number)
 	node := &Node{number: number, lan: r.LAN, WireGuard: wireGuardName(r.ID, number)}
-	node.describe(r, fmt.Sprintf("n%d", number), netip.AddrFrom4(address))
+	node.setNames(r, fmt.Sprintf("n%d", number), netip.AddrFrom4(address))
 	// Register the node first, so that Close cleans up even if boot fails.
 	r.Nodes = append(r.Nodes, node)
 	return node, node.boot(ctx)
@@ -72,7 +72,7 @@ func (r *Rig) startEngine(ctx context.Context, node *Node) error {
 
 // boot creates the node's network namespace and connects it to the LAN. It starts no processes.
 func (n *Node) boot(ctx context.Context) error {
-	if err := n.make(ctx); err != nil {
+	if err := n.create(ctx); err != nil {
 		return err
 	}
 	// Both ends of the veth pair are created inside namespaces, so nothing appears on the host's
@@ -82,7 +82,7 @@ func (n *Node) boot(ctx context.Context) error {
 		in   NetNS
 		line string
 	}{
-		{n.lan.NetNS, fmt.Sprintf("link add %s type veth peer name eth0 address %s netns %s", n.port(), n.hardware(), n.NetNS)},
+		{n.lan.NetNS, fmt.Sprintf("link add %s type veth peer name eth0 address %s netns %s", n.port(), n.macAddress(), n.NetNS)},
 		{n.lan.NetNS, fmt.Sprintf("link set %s master br0 up", n.port())},
 		{n.NetNS, fmt.Sprintf("addr add %s/%d dev eth0", n.Address, lanPrefix.Bits())},
 		{n.NetNS, "link set eth0 up"},
@@ -97,8 +97,8 @@ func (n *Node) boot(ctx context.Context) error {
 // port returns the name of the node's port on the LAN bridge.
 func (n *Node) port() string { return fmt.Sprintf("p%d", n.number) }
 
-// hardware returns the MAC address of the node's eth0.
-func (n *Node) hardware() string { return fmt.Sprintf("02:00:0a:be:00:%02x", n.number) }
+// macAddress returns the MAC address of the node's eth0.
+func (n *Node) macAddress() string { return fmt.Sprintf("02:00:0a:be:00:%02x", n.number) }
 
 var errNoPower = errors.New("the node shares the machine's network: it has no power of its own")
 
@@ -136,7 +136,7 @@ func (n *Node) PowerOff(ctx context.Context) error {
 		return err
 	}
 	if n.Engine != nil {
-		if err := n.Engine.forget(); err != nil {
+		if err := n.Engine.removeVolatileFiles(); err != nil {
 			return err
 		}
 	}
@@ -186,13 +186,13 @@ func (n *Node) Pause(ctx context.Context) error { return n.group.freeze(ctx, tru
 // Resume continues a paused node.
 func (n *Node) Resume(ctx context.Context) error { return n.group.freeze(ctx, false) }
 
-// volatile lists the engine's files that a real host keeps under /run and loses on reboot.
-var volatile = []string{"ctrd-state", "exec", "containerd.sock", "containerd.sock.ttrpc", "docker.sock", "docker.pid"}
+// volatileFiles lists the engine's files that a real host keeps under /run and loses on reboot.
+var volatileFiles = []string{"ctrd-state", "exec", "containerd.sock", "containerd.sock.ttrpc", "docker.sock", "docker.pid"}
 
 // Hardware returns the MAC address of the node's eth0, for tests that build their own Ethernet
 // frames.
 func (n *Node) Hardware() (net.HardwareAddr, error) {
-	address, err := net.ParseMAC(n.hardware())
+	address, err := net.ParseMAC(n.macAddress())
 	if err != nil {
 		return nil, fmt.Errorf("hardware address of %s: %w", n.Name, err)
 	}
@@ -219,9 +219,9 @@ func (n *Node) SpareAddress() netip.Addr {
 	return netip.AddrFrom4(address)
 }
 
-// forget removes the engine's files that a reboot would lose.
-func (e *Engine) forget() error {
-	for _, name := range volatile {
+// removeVolatileFiles removes the engine's files that a reboot would lose.
+func (e *Engine) removeVolatileFiles() error {
+	for _, name := range volatileFiles {
 		if err := os.RemoveAll(filepath.Join(e.space.Dir, name)); err != nil {
 			return fmt.Errorf("remove the engine's run-time state: %w", err)
 		}

@@ -7,11 +7,11 @@ import (
 	"strings"
 )
 
-// split describes the current network faults on the LAN.
-type split struct {
-	group    map[*Node]int // nodes in different groups cannot reach each other
-	isolated []*Node       // nodes that are cut off completely
-	deaf     [][2]*Node    // pairs of nodes between which UDP is dropped
+// networkFaults describes the current network faults on the LAN.
+type networkFaults struct {
+	group      map[*Node]int // nodes in different groups cannot reach each other
+	isolated   []*Node       // nodes that are cut off completely
+	udpBlocked [][2]*Node    // pairs of nodes between which UDP is dropped
 }
 
 // Partition splits the LAN so that nodes in different groups cannot reach each other. Nodes that
@@ -31,35 +31,35 @@ func (r *Rig) Partition(ctx context.Context, groups ...[]*Node) error {
 			assigned[node] = i + 1 // 0 is the group of unlisted nodes
 		}
 	}
-	r.split.group = assigned
-	return r.cut(ctx)
+	r.faults.group = assigned
+	return r.applyFaults(ctx)
 }
 
 // Isolate cuts a node off from all other nodes and from the LAN's servers, until Heal is called.
 func (r *Rig) Isolate(ctx context.Context, node *Node) error {
-	if !slices.Contains(r.split.isolated, node) {
-		r.split.isolated = append(r.split.isolated, node)
+	if !slices.Contains(r.faults.isolated, node) {
+		r.faults.isolated = append(r.faults.isolated, node)
 	}
-	return r.cut(ctx)
+	return r.applyFaults(ctx)
 }
 
 // BlockUDP drops UDP in both directions between two nodes until Heal is called, like a
 // misconfigured firewall. TCP is not affected.
 func (r *Rig) BlockUDP(ctx context.Context, a, b *Node) error {
-	r.split.deaf = append(r.split.deaf, [2]*Node{a, b})
-	return r.cut(ctx)
+	r.faults.udpBlocked = append(r.faults.udpBlocked, [2]*Node{a, b})
+	return r.applyFaults(ctx)
 }
 
 // Heal undoes Partition, Isolate and BlockUDP.
 func (r *Rig) Heal(ctx context.Context) error {
-	r.split = split{}
-	return r.cut(ctx)
+	r.faults = networkFaults{}
+	return r.applyFaults(ctx)
 }
 
-// cut installs the nftables rules for r.split in one transaction.
-func (r *Rig) cut(ctx context.Context) error {
+// applyFaults installs the nftables rules for r.faults in one transaction.
+func (r *Rig) applyFaults(ctx context.Context) error {
 	cmd := r.LAN.NetNS.Command(ctx, "nft", "-f", "-")
-	cmd.Stdin = strings.NewReader(r.split.rules(r.Nodes))
+	cmd.Stdin = strings.NewReader(r.faults.rules(r.Nodes))
 	if _, err := output(cmd); err != nil {
 		return fmt.Errorf("cut the LAN: %w", err)
 	}
@@ -68,7 +68,7 @@ func (r *Rig) cut(ctx context.Context) error {
 
 // rules returns an nft script that replaces the LAN bridge's table. The rules match ports by name,
 // so they still apply after PowerOn has recreated a node's port.
-func (s split) rules(nodes []*Node) string {
+func (s networkFaults) rules(nodes []*Node) string {
 	var b strings.Builder
 	// Add the table first, because deleting a missing table is an error.
 	b.WriteString("add table bridge rig\ndelete table bridge rig\n")
@@ -84,12 +84,12 @@ func (s split) rules(nodes []*Node) string {
 	for _, node := range s.isolated {
 		ports = append(ports, fmt.Sprintf("%q", node.port()))
 	}
-	var deaf []string
-	for _, pair := range s.deaf {
+	var udpBlocked []string
+	for _, pair := range s.udpBlocked {
 		a, b := pair[0].port(), pair[1].port()
-		deaf = append(deaf, fmt.Sprintf("%q . %q, %q . %q", a, b, b, a))
+		udpBlocked = append(udpBlocked, fmt.Sprintf("%q . %q, %q . %q", a, b, b, a))
 	}
-	if len(pairs) == 0 && len(ports) == 0 && len(deaf) == 0 {
+	if len(pairs) == 0 && len(ports) == 0 && len(udpBlocked) == 0 {
 		return b.String()
 	}
 	b.WriteString("table bridge rig {\n")
@@ -104,8 +104,8 @@ func (s split) rules(nodes []*Node) string {
 	if len(pairs) > 0 {
 		forward = append(forward, "iifname . oifname { "+strings.Join(pairs, ", ")+" }")
 	}
-	if len(deaf) > 0 {
-		forward = append(forward, "ether type ip meta l4proto udp iifname . oifname { "+strings.Join(deaf, ", ")+" }")
+	if len(udpBlocked) > 0 {
+		forward = append(forward, "ether type ip meta l4proto udp iifname . oifname { "+strings.Join(udpBlocked, ", ")+" }")
 	}
 	if len(ports) > 0 {
 		set := " { " + strings.Join(ports, ", ") + " }"

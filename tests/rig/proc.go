@@ -31,14 +31,14 @@ type Space struct {
 	off   bool // powered off; Start fails
 }
 
-// describe sets the space's names, paths and address. It does not create anything.
-func (s *Space) describe(r *Rig, name string, address netip.Addr) {
+// setNames sets the space's names, paths and address. It does not create anything.
+func (s *Space) setNames(r *Rig, name string, address netip.Addr) {
 	s.Name, s.NetNS, s.Address, s.Dir = name, NetNS(r.ID+"-"+name), address, filepath.Join(r.Dir, name)
 	s.group = &group{path: filepath.Join(r.group.path, name)}
 }
 
-// make creates the space's network namespace, and its directory and cgroup if they are missing.
-func (s *Space) make(ctx context.Context) error {
+// create creates the space's network namespace, and its directory and cgroup if they are missing.
+func (s *Space) create(ctx context.Context) error {
 	if err := os.MkdirAll(s.Dir, 0o755); err != nil {
 		return fmt.Errorf("make directory of %s: %w", s.Name, err)
 	}
@@ -83,7 +83,7 @@ func (s *Space) Start(ctx context.Context, cfg ProcConfig) (*Proc, error) {
 	if off {
 		return nil, fmt.Errorf("start %s: %s is powered off", cfg.Name, s.Name)
 	}
-	leaf, err := s.group.leaf("_" + cfg.Name)
+	leaf, err := s.group.openLeaf("_" + cfg.Name)
 	if err != nil {
 		return nil, err
 	}
@@ -199,8 +199,8 @@ func (p *Proc) waitFor(ctx context.Context, desc string, cond func(context.Conte
 	return err
 }
 
-// dialable returns an error unless the address accepts connections.
-func dialable(ctx context.Context, ns NetNS, network, address string) error {
+// checkDial returns an error unless the address accepts connections.
+func checkDial(ctx context.Context, ns NetNS, network, address string) error {
 	conn, err := ns.DialContext(ctx, network, address)
 	if err != nil {
 		return fmt.Errorf("connect to %s: %w", address, err)

@@ -75,7 +75,7 @@ func (r *Registry) start(ctx context.Context, more string) error {
 		return fmt.Errorf("%w; docker-registry is installed by build/deps.sh test", err)
 	}
 	return r.proc.waitFor(ctx, "the registry to listen", func(ctx context.Context) error {
-		return dialable(ctx, s.NetNS, "tcp", r.Addr)
+		return checkDial(ctx, s.NetNS, "tcp", r.Addr)
 	})
 }
 

@@ -39,9 +39,9 @@ type Rig struct {
 	LAN   *LAN
 	Nodes []*Node
 
-	cfg   Config
-	group *group
-	split split
+	cfg    Config
+	group  *group
+	faults networkFaults
 }
 
 // LAN is the network that connects the nodes. It is a namespace with a bridge, which has its own
@@ -66,10 +66,10 @@ var lanPrefix = netip.MustParsePrefix("10.190.0.0/24")
 // lanAddress is the bridge's address, where servers listen. Node addresses start at 10.190.0.1.
 var lanAddress = netip.MustParseAddr("10.190.0.254")
 
-// lanHardware is the bridge's fixed MAC address. By default a bridge uses the lowest MAC address of
+// lanMAC is the bridge's fixed MAC address. By default a bridge uses the lowest MAC address of
 // its ports, which can change when a node is added. Open connections to the LAN's servers would
 // then stall until the nodes refresh their ARP caches.
-const lanHardware = "02:00:0a:be:00:fe"
+const lanMAC = "02:00:0a:be:00:fe"
 
 // New creates a LAN and its nodes, and starts their engines in parallel. The caller must Close the
 // rig. If New fails, it removes everything that it created.
@@ -107,12 +107,12 @@ func newID() string {
 
 func (r *Rig) build(ctx context.Context, cfg Config) error {
 	r.LAN = &LAN{}
-	r.LAN.describe(r, "lan", lanAddress)
-	if err := r.LAN.make(ctx); err != nil {
+	r.LAN.setNames(r, "lan", lanAddress)
+	if err := r.LAN.create(ctx); err != nil {
 		return err
 	}
 	for _, line := range []string{
-		"link add br0 address " + lanHardware + " type bridge", fmt.Sprintf("addr add %s/%d dev br0", lanAddress, lanPrefix.Bits()), "link set br0 up",
+		"link add br0 address " + lanMAC + " type bridge", fmt.Sprintf("addr add %s/%d dev br0", lanAddress, lanPrefix.Bits()), "link set br0 up",
 	} {
 		if err := r.LAN.NetNS.ip(ctx, line); err != nil {
 			return err

@@ -49,7 +49,7 @@ func ServeS3(ctx context.Context, s *Space) (*S3, error) {
 		return nil, err
 	}
 	return server, server.proc.waitFor(ctx, "the S3 server to listen", func(ctx context.Context) error {
-		return dialable(ctx, s.NetNS, "tcp", server.Addr)
+		return checkDial(ctx, s.NetNS, "tcp", server.Addr)
 	})
 }
 

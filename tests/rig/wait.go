@@ -10,17 +10,17 @@ import (
 const (
 	// pollInterval is the minimum delay between two checks of a condition.
 	pollInterval = 25 * time.Millisecond
-	// lookShare limits checking to 1/lookShare of the elapsed time, so that expensive checks do not
+	// checkTimeDivisor limits checking to a tenth of the elapsed time, so that expensive checks do not
 	// take CPU from the work that the test is waiting for.
-	lookShare = 10
+	checkTimeDivisor = 10
 	// maxPollInterval caps the delay after a check that was slow because it blocked, for example on
 	// a hung node.
 	maxPollInterval = 500 * time.Millisecond
 )
 
-// untilNext returns the delay before the next check, given how long the last check took.
-func untilNext(took time.Duration) time.Duration {
-	return min(max(pollInterval, (lookShare-1)*took), maxPollInterval)
+// pollDelay returns the delay before the next check, given how long the last check took.
+func pollDelay(took time.Duration) time.Duration {
+	return min(max(pollInterval, (checkTimeDivisor-1)*took), maxPollInterval)
 }
 
 // Tailer provides the end of a log for failure messages. Proc, Engine and Daemon implement it.
@@ -33,7 +33,7 @@ func WaitFor(ctx context.Context, desc string, cond func(context.Context) (ok bo
 	start := time.Now()
 	last := "the condition was never looked at"
 	for {
-		look := time.Now()
+		checked := time.Now()
 		ok, state := cond(ctx)
 		if ok {
 			return nil
@@ -50,7 +50,7 @@ func WaitFor(ctx context.Context, desc string, cond func(context.Context) (ok bo
 			}
 			return fmt.Errorf("wait for %s: %w after %s; last state: %s%s",
 				desc, ctx.Err(), time.Since(start).Round(time.Millisecond), last, tails.String())
-		case <-time.After(untilNext(time.Since(look))):
+		case <-time.After(pollDelay(time.Since(checked))):
 		}
 	}
 }

@@ -27,10 +27,10 @@ import (
 )
 
 const (
-	// startTime limits the wait for Chromium to listen. It allows for a busy machine.
-	startTime = time.Minute
-	// maxAnswer limits the size of a DevTools message. Screenshots are the largest.
-	maxAnswer = 32 << 20
+	// startTimeout limits the wait for Chromium to listen. It allows for a busy machine.
+	startTimeout = time.Minute
+	// maxMessageSize limits the size of a DevTools message. Screenshots are the largest.
+	maxMessageSize = 32 << 20
 )
 
 // Config holds the browser's settings.
@@ -43,18 +43,18 @@ type Config struct {
 
 // Browser is one page of a running Chromium.
 type Browser struct {
-	conn *websocket.Conn
-	last int // ID of the last command
+	conn   *websocket.Conn
+	lastID int // ID of the last command
 }
 
 // Start starts Chromium with a blank page. Chromium runs until the rig is closed.
 func Start(t rig.TB, space *rig.Space, config Config) *Browser {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), startTime)
+	ctx, cancel := context.WithTimeout(t.Context(), startTimeout)
 	defer cancel()
 	home, err := os.MkdirTemp(space.Dir, "browser-")
 	if err == nil && config.Root != nil {
-		err = trust(ctx, home, config.Root)
+		err = installCA(ctx, home, config.Root)
 	}
 	if err != nil {
 		t.Fatal(fmt.Errorf("start browser: %w", err))
@@ -80,7 +80,7 @@ func Start(t rig.TB, space *rig.Space, config Config) *Browser {
 		t.Fatal(err)
 	}
 	var b *Browser
-	rig.Eventually(t, startTime, "the browser to listen", func(ctx context.Context) (bool, string) {
+	rig.Eventually(t, startTimeout, "the browser to listen", func(ctx context.Context) (bool, string) {
 		if b, err = connect(ctx, space.NetNS, profile); err != nil {
 			log, _ := os.ReadFile(proc.Log) // only used in the failure message
 			return false, fmt.Sprintf("%v\n%s", err, log)
@@ -91,8 +91,8 @@ func Start(t rig.TB, space *rig.Space, config Config) *Browser {
 	return b
 }
 
-// trust installs a CA certificate in the shared NSS database, where Chromium on Linux looks for it.
-func trust(ctx context.Context, home string, root []byte) error {
+// installCA installs a CA certificate in the shared NSS database, where Chromium on Linux looks for it.
+func installCA(ctx context.Context, home string, root []byte) error {
 	database := filepath.Join(home, ".pki", "nssdb")
 	if err := os.MkdirAll(database, 0o700); err != nil {
 		return fmt.Errorf("make database: %w", err)
@@ -143,7 +143,7 @@ func connect(ctx context.Context, ns rig.NetNS, profile string) (*Browser, error
 		if err != nil {
 			return nil, fmt.Errorf("connect to page: %w", err)
 		}
-		conn.SetReadLimit(maxAnswer)
+		conn.SetReadLimit(maxMessageSize)
 		return &Browser{conn: conn}, nil
 	}
 	return nil, errors.New("the browser has no page yet")
@@ -151,8 +151,8 @@ func connect(ctx context.Context, ns rig.NetNS, profile string) (*Browser, error
 
 // do runs one DevTools command and decodes its result into out, unless out is nil.
 func (b *Browser) do(ctx context.Context, method string, params map[string]any, out any) error {
-	b.last++
-	if err := wsjson.Write(ctx, b.conn, map[string]any{"id": b.last, "method": method, "params": params}); err != nil {
+	b.lastID++
+	if err := wsjson.Write(ctx, b.conn, map[string]any{"id": b.lastID, "method": method, "params": params}); err != nil {
 		return fmt.Errorf("browser: %s: %w", method, err)
 	}
 	for {
@@ -165,7 +165,7 @@ func (b *Browser) do(ctx context.Context, method string, params map[string]any, 
 			return fmt.Errorf("browser: %s: %w", method, err)
 		}
 		switch {
-		case answer.ID != b.last: // an event
+		case answer.ID != b.lastID: // an event
 		case answer.Error != nil:
 			return fmt.Errorf("browser: %s: %s", method, answer.Error.Message)
 		case out == nil:

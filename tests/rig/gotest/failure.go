@@ -2,8 +2,8 @@ package gotest
 
 import "strings"
 
-// lastWords is the maximum number of messages that LastWords returns.
-const lastWords = 3
+// maxLastMessages is the maximum number of messages that LastWords returns.
+const maxLastMessages = 3
 
 // LastWords returns the first line of each of the last few messages in a test's output, which
 // usually explain why it failed. It skips log excerpts, which start with a "--- path" heading.
@@ -14,5 +14,5 @@ func LastWords(lines []string) []string {
 			words = append(words, strings.TrimSpace(line))
 		}
 	}
-	return words[max(0, len(words)-lastWords):]
+	return words[max(0, len(words)-maxLastMessages):]
 }

@@ -29,8 +29,8 @@ type Command struct {
 	Args []string
 }
 
-// interruptTime is how long tests may clean up after an interrupt.
-const interruptTime = 10 * time.Second
+// interruptTimeout is how long tests may clean up after an interrupt.
+const interruptTimeout = 10 * time.Second
 
 // Run runs go test and calls take for each event. Other output, such as messages from the go
 // command, is written to out. If tests failed, the error is an *exec.ExitError.
@@ -43,7 +43,7 @@ func (c Command) Run(ctx context.Context, out io.Writer, take func(Event)) error
 	// Ctrl-C reaches go test and the test binaries. Give them time to clean up instead of killing
 	// them.
 	cmd.Cancel = func() error { return cmd.Process.Signal(os.Interrupt) }
-	cmd.WaitDelay = interruptTime
+	cmd.WaitDelay = interruptTimeout
 	var stderr bytes.Buffer
 	cmd.Stderr = &stderr
 	pipe, err := cmd.StdoutPipe()

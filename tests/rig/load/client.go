@@ -13,14 +13,15 @@ import (
 	"github.com/coder/websocket"
 )
 
-// ask sends a request every Config.Every until ctx is done. It lets the request in flight finish.
-func (c *client) ask(ctx context.Context) {
+// runRequests sends a request every Config.Every until ctx is done. It lets the request in flight
+// finish.
+func (c *client) runRequests(ctx context.Context) {
 	tick := time.NewTicker(c.load.config.Every)
 	defer tick.Stop()
 	for n := 0; ctx.Err() == nil; n++ {
 		began := time.Now()
 		replica, err := c.request(context.WithoutCancel(ctx), n)
-		c.outcome(began, replica, err)
+		c.recordResult(began, replica, err)
 		select {
 		case <-ctx.Done():
 		case <-tick.C:
@@ -71,10 +72,10 @@ func (c *client) request(ctx context.Context, n int) (replica string, err error)
 	return replica, nil
 }
 
-// outcome records the result of a request.
-func (c *client) outcome(began time.Time, replica string, err error) {
+// recordResult records the result of a request.
+func (c *client) recordResult(began time.Time, replica string, err error) {
 	if replica != "" {
-		c.last = replica
+		c.lastReplica = replica
 	}
 	if err != nil {
 		c.load.tally.failed(c, began, err)
@@ -83,27 +84,27 @@ func (c *client) outcome(began time.Time, replica string, err error) {
 	c.load.tally.answered(c, began)
 }
 
-// talk keeps a websocket open until ctx is done, and reconnects whenever it is closed.
-func (c *client) talk(ctx context.Context) {
+// runWebsocket keeps a websocket open until ctx is done, and reconnects whenever it is closed.
+func (c *client) runWebsocket(ctx context.Context) {
 	for ctx.Err() == nil {
 		began := time.Now()
 		s, err := c.open(context.WithoutCancel(ctx))
 		if err != nil {
-			c.outcome(began, "", err)
+			c.recordResult(began, "", err)
 			select { // retry at the normal request rate
 			case <-ctx.Done():
 			case <-time.After(c.load.config.Every):
 			}
 			continue
 		}
-		c.outcome(began, s.replica, nil)
+		c.recordResult(began, s.replica, nil)
 		err = s.exchange(ctx)
 		s.close()
 		switch {
 		case websocket.CloseStatus(err) == websocket.StatusGoingAway:
 			c.load.tally.closed(c)
 		case err != nil:
-			c.outcome(began, "", fmt.Errorf("open for %s: %w", time.Since(began).Round(time.Millisecond), err))
+			c.recordResult(began, "", fmt.Errorf("open for %s: %w", time.Since(began).Round(time.Millisecond), err))
 		}
 	}
 }
@@ -132,12 +133,12 @@ func (c *client) open(ctx context.Context) (*session, error) {
 		return nil, fmt.Errorf("no word after it was opened: %w", err)
 	}
 	s := &session{client: c, conn: conn, replica: string(name), received: make(chan []byte), ended: make(chan error, 1), done: make(chan struct{})}
-	go s.listen(ctx) // stopped by close
+	go s.readLoop(ctx) // stopped by close
 	return s, nil
 }
 
-// listen reads continuously, so that a close is noticed immediately.
-func (s *session) listen(ctx context.Context) {
+// readLoop reads continuously, so that a close is noticed immediately.
+func (s *session) readLoop(ctx context.Context) {
 	for {
 		_, data, err := s.conn.Read(ctx)
 		if err != nil {
@@ -173,14 +174,14 @@ func (s *session) exchange(ctx context.Context) error {
 		case <-tick.C:
 		}
 		began := time.Now()
-		if err := s.say(context.WithoutCancel(ctx), fmt.Appendf(nil, "%s, message %d", s.client.name, n)); err != nil {
+		if err := s.sendAndCheckEcho(context.WithoutCancel(ctx), fmt.Appendf(nil, "%s, message %d", s.client.name, n)); err != nil {
 			return err
 		}
 		s.client.load.tally.echoed(s.client, began)
 	}
 }
 
-func (s *session) say(ctx context.Context, message []byte) error {
+func (s *session) sendAndCheckEcho(ctx context.Context, message []byte) error {
 	ctx, cancel := context.WithTimeout(ctx, s.client.load.config.Patience)
 	defer cancel()
 	if err := s.conn.Write(ctx, websocket.MessageText, message); err != nil {

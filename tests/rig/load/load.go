@@ -55,7 +55,7 @@ type Node struct {
 	Address netip.AddrPort
 }
 
-func (c Config) complete() (Config, *url.URL, error) {
+func (c Config) withDefaults() (Config, *url.URL, error) {
 	base, err := url.Parse(c.URL)
 	if err != nil {
 		return c, nil, fmt.Errorf("read address of the service: %w", err)
@@ -91,18 +91,18 @@ type Load struct {
 
 // client sends requests in a loop.
 type client struct {
-	load *Load
-	kind Kind
-	node Node
-	name string // unique
-	http *http.Client
-	last string // the replica that answered last; "" at first
+	load        *Load
+	kind        Kind
+	node        Node
+	name        string // unique
+	http        *http.Client
+	lastReplica string // the replica that answered last; "" at first
 }
 
 // Start starts the clients. The caller must call Stop. Start does not wait for the service, so
 // requests count as failures until it is up.
 func Start(ctx context.Context, config Config) (*Load, error) {
-	config, base, err := config.complete()
+	config, base, err := config.withDefaults()
 	if err != nil {
 		return nil, fmt.Errorf("start load: %w", err)
 	}
@@ -110,26 +110,26 @@ func Start(ctx context.Context, config Config) (*Load, error) {
 	l := &Load{config: config, base: base, stop: stop}
 	l.tally.begin()
 	for _, node := range config.Nodes {
-		l.ask(ctx, HTTP1, node, config.HTTP1)
-		l.ask(ctx, HTTP2, node, config.HTTP2)
+		l.startClients(ctx, HTTP1, node, config.HTTP1)
+		l.startClients(ctx, HTTP2, node, config.HTTP2)
 	}
 	for i := range config.Websockets {
 		node := config.Nodes[i%len(config.Nodes)]
 		c := l.client(Websocket, node, i, l.transport(Websocket, node))
-		l.ended.Go(func() { c.talk(ctx) })
+		l.ended.Go(func() { c.runWebsocket(ctx) })
 	}
 	return l, nil
 }
 
-// ask starts the given number of clients for a node. HTTP/2 clients share one connection.
-func (l *Load) ask(ctx context.Context, kind Kind, node Node, clients int) {
+// startClients starts the given number of clients for a node. HTTP/2 clients share one connection.
+func (l *Load) startClients(ctx context.Context, kind Kind, node Node, clients int) {
 	transport := l.transport(kind, node)
 	for i := range clients {
 		if kind != HTTP2 {
 			transport = l.transport(kind, node)
 		}
 		c := l.client(kind, node, i, transport)
-		l.ended.Go(func() { c.ask(ctx) })
+		l.ended.Go(func() { c.runRequests(ctx) })
 	}
 }
 
@@ -154,7 +154,7 @@ func (l *Load) transport(kind Kind, node Node) *http.Transport {
 			if err != nil {
 				return nil, err
 			}
-			return &watched{Conn: conn, broke: func() { l.tally.broke(kind) }}, nil
+			return &watchedConn{Conn: conn, broke: func() { l.tally.broke(kind) }}, nil
 		},
 		TLSClientConfig: &tls.Config{RootCAs: l.config.Roots},
 		MaxConnsPerHost: 1, // a new connection is opened only after the previous one has broken
@@ -166,14 +166,14 @@ func (l *Load) transport(kind Kind, node Node) *http.Transport {
 	return t
 }
 
-// watched is a connection that calls broke when the remote side closes it first.
-type watched struct {
+// watchedConn is a connection that calls broke when the remote side closes it first.
+type watchedConn struct {
 	net.Conn
 	broke func()
 }
 
 // Read implements net.Conn.
-func (w *watched) Read(p []byte) (int, error) {
+func (w *watchedConn) Read(p []byte) (int, error) {
 	n, err := w.Conn.Read(p)
 	if err != nil && !errors.Is(err, net.ErrClosed) {
 		w.broke()

@@ -17,8 +17,8 @@ import (
 	"time"
 )
 
-// way is a minimal ingress: a round-robin reverse proxy with a replaceable list of replicas.
-type way struct {
+// testProxy is a minimal ingress: a round-robin reverse proxy with a replaceable list of replicas.
+type testProxy struct {
 	Node
 	roots *x509.CertPool
 
@@ -29,22 +29,22 @@ type way struct {
 	server *httptest.Server
 }
 
-func (w *way) set(replicas ...*url.URL) {
+func (w *testProxy) set(replicas ...*url.URL) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.replicas = replicas
 }
 
-func (w *way) next() *url.URL {
+func (w *testProxy) next() *url.URL {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.turn++
 	return w.replicas[w.turn%len(w.replicas)]
 }
 
-func newWay(t *testing.T, replicas ...*url.URL) *way {
+func newTestProxy(t *testing.T, replicas ...*url.URL) *testProxy {
 	t.Helper()
-	w := &way{replicas: replicas, roots: x509.NewCertPool()}
+	w := &testProxy{replicas: replicas, roots: x509.NewCertPool()}
 	server := httptest.NewUnstartedServer(&httputil.ReverseProxy{
 		Rewrite:  func(r *httputil.ProxyRequest) { r.SetURL(w.next()) },
 		ErrorLog: slog.NewLogLogger(slog.DiscardHandler, slog.LevelError),
@@ -58,8 +58,8 @@ func newWay(t *testing.T, replicas ...*url.URL) *way {
 	return w
 }
 
-// replicaOf runs a Server until stop is called.
-func replicaOf(t *testing.T, name string, grace time.Duration) (at *url.URL, stop func()) {
+// startReplica runs a Server until stop is called.
+func startReplica(t *testing.T, name string, grace time.Duration) (at *url.URL, stop func()) {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -79,13 +79,13 @@ func replicaOf(t *testing.T, name string, grace time.Duration) (at *url.URL, sto
 	return &url.URL{Scheme: "http", Host: l.Addr().String()}, stop
 }
 
-const patience = 10 * time.Second
+const testTimeout = 10 * time.Second
 
 func eventually(t *testing.T, what string, condition func() (bool, string)) {
 	t.Helper()
 	tick := time.NewTicker(5 * time.Millisecond)
 	defer tick.Stop()
-	limit := time.After(patience)
+	limit := time.After(testTimeout)
 	for {
 		ok, state := condition()
 		if ok {
@@ -99,7 +99,7 @@ func eventually(t *testing.T, what string, condition func() (bool, string)) {
 	}
 }
 
-func start(t *testing.T, w *way) *Load {
+func start(t *testing.T, w *testProxy) *Load {
 	t.Helper()
 	l, err := Start(t.Context(), Config{
 		URL: "https://example.com/", Nodes: []Node{w.Node}, Roots: w.roots,
@@ -115,9 +115,9 @@ func start(t *testing.T, w *way) *Load {
 // TestStop removes a replica from the proxy and stops it gracefully. No request may fail, and its
 // websockets must be reported as closed.
 func TestStop(t *testing.T) {
-	a, stopA := replicaOf(t, "a", patience)
-	b, _ := replicaOf(t, "b", patience)
-	w := newWay(t, a)
+	a, stopA := startReplica(t, "a", testTimeout)
+	b, _ := startReplica(t, "b", testTimeout)
+	w := newTestProxy(t, a)
 	l := start(t, w)
 	w.set(a, b)
 	eventually(t, "both to answer", func() (bool, string) {
@@ -148,10 +148,11 @@ func TestStop(t *testing.T) {
 	}
 }
 
-// TestBroken checks that connections which the proxy closes between requests are counted as broken.
-func TestBroken(t *testing.T) {
-	a, _ := replicaOf(t, "a", patience)
-	w := newWay(t, a)
+// TestBrokenConnections checks that connections which the proxy closes between requests are counted
+// as broken.
+func TestBrokenConnections(t *testing.T) {
+	a, _ := startReplica(t, "a", testTimeout)
+	w := newTestProxy(t, a)
 	l := start(t, w)
 	w.server.Config.SetKeepAlivesEnabled(false)
 	eventually(t, "a broken connection", func() (bool, string) {
@@ -165,18 +166,18 @@ func TestBroken(t *testing.T) {
 func TestFailures(t *testing.T) {
 	for name, c := range map[string]struct {
 		grace time.Duration
-		spoil func(w *way, stop func())
+		spoil func(w *testProxy, stop func())
 		kinds []Kind
 		want  string
 	}{
-		"a replica is cut off": {0, func(_ *way, stop func()) { stop() }, []Kind{HTTP1, HTTP2, Websocket}, "502 Bad Gateway"},
-		"closed for nothing": {patience, func(w *way, stop func()) {
+		"a replica is cut off": {0, func(_ *testProxy, stop func()) { stop() }, []Kind{HTTP1, HTTP2, Websocket}, "502 Bad Gateway"},
+		"closed for nothing": {testTimeout, func(w *testProxy, stop func()) {
 			stop()
 			// A new server with the same name looks like a replica that never stopped.
-			again, _ := replicaOf(t, "a", patience)
+			again, _ := startReplica(t, "a", testTimeout)
 			w.set(again)
 		}, []Kind{Websocket}, "closed as if its replica stopped"},
-		"another service answers": {patience, func(w *way, _ func()) {
+		"another service answers": {testTimeout, func(w *testProxy, _ func()) {
 			other := httptest.NewServer(http.NotFoundHandler())
 			t.Cleanup(other.Close)
 			at, err := url.Parse(other.URL)
@@ -187,8 +188,8 @@ func TestFailures(t *testing.T) {
 		}, []Kind{HTTP1, HTTP2}, "404 Not Found"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			a, stop := replicaOf(t, "a", c.grace)
-			w := newWay(t, a)
+			a, stop := startReplica(t, "a", c.grace)
+			w := newTestProxy(t, a)
 			l := start(t, w)
 			c.spoil(w, stop)
 			eventually(t, "failures of each kind", func() (bool, string) {
@@ -228,7 +229,7 @@ func TestConfig(t *testing.T) {
 
 // TestServer covers the endpoints that the load generator does not use.
 func TestServer(t *testing.T) {
-	at, _ := replicaOf(t, "a", patience)
+	at, _ := startReplica(t, "a", testTimeout)
 	get := func(method, path string) *http.Response {
 		t.Helper()
 		r, err := http.NewRequestWithContext(t.Context(), method, at.JoinPath(path).String(), nil)

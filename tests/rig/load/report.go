@@ -76,8 +76,8 @@ func (r Report) Failed() int {
 	return n
 }
 
-// printed is the number of failures that Err lists in full.
-const printed = 20
+// maxPrintedFailures is the number of failures that Err lists in full.
+const maxPrintedFailures = 20
 
 // Err returns an error that lists the failures, or nil if there were none.
 func (r Report) Err() error {
@@ -87,7 +87,7 @@ func (r Report) Err() error {
 	}
 	errs := []error{fmt.Errorf("%d requests failed", failed)}
 	for i, f := range r.Failures {
-		if i == printed {
+		if i == maxPrintedFailures {
 			errs = append(errs, fmt.Errorf("and %d more", failed-i))
 			break
 		}
@@ -119,22 +119,22 @@ type tally struct {
 	mu       sync.Mutex // guards the fields below
 	start    time.Time
 	kinds    map[Kind]*Count
-	replicas map[string]*replica
+	replicas map[string]*replicaStats
 	closings []Closing
 	failures []Failure
-	well     map[string]bool // by client, whether its last request succeeded
+	lastOK   map[string]bool // by client, whether its last request succeeded
 }
 
-// replica holds the statistics for one replica.
-type replica struct {
+// replicaStats holds the statistics for one replica.
+type replicaStats struct {
 	answers int
 	asked   time.Time // start time of the newest request that the replica answered
 	client  *client   // the client that sent that request
 }
 
 func (t *tally) begin() {
-	t.start, t.well = time.Now(), map[string]bool{}
-	t.kinds, t.replicas = map[Kind]*Count{}, map[string]*replica{}
+	t.start, t.lastOK = time.Now(), map[string]bool{}
+	t.kinds, t.replicas = map[Kind]*Count{}, map[string]*replicaStats{}
 }
 
 func (t *tally) count(kind Kind) *Count {
@@ -147,7 +147,7 @@ func (t *tally) count(kind Kind) *Count {
 func (t *tally) expect(client string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.well[client] = false
+	t.lastOK[client] = false
 }
 
 func (t *tally) connected(kind Kind) {
@@ -170,11 +170,11 @@ func (t *tally) answered(c *client, began time.Time) {
 	count := t.count(c.kind)
 	count.Answered++
 	count.Slowest = max(count.Slowest, time.Since(began))
-	t.well[c.name] = true
-	r := t.replicas[c.last]
+	t.lastOK[c.name] = true
+	r := t.replicas[c.lastReplica]
 	if r == nil {
-		r = &replica{}
-		t.replicas[c.last] = r
+		r = &replicaStats{}
+		t.replicas[c.lastReplica] = r
 	}
 	r.answers++
 	if began.After(r.asked) {
@@ -195,18 +195,18 @@ func (t *tally) echoed(c *client, began time.Time) {
 func (t *tally) closed(c *client) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.closings = append(t.closings, Closing{At: time.Now(), Node: c.node.Name, Replica: c.last})
-	t.well[c.name] = false
+	t.closings = append(t.closings, Closing{At: time.Now(), Node: c.node.Name, Replica: c.lastReplica})
+	t.lastOK[c.name] = false
 }
 
 func (t *tally) failed(c *client, began time.Time, err error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.count(c.kind).Failed++
-	t.well[c.name] = false
+	t.lastOK[c.name] = false
 	if len(t.failures) < maxFailures {
 		now := time.Now()
-		t.failures = append(t.failures, Failure{At: now, Took: now.Sub(began), Kind: c.kind, Node: c.node.Name, Replica: c.last, Err: err})
+		t.failures = append(t.failures, Failure{At: now, Took: now.Sub(began), Kind: c.kind, Node: c.node.Name, Replica: c.lastReplica, Err: err})
 	}
 }
 
@@ -214,7 +214,7 @@ func (t *tally) steady() (ok bool, state string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	var waiting []string
-	for name, well := range t.well {
+	for name, well := range t.lastOK {
 		if !well {
 			waiting = append(waiting, name)
 		}

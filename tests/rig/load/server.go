@@ -40,12 +40,12 @@ type Server struct {
 	// Grace is how long in-flight requests may take during shutdown. With 0 they are aborted.
 	Grace time.Duration
 
-	sick    atomic.Bool
-	streams sync.WaitGroup // websockets, which http.Server.Shutdown does not wait for
+	unhealthy atomic.Bool
+	streams   sync.WaitGroup // websockets, which http.Server.Shutdown does not wait for
 }
 
 // SetHealthy sets the result of /healthz.
-func (s *Server) SetHealthy(ok bool) { s.sick.Store(!ok) }
+func (s *Server) SetHealthy(ok bool) { s.unhealthy.Store(!ok) }
 
 // Serve serves until the context is done. It then closes websockets, ends event streams, and gives
 // in-flight requests s.Grace to finish.
@@ -83,7 +83,7 @@ func (s *Server) handler(stopping context.Context) http.Handler {
 	mux.HandleFunc("GET "+socketPath, func(w http.ResponseWriter, r *http.Request) { s.socket(stopping, w, r) })
 	mux.HandleFunc("GET /events", func(w http.ResponseWriter, r *http.Request) { s.events(stopping, w, r) })
 	mux.HandleFunc("GET /healthz", func(w http.ResponseWriter, _ *http.Request) {
-		if s.sick.Load() {
+		if s.unhealthy.Load() {
 			http.Error(w, "unhealthy on request", http.StatusServiceUnavailable)
 		}
 	})

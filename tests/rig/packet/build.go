@@ -81,13 +81,13 @@ func (p Packet) Bytes() []byte {
 	case UDP:
 		body = make([]byte, udpHeader, udpHeader+len(payload))
 		binary.BigEndian.PutUint16(body[4:], uint16(udpHeader+len(payload)))
-		body = p.ports(append(body, payload...), from, 6)
+		body = p.fillPortsAndChecksum(append(body, payload...), from, 6)
 	case TCP:
 		body = make([]byte, tcpHeader, tcpHeader+len(payload))
 		binary.BigEndian.PutUint32(body[4:], uint32(p.Number)) // any sequence number
 		body[12], body[13] = tcpHeader/4<<4, 2                 // SYN
 		binary.BigEndian.PutUint16(body[14:], 64240)
-		body = p.ports(append(body, payload...), from, 16)
+		body = p.fillPortsAndChecksum(append(body, payload...), from, 16)
 	}
 	out := make([]byte, ipHeader, ipHeader+len(body))
 	out[0], out[8], out[9] = 4<<4|ipHeader/4, 64, uint8(p.Protocol)
@@ -99,16 +99,16 @@ func (p Packet) Bytes() []byte {
 	return append(out, body...)
 }
 
-// ports fills in the fields that TCP and UDP have in common: the ports, and the checksum at offset
-// at, which includes the pseudo header.
-func (p Packet) ports(body []byte, from uint16, at int) []byte {
+// fillPortsAndChecksum fills in the fields that TCP and UDP have in common: the ports, and the
+// checksum at offset at, which includes the pseudo header.
+func (p Packet) fillPortsAndChecksum(body []byte, from uint16, at int) []byte {
 	binary.BigEndian.PutUint16(body[0:], from)
 	binary.BigEndian.PutUint16(body[2:], p.Port)
 	source, destination := p.Source.As4(), p.Destination.As4()
 	pseudo := append(source[:], destination[:]...)
 	pseudo = append(pseudo, 0, uint8(p.Protocol))
 	pseudo = binary.BigEndian.AppendUint16(pseudo, uint16(len(body)))
-	sum := checksum(body, partial(pseudo, 0))
+	sum := checksum(body, partialSum(pseudo, 0))
 	if sum == 0 && p.Protocol == UDP {
 		sum = 0xffff // in UDP, 0 means no checksum
 	}
@@ -118,14 +118,14 @@ func (p Packet) ports(body []byte, from uint16, at int) []byte {
 
 // checksum computes the internet checksum (RFC 1071).
 func checksum(data []byte, sum uint32) uint16 {
-	sum = partial(data, sum)
+	sum = partialSum(data, sum)
 	for sum > 0xffff {
 		sum = sum>>16 + sum&0xffff
 	}
 	return ^uint16(sum)
 }
 
-func partial(data []byte, sum uint32) uint32 {
+func partialSum(data []byte, sum uint32) uint32 {
 	for i := 0; i+1 < len(data); i += 2 {
 		sum += uint32(binary.BigEndian.Uint16(data[i:]))
 	}

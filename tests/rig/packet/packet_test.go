@@ -34,15 +34,15 @@ func TestPackets(t *testing.T) {
 				pseudo = append(append([]byte{}, data[12:20]...), 0, uint8(protocol))
 				pseudo = binary.BigEndian.AppendUint16(pseudo, uint16(len(data)-ipHeader))
 			}
-			if sum := checksum(data[ipHeader:], partial(pseudo, 0)); sum != 0 {
+			if sum := checksum(data[ipHeader:], partialSum(pseudo, 0)); sum != 0 {
 				t.Errorf("checksum is off by %#x", sum)
 			}
 		})
 	}
 }
 
-// TestNoPacket parses truncated and invalid packets.
-func TestNoPacket(t *testing.T) {
+// TestParseInvalid parses truncated and invalid packets.
+func TestParseInvalid(t *testing.T) {
 	whole := Packet{Protocol: UDP, Source: netip.MustParseAddr("10.64.0.1"), Destination: netip.MustParseAddr("10.64.0.2"), Number: 1}.Bytes()
 	for n := range whole {
 		if a := parse(whole[:n]); a.Number != 0 {

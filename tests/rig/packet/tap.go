@@ -78,7 +78,7 @@ func Listen(ns rig.NetNS, see func(Arrival)) (*Tap, error) {
 
 // Close stops the tap. It returns an error if the tap missed packets or a read failed.
 func (t *Tap) Close() error {
-	t.count()
+	t.countDrops()
 	t.closing.Store(true)
 	err := t.file.Close()
 	<-t.done
@@ -90,8 +90,9 @@ func (t *Tap) Close() error {
 	return errors.Join(err, t.err)
 }
 
-// count adds the number of packets that the kernel dropped because the buffer was full to t.missed.
-func (t *Tap) count() {
+// countDrops adds the number of packets that the kernel dropped because the buffer was full to
+// t.missed.
+func (t *Tap) countDrops() {
 	conn, err := t.file.SyscallConn()
 	if err != nil {
 		return
@@ -139,7 +140,7 @@ func (t *Tap) read(see func(Arrival)) {
 			continue
 		}
 		arrival := parse(data[:n])
-		arrival.At, arrival.Link, arrival.EtherType = stamp(control[:cn]), link.Ifindex, bigEndian(link.Protocol)
+		arrival.At, arrival.Link, arrival.EtherType = receiveTime(control[:cn]), link.Ifindex, bigEndian(link.Protocol)
 		see(arrival)
 	}
 }
@@ -150,9 +151,9 @@ func (t *Tap) fail(err error) {
 	t.err = errors.Join(t.err, fmt.Errorf("%s: %w", t.file.Name(), err))
 }
 
-// stamp returns the kernel's receive timestamp from the control messages, or the current time if
+// receiveTime returns the kernel's receive timestamp from the control messages, or the current time if
 // there is none.
-func stamp(control []byte) time.Time {
+func receiveTime(control []byte) time.Time {
 	messages, err := unix.ParseSocketControlMessage(control)
 	if err != nil {
 		return time.Now()

@@ -6,8 +6,8 @@ import (
 	"net/http"
 )
 
-// trust returns a copy of client that trusts only the given PEM certificate.
-func trust(client *http.Client, certificate []byte) *http.Client {
+// clientTrusting returns a copy of client that trusts only the given PEM certificate.
+func clientTrusting(client *http.Client, certificate []byte) *http.Client {
 	roots := x509.NewCertPool()
 	roots.AppendCertsFromPEM(certificate)
 	transport := &http.Transport{}

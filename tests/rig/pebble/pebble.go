@@ -90,9 +90,9 @@ func New(ctx context.Context, config Config) (*CA, error) {
 		return nil, err
 	}
 	port := config.Port
-	if config.Lifetime < shortLife {
+	if config.Lifetime < shortLifetime {
 		port += 2
-		if err := advise(ctx, config, port, certificate, key); err != nil {
+		if err := startRenewalProxy(ctx, config, port, certificate, key); err != nil {
 			return nil, err
 		}
 	}
@@ -131,7 +131,7 @@ func (c *CA) Root(ctx context.Context) ([]byte, error) {
 	if err != nil {
 		return nil, fmt.Errorf("read pebble's certificate: %w", err)
 	}
-	return get(ctx, trust(c.config.Client, trusted), "https://"+address+"/roots/0")
+	return get(ctx, clientTrusting(c.config.Client, trusted), "https://"+address+"/roots/0")
 }
 
 // Orders returns the number of orders that the CA has received.
@@ -185,21 +185,21 @@ func (d *DNS) post(ctx context.Context, what string, body any) error {
 	if err != nil {
 		return fmt.Errorf("tell the DNS server: %w", err)
 	}
-	_, err = until(ctx, d.client, func() (*http.Request, error) {
+	_, err = retryRequest(ctx, d.client, func() (*http.Request, error) {
 		return http.NewRequestWithContext(ctx, http.MethodPost, d.management+"/"+what, bytes.NewReader(data))
 	})
 	return err
 }
 
 func get(ctx context.Context, client *http.Client, url string) ([]byte, error) {
-	return until(ctx, client, func() (*http.Request, error) {
+	return retryRequest(ctx, client, func() (*http.Request, error) {
 		return http.NewRequestWithContext(ctx, http.MethodGet, url, http.NoBody)
 	})
 }
 
-// until retries a request until it gets a response or ctx is done. A status other than 200 is an
+// retryRequest retries a request until it gets a response or ctx is done. A status other than 200 is an
 // error.
-func until(ctx context.Context, client *http.Client, ask func() (*http.Request, error)) ([]byte, error) {
+func retryRequest(ctx context.Context, client *http.Client, ask func() (*http.Request, error)) ([]byte, error) {
 	tick := time.NewTicker(50 * time.Millisecond)
 	defer tick.Stop()
 	for {

@@ -15,18 +15,20 @@ const userTick = 10 * time.Millisecond
 // zero.
 func stalled(proc fs.FS, processors int) time.Duration {
 	// some avg10=0.00 avg60=0.00 avg300=0.00 total=23075460
-	pressure := func(resource string) time.Duration { return number(proc, "pressure/"+resource, 4) * time.Microsecond }
+	pressure := func(resource string) time.Duration {
+		return readField(proc, "pressure/"+resource, 4) * time.Microsecond
+	}
 	// cpu user nice system idle iowait irq softirq steal
-	stolen := number(proc, "stat", 8) * userTick
+	stolen := readField(proc, "stat", 8) * userTick
 	// Pressure is averaged over the CPUs, so one process waiting for the disk on a two-CPU machine
 	// counts as half. I/O and memory pressure are therefore scaled up. CPU pressure is not, because
 	// processes that wait for a CPU are spread over all CPUs.
 	return pressure("cpu") + (pressure("io")+pressure("memory"))*time.Duration(processors) + stolen
 }
 
-// number parses a field in the first line of a file, ignoring a "total=" prefix. It returns 0 on
+// readField parses a field in the first line of a file, ignoring a "total=" prefix. It returns 0 on
 // any error.
-func number(proc fs.FS, file string, field int) time.Duration {
+func readField(proc fs.FS, file string, field int) time.Duration {
 	data, err := fs.ReadFile(proc, file)
 	if err != nil {
 		return 0

@@ -17,37 +17,37 @@ type Watch struct {
 	stop chan struct{}
 	done sync.WaitGroup
 
-	mu    sync.Mutex // guards the fields below
-	looks []look
+	mu      sync.Mutex // guards the fields below
+	samples []sample
 }
 
-// look is the cumulative stall time at one moment.
-type look struct {
+// sample is the cumulative stall time at one moment.
+type sample struct {
 	at      time.Time
 	stalled time.Duration
 }
 
 const (
-	// lookEvery is the interval between samples.
-	lookEvery = 5 * time.Millisecond
-	// lookLatest is the longest normal gap between samples. Any time beyond it counts as a stall,
+	// sampleInterval is the interval between samples.
+	sampleInterval = 5 * time.Millisecond
+	// maxSampleGap is the longest normal gap between samples. Any time beyond it counts as a stall,
 	// because the kernel of a virtual machine does not always notice that the machine was paused.
-	lookLatest = 2 * lookEvery
+	maxSampleGap = 2 * sampleInterval
 )
 
 // Start starts sampling until the test ends.
 func Start(t interface{ Cleanup(func()) }) *Watch {
 	w := &Watch{stop: make(chan struct{})}
-	w.look()
+	w.takeSample()
 	w.done.Go(func() {
-		tick := time.NewTicker(lookEvery)
+		tick := time.NewTicker(sampleInterval)
 		defer tick.Stop()
 		for {
 			select {
 			case <-w.stop:
 				return
 			case <-tick.C:
-				w.look()
+				w.takeSample()
 			}
 		}
 	})
@@ -58,19 +58,19 @@ func Start(t interface{ Cleanup(func()) }) *Watch {
 	return w
 }
 
-func (w *Watch) look() {
+func (w *Watch) takeSample() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.looks = append(w.looks, look{time.Now(), stalled(os.DirFS("/proc"), runtime.NumCPU())})
+	w.samples = append(w.samples, sample{time.Now(), stalled(os.DirFS("/proc"), runtime.NumCPU())})
 }
 
 // Between returns the time from from to to, minus stalls. Both times must be after the call to
 // Start.
 func (w *Watch) Between(from, to time.Time) time.Duration {
-	w.look()
+	w.takeSample()
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return between(w.looks, from, to)
+	return between(w.samples, from, to)
 }
 
 // Since returns the time since from, minus stalls.
@@ -85,8 +85,8 @@ func Median(measured []time.Duration) time.Duration {
 
 // between subtracts all stalls from the last sample before from to the first sample after to,
 // because the kernel reports some stalls only after they have ended.
-func between(looks []look, from, to time.Time) time.Duration {
-	byTime := func(l look, at time.Time) int { return l.at.Compare(at) }
+func between(looks []sample, from, to time.Time) time.Duration {
+	byTime := func(l sample, at time.Time) int { return l.at.Compare(at) }
 	first, exact := slices.BinarySearchFunc(looks, from, byTime)
 	if !exact {
 		first--
@@ -95,7 +95,7 @@ func between(looks []look, from, to time.Time) time.Duration {
 	counts := to.Sub(from)
 	for i := max(first, 0); i < min(last, len(looks)-1); i++ {
 		a, b := looks[i], looks[i+1]
-		counts -= max(b.stalled-a.stalled, b.at.Sub(a.at)-lookLatest)
+		counts -= max(b.stalled-a.stalled, b.at.Sub(a.at)-maxSampleGap)
 	}
 	return max(counts, 0)
 }

@@ -11,7 +11,7 @@ const ms = time.Millisecond
 func TestBetween(t *testing.T) {
 	start := time.Now()
 	at := func(n int) time.Time { return start.Add(time.Duration(n) * ms) }
-	looks := []look{{at(0), 0}, {at(10), 0}, {at(20), 8 * ms}, {at(30), 8 * ms}, {at(430), 8 * ms}, {at(440), 8 * ms}}
+	looks := []sample{{at(0), 0}, {at(10), 0}, {at(20), 8 * ms}, {at(30), 8 * ms}, {at(430), 8 * ms}, {at(440), 8 * ms}}
 	for _, c := range []struct {
 		name     string
 		from, to int

@@ -37,10 +37,10 @@ import (
 )
 
 const (
-	echoAddress = ":7007"
-	flowAddress = ":7008"
-	httpAddress = ":8080"
-	patience    = 5 * time.Second
+	echoAddress    = ":7007"
+	flowAddress    = ":7008"
+	httpAddress    = ":8080"
+	defaultTimeout = 5 * time.Second
 )
 
 func main() {
@@ -66,7 +66,7 @@ func run(ctx context.Context, args []string) error {
 }
 
 func probe(ctx context.Context, url string) error {
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	ctx, cancel := context.WithTimeout(ctx, defaultTimeout)
 	defer cancel()
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
 	if err != nil {
@@ -84,7 +84,7 @@ func probe(ctx context.Context, url string) error {
 }
 
 func resolve(ctx context.Context, name string) error {
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	ctx, cancel := context.WithTimeout(ctx, defaultTimeout)
 	defer cancel()
 	resolver := &net.Resolver{PreferGo: true}
 	addresses, err := resolver.LookupNetIP(ctx, "ip", name)
@@ -104,7 +104,7 @@ func resolve(ctx context.Context, name string) error {
 
 // serve runs the servers until the context is done or a listener fails.
 func serve(ctx context.Context) error {
-	ctx, cancel := lifetime(ctx, os.Getenv("END_AFTER"))
+	ctx, cancel := withLifetime(ctx, os.Getenv("END_AFTER"))
 	defer cancel()
 	var listen net.ListenConfig
 	tcp, err := listen.Listen(ctx, "tcp", echoAddress)
@@ -123,7 +123,7 @@ func serve(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	server, err := replica(os.Getenv)
+	server, err := newServer(os.Getenv)
 	if err != nil {
 		return err
 	}
@@ -152,22 +152,22 @@ func serve(ctx context.Context) error {
 
 var errLifetime = errors.New("ends, as END_AFTER says")
 
-// lifetime returns a context that is canceled after the given duration. An empty or invalid
+// withLifetime returns a context that is canceled after the given duration. An empty or invalid
 // duration means no limit.
-func lifetime(ctx context.Context, after string) (context.Context, context.CancelFunc) {
+func withLifetime(ctx context.Context, after string) (context.Context, context.CancelFunc) {
 	if d, err := time.ParseDuration(after); err == nil {
 		return context.WithTimeoutCause(ctx, d, errLifetime)
 	}
 	return context.WithCancel(ctx)
 }
 
-// replica returns the HTTP server, configured from env and named after the container's host name.
-func replica(env func(string) string) (*load.Server, error) {
+// newServer returns the HTTP server, configured from env and named after the container's host name.
+func newServer(env func(string) string) (*load.Server, error) {
 	name, err := os.Hostname()
 	if err != nil {
 		return nil, fmt.Errorf("find own name: %w", err)
 	}
-	server := &load.Server{Replica: name, Grace: patience}
+	server := &load.Server{Replica: name, Grace: defaultTimeout}
 	if text := env("GRACE"); text != "" {
 		if server.Grace, err = time.ParseDuration(text); err != nil {
 			return nil, fmt.Errorf("read GRACE: %w", err)

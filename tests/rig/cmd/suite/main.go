@@ -102,14 +102,14 @@ func run(ctx context.Context, args []string, out io.Writer) (ok bool, err error)
 	if err := rig.BuildPrograms(ctx, bin, opts.names...); err != nil {
 		return false, err
 	}
-	return all(ctx, opts, bin, out)
+	return runSuites(ctx, opts, bin, out)
 }
 
-// all runs the suites and reports whether all of them passed.
-func all(ctx context.Context, opts options, bin string, out io.Writer) (bool, error) {
+// runSuites runs the suites and reports whether all of them passed.
+func runSuites(ctx context.Context, opts options, bin string, out io.Writer) (bool, error) {
 	group, ctx := errgroup.WithContext(ctx)
 	group.SetLimit(opts.atOnce)
-	writers := newTurns(out, len(opts.names)).all
+	writers := newOrderedOutput(out, len(opts.names)).all
 	passed, tallies := make([]bool, len(opts.names)), make([]*tally, len(opts.names))
 	for i, name := range opts.names {
 		tallies[i] = newTally(writers[i])
@@ -118,22 +118,22 @@ func all(ctx context.Context, opts options, bin string, out io.Writer) (bool, er
 			if ctx.Err() != nil {
 				return fmt.Errorf("run suite %s: %w", name, ctx.Err())
 			}
-			passed[i], err = suite(ctx, name, opts, bin, tallies[i])
+			passed[i], err = runSuite(ctx, name, opts, bin, tallies[i])
 			return err
 		})
 	}
 	err := group.Wait()
 	// Repeat the failures, for readers who see only the end of a long log.
 	for i, t := range tallies {
-		for _, fault := range t.faults {
+		for _, fault := range t.failures {
 			_, _ = fmt.Fprintf(out, "suite %s FAILED %s\n", opts.names[i], fault)
 		}
 	}
 	return err == nil && !slices.Contains(passed, false), err
 }
 
-// suite runs one suite, prints its summary and reports whether it passed.
-func suite(ctx context.Context, name string, opts options, bin string, t *tally) (bool, error) {
+// runSuite runs one suite, prints its summary and reports whether it passed.
+func runSuite(ctx context.Context, name string, opts options, bin string, t *tally) (bool, error) {
 	begun := time.Now()
 	var id [3]byte
 	_, _ = rand.Read(id[:]) // never fails
@@ -152,7 +152,7 @@ func suite(ctx context.Context, name string, opts options, bin string, t *tally)
 	}
 	runErr := gotest.Command{
 		Dir: root, Env: []string{rig.BinEnv + "=" + bin, rig.RunEnv + "=" + runID}, Args: append(args, "./tests/"+name),
-	}.Run(ctx, t.out, t.take)
+	}.Run(ctx, t.out, t.handleEvent)
 	// Clean up even if the context has been canceled.
 	clean, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Minute)
 	defer cancel()

@@ -32,9 +32,9 @@ func TestUnknownSuite(t *testing.T) {
 	}
 }
 
-// TestNotAskedFor runs a suite with plain go test. The output must show that the suite did not run,
-// and the run must fail if suites are required.
-func TestNotAskedFor(t *testing.T) {
+// TestSuiteSkippedWithoutRunner runs a suite with plain go test. The output must show that the
+// suite did not run, and the run must fail if suites are required.
+func TestSuiteSkippedWithoutRunner(t *testing.T) {
 	t.Setenv(rig.BinEnv, "")
 	for value, want := range map[string]string{"": "[no tests to run]", "1": "suite plan SKIPPED: not asked for"} {
 		t.Setenv(rig.RequireEnv, value)

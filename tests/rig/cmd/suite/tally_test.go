@@ -51,7 +51,7 @@ func TestTally(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			var out strings.Builder
 			suite := newTally(&out)
-			if err := gotest.Read(strings.NewReader(c.events), &out, suite.take); err != nil {
+			if err := gotest.Read(strings.NewReader(c.events), &out, suite.handleEvent); err != nil {
 				t.Fatal(err)
 			}
 			got := suite.finish("s", 75*time.Second, !c.bad, c.strict)
@@ -62,19 +62,19 @@ func TestTally(t *testing.T) {
 	}
 }
 
-func TestFaults(t *testing.T) {
+func TestFailureMessages(t *testing.T) {
 	suite := newTally(&strings.Builder{})
 	for _, line := range []string{
 		"    a_test.go:1: one\n", "    a_test.go:2: two\n", "    a_test.go:3: three\n", "    a_test.go:4: refused\n", "        and more\n",
 		"    testing.go:5: --- /tmp/jacod.log\n", "        level=INFO\n", "--- FAIL: TestA (1.00s)\n",
 	} {
-		suite.take(gotest.Event{Action: "output", Test: "TestA", Output: line})
-		suite.take(gotest.Event{Action: "output", Test: "TestB", Output: line})
+		suite.handleEvent(gotest.Event{Action: "output", Test: "TestA", Output: line})
+		suite.handleEvent(gotest.Event{Action: "output", Test: "TestB", Output: line})
 	}
-	suite.take(gotest.Event{Action: "fail", Test: "TestA"})
-	suite.take(gotest.Event{Action: "pass", Test: "TestB"})
+	suite.handleEvent(gotest.Event{Action: "fail", Test: "TestA"})
+	suite.handleEvent(gotest.Event{Action: "pass", Test: "TestB"})
 	want := []string{"TestA: a_test.go:2: two", "TestA: a_test.go:3: three", "TestA: a_test.go:4: refused"}
-	if diff := cmp.Diff(want, suite.faults); diff != "" {
+	if diff := cmp.Diff(want, suite.failures); diff != "" {
 		t.Errorf("(-want +got):\n%s", diff)
 	}
 }

@@ -39,9 +39,9 @@ func main() {
 	}
 }
 
-// perCPU is the number of packages tested in parallel per CPU. It is above 1 because the slowest
-// packages mostly wait, for certificates or to confirm that a packet does not arrive.
-const perCPU = 3
+// packagesPerCPU is the number of packages tested in parallel per CPU. It is above 1 because the
+// slowest packages mostly wait, for certificates or to confirm that a packet does not arrive.
+const packagesPerCPU = 3
 
 // run runs the tests in the current module and reports whether they passed. If strict is set, a
 // skip without gotest.OnPurpose counts as a failure.
@@ -59,7 +59,7 @@ func run(ctx context.Context, args []string, strict bool, out io.Writer) (bool, 
 	}
 	testArgs := []string{
 		fmt.Sprintf("-timeout=%s", *timeout), fmt.Sprintf("-race=%t", *race), fmt.Sprintf("-short=%t", *short),
-		fmt.Sprintf("-p=%d", perCPU*runtime.NumCPU()), "-run=" + *only,
+		fmt.Sprintf("-p=%d", packagesPerCPU*runtime.NumCPU()), "-run=" + *only,
 	}
 	var env []string
 	if *race {
@@ -71,7 +71,7 @@ func run(ctx context.Context, args []string, strict bool, out io.Writer) (bool, 
 		env = append(env, "RAPID_SEED=1") // with few cases, a fixed seed keeps the results repeatable
 	}
 	r := newReport(out)
-	err := gotest.Command{Env: env, Args: append(testArgs, fs.Args()...)}.Run(ctx, out, r.take)
+	err := gotest.Command{Env: env, Args: append(testArgs, fs.Args()...)}.Run(ctx, out, r.handleEvent)
 	var exit *exec.ExitError
 	if err != nil && !errors.As(err, &exit) {
 		return false, fmt.Errorf("run tests: %w", err)

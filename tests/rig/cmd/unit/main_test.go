@@ -11,12 +11,12 @@ import (
 	"github.com/jaco-sh/jaco/tests/rig/gotest"
 )
 
-// play feeds events to a report and returns what it prints.
-func play(t *testing.T, events string, ok, strict bool) (string, bool) {
+// runReport feeds events to a report and returns what it prints.
+func runReport(t *testing.T, events string, ok, strict bool) (string, bool) {
 	t.Helper()
 	var out strings.Builder
 	r := newReport(&out)
-	if err := gotest.Read(strings.NewReader(events), &out, r.take); err != nil {
+	if err := gotest.Read(strings.NewReader(events), &out, r.handleEvent); err != nil {
 		t.Fatal(err)
 	}
 	good := r.finish(ok, strict)
@@ -38,7 +38,7 @@ const skips = `{"Action":"run","Package":"p","Test":"TestRoot"}
 `
 
 func TestReportListsSkips(t *testing.T) {
-	got, ok := play(t, skips, true, false)
+	got, ok := runReport(t, skips, true, false)
 	want := `ok  	p	0.1s
 
 SKIPPED, 3 in all:
@@ -51,12 +51,12 @@ unit: 1 passed, 0 failed, 3 skipped
 	if diff := cmp.Diff(want, got); diff != "" || !ok {
 		t.Errorf("good is %t (-want +got):\n%s", ok, diff)
 	}
-	if got, ok := play(t, skips, true, true); ok || !strings.Contains(got, "2 of them not on purpose: that counts as a failure here\nunit: ") {
+	if got, ok := runReport(t, skips, true, true); ok || !strings.Contains(got, "2 of them not on purpose: that counts as a failure here\nunit: ") {
 		t.Errorf("strict: good is %t:\n%s", ok, got)
 	}
 	purposeful := strings.ReplaceAll(skips, "needs root", "on purpose: x")
 	purposeful = strings.ReplaceAll(purposeful, `{"Action":"skip","Package":"p","Test":"TestMute"}`+"\n", "")
-	if got, ok := play(t, purposeful, true, true); !ok || !strings.HasSuffix(got, "\nunit: 1 passed, 0 failed, 2 skipped\n") {
+	if got, ok := runReport(t, purposeful, true, true); !ok || !strings.HasSuffix(got, "\nunit: 1 passed, 0 failed, 2 skipped\n") {
 		t.Errorf("strict with skips on purpose alone: good is %t:\n%s", ok, got)
 	}
 }
@@ -89,13 +89,13 @@ func TestReportFailures(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			got, ok := play(t, c.events, false, false)
+			got, ok := runReport(t, c.events, false, false)
 			if diff := cmp.Diff(c.want, got); diff != "" || ok {
 				t.Errorf("good is %t (-want +got):\n%s", ok, diff)
 			}
 		})
 	}
-	if got, ok := play(t, "", true, false); ok || !strings.Contains(got, "no test ran") {
+	if got, ok := runReport(t, "", true, false); ok || !strings.Contains(got, "no test ran") {
 		t.Errorf("without a test good is %t:\n%s", ok, got)
 	}
 }

@@ -15,9 +15,9 @@ import (
 type report struct {
 	out    io.Writer
 	counts gotest.Counts
-	// said holds the output of running tests, by package and test name. A package's own output is
+	// output holds the output of running tests, by package and test name. A package's own output is
 	// stored under the empty test name.
-	said    map[string]map[string][]string
+	output  map[string]map[string][]string
 	failed  map[string][]string // by package, the tests that failed or were still running when it failed
 	skipped []skip
 }
@@ -26,19 +26,19 @@ type report struct {
 type skip struct{ pkg, test, reason string }
 
 func newReport(out io.Writer) *report {
-	return &report{out: out, said: map[string]map[string][]string{}, failed: map[string][]string{}}
+	return &report{out: out, output: map[string]map[string][]string{}, failed: map[string][]string{}}
 }
 
-func (r *report) take(ev gotest.Event) {
+func (r *report) handleEvent(ev gotest.Event) {
 	r.counts.Take(ev)
 	switch ev.Action {
 	case "build-output":
 		r.print(ev.Output)
 	case "run", "output":
-		tests := r.said[ev.Package]
+		tests := r.output[ev.Package]
 		if tests == nil {
 			tests = map[string][]string{}
-			r.said[ev.Package] = tests
+			r.output[ev.Package] = tests
 		}
 		if ev.Action == "run" {
 			tests[ev.Test] = nil
@@ -56,8 +56,8 @@ func (r *report) take(ev gotest.Event) {
 
 // endTest prints the output of a test that failed.
 func (r *report) endTest(ev gotest.Event) {
-	lines := r.said[ev.Package][ev.Test]
-	delete(r.said[ev.Package], ev.Test)
+	lines := r.output[ev.Package][ev.Test]
+	delete(r.output[ev.Package], ev.Test)
 	switch ev.Action {
 	case "fail":
 		r.failed[ev.Package] = append(r.failed[ev.Package], ev.Test)
@@ -70,8 +70,8 @@ func (r *report) endTest(ev gotest.Event) {
 // endPackage prints the package's result line. If the package failed, it first prints the output of
 // the unfinished tests, because one of them probably ended the process.
 func (r *report) endPackage(ev gotest.Event) {
-	tests := r.said[ev.Package]
-	delete(r.said, ev.Package)
+	tests := r.output[ev.Package]
+	delete(r.output, ev.Package)
 	if ev.Action != "fail" {
 		if lines := tests[""]; len(lines) > 0 {
 			r.print(lines[len(lines)-1])

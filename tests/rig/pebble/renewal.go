@@ -16,16 +16,16 @@ import (
 	"time"
 )
 
-// shortLife is the certificate lifetime below which pebble's renewal information (RFC 9773) is
+// shortLifetime is the certificate lifetime below which pebble's renewal information (RFC 9773) is
 // unusable. Pebble suggests a two-day window around two thirds of the lifetime, clamped to the
 // lifetime. A client that picks a random time in that window may renew a short-lived certificate
 // immediately.
-const shortLife = 6 * 24 * time.Hour
+const shortLifetime = 6 * 24 * time.Hour
 
-// advise runs a reverse proxy on config.Port in front of pebble, which listens on the port behind.
-// The proxy changes the renewal window to start at two thirds of the certificate's lifetime, as
-// other CAs do. It stops when ctx is done.
-func advise(ctx context.Context, config Config, behind int, certificate, key []byte) error {
+// startRenewalProxy runs a reverse proxy on config.Port in front of pebble, which listens on the
+// port behind. The proxy changes the renewal window to start at two thirds of the certificate's
+// lifetime, as other CAs do. It stops when ctx is done.
+func startRenewalProxy(ctx context.Context, config Config, behind int, certificate, key []byte) error {
 	pair, err := tls.X509KeyPair(certificate, key)
 	if err != nil {
 		return fmt.Errorf("advise in the name of pebble: %w", err)
@@ -40,12 +40,12 @@ func advise(ctx context.Context, config Config, behind int, certificate, key []b
 			r.SetURL(target)
 			r.Out.Host = r.In.Host // pebble builds its URLs from Host, and clients sign those URLs
 		},
-		Transport: trust(config.Client, certificate).Transport,
+		Transport: clientTrusting(config.Client, certificate).Transport,
 		ModifyResponse: func(r *http.Response) error {
 			if r.StatusCode != http.StatusOK || !strings.Contains(r.Request.URL.Path, "/renewalInfo/") {
 				return nil
 			}
-			return adviseTwoThirds(r)
+			return narrowRenewalWindow(r)
 		},
 	}}
 	context.AfterFunc(ctx, func() { _ = server.Close() })
@@ -55,9 +55,9 @@ func advise(ctx context.Context, config Config, behind int, certificate, key []b
 	return nil
 }
 
-// adviseTwoThirds replaces a renewal window that spans a certificate's whole lifetime with a
+// narrowRenewalWindow replaces a renewal window that spans a certificate's whole lifetime with a
 // two-second window at two thirds of it.
-func adviseTwoThirds(r *http.Response) error {
+func narrowRenewalWindow(r *http.Response) error {
 	var info struct {
 		SuggestedWindow struct {
 			Start time.Time `json:"start"`

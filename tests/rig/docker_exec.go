@@ -32,16 +32,16 @@ func (d *Docker) Exec(ctx context.Context, container string, command ...string) 
 	return stdout, nil
 }
 
-// frameHeader is the size of the header before each chunk of output: the stream number, three zero
+// frameHeaderSize is the size of the header before each chunk of output: the stream number, three zero
 // bytes and the length (API 1.41, "Stream format").
-const frameHeader = 8
+const frameHeaderSize = 8
 
 // demultiplex splits the engine's multiplexed output into stdout and stderr.
 func demultiplex(data []byte) (stdout, stderr string) {
 	var streams [3]strings.Builder
-	for len(data) >= frameHeader {
-		stream, size := data[0], int(binary.BigEndian.Uint32(data[4:frameHeader]))
-		data = data[frameHeader:]
+	for len(data) >= frameHeaderSize {
+		stream, size := data[0], int(binary.BigEndian.Uint32(data[4:frameHeaderSize]))
+		data = data[frameHeaderSize:]
 		size = min(size, len(data))
 		if int(stream) < len(streams) {
 			streams[stream].Write(data[:size])

@@ -46,9 +46,9 @@ func (e *Engine) path() string {
 	return "PATH=" + path
 }
 
-// dropForwarded sets the FORWARD policy to DROP, as on a production host. dockerd leaves the policy
+// setForwardDrop sets the FORWARD policy to DROP, as on a production host. dockerd leaves the policy
 // unchanged if forwarding is already enabled.
-func (e *Engine) dropForwarded(ctx context.Context) error {
+func (e *Engine) setForwardDrop(ctx context.Context) error {
 	_, err := output(e.Tables(ctx, "iptables", "-w", "10", "-P", "FORWARD", "DROP"))
 	return err
 }

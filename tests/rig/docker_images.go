@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"net/http"
 	"net/url"
 	"strings"
@@ -26,22 +27,22 @@ func (d *Docker) Build(ctx context.Context, img Image) (string, error) {
 		return "", fmt.Errorf("import image %s: %w", img.Ref, err)
 	}
 	id := ""
-	if err := progress(data, func(rec record) { id = rec.Status }); err != nil {
+	if err := readProgress(data, func(rec progressMessage) { id = rec.Status }); err != nil {
 		return "", fmt.Errorf("import image %s: %w", img.Ref, err)
 	}
 	return id, nil
 }
 
-// record is one message in the progress stream of an image import, load, push or pull. The engine
-// reports errors in this stream rather than in the HTTP status.
-type record struct {
+// progressMessage is one message in the progress stream of an image import, load, push or pull. The
+// engine reports errors in this stream rather than in the HTTP status.
+type progressMessage struct {
 	Status, Error string
 	Aux           struct{ Digest string }
 }
 
-func progress(data []byte, each func(record)) error {
+func readProgress(data []byte, each func(progressMessage)) error {
 	for dec := json.NewDecoder(bytes.NewReader(data)); ; {
-		var rec record
+		var rec progressMessage
 		if err := dec.Decode(&rec); errors.Is(err, io.EOF) {
 			return nil
 		} else if err != nil {
@@ -68,7 +69,7 @@ func (d *Docker) Push(ctx context.Context, ref string) (string, error) {
 	data, err := d.send(ctx, http.MethodPost, "/images/"+repo+"/push?"+url.Values{"tag": {tag}}.Encode(), "", nil)
 	digest := ""
 	if err == nil {
-		err = progress(data, func(rec record) { digest = cmp.Or(rec.Aux.Digest, digest) })
+		err = readProgress(data, func(rec progressMessage) { digest = cmp.Or(rec.Aux.Digest, digest) })
 	}
 	if err == nil && digest == "" {
 		err = errors.New("the engine told no digest")
@@ -83,7 +84,7 @@ func (d *Docker) Push(ctx context.Context, ref string) (string, error) {
 func (d *Docker) Pull(ctx context.Context, ref string) error {
 	data, err := d.send(ctx, http.MethodPost, "/images/create?"+url.Values{"fromImage": {ref}}.Encode(), "", nil)
 	if err == nil {
-		err = progress(data, func(record) {})
+		err = readProgress(data, func(progressMessage) {})
 	}
 	if err != nil {
 		return fmt.Errorf("pull %s: %w", ref, err)
@@ -115,7 +116,7 @@ func (d *Docker) CopyImages(ctx context.Context, refs []string, to ...*Docker) e
 		go func() {
 			answer, err := other.send(ctx, http.MethodPost, "/images/load?quiet=1", "application/x-tar", bytes.NewReader(data))
 			if err == nil {
-				err = progress(answer, func(record) {})
+				err = readProgress(answer, func(progressMessage) {})
 			}
 			loaded <- err
 		}()
@@ -137,4 +138,24 @@ func splitRef(ref string) (repo, tag string) {
 		return ref[:i], ref[i+1:]
 	}
 	return ref, "latest"
+}
+
+// Derive creates the image ref from the image from, with additional configuration. The keys of
+// config are those of the Engine API, such as Env, Volumes and StopSignal. The two images share
+// their layers, also on engines that they are copied to.
+func (d *Docker) Derive(ctx context.Context, from, ref string, config map[string]any) (err error) {
+	defer func() {
+		if err != nil {
+			err = fmt.Errorf("derive image %s: %w", ref, err)
+		}
+	}()
+	in := map[string]any{"Image": from}
+	maps.Copy(in, config)
+	var made struct{ ID string }
+	if err := d.Do(ctx, http.MethodPost, "/containers/create", in, &made); err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, d.Remove(ctx, made.ID)) }()
+	repo, tag := splitRef(ref)
+	return d.Do(ctx, http.MethodPost, "/commit?"+url.Values{"container": {made.ID}, "repo": {repo}, "tag": {tag}}.Encode(), nil, nil)
 }

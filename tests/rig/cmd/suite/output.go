@@ -7,32 +7,32 @@ import (
 	"sync"
 )
 
-// turns lets several writers share an output without interleaving. The first writer writes
+// orderedOutput lets several writers share an output without interleaving. The first writer writes
 // directly. Each of the others is buffered until all writers before it are closed.
-type turns struct {
+type orderedOutput struct {
 	out  io.Writer
 	mu   sync.Mutex
 	next int // index of the writer that writes directly
-	all  []*turn
+	all  []*orderedWriter
 }
 
-// turn is one of the writers.
-type turn struct {
-	of     *turns
+// orderedWriter is one of the writers.
+type orderedWriter struct {
+	of     *orderedOutput
 	number int
 	kept   bytes.Buffer // buffered until it is this writer's turn
 	closed bool
 }
 
-func newTurns(out io.Writer, writers int) *turns {
-	t := &turns{out: out}
+func newOrderedOutput(out io.Writer, writers int) *orderedOutput {
+	t := &orderedOutput{out: out}
 	for i := range writers {
-		t.all = append(t.all, &turn{of: t, number: i})
+		t.all = append(t.all, &orderedWriter{of: t, number: i})
 	}
 	return t
 }
 
-func (w *turn) Write(data []byte) (int, error) {
+func (w *orderedWriter) Write(data []byte) (int, error) {
 	w.of.mu.Lock()
 	defer w.of.mu.Unlock()
 	if w.of.next != w.number {
@@ -42,7 +42,7 @@ func (w *turn) Write(data []byte) (int, error) {
 }
 
 // Close marks the writer as finished and flushes the writers that are next in line.
-func (w *turn) Close() error {
+func (w *orderedWriter) Close() error {
 	t := w.of
 	t.mu.Lock()
 	defer t.mu.Unlock()

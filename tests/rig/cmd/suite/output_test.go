@@ -6,9 +6,9 @@ import (
 	"testing"
 )
 
-func TestTurns(t *testing.T) {
+func TestOrderedOutput(t *testing.T) {
 	var out strings.Builder
-	all := newTurns(&out, 4).all
+	all := newOrderedOutput(&out, 4).all
 	say := func(writer int, text, want string) {
 		t.Helper()
 		if _, err := io.WriteString(all[writer], text); err != nil {
