@@ -94,7 +94,7 @@ func newCluster(t rig.TB, config ClusterConfig) *Cluster {
 	c.buildImages()
 	c.Git = rig.StartGit(t)
 	c.Alice = c.NewKey("alice")
-	c.serve()
+	c.serveRepository()
 	for _, node := range c.Rig.Nodes {
 		c.startDaemon(node)
 	}
@@ -226,21 +226,21 @@ func (c *Cluster) Named(name string) Member {
 	return Member{}
 }
 
-// answer is one node's response to a status request.
-type answer struct {
+// statusResult is one node's response to a status request.
+type statusResult struct {
 	member Member
 	status *cluster.Status // nil if err is set
 	err    error
 }
 
-// ask requests the status from all given nodes in parallel.
-func ask(ctx context.Context, members []Member) []answer {
-	answers := make([]answer, len(members))
+// fetchStatuses requests the status from all given nodes in parallel.
+func fetchStatuses(ctx context.Context, members []Member) []statusResult {
+	answers := make([]statusResult, len(members))
 	done := make(chan struct{})
 	for i, m := range members {
 		go func() {
 			status, err := m.TryStatus(ctx)
-			answers[i] = answer{member: m, status: status, err: err}
+			answers[i] = statusResult{member: m, status: status, err: err}
 			done <- struct{}{}
 		}()
 	}
@@ -259,14 +259,14 @@ func (c *Cluster) Leader() Member {
 	c.T.Helper()
 	leader := ""
 	rig.Eventually(c.T, leaderTimeout, "a leader", func(ctx context.Context) (ok bool, state string) {
-		leader, state = leaderOf(ask(ctx, c.Running()))
+		leader, state = leaderOf(fetchStatuses(ctx, c.Running()))
 		return leader != "", state
 	}, c)
 	return c.Named(leader)
 }
 
 // leaderOf returns the leader's name, or "" if there is no leader, and a summary of the answers.
-func leaderOf(answers []answer) (leader, state string) {
+func leaderOf(answers []statusResult) (leader, state string) {
 	var saw []string
 	var newest uint64
 	for _, a := range answers {
@@ -308,7 +308,7 @@ func (c *Cluster) eventually(within time.Duration, desc string, cond func(*clust
 			members = c.Running()
 		}
 		holds, missing := 0, []string{fmt.Sprintf("of %d nodes", len(members))}
-		for _, a := range ask(ctx, members) {
+		for _, a := range fetchStatuses(ctx, members) {
 			ok, state := false, fmt.Sprint(a.err)
 			if a.err == nil {
 				ok, state = cond(a.status)
@@ -362,7 +362,7 @@ func (c *Cluster) Kill(members ...Member) {
 	if len(members) == 0 {
 		members = c.Running()
 	}
-	c.together(members, func(m Member) error { return m.Kill(c.T.Context()) })
+	c.inParallel(members, func(m Member) error { return m.Kill(c.T.Context()) })
 }
 
 // Start starts the given daemons in parallel. The default is all stopped daemons on powered-on
@@ -376,16 +376,16 @@ func (c *Cluster) Start(members ...Member) {
 			}
 		}
 	}
-	c.together(members, func(m Member) error { return m.Start(c.T.Context()) })
+	c.inParallel(members, func(m Member) error { return m.Start(c.T.Context()) })
 }
 
 // StopAll stops all running daemons gracefully, with SIGTERM.
 func (c *Cluster) StopAll() {
 	c.T.Helper()
-	c.together(c.Running(), func(m Member) error { return m.Stop(c.T.Context()) })
+	c.inParallel(c.Running(), func(m Member) error { return m.Stop(c.T.Context()) })
 }
 
-func (c *Cluster) together(members []Member, do func(Member) error) {
+func (c *Cluster) inParallel(members []Member, do func(Member) error) {
 	c.T.Helper()
 	done := make(chan error)
 	for _, m := range members {

@@ -13,10 +13,11 @@ import (
 )
 
 const (
-	// ownTime and allTime limit how long a replica may still be used after its engine reported it
-	// unhealthy. ownTime applies to the replica's own node, and allTime to all nodes.
-	ownTime = 50 * time.Millisecond
-	allTime = 250 * time.Millisecond
+	// ownNodeLimit and allNodesLimit limit how long a replica may still be used after its engine
+	// reported it unhealthy. ownNodeLimit applies to the replica's own node, and allNodesLimit to
+	// all nodes.
+	ownNodeLimit  = 50 * time.Millisecond
+	allNodesLimit = 250 * time.Millisecond
 	// healthRuns is the number of measurements.
 	healthRuns = 5
 )
@@ -63,26 +64,26 @@ func (c *Cluster) HoldsHealth(t Reporter, deployment, service string, uses func(
 	for run := range healthRuns {
 		peers := PeersOf(c.Endpoints(), deployment, service)
 		sick := peers[run%len(peers)]
-		took := c.timeGone(watch, sick, uses(sick))
+		took := c.measureRemoval(watch, sick, uses(sick))
 		t.Logf("run %d: %s is not used any more after these times that count: %v", run+1, sick, took)
 		own, all = append(own, took[sick.Node.Name]), append(all, slices.Max(slices.Collect(maps.Values(took))))
 		recovered(sick)
 	}
-	if took := stopwatch.Median(own); took > ownTime {
-		t.Errorf("in most runs a sick replica was used by its own node for %s or more that count, want %s at most", took, ownTime)
+	if took := stopwatch.Median(own); took > ownNodeLimit {
+		t.Errorf("in most runs a sick replica was used by its own node for %s or more that count, want %s at most", took, ownNodeLimit)
 	}
-	if took := stopwatch.Median(all); took > allTime {
-		t.Errorf("in most runs a sick replica was used by some node for %s or more that count, want %s at most", took, allTime)
+	if took := stopwatch.Median(all); took > allNodesLimit {
+		t.Errorf("in most runs a sick replica was used by some node for %s or more that count, want %s at most", took, allNodesLimit)
 	}
 }
 
-// timeGone makes a replica unhealthy. For each node, it returns the time from the engine's event to
-// the last use of the replica, excluding machine stalls.
-func (c *Cluster) timeGone(watch *stopwatch.Watch, sick *Endpoint, uses map[string]LastUse) map[string]time.Duration {
+// measureRemoval makes a replica unhealthy. For each node, it returns the time from the engine's
+// event to the last use of the replica, excluding machine stalls.
+func (c *Cluster) measureRemoval(watch *stopwatch.Watch, sick *Endpoint, uses map[string]LastUse) map[string]time.Duration {
 	c.T.Helper()
 	ctx, cancel := context.WithTimeout(c.T.Context(), 30*time.Second)
 	defer cancel()
-	told, stop := c.hear(ctx, sick)
+	told, stop := c.watchUnhealthy(ctx, sick)
 	defer stop()
 	type last struct {
 		node string
@@ -115,9 +116,9 @@ func (c *Cluster) timeGone(watch *stopwatch.Watch, sick *Endpoint, uses map[stri
 	return took
 }
 
-// hear subscribes to the events of a replica's engine. The channel receives the time at which the
-// engine marks the replica as unhealthy.
-func (c *Cluster) hear(ctx context.Context, sick *Endpoint) (told <-chan time.Time, stop func()) {
+// watchUnhealthy subscribes to the events of a replica's engine. The channel receives the time at
+// which the engine marks the replica as unhealthy.
+func (c *Cluster) watchUnhealthy(ctx context.Context, sick *Endpoint) (told <-chan time.Time, stop func()) {
 	c.T.Helper()
 	at, listening, ended := make(chan time.Time, 1), make(chan struct{}), make(chan error, 1)
 	ctx, cancel := context.WithCancel(ctx)

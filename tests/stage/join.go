@@ -27,11 +27,11 @@ func (c *Cluster) AddDaemon() Member {
 }
 
 // AddDaemonAfter is like AddDaemon, but calls prepare with the node before it starts jacod.
-func (c *Cluster) AddDaemonAfter(look func(*rig.Node)) Member {
+func (c *Cluster) AddDaemonAfter(prepare func(*rig.Node)) Member {
 	c.T.Helper()
 	node := rig.Must[*rig.Node](c.T)(c.Rig.AddNode(c.T.Context()))
 	c.copyImages(node)
-	look(node)
+	prepare(node)
 	return c.startDaemon(node)
 }
 

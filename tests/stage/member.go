@@ -72,14 +72,14 @@ func (m Member) Status() *cluster.Status {
 	return status
 }
 
-// answerTimeout limits the wait for a node's status.
-const answerTimeout = 5 * time.Second
+// statusTimeout limits the wait for a node's status.
+const statusTimeout = 5 * time.Second
 
 // TryStatus is like Status, but returns an error if the daemon is down or paused. It makes the same
 // RPC as the CLI from this process, because starting a process for every poll would take CPU from
 // the work that the test is waiting for.
 func (m Member) TryStatus(ctx context.Context) (_ *cluster.Status, err error) {
-	ctx, cancel := context.WithTimeout(ctx, answerTimeout)
+	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
 	defer cancel()
 	client, err := rpc.DialSocket(m.Socket)
 	if err != nil {

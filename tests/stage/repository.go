@@ -37,9 +37,9 @@ func (c *Cluster) NewKey(name string) *rig.Key {
 	return rig.Must[*rig.Key](c.T)(c.Git.NewSSHKey(c.T.Context(), name, "ed25519"))
 }
 
-// serve starts the git server, clones the repository and commits the trust policy. It does nothing
-// for the Embedded transport.
-func (c *Cluster) serve() {
+// serveRepository starts the git server, clones the repository and commits the trust policy. It
+// does nothing for the Embedded transport.
+func (c *Cluster) serveRepository() {
 	c.T.Helper()
 	if c.config.Transport == Embedded {
 		return

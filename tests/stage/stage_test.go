@@ -15,25 +15,25 @@ import (
 func TestMain(m *testing.M) { rig.Main(m, "stage") }
 
 func TestLeaderOf(t *testing.T) {
-	says := func(node, leader string, term uint64) answer {
+	says := func(node, leader string, term uint64) statusResult {
 		member := Member{Daemon: &rig.Daemon{Node: &rig.Node{Space: rig.Space{Name: node}}}}
-		return answer{member: member, status: &cluster.Status{Cluster: cluster.ClusterStatus{Leader: leader, Term: term}}}
+		return statusResult{member: member, status: &cluster.Status{Cluster: cluster.ClusterStatus{Leader: leader, Term: term}}}
 	}
 	silent := says("n3", "", 0)
 	silent.status, silent.err = nil, errors.New("no answer")
 	for name, test := range map[string]struct {
-		answers []answer
+		answers []statusResult
 		want    string
 	}{
-		"nobody answers":                     {[]answer{silent}, ""},
-		"all agree":                          {[]answer{says("n1", "n2", 3), says("n2", "n2", 3), silent}, "n2"},
-		"the leader itself is not heard":     {[]answer{says("n1", "n3", 3), says("n2", "n3", 3), silent}, ""},
-		"a deposed one does not know yet":    {[]answer{says("n1", "n1", 3), says("n2", "n2", 4)}, "n2"},
-		"a newer term has no leader yet":     {[]answer{says("n1", "n1", 3), says("n2", "", 4)}, ""},
-		"the deposed one is asked last":      {[]answer{says("n2", "n2", 4), says("n1", "n1", 3)}, "n2"},
-		"nobody knows one":                   {[]answer{says("n1", "", 4), says("n2", "", 4)}, ""},
-		"another's word in the newest term":  {[]answer{says("n1", "n2", 4), says("n2", "n2", 3)}, ""},
-		"one says it of itself, others late": {[]answer{says("n1", "n1", 4), says("n2", "", 3)}, "n1"},
+		"nobody answers":                     {[]statusResult{silent}, ""},
+		"all agree":                          {[]statusResult{says("n1", "n2", 3), says("n2", "n2", 3), silent}, "n2"},
+		"the leader itself is not heard":     {[]statusResult{says("n1", "n3", 3), says("n2", "n3", 3), silent}, ""},
+		"a deposed one does not know yet":    {[]statusResult{says("n1", "n1", 3), says("n2", "n2", 4)}, "n2"},
+		"a newer term has no leader yet":     {[]statusResult{says("n1", "n1", 3), says("n2", "", 4)}, ""},
+		"the deposed one is asked last":      {[]statusResult{says("n2", "n2", 4), says("n1", "n1", 3)}, "n2"},
+		"nobody knows one":                   {[]statusResult{says("n1", "", 4), says("n2", "", 4)}, ""},
+		"another's word in the newest term":  {[]statusResult{says("n1", "n2", 4), says("n2", "n2", 3)}, ""},
+		"one says it of itself, others late": {[]statusResult{says("n1", "n1", 4), says("n2", "", 3)}, "n1"},
 	} {
 		got, state := leaderOf(test.answers)
 		if got != test.want {
@@ -107,7 +107,7 @@ func TestCluster(t *testing.T) {
 	c.Eventually(5*time.Second, "the first to have accepted", accepted, c.Member(0))
 	short, cancel := context.WithTimeout(t.Context(), time.Second)
 	defer cancel()
-	failed := &probe{TB: t, ctx: short}
+	failed := &recordingTB{TB: t, ctx: short}
 	handle := *c
 	handle.T = failed
 	handle.Eventually(time.Second, "all nodes to have accepted", accepted)
@@ -140,12 +140,12 @@ func TestCluster(t *testing.T) {
 	}
 }
 
-// probe is a rig.TB that records failures instead of failing the test.
-type probe struct {
+// recordingTB is a rig.TB that records failures instead of failing the test.
+type recordingTB struct {
 	rig.TB
 	ctx  context.Context
 	said string
 }
 
-func (p *probe) Context() context.Context { return p.ctx }
-func (p *probe) Fatal(args ...any)        { p.said += args[0].(error).Error() }
+func (p *recordingTB) Context() context.Context { return p.ctx }
+func (p *recordingTB) Fatal(args ...any)        { p.said += args[0].(error).Error() }

@@ -36,11 +36,11 @@ func Summary(status *cluster.Status) string {
 // not converged, and each node's status, containers and last log lines.
 func (c *Cluster) Snapshot(lines int) string {
 	// The test's context may already be canceled.
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(c.T.Context()), answerTimeout)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(c.T.Context()), statusTimeout)
 	defer cancel()
-	said := map[string]answer{}
+	said := map[string]statusResult{}
 	var b strings.Builder
-	for _, a := range ask(ctx, c.Running()) {
+	for _, a := range fetchStatuses(ctx, c.Running()) {
 		said[a.member.Name()] = a
 		if a.err == nil && b.Len() == 0 { // any one node can return the logs of all replicas
 			b.WriteString(a.brokenLogs(ctx, lines))
@@ -73,7 +73,7 @@ func (c *Cluster) Snapshot(lines int) string {
 }
 
 // brokenLogs returns the last log lines of all deployments that have not converged.
-func (a answer) brokenLogs(ctx context.Context, lines int) string {
+func (a statusResult) brokenLogs(ctx context.Context, lines int) string {
 	var b strings.Builder
 	for i := range a.status.Deployments {
 		d := &a.status.Deployments[i]

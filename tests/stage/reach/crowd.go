@@ -18,17 +18,17 @@ import (
 )
 
 const (
-	// requestEvery is the interval between a client's requests. requestSeldom replaces it under
+	// requestInterval is the interval between a client's requests. shortModeInterval replaces it under
 	// -short.
-	requestEvery  = 20 * time.Millisecond
-	requestSeldom = 60 * time.Millisecond
-	// requestTime is the request timeout. It allows for a busy machine.
-	requestTime = 5 * time.Second
-	// connectTime is how long a client tries one address before it moves to the next, as Go's
+	requestInterval   = 20 * time.Millisecond
+	shortModeInterval = 60 * time.Millisecond
+	// requestTimeout is the request timeout. It allows for a busy machine.
+	requestTimeout = 5 * time.Second
+	// connectTimeout is how long a client tries one address before it moves to the next, as Go's
 	// dialer does. A timeout is needed because the address of a crashed container does not respond
 	// at all.
-	connectTime = 2 * time.Second
-	peerPort    = 8080
+	connectTimeout = 2 * time.Second
+	peerPort       = 8080
 )
 
 // client sends requests to a service by name from inside a container. It caches DNS answers for
@@ -36,26 +36,26 @@ const (
 type client struct {
 	from *stage.Endpoint
 	name string
-	// next makes the client try the next address if a connection fails, as most programs do.
-	next bool
-	http *http.Client
+	// tryNext makes the client try the next address if a connection fails, as most programs do.
+	tryNext bool
+	http    *http.Client
 
 	addresses []netip.Addr
-	until     time.Time // expiry time of addresses
+	expires   time.Time // expiry time of addresses
 	turn      int
 
 	mu       sync.Mutex // guards the fields below
-	asked    int
+	requests int
 	failures []string
 }
 
 func newClient(from *stage.Endpoint, name string, next bool) *client {
-	connect := requestTime
+	connect := requestTimeout
 	if next {
-		connect = connectTime
+		connect = connectTimeout
 	}
-	return &client{from: from, name: name, next: next, http: &http.Client{
-		Timeout: requestTime,
+	return &client{from: from, name: name, tryNext: next, http: &http.Client{
+		Timeout: requestTimeout,
 		// Use a new connection for each request, because an existing connection would not test the
 		// DNS answer.
 		Transport: &http.Transport{DisableKeepAlives: true, DialContext: func(ctx context.Context, network, address string) (net.Conn, error) {
@@ -68,9 +68,9 @@ func newClient(from *stage.Endpoint, name string, next bool) *client {
 
 // run sends requests until ctx is done.
 func (c *client) run(ctx context.Context) {
-	every := requestEvery
+	every := requestInterval
 	if testing.Short() {
-		every = requestSeldom
+		every = shortModeInterval
 	}
 	tick := time.NewTicker(every)
 	defer tick.Stop()
@@ -78,7 +78,7 @@ func (c *client) run(ctx context.Context) {
 		began := time.Now()
 		err := c.request(context.WithoutCancel(ctx))
 		c.mu.Lock()
-		if c.asked++; err != nil {
+		if c.requests++; err != nil {
 			c.failures = append(c.failures, fmt.Sprintf("%s, asked from %s at %s for %s: %v",
 				c.name, c.from, began.Format(time.StampMilli), time.Since(began).Round(time.Millisecond), err))
 		}
@@ -97,7 +97,7 @@ func (c *client) request(ctx context.Context) error {
 	c.turn++
 	err := c.get(ctx, c.addresses[c.turn%len(c.addresses)])
 	var refused *net.OpError
-	for i := 1; c.next && i < len(c.addresses) && errors.As(err, &refused) && refused.Op == "dial"; i++ {
+	for i := 1; c.tryNext && i < len(c.addresses) && errors.As(err, &refused) && refused.Op == "dial"; i++ {
 		err = c.get(ctx, c.addresses[(c.turn+i)%len(c.addresses)])
 	}
 	return err
@@ -126,10 +126,10 @@ func (c *client) get(ctx context.Context, from netip.Addr) error {
 // resolve looks the name up when the last answer has expired.
 func (c *client) resolve(ctx context.Context) error {
 	asked := time.Now()
-	if asked.Before(c.until) {
+	if asked.Before(c.expires) {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, requestTime)
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	var gateway netip.Addr
 	for _, g := range c.from.Gateways {
@@ -142,7 +142,7 @@ func (c *client) resolve(ctx context.Context) error {
 	if c.addresses = Addresses(answer); len(c.addresses) == 0 {
 		return errors.New("the name has no address")
 	}
-	c.until = time.Now().Add(time.Duration(answer.Answer[0].Header().Ttl) * time.Second)
+	c.expires = time.Now().Add(time.Duration(answer.Answer[0].Header().Ttl) * time.Second)
 	return nil
 }
 
@@ -172,7 +172,7 @@ func (c *Crowd) End() (asked int, failures []string) {
 	c.stop()
 	c.running.Wait()
 	for _, one := range c.clients {
-		asked += one.asked
+		asked += one.requests
 		failures = append(failures, one.failures...)
 	}
 	return asked, failures

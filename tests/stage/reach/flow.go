@@ -46,8 +46,8 @@ func Start(ctx context.Context, from, to *stage.Endpoint, network string, every 
 	return f, nil
 }
 
-// lastAnswers is how long Stop waits for the last replies.
-const lastAnswers = time.Second
+// drainTimeout is how long Stop waits for the last replies.
+const drainTimeout = time.Second
 
 func (f *Flow) send(ctx context.Context, every time.Duration) {
 	tick := time.NewTicker(every)
@@ -56,7 +56,7 @@ func (f *Flow) send(ctx context.Context, every time.Duration) {
 	for {
 		select {
 		case <-ctx.Done():
-			_ = f.conn.SetReadDeadline(time.Now().Add(lastAnswers))
+			_ = f.conn.SetReadDeadline(time.Now().Add(drainTimeout))
 			return
 		case <-tick.C:
 		}

@@ -26,8 +26,8 @@ import (
 	"github.com/jaco-sh/jaco/tests/stage"
 )
 
-// patience is the timeout of one exchange. It allows for a busy machine.
-const patience = 2 * time.Second
+// exchangeTimeout is the timeout of one exchange. It allows for a busy machine.
+const exchangeTimeout = 2 * time.Second
 
 // exchanges numbers the payloads, so that a late reply is not mistaken for the reply to a newer
 // request.
@@ -48,7 +48,7 @@ func payload(size int) []byte {
 
 // TCP sends size bytes over a new connection and checks that they are echoed.
 func TCP(ctx context.Context, from rig.NetNS, to netip.AddrPort, size int) error {
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	ctx, cancel := context.WithTimeout(ctx, exchangeTimeout)
 	defer cancel()
 	conn, err := from.DialContext(ctx, "tcp4", to.String())
 	if err != nil {
@@ -102,7 +102,7 @@ func UDP(ctx context.Context, from rig.NetNS, to netip.AddrPort, size int, whole
 
 func echo(conn net.Conn, size int) error {
 	sent, got := payload(size), make([]byte, 1<<16)
-	if err := conn.SetDeadline(time.Now().Add(patience / 2)); err != nil {
+	if err := conn.SetDeadline(time.Now().Add(exchangeTimeout / 2)); err != nil {
 		return err
 	}
 	if _, err := conn.Write(sent); err != nil {
@@ -159,7 +159,7 @@ func pingOnce(conn net.Conn) error {
 	}
 	sum = sum>>16 + sum&0xffff
 	binary.BigEndian.PutUint16(request[2:], ^uint16(sum+sum>>16))
-	if err := conn.SetDeadline(time.Now().Add(patience / 2)); err != nil {
+	if err := conn.SetDeadline(time.Now().Add(exchangeTimeout / 2)); err != nil {
 		return err
 	}
 	if _, err := conn.Write(request); err != nil {
@@ -208,7 +208,7 @@ var Embedded = netip.MustParseAddrPort("127.0.0.11:53")
 
 // Ask sends one DNS query, over "udp" or "tcp".
 func Ask(ctx context.Context, from rig.NetNS, network string, server netip.AddrPort, name string, kind uint16) (*dns.Msg, error) {
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	ctx, cancel := context.WithTimeout(ctx, exchangeTimeout)
 	defer cancel()
 	conn, err := from.DialContext(ctx, network, server.String())
 	if err != nil {
@@ -216,7 +216,7 @@ func Ask(ctx context.Context, from rig.NetNS, network string, server netip.AddrP
 	}
 	defer conn.Close()
 	question := new(dns.Msg).SetQuestion(dns.Fqdn(name), kind)
-	answer, _, err := (&dns.Client{Net: network, Timeout: patience}).ExchangeWithConnContext(ctx, question, &dns.Conn{Conn: conn})
+	answer, _, err := (&dns.Client{Net: network, Timeout: exchangeTimeout}).ExchangeWithConnContext(ctx, question, &dns.Conn{Conn: conn})
 	if err != nil {
 		return nil, fmt.Errorf("ask %s for %s: %w", server, name, err)
 	}
@@ -290,10 +290,10 @@ func All(ctx context.Context, endpoints []*stage.Endpoint) error {
 		}
 		work = append(work, func() error { return Names(ctx, from, endpoints) })
 	}
-	return together(work)
+	return runParallel(work)
 }
 
-func together(work []func() error) error {
+func runParallel(work []func() error) error {
 	todo, done := make(chan func() error), make(chan error)
 	for range workers {
 		go func() { // exits when todo is closed
@@ -347,16 +347,16 @@ func Names(ctx context.Context, from *stage.Endpoint, endpoints []*stage.Endpoin
 				return fmt.Errorf("%s: %s is %v, of which %s is none of %v", from, name, got, address, addresses)
 			}
 		}
-		if len(got) == 0 || len(addresses) <= maxAnswers && !sameService(got, addresses, from, endpoints) {
+		if len(got) == 0 || len(addresses) <= maxAnswers && !coversEndpoints(got, addresses, from, endpoints) {
 			return fmt.Errorf("%s: %s is %v, want one address of each of %v", from, name, got, addresses)
 		}
 	}
 	return nil
 }
 
-// sameService reports whether got covers every endpoint that has an address in addresses. An
+// coversEndpoints reports whether got covers every endpoint that has an address in addresses. An
 // address on any shared network counts.
-func sameService(got, addresses []netip.Addr, from *stage.Endpoint, endpoints []*stage.Endpoint) bool {
+func coversEndpoints(got, addresses []netip.Addr, from *stage.Endpoint, endpoints []*stage.Endpoint) bool {
 	for _, to := range endpoints {
 		wanted, named := false, false
 		for _, network := range from.Shared(to) {

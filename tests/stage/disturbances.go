@@ -37,8 +37,8 @@ func Disturbances() []Disturbance {
 		{Name: "jacod killed", Do: func(ctx context.Context, _ *Cluster, m Member) error {
 			return errors.Join(m.Kill(ctx), m.Start(ctx))
 		}},
-		{Name: "edge restarted", Felt: true, Rare: true, Do: func(ctx context.Context, _ *Cluster, m Member) error { return endEdge(ctx, m, m.StopEdge) }},
-		{Name: "edge killed", Felt: true, Do: func(ctx context.Context, _ *Cluster, m Member) error { return endEdge(ctx, m, m.KillEdge) }},
+		{Name: "edge restarted", Felt: true, Rare: true, Do: func(ctx context.Context, _ *Cluster, m Member) error { return restartEdge(ctx, m, m.StopEdge) }},
+		{Name: "edge killed", Felt: true, Do: func(ctx context.Context, _ *Cluster, m Member) error { return restartEdge(ctx, m, m.KillEdge) }},
 		{Name: "engine restarted", Do: func(ctx context.Context, _ *Cluster, m Member) error { return m.Node.Engine.Restart(ctx) }},
 		{Name: "ruleset flushed", Felt: true, Do: flushRuleset, Undo: func(ctx context.Context, _ *Cluster, m Member) error {
 			// The flush also removed Docker's rules, which only dockerd can recreate.
@@ -58,7 +58,7 @@ func Disturbances() []Disturbance {
 				return err
 			}
 			// The partition heals before the scheduler would move an unreachable node's replicas.
-			return errors.Join(pass(ctx, partitionTime), c.Rig.Heal(ctx))
+			return errors.Join(sleep(ctx, partitionDuration), c.Rig.Heal(ctx))
 		}},
 		{Name: "node power cycled", Felt: true, Ends: true, Do: func(ctx context.Context, _ *Cluster, m Member) error {
 			return errors.Join(m.Node.PowerOff(ctx), m.Node.PowerOn(ctx), m.Start(ctx))
@@ -66,15 +66,15 @@ func Disturbances() []Disturbance {
 	}
 }
 
-const partitionTime = 3 * time.Second
+const partitionDuration = 3 * time.Second
 
 func flushRuleset(ctx context.Context, _ *Cluster, m Member) error {
 	_, err := m.Node.Run(ctx, "nft", "flush", "ruleset")
 	return err
 }
 
-// endEdge stops the edge by calling end, and waits for jacod to start a new one.
-func endEdge(ctx context.Context, m Member, end func(context.Context) error) error {
+// restartEdge stops the edge by calling end, and waits for jacod to start a new one.
+func restartEdge(ctx context.Context, m Member, end func(context.Context) error) error {
 	pid, err := m.EdgePID()
 	if err != nil {
 		return err
@@ -89,7 +89,7 @@ func endEdge(ctx context.Context, m Member, end func(context.Context) error) err
 	return err
 }
 
-func pass(ctx context.Context, d time.Duration) error {
+func sleep(ctx context.Context, d time.Duration) error {
 	timer := time.NewTimer(d)
 	defer timer.Stop()
 	select {

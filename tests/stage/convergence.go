@@ -28,7 +28,7 @@ func (c *Cluster) Settle(within time.Duration) {
 	c.T.Helper()
 	head := c.Head()
 	rig.Eventually(c.T, within, "all to be well at "+head[:12], func(ctx context.Context) (bool, string) {
-		if _, why := c.allWell(ctx, head); why != "" {
+		if _, why := c.checkConverged(ctx, head); why != "" {
 			return false, why
 		}
 		placed, err := c.TryContainers(ctx)
@@ -36,7 +36,7 @@ func (c *Cluster) Settle(within time.Duration) {
 			return false, err.Error()
 		}
 		// Check again, because right after a quick reboot the first statuses may predate it.
-		answers, why := c.allWell(ctx, head)
+		answers, why := c.checkConverged(ctx, head)
 		if why != "" {
 			return false, why
 		}
@@ -44,29 +44,29 @@ func (c *Cluster) Settle(within time.Duration) {
 		for _, a := range answers {
 			names[a.member.Node.Name] = a.status.Cluster.Node
 		}
-		return equalSlots(answers[0].status, placed, names)
+		return containersMatchStatus(answers[0].status, placed, names)
 	}, c)
 }
 
-// allWell requests the status from all running nodes. why describes the nodes that have not
+// checkConverged requests the status from all running nodes. why describes the nodes that have not
 // converged on head, and is empty if all have.
-func (c *Cluster) allWell(ctx context.Context, head string) (answers []answer, why string) {
-	if answers = ask(ctx, c.Running()); len(answers) == 0 {
+func (c *Cluster) checkConverged(ctx context.Context, head string) (answers []statusResult, why string) {
+	if answers = fetchStatuses(ctx, c.Running()); len(answers) == 0 {
 		return nil, "no jacod runs"
 	}
 	for _, a := range answers {
 		if a.err != nil {
 			why += a.member.Name() + ": " + a.err.Error() + "\n"
-		} else if !well(a.status, head) {
+		} else if !statusConverged(a.status, head) {
 			why += a.member.Name() + ": " + Summary(a.status) + "\n"
 		}
 	}
 	return answers, why
 }
 
-// well reports whether a status shows that its node has accepted head, there is a leader, all nodes
-// are ready and all deployments have converged.
-func well(status *cluster.Status, head string) bool {
+// statusConverged reports whether a status shows that its node has accepted head, there is a
+// leader, all nodes are ready and all deployments have converged.
+func statusConverged(status *cluster.Status, head string) bool {
 	own := Node(status, status.Cluster.Node)
 	if own == nil || own.Accepted != head || status.Sync.Accepted != head || status.Cluster.Leader == "" {
 		return false
@@ -99,10 +99,10 @@ func Whole(d *cluster.DeploymentState) bool {
 	return true
 }
 
-// equalSlots reports whether the engines have exactly one running container for each replica in the
-// status, and no others. Completed replicas must have no container. names maps the rig's node names
-// to the cluster's.
-func equalSlots(status *cluster.Status, placed []Placed, names map[string]string) (bool, string) {
+// containersMatchStatus reports whether the engines have exactly one running container for each
+// replica in the status, and no others. Completed replicas must have no container. names maps the
+// rig's node names to the cluster's.
+func containersMatchStatus(status *cluster.Status, placed []Placed, names map[string]string) (bool, string) {
 	var want, have []string
 	for i := range status.Deployments {
 		d := &status.Deployments[i]
@@ -170,11 +170,11 @@ func (c *Cluster) Started(deployment string) map[string]string {
 	return started
 }
 
-// quietTime is how long the raft log must stay unchanged to count as quiet. It exceeds the time for
+// quietPeriod is how long the raft log must stay unchanged to count as quiet. It exceeds the time for
 // which nodes batch their reports.
-const quietTime = 3 * time.Second
+const quietPeriod = 3 * time.Second
 
-// Quiet waits until all running nodes have had the same log index for quietTime, and returns that
+// Quiet waits until all running nodes have had the same log index for quietPeriod, and returns that
 // index.
 func (c *Cluster) Quiet(within time.Duration) uint64 {
 	c.T.Helper()
@@ -182,7 +182,7 @@ func (c *Cluster) Quiet(within time.Duration) uint64 {
 	var since time.Time
 	rig.Eventually(c.T, within, "quiet logs", func(ctx context.Context) (bool, string) {
 		var at []uint64
-		for _, a := range ask(ctx, c.Running()) {
+		for _, a := range fetchStatuses(ctx, c.Running()) {
 			if a.err != nil {
 				return false, a.err.Error()
 			}
@@ -195,7 +195,7 @@ func (c *Cluster) Quiet(within time.Duration) uint64 {
 		if same {
 			index = at[0]
 		}
-		return same && time.Since(since) > quietTime, fmt.Sprintf("indexes %v, %d since %s", at, index, time.Since(since))
+		return same && time.Since(since) > quietPeriod, fmt.Sprintf("indexes %v, %d since %s", at, index, time.Since(since))
 	}, c)
 	return index
 }
