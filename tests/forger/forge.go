@@ -88,7 +88,7 @@ func (f *Forger) Forge(ctx context.Context, r Request) (Answer, error) {
 		return a, err
 	}
 	for _, command := range commands {
-		result, err := f.raft.put(ctx, f.entry(r, command))
+		result, err := f.raft.apply(ctx, f.entry(r, command))
 		if err != nil {
 			return a, err
 		}
@@ -146,7 +146,7 @@ func (f *Forger) claim(ctx context.Context, state *cluster.State, r Request) (An
 	}
 	// Compute the correct digest if possible, so that nodes do not reject the claim merely for its
 	// digest.
-	source := memory(objects)
+	source := memoryStore(objects)
 	if at, _, err := signing.Anchor(source, commit); err == nil {
 		at.Units = approvedBefore(source, snapshot.Meta(), commit)
 		for name, unit := range unitsOf(source, commit) {
@@ -181,14 +181,14 @@ func approvedBefore(source signing.Source, meta *cluster.Meta, commit signing.Ha
 // unitsOf returns the deployments of a commit as if each had been approved at that commit.
 func unitsOf(source signing.Source, commit signing.Hash) map[string]signing.Unit {
 	units := map[string]signing.Unit{}
-	for _, entry := range folders(source, commit) {
+	for _, entry := range deploymentFolders(source, commit) {
 		units[entry.Name] = signing.Unit{Revision: commit, Tree: entry.ID}
 	}
 	return units
 }
 
-// folders returns the entries of a commit's deployments/ directory.
-func folders(source signing.Source, commit signing.Hash) []signing.TreeEntry {
+// deploymentFolders returns the entries of a commit's deployments/ directory.
+func deploymentFolders(source signing.Source, commit signing.Hash) []signing.TreeEntry {
 	object, err := signing.ReadCommit(source, commit)
 	if err != nil {
 		return nil
@@ -250,8 +250,8 @@ func specOf(ctx context.Context, r Request, commit signing.Hash) (string, error)
 	if err != nil {
 		return "", err
 	}
-	source := memory(objects)
-	for _, entry := range folders(source, commit) {
+	source := memoryStore(objects)
+	for _, entry := range deploymentFolders(source, commit) {
 		if entry.Name != r.Deployment {
 			continue
 		}
@@ -324,8 +324,8 @@ func git(ctx context.Context, repo string, input []byte, args ...string) ([]byte
 	return out, nil
 }
 
-// memory returns an in-memory store that contains the objects.
-func memory(objects []cluster.StoredObject) *cluster.MemoryObjects {
+// memoryStore returns an in-memory store that contains the objects.
+func memoryStore(objects []cluster.StoredObject) *cluster.MemoryObjects {
 	m := cluster.NewMemoryObjects()
 	_ = m.Put(objects) // never fails
 	return m

@@ -19,11 +19,11 @@ import (
 )
 
 const (
-	// patience is the raft heartbeat, election and lease timeout. It is long so that the forger
+	// raftTimeout is the raft heartbeat, election and lease timeout. It is long so that the forger
 	// does not step down readily. Winning an election does not depend on short timeouts; see seize.
-	patience = 3 * time.Second
-	// seizeEvery is the interval between attempts to win an election.
-	seizeEvery = 250 * time.Millisecond
+	raftTimeout = 3 * time.Second
+	// seizeInterval is the interval between attempts to win an election.
+	seizeInterval = 250 * time.Millisecond
 	// applyTimeout limits the wait for one entry to be applied.
 	applyTimeout = 10 * time.Second
 )
@@ -38,7 +38,7 @@ type leader struct {
 func openRaft(f *Forger, listener net.Listener) (*leader, error) {
 	config := raft.DefaultConfig()
 	config.LocalID = raft.ServerID(f.identity.Node())
-	config.HeartbeatTimeout, config.ElectionTimeout, config.LeaderLeaseTimeout = patience, patience, patience
+	config.HeartbeatTimeout, config.ElectionTimeout, config.LeaderLeaseTimeout = raftTimeout, raftTimeout, raftTimeout
 	config.CommitTimeout = 10 * time.Millisecond
 	// Keep no log entries after a snapshot, so that a lagging node has to install the snapshot.
 	config.TrailingLogs = 0
@@ -51,7 +51,7 @@ func openRaft(f *Forger, listener net.Listener) (*leader, error) {
 	if err != nil {
 		return nil, fmt.Errorf("open snapshots: %w", err)
 	}
-	network := raft.NewNetworkTransport(&layer{listener, f.config.Address, rpc.Dialer(f.dialConfig, f.config.Dial)}, 3, 5*time.Second, f.config.Log)
+	network := raft.NewNetworkTransport(&streamLayer{listener, f.config.Address, rpc.Dialer(f.dialConfig, f.config.Dial)}, 3, 5*time.Second, f.config.Log)
 	l := &leader{store: store, transport: newTransport(network)}
 	l.raft, err = raft.NewRaft(config, &fsm{f.state, f.history}, store, store, snapshots, l.transport)
 	if err != nil {
@@ -73,7 +73,7 @@ func (l *leader) close() error {
 // during a leadership transfer. The forger therefore sends itself the TimeoutNow request that
 // starts such a transfer.
 func (l *leader) seize(ctx context.Context) error {
-	tick := time.NewTicker(seizeEvery)
+	tick := time.NewTicker(seizeInterval)
 	defer tick.Stop()
 	for l.raft.State() != raft.Leader {
 		if leader, _ := l.raft.LeaderWithID(); leader != "" || l.raft.State() == raft.Follower {
@@ -92,8 +92,8 @@ func (l *leader) seize(ctx context.Context) error {
 	return nil
 }
 
-// put appends an entry to the log and waits until it is applied.
-func (l *leader) put(ctx context.Context, entry cluster.Entry) (cluster.Result, error) {
+// apply appends an entry to the log and waits until it is applied.
+func (l *leader) apply(ctx context.Context, entry cluster.Entry) (cluster.Result, error) {
 	data, err := cluster.Encode(entry)
 	if err != nil {
 		return cluster.Result{}, err
@@ -121,13 +121,13 @@ type fsm struct {
 
 // Apply implements raft.FSM.
 func (f *fsm) Apply(entry *raft.Log) any {
-	f.history.keep(entry.Index, entry.Data)
+	f.history.record(entry.Index, entry.Data)
 	return f.state.Apply(entry.Index, entry.Data)
 }
 
 // Snapshot implements raft.FSM.
 func (f *fsm) Snapshot() (raft.FSMSnapshot, error) {
-	forged := f.history.instead()
+	forged := f.history.forgedState()
 	if forged == nil {
 		return nil, errors.New("nothing was forged")
 	}
@@ -164,22 +164,22 @@ func (f *Forger) dialConfig(address string) (*tls.Config, error) {
 	return nil, fmt.Errorf("no member has the address %s", address)
 }
 
-// layer is the raft.StreamLayer. It connects to the other nodes' control ports with mutual TLS.
-type layer struct {
+// streamLayer is the raft.StreamLayer. It connects to the other nodes' control ports with mutual TLS.
+type streamLayer struct {
 	net.Listener
 	address string
 	dial    func(ctx context.Context, address string) (net.Conn, error)
 }
 
 // Dial implements raft.StreamLayer.
-func (l *layer) Dial(address raft.ServerAddress, timeout time.Duration) (net.Conn, error) {
+func (l *streamLayer) Dial(address raft.ServerAddress, timeout time.Duration) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
 	return l.dial(ctx, string(address))
 }
 
 // Addr implements net.Listener.
-func (l *layer) Addr() net.Addr { return advertised(l.address) }
+func (l *streamLayer) Addr() net.Addr { return advertised(l.address) }
 
 // advertised is the node's address as known to the other nodes.
 type advertised string

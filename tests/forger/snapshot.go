@@ -23,25 +23,25 @@ type history struct {
 	forged  []byte
 }
 
-func (h *history) keep(index uint64, data []byte) {
+func (h *history) record(index uint64, data []byte) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.entries[index] = bytes.Clone(data)
 }
 
-func (h *history) replace(forged []byte) {
+func (h *history) setForgedState(forged []byte) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.forged = forged
 }
 
-func (h *history) instead() []byte {
+func (h *history) forgedState() []byte {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return h.forged
 }
 
-func (h *history) wasForged() bool { return h.instead() != nil }
+func (h *history) wasForged() bool { return h.forgedState() != nil }
 
 // snapshot builds an internally consistent state from an altered history, saves it as a raft
 // snapshot and truncates the log. A lagging node then receives that state.
@@ -50,7 +50,7 @@ func (f *Forger) snapshot(ctx context.Context, r Request) (Answer, error) {
 	// at the same index as the real log.
 	first, last := uint64(0), uint64(0)
 	for range 3 * max(len(r.With), 1) {
-		result, err := f.raft.put(ctx, f.entry(r, &cluster.RecordEvents{Events: []cluster.Event{{Type: "nothing"}}}))
+		result, err := f.raft.apply(ctx, f.entry(r, &cluster.RecordEvents{Events: []cluster.Event{{Type: "nothing"}}}))
 		if err != nil {
 			return Answer{}, err
 		}
@@ -87,7 +87,7 @@ func (f *Forger) snapshot(ctx context.Context, r Request) (Answer, error) {
 	if err := state.Save(&saved); err != nil {
 		return a, err
 	}
-	f.history.replace(saved.Bytes())
+	f.history.setForgedState(saved.Bytes())
 	if err := f.raft.raft.Snapshot().Error(); err != nil && !errors.Is(err, raft.ErrNothingNewToSnapshot) {
 		return a, fmt.Errorf("take a snapshot: %w", err)
 	}

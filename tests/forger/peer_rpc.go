@@ -14,15 +14,15 @@ import (
 // errSilent is returned by the calls that the forger does not serve.
 var errSilent = errors.New("this node has nothing to say")
 
-// farAhead is added to the log index that the forger reports to members. A member that trusted this
-// index would treat all later entries as old. After a forged snapshot, or while relaying, the
-// forger reports the true index, so that members act on its state.
-const farAhead = 1 << 32
+// fakeIndexOffset is added to the log index that the forger reports to members. A member that
+// trusted this index would treat all later entries as old. After a forged snapshot, or while
+// relaying, the forger reports the true index, so that members act on its state.
+const fakeIndexOffset = 1 << 32
 
-func (l liar) end() uint64 {
+func (l liar) reportedIndex() uint64 {
 	index := l.state.Read().Index()
 	if !l.history.wasForged() && !l.relays.Load() {
-		index += farAhead
+		index += fakeIndexOffset
 	}
 	return index
 }
@@ -56,9 +56,9 @@ var (
 func (l liar) Propose(ctx context.Context, node string, entry cluster.Entry) (cluster.Result, error) {
 	if l.relays.Load() {
 		entry.Time, entry.Actor = time.Now().UTC(), cluster.Actor{Kind: cluster.ActorNode, Name: node}
-		return l.raft.put(ctx, entry)
+		return l.raft.apply(ctx, entry)
 	}
-	return cluster.Result{Index: l.end()}, nil
+	return cluster.Result{Index: l.reportedIndex()}, nil
 }
 
 // LogEnd implements rpc.PeerRecovery.
@@ -68,8 +68,8 @@ func (l liar) LogEnd(context.Context) (rpc.LogState, error) { return rpc.LogStat
 func (l liar) CutOff(context.Context, string, uint64, time.Time) error { return errSilent }
 
 // ReadIndex implements rpc.PeerLog. It normally returns an index that the log never reaches; see
-// farAhead.
-func (l liar) ReadIndex(context.Context) (uint64, error) { return l.end(), nil }
+// fakeIndexOffset.
+func (l liar) ReadIndex(context.Context) (uint64, error) { return l.reportedIndex(), nil }
 
 // IssueToken implements rpc.PeerLog.
 func (liar) IssueToken(context.Context, string, rpc.IssueTokenRequest) (*rpc.IssuedToken, error) {
@@ -90,7 +90,7 @@ func (liar) Release(context.Context, cluster.ReleaseRequest) error { return nil 
 // Soft implements rpc.PeerLiveness.
 func (l liar) Soft(context.Context) (*cluster.LeaderStatus, error) {
 	return &cluster.LeaderStatus{
-		Leader: l.identity.Node(), Index: l.end(), Nodes: map[string]cluster.NodeSoft{}, FetchedAt: time.Now(),
+		Leader: l.identity.Node(), Index: l.reportedIndex(), Nodes: map[string]cluster.NodeSoft{}, FetchedAt: time.Now(),
 	}, nil
 }
 
@@ -140,3 +140,11 @@ func (joinLiar) Join(context.Context, *rpc.JoinRequest) (*rpc.Admission, error) 
 func (joinLiar) Renew(context.Context, string, ed25519.PublicKey) ([]byte, error) {
 	return nil, errSilent
 }
+
+// RevokeToken implements rpc.PeerLog.
+func (liar) RevokeToken(context.Context, string, string, string) (*rpc.RevokedToken, error) {
+	return nil, errSilent
+}
+
+// WaitRevoked implements rpc.ReadTokens.
+func (liar) WaitRevoked(context.Context, string) error { return errSilent }
