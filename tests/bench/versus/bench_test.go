@@ -27,8 +27,8 @@ const nodes = 3
 // stack is the name of the JACO deployment and of the Swarm stack.
 const stack = "shop"
 
-// limit bounds one measurement.
-const limit = 5 * time.Minute
+// measureTimeout bounds one measurement.
+const measureTimeout = 5 * time.Minute
 
 // files returns the files of a deployment. A non-empty value is set in the first service's
 // environment.
@@ -44,9 +44,9 @@ func files(name, value string) map[string]string {
 	return map[string]string{stage.Path(name): stage.Compose(services...)}
 }
 
-// count counts the containers on powered-on nodes that have the label and whose status contains the
-// given text.
-func count(ctx context.Context, c *stage.Cluster, label, status string) (int, error) {
+// countContainers counts the containers on powered-on nodes that have the label and whose status
+// contains the given text.
+func countContainers(ctx context.Context, c *stage.Cluster, label, status string) (int, error) {
 	n := 0
 	for _, node := range c.Rig.Nodes {
 		if node.Off() {
@@ -65,24 +65,24 @@ func count(ctx context.Context, c *stage.Cluster, label, status string) (int, er
 	return n, nil
 }
 
-// wait waits until count returns want.
-func wait(b *testing.B, c *stage.Cluster, label, status string, want int) {
+// waitForCount waits until countContainers returns want.
+func waitForCount(b *testing.B, c *stage.Cluster, label, status string, want int) {
 	b.Helper()
-	rig.Eventually(b, limit, fmt.Sprintf("%d containers %s %q", want, label, status), func(ctx context.Context) (bool, string) {
-		n, err := count(ctx, c, label, status)
+	rig.Eventually(b, measureTimeout, fmt.Sprintf("%d containers %s %q", want, label, status), func(ctx context.Context) (bool, string) {
+		n, err := countContainers(ctx, c, label, status)
 		return err == nil && n == want, fmt.Sprint(n, " ", err)
 	})
 }
 
-// errWhole stops the status watch once the deployment has converged.
-var errWhole = errors.New("it runs whole")
+// errConverged stops the status watch once the deployment has converged.
+var errConverged = errors.New("it runs whole")
 
-// converged watches the status, like "jaco status --wait", until the deployment has converged on a
+// waitConverged watches the status, like "jaco status --wait", until the deployment has converged on a
 // revision. The Swarm side also relies on the orchestrator's report. Each system runs health checks
 // in its own way, and routes requests to a replica once it considers it healthy.
-func converged(c *stage.Cluster, deployment, revision string) {
+func waitConverged(c *stage.Cluster, deployment, revision string) {
 	c.T.Helper()
-	ctx, cancel := context.WithTimeout(c.T.Context(), limit)
+	ctx, cancel := context.WithTimeout(c.T.Context(), measureTimeout)
 	defer cancel()
 	client := rig.Must[*rpc.Client](c.T)(rpc.DialSocket(c.Any().Socket))
 	defer func() { c.Check(client.Close()) }()
@@ -90,11 +90,11 @@ func converged(c *stage.Cluster, deployment, revision string) {
 	err := client.WatchStatus(ctx, func(status *cluster.Status) error {
 		last = status
 		if d := stage.Deployment(status, deployment); stage.Whole(d) && d.Revision == revision {
-			return errWhole
+			return errConverged
 		}
 		return nil
 	})
-	if !errors.Is(err, errWhole) {
+	if !errors.Is(err, errConverged) {
 		c.Check(fmt.Errorf("wait for %s to run at %s: %w; last state: %s", deployment, revision, err, stage.Summary(last)))
 	}
 }
@@ -116,20 +116,20 @@ func report(b *testing.B, total time.Duration) {
 	b.ReportMetric(float64(total.Milliseconds())/float64(b.N), "ms/op")
 }
 
-const all = swarm.Services * swarm.Replicas
+const totalReplicas = swarm.Services * swarm.Replicas
 
 // untilHealthy returns the time from calling begin until the engines report all containers as
 // healthy. It uses engine events, because polling would take CPU from the starting containers and
 // detect the end late.
 func untilHealthy(b *testing.B, c *stage.Cluster, begin func()) time.Duration {
 	b.Helper()
-	ctx, cancel := context.WithTimeout(b.Context(), limit)
+	ctx, cancel := context.WithTimeout(b.Context(), measureTimeout)
 	group, ctx := errgroup.WithContext(ctx)
 	defer func() {
 		cancel()
 		c.Check(group.Wait())
 	}()
-	healthy := make(chan struct{}, all)
+	healthy := make(chan struct{}, totalReplicas)
 	for _, node := range c.Rig.Nodes {
 		listening := make(chan struct{})
 		group.Go(func() error {
@@ -150,11 +150,11 @@ func untilHealthy(b *testing.B, c *stage.Cluster, begin func()) time.Duration {
 	}
 	start := time.Now()
 	begin()
-	for seen := range all {
+	for seen := range totalReplicas {
 		select {
 		case <-healthy:
 		case <-ctx.Done():
-			b.Fatalf("%d of %d containers are healthy: %v", seen, all, context.Cause(ctx))
+			b.Fatalf("%d of %d containers are healthy: %v", seen, totalReplicas, context.Cause(ctx))
 		}
 	}
 	return time.Since(start)
@@ -162,10 +162,10 @@ func untilHealthy(b *testing.B, c *stage.Cluster, begin func()) time.Duration {
 
 // BenchmarkPush measures the time from git push until the cluster reports all replicas as healthy.
 func BenchmarkPush(b *testing.B) {
-	pushes(b, func(c *stage.Cluster, deployment, head string) time.Duration {
+	benchmarkPushes(b, func(c *stage.Cluster, deployment, head string) time.Duration {
 		start := time.Now()
 		push(c)
-		converged(c, deployment, head)
+		waitConverged(c, deployment, head)
 		return time.Since(start)
 	})
 }
@@ -174,13 +174,14 @@ func BenchmarkPush(b *testing.B) {
 // healthy, to match BenchmarkEngines. That is later than in BenchmarkPush, because the agent runs
 // the first health check immediately and the engine only after a full interval.
 func BenchmarkPushEngines(b *testing.B) {
-	pushes(b, func(c *stage.Cluster, _, _ string) time.Duration {
+	benchmarkPushes(b, func(c *stage.Cluster, _, _ string) time.Duration {
 		return untilHealthy(b, c, func() { push(c) })
 	})
 }
 
-// pushes commits a new deployment in each iteration, calls measure to push it, and then removes it.
-func pushes(b *testing.B, measure func(c *stage.Cluster, deployment, head string) time.Duration) {
+// benchmarkPushes commits a new deployment in each iteration, calls measure to push it, and then
+// removes it.
+func benchmarkPushes(b *testing.B, measure func(c *stage.Cluster, deployment, head string) time.Duration) {
 	b.Helper()
 	c := newCluster(b)
 	var total time.Duration
@@ -194,7 +195,7 @@ func pushes(b *testing.B, measure func(c *stage.Cluster, deployment, head string
 		rig.Must[string](b)(c.Repo.CommitFiles(b.Context(), map[string]string{"README": fmt.Sprint("round ", round)},
 			rig.CommitOptions{Message: "remove the deployment\n\nAllow-Prune: 1", Key: c.Alice}))
 		push(c)
-		wait(b, c, "sh.jaco.deployment="+name, "", 0)
+		waitForCount(b, c, "sh.jaco.deployment="+name, "", 0)
 	}
 	report(b, total)
 }
@@ -225,7 +226,9 @@ func createAll(b *testing.B, c *stage.Cluster, label string) time.Duration {
 	return untilHealthy(b, c, func() {
 		group, ctx := errgroup.WithContext(b.Context())
 		for _, node := range c.Rig.Nodes {
-			group.Go(func() error { return floor.Create(ctx, node.Engine.Docker, stage.Image+":1", label, all/nodes) })
+			group.Go(func() error {
+				return floor.Create(ctx, node.Engine.Docker, stage.Image+":1", label, totalReplicas/nodes)
+			})
 		}
 		c.Check(group.Wait())
 	})
@@ -256,21 +259,21 @@ func BenchmarkUpdate(b *testing.B) {
 		head := c.Commit(files(stack, fmt.Sprint(round)))
 		start := time.Now()
 		push(c)
-		converged(c, stack, head)
+		waitConverged(c, stack, head)
 		total += time.Since(start)
 	}
 	report(b, total)
-	loseNothing(b, c)
+	checkNoRequestLost(b, c)
 }
 
-// loseNothing updates the service while other containers send requests to it by name, and fails if
-// any request is lost.
-func loseNothing(b *testing.B, c *stage.Cluster) {
+// checkNoRequestLost updates the service while other containers send requests to it by name, and
+// fails if any request is lost.
+func checkNoRequestLost(b *testing.B, c *stage.Cluster) {
 	b.Helper()
 	clients := reach.StartCrowd(b.Context(), "service-0", false, stage.PeersOf(c.Endpoints(), stack, "service-1")...)
 	head := c.Commit(files(stack, "while others ask"))
 	push(c)
-	converged(c, stack, head)
+	waitConverged(c, stack, head)
 	if asked, failures := clients.End(); len(failures) > 0 || asked == 0 {
 		b.Errorf("%d of %d requests were lost: %s", len(failures), asked, strings.Join(failures[:min(len(failures), 5)], "\n"))
 	}
@@ -289,8 +292,8 @@ func BenchmarkEnginesUpdate(b *testing.B) {
 	var total time.Duration
 	old := floor.Name(label, 0)
 	for round := 0; b.Loop(); round++ {
-		next := floor.Name(label, all+round)
-		ctx, cancel := context.WithTimeout(b.Context(), limit)
+		next := floor.Name(label, totalReplicas+round)
+		ctx, cancel := context.WithTimeout(b.Context(), measureTimeout)
 		start := time.Now()
 		err := floor.Update(ctx, engines, stage.Image+":1", label, old, next)
 		total += time.Since(start)
@@ -324,7 +327,7 @@ func BenchmarkNodeLoss(b *testing.B) {
 		lost := c.Rig.Nodes[nodes-1]
 		start := time.Now()
 		c.Check(lost.PowerOff(b.Context()))
-		wait(b, c, "sh.jaco.deployment="+stack, "Up ", all)
+		waitForCount(b, c, "sh.jaco.deployment="+stack, "Up ", totalReplicas)
 		total += time.Since(start)
 	}
 	report(b, total)
