@@ -58,10 +58,10 @@ func run(ctx context.Context, bin, picture string, exit bool) (err error) {
 		return err
 	}
 	if exit {
-		d.say("Done. Everything that the demo made is removed now.")
+		d.printHeading("Done. Everything that the demo made is removed now.")
 		return nil
 	}
-	d.say("The cluster runs on. Look at it in a browser, or from another terminal:")
+	d.printHeading("The cluster runs on. Look at it in a browser, or from another terminal:")
 	fmt.Fprintf(d.out, "  %s\n  %s --socket %s status -w\n  cd %s   # the fleet repository's clone; push to it\n\n  Ctrl-C ends the demo and removes everything it made.\n",
 		d.page, filepath.Join(bin, "jaco"), d.daemon.Socket, d.repo.Dir)
 	<-ctx.Done()

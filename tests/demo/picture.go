@@ -14,8 +14,8 @@ import (
 )
 
 const (
-	pictureWidth = 1060
-	pictureTime  = 2 * time.Minute
+	pictureWidth   = 1060
+	pictureTimeout = 2 * time.Minute
 )
 
 // takePicture saves a screenshot of the dashboard for the README, if -picture is set.
@@ -23,16 +23,16 @@ func (d *demo) takePicture(ctx context.Context) error {
 	if d.picture == "" {
 		return nil
 	}
-	d.say("Take a picture of the dashboard")
-	ctx, cancel := context.WithTimeout(ctx, pictureTime)
+	d.printHeading("Take a picture of the dashboard")
+	ctx, cancel := context.WithTimeout(ctx, pictureTimeout)
 	defer cancel()
-	s := &session{ctx: ctx}
+	s := &demoTB{ctx: ctx}
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
 		defer s.end()
 		page := browser.Start(s, &d.host.Space, browser.Config{})
-		data, err := look(ctx, s, page, d.page)
+		data, err := captureDashboard(ctx, s, page, d.page)
 		if err == nil {
 			err = os.WriteFile(d.picture, data, 0o644)
 		}
@@ -42,43 +42,43 @@ func (d *demo) takePicture(ctx context.Context) error {
 	return s.err
 }
 
-// look opens the dashboard, waits until it shows live data, and returns a screenshot.
-func look(ctx context.Context, s *session, page *browser.Browser, address string) ([]byte, error) {
+// captureDashboard opens the dashboard, waits until it shows live data, and returns a screenshot.
+func captureDashboard(ctx context.Context, s *demoTB, page *browser.Browser, address string) ([]byte, error) {
 	if err := page.See(ctx, "light", pictureWidth); err != nil {
 		return nil, err
 	}
 	if err := page.Open(ctx, address); err != nil {
 		return nil, err
 	}
-	rig.Eventually(s, pictureTime, "the page to be live", func(ctx context.Context) (bool, string) {
+	rig.Eventually(s, pictureTimeout, "the page to be live", func(ctx context.Context) (bool, string) {
 		text, err := page.Text(ctx, "#live")
 		return err == nil && strings.Contains(text, "live"), fmt.Sprint(text, err)
 	})
 	return page.Picture(ctx)
 }
 
-// session implements rig.TB, so that the demo can use the rig's test helpers.
-type session struct {
+// demoTB implements rig.TB, so that the demo can use the rig's test helpers.
+type demoTB struct {
 	ctx      context.Context //nolint:containedctx // rig.TB has a Context method
 	cleanups []func()
 	err      error
 }
 
-var _ rig.TB = (*session)(nil)
+var _ rig.TB = (*demoTB)(nil)
 
-func (*session) Helper()                    {}
-func (s *session) Cleanup(f func())         { s.cleanups = append(s.cleanups, f) }
-func (s *session) Failed() bool             { return s.err != nil }
-func (*session) Log(args ...any)            { fmt.Fprintln(os.Stderr, args...) }
-func (s *session) Context() context.Context { return s.ctx }
+func (*demoTB) Helper()                    {}
+func (s *demoTB) Cleanup(f func())         { s.cleanups = append(s.cleanups, f) }
+func (s *demoTB) Failed() bool             { return s.err != nil }
+func (*demoTB) Log(args ...any)            { fmt.Fprintln(os.Stderr, args...) }
+func (s *demoTB) Context() context.Context { return s.ctx }
 
 // Fatal records the error and exits the calling goroutine.
-func (s *session) Fatal(args ...any) {
+func (s *demoTB) Fatal(args ...any) {
 	s.err = fmt.Errorf("take a picture: %s", fmt.Sprint(args...))
 	runtime.Goexit()
 }
 
-func (s *session) end() {
+func (s *demoTB) end() {
 	for _, f := range slices.Backward(s.cleanups) {
 		f()
 	}

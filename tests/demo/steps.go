@@ -26,7 +26,7 @@ func (d *demo) play(ctx context.Context) error {
 }
 
 func (d *demo) initialise(ctx context.Context) error {
-	d.say("Make a cluster: alice may sign")
+	d.printHeading("Make a cluster: alice may sign")
 	public := filepath.Join(d.host.Dir, "alice.pub")
 	if err := os.WriteFile(public, []byte(d.key.Public), 0o600); err != nil {
 		return err
@@ -44,7 +44,7 @@ func (d *demo) initialise(ctx context.Context) error {
 }
 
 func (d *demo) signedPush(ctx context.Context) error {
-	d.say("Push a signed commit that adds a deployment")
+	d.printHeading("Push a signed commit that adds a deployment")
 	if err := d.repo.Write(d.files("1", "Hello from a signed commit")); err != nil {
 		return err
 	}
@@ -57,11 +57,11 @@ func (d *demo) signedPush(ctx context.Context) error {
 	if err := d.jaco(ctx, "status", "--wait", "--timeout", "60s"); err != nil {
 		return err
 	}
-	return d.call(ctx, "Hello from a signed commit")
+	return d.checkService(ctx, "Hello from a signed commit")
 }
 
 func (d *demo) unsignedPush(ctx context.Context) error {
-	d.say("Push a commit that nobody signed")
+	d.printHeading("Push a commit that nobody signed")
 	if err := d.repo.Write(d.files("2", "Hello from nobody")); err != nil {
 		return err
 	}
@@ -77,12 +77,12 @@ func (d *demo) unsignedPush(ctx context.Context) error {
 		return err
 	}
 	fmt.Fprintln(d.out, "\n  What runs is what alice signed:")
-	return d.call(ctx, "Hello from a signed commit")
+	return d.checkService(ctx, "Hello from a signed commit")
 }
 
 // followAdvice runs the command that status printed, then deploys again.
 func (d *demo) followAdvice(ctx context.Context) error {
-	d.say("Follow the advice: drop the commit, then push a signed change")
+	d.printHeading("Follow the advice: drop the commit, then push a signed change")
 	var status struct {
 		Sync struct {
 			Refused []struct{ Advice string }
@@ -111,11 +111,11 @@ func (d *demo) followAdvice(ctx context.Context) error {
 	if err := d.jaco(ctx, "status", "--wait", "--timeout", "60s"); err != nil {
 		return err
 	}
-	return d.call(ctx, "Hello again, signed")
+	return d.checkService(ctx, "Hello again, signed")
 }
 
 func (d *demo) prove(ctx context.Context) error {
-	d.say("Prove who approved what runs")
+	d.printHeading("Prove who approved what runs")
 	containers, err := d.engine.Containers(ctx, "sh.jaco.cluster="+d.clusterID(ctx))
 	if err != nil {
 		return err
@@ -171,8 +171,9 @@ func (d *demo) commitAndPush(ctx context.Context, message string, key *rig.Key) 
 	return d.repo.Push(ctx)
 }
 
-// call sends a request to the service's published port and checks that the response contains want.
-func (d *demo) call(ctx context.Context, want string) error {
+// checkService sends a request to the service's published port and checks that the response
+// contains want.
+func (d *demo) checkService(ctx context.Context, want string) error {
 	address := fmt.Sprintf("http://127.0.0.1:%d/", d.port)
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, address, nil)
 	if err != nil {
@@ -215,7 +216,7 @@ func (d *demo) show(name string) error {
 	return nil
 }
 
-func (d *demo) say(line string) { fmt.Fprintf(d.out, "\n== %s\n", line) }
+func (d *demo) printHeading(line string) { fmt.Fprintf(d.out, "\n== %s\n", line) }
 
 // firstCommand returns the first indented line of an advice text.
 func firstCommand(advice string) string {

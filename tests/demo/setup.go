@@ -20,7 +20,7 @@ const image = "jaco-demo/web"
 // prepare sets up the images, a signing key and jacod. It also starts an engine if the machine has
 // none running.
 func (d *demo) prepare(ctx context.Context, bin string) (err error) {
-	d.say("A machine with Docker, a signing key, and one jacod")
+	d.printHeading("A machine with Docker, a signing key, and one jacod")
 	if os.Geteuid() != 0 {
 		return errors.New("the demo needs root: its containers get a network and a firewall on this machine; run it by: sudo make demo")
 	}
