@@ -14,14 +14,14 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// chunkBytes is how much object data one command carries, chunkCount how many
-// objects; one that is larger goes alone.
+// chunkBytes and chunkCount limit the data size and the number of objects in one PutObjects
+// command. An object larger than chunkBytes gets its own command.
 const (
 	chunkBytes = 256 << 10
 	chunkCount = 1000
 )
 
-// chunkObjects cuts objects into commands, in their order.
+// chunkObjects splits objects into one batch per command, preserving their order.
 func chunkObjects(objects []cluster.StoredObject) [][]cluster.StoredObject {
 	var chunks [][]cluster.StoredObject
 	start, size := 0, 0
@@ -38,17 +38,16 @@ func chunkObjects(objects []cluster.StoredObject) [][]cluster.StoredObject {
 	return chunks
 }
 
-// judge lets the sync ask the node's own verifier.
+// judge adapts this node's verifier to gitsync.Judge.
 type judge struct {
 	verifier *verifier.Verifier
-	// again reports whether what was claimed last has to be claimed once more; nil: never.
+	// again reports whether the last claim must be proposed again. It may be nil.
 	again func() bool
 }
 
-// Evaluate implements gitsync.Judge: what was read on the way to the verdict
-// is the evidence that every other node needs. It is judged with those tags alone
-// that count, as the other nodes will: the repository's old tags are no evidence
-// of anything.
+// Evaluate implements gitsync.Judge. It records the objects that verification reads, because the
+// other nodes need them as evidence. It verifies with only the tags that count as approvals, as the
+// other nodes will, so the repository's old tags do not become evidence.
 func (j judge) Evaluate(ctx context.Context, src signing.Source, tip signing.Hash, tags []signing.Hash) (*gitsync.Evaluation, error) {
 	var counted []signing.Hash
 	var awaits *signing.Pending
@@ -70,10 +69,10 @@ func (j judge) Evaluate(ctx context.Context, src signing.Source, tip signing.Has
 		if err != nil {
 			return nil, err
 		}
-		return j.Evaluate(ctx, src, half, tags) // the tip comes next
+		return j.Evaluate(ctx, src, half, tags) // a later claim covers the tip
 	}
 	if e.Verdict.Refusal == nil || awaits == nil {
-		awaits = e.WaitsFor() // tags for what waits count for nothing yet, but say who has signed
+		awaits = e.WaitsFor() // tags on a pending change do not count yet, but show who has signed
 	}
 	return &gitsync.Evaluation{
 		From: e.From.Commit, To: e.Verdict.Position.Commit, Moved: e.Moved() || j.again != nil && j.again(),
@@ -81,22 +80,22 @@ func (j judge) Evaluate(ctx context.Context, src signing.Source, tip signing.Has
 	}, nil
 }
 
-// syncLog writes what the sync found to the log.
+// syncLog writes the results of the repository sync to the raft log.
 type syncLog struct {
 	member   *member
-	refusals refusalLimit // of tags that ask for runs
-	early    signing.Hash // such a tag from the future that was told of last
+	refusals refusalLimit // limits the entries for refused run and backup tags
+	early    signing.Hash // the last future-dated tag that was reported
 }
 
 // Have implements gitsync.Log.
 func (l *syncLog) Have(id signing.Hash) (bool, error) {
-	// The state is asked, not the object store: that may hold what a lost or
-	// restored state knows nothing of.
+	// Check the state, not the object store. After the state was lost or restored, the store may
+	// hold objects that the state does not list.
 	return l.member.state.Read().HasObject(id), nil
 }
 
-// Advance implements gitsync.Log: objects first, so that they are there when
-// the claim is judged, then the claim, then what it means for people.
+// Advance implements gitsync.Log. It proposes the evidence first, so that nodes have it when they
+// verify the claim. Then it proposes the claim and the resulting events.
 func (l *syncLog) Advance(ctx context.Context, advance gitsync.Advance) error {
 	m := l.member
 	evaluation, ok := advance.Evaluation.Token.(*verifier.Evaluation)
@@ -134,7 +133,7 @@ func (l *syncLog) Advance(ctx context.Context, advance gitsync.Advance) error {
 	return m.recordEvents(ctx, newEvents(&before, &after))
 }
 
-// waitJudged waits until this node has judged the claim.
+// waitJudged waits until this node has accepted or refused the claim with the given number.
 func (m *member) waitJudged(ctx context.Context, number uint64) error {
 	for {
 		changed := m.verifier.Changed()
@@ -149,9 +148,8 @@ func (m *member) waitJudged(ctx context.Context, number uint64) error {
 	}
 }
 
-// newEvents tells what a claim brought that people should know: deployments
-// that do not compile, what a new policy would not approve again, and units that
-// wait for a signature.
+// newEvents returns the events that a claim causes: for deployments that do not compile, for
+// revisions that the new trust policy would not approve, and for units that await a signature.
 func newEvents(before, after *verifier.Record) []cluster.Event {
 	var events []cluster.Event
 	for _, name := range slices.Sorted(maps.Keys(after.Units)) {
@@ -177,8 +175,8 @@ func newEvents(before, after *verifier.Record) []cluster.Event {
 	return events
 }
 
-// outdatedEvents tells which of what runs stands worse under the policy than
-// before the claim.
+// outdatedEvents returns an event for each active revision that falls short of the trust policy,
+// unless it did so in the same way before the claim.
 func outdatedEvents(before, after *verifier.Record) []cluster.Event {
 	var events []cluster.Event
 	for _, name := range slices.Sorted(maps.Keys(after.Units)) {
@@ -212,8 +210,8 @@ func (l *syncLog) Refuse(ctx context.Context, r gitsync.Refusal) error {
 	}})
 }
 
-// Transition implements gitsync.Log. A new leader's sync knows nothing of the
-// state before: what is recorded already is not written again.
+// Transition implements gitsync.Log. It skips a transition that is already recorded, because a new
+// leader's sync does not know the previous sync state.
 func (l *syncLog) Transition(ctx context.Context, t gitsync.Transition) error {
 	recorded := l.member.state.Read().Sync()
 	if recorded.State == cluster.SyncState(t.State) && recorded.Reason == t.Reason && recorded.Head == t.Head {
@@ -228,7 +226,7 @@ func (l *syncLog) Transition(ctx context.Context, t gitsync.Transition) error {
 	}})
 }
 
-// proposer carries the scheduler's plans.
+// proposer proposes the scheduler's plans.
 type proposer struct {
 	member *member
 }
@@ -238,34 +236,33 @@ func (p proposer) Propose(ctx context.Context, command cluster.Command) error {
 	return p.member.proposeHere(ctx, command)
 }
 
-// reporter carries what the agent says into the log.
+// reporter writes the agent's reports to the raft log.
 type reporter struct {
 	member *member
 }
 
 // Report implements agent.Reporter.
 func (r *reporter) Report(ctx context.Context, report *cluster.ReportReplicas) error {
-	// Names follow what this node knows of itself at once, leader or not.
+	// Update this node's DNS records immediately, even if there is no leader.
 	forget := r.member.feed.overlay.add(report.Reports)
 	err := r.member.propose(ctx, report)
 	if err == nil || ctx.Err() == nil && !passing(err) {
-		forget() // the state holds it, or never will
+		forget() // the report was applied, or never will be
 	}
 	return err
 }
 
 // Record implements agent.Reporter.
 func (r *reporter) Record(ctx context.Context, events []cluster.Event) error {
-	// The log of a cluster begins with its initialization: nothing else is taken
-	// before it.
+	// The log rejects all entries until the cluster is initialized.
 	if err := r.member.waitMeta(ctx); err != nil {
 		return err
 	}
 	return r.member.recordEvents(ctx, events)
 }
 
-// Volumes implements agent.Reporter. While a member cannot read such an entry, the log
-// has no volumes, and the replicas' own records say where their data is.
+// Volumes implements agent.Reporter. It drops the report while the log format is too old for it.
+// Until then the replica records show where the data is.
 func (r *reporter) Volumes(ctx context.Context, report *cluster.ReportVolumes) error {
 	if r.member.state.Read().Format() < cluster.FormatOf(report) {
 		return nil
@@ -278,15 +275,16 @@ func (r *reporter) Backup(ctx context.Context, report *cluster.ReportBackup) err
 	return r.member.propose(ctx, report)
 }
 
-// NodeState implements agent.Reporter: heartbeats carry it, and the leader
-// writes what it means.
+// NodeState implements agent.Reporter. The status is sent with heartbeats, and the leader derives
+// the node's state from it.
 func (r *reporter) NodeState(_ context.Context, status agent.NodeStatus) error {
 	r.member.engineStatus.Store(&status)
 	r.member.pokeBeat()
 	return nil
 }
 
-// noteAssignment keeps an assignment that no honest leader makes.
+// noteAssignment records in the verifier's journal an assignment that an honest leader would not
+// make.
 func (m *member) noteAssignment(event cluster.Event) {
 	if err := m.verifier.NoteMisbehaviour(event); err != nil {
 		m.logger.Error("a refused assignment is not in the journal", "replica", event.Replica, "error", err)

@@ -13,7 +13,7 @@ import (
 	"github.com/jaco-sh/jaco/desired"
 )
 
-// admissionService admits nodes, and gives tokens out.
+// admissionService admits new nodes, and issues, checks and revokes tokens.
 type admissionService struct {
 	member *member
 }
@@ -56,14 +56,15 @@ func (d admissionService) Join(ctx context.Context, request *rpc.JoinRequest) (*
 	return m.peers.Join(ctx, leader, request)
 }
 
-// Renew implements rpc.JoinServer. Any voter can.
+// Renew implements rpc.JoinServer. Any voter can renew a certificate.
 func (d admissionService) Renew(_ context.Context, node string, public ed25519.PublicKey) ([]byte, error) {
 	m := d.member
 	return m.identity.Certify(m.state.Read(), node, public, m.clock(), rand.Reader)
 }
 
-// admit makes a stranger with a token a member. The certificate is issued
-// before the log has the node: one that nobody knows opens nothing.
+// admit adds a node with a valid join token to the cluster. It issues the certificate before the
+// node is in the log. That is safe, because a certificate grants no access unless its key belongs
+// to a member.
 func (t *term) admit(ctx context.Context, request *rpc.JoinRequest) (*rpc.Admission, error) {
 	m := t.member
 	snapshot := m.state.Read()

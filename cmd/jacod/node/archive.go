@@ -78,7 +78,7 @@ func buildArchiver(config ArchiveConfig) *archiver {
 	return &archiver{ArchiveConfig: config, client: client, fstab: "/etc/fstab", maintained: map[string]time.Time{}}
 }
 
-// thisProgram is the one that runs, also when its file has been replaced since.
+// thisProgram is the running executable, even if its file has been replaced.
 const thisProgram = "/proc/self/exe"
 
 // Save implements agent.Archive.

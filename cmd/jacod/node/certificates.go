@@ -16,56 +16,56 @@ import (
 )
 
 const (
-	// readPatience is how long a read of the certificate storage waits for a leader
-	// to say how new it must be; then it is of this node's own state, and so are
-	// those of the next readStale.
+	// readPatience is how long a read of the certificate storage waits to catch up with the leader.
+	// After a failure, reads use the local state for the duration readStale.
 	readPatience = 3 * time.Second
 	readStale    = 5 * time.Second
-	// sealPatience is how long a read waits for a value to be sealed to this node
-	// that has just become one of those that may open it.
+	// sealPatience is how long a read waits for a value to be re-encrypted for this node, which may
+	// have just become an ingress node.
 	sealPatience = 10 * time.Second
 )
 
-// certificateDeps is what the certificate storage needs of its node.
+// certificateDeps holds the dependencies of the certificate storage.
 type certificateDeps struct {
 	Node   string
-	Socket string // the edge's
-	// Serve answers the edge at a socket until ctx ends or the edge goes away.
+	Socket string // path of the edge's socket
+	// Serve answers the edge's storage requests until ctx ends or the edge disconnects.
 	Serve func(ctx context.Context, socket string, keeper rpc.StorageKeeper) error
 	State *cluster.State
-	// View is closed at the next change of what the node accepted.
+	// View returns a channel that is closed when the node's view changes.
 	View func() <-chan struct{}
-	// Open opens what is sealed to this node.
+	// Open decrypts an item that is encrypted to this node.
 	Open func(item cluster.SealedItem) ([]byte, error)
-	// Recipients are the ingress nodes with their keys; none while that is not known.
+	// Recipients returns the encryption keys of the ingress nodes by name. The result is empty
+	// until the node has a view.
 	Recipients func() map[string]string
-	// Own opens a certificate of the user's own that a route names.
+	// Own decrypts a user-supplied certificate that a route refers to.
 	Own func(ctx context.Context, key string) ([]byte, error)
-	// Secret opens the secret of the account at the authority.
+	// Secret returns the plaintext of the ACME external account binding key.
 	Secret func(ctx context.Context, secret string) ([]byte, error)
-	// Propose puts a command into the log, until ctx ends, and returns once this
-	// node has applied it.
+	// Propose appends a command to the log and waits until this node has applied it. It retries
+	// until ctx ends.
 	Propose func(ctx context.Context, command cluster.Command) error
-	// ReadIndex asks the leader for an index that holds all that anybody was told
-	// of, until ctx ends.
+	// ReadIndex asks the leader for an index that includes all acknowledged writes. It retries
+	// until ctx ends.
 	ReadIndex    func(ctx context.Context) (uint64, error)
 	ReadPatience time.Duration
-	// Draw fills in what must differ from all others.
+	// Draw fills a request ID with random bytes.
 	Draw   func([]byte) error
 	Clock  func() time.Time
 	Logger *slog.Logger
 }
 
-// certificates is the certificate storage as this node's edge sees it: values in
-// clear on the edge's socket, sealed in the state.
+// certificates implements the certificate storage for this node's edge. Values are in plaintext on
+// the edge's socket, and encrypted in the cluster state.
 type certificates struct {
 	deps certificateDeps
-	// unopened are values that do not open, by key with their modify index;
-	// keepSealed's alone.
+	// unopened holds the modify index of each value that could not be decrypted, by key. Only
+	// keepSealed uses it.
 	unopened map[string]uint64
 
 	mu    sync.Mutex // guards the field below
-	stale time.Time  // until when reads ask no leader
+	stale time.Time  // reads skip the leader until this time
 }
 
 var _ rpc.StorageKeeper = (*certificates)(nil)
@@ -74,7 +74,7 @@ func newCertificates(deps certificateDeps) *certificates {
 	return &certificates{deps: deps, unopened: map[string]uint64{}}
 }
 
-// serve answers the edge until ctx ends.
+// serve answers the edge's requests, reconnecting as needed, until ctx ends.
 func (c *certificates) serve(ctx context.Context) error {
 	wait := redialFirst
 	for {
@@ -121,7 +121,8 @@ func (c *certificates) Answer(ctx context.Context, q *rpc.StorageQuestion) (*rpc
 	return nil, fmt.Errorf("%w: the certificate storage knows no %q", cluster.ErrInvalid, q.Operation)
 }
 
-// fresh is the state, as new as the leader's while there is one.
+// fresh returns a state that is at least as new as the leader's. Without a leader it returns the
+// local state.
 func (c *certificates) fresh(ctx context.Context) *cluster.Snapshot {
 	c.mu.Lock()
 	ask := !c.deps.Clock().Before(c.stale)
@@ -144,8 +145,8 @@ func (c *certificates) fresh(ctx context.Context) *cluster.Snapshot {
 	return c.deps.State.Read()
 }
 
-// certificate finds a value. One that no member can open any more is as good as
-// none, and is obtained anew.
+// certificate looks up a value. A value that no current member can decrypt counts as missing, so
+// that the edge obtains it again.
 func certificate(s *cluster.Snapshot, key string) (cluster.CertificateValue, error) {
 	v, found := s.Certificate(key)
 	if found {

@@ -11,30 +11,30 @@ import (
 	"github.com/jaco-sh/jaco/ingress"
 )
 
-// One node orders a certificate, and the others read it. Which one, the log decides:
-// whose entry takes the lock of the name first. The lock is the node's until it is
-// released, the node is Down or no member, or lockLease has passed. Builds before this
-// one renew their locks, and take one each after an order has ended; they go by the same
-// locks, so that a cluster may be of both.
+// One node orders a certificate, and the others read the result. The node whose log entry takes the
+// lock for the name first places the order. It holds the lock until it releases it, is Down, leaves
+// the cluster, or lockLease expires.
+//
+// Older versions renew their locks, and each of their nodes takes the lock in turn after an order
+// has ended. They use the same locks, so a cluster can mix versions.
 
 const (
-	// lockLease is longer than any order takes (ingress.OrderTime), so that nobody renews
-	// a lock. It matters when an edge died in the middle of an order and does not
-	// come back, while its node is well.
+	// lockLease is longer than any order takes (ingress.OrderTime), so locks need no renewal. It
+	// expires only if an edge dies during an order and stays down while its node is healthy.
 	lockLease = cluster.MaxCertificateLease
-	// lockSession is the same for all of a node's edges, one after the other: one
-	// that was restarted goes on at once.
+	// lockSession is shared by all successive edge processes of a node, so that a restarted edge
+	// does not wait for its predecessor's lock.
 	lockSession = "edge"
-	// lockAgain is the pause before a lock is asked for again that the log refused:
-	// this node's clock may be ahead of the leader's.
+	// lockAgain is the delay before retrying a lock that the log refused. This node's clock may be
+	// ahead of the leader's.
 	lockAgain = 500 * time.Millisecond
-	// lockTime bounds one attempt to take a lock, which nobody can call off: what
-	// came of it must be known.
+	// lockTime bounds one attempt to take a lock. The caller cannot cancel an attempt, because its
+	// outcome must be known.
 	lockTime = 10 * time.Second
 )
 
-// lock takes a lock when it is free, and waits for that. Who has waited for an order
-// gets no lock: what came of it is in the storage, a certificate or why there is none.
+// lock waits until a lock is free and takes it. A caller that waited for another order gets no
+// lock, because the order's result, a certificate or a failure, is now in the storage.
 func (c *certificates) lock(ctx context.Context, q *rpc.StorageQuestion) (*rpc.StorageAnswer, error) {
 	c.fresh(ctx)
 	waited := false
@@ -60,8 +60,8 @@ func (c *certificates) lock(ctx context.Context, q *rpc.StorageQuestion) (*rpc.S
 	return nil, context.Cause(ctx)
 }
 
-// keptOut reports whether a lock is another's, by this node's clock: another node's, or
-// that of an edge of an earlier build.
+// keptOut reports whether, by this node's clock, a lock is held by another node or by an edge of an
+// older version.
 func (c *certificates) keptOut(s *cluster.Snapshot, l *cluster.CertificateLock) bool {
 	if l.Node == c.deps.Node && l.Session == lockSession {
 		return false
@@ -80,7 +80,7 @@ func waitChange(ctx context.Context, changed <-chan struct{}, most time.Duration
 	}
 }
 
-// take asks the log for a lock, once.
+// take makes one attempt to acquire a lock.
 func (c *certificates) take(ctx context.Context, q *rpc.StorageQuestion) (*rpc.StorageAnswer, error) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), lockTime)
 	defer cancel()
@@ -88,8 +88,8 @@ func (c *certificates) take(ctx context.Context, q *rpc.StorageQuestion) (*rpc.S
 		Node: c.deps.Node, Request: q.Request, Session: lockSession, Lease: lockLease, Acquire: q.Key,
 	})
 	if errors.Is(err, cluster.ErrConflict) {
-		// It was held, though it may be free by now; or this node has too many, of which
-		// one will be free.
+		// Either the lock was held or this node holds too many locks. Both conditions are
+		// temporary.
 		if _, member := c.fresh(ctx).Node(c.deps.Node); member {
 			return nil, fmt.Errorf("%w: %w", rpc.ErrStorageHeld, err)
 		}
@@ -104,8 +104,8 @@ func (c *certificates) take(ctx context.Context, q *rpc.StorageQuestion) (*rpc.S
 	return &rpc.StorageAnswer{Token: l.Token}, nil
 }
 
-// write has a change made, unless the value is part of what another node makes. The log
-// refuses it, too, when this node loses its own lock meanwhile.
+// write proposes a change, unless another holder's lock guards the key. The log also refuses the
+// change if this node loses its own lock in the meantime.
 func (c *certificates) write(ctx context.Context, key string, command *cluster.WriteCertificates) (*rpc.StorageAnswer, error) {
 	s := c.deps.State.Read()
 	for _, l := range s.CertificateLocks() {
@@ -122,7 +122,7 @@ func (c *certificates) write(ctx context.Context, key string, command *cluster.W
 	if errors.Is(err, cluster.ErrConflict) {
 		now := c.fresh(ctx)
 		for _, f := range command.Fences {
-			// It was lost before this node had heard of it.
+			// The lock was lost before the local state showed it.
 			if l, found := now.CertificateLock(f.Lock); !found || l.Node != c.deps.Node || l.Token != f.Token {
 				return nil, fmt.Errorf("%w: %w", rpc.ErrStorageLost, err)
 			}

@@ -9,7 +9,7 @@ import (
 	"github.com/jaco-sh/jaco/cluster/rpc"
 )
 
-// openCertificates wires the certificate storage to the member's parts.
+// openCertificates creates the member's certificate storage.
 func (m *member) openCertificates() {
 	m.certificates = newCertificates(certificateDeps{
 		Node: m.info.Node, Socket: m.config.Edge.Socket, Serve: m.machine.Certificates, State: m.state, View: m.verifier.Changed, Open: m.identity.Open,
@@ -19,8 +19,8 @@ func (m *member) openCertificates() {
 	})
 }
 
-// ingressKeys are the ingress nodes with their keys, as this node accepted them;
-// none before it has accepted anything.
+// ingressKeys returns the encryption keys of the ingress nodes in this node's view, by name. It
+// returns nil if there is no view yet.
 func (m *member) ingressKeys() map[string]string {
 	view, keys := m.verifier.View(), map[string]string{}
 	if view == nil {
@@ -34,13 +34,13 @@ func (m *member) ingressKeys() map[string]string {
 	return keys
 }
 
-// isIngress reports whether a view has routes served on the node.
+// isIngress reports whether the view makes the named node an ingress node.
 func isIngress(view *cluster.View, name string) bool {
 	return view != nil && view.Cluster.IngressNode(name)
 }
 
-// accountSecret opens the secret by which the account at the certificates' authority
-// belongs to another. No other secret is for the edge.
+// accountSecret returns the plaintext of the ACME external account binding key. It refuses any
+// other secret, because the edge must not have those.
 func (m *member) accountSecret(ctx context.Context, secret string) ([]byte, error) {
 	view := m.verifier.View()
 	if view == nil || view.Cluster.Ingress == nil || view.Cluster.Ingress.ACME.EAB == nil || view.Cluster.Ingress.ACME.EAB.MACKey != secret {
@@ -53,7 +53,7 @@ func (m *member) accountSecret(ctx context.Context, secret string) ([]byte, erro
 	return value, nil
 }
 
-// readIndex asks whoever leads, until ctx ends.
+// readIndex gets a read index from the leader. It retries until ctx ends.
 func (m *member) readIndex(ctx context.Context) (uint64, error) {
 	for {
 		leader, _, err := m.consensus.WaitLeader(ctx)
@@ -75,13 +75,13 @@ func (m *member) readIndex(ctx context.Context) (uint64, error) {
 	}
 }
 
-// ReadIndex implements rpc.PeerLog. A term begins once everything of earlier ones
-// is applied.
+// ReadIndex implements rpc.PeerLog. The applied index is sufficient, because member.term is set
+// only after all entries of earlier terms are applied.
 func (n networkLog) ReadIndex(ctx context.Context) (uint64, error) {
 	m := n.member
 	if m.term.Load() == nil {
 		return 0, m.notLeader()
 	}
-	index := m.state.Read().Index() // before the question, whose answer is about now
+	index := m.state.Read().Index() // must be read before the leadership is verified
 	return index, m.toPeer(m.consensus.VerifyLeader(ctx))
 }

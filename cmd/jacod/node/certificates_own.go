@@ -14,9 +14,9 @@ import (
 	"github.com/jaco-sh/jaco/desired"
 )
 
-// ownCertificate opens a certificate of the user's own for the edge: PEM, the
-// key's among it. It gives out what a route of an accepted revision names, on an
-// ingress node, and no other secret.
+// ownCertificate decrypts a user-supplied certificate for the edge, and returns it with its private
+// key as PEM. It works only on an ingress node, and only for a secret that a route of an accepted
+// revision refers to.
 func (m *member) ownCertificate(ctx context.Context, key string) ([]byte, error) {
 	view := m.verifier.View()
 	if !isIngress(view, m.info.Node) {
@@ -41,8 +41,8 @@ func (m *member) ownCertificate(ctx context.Context, key string) ([]byte, error)
 		return nil, fmt.Errorf("secret %s: %w", secret.File.Path, err)
 	}
 	values := map[string]string{}
-	if err := yaml.Unmarshal(text, &values); err != nil { // JSON is YAML
-		return nil, fmt.Errorf("secret %s: it does not hold two texts", secret.File.Path) // the error may quote them
+	if err := yaml.Unmarshal(text, &values); err != nil { // also parses JSON
+		return nil, fmt.Errorf("secret %s: it does not hold two texts", secret.File.Path) // omit err, which may quote the secret
 	}
 	return bytes.Join([][]byte{[]byte(values[desired.SecretCertificate]), []byte(values[desired.SecretKey])}, []byte("\n")), nil
 }

@@ -13,26 +13,25 @@ import (
 )
 
 const (
-	// sealEvery is the least time between two looks at whom certificates are sealed
-	// to.
+	// sealEvery is the minimum time between two checks of the certificates' recipients.
 	sealEvery = time.Second
-	// sealTurn is how long one that can seal anew leaves it to each before it.
+	// sealTurn is how long a node delays re-encryption for each eligible node that precedes it.
 	sealTurn = 5 * time.Second
-	// sealBatch and sealBytes bound what is sealed anew at a time.
+	// sealBatch and sealBytes limit the number and size of values that one command re-encrypts.
 	sealBatch = 32
 	sealBytes = 128 << 10
 )
 
-// keepSealed seals certificates anew when who may open them has changed, until
-// ctx ends: to the ingress nodes, and to no others. Those do it that can, the
-// first of them at once.
+// keepSealed re-encrypts certificates whenever the ingress nodes change, so that exactly those
+// nodes can decrypt them. Any ingress node that can decrypt a value may do this; the first by name
+// starts immediately. It runs until ctx ends.
 func (c *certificates) keepSealed(ctx context.Context) error {
-	since := time.Time{} // when something was to be done first
+	since := time.Time{} // when outdated values were first seen
 	for {
 		changed, view := c.deps.State.Changed(), c.deps.View()
 		s := c.deps.State.Read()
 		wanted := c.deps.Recipients()
-		next := time.Duration(0) // 0: only when something changes
+		next := time.Duration(0) // 0 means wait for a change
 		if stale, turn := c.unsealed(s, wanted); len(stale) > 0 {
 			if since.IsZero() {
 				since = c.deps.Clock()
@@ -69,8 +68,8 @@ func (c *certificates) keepSealed(ctx context.Context) error {
 	}
 }
 
-// unsealed are values that this node can open and that are not sealed as they
-// should be, and how many nodes come before this one in sealing them anew.
+// unsealed returns a batch of values that this node can decrypt and whose recipients are outdated.
+// turn is the number of nodes that should try to re-encrypt them before this node.
 func (c *certificates) unsealed(s *cluster.Snapshot, wanted map[string]string) (stale []cluster.CertificateValue, turn int) {
 	if _, own := wanted[c.deps.Node]; !own {
 		return nil, 0
@@ -99,7 +98,7 @@ func (c *certificates) unsealed(s *cluster.Snapshot, wanted map[string]string) (
 	return stale, turn
 }
 
-// sealAnew seals values to those that are wanted.
+// sealAnew re-encrypts values to the wanted recipients.
 func (c *certificates) sealAnew(ctx context.Context, stale []cluster.CertificateValue, wanted map[string]string) error {
 	command := &cluster.WriteCertificates{Node: c.deps.Node, Reseal: true}
 	if err := c.deps.Draw(command.Request[:]); err != nil {
@@ -120,7 +119,7 @@ func (c *certificates) sealAnew(ctx context.Context, stale []cluster.Certificate
 		command.Put = append(command.Put, v)
 	}
 	if len(command.Put) == 0 {
-		return nil // and those are passed over from now on
+		return nil // none could be decrypted; they are skipped from now on
 	}
 	return c.deps.Propose(ctx, command)
 }

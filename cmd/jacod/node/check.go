@@ -22,8 +22,8 @@ import (
 	"github.com/jaco-sh/jaco/cmd/preflight"
 )
 
-// NodeToCheck is what a configuration asks of the machine, and what the data directory
-// says of the node.
+// NodeToCheck builds the input of the preflight checks from the configuration and the data
+// directory.
 func NodeToCheck(config config.Config, addresses func() ([]host.Address, error)) preflight.Node {
 	node := preflight.Node{
 		ConfigFile: configFile(config.Path), Engine: config.Engine, Interface: config.WireGuard.Interface,
@@ -44,10 +44,10 @@ func NodeToCheck(config config.Config, addresses func() ([]host.Address, error))
 	}
 	if known, err := netip.ParseAddrPort(info.Address); err == nil {
 		node.Known = known.Addr()
-		// An address that is translated on its way here is no interface's.
+		// An advertised address behind NAT is not on any local interface.
 		node.Here = node.Address == node.Known || slices.ContainsFunc(here, func(a host.Address) bool { return a.Address == node.Known })
 	}
-	// The edge's notes say which pool the cluster has.
+	// The edge's saved state contains the cluster's address pool.
 	node.Pool, node.Fixed = netip.Prefix{}, true
 	var kept cluster.EdgeState
 	if data, err := os.ReadFile(filepath.Join(config.DataDir, datadir.EdgeDirectory, datadir.EdgeStateFile)); err == nil && json.Unmarshal(data, &kept) == nil {
@@ -58,7 +58,7 @@ func NodeToCheck(config config.Config, addresses func() ([]host.Address, error))
 
 func configFile(path string) string { return cmp.Or(path, config.DefaultFile) }
 
-// portsToCheck are those that a node listens on.
+// portsToCheck returns the ports that a node listens on.
 func portsToCheck(config config.Config) []preflight.Port {
 	const others, clients = preflight.OtherNodes, "clients"
 	ports := []preflight.Port{
@@ -78,7 +78,7 @@ func portsToCheck(config config.Config) []preflight.Port {
 
 func anyAddress(port uint16) netip.AddrPort { return netip.AddrPortFrom(netip.IPv4Unspecified(), port) }
 
-// listenAddress reads a setting such as ":7000", which has been validated.
+// listenAddress parses a validated setting such as ":7000".
 func listenAddress(setting string) netip.AddrPort {
 	host, port, err := net.SplitHostPort(setting)
 	if err != nil {
@@ -92,14 +92,14 @@ func listenAddress(setting string) netip.AddrPort {
 }
 
 const (
-	// lookAgain is the pause before the next look at this machine while status tells
-	// something of it, lookLater while it does not.
+	// lookAgain is the time between preflight checks while status shows a finding for this machine,
+	// and lookLater the time otherwise.
 	lookAgain = time.Minute
 	lookLater = 10 * time.Minute
 )
 
-// lookAround logs what is to be mended on this machine, each thing once, and keeps what
-// the cluster is to know of it.
+// lookAround runs the preflight checks periodically. It logs each finding once, and stores those
+// that the cluster should know about for the heartbeat.
 func (d *Node) lookAround(ctx context.Context) {
 	logged := map[preflight.Finding]bool{}
 	for {
@@ -129,7 +129,8 @@ func (d *Node) lookAround(ctx context.Context) {
 	}
 }
 
-// ofMachine is what the other nodes are to know of this machine.
+// ofMachine returns the preflight findings to report to other nodes, or "" in a single-node
+// cluster.
 func (m *member) ofMachine() string {
 	if text := m.findings.Load(); text != nil && len(m.known()) > 1 {
 		return *text
@@ -137,14 +138,14 @@ func (m *member) ofMachine() string {
 	return ""
 }
 
-// mustWork refuses a machine that no node can work on, and returns what else is to be
-// told of it. The pool is looked at where it is chosen.
+// mustWork runs the preflight checks. It returns an error if a node cannot run on this machine, and
+// otherwise the warnings for the operator. The address pool is checked separately.
 func (d *Node) mustWork(ctx context.Context) (notes []string, err error) {
 	node := NodeToCheck(d.config, d.machine.Addresses)
 	node.Pool = netip.Prefix{}
 	findings := slices.Clone(d.machine.Check(ctx, node))
 	for i := range findings {
-		// It may come later, and status says until then that it does not answer.
+		// The engine may start later. Until then, status shows it as unreachable.
 		if f := &findings[i]; f.Check == "engine" && f.Level == preflight.Fault {
 			f.Level = preflight.Warning
 		}

@@ -7,19 +7,19 @@ import (
 	"github.com/jaco-sh/jaco/cluster"
 )
 
-// comingImages is what a leader heard in its term of the images that nodes get next.
+// comingImages holds the nodes' image prefetch reports that the leader has received in its term.
 type comingImages struct {
-	changed chan struct{} // holds a token when there is news
+	changed chan struct{} // wakes the scheduler; also used for pressure and lost nodes
 
-	mu   *sync.Mutex                   // guards what is in the map
-	told map[string]*cluster.ImageBeat // by node; nil from a build that does not say
+	mu   *sync.Mutex                   // guards the map
+	told map[string]*cluster.ImageBeat // by node; nil if the node's version sends no report
 }
 
 func newComingImages() comingImages {
 	return comingImages{changed: make(chan struct{}, 1), mu: new(sync.Mutex), told: map[string]*cluster.ImageBeat{}}
 }
 
-// take takes in what a node says.
+// take stores a node's report, and signals if it has changed.
 func (c comingImages) take(node string, beat *cluster.ImageBeat) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -33,7 +33,7 @@ func (c comingImages) take(node string, beat *cluster.ImageBeat) {
 	}
 }
 
-// all is what was heard, by node.
+// all returns a copy of the reports, by node.
 func (c comingImages) all() map[string]*cluster.ImageBeat {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -17,33 +17,35 @@ import (
 )
 
 const (
-	// contactFile begins the name of a file beside the socket that says how the contact stands: a new
-	// process goes on counting, and a machine that starts anew has no containers to stop.
+	// contactFile is the name prefix of the file that saves the contact state, so that a restarted
+	// jacod keeps counting. The file is next to the socket and may be lost on a reboot, which
+	// leaves no containers to fence.
 	contactFile = "contact"
-	// confirmEvery is how often a leader is asked whether a majority follows it. More often while
-	// that is not known.
+	// confirmEvery is how often the leader is asked to confirm that it has a quorum. Until the
+	// first confirmation, it is asked with every heartbeat.
 	confirmEvery = 10 * time.Second
-	// findsLeader is how long a process may look for a leader that finds the contact lost for too
-	// long already: nobody asked for it while none ran. It has that once, until there is contact again.
+	// findsLeader is the time that a new process gets to find a leader if the fence deadline has
+	// already passed, since no heartbeats were sent while jacod was down. It is granted only once
+	// until contact is restored.
 	findsLeader = 10 * time.Second
 )
 
-// contactNote is the file's content.
+// contactNote is the content of the contact file.
 type contactNote struct {
-	Heard   time.Duration `json:"heard"`   // after the machine's start
-	Volumes []string      `json:"volumes"` // that hang on it, by the engine's names
+	Heard   time.Duration `json:"heard"`   // uptime at the last contact
+	Volumes []string      `json:"volumes"` // engine names of the volumes to fence
 	Late    bool          `json:"late"`    // findsLeader was used
 }
 
-// contact is how long ago a leader with a majority heard this node. Nobody is asked about it while no
-// volume hangs on it.
+// contact tracks when a leader with a quorum last received this node's heartbeat. The agent fences
+// volumes with failover when that is too long ago. Without such volumes, contact sends no requests.
 type contact struct {
 	member *member
 
 	mu      sync.Mutex // guards the fields below
 	note    contactNote
-	index   uint64 // that the state must have to be what that leader knew
-	known   bool   // one has heard this process
+	index   uint64 // that leader's read index
+	known   bool   // a leader has confirmed contact with this process
 	changed chan struct{}
 }
 
@@ -55,11 +57,11 @@ func newContact(m *member) *contact {
 	if c.note, err = datadir.LoadNote[contactNote](c.directory(), c.file()); err != nil {
 		m.logger.Warn("not known since when this node has no contact to the cluster", "error", err)
 	}
-	if now := c.uptime(); c.note.Heard == 0 || c.note.Heard > now { // of another start of the machine
+	if now := c.uptime(); c.note.Heard == 0 || c.note.Heard > now { // no file, or one from an earlier boot
 		c.note.Heard = now
 	} else if len(c.note.Volumes) > 0 && now-c.note.Heard >= desired.FenceAfter && !c.note.Late {
 		note := contactNote{Heard: now - desired.FenceAfter + findsLeader, Volumes: c.note.Volumes, Late: true}
-		if err := datadir.SaveNote(c.directory(), c.file(), note); err == nil { // or it has none, as the next one would not know
+		if err := datadir.SaveNote(c.directory(), c.file(), note); err == nil { // grant it only if the next process will know
 			c.note = note
 		}
 	}
@@ -72,8 +74,8 @@ func (c *contact) file() string {
 	return fmt.Sprintf("%s.%s.%s.json", contactFile, c.member.info.Cluster, c.member.info.Node)
 }
 
-// uptime is a clock that goes on while the machine sleeps, and that nobody sets. Where the kernel
-// has none, the machine's own takes its place.
+// uptime returns the time since boot, which includes suspend and is unaffected by clock changes.
+// Without /proc/uptime it falls back to the wall clock.
 func (c *contact) uptime() time.Duration {
 	text, err := fs.ReadFile(c.member.machine.Proc, "uptime")
 	if err == nil {
@@ -90,7 +92,7 @@ func (c *contact) Watch(volumes []string) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	note := contactNote{Heard: c.note.Heard, Volumes: volumes, Late: c.note.Late}
-	if len(c.note.Volumes) == 0 { // nobody has asked until now
+	if len(c.note.Volumes) == 0 { // contact was not tracked until now
 		note.Heard, c.known = c.uptime(), false
 	}
 	c.note = note
@@ -112,8 +114,9 @@ func (c *contact) Silence() time.Duration {
 	return max(0, c.uptime()-c.note.Heard)
 }
 
-// Current implements agent.Contact. That the state does not have this node as Down any more says that
-// nothing was decided behind that index because it was: the order of the log settles which came first.
+// Current implements agent.Contact. If the state has reached the leader's read index and this node
+// is not Down in it, no failover can have been decided after that index, because the log orders the
+// two.
 func (c *contact) Current() bool {
 	c.mu.Lock()
 	index, known := c.index, c.known
@@ -130,7 +133,8 @@ func (c *contact) Changed() <-chan struct{} {
 	return c.changed
 }
 
-// sends returns when a heartbeat is sent, for confirm; 0 while no volume hangs on the contact.
+// sends returns the timestamp of a heartbeat that is about to be sent, to be passed to confirm. It
+// returns 0 if no volumes are watched.
 func (c *contact) sends() time.Duration {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -140,8 +144,9 @@ func (c *contact) sends() time.Duration {
 	return c.uptime()
 }
 
-// confirm is called when the leader has taken a heartbeat that was sent at that time. Where it matters, the leader is asked whether it leads a majority: one that does not know yet that it was
-// replaced takes heartbeats too.
+// confirm is called after the leader accepted the heartbeat with the timestamp sent. If a
+// confirmation is due, it verifies that the leader has a quorum and records the contact. This is
+// needed because a deposed leader accepts heartbeats until it notices.
 func (c *contact) confirm(ctx context.Context, leader string, sent time.Duration) {
 	c.mu.Lock()
 	due := sent > 0 && len(c.note.Volumes) > 0 && (!c.known || sent-c.note.Heard >= confirmEvery)
@@ -164,14 +169,14 @@ func (c *contact) confirm(ctx context.Context, leader string, sent time.Duration
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.note.Heard, c.note.Late, c.index, c.known = sent, false, index, true
-	if err := datadir.SaveNote(c.directory(), c.file(), c.note); err != nil { // the next process stops them sooner
+	if err := datadir.SaveNote(c.directory(), c.file(), c.note); err != nil { // the next process would only fence sooner
 		m.logger.Warn("the contact to the cluster is not noted", "error", err)
 	}
 	c.tellLocked()
 }
 
-// overdue has it looked how long the contact is lost, when it is: a timer does not count the time in
-// which the machine slept.
+// overdue wakes the agent if the fence deadline has passed. A timer is not enough, because timers
+// do not count time in suspend.
 func (c *contact) overdue() {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -12,8 +12,8 @@ import (
 const (
 	// outageGap is the shortest time without a leader that counts as an outage. Elections are shorter.
 	outageGap = 15 * time.Second
-	// cutOffWindow is how long after an outage a node still believes that the cluster was
-	// recovered meanwhile. The node that recovered it tries every cutOffInterval at the latest.
+	// cutOffWindow is how long after an outage a node still accepts that the cluster was recovered
+	// without it. The recovering node retries at least every cutOffInterval.
 	cutOffWindow = 2 * time.Minute
 )
 
@@ -59,7 +59,8 @@ func (m *member) trackContinuity() {
 	}
 }
 
-// confirmContinuity asks that question until ctx ends.
+// confirmContinuity asks the other voters after each outage, and marks the cluster as steady if one
+// of them is. It runs until ctx ends.
 func (m *member) confirmContinuity(ctx context.Context) error {
 	for {
 		select {

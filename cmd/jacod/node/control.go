@@ -11,7 +11,7 @@ import (
 	"github.com/jaco-sh/jaco/scheduler"
 )
 
-// controlService is what the control service says for a member.
+// controlService implements the operator's API for a member.
 type controlService struct {
 	member *member
 }
@@ -50,7 +50,7 @@ func (a *controlService) Status() *cluster.Status {
 	return cluster.BuildStatus(input)
 }
 
-// addProblems says why this node does not follow the log, or cannot write it.
+// addProblems adds to the status why this node cannot follow or write the log.
 func (a *controlService) addProblems(soft *cluster.SoftStatus) {
 	m := a.member
 	if soft.CutOff = m.wasCutOff(); soft.CutOff != "" {
@@ -82,8 +82,8 @@ func (a *controlService) Refresh(ctx context.Context, revision string) (string, 
 	return a.member.refresh(ctx, revision)
 }
 
-// Trace implements rpc.Member: what the log reports, and as far as signatures
-// bear it out, the proof.
+// Trace implements rpc.Member. It returns the replica's history from the log, and adds the proof if
+// signatures support it.
 func (a *controlService) Trace(id string) (*cluster.TraceReport, error) {
 	m := a.member
 	report, err := cluster.Trace(m.state.Read(), m.verifier.View(), id)

@@ -11,7 +11,7 @@ import (
 	"github.com/jaco-sh/jaco/cluster/rpc"
 )
 
-// copies gets volumes from other nodes, over the connections that the node has to them.
+// copies pulls volumes from other nodes over the existing peer connections.
 type copies struct{ peers *rpc.Peers }
 
 var _ agent.Copies = copies{}
@@ -34,7 +34,7 @@ func (f *follower) Pass(ctx context.Context, generation uint64, last bool, told 
 	return pass.Size, err
 }
 
-// Copy implements rpc.PeerData: what this node accepted decides who gets a volume.
+// Copy implements rpc.PeerData. This node's own view decides which nodes may copy a volume.
 func (n peerService) Copy(ctx context.Context, node string, of rpc.CopyOf, stream rpc.CopyAnswers) error {
 	err := n.member.agent.GiveVolume(ctx, node, of.Volume, of.Generation, of.Last, func(directory string) error {
 		return transfer.Serve(ctx, directory, of.Last, stream)

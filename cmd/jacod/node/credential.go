@@ -7,13 +7,13 @@ import (
 	"github.com/jaco-sh/jaco/gitsync"
 )
 
-// credential is the plaintext of the sealed repository credential.
+// credential is the repository credential in plaintext. The state stores it encrypted.
 type credential struct {
 	SSHKey []byte `json:"ssh_key,omitempty"`
 	Token  []byte `json:"token,omitempty"`
 }
 
-// encodeCredential returns nil when there is none.
+// encodeCredential returns nil if both arguments are empty.
 func encodeCredential(sshKey, token []byte) ([]byte, error) {
 	if len(sshKey) == 0 && len(token) == 0 {
 		return nil, nil

@@ -28,7 +28,8 @@ const (
 	refusedCutOffWarningDuration = 10 * time.Minute
 )
 
-// noteKey has a node be told that this one has left behind, when it tries to connect.
+// noteKey is called when a peer connects with an unknown key. If a recovery left that peer behind,
+// it triggers a cut-off attempt.
 func (m *member) noteKey(key [32]byte) {
 	order := m.saved.Load().Recovery
 	if order != nil && slices.ContainsFunc(order.Lost, func(lost rpc.MemberKey) bool { return lost.HasKey(key) }) {
@@ -36,7 +37,7 @@ func (m *member) noteKey(key [32]byte) {
 	}
 }
 
-// awaitLost waits until it is time to look for them. It returns false when ctx ended.
+// awaitLost waits until the next cut-off attempt is due. It returns false if ctx ends.
 func (m *member) awaitLost(ctx context.Context) bool {
 	if !pause(ctx, cutOffRetryDelay) {
 		return false
@@ -52,7 +53,8 @@ func (m *member) awaitLost(ctx context.Context) bool {
 	return true
 }
 
-// tellLost tells the nodes that this one has left behind, each once it is back.
+// tellLost sends a cut-off to each node that this node's recovery left behind, and retries until
+// that node acknowledges it.
 func (m *member) tellLost(ctx context.Context) error {
 	order := m.saved.Load().Recovery
 	if order == nil {
@@ -67,7 +69,7 @@ func (m *member) tellLost(ctx context.Context) error {
 				continue
 			}
 			err := peers.CutOff(ctx, lost.Name, order.Epoch, order.Time)
-			peers.Keep(nil) // or gRPC would go on trying
+			peers.Keep(nil) // stop gRPC from reconnecting
 			if told[lost.Key] = err == nil; err == nil {
 				m.logger.Info("a node that was cut off is back, and takes no part any more", "node", lost.Name)
 			} else {
@@ -78,15 +80,14 @@ func (m *member) tellLost(ctx context.Context) error {
 	return nil
 }
 
-// joinedAnew reports whether a machine that was left behind is a member again, with
-// another key.
+// joinedAnew reports whether a lost machine has joined again with a new key.
 func (m *member) joinedAnew(lost rpc.MemberKey) bool {
 	return slices.ContainsFunc(m.known(), func(member rpc.MemberKey) bool {
 		return member.Key != lost.Key && (member.Name == lost.Name || member.Address == lost.Address)
 	})
 }
 
-// lostConfig says where a node is that was left behind, and how to know it.
+// lostConfig returns the address and TLS configuration for connecting to a lost node.
 func (m *member) lostConfig(node string) (address string, config *tls.Config, err error) {
 	for _, lost := range m.saved.Load().Recovery.Lost {
 		if lost.Name == node {
@@ -150,7 +151,7 @@ func (m *member) refusedCutOffText() string {
 		"If not, %[1]s is compromised: remove it (docs/disaster.md#a-false-cut-off)", refused.by, m.info.Node)
 }
 
-// resume takes this node's cut-off back and reopens its stores.
+// resume clears this node's cut-off and reopens its stores.
 func (m *member) resume(operator string) (*rpc.RecoverResult, error) {
 	cut := m.saved.Load().CutOff
 	if cut == nil {

@@ -10,7 +10,7 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// reader is what the dashboard may ask of this node.
+// reader gives the dashboard read-only access to this node.
 type reader struct{ *Node }
 
 var _ dashboard.Source = reader{}
@@ -90,11 +90,11 @@ func (r reader) RecheckToken(id string) error {
 	return m.recheckToken(id)
 }
 
-// serveDashboard serves the pages to the edge, which hands on what comes by the route of
-// cluster.yaml.
+// serveDashboard serves the dashboard on a Unix socket. The edge proxies the dashboard route of
+// cluster.yaml to that socket.
 func (d *Node) serveDashboard(ctx context.Context, pages *dashboard.Dashboard) error {
 	listener, err := d.machine.ListenSocket(ctx, d.config.DashboardSocket(), "")
-	if err != nil { // all else goes on without it
+	if err != nil { // not fatal for the node
 		d.logger.Warn("the dashboard is not reached by its route", "error", err)
 		return nil
 	}

@@ -1,9 +1,12 @@
-// Package node is one node of a cluster without its edge: how it becomes a member, what it
-// does for as long as it leads, what it answers to operators and to other members, and what
-// it tells its edge.
+// Package node implements a cluster node, except for its edge process. It covers creating, joining
+// and restoring a cluster, the leader's background work, the APIs for operators and other nodes,
+// and the connection to the edge.
 //
-// Its rules:
-//   - It wires the packages that decide, and hands each what it needs: state, verifier,
-//     scheduler, agent and sync know nothing of each other.
-//   - Whatever only a leader may do runs inside its term, and ends with it.
+// Node is the daemon. Once it belongs to a cluster it runs a member, which owns the stores and the
+// background loops. While the member leads, it also runs a term.
+//
+// The package follows two rules:
+//   - It connects the packages that make the decisions (state, verifier, scheduler, agent and
+//     repository sync) and passes each its dependencies, so that they stay decoupled.
+//   - Work that only a leader may do runs inside a term, and stops when the term ends.
 package node

@@ -13,17 +13,17 @@ import (
 )
 
 const (
-	// drainedEvery is the least time between two looks at the nodes that are drained.
+	// drainedEvery is the minimum time between two checks of the draining nodes.
 	drainedEvery = 500 * time.Millisecond
-	// drainedEntries is how far a new leader looks back in the audit log for what was noted.
+	// drainedEntries is how many audit entries a new leader searches for earlier drained events.
 	drainedEntries = 16384
 )
 
-// noteDrained records in the audit log when a node that a commit drains has nothing left to
-// move, once for each cluster.yaml that says so.
+// noteDrained records an audit event when a draining node has nothing left to move. It does so once
+// per node and revision of cluster.yaml.
 func (t *term) noteDrained(ctx context.Context) error {
 	m := t.member
-	var noted map[string]signing.Hash // by node; nil before it is needed
+	var noted map[string]signing.Hash // by node; loaded on first use
 	for {
 		state, views := m.state.Changed(), m.verifier.Changed()
 		snapshot, view := m.state.Read(), m.verifier.View()
@@ -34,7 +34,7 @@ func (t *term) noteDrained(ctx context.Context) error {
 		}
 		waits = slices.DeleteFunc(waits, func(name string) bool { return noted[name] == revision })
 		if len(waits) == 0 {
-			state = nil // until a commit says something else
+			state = nil // wait only for a new view
 		} else if events := drainedEvents(scheduler.Drains(scheduler.InputOf(snapshot, view, m.clock())), waits, revision); len(events) > 0 {
 			if err := m.proposeHere(ctx, &cluster.RecordEvents{Events: events}); err != nil {
 				m.logger.Warn("a drained node was not noted", "error", err)
@@ -56,7 +56,7 @@ func (t *term) noteDrained(ctx context.Context) error {
 	}
 }
 
-// drainedNodes names the nodes that the accepted cluster.yaml drains, sorted.
+// drainedNodes returns the sorted names of the nodes that the accepted cluster.yaml drains.
 func drainedNodes(view *cluster.View) []string {
 	if view == nil {
 		return nil
@@ -80,7 +80,7 @@ func drainedEvents(drains map[string]*cluster.DrainStatus, waits []string, revis
 	return events
 }
 
-// notedDrained reads back at which revision each node was noted last.
+// notedDrained returns the revision of each node's last drained event in the audit log.
 func (m *member) notedDrained(snapshot *cluster.Snapshot) map[string]signing.Hash {
 	noted := map[string]signing.Hash{}
 	head := snapshot.AuditHead().Number

@@ -17,77 +17,75 @@ import (
 )
 
 const (
-	// buildGap is the least time between two looks at the state for the edge. The
-	// first change is told at once; of those that follow closely the last one is.
+	// buildGap is the minimum time between two builds of the edge state. The first change is sent
+	// immediately, and changes that follow closely are coalesced.
 	buildGap = 5 * time.Millisecond
-	// buildShare bounds what a large cluster's busy log costs: the pause after a
-	// look is so many times as long as the look was.
+	// buildShare limits CPU use in a large, busy cluster. The pause after a build is at least this
+	// many times the build's duration.
 	buildShare = 3
-	// redialFirst and redialLast bound the pause before an edge is called again.
+	// redialFirst and redialLast bound the backoff for reconnecting to the edge.
 	redialFirst = 50 * time.Millisecond
 	redialLast  = time.Second
-	// holdLook is how often it is looked whether a state may be told to the edge that
-	// is older than what it was told.
+	// holdLook is how often the feed retries a state that was held back because it is older than
+	// the edge's.
 	holdLook = 100 * time.Millisecond
 )
 
-// feedDeps is what the feed needs of its node.
+// feedDeps holds the feed's dependencies.
 type feedDeps struct {
 	Node    string
-	Version string // of this program
-	Socket  string // the edge's
+	Version string // jacod's version
+	Socket  string // path of the edge's socket
 	Dial    func(ctx context.Context, socket string) (EdgeStream, error)
-	// Current is closed once the state is: until then the edge is told nothing
-	// and works on with what it kept.
+	// Current is closed once the state has caught up. Until then the edge receives nothing and
+	// keeps using its saved state.
 	Current <-chan struct{}
-	// Changed returns channels that are closed at the next change of the state
-	// and of what the node accepted.
+	// Changed returns channels that are closed when the state or the view changes.
 	Changed func() (state, view <-chan struct{})
-	// Index is that of the state at this moment.
+	// Index returns the state's applied index.
 	Index func() uint64
-	// Build is what the edge must know, with the node's own reports that the
-	// state does not hold yet, after what it was told before; false while that is
-	// not known.
+	// Build computes the edge state. overlay holds this node's reports that are not applied yet,
+	// and before is the previous edge state. It returns false if the edge state cannot be
+	// determined yet.
 	Build func(overlay []cluster.ReplicaReport, before *cluster.EdgeState) (cluster.EdgeState, bool)
-	// MeshNode is what the state says of this node.
+	// MeshNode returns this node's mesh record from the state.
 	MeshNode func() (cluster.MeshNode, bool)
-	// Clean is the index of the newest state at which nothing was left here of
-	// replicas that are over.
+	// Clean returns the newest state index at which no containers of ended replicas remained on
+	// this node.
 	Clean func() uint64
-	// LastRelease is when something was taken out of traffic last that may still run
-	// (cluster.Snapshot.LastRelease).
+	// LastRelease returns the index at which a replica that may still run was last taken out of
+	// traffic (cluster.Snapshot.LastRelease).
 	LastRelease func() uint64
-	// ReportMesh writes what the node says of its mesh into the log, and Record
-	// events. Both return once this node has applied it.
+	// ReportMesh writes this node's mesh report to the log, and Record writes events. Both wait
+	// until this node has applied the entry.
 	ReportMesh func(ctx context.Context, report cluster.ReportMesh) error
 	Record     func(ctx context.Context, events []cluster.Event) error
-	// Recorded reports whether the log holds the event already.
+	// Recorded reports whether the audit log already holds the event.
 	Recorded func(event cluster.Event) bool
-	// Beat has the leader told at once.
+	// Beat triggers an immediate heartbeat.
 	Beat func()
-	// Launcher starts the edge where jacod does that itself; nil: somebody else
-	// does.
+	// Launcher starts the edge process. It is nil if something else, such as systemd, does that.
 	Launcher *host.Launcher
-	// OnTrial reports whether this jacod may still go back to the version before: the edge
-	// stays at that one until then, and follows by itself.
+	// OnTrial reports whether this jacod may still be rolled back to the previous version. The edge
+	// stays on that version during the trial, and then upgrades itself.
 	OnTrial func() bool
 	Clock   func() time.Time
 	Logger  *slog.Logger
 }
 
-// feed connects the node's edge: it tells the edge what cluster.EdgeTracker says that it
-// must know, and the tracker what the edge says.
+// feed is jacod's connection to the edge. It sends the desired edge state and receives the edge's
+// reports. A cluster.EdgeTracker tracks both.
 type feed struct {
 	deps    feedDeps
 	overlay *overlay
 
 	mu sync.Mutex // guards the fields below
-	// changed is closed, and made anew, with every change of the tracker.
+	// changed is closed and replaced whenever the tracker is updated.
 	changed chan struct{}
 	tracker *cluster.EdgeTracker
-	// heard is closed once the edge has said what it works from.
+	// heard is closed when the edge's first report arrives.
 	heard chan struct{}
-	// repairs counts the repairs that were recorded since this process began.
+	// repairs counts the repair events that this process has recorded.
 	repairs uint64
 }
 
@@ -97,7 +95,7 @@ func newFeed(deps feedDeps) *feed {
 	}
 }
 
-// run works until ctx ends.
+// run runs the feed's loops until ctx ends.
 func (f *feed) run(ctx context.Context) error {
 	group, ctx := errgroup.WithContext(ctx)
 	for _, part := range []func(context.Context) error{f.follow, f.connect, f.reportMesh, f.recordEvents, f.confirm} {
@@ -109,7 +107,7 @@ func (f *feed) run(ctx context.Context) error {
 	return nil
 }
 
-// update changes what is guarded, and tells whoever waits.
+// update calls change with the lock held, and wakes all waiters.
 func (f *feed) update(change func(t *cluster.EdgeTracker, now time.Time)) {
 	now := f.deps.Clock()
 	f.mu.Lock()
@@ -119,7 +117,8 @@ func (f *feed) update(change func(t *cluster.EdgeTracker, now time.Time)) {
 	f.changed = make(chan struct{})
 }
 
-// read reads what is guarded, and returns what is closed with its next change.
+// read calls its argument with the lock held, and returns a channel that is closed at the next
+// update.
 func (f *feed) read(read func(t *cluster.EdgeTracker)) (changed <-chan struct{}) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -127,8 +126,9 @@ func (f *feed) read(read func(t *cluster.EdgeTracker)) (changed <-chan struct{})
 	return f.changed
 }
 
-// follow keeps what the edge must know up to date. It begins with what the edge
-// has of an earlier process: what is there stays until the state gives it up.
+// follow keeps the desired edge state up to date. It waits for the edge's first report and starts
+// from the state that the edge already has, so that existing entries remain until the cluster state
+// removes them.
 func (f *feed) follow(ctx context.Context) error {
 	for _, ready := range []<-chan struct{}{f.deps.Current, f.heard} {
 		select {
@@ -159,9 +159,10 @@ func (f *feed) follow(ctx context.Context) error {
 	}
 }
 
-// build looks at the state once. It reports whether the state is held back.
+// build computes the edge state once and offers it to the tracker. It reports whether the tracker
+// held it back.
 func (f *feed) build() (held bool) {
-	index := f.deps.Index() // before the look: what is seen is at least as new
+	index := f.deps.Index() // read first, so that the result is at least this new
 	var before *cluster.EdgeState
 	f.read(func(t *cluster.EdgeTracker) { before = t.Before() })
 	next, known := f.deps.Build(f.overlay.reports(), before)
@@ -183,7 +184,7 @@ func (f *feed) build() (held bool) {
 	return held
 }
 
-// connect holds a connection to the edge.
+// connect keeps a connection to the edge open until ctx ends.
 func (f *feed) connect(ctx context.Context) error {
 	wait := redialFirst
 	for ctx.Err() == nil {
@@ -206,7 +207,7 @@ func (f *feed) connect(ctx context.Context) error {
 	return nil
 }
 
-// lose notes that there is no connection, and why.
+// lose records that the edge is unreachable, and why.
 func (f *feed) lose(err error) {
 	news := false
 	f.update(func(t *cluster.EdgeTracker, now time.Time) {
@@ -218,8 +219,7 @@ func (f *feed) lose(err error) {
 	}
 }
 
-// session is one connection, from its beginning to its end. It reports whether
-// the edge said anything.
+// session runs one connection to the edge until it ends. heard is true if any report arrived.
 func (f *feed) session(ctx context.Context) (heard bool, err error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -253,7 +253,7 @@ func (f *feed) session(ctx context.Context) (heard bool, err error) {
 
 func (f *feed) onTrial() bool { return f.deps.OnTrial != nil && f.deps.OnTrial() }
 
-// take takes in what the edge says.
+// take processes a report from the edge.
 func (f *feed) take(report *cluster.EdgeReport) {
 	var came, news bool
 	f.update(func(t *cluster.EdgeTracker, now time.Time) {
@@ -274,7 +274,7 @@ func (f *feed) take(report *cluster.EdgeReport) {
 	}
 }
 
-// send tells the edge what it must know, whenever that changes.
+// send sends the desired state to the edge whenever it changes.
 func (f *feed) send(ctx context.Context, stream EdgeStream) error {
 	var last *cluster.EdgeState
 	var recorded uint64
@@ -298,27 +298,26 @@ func (f *feed) send(ctx context.Context, stream EdgeStream) error {
 	}
 }
 
-// problem is why this node cannot take replicas for want of its edge, "" when it
-// can.
+// problem returns the edge problem that keeps this node from running replicas, or "".
 func (f *feed) problem() (problem string) {
 	now := f.deps.Clock()
 	f.read(func(t *cluster.EdgeTracker) { problem = t.Problem(now) })
 	return problem
 }
 
-// mesh is what the node says of its edge.
+// mesh returns the edge's status for the heartbeat.
 func (f *feed) mesh() (beat *cluster.MeshBeat) {
 	f.read(func(t *cluster.EdgeTracker) { beat = t.Mesh() })
 	return beat
 }
 
-// traffic is what this node says of the traffic that it sends.
+// traffic returns the heartbeat's report on where this node sends traffic.
 func (f *feed) traffic() (beat *cluster.TrafficBeat) {
 	f.read(func(t *cluster.EdgeTracker) { beat = t.Traffic() })
 	return beat
 }
 
-// repaired is how many repairs were recorded since this process began.
+// repaired returns the number of repair events that this process has recorded.
 func (f *feed) repaired() uint64 {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -327,7 +326,7 @@ func (f *feed) repaired() uint64 {
 
 var _ agent.Gate = (*feed)(nil)
 
-// Await implements agent.Gate, by cluster.EdgeTracker.Open.
+// Await implements agent.Gate. It waits until cluster.EdgeTracker.Open finds the networks ready.
 func (f *feed) Await(ctx context.Context, networks []string) (map[string][]agent.Bridge, error) {
 	index := f.deps.Index()
 	for {

@@ -7,11 +7,11 @@ import (
 	"github.com/jaco-sh/jaco/cmd/jacod/host"
 )
 
-// eventsBack is how many audit entries are looked through for an event that may
-// be recorded already: one that was offered again is among the newest.
+// eventsBack is how many audit entries are searched for a duplicate of an event. A resent event is
+// among the newest.
 const eventsBack = 1000
 
-// openFeed wires the feed to the member's parts.
+// openFeed creates the member's feed.
 func (m *member) openFeed() error {
 	deps := feedDeps{
 		Node: m.info.Node, Version: m.config.Version, Socket: m.config.Edge.Socket, Dial: m.machine.Edge, Current: m.current,
@@ -28,7 +28,7 @@ func (m *member) openFeed() error {
 		LastRelease: func() uint64 { return m.state.Read().LastRelease() },
 		MeshNode:    func() (cluster.MeshNode, bool) { return m.state.Read().MeshNode(m.info.Node) },
 		ReportMesh: func(ctx context.Context, r cluster.ReportMesh) error {
-			// A cluster that is being made has no log yet to which this could belong.
+			// The log rejects all entries until the cluster is initialized.
 			if err := m.waitMeta(ctx); err != nil {
 				return err
 			}
@@ -48,13 +48,13 @@ func (m *member) openFeed() error {
 	return nil
 }
 
-// recorded reports whether the audit log holds an event.
+// recorded reports whether the event is among the newest entries of the audit log.
 func (m *member) recorded(event cluster.Event) bool {
 	snapshot := m.state.Read()
 	head := snapshot.AuditHead().Number
 	for old, err := range snapshot.Events(head-min(head, eventsBack), true) {
 		if err != nil {
-			return false // it is then written twice, which is better than not at all
+			return false // a duplicate is better than a lost event
 		}
 		if old.Event == event {
 			return true

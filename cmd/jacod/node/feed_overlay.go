@@ -8,17 +8,16 @@ import (
 	"github.com/jaco-sh/jaco/cluster"
 )
 
-// overlay holds what this node has said of its replicas and the state does not
-// hold yet: names must follow what a node knows of itself at once.
+// overlay holds this node's replica reports that are not applied to the state yet. It lets the
+// local DNS reflect them immediately.
 type overlay struct {
 	mu    sync.Mutex // guards the fields below
-	next  uint64     // the number of the next report
+	next  uint64     // sequence number of the next add
 	known map[string]said
 	bell  chan struct{}
 }
 
-// said is what was said of one replica, with the number of the report that said
-// it last.
+// said is the merged report for one replica, with the sequence number of its last update.
 type said struct {
 	report cluster.ReplicaReport
 	number uint64
@@ -28,8 +27,8 @@ func newOverlay() *overlay {
 	return &overlay{known: map[string]said{}, bell: make(chan struct{})}
 }
 
-// add notes what is about to be proposed and returns a function that takes it
-// away again, unless more has been said since.
+// add stores reports that are about to be proposed. The returned function removes them again,
+// except for replicas that have a newer report.
 func (o *overlay) add(reports []cluster.ReplicaReport) (forget func()) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -51,7 +50,7 @@ func (o *overlay) add(reports []cluster.ReplicaReport) (forget func()) {
 	}
 }
 
-// reports are those in force, by replica.
+// reports returns the pending reports, sorted by replica ID.
 func (o *overlay) reports() []cluster.ReplicaReport {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -63,7 +62,7 @@ func (o *overlay) reports() []cluster.ReplicaReport {
 	return out
 }
 
-// changed is closed with the next change.
+// changed returns a channel that is closed at the next change.
 func (o *overlay) changed() <-chan struct{} {
 	o.mu.Lock()
 	defer o.mu.Unlock()

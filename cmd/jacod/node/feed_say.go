@@ -8,15 +8,15 @@ import (
 	"github.com/jaco-sh/jaco/cluster"
 )
 
-// sayAgain is the pause before something is said again that the log refused.
+// sayAgain is the delay before retrying a report that the log refused.
 const sayAgain = 5 * time.Second
 
-// cleanEvery is the pause between two looks whether what was lost is gone from
-// this node. What depends on it, the return of addresses, is in no hurry.
+// cleanEvery is how often the feed checks whether the containers of lost replicas are gone. Only
+// the reuse of their addresses depends on it, which is not urgent.
 const cleanEvery = time.Second
 
-// reportMesh has the state say of this node what its edge does, its key, port
-// and mode, and that nothing is left of replicas that were lost.
+// reportMesh keeps this node's mesh record up to date. It reports the edge's WireGuard key, port
+// and mode, and that the containers of lost replicas are gone.
 func (f *feed) reportMesh(ctx context.Context) error {
 	select {
 	case <-ctx.Done():
@@ -53,11 +53,11 @@ func (f *feed) reportMesh(ctx context.Context) error {
 	}
 }
 
-// recordEvents puts the edge's events into the audit log, and has the edge told
-// of those that are in it. An event is recorded at least once: one whose entry
-// was written, and not acknowledged before jacod or the edge ended, is offered
-// again. It carries its number in its text, and one that the log holds already is
-// not written again.
+// recordEvents writes the edge's events to the audit log, and acknowledges them to the edge.
+//
+// Delivery is at least once: the edge resends an event if either process exited before the
+// acknowledgement. Each event's text includes its number, so duplicates can be recognized and
+// skipped.
 func (f *feed) recordEvents(ctx context.Context) error {
 	select {
 	case <-ctx.Done():
@@ -85,7 +85,7 @@ func (f *feed) recordEvents(ctx context.Context) error {
 	}
 }
 
-// record puts events into the log and notes that they are there.
+// record writes events to the audit log and marks them as recorded.
 func (f *feed) record(ctx context.Context, of *cluster.EdgeReport, fresh []cluster.EdgeEvent) error {
 	events := make([]cluster.Event, 0, len(fresh))
 	var newest, repairs uint64
@@ -103,8 +103,8 @@ func (f *feed) record(ctx context.Context, of *cluster.EdgeReport, fresh []clust
 	if len(events) > 0 {
 		if err := f.deps.Record(ctx, events); err != nil {
 			if errors.Is(err, cluster.ErrInvalid) {
-				// The log will never take them. They must not stand in the way of
-				// those that follow.
+				// The log will never accept these events. Drop them, so that they do not block
+				// later events.
 				f.deps.Logger.Error("the cluster refuses what the edge says it repaired", "events", events, "error", err)
 			} else {
 				return err
@@ -118,7 +118,8 @@ func (f *feed) record(ctx context.Context, of *cluster.EdgeReport, fresh []clust
 	return nil
 }
 
-// confirm has the leader told at once what it may wait for (cluster.TrafficBeat.Settles).
+// confirm triggers a heartbeat when the edge has applied a traffic change that the leader may be
+// waiting for (cluster.TrafficBeat.Settles).
 func (f *feed) confirm(ctx context.Context) error {
 	told := new(cluster.TrafficBeat)
 	for {

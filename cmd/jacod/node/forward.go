@@ -13,12 +13,12 @@ import (
 	"github.com/jaco-sh/jaco/cluster/rpc"
 )
 
-// askAgain is the pause before a leader is looked for again that did not answer
-// or has just lost the leadership.
+// askAgain is the delay before retrying when the leader did not respond or has just lost its
+// leadership.
 const askAgain = 100 * time.Millisecond
 
-// followTimeout is how long an entry may take to arrive that a leader says it
-// has put into the log: one that lies must not be waited for.
+// followTimeout bounds the wait for an entry that the leader says it has committed. A dishonest
+// leader must not block the caller forever.
 const followTimeout = 10 * time.Second
 
 // quotaRetryDelay is the pause before a command is sent again that exceeded a quota.
@@ -30,7 +30,7 @@ const quotaRetryDelay = time.Second
 // read the command yet; the caller continues without it and reports it again later.
 func (m *member) propose(ctx context.Context, command cluster.Command) error {
 	command = m.state.Downgrade(command)
-	// A leader of an older build would say it in other words.
+	// Check locally, because an older leader would return a different error.
 	if err := m.state.Permits(command); err != nil {
 		return err
 	}
@@ -74,7 +74,7 @@ func (m *member) proposeTo(ctx context.Context, leader string, command cluster.C
 	return context.Cause(ctx)
 }
 
-// proposeHere is for what only a leader proposes: it does not look for another.
+// proposeHere proposes a command without forwarding it. It fails unless this node is the leader.
 func (m *member) proposeHere(ctx context.Context, command cluster.Command) error {
 	_, err := m.consensus.Propose(ctx, m.actor(), m.state.Downgrade(command))
 	return err
@@ -90,7 +90,7 @@ func passing(err error) bool {
 		errors.Is(err, consensus.ErrDisk) || errors.Is(err, rpc.ErrNotLeader) || errors.Is(err, rpc.ErrUnreachable) || errors.Is(err, rpc.ErrQuota)
 }
 
-// waitApplied waits until this node has applied an index of the log.
+// waitApplied waits until this node has applied the entry at index.
 func (m *member) waitApplied(ctx context.Context, index uint64) error {
 	for {
 		changed := m.state.Changed()
@@ -105,7 +105,7 @@ func (m *member) waitApplied(ctx context.Context, index uint64) error {
 	}
 }
 
-// pause returns false when ctx ended first.
+// pause sleeps for d. It returns false if ctx ends first.
 func pause(ctx context.Context, d time.Duration) bool {
 	timer := time.NewTimer(d)
 	defer timer.Stop()
@@ -117,17 +117,16 @@ func pause(ctx context.Context, d time.Duration) bool {
 	}
 }
 
-// notLeader says to another node who leads.
+// notLeader returns the error that redirects another node to the leader.
 func (m *member) notLeader() error {
 	leader, _ := m.consensus.Leader()
 	if leader == m.info.Node {
-		leader = "" // it leads, and is not ready to
+		leader = "" // this node was elected but is not ready yet
 	}
 	return &rpc.NotLeaderError{Leader: leader}
 }
 
-// raftConfig is how this node proves itself to the one with the given address,
-// and whom it expects there.
+// raftConfig returns the TLS configuration for a raft connection to the member at address.
 func (m *member) raftConfig(address string) (*tls.Config, error) {
 	for _, peer := range m.known() {
 		if peer.Address == address {
@@ -137,7 +136,7 @@ func (m *member) raftConfig(address string) (*tls.Config, error) {
 	return nil, fmt.Errorf("dial %s: no member has this address", address)
 }
 
-// peerConfig says where a member is and how to know it.
+// peerConfig returns the address and TLS configuration for a gRPC connection to a member.
 func (m *member) peerConfig(node string) (address string, config *tls.Config, err error) {
 	for _, peer := range m.known() {
 		if peer.Name == node {

@@ -21,17 +21,17 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// genesisJob is one init on its way to the goroutine that owns the member.
+// genesisJob passes an init request to the goroutine that owns the member.
 type genesisJob struct {
 	request *rpc.InitRequest
-	result  *rpc.InitResult // filled in before done
+	result  *rpc.InitResult // set before done receives a value
 	done    chan error
 }
 
-// genesisTimeout bounds the first election and entries of a new cluster.
+// genesisTimeout bounds a new cluster's first election and first log entries.
 const genesisTimeout = 30 * time.Second
 
-// The names of sealed items in state.
+// Names of encrypted items in the state.
 const (
 	sealedCredential = cluster.SealedRepoCredential
 )
@@ -47,15 +47,15 @@ func (d *Node) Init(ctx context.Context, request *rpc.InitRequest) (*rpc.InitRes
 		return nil, ctx.Err()
 	case d.genesis <- job:
 	}
-	// Once begun, an init ends by itself, one way or the other.
+	// Ignore ctx: an init that has started always runs to success or failure.
 	if err := <-job.done; err != nil {
 		return nil, err
 	}
 	return job.result, nil
 }
 
-// runGenesis makes the cluster and starts its first member. On success the
-// member runs, and wait returns what its Run does; on failure nothing is left.
+// runGenesis creates the cluster and starts its first member. On success, wait blocks until the
+// member stops and returns the result of its Run. On failure, all changes are undone.
 func (d *Node) runGenesis(ctx context.Context, job genesisJob) (m *member, wait func() error, err error) {
 	dataDir := d.config.DataDir
 	port, notes, err := d.prepareFirst(ctx)
@@ -64,7 +64,7 @@ func (d *Node) runGenesis(ctx context.Context, job genesisJob) (m *member, wait 
 	}
 	defer func() {
 		if err != nil {
-			_ = port.Close() // unless the member did
+			_ = port.Close() // the member may have closed it already
 		}
 	}()
 	if err := datadir.BeginInit(dataDir); err != nil {
@@ -77,7 +77,7 @@ func (d *Node) runGenesis(ctx context.Context, job genesisJob) (m *member, wait 
 	}()
 	g := &genesis{daemon: d, request: job.request, result: job.result}
 	defer func() {
-		// No reason to undo what was done.
+		// This failure does not justify undoing the init.
 		if err := g.close(); err != nil {
 			d.logger.Warn("cannot close the repository after init", "error", err)
 		}
@@ -110,7 +110,7 @@ func (d *Node) runGenesis(ctx context.Context, job genesisJob) (m *member, wait 
 	return m, wait, nil
 }
 
-// genesis is what one init gathers.
+// genesis holds the intermediate results of one init.
 type genesis struct {
 	daemon  *Node
 	request *rpc.InitRequest
@@ -133,10 +133,10 @@ func (g *genesis) close() error {
 	return g.repository.Close()
 }
 
-// clusterNamePattern is what --cluster may be.
+// clusterNamePattern matches valid values of --cluster.
 var clusterNamePattern = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]{0,62}$`)
 
-// prepare checks the request and makes everything on disk but the log.
+// prepare validates the request and creates everything on disk except the raft log.
 func (g *genesis) prepare(ctx context.Context) error {
 	d, request := g.daemon, g.request
 	if !clusterNamePattern.MatchString(request.ClusterName) {
@@ -176,7 +176,8 @@ func (g *genesis) prepare(ctx context.Context) error {
 	return nil
 }
 
-// openRepository makes the embedded repository, or fetches the one named.
+// openRepository creates the embedded repository, or fetches the requested one. It also returns the
+// anchor.
 func (g *genesis) openRepository(ctx context.Context) (cluster.Repo, signing.Source, signing.Hash, error) {
 	d, request := g.daemon, g.request
 	repo := cluster.Repo{URL: request.Repo, Branch: request.Branch, KnownHosts: request.KnownHosts}
@@ -200,7 +201,7 @@ func (g *genesis) openRepository(ctx context.Context) (cluster.Repo, signing.Sou
 		URL: repo.URL, Branch: repo.Branch,
 		Credentials: gitsync.Credentials{SSHKey: request.SSHKey, Token: request.Token, KnownHosts: request.KnownHosts},
 	}
-	if err := source.Validate(); err != nil { // its words hide what the URL must not hold
+	if err := source.Validate(); err != nil { // its errors redact credentials in the URL
 		return repo, nil, signing.Hash{}, err
 	}
 	opened, err := gitsync.OpenSource(ctx, source, filepath.Join(d.config.DataDir, datadir.MirrorDirectory))
@@ -212,15 +213,15 @@ func (g *genesis) openRepository(ctx context.Context) (cluster.Repo, signing.Sou
 	return repo, opened, anchor, err
 }
 
-// openedSource is what init needs of a repository.
+// openedSource is the part of a repository that init uses.
 type openedSource interface {
 	signing.Source
 	Head() signing.Hash
 	Contains(head signing.Hash, prefix string) (bool, error)
 }
 
-// chooseAnchor takes the tip where that was asked for, else the commit named,
-// which must be in the branch's history.
+// chooseAnchor returns the requested commit, which must be in the branch's history. It returns the
+// tip for "tip" and for an embedded repository.
 func chooseAnchor(request *rpc.InitRequest, opened openedSource) (signing.Hash, error) {
 	head := opened.Head()
 	if request.Repo == "" || request.Anchor == "tip" {
@@ -240,8 +241,8 @@ func chooseAnchor(request *rpc.InitRequest, opened openedSource) (signing.Hash, 
 	return anchor, nil
 }
 
-// pin writes the trust store and keeps the objects that doing so read: they
-// are the evidence that state starts with.
+// pin writes the trust store for the anchor. The objects that it reads become the cluster's initial
+// evidence.
 func (g *genesis) pin(src signing.Source, anchor signing.Hash) (*signing.Trust, error) {
 	recorder := signing.NewRecorder(src)
 	trust, err := verifier.PinAnchor(filepath.Join(g.daemon.config.DataDir, datadir.TrustDirectory), g.info.Cluster, recorder, anchor)
@@ -283,7 +284,8 @@ func (g *genesis) propose(ctx context.Context, m *member) error {
 	return nil
 }
 
-// seal encrypts what a later leader needs to this first voter.
+// seal encrypts the secrets that a leader needs to the first voter: the CA key, the cluster secret
+// and the repository credential.
 func (g *genesis) seal() ([]cluster.SealedItem, error) {
 	recipients := map[string]string{g.node.Name: g.node.SealKey}
 	key, err := g.authority.KeyPEM()
@@ -309,7 +311,7 @@ func (g *genesis) seal() ([]cluster.SealedItem, error) {
 	return append(items, item), nil
 }
 
-// trustLines say what was pinned: nothing is trusted silently.
+// trustLines lists the pinned signers and keys, so that the operator sees what the cluster trusts.
 func trustLines(trust *signing.Trust) []string {
 	lines := []string{fmt.Sprintf("Pinned trust.yaml version %d:", trust.Version)}
 	for _, signer := range trust.Signers {

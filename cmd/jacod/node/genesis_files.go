@@ -10,11 +10,11 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// forgeSigner is the name of the merge button's key in a first trust.yaml.
+// forgeSigner is the signer name of the forge's merge key in the initial trust.yaml.
 const forgeSigner = "forge"
 
-// firstFiles are the content of an embedded repository's first commit: the keys, and the
-// policy that fits how changes get onto the branch.
+// firstFiles returns the files of an embedded repository's first commit: the keys, and a trust
+// policy for the requested merge workflow.
 func firstFiles(request *rpc.InitRequest) (map[string][]byte, error) {
 	if err := checkMerges(request); err != nil {
 		return nil, err
@@ -51,7 +51,8 @@ func firstFiles(request *rpc.InitRequest) (map[string][]byte, error) {
 	return files, nil
 }
 
-// checkMerges refuses a way to merge that no policy can be written for.
+// checkMerges returns an error if no trust policy can be generated for the requested merge
+// workflow.
 func checkMerges(request *rpc.InitRequest) error {
 	if !request.Merges.Known() {
 		return fmt.Errorf("merges %q: this jacod knows %s, %s and %s", request.Merges, rpc.SignedCommits, rpc.SignedMerges, rpc.MergeButton)
@@ -67,7 +68,7 @@ func checkMerges(request *rpc.InitRequest) error {
 	return nil
 }
 
-// keyFiles are the files of people's keys, and their paths by name.
+// keyFiles returns the signers' key files by path, and their paths by signer name.
 func keyFiles(signers []rpc.Signer) (files map[string][]byte, keys map[string][]string, err error) {
 	if len(signers) == 0 {
 		return nil, nil, errors.New("name who may sign: --signer NAME=KEYFILE")
@@ -87,7 +88,7 @@ func keyFiles(signers []rpc.Signer) (files map[string][]byte, keys map[string][]
 	return files, keys, nil
 }
 
-// keySuffix is that of a key file, by which its format is known.
+// keySuffix returns the file extension for a public key. The extension determines the key's format.
 func keySuffix(key []byte) string {
 	if strings.Contains(string(key), "-----BEGIN PGP") {
 		return ".asc"
@@ -95,7 +96,7 @@ func keySuffix(key []byte) string {
 	return ".pub"
 }
 
-// mergeSteps say how to merge where it is not as git does by itself.
+// mergeSteps returns instructions for merge workflows that differ from git's default.
 func mergeSteps(merges rpc.Merges) []string {
 	switch merges {
 	case rpc.SignedMerges:

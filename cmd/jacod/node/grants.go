@@ -13,7 +13,8 @@ import (
 	"github.com/jaco-sh/jaco/desired"
 )
 
-// grantService serves non-voters the secrets and backups that this voter's own view and state grant them.
+// grantService serves secrets and backups to non-voters. This voter's own view and state decide
+// what each node may have.
 type grantService struct {
 	member   *member
 	archiver *archiver

@@ -13,39 +13,41 @@ import (
 )
 
 const (
-	// beatEvery is how often a node lets itself be heard: with raft's heartbeats, for which
-	// it wakes anyway, and by itself after beatLatest.
+	// beatEvery is the interval of node heartbeats. They are normally sent along with raft's
+	// heartbeats, which wake the process anyway. Otherwise a timer sends one after beatLatest.
 	beatEvery  = time.Second
 	beatLatest = 5 * beatEvery / 4
-	// beatSlack is how much sooner than beatEvery a heartbeat of raft's will do.
+	// beatSlack is how much earlier than beatEvery a raft heartbeat may trigger a node heartbeat.
 	beatSlack = beatEvery / 10
-	// beatTimeout bounds one heartbeat: a later one says more.
+	// beatTimeout bounds one heartbeat. After that, sending a newer one is more useful.
 	beatTimeout = 2 * time.Second
-	// engineGrace is how long the engine may take to answer a node that came up.
+	// engineGrace is how long a starting node delays its heartbeats to wait for the engine's
+	// status.
 	engineGrace = 2 * time.Second
-	// contactEvery is how often the end of the leader's log is asked for anew, so
-	// that a back-dated entry is known for one.
+	// contactEvery is how often a follower asks for the leader's last index, so that it can detect
+	// backdated entries.
 	contactEvery = 30 * time.Second
 )
 
-// heartbeats sends this node's heartbeats to whoever leads.
+// heartbeats sends this node's heartbeats to the leader.
 type heartbeats struct {
 	member *member
-	since  time.Time // when it began
-	// leader and asked are of the last contact.
+	since  time.Time // when run started
+	// leader, term and asked describe the last request for the leader's index.
 	leader string
 	term   uint64
 	asked  time.Time
-	// told is of which round of probes the leader of that term was told.
+	// told is the last round of mesh probes that was sent to the leader toldWhom in the term
+	// toldTerm.
 	told     int64
 	toldWhom string
 	toldTerm uint64
 }
 
-// noRound is a round of probes that there never is.
+// noRound means that no round of mesh probes has been sent.
 const noRound = -1
 
-// run beats until ctx ends, and at once whenever what it says has changed.
+// run sends heartbeats until ctx ends: periodically, and immediately when their content changes.
 func (p *heartbeats) run(ctx context.Context) error {
 	p.since = p.member.clock()
 	latest := time.NewTimer(beatLatest)
@@ -68,8 +70,8 @@ func (p *heartbeats) run(ctx context.Context) error {
 	}
 }
 
-// beat sends one heartbeat. One that does not arrive is no error: silence is
-// what it then says.
+// beat sends one heartbeat. A failure is not an error, because the leader acts on missing
+// heartbeats.
 func (p *heartbeats) beat(ctx context.Context) {
 	m := p.member
 	leader, _ := m.consensus.Leader()
@@ -90,8 +92,8 @@ func (p *heartbeats) beat(ctx context.Context) {
 		}
 		return
 	}
-	// A node that has just come up knows nothing of its engine: what is recorded
-	// of it is truer than that.
+	// A node that has just started does not know its engine's status. Until it does, the recorded
+	// node state is more accurate than a heartbeat.
 	if m.engineStatus.Load() != nil || m.clock().Sub(p.since) > engineGrace {
 		if _, err := m.peers.Heartbeat(ctx, leader, hb); err != nil {
 			m.logger.Debug("heartbeat did not arrive", "leader", leader, "error", err)
@@ -103,8 +105,8 @@ func (p *heartbeats) beat(ctx context.Context) {
 	p.contact(ctx, leader)
 }
 
-// contact learns where the leader's log ends: what comes above is new, and once
-// this node has come so far its state is current.
+// contact asks the leader for its last index. The verifier treats later entries as new, and the
+// state is current once it has reached that index.
 func (p *heartbeats) contact(ctx context.Context, leader string) {
 	m, term, now := p.member, p.member.consensus.Term(), p.member.clock()
 	if leader == p.leader && term == p.term && now.Sub(p.asked) < contactEvery {
@@ -120,16 +122,16 @@ func (p *heartbeats) contact(ctx context.Context, leader string) {
 	m.catchUp.to(soft.Index)
 }
 
-// catchUp is how far the state must come before it is current: the end of the log
-// as this node heard of it last, from a leader or at the start of its own term. A
-// later word counts: an earlier leader may have lied.
+// catchUp holds the index that the state must reach to be current. The index comes from the leader,
+// or from the start of this node's own term. The latest value wins, because an earlier leader may
+// have lied.
 type catchUp struct {
-	index chan uint64 // holds the last word until awaitCurrent takes it
+	index chan uint64 // holds the latest value until awaitCurrent receives it
 }
 
 func newCatchUp() catchUp { return catchUp{make(chan uint64, 1)} }
 
-// to sets the index. It does not wait.
+// to sets the index without blocking.
 func (c catchUp) to(index uint64) {
 	for {
 		select {
@@ -138,15 +140,14 @@ func (c catchUp) to(index uint64) {
 		default:
 		}
 		select {
-		case <-c.index: // nobody has looked at the earlier one
+		case <-c.index: // discard the unread value
 		default:
 		}
 	}
 }
 
-// awaitCurrent waits until the state is sound and holds what the cluster had
-// committed when this node first heard of its leader: before, nothing is started
-// and nothing is a stray.
+// awaitCurrent closes member.current once the state is safe to act on and has reached the catchUp
+// index. Until then, no container is started or removed as a stray.
 func (m *member) awaitCurrent(ctx context.Context) error {
 	index, known := uint64(0), false
 	for {
@@ -168,8 +169,8 @@ func (m *member) awaitCurrent(ctx context.Context) error {
 	}
 }
 
-// heartbeat is what this node says of itself, to somebody who knows of that round
-// of probes already.
+// heartbeat builds this node's heartbeat. told is the round of mesh probes that the receiver
+// already has.
 func (m *member) heartbeat(told int64) cluster.Heartbeat {
 	hb := cluster.Heartbeat{Node: m.info.Node, Version: m.config.Version, Index: m.state.Read().Index(), SentAt: m.clock(), Stopping: m.stopping.Load(),
 		Format: cluster.FormatNewest, Features: []string{cluster.FeatureCertificates}, Upgrade: m.upgradeStatus()}
@@ -206,8 +207,8 @@ func (m *member) heartbeat(told int64) cluster.Heartbeat {
 	return hb
 }
 
-// diskUsed is how much of the disk below a directory is taken, in whole percent of what users
-// may have; nil where the kernel does not tell.
+// diskUsed returns the usage of the file system that holds directory, in whole percent of the space
+// available to unprivileged users. It returns nil if that is unknown.
 func diskUsed(directory string) *float64 {
 	var stat unix.Statfs_t
 	if err := unix.Statfs(directory, &stat); err != nil || stat.Blocks == 0 {
@@ -218,14 +219,14 @@ func diskUsed(directory string) *float64 {
 	return &percent
 }
 
-// pulse comes with each heartbeat of raft's, and has one of this node's sent when it is due.
+// pulse is called for each raft heartbeat, and triggers a node heartbeat if one is due.
 func (m *member) pulse() {
 	if last := m.beatAt.Load(); last != nil && time.Since(*last) >= beatEvery-beatSlack {
 		m.pokeBeat()
 	}
 }
 
-// pokeBeat has a heartbeat sent at once.
+// pokeBeat triggers an immediate heartbeat.
 func (m *member) pokeBeat() {
 	select {
 	case m.beatNow <- struct{}{}:
@@ -233,7 +234,7 @@ func (m *member) pokeBeat() {
 	}
 }
 
-// farewell announces a planned stop, so that nobody takes this node for lost.
+// farewell announces a planned stop, so that the cluster does not treat this node as lost.
 func (m *member) farewell(ctx context.Context) {
 	m.stopping.Store(true)
 	ctx, cancel := context.WithTimeout(ctx, time.Second)

@@ -14,7 +14,7 @@ import (
 // engineRetryDelay is the time between attempts to reach an engine that has not started yet.
 const engineRetryDelay = 5 * time.Second
 
-// mountPointsDirectory holds the mount points that bind sources were on.
+// mountPointsDirectory returns the directory that records the mount point of each bind source.
 func (m *member) mountPointsDirectory() string { return filepath.Join(m.config.DataDir, "mounts") }
 
 // checkedEngine is a Docker engine that also implements agent.SourceChecker.

@@ -17,18 +17,18 @@ import (
 	"github.com/jaco-sh/jaco/cmd/jacod/dashboard"
 )
 
-// probe is what the HTTP port answers from. Every field is set.
+// probe holds the data sources of the HTTP port. All fields are required.
 type probe struct {
 	name    string
 	version string
-	// status is nil before there is a cluster.
+	// status returns nil until the node belongs to a cluster.
 	status func() *cluster.Status
-	// repairs is how many repairs of the mesh were recorded.
+	// repairs returns the number of recorded mesh and firewall repairs.
 	repairs func() uint64
-	// ready says why the node is not ready to run replicas; "" when it is.
+	// ready returns why the node cannot run replicas, or "" if it can.
 	ready   func() string
 	webhook http.Handler
-	edge    prometheus.Gatherer // of the node's edge
+	edge    prometheus.Gatherer // the edge's metrics
 	pages   *dashboard.Dashboard
 }
 
@@ -57,8 +57,7 @@ func newHTTPHandler(p probe) http.Handler {
 	return mux
 }
 
-// serveHTTP serves until ctx ends, then lets running requests end for a
-// second.
+// serveHTTP serves until ctx ends, and then gives running requests one second to finish.
 func serveHTTP(ctx context.Context, listener net.Listener, handler http.Handler, logger *slog.Logger) error {
 	server := &http.Server{
 		Handler:           handler,

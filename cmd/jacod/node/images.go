@@ -7,15 +7,15 @@ import (
 	"github.com/jaco-sh/jaco/cmd/jacod/datadir"
 )
 
-// pulledImagesFile has, in the data directory, which images jacod pulled.
+// pulledImagesFile is the file in the data directory that lists the images that jacod pulled.
 const pulledImagesFile = "images.json"
 
-// pulledImages keeps them there.
+// pulledImages reads and writes pulledImagesFile.
 type pulledImages struct{ directory string }
 
 var _ agent.PulledImages = pulledImages{}
 
-// pulledImagesList is the file's content.
+// pulledImagesList is the content of pulledImagesFile.
 type pulledImagesList struct {
 	Images []agent.PulledImage `json:"images"`
 }
@@ -26,8 +26,8 @@ func (p pulledImages) Load() ([]agent.PulledImage, error) {
 	return list.Images, err
 }
 
-// Save implements agent.PulledImages. A damaged file is replaced, one of a newer jacod is
-// left.
+// Save implements agent.PulledImages. It overwrites a corrupt file, but not a file written by a
+// newer jacod.
 func (p pulledImages) Save(images []agent.PulledImage) error {
 	if _, err := p.Load(); errors.Is(err, datadir.ErrNewerFile) {
 		return err

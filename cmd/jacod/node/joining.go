@@ -16,20 +16,20 @@ import (
 	"github.com/jaco-sh/jaco/cmd/jacod/datadir"
 )
 
-// joinJob is one join on its way to the goroutine that owns the member.
+// joinJob passes a join request to the goroutine that owns the member.
 type joinJob struct {
 	request *rpc.JoinClusterRequest
-	result  *rpc.JoinClusterResult // filled in before done
+	result  *rpc.JoinClusterResult // set before done receives a value
 	done    chan error
 }
 
 const (
-	// admitTimeout bounds being admitted, repeats included.
+	// admitTimeout bounds the admission request, including retries.
 	admitTimeout = 30 * time.Second
-	// arriveTimeout bounds the wait for the log and its verification; what is
-	// not there then still comes.
+	// arriveTimeout is how long the join command waits for the log to be replicated and verified.
+	// After that, replication continues in the background.
 	arriveTimeout = 60 * time.Second
-	// clockNote is how far the clock of a joining node may be off without a word.
+	// clockNote is the clock offset at which a join prints a warning.
 	clockNote = 5 * time.Second
 )
 
@@ -44,7 +44,7 @@ func (d *Node) JoinCluster(ctx context.Context, request *rpc.JoinClusterRequest)
 		return nil, ctx.Err()
 	case d.joins <- job:
 	}
-	if err := <-job.done; err != nil { // it ends by itself, one way or the other
+	if err := <-job.done; err != nil { // a started join always runs to success or failure
 		return nil, err
 	}
 	m := d.member.Load()
@@ -55,8 +55,7 @@ func (d *Node) JoinCluster(ctx context.Context, request *rpc.JoinClusterRequest)
 	return job.result, nil
 }
 
-// runJoin has this node admitted and opens its stores. On failure nothing is
-// left on this node.
+// runJoin gets this node admitted and opens its stores. On failure, all local changes are undone.
 func (d *Node) runJoin(ctx context.Context, job joinJob) (m *member, err error) {
 	dataDir := d.config.DataDir
 	port, notes, err := d.prepareFirst(ctx)
@@ -65,7 +64,7 @@ func (d *Node) runJoin(ctx context.Context, job joinJob) (m *member, err error) 
 	}
 	defer func() {
 		if err != nil {
-			_ = port.Close() // unless the member did
+			_ = port.Close() // the member may have closed it already
 		}
 	}()
 	if err := datadir.BeginInit(dataDir); err != nil {
@@ -98,10 +97,10 @@ func (d *Node) runJoin(ctx context.Context, job joinJob) (m *member, err error) 
 	if record.ClusterID != hello.ClusterID {
 		return nil, fmt.Errorf("%s names itself cluster %s, and its checkpoint is of cluster %s", job.request.Server, hello.ClusterID, record.ClusterID)
 	}
-	if record.Branch != hello.Branch { // it decides whom require_target is for
+	if record.Branch != hello.Branch { // require_target is checked against the branch
 		return nil, fmt.Errorf("%s says that the cluster follows the branch %q, and its checkpoint that it is %q", job.request.Server, hello.Branch, record.Branch)
 	}
-	// Before the token is spent.
+	// Check the routes before the token is used up.
 	pool := poolOr(hello.Pool)
 	if err := d.checkRoutes(pool, "take them away from this host, or give it other ones; the token is still good"); err != nil {
 		return nil, err
@@ -128,7 +127,8 @@ func (d *Node) runJoin(ctx context.Context, job joinJob) (m *member, err error) 
 	return d.openMember(info, port)
 }
 
-// beAdmitted repeats the same request while its answer may have been lost.
+// beAdmitted sends the join request. It retries the identical request if the response may have been
+// lost.
 func (d *Node) beAdmitted(ctx context.Context, client *rpc.JoinClient, token rpc.Token, candidate *identity.Candidate) (*rpc.Admission, error) {
 	ctx, cancel := context.WithTimeout(ctx, admitTimeout)
 	defer cancel()
@@ -144,8 +144,8 @@ func (d *Node) beAdmitted(ctx context.Context, client *rpc.JoinClient, token rpc
 	}
 }
 
-// arrival waits until the log has come and this node has verified it, and says
-// how that went.
+// arrival waits until this node has received and verified the log, and returns the outcome as lines
+// for the operator.
 func (m *member) arrival(ctx context.Context) []string {
 	ctx, cancel := context.WithTimeout(ctx, arriveTimeout)
 	defer cancel()

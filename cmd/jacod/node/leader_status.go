@@ -7,10 +7,10 @@ import (
 	"github.com/jaco-sh/jaco/cluster"
 )
 
-// softTimeout bounds asking the leader: a status without its answer is one too.
+// softTimeout bounds the request for the leader's soft state. Status is still useful without it.
 const softTimeout = time.Second
 
-// fromLeader is what only the leader knows, nil when it does not answer.
+// fromLeader returns the leader's soft state, or nil if no leader responds.
 func (m *member) fromLeader(leader string) *cluster.LeaderStatus {
 	if t := m.term.Load(); t != nil {
 		return t.status()

@@ -18,14 +18,14 @@ import (
 	"github.com/jaco-sh/jaco/desired"
 )
 
-// logReader is what the logs of this node's replicas are read by.
+// logReader reads the container logs of this node's replicas.
 type logReader interface {
 	Logs(ctx context.Context, r cluster.Replica, o agent.LogOptions, line func(agent.LogLine) error) error
 	Saved(deployment string) ([]agent.SavedLog, error)
 	ReadSaved(ctx context.Context, log agent.SavedLog, since time.Time, line func(agent.LogLine) error) error
 }
 
-// savedLogs keeps the logs of containers that are gone.
+// savedLogs returns the store for the logs of removed containers.
 func (m *member) savedLogs() *logfiles.Directory {
 	config := logfiles.DefaultConfig()
 	config.Clock = m.clock
@@ -33,12 +33,12 @@ func (m *member) savedLogs() *logfiles.Directory {
 	return logfiles.New(filepath.Join(m.config.DataDir, "logs"), config)
 }
 
-// nodeLogs are the logs of the replicas of one node.
+// nodeLogs reads the logs of one node's replicas.
 type nodeLogs struct {
 	reader   logReader
-	replicas func() []cluster.Replica // that are selected and have a container here
+	replicas func() []cluster.Replica // selected replicas with a container on this node
 	over     func() bool              // see member.logsOver
-	changed  func() <-chan struct{}   // of what the two say
+	changed  func() <-chan struct{}   // signals that replicas or over may have changed
 }
 
 func (m *member) nodeLogs(request rpc.LogsRequest) nodeLogs {
@@ -58,7 +58,7 @@ func (m *member) nodeLogs(request rpc.LogsRequest) nodeLogs {
 	}
 }
 
-// logged are the replicas with a container whose lines are asked for.
+// logged returns the replicas that match the request and have a container.
 func (m *member) logged(request rpc.LogsRequest) []cluster.Replica {
 	var selected []cluster.Replica
 	for _, r := range m.state.Read().ReplicasOf(request.Deployment) {
@@ -69,8 +69,8 @@ func (m *member) logged(request rpc.LogsRequest) []cluster.Replica {
 	return selected
 }
 
-// logsOver reports whether nothing that is asked for runs, or is to run before the next commit
-// or the next run of a job.
+// logsOver reports whether the selected services will write no more lines: no replica runs, and
+// none will start before the next commit or job run.
 func (m *member) logsOver(request rpc.LogsRequest) bool {
 	selected := func(service string) bool { return request.Service == "" || request.Service == service }
 	for _, r := range m.state.Read().ReplicasOf(request.Deployment) {
@@ -95,8 +95,8 @@ func (m *member) logsOver(request rpc.LogsRequest) bool {
 	return true
 }
 
-// read calls each for the lines that are asked for; calls do not overlap. Without Follow they
-// come in the order of their times. With Follow it goes on until nothing is left that writes.
+// read calls each for every requested line, never concurrently. Without Follow, lines are in time
+// order. With Follow, it continues until no selected replica can write more.
 func (n nodeLogs) read(ctx context.Context, request rpc.LogsRequest, each func(rpc.LogLine) error) error {
 	match, err := request.Matcher()
 	if err != nil {
@@ -105,7 +105,7 @@ func (n nodeLogs) read(ctx context.Context, request rpc.LogsRequest, each func(r
 	if !request.Follow {
 		return mergeSources(ctx, n.sources(request, match), each)
 	}
-	if request.Tail == 0 { // for the engine, 0 is all
+	if request.Tail == 0 { // the engine would treat 0 as all lines
 		request.Tail, request.Since = -1, time.Now()
 	}
 	one := oneByOne(each)
@@ -131,7 +131,7 @@ func (n nodeLogs) read(ctx context.Context, request rpc.LogsRequest, each func(r
 	}
 }
 
-// oneByOne calls each for one line at a time, and no more once it has returned an error.
+// oneByOne serializes calls to each, and stops calling it after its first error.
 func oneByOne(each func(rpc.LogLine) error) func(rpc.LogLine) error {
 	var mu sync.Mutex
 	var over error
@@ -145,7 +145,7 @@ func oneByOne(each func(rpc.LogLine) error) func(rpc.LogLine) error {
 	}
 }
 
-// sources are the logs that this node has lines of.
+// sources returns the matching logs on this node, of both existing and removed containers.
 func (n nodeLogs) sources(request rpc.LogsRequest, match func([]byte) bool) []logSource {
 	var sources []logSource
 	running := map[string]bool{}
@@ -176,7 +176,7 @@ func (n nodeLogs) sources(request rpc.LogsRequest, match func([]byte) bool) []lo
 	return sources
 }
 
-// sinceOf is from when on lines of a replica are asked for.
+// sinceOf returns the time from which a replica's lines are requested.
 func sinceOf(request rpc.LogsRequest, replica string) time.Time {
 	if from := request.From[replica]; from.After(request.Since) {
 		return from
@@ -184,20 +184,20 @@ func sinceOf(request rpc.LogsRequest, replica string) time.Time {
 	return request.Since
 }
 
-// notice is a line that says which lines are missing.
+// notice returns a line that tells the client about missing lines.
 func notice(about string, slot int, text string) rpc.LogLine {
 	return rpc.LogLine{Service: about, Slot: slot, Time: time.Now(), Stderr: true, Text: []byte(text), Notice: true}
 }
 
 // replicaLog is the log of one container.
 type replicaLog struct {
-	agent.SavedLog // First is zero of one that the engine has
-	// read reads it as agent.Logs does, and tails says that it knows o.Tail.
+	agent.SavedLog // First is zero if the container still exists
+	// read works like agent.Logs. tails is true if read can apply o.Tail itself.
 	read  func(ctx context.Context, o agent.LogOptions, line func(agent.LogLine) error) error
 	tails bool
 }
 
-// source makes a source of a log. One that cannot be read has a notice in the end.
+// source converts the log to a logSource. A read error becomes a final notice line.
 func (g *replicaLog) source(request rpc.LogsRequest, match func([]byte) bool) logSource {
 	options := agent.LogOptions{Follow: request.Follow, Since: sinceOf(request, g.Replica), Tail: max(request.Tail, 0)}
 	return logSource{container: g.Container, first: g.First, read: func(ctx context.Context, each func(rpc.LogLine) error) error {
@@ -211,17 +211,17 @@ func (g *replicaLog) source(request rpc.LogsRequest, match func([]byte) bool) lo
 			return stopped
 		case ctx.Err() != nil:
 			return ctx.Err()
-		case err == nil, errors.Is(err, agent.ErrNotFound): // removed meanwhile
+		case err == nil, errors.Is(err, agent.ErrNotFound): // the container was just removed
 			return nil
 		}
 		return each(notice(g.Service, g.Slot, fmt.Sprintf("lines of replica %s are missing: %v", g.Replica, err)))
 	}}
 }
 
-// matching calls line for the lines that match, and of them for the last o.Tail; 0: all. Where
-// the log does not know them it is read twice: from when on is known at the end.
+// matching calls line for the last o.Tail matching lines, or for all of them if o.Tail is 0. If
+// g.read cannot apply the tail, the log is read twice: first to find the tail's start time.
 func (g *replicaLog) matching(ctx context.Context, o agent.LogOptions, match func([]byte) bool, line func(agent.LogLine) error) error {
-	skip := 0 // lines of the very time of o.Since
+	skip := 0 // lines at exactly o.Since that precede the tail
 	if o.Tail > 0 && !g.tails {
 		var last []time.Time
 		err := g.read(ctx, agent.LogOptions{Since: o.Since}, func(l agent.LogLine) error {

@@ -15,17 +15,17 @@ import (
 )
 
 const (
-	// followAgain is the pause before a node is asked again whose lines ended too early.
+	// followAgain is the delay before reconnecting to a node whose log stream ended early.
 	followAgain = time.Second
-	// answered is how long a node that cannot be asked takes at most to show it. One whose lines
-	// end later was there.
+	// answered is the longest that a request to an unreachable node takes to fail. A stream that
+	// lasted longer was connected.
 	answered = 5 * time.Second
-	// overlap is how far the clocks of two nodes may differ without a line being lost between
-	// what was there and what follows.
+	// overlap is the clock skew between nodes that is tolerated without losing lines at the switch
+	// from past lines to following.
 	overlap = time.Minute
 )
 
-// Lines implements rpc.Log: the lines of every node's replicas.
+// Lines implements rpc.Log. It returns the log lines of the replicas on all nodes.
 func (a *controlService) Lines(ctx context.Context, request rpc.LogsRequest, each func(rpc.LogLine) error) error {
 	m := a.member
 	l := clusterLogs{
@@ -52,27 +52,27 @@ func (a *controlService) Lines(ctx context.Context, request rpc.LogsRequest, eac
 	return l.run(ctx, each)
 }
 
-// clusterLogs are the lines of all nodes for one reader.
+// clusterLogs reads the logs of all nodes for one client.
 type clusterLogs struct {
 	request rpc.LogsRequest
 	clock   func() time.Time
-	nodes   func() []string        // that may have lines
-	over    func() bool            // nothing more is to be written
-	known   func() bool            // replicas are selected
-	changed func() <-chan struct{} // of what these say
+	nodes   func() []string        // the nodes that may have lines
+	over    func() bool            // reports whether no more lines will be written
+	known   func() bool            // reports whether any replica matches the request
+	changed func() <-chan struct{} // signals that the three above may have changed
 	// read reads the lines of one node.
 	read func(ctx context.Context, node string, request rpc.LogsRequest, each func(rpc.LogLine) error) error
 
 	mu        sync.Mutex // guards the fields below
 	positions map[string]*position
-	missed    map[string]bool // nodes of which the reader knows that he has not had all
+	missed    map[string]bool // nodes that were reported to the client as missing
 }
 
-// position is how far the reader has come in the log of a replica.
+// position is how far the client has read a replica's log.
 type position struct {
 	node string
 	time time.Time
-	same int // lines of that very time that he has
+	same int // number of delivered lines with exactly that timestamp
 }
 
 func (l *clusterLogs) run(ctx context.Context, each func(rpc.LogLine) error) error {
@@ -82,7 +82,7 @@ func (l *clusterLogs) run(ctx context.Context, each func(rpc.LogLine) error) err
 	}
 	seen, begun := false, l.clock()
 	one := oneByOne(func(line rpc.LogLine) error {
-		if !line.Notice && !match(line.Text) { // of a node that knows nothing of it
+		if !line.Notice && !match(line.Text) { // older nodes do not filter
 			return nil
 		}
 		seen = seen || !line.Notice
@@ -107,7 +107,7 @@ func (l *clusterLogs) run(ctx context.Context, each func(rpc.LogLine) error) err
 	return l.follow(ctx, rest, one)
 }
 
-// nothing says that no line was found.
+// nothing returns the error for a request that found no lines.
 func (l *clusterLogs) nothing() error {
 	name := l.request.Deployment
 	if l.request.Service != "" {
@@ -119,7 +119,7 @@ func (l *clusterLogs) nothing() error {
 	return fmt.Errorf("no container of %s, and no log of one that is gone: %w", name, rpc.ErrNotFound)
 }
 
-// past reads what is there, in the order of time. What a node is asked for and does not say is a
+// past reads the existing lines of all nodes in time order. If a node fails, the client gets a
 // notice.
 func (l *clusterLogs) past(ctx context.Context, each func(rpc.LogLine) error) error {
 	request := l.request
@@ -149,7 +149,7 @@ func missing(node string, err error) rpc.LogLine {
 	return notice(node, 0, "lines of this node are missing: "+err.Error())
 }
 
-// note moves the position of a line's replica forward.
+// note advances the position of the line's replica.
 func (l *clusterLogs) note(node string, line *rpc.LogLine) {
 	if line.Notice {
 		return
@@ -171,7 +171,7 @@ func (l *clusterLogs) noteLocked(node string, line *rpc.LogLine) {
 	}
 }
 
-// follow passes on the lines of all nodes as they come, also of those that join meanwhile.
+// follow streams new lines from all nodes, including nodes that join later.
 func (l *clusterLogs) follow(ctx context.Context, request rpc.LogsRequest, each func(rpc.LogLine) error) error {
 	group, ctx := errgroup.WithContext(ctx)
 	followed := map[string]bool{}
@@ -194,13 +194,13 @@ func (l *clusterLogs) follow(ctx context.Context, request rpc.LogsRequest, each 
 	}
 }
 
-// followNode passes on the lines of one node. When it is lost the reader is told once, and gets
-// what he has not had as soon as it answers again.
+// followNode streams the lines of one node. If the connection fails, the client gets one notice,
+// and then the missed lines once the node is back.
 func (l *clusterLogs) followNode(ctx context.Context, node string, request rpc.LogsRequest, each func(rpc.LogLine) error) error {
 	l.mu.Lock()
 	told := l.missed[node]
 	l.mu.Unlock()
-	if told { // all that was asked for is still to come
+	if told { // the node's past lines were not delivered either
 		request.Since, request.Tail = l.request.Since, l.request.Tail
 	}
 	for {
@@ -230,7 +230,7 @@ func (l *clusterLogs) followNode(ctx context.Context, node string, request rpc.L
 			}
 			told = true
 		}
-		if request.Tail == 0 { // what is new has begun with the first question
+		if request.Tail == 0 { // a retry must include all lines since the first attempt
 			request.Tail = -1
 		}
 		if !pause(ctx, followAgain) {
@@ -239,8 +239,8 @@ func (l *clusterLogs) followNode(ctx context.Context, node string, request rpc.L
 	}
 }
 
-// resume has the node asked for what the reader has not had, and returns his positions, by which
-// lines are known that come again.
+// resume adjusts the request to continue where the client left off. It returns a copy of the
+// client's positions, for dropping lines that the node sends again.
 func (l *clusterLogs) resume(node string, request *rpc.LogsRequest) map[string]*position {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -262,7 +262,7 @@ func (l *clusterLogs) resume(node string, request *rpc.LogsRequest) map[string]*
 	return resumed
 }
 
-// pass gives the reader a line that he has not had.
+// pass delivers a line unless the client already has it.
 func (l *clusterLogs) pass(node string, resumed map[string]*position, line rpc.LogLine, each func(rpc.LogLine) error) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -11,18 +11,19 @@ import (
 	"github.com/jaco-sh/jaco/cluster/rpc"
 )
 
-// logSource has lines in the order of their times.
+// logSource is a stream of lines in time order.
 type logSource struct {
-	container string // whose log it is; "" of a node
-	// first is when its first line was written, or earlier. Then it is not read before it is
-	// its turn: of a day there may be thousands. Zero: not known.
+	container string // container ID; "" if the source is a whole node
+	// first is at or before the time of the first line, or zero if unknown. If it is set, the
+	// source is not opened until the merge reaches that time, because there may be thousands of
+	// sources for one day.
 	first time.Time
-	// read calls each for each line until the end.
+	// read calls each for every line.
 	read func(ctx context.Context, each func(rpc.LogLine) error) error
 }
 
-// mergeSources calls each for the lines of all sources in the order of their times, holding one
-// of each.
+// mergeSources calls each for the lines of all sources in time order. It buffers one line per
+// source.
 func mergeSources(ctx context.Context, sources []logSource, each func(rpc.LogLine) error) error {
 	readers, ctx := errgroup.WithContext(ctx)
 	begin := func(s *logSource) <-chan rpc.LogLine {
@@ -44,14 +45,15 @@ func mergeSources(ctx context.Context, sources []logSource, each func(rpc.LogLin
 	return readers.Wait()
 }
 
-// head is the next line of a source, or the time of its first one while nobody reads it.
+// head holds the next line of a source. Until the source has been read, line holds only
+// logSource.first.
 type head struct {
 	source int
 	line   rpc.LogLine
 	lines  <-chan rpc.LogLine
 }
 
-// heads is a heap by time; of the same time the first source has precedence.
+// heads is a min-heap by time. Ties go to the earlier source.
 type heads []head
 
 var _ heap.Interface = (*heads)(nil)
@@ -61,24 +63,24 @@ func (h heads) Less(i, j int) bool {
 	return cmp.Or(h[i].line.Time.Compare(h[j].line.Time), cmp.Compare(h[i].source, h[j].source)) < 0
 }
 func (h heads) Swap(i, j int) { h[i], h[j] = h[j], h[i] }
-func (h *heads) Push(x any)   { *h = append(*h, x.(head)) } //nolint:forcetypeassert // of heap alone
+func (h *heads) Push(x any)   { *h = append(*h, x.(head)) } //nolint:forcetypeassert // only container/heap calls Push
 func (h *heads) Pop() any {
 	last := (*h)[len(*h)-1]
 	*h = (*h)[:len(*h)-1]
 	return last
 }
 
-// mergeByTime has begin read a source when its lines are due.
+// mergeByTime merges the sources, and calls begin to open each one when its lines are due.
 func mergeByTime(sources []logSource, begin func(*logSource) <-chan rpc.LogLine, each func(rpc.LogLine) error) error {
 	all := make(heads, len(sources))
 	for i := range sources {
 		all[i] = head{source: i, line: rpc.LogLine{Time: sources[i].first}}
-		if sources[i].first.IsZero() { // all at once: nodes take their time to answer
+		if sources[i].first.IsZero() { // open these concurrently, because nodes respond slowly
 			all[i].lines = begin(&sources[i])
 		}
 	}
 	heap.Init(&all)
-	shown := make([]bool, len(sources)) // its head is a line
+	shown := make([]bool, len(sources)) // true once the source's head holds a real line
 	for len(all) > 0 {
 		next := &all[0]
 		if next.lines == nil {

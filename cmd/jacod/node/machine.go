@@ -18,7 +18,7 @@ import (
 	"github.com/jaco-sh/jaco/cmd/preflight"
 )
 
-// Engine is a container engine as a node uses it.
+// Engine is the container engine interface that a node needs.
 type Engine interface {
 	agent.Engine
 	agent.Images
@@ -34,43 +34,44 @@ type EdgeStream interface {
 	Close() error
 }
 
-// Machine is what a node reaches outside of its process and its data directory.
+// Machine holds a node's dependencies outside its process and data directory. Tests and simulators
+// replace them.
 type Machine struct {
-	// Listen opens a port, Dial connects to another node's.
+	// Listen opens a TCP port. Dial connects to another node.
 	Listen func(ctx context.Context, address string) (net.Listener, error)
 	Dial   rpc.Dial
-	// ListenSocket opens the operator's socket, for a group too.
+	// ListenSocket opens a Unix socket. If group is not empty, its members may connect too.
 	ListenSocket func(ctx context.Context, path, group string) (net.Listener, error)
-	// Engine is the one at an address, for the containers of one cluster.
+	// Engine returns a client for the engine at address that manages one cluster's containers.
 	Engine func(address, cluster string) (Engine, error)
 	// Edge connects to the node's edge.
 	Edge func(ctx context.Context, socket string) (EdgeStream, error)
-	// Certificates answers what the node's edge asks of the cluster's certificate storage,
-	// until ctx ends or the edge goes away.
+	// Certificates answers the edge's certificate storage requests until ctx ends or the edge
+	// disconnects.
 	Certificates func(ctx context.Context, socket string, keeper rpc.StorageKeeper) error
 	// Archive returns the store for backups.
 	Archive func(ArchiveConfig) agent.Archive
-	// Memory keeps files that are never on a disk, at a path.
+	// Memory returns a file store at path that is kept in memory and never written to disk.
 	Memory func(path string) agent.LineFiles
-	// Routes names the routes that overlap with a prefix and are not JACO's own.
+	// Routes lists the host routes that overlap a prefix, except JACO's own.
 	Routes func(netip.Prefix) ([]string, error)
-	// Addresses lists those of the interfaces that are up.
+	// Addresses lists the addresses of the interfaces that are up.
 	Addresses func() ([]host.Address, error)
-	// Proc is the kernel's /proc, which tells how busy the machine is.
+	// Proc is the /proc file system, for the machine's load and uptime.
 	Proc fs.FS
-	// Check looks for what keeps a node from working.
+	// Check runs the preflight checks.
 	Check func(context.Context, preflight.Node) []preflight.Finding
-	// Disk is what the data directory is on, as far as this node's trust is kept there.
+	// Disk is the file system that the trust store writes to.
 	Disk atomicfile.Disk
-	// Process is this process among the versions of jacod, and Replace ends it for another
-	// one to take over; nil: the node is brought to no other version.
+	// Process describes the running jacod for self-upgrades, and Replace ends it so that another
+	// version can take over. If Process is nil, the node does not upgrade itself.
 	Process *upgrade.Process
 	Replace func()
-	// PollOnly says that files send no events when they change.
+	// PollOnly is set if file change notifications are unavailable.
 	PollOnly bool
 }
 
-// ThisMachine is the one that this process runs on.
+// ThisMachine returns the Machine for the real host.
 func ThisMachine() Machine {
 	return Machine{
 		Listen: func(ctx context.Context, address string) (net.Listener, error) {

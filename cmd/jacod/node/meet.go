@@ -16,11 +16,12 @@ import (
 	"github.com/jaco-sh/jaco/cmd/preflight"
 )
 
-// maxToken bounds what is read of a token's file, bytes.
+// maxToken is the maximum number of bytes read from a token file.
 const maxToken = 4 << 10
 
-// Meet looks at the way to a member, and with a file that holds a join token at the way
-// back. Without a member it is nil.
+// Meet checks that this machine can reach the member at server. With a file that holds a join
+// token, it also checks that the member can reach this machine. It returns nil if no server is
+// given.
 func Meet(ctx context.Context, config config.Config, server, tokenFile string, stdin io.Reader) (*preflight.Server, error) {
 	switch {
 	case server == "" && tokenFile == "":
@@ -44,8 +45,8 @@ func Meet(ctx context.Context, config config.Config, server, tokenFile string, s
 	if err != nil {
 		return nil, fmt.Errorf("--token-file: %w", err)
 	}
-	// Where jacod has the port, it is open already; so it is where another has it, and
-	// then that is a finding.
+	// If the port is in use, either jacod has it, which serves as well, or another program does,
+	// which the preflight checks report.
 	if port, err := rpc.OpenPort(ctx, config.Listen, nil); err == nil {
 		defer port.Close()
 	}
@@ -60,7 +61,7 @@ func Meet(ctx context.Context, config config.Config, server, tokenFile string, s
 	return met, nil
 }
 
-// meetTimeout bounds the connection to a member.
+// meetTimeout bounds the attempt to connect to the member.
 const meetTimeout = 5 * time.Second
 
 func readJoinToken(path string, stdin io.Reader) (rpc.Token, error) {

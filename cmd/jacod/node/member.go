@@ -28,12 +28,11 @@ import (
 	"github.com/jaco-sh/jaco/scheduler"
 )
 
-// member is this node as part of a cluster: its stores, and the loops that
-// work on them.
+// member is this node as part of a cluster. It owns the stores and the background loops.
 type member struct {
 	config config.Config
 	info   datadir.Membership
-	saved  atomic.Pointer[datadir.Membership] // as it stands on disk, with who was a member last
+	saved  atomic.Pointer[datadir.Membership] // the membership file, with the last known members
 	saving sync.Mutex                         // held by updateSaved
 	logger *slog.Logger
 	clock  func() time.Time
@@ -42,55 +41,55 @@ type member struct {
 	objects   *cluster.DiskObjects
 	audit     *cluster.DirAudit
 	state     *cluster.State
-	sound     *soundState // the state for those who act on it
+	sound     *soundState // the state, guarded for the agent, edge and scheduler
 	consensus *consensus.Consensus
 	verifier  *verifier.Verifier
 	agent     *agent.Agent
 	engine    Engine
-	feed      *feed             // of the node's edge
-	usage     *usageRecord      // of this node's replicas and routes
-	upgrader  *upgrade.Upgrader // nil where the machine names no process
-	// certificates answers the edge for the certificate storage.
+	feed      *feed             // connection to the edge
+	usage     *usageRecord      // resource usage of this node's replicas and routes
+	upgrader  *upgrade.Upgrader // nil if Machine.Process is nil
+	// certificates serves the certificate storage to the edge.
 	certificates  *certificates
 	units         *unitKeys
 	undecryptable undecryptableValues
 	secrets       *clusterSecrets
 	control       *rpc.Listener
 	peers         *rpc.Peers
-	operator      *rpc.Server // of the local socket; readers from afar reach half of it
+	operator      *rpc.Server // the local socket's server; its read-only part is also served remotely
 	machine       Machine
-	findings      *atomic.Pointer[string] // the Node's: what is to be mended on its machine
+	findings      *atomic.Pointer[string] // points to Node.findings
 
-	// yielded is when this node last handed the leadership over (makeWay); the
-	// leader's alone.
+	// yielded is when this node last transferred the leadership (makeWay). Only the leader's
+	// reconcile loop uses it.
 	yielded time.Time
-	trial   sync.Mutex // held while a repository is tried, below trialDirectory
-	// syncer is set while this node follows the repository.
+	trial   sync.Mutex // guards trialDirectory
+	// syncer is set while this node polls the repository.
 	syncer atomic.Pointer[gitsync.Syncer]
-	// term is set while this node leads and has applied what came before.
+	// term is set while this node is the leader and has applied all entries of earlier terms.
 	term atomic.Pointer[term]
 	// quotas limits what other nodes add to the log while this node leads.
 	quotas quotas
-	// engineStatus is what the agent said last of its engine.
+	// engineStatus is the agent's latest report on the engine.
 	engineStatus atomic.Pointer[agent.NodeStatus]
-	// coming is what it said last of the images that are needed next.
+	// coming is the agent's latest report on image prefetching.
 	coming   atomic.Pointer[cluster.ImageBeat]
 	pressure agent.PressureGauge
-	beatNow  chan struct{}             // has a heartbeat sent at once
-	beatAt   atomic.Pointer[time.Time] // when the last one was
+	beatNow  chan struct{}             // triggers an immediate heartbeat
+	beatAt   atomic.Pointer[time.Time] // time of the last heartbeat
 	stopping atomic.Bool
 	catchUp  catchUp
 	contact  *contact
 	pokes    chan struct{}
-	// current is closed once the state is sound and holds what the cluster had
-	// committed when this node came up: before, nothing is started and nothing is a
-	// stray. awaitCurrent closes it.
+	// current is closed by awaitCurrent once the state is safe to act on and holds all entries that
+	// were committed when this node started. Until then, no container is started or removed as a
+	// stray.
 	current    chan struct{}
 	misbehaved chan struct{}
-	planning   chan struct{} // holds a token while a plan is made for a reader
-	reopen     chan struct{} // has this member end, and another one take its place
+	planning   chan struct{} // semaphore that allows one plan preview at a time
+	reopen     chan struct{} // stops this member, so that Node opens a new one
 	present    func() *member
-	returned   chan struct{} // a node tried to connect that a recovery has left behind
+	returned   chan struct{} // signals that a node left behind by a recovery tried to connect
 
 	continuity    continuity
 	leaderBack    chan struct{} // this node has a leader again after an outage
@@ -98,8 +97,8 @@ type member struct {
 	refusedRaft   atomic.Pointer[refusedPeer]
 }
 
-// openMember opens every store of a member and wires its parts; nothing runs
-// before Run. The port is the control port, which the member closes.
+// openMember opens a member's stores and creates its components. Nothing runs until Run is called.
+// The member takes ownership of the control port.
 func (d *Node) openMember(info datadir.Membership, port net.Listener) (*member, error) {
 	m := &member{
 		config: d.config, info: info, logger: d.logger, clock: d.clock, operator: d.control, machine: d.machine, findings: &d.findings,
@@ -115,7 +114,7 @@ func (d *Node) openMember(info datadir.Membership, port net.Listener) (*member, 
 	m.peers = rpc.NewPeers(m.peerConfig, m.logger.With("component", "peers"))
 	m.peers.Dial = m.machine.Dial
 	if err := m.open(port); err != nil {
-		_ = port.Close() // where the member did not get to take it
+		_ = port.Close() // the member may not own it yet
 		return nil, errors.Join(err, m.Close())
 	}
 	return m, nil
@@ -173,8 +172,8 @@ func (m *member) openConsensus(directory string) (err error) {
 	return m.applyRecovery()
 }
 
-// setTimers sets what is configured. The defaults give way: the heartbeat's to a shorter
-// election, and the lease's to a shorter heartbeat.
+// setTimers applies the configured raft timers. The default heartbeat is capped at the election
+// timeout, and the default lease at the heartbeat timeout.
 func setTimers(settings *consensus.Config, timers config.Raft) {
 	settings.Election = cmp.Or(timers.Election, settings.Election)
 	settings.Heartbeat = cmp.Or(timers.Heartbeat, min(settings.Heartbeat, settings.Election))
@@ -183,7 +182,7 @@ func setTimers(settings *consensus.Config, timers config.Raft) {
 }
 
 func (m *member) openAgent() (err error) {
-	m.coming.Store(new(cluster.ImageBeat)) // nobody has looked yet
+	m.coming.Store(new(cluster.ImageBeat)) // empty until the agent's first report
 	if m.engine, err = m.machine.Engine(m.config.Engine, m.info.Cluster); err != nil {
 		return err
 	}
@@ -201,7 +200,7 @@ func (m *member) openAgent() (err error) {
 	return err
 }
 
-// Close closes what open opened. Run does it by itself.
+// Close closes the resources that open acquired. Run calls it before returning.
 func (m *member) Close() error {
 	var errs []error
 	if m.control != nil {
@@ -216,10 +215,10 @@ func (m *member) Close() error {
 	return errors.Join(errs...)
 }
 
-// Run works until ctx ends, or until a part fails that the member cannot go on
-// without. Containers run on, unless the machine is turned off.
+// Run runs the member until ctx ends or an essential component fails. Containers keep running,
+// unless the machine is shutting down.
 func (m *member) Run(ctx context.Context) error {
-	// The parts outlive ctx by the time that a farewell takes.
+	// The components outlive ctx until the stop has been announced.
 	partsContext, stop := context.WithCancel(context.WithoutCancel(ctx))
 	defer stop()
 	group, partsContext := errgroup.WithContext(partsContext)
@@ -237,7 +236,7 @@ func (m *member) Run(ctx context.Context) error {
 	case <-partsContext.Done():
 	}
 	err := group.Wait()
-	// One part ends before the other, which may ask it for something.
+	// Components stop in any order, so one may call another that has already stopped.
 	if ctx.Err() != nil && (errors.Is(err, context.Canceled) || errors.Is(err, consensus.ErrNotRunning)) {
 		err = nil
 	}
@@ -258,7 +257,7 @@ func (t *term) schedule(ctx context.Context) error {
 	return s.Run(ctx)
 }
 
-// notReady says why this node cannot run replicas.
+// notReady returns why this node cannot run replicas, or "".
 func (m *member) notReady() string {
 	if err := m.consensus.Halted(); err != nil {
 		return err.Error()
@@ -285,7 +284,7 @@ func (m *member) notReady() string {
 	return ""
 }
 
-// newUptime is a clock that nobody sets.
+// newUptime returns a monotonic clock that starts at zero.
 func newUptime() func() time.Duration {
 	begun := time.Now()
 	return func() time.Duration { return time.Since(begun) }

@@ -6,11 +6,11 @@ import (
 	"github.com/jaco-sh/jaco/cluster"
 )
 
-// statusCollector computes every metric from the status at the time of the
-// scrape: nothing is counted twice, and nothing runs between scrapes.
+// statusCollector computes all metrics from the status at scrape time. There is no separate
+// bookkeeping, and no work between scrapes.
 type statusCollector struct {
-	status func() *cluster.Status // nil result before there is a cluster
-	// repairs is how many repairs of the mesh this process recorded.
+	status func() *cluster.Status // returns nil until the node belongs to a cluster
+	// repairs returns the number of mesh and firewall repairs that this process has recorded.
 	repairs func() uint64
 }
 
@@ -51,8 +51,8 @@ func describe(name, help string, labels ...string) *prometheus.Desc {
 	return prometheus.NewDesc("jaco_"+name, help, labels, nil)
 }
 
-// Describe implements prometheus.Collector. A collector that describes nothing
-// is unchecked; the descriptions differ by state only in their labels.
+// Describe implements prometheus.Collector. It sends no descriptions, which makes this an unchecked
+// collector.
 func (c *statusCollector) Describe(chan<- *prometheus.Desc) {}
 
 // Collect implements prometheus.Collector.
@@ -130,7 +130,7 @@ func (c *statusCollector) collectBackups(s *cluster.Status, gauge func(*promethe
 	}
 }
 
-// collectMesh is about the answering node alone: each node is scraped itself.
+// collectMesh collects mesh metrics for this node only, because every node is scraped separately.
 func (c *statusCollector) collectMesh(s *cluster.Status, out chan<- prometheus.Metric) {
 	gauge := func(d *prometheus.Desc, value float64, labels ...string) {
 		out <- prometheus.MustNewConstMetric(d, prometheus.GaugeValue, value, labels...)

@@ -15,11 +15,11 @@ import (
 	"github.com/jaco-sh/jaco/cluster/rpc"
 )
 
-// scrapeTime bounds how long jacod waits for the edge's figures.
+// scrapeTime bounds the request for the edge's metrics.
 const scrapeTime = 2 * time.Second
 
-// EdgeMetrics are the figures of the edge at a socket, for jacod's own. An edge that
-// is away has none: jaco_firewall_ready says that it is.
+// EdgeMetrics returns a Gatherer for the metrics of the edge at socket. An unreachable edge yields
+// no metrics and no error, because jaco_firewall_ready already shows the outage.
 func EdgeMetrics(socket string) prometheus.Gatherer {
 	return prometheus.GathererFunc(func() ([]*dto.MetricFamily, error) {
 		ctx, cancel := context.WithTimeout(context.Background(), scrapeTime)

@@ -9,17 +9,16 @@ import (
 )
 
 const (
-	// reportAgain is how long a leader has that took a report and in whose log it
-	// does not show; another leader gets it at once.
+	// reportAgain is the delay before a report that did not appear in the log is sent to the same
+	// leader again. A new leader gets it immediately.
 	reportAgain = 30 * time.Second
 	// reportTimeout bounds one report.
 	reportTimeout = 15 * time.Second
-	// lookForLeader is how often another leader is looked for, while something is
-	// to be reported.
+	// lookForLeader is how often the node checks for a new leader while reports are outstanding.
 	lookForLeader = time.Second
 )
 
-// noteMisbehaviour has what was refused reported. The journal has it already.
+// noteMisbehaviour wakes reportMisbehaviour. The event is already in the verifier's journal.
 func (m *member) noteMisbehaviour(cluster.Event) {
 	select {
 	case m.misbehaved <- struct{}{}:
@@ -27,13 +26,13 @@ func (m *member) noteMisbehaviour(cluster.Event) {
 	}
 }
 
-// reportMisbehaviour brings into the log what stands in the journal and not in
-// the log (verifier.Unreported), and reports it again to the next leader.
+// reportMisbehaviour copies the journal entries that the log lacks (verifier.Unreported) to the
+// log. If the leader drops them, it retries, also with the next leader.
 func (m *member) reportMisbehaviour(ctx context.Context) error {
 	select {
 	case <-ctx.Done():
 		return nil
-	case <-m.current: // before, the log is not there to be compared with
+	case <-m.current: // the comparison needs the complete log
 	}
 	for {
 		term := m.consensus.Term()
@@ -47,8 +46,8 @@ func (m *member) reportMisbehaviour(ctx context.Context) error {
 	}
 }
 
-// awaitReport waits until there is something to report; while something is
-// left, for another leader, or for long. It returns false when ctx ended.
+// awaitReport waits for new misbehaviour. If reports are left over, it waits for a new term or for
+// reportAgain instead. It returns false if ctx ends.
 func (m *member) awaitReport(ctx context.Context, term uint64, left bool) bool {
 	if !left {
 		select {
@@ -66,7 +65,8 @@ func (m *member) awaitReport(ctx context.Context, term uint64, left bool) bool {
 	return true
 }
 
-// reportAll reports until one report does not show. It returns how many are left.
+// reportAll sends the outstanding reports until one fails to appear in the log. It returns how many
+// are left.
 func (m *member) reportAll(ctx context.Context) (left int, err error) {
 	journal, err := m.verifier.Refused()
 	if err != nil {

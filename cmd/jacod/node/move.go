@@ -15,12 +15,12 @@ import (
 	"github.com/jaco-sh/jaco/gitsync"
 )
 
-// trialDirectory holds what is fetched to see whether a repository can be followed.
+// trialDirectory holds the test fetch of a new repository.
 const trialDirectory = datadir.MirrorDirectory + ".trial"
 
-// MoveRepository implements rpc.Member. Nothing changes before the repository was fetched
-// and found to have what the cluster accepted. Only a leader proposes it, so that no
-// other member can.
+// MoveRepository implements rpc.Member. It changes nothing until it has fetched the repository and
+// found the accepted commit in it. The request is not forwarded to the leader, so no other member
+// can move the repository.
 func (a *controlService) MoveRepository(ctx context.Context, operator string, request *rpc.MoveRequest) ([]string, error) {
 	m := a.member
 	if leader, _ := m.consensus.Leader(); leader != "" && leader != m.info.Node {
@@ -57,8 +57,8 @@ func (a *controlService) MoveRepository(ctx context.Context, operator string, re
 	return []string{fmt.Sprintf("The cluster fetches branch %s from %s, which is at %s. What was accepted stays.", repository.Branch, repository.URL, head)}, nil
 }
 
-// destination is the repository that is asked for. A credential goes to the place that it
-// was given for, and to no other.
+// destination returns the repository that the request describes. The stored credential is reused
+// only if the URL is unchanged, so that it is never sent to another server.
 func (m *member) destination(snapshot *cluster.Snapshot, request *rpc.MoveRequest) (gitsync.Repository, error) {
 	repo := snapshot.Meta().Repo
 	r := gitsync.Repository{URL: request.URL, Branch: repo.Branch}
@@ -83,12 +83,13 @@ func (m *member) destination(snapshot *cluster.Snapshot, request *rpc.MoveReques
 	return r, r.Validate()
 }
 
-// tryRepository fetches a repository aside and returns the short id of its branch's head.
+// tryRepository fetches a repository into trialDirectory and checks that it contains the accepted
+// commit. It returns the short ID of the branch's head.
 func (m *member) tryRepository(ctx context.Context, repository gitsync.Repository) (head string, err error) {
 	m.trial.Lock()
 	defer m.trial.Unlock()
 	directory := filepath.Join(m.config.DataDir, trialDirectory)
-	if err := os.RemoveAll(directory); err != nil { // of one that was interrupted
+	if err := os.RemoveAll(directory); err != nil { // left by an interrupted attempt
 		return "", err
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(directory)) }()

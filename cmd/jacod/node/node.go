@@ -27,7 +27,7 @@ import (
 	"github.com/jaco-sh/jaco/gitsync"
 )
 
-// Node is the process: it owns the ports and the member, if there is one.
+// Node is the daemon. It owns the ports and, once it belongs to a cluster, the member.
 type Node struct {
 	config  config.Config
 	logger  *slog.Logger
@@ -35,18 +35,19 @@ type Node struct {
 	control *rpc.Server
 	genesis chan genesisJob
 	joins   chan joinJob
-	// restores are on their way as joins are, one at a time.
+	// restores carries restore requests, like joins. restoring allows one at a time.
 	restores  chan restoreJob
 	restoring sync.Mutex
-	member    atomic.Pointer[member] // nil before there is a cluster
-	address   string                 // host:port that other nodes reach
+	member    atomic.Pointer[member] // nil until the node belongs to a cluster
+	address   string                 // advertised host:port
 	machine   Machine
 	waits     *waits
-	// findings is what the other nodes are to know of this machine; nil before the first look.
+	// findings holds the preflight findings to report to other nodes. It is nil until the first
+	// check.
 	findings atomic.Pointer[string]
 }
 
-// New makes a node that does nothing before Run.
+// New returns a Node. It does nothing until Run is called.
 func New(config config.Config, logger *slog.Logger, clock func() time.Time, machine Machine) *Node {
 	d := &Node{
 		config: config, logger: logger, clock: clock, machine: machine,
@@ -56,10 +57,9 @@ func New(config config.Config, logger *slog.Logger, clock func() time.Time, mach
 	return d
 }
 
-// Run works until ctx ends or something fails that the daemon cannot go on
-// without.
+// Run runs the node until ctx ends or an essential component fails.
 func (d *Node) Run(ctx context.Context) error {
-	// The network may come later; what is wrong with the configuration does not pass.
+	// The network may come up later, but a configuration error is permanent.
 	if err := d.findAddress(); err != nil && !errors.Is(err, host.ErrNoPrivateAddress) {
 		return err
 	}
@@ -68,10 +68,10 @@ func (d *Node) Run(ctx context.Context) error {
 		return err
 	}
 	defer unlock()
-	if err := datadir.CheckFormat(d.config.DataDir, d.config.Version); err != nil { // before anything is touched
+	if err := datadir.CheckFormat(d.config.DataDir, d.config.Version); err != nil { // before any data is modified
 		return err
 	}
-	if err := os.RemoveAll(stateDirectory(d.config.DataDir)); err != nil { // of an earlier process
+	if err := os.RemoveAll(stateDirectory(d.config.DataDir)); err != nil { // left by an earlier process
 		return fmt.Errorf("remove a copy of the cluster's state: %w", err)
 	}
 	socket, err := d.machine.ListenSocket(ctx, d.config.Socket, d.config.Group)
@@ -119,7 +119,7 @@ func (d *Node) Run(ctx context.Context) error {
 	return err
 }
 
-// supervise runs the member, and opens it anew when its log is to be another one.
+// supervise runs the member, and reopens it when its raft log is replaced, as in a recovery.
 func (d *Node) supervise(ctx context.Context) error {
 	err := d.runFirst(ctx)
 	for ctx.Err() == nil && (errors.Is(err, errReopen) || errors.Is(err, consensus.ErrReplaced)) {
@@ -132,14 +132,14 @@ func (d *Node) supervise(ctx context.Context) error {
 	return err
 }
 
-// runFirst runs the member: at once when the node belongs to a cluster, else
-// when init has made one.
+// runFirst runs the process's first member. If the node belongs to no cluster, it first waits for
+// an init, join or restore request.
 func (d *Node) runFirst(ctx context.Context) error {
 	info, err := datadir.LoadMembership(d.config.DataDir)
 	switch {
 	case err == nil:
-		// A crash between the last two steps of init leaves its mark: what is a
-		// member's now must not pass for an unfinished init later.
+		// A crash between the last two steps of init leaves the init marker behind. Remove it, so
+		// that the member's data is not later mistaken for an unfinished init.
 		if err := datadir.EndInit(d.config.DataDir); err != nil {
 			return err
 		}
@@ -180,10 +180,10 @@ func (d *Node) runFirst(ctx context.Context) error {
 	}
 }
 
-// errStarting is answered by a member that is not there yet.
+// errStarting is returned for requests that arrive before the member is open.
 var errStarting = errors.New("this node is starting: ask again in a moment")
 
-// free says whether this node can still become a member.
+// free returns an error if this node already belongs to a cluster.
 func (d *Node) free() error {
 	if m := d.member.Load(); m != nil {
 		return fmt.Errorf("this node belongs to cluster %s already", m.info.Cluster)
@@ -194,10 +194,10 @@ func (d *Node) free() error {
 	return nil
 }
 
-// runMember runs the member that this node is, once it has its control port.
+// runMember waits for the control port, and then opens and runs the member.
 func (d *Node) runMember(ctx context.Context, info datadir.Membership) error {
 	d.control.Starting(errStarting)
-	if d.address != "" && info.Address != d.address { // without a network yet there is none
+	if d.address != "" && info.Address != d.address { // d.address is empty if the network was not up
 		d.logger.Warn("the cluster knows this node by the address that it joined with, and does not follow to another one",
 			"address", info.Address, "advertised", d.address)
 	}
@@ -220,7 +220,7 @@ func (d *Node) runMember(ctx context.Context, info datadir.Membership) error {
 	return m.Run(ctx)
 }
 
-// unlessOver is err, or nil where it came of the end of ctx.
+// unlessOver returns err, or nil if err was caused by the end of ctx.
 func unlessOver(ctx context.Context, err error) error {
 	if ctx.Err() != nil && errors.Is(err, ctx.Err()) {
 		return nil
@@ -228,9 +228,9 @@ func unlessOver(ctx context.Context, err error) error {
 	return err
 }
 
-// prepareFirst looks at the machine, settles this node's address and opens its control
-// port, for a node that becomes a member: without them it would be one that nobody
-// reaches. The notes are for who asked.
+// prepareFirst prepares for an init, join or restore. It determines the node's address, runs the
+// preflight checks and opens the control port, so that the new member is reachable. notes are
+// warnings for the operator.
 func (d *Node) prepareFirst(ctx context.Context) (port net.Listener, notes []string, err error) {
 	if err := d.findAddress(); err != nil {
 		return nil, nil, err
@@ -248,7 +248,7 @@ func (d *Node) attach(m *member) {
 	d.control.Attach(answers, answers, admissionService{m}, answers)
 }
 
-// Status is what `jaco status` shows; nil before there is a cluster.
+// Status returns the data for `jaco status`, or nil if the node belongs to no cluster.
 func (d *Node) Status() *cluster.Status {
 	m := d.member.Load()
 	if m == nil {
@@ -257,7 +257,7 @@ func (d *Node) Status() *cluster.Status {
 	return (&controlService{member: m}).Status()
 }
 
-// Export writes the bundle by which the history is verified offline.
+// Export writes a bundle for verifying the cluster's history offline.
 func (d *Node) Export(ctx context.Context, w io.Writer) error {
 	m := d.member.Load()
 	if m == nil {
@@ -266,7 +266,7 @@ func (d *Node) Export(ctx context.Context, w io.Writer) error {
 	return (&controlService{member: m}).Export(ctx, w)
 }
 
-// IssueToken makes a token, as an operator does on the socket.
+// IssueToken issues a token, like an operator's request on the socket.
 func (d *Node) IssueToken(ctx context.Context, operator string, kind cluster.TokenKind, ttl time.Duration) (*rpc.IssuedToken, error) {
 	m := d.member.Load()
 	if m == nil {
@@ -275,7 +275,7 @@ func (d *Node) IssueToken(ctx context.Context, operator string, kind cluster.Tok
 	return admissionService{m}.IssueToken(ctx, operator, rpc.TokenRequest{Kind: kind, TTL: ttl})
 }
 
-// Recover has this node go on alone, as an operator asks for on the socket.
+// Recover makes this node the cluster's only voter, like an operator's request on the socket.
 func (d *Node) Recover(ctx context.Context, operator string, request *rpc.RecoverRequest) (*rpc.RecoverResult, error) {
 	m := d.member.Load()
 	if m == nil {
@@ -284,7 +284,7 @@ func (d *Node) Recover(ctx context.Context, operator string, request *rpc.Recove
 	return (&controlService{member: m}).Recover(ctx, operator, request)
 }
 
-// repairs is how many repairs of the mesh this process recorded.
+// repairs returns the number of mesh and firewall repairs that this process has recorded.
 func (d *Node) repairs() uint64 {
 	m := d.member.Load()
 	if m == nil {
@@ -293,7 +293,7 @@ func (d *Node) repairs() uint64 {
 	return m.feed.repaired()
 }
 
-// notReady says why this node cannot run replicas; "" when it can.
+// notReady returns why this node cannot run replicas, or "".
 func (d *Node) notReady() string {
 	m := d.member.Load()
 	if m == nil {
@@ -305,7 +305,7 @@ func (d *Node) notReady() string {
 	return m.notReady()
 }
 
-// findAddress settles what this node advertises.
+// findAddress determines the address that this node advertises.
 func (d *Node) findAddress() error {
 	_, port, err := net.SplitHostPort(d.config.Listen)
 	if err != nil {
@@ -323,8 +323,8 @@ func (d *Node) findAddress() error {
 	return nil
 }
 
-// serveHTTP serves on the address of a setting as soon as it is to be had. Nothing
-// else waits for that.
+// serveHTTP serves handler on address as soon as the port can be opened. The rest of the node does
+// not wait for that. setting is the address's key in jacod.yaml.
 func (d *Node) serveHTTP(ctx context.Context, setting, address string, handler http.Handler) error {
 	listener, err := d.waits.open(ctx, setting, d.listen(setting, address))
 	if err != nil {
@@ -333,7 +333,7 @@ func (d *Node) serveHTTP(ctx context.Context, setting, address string, handler h
 	return serveHTTP(ctx, listener, handler, d.logger)
 }
 
-// newWebhook makes the receiver. Without a secret it refuses everything.
+// newWebhook returns the webhook handler. Without a configured secret, it refuses all requests.
 func (d *Node) newWebhook() (http.Handler, error) {
 	var secrets []gitsync.WebhookSecret
 	if file := d.config.Webhook.SecretFile; file != "" {
@@ -353,8 +353,8 @@ func (d *Node) newWebhook() (http.Handler, error) {
 	return gitsync.NewWebhook(secrets, poke, d.clock), nil
 }
 
-// onlyWebhook serves the webhook and nothing else, for a port that the network
-// reaches.
+// onlyWebhook returns a handler that serves only the webhook, for a port that is exposed to the
+// network.
 func onlyWebhook(webhook http.Handler) http.Handler {
 	mux := http.NewServeMux()
 	mux.Handle("/webhook", webhook)

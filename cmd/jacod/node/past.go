@@ -7,8 +7,8 @@ import (
 	"github.com/jaco-sh/jaco/cluster/rpc"
 )
 
-// Logs calls each for the log lines of a deployment, as `jaco status logs` shows them; calls
-// do not overlap. With Follow it goes on until ctx ends.
+// Logs calls each for the log lines of a deployment, as `jaco status logs` shows them. Calls are
+// never concurrent. With Follow, it keeps streaming new lines.
 func (r reader) Logs(ctx context.Context, request rpc.LogsRequest, each func(rpc.LogLine) error) error {
 	m := r.member.Load()
 	if m == nil {
@@ -17,7 +17,7 @@ func (r reader) Logs(ctx context.Context, request rpc.LogsRequest, each func(rpc
 	return (&controlService{member: m}).Lines(ctx, request, each)
 }
 
-// Usage returns what a deployment used over the last day, on all nodes.
+// Usage returns a deployment's resource usage over the last day, on all nodes.
 func (r reader) Usage(ctx context.Context, deployment string) (*cluster.Usage, error) {
 	m := r.member.Load()
 	if m == nil {

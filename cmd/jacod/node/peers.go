@@ -12,13 +12,13 @@ import (
 	"github.com/jaco-sh/jaco/gitsync"
 )
 
-// peerService is what this node answers to other members.
+// peerService serves requests from other members.
 type peerService struct {
 	member *member
 }
 
-// networkLog is network as rpc.PeerLog, whose Join is another's than that of
-// rpc.JoinServer.
+// networkLog implements rpc.PeerLog. It is a separate type because its Join method differs from
+// that of rpc.JoinServer.
 type networkLog struct {
 	member *member
 }
@@ -32,7 +32,7 @@ var (
 	_ rpc.PeerRecovery = peerService{}
 )
 
-// serveMembers answers other nodes on the control port.
+// serveMembers serves the gRPC services on the control port.
 func (m *member) serveMembers(ctx context.Context) error {
 	n, d := peerService{m}, admissionService{m}
 	return rpc.ServeNetwork(ctx, m.control, rpc.Network{
@@ -54,7 +54,7 @@ func (n networkLog) Propose(ctx context.Context, node string, entry cluster.Entr
 	return result, m.toPeer(err)
 }
 
-// toPeer says in the words of the wire why this node could not do something.
+// toPeer converts a consensus error to the rpc error that tells another node to retry.
 func (m *member) toPeer(err error) error {
 	switch {
 	case errors.Is(err, consensus.ErrNotLeader), errors.Is(err, consensus.ErrDisk), errors.Is(err, consensus.ErrNotRunning):
@@ -97,8 +97,8 @@ func (n peerService) Heartbeat(_ context.Context, beat cluster.Heartbeat) (time.
 	return n.member.clock(), nil
 }
 
-// Soft implements rpc.PeerLiveness. A term begins once everything of earlier
-// ones is applied, so that the index is the end of the log.
+// Soft implements rpc.PeerLiveness. The returned index is the end of the log, because member.term
+// is set only after all entries of earlier terms are applied.
 func (n peerService) Soft(context.Context) (*cluster.LeaderStatus, error) {
 	t := n.member.term.Load()
 	if t == nil {
@@ -120,7 +120,8 @@ func (n peerService) Release(ctx context.Context, q cluster.ReleaseRequest) erro
 	return t.release(ctx, q)
 }
 
-// Probe implements rpc.PeerLiveness: any answer is one.
+// Probe implements rpc.PeerLiveness. Any response from the node, even an error, shows that it is
+// alive.
 func (n peerService) Probe(ctx context.Context, node string) (bool, error) {
 	ctx, cancel := context.WithTimeout(ctx, answerTimeout)
 	defer cancel()
@@ -141,8 +142,8 @@ func (n peerService) Poke(context.Context) error {
 func (n peerService) Refresh(ctx context.Context, revision string) (string, bool, error) {
 	head, contains, err := n.member.refreshHere(ctx, revision)
 	if errors.Is(err, errNoSync) || errors.Is(err, gitsync.ErrNotRunning) {
-		// A new leader follows the repository in a moment. Of these errors only the text
-		// would travel, and whoever asks would give up.
+		// A new leader starts its sync shortly. These errors would reach the caller as plain text,
+		// and it would not retry.
 		err = &rpc.NotLeaderError{}
 	}
 	return head, contains, err
@@ -163,11 +164,11 @@ func (n peerService) Segment(_ context.Context, first uint64, hash [32]byte) ([]
 	return nil, fmt.Errorf("audit segment %d: %w", first, cluster.ErrNotFound)
 }
 
-// segmentRetry is the pause before a segment is asked for again that nobody had.
+// segmentRetry is the delay before requesting an audit segment again that no node could provide.
 const segmentRetry = 5 * time.Second
 
-// fetchSegments brings the audit segments that a snapshot named and did not
-// bring.
+// fetchSegments downloads missing audit segments from other nodes. A raft snapshot refers to
+// segments but does not contain them.
 func (m *member) fetchSegments(ctx context.Context) error {
 	for {
 		changed := m.state.Changed()
@@ -186,7 +187,7 @@ func (m *member) fetchSegments(ctx context.Context) error {
 	}
 }
 
-// fetchAll returns false when one of them is still missing.
+// fetchAll fetches the missing segments, and reports whether it got all of them.
 func (m *member) fetchAll(ctx context.Context, missing []cluster.Segment) bool {
 	all := true
 	for _, s := range missing {

@@ -14,14 +14,14 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// planTimeout bounds the work on one plan, which a reader from afar can ask for.
+// planTimeout bounds the computation of one plan, which remote clients can request.
 const planTimeout = 20 * time.Second
 
-// errNoView is returned while this node cannot say what is accepted.
+// errNoView is returned while this node has no view.
 var errNoView = errors.New("this node does not know yet what the cluster accepted: try again in a moment, or ask another node")
 
-// Plan implements rpc.Member. One is made at a time: it takes as much of the
-// processor as a rollout's plans together.
+// Plan implements rpc.Member. Only one plan is computed at a time, because it uses as much CPU as
+// all scheduling steps of a rollout.
 func (a *controlService) Plan(ctx context.Context, files []rpc.PlanFile) ([]byte, error) {
 	m := a.member
 	ctx, cancel := context.WithTimeout(ctx, planTimeout)
@@ -54,7 +54,7 @@ func (a *controlService) Plan(ctx context.Context, files []rpc.PlanFile) ([]byte
 	return data, nil
 }
 
-// planInput is what this node accepted, and the state that it knows.
+// planInput collects this node's view and state for a plan preview.
 func (m *member) planInput() (preview.Input, error) {
 	record, view, snapshot := m.verifier.Record(), m.verifier.View(), m.state.Read()
 	meta := snapshot.Meta()

@@ -9,7 +9,7 @@ import (
 	"github.com/jaco-sh/jaco/cmd/preflight"
 )
 
-// poolOr is the pool, or the default one where none is named.
+// poolOr returns pool, or the default pool if it is unset.
 func poolOr(pool netip.Prefix) netip.Prefix {
 	if !pool.IsValid() {
 		return cluster.DefaultPool()
@@ -17,8 +17,9 @@ func poolOr(pool netip.Prefix) netip.Prefix {
 	return pool
 }
 
-// choosePool is the pool of a new cluster: the one that was asked for, or else the
-// default, or else one that this host has no routes to, which the note tells.
+// choosePool returns the address pool for a new cluster: the requested pool, or else the default.
+// If the default overlaps this host's routes, it picks a free pool and returns a note for the
+// operator.
 func (d *Node) choosePool(asked netip.Prefix) (pool netip.Prefix, note []string, err error) {
 	pool = poolOr(asked)
 	if err := cluster.CheckPool(pool); err != nil {
@@ -38,8 +39,8 @@ func (d *Node) choosePool(asked netip.Prefix) (pool netip.Prefix, note []string,
 	return free, []string{fmt.Sprintf("Containers get addresses of %s, as this host reaches others in %s; init --pool names another prefix.", free, pool)}, nil
 }
 
-// checkRoutes refuses a pool that this host reaches by another way already: what
-// is there would be cut off, or containers would be.
+// checkRoutes returns an error if the pool overlaps this host's routes. Either the existing
+// destinations or the containers would become unreachable.
 func (d *Node) checkRoutes(pool netip.Prefix, advice string) error {
 	conflicts, err := d.machine.Routes(pool)
 	if err != nil {

@@ -17,26 +17,26 @@ import (
 )
 
 const (
-	// portFirst and portLast bound the pause before a port is tried again.
+	// portFirst and portLast bound the backoff for opening a port.
 	portFirst = 250 * time.Millisecond
 	portLast  = 5 * time.Second
 )
 
-// waits tells the operator what this process waits for: each thing once in the log,
-// and all of them in systemd's status of the unit.
+// waits shows the operator what this process is waiting for. It logs each wait once, and lists all
+// current waits in the systemd unit's status.
 type waits struct {
 	logger *slog.Logger
 	notify func(ctx context.Context, state ...string) error
 
-	mu  sync.Mutex        // guards the field below, and the order of what is told
-	now map[string]string // reasons, by what waits
+	mu  sync.Mutex        // guards the field below, and orders the notifications
+	now map[string]string // reasons, by awaited resource
 }
 
 func newWaits(logger *slog.Logger) *waits {
 	return &waits{logger: logger, notify: host.Notify, now: map[string]string{}}
 }
 
-// set takes note of why something waits; "" once it does not any more.
+// set records why the process is waiting for a resource. An empty reason ends the wait.
 func (w *waits) set(ctx context.Context, what, why string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -66,13 +66,13 @@ func (w *waits) reasonsLocked() []string {
 	return all
 }
 
-// portMayCome says whether a port that could not be opened may be there by itself in a
-// moment: another process has it, or the address comes with the network.
+// portMayCome reports whether a listen error may be temporary: another process has the port, or the
+// address is not assigned yet.
 func portMayCome(err error) bool {
 	return errors.Is(err, syscall.EADDRINUSE) || errors.Is(err, syscall.EADDRNOTAVAIL)
 }
 
-// open calls listen until it gives a port, fails for good, or ctx ends.
+// open calls listen until it succeeds, fails permanently, or ctx ends.
 func (w *waits) open(ctx context.Context, what string, listen func(context.Context) (net.Listener, error)) (net.Listener, error) {
 	for wait := portFirst; ; wait = min(2*wait, portLast) {
 		listener, err := listen(ctx)
@@ -90,7 +90,7 @@ func (w *waits) open(ctx context.Context, what string, listen func(context.Conte
 	}
 }
 
-// listen opens a port of a setting of jacod.yaml.
+// listen returns a function that opens the port for a setting in jacod.yaml.
 func (d *Node) listen(setting, address string) func(context.Context) (net.Listener, error) {
 	return func(ctx context.Context) (net.Listener, error) {
 		listener, err := d.machine.Listen(ctx, address)

@@ -21,7 +21,7 @@ import (
 // as the leader, and make itself a voter.
 
 const (
-	// witnessTimeout bounds the question to other members whom they follow.
+	// witnessTimeout bounds the requests that ask other members for their leader.
 	witnessTimeout = time.Second
 	// maxWorkerWitnesses is how many workers are asked when no voter knows a leader.
 	maxWorkerWitnesses = 8

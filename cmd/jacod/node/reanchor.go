@@ -11,9 +11,9 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// Reanchor implements rpc.Member. The commit is read from the evidence in the
-// log, or from the repository where this node follows it; in the second case the
-// log gets what the other nodes need to do the same.
+// Reanchor implements rpc.Member. It reads the commit from the evidence in the log, or from the
+// repository if this node polls it. In the second case it also adds the objects to the log, so that
+// the other nodes can reanchor too.
 func (a *controlService) Reanchor(ctx context.Context, operator string, commit signing.Hash) (*rpc.ReanchorResult, error) {
 	m := a.member
 	source := signing.NewRecorder(m.everything())
@@ -40,8 +40,8 @@ func (a *controlService) Reanchor(ctx context.Context, operator string, commit s
 	return result, nil
 }
 
-// everything is what the log brought, and where this node follows the repository
-// what that holds.
+// everything returns a source for the evidence in the log and, if this node polls the repository,
+// for the repository's objects.
 func (m *member) everything() signing.Source {
 	if syncer := m.syncer.Load(); syncer != nil {
 		return sources{m.objects, syncer}
@@ -49,7 +49,7 @@ func (m *member) everything() signing.Source {
 	return m.objects
 }
 
-// shareAnchor brings what pinning the commit takes into the log.
+// shareAnchor adds the objects that are needed to pin the new anchor to the log.
 func (m *member) shareAnchor(ctx context.Context, ids []signing.Hash) error {
 	var objects []cluster.StoredObject
 	snapshot := m.state.Read()
@@ -71,7 +71,7 @@ func (m *member) shareAnchor(ctx context.Context, ids []signing.Hash) error {
 	return nil
 }
 
-// sources are looked through in their order.
+// sources looks up an object in each source in turn.
 type sources []signing.Source
 
 // Object implements signing.Source.

@@ -18,17 +18,18 @@ import (
 )
 
 const (
-	// surveyTimeout bounds the question where a node's log ends.
+	// surveyTimeout bounds the requests that ask other nodes where their logs end.
 	surveyTimeout = 3 * time.Second
-	// recoverTimeout is how long an operator waits until this node leads alone.
+	// recoverTimeout is how long a recover or restore command waits for this node to become the
+	// leader.
 	recoverTimeout = 30 * time.Second
 )
 
-// errReopen ends a member whose stores are to be opened anew: the node goes on with them.
+// errReopen stops a member so that Node reopens its stores. The process keeps running.
 var errReopen = errors.New("the member is opened anew")
 
-// Recover implements rpc.Member. It saves the order and reopens the member, which carries the
-// order out before it starts raft.
+// Recover implements rpc.Member. It saves a recovery order to disk and reopens the member, which
+// applies the order before it starts raft.
 func (a *controlService) Recover(ctx context.Context, operator string, request *rpc.RecoverRequest) (*rpc.RecoverResult, error) {
 	m := a.member
 	if request.Resume {
@@ -53,7 +54,7 @@ func (a *controlService) Recover(ctx context.Context, operator string, request *
 	return m.awaitRecovery(ctx, plan)
 }
 
-// awaitReopen ends the member when its log is to be opened anew.
+// awaitReopen returns errReopen, which stops the member, when a reopen is requested.
 func (m *member) awaitReopen(ctx context.Context) error {
 	select {
 	case <-ctx.Done():
@@ -63,7 +64,7 @@ func (m *member) awaitReopen(ctx context.Context) error {
 	}
 }
 
-// planRecovery asks every server where its log ends, and decides.
+// planRecovery asks every server where its log ends, and computes the recovery plan.
 func (m *member) planRecovery(ctx context.Context) (consensus.Recovery, error) {
 	if err := m.consensus.Halted(); err != nil {
 		return consensus.Recovery{}, fmt.Errorf("%w: this node does not follow the log, so nobody can go on from here: %w", consensus.ErrNoRecovery, err)
@@ -87,21 +88,22 @@ func (m *member) planRecovery(ctx context.Context) (consensus.Recovery, error) {
 	return consensus.PlanRecovery(in)
 }
 
-// survey asks the other servers at once. Those that do not answer are not in what it
-// returns; one that answers otherwise leaves open what it has, and is an error.
+// survey asks the other servers concurrently where their logs end, and omits those that are
+// unreachable. It fails if a server responds with an error, because that server's log is then
+// unknown.
 func (m *member) survey(ctx context.Context, servers []consensus.Server) ([]consensus.Survivor, error) {
 	ctx, cancel := context.WithTimeout(ctx, surveyTimeout)
 	defer cancel()
 	var (
 		asking sync.WaitGroup
-		mu     sync.Mutex // guards the two below
+		mu     sync.Mutex // guards alive and errs
 		alive  []consensus.Survivor
 		errs   []error
 	)
 	known := m.known()
 	for _, server := range servers {
 		if server.Name == m.info.Node || !slices.ContainsFunc(known, func(k rpc.MemberKey) bool { return k.Name == server.Name }) {
-			continue // nobody could tell whether it is the right one that answers
+			continue // its key is unknown, so it cannot be authenticated
 		}
 		asking.Go(func() {
 			state, tells, err := m.peers.LogEnd(ctx, server.Name)
@@ -130,13 +132,13 @@ func (m *member) survey(ctx context.Context, servers []consensus.Server) ([]cons
 	return alive, nil
 }
 
-// isGone reports whether a node that was asked does not answer at all. One that does not
-// let this node in does: this node was removed, or a clock is wrong by months.
+// isGone reports whether err means that a node did not respond at all. A node that rejects the
+// certificate is alive: either this node was removed, or a clock is off by months.
 func isGone(err error) bool {
 	return errors.Is(err, rpc.ErrUnreachable) && !errors.Is(err, identity.ErrNotMember) && !strings.Contains(err.Error(), "certificate has expired")
 }
 
-// recoveryLines say what a recovery costs.
+// recoveryLines describes the consequences of a recovery for the operator.
 func (m *member) recoveryLines(plan consensus.Recovery) []string {
 	written := ""
 	if !plan.Log.Time.IsZero() {
@@ -156,7 +158,7 @@ func (m *member) recoveryLines(plan consensus.Recovery) []string {
 	return lines
 }
 
-// recoveryOrder is the plan with all that is needed to carry it out later.
+// recoveryOrder returns the plan with all data that is needed to apply it after a restart.
 func (m *member) recoveryOrder(plan consensus.Recovery, operator string) *datadir.Recovery {
 	order := &datadir.Recovery{Epoch: plan.Epoch, Term: plan.Term, Log: plan.Log, Time: m.clock().UTC(), Operator: operator}
 	keys := map[string]rpc.MemberKey{}
@@ -171,7 +173,7 @@ func (m *member) recoveryOrder(plan consensus.Recovery, operator string) *datadi
 			order.Lost = append(order.Lost, lost)
 		}
 	}
-	if before := m.saved.Load().Recovery; before != nil { // who has not joined anew since is to hear of it, too
+	if before := m.saved.Load().Recovery; before != nil { // nodes lost earlier that have not rejoined also need a cut-off
 		for _, lost := range before.Lost {
 			if _, joined := keys[lost.Name]; !joined {
 				order.Lost = append(order.Lost, lost)
@@ -181,7 +183,8 @@ func (m *member) recoveryOrder(plan consensus.Recovery, operator string) *datadi
 	return order
 }
 
-// awaitRecovery waits until the member that follows this one leads, and the log says why.
+// awaitRecovery waits until the reopened member is the leader and has recorded the recovery in the
+// log.
 func (m *member) awaitRecovery(ctx context.Context, plan consensus.Recovery) (*rpc.RecoverResult, error) {
 	ctx, cancel := context.WithTimeout(ctx, recoverTimeout)
 	defer cancel()
@@ -200,7 +203,7 @@ func (m *member) awaitRecovery(ctx context.Context, plan consensus.Recovery) (*r
 	}
 }
 
-// applyRecovery carries the order out, unless that was done before.
+// applyRecovery applies the saved recovery order to raft, unless the recovery is already recorded.
 func (m *member) applyRecovery() error {
 	order := m.info.Recovery
 	if order == nil || order.Recorded {
@@ -213,9 +216,9 @@ func (m *member) applyRecovery() error {
 	return m.consensus.Recover(recovery)
 }
 
-// recordRecovery has the log say what has happened, and takes the lost nodes out of the
-// member table. By that all other nodes refuse them too. It comes before anything else
-// that this leader does: it would take them into consensus again.
+// recordRecovery records a recovery in the log and removes the lost nodes from the member table, so
+// that all other nodes refuse them too. It must run before the leader's other work, which would add
+// the lost nodes back to raft.
 func (m *member) recordRecovery(ctx context.Context) error {
 	order := m.saved.Load().Recovery
 	if order == nil || order.Recorded {
@@ -242,8 +245,8 @@ func (m *member) recordRecovery(ctx context.Context) error {
 	})
 }
 
-// recordAddress has the member table know where this node is, which may be on another machine
-// since it was restored.
+// recordAddress updates this node's address in the member table. After a restore, the node may be
+// on a different machine.
 func (m *member) recordAddress(ctx context.Context) error {
 	node, found := m.state.Read().Node(m.info.Node)
 	if !found || node.Address == m.info.Address {
@@ -257,8 +260,8 @@ func (m *member) recordAddress(ctx context.Context) error {
 	return nil
 }
 
-// lostMembers names those of the lost nodes that the member table still has. The machine of before
-// that had this node's identity is lost, too, and no member of its own.
+// lostMembers returns the names of the lost nodes that are still in the member table. It skips the
+// machine that had this node's identity before a restore, which shares this node's record.
 func (m *member) lostMembers(order *datadir.Recovery) []string {
 	var names []string
 	for _, lost := range order.Lost {
@@ -272,11 +275,11 @@ func (m *member) lostMembers(order *datadir.Recovery) []string {
 	return names
 }
 
-// recordRecovered writes the audit entry, unless it is there from before a crash.
+// recordRecovered writes the recovery's audit entry, unless it was already written before a crash.
 func (m *member) recordRecovered(ctx context.Context, order *datadir.Recovery, lost []string) error {
 	for event, err := range m.state.Read().Events(0, true) {
 		if err != nil || event.Index <= order.Log.Index {
-			break // what comes next is older than the order
+			break // the remaining events predate the order
 		}
 		if event.Type == cluster.EventRecovered && event.Epoch == order.Epoch {
 			return nil

@@ -11,15 +11,15 @@ import (
 )
 
 const (
-	// releaseGap is the least time between two looks at whether a replica may be
-	// stopped: nodes say so one after the other.
+	// releaseGap is the minimum time between two checks of whether a replica may be stopped. It
+	// coalesces the nodes' confirmations.
 	releaseGap = 5 * time.Millisecond
-	// releaseAgain is the pause before a leader is asked again that did not answer, or
-	// before there is one.
+	// releaseAgain is the delay before retrying when there is no leader or it does not respond.
 	releaseAgain = 100 * time.Millisecond
 )
 
-// release answers a request once nobody is waited for any more.
+// release waits until every node has stopped sending traffic to the replicas in the request, or has
+// timed out.
 func (t *term) release(ctx context.Context, q cluster.ReleaseRequest) error {
 	for {
 		changed := t.member.state.Changed()
@@ -49,8 +49,8 @@ func (t *term) release(ctx context.Context, q cluster.ReleaseRequest) error {
 	}
 }
 
-// missed has it audited that nodes are not waited for any more. It is said once, so that
-// it must not end with the call of whoever waited.
+// missed records an audit event for each node that the leader has stopped waiting for. It ignores
+// the cancellation of ctx, because each node is reported only once.
 func (t *term) missed(ctx context.Context, nodes []string) {
 	if len(nodes) == 0 {
 		return
@@ -67,7 +67,7 @@ func (t *term) missed(ctx context.Context, nodes []string) {
 	}
 }
 
-// releaser asks whoever leads on behalf of the agent.
+// releaser forwards the agent's release requests to the leader.
 type releaser struct {
 	member *member
 }
@@ -91,5 +91,5 @@ func (r releaser) Release(ctx context.Context, q cluster.ReleaseRequest) error {
 	}
 }
 
-// errNoLeader is returned while nobody leads the cluster.
+// errNoLeader is returned while the cluster has no leader.
 var errNoLeader = errors.New("the cluster has no leader")

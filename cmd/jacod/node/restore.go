@@ -20,16 +20,16 @@ import (
 	"github.com/jaco-sh/jaco/desired"
 )
 
-// restoreJob is one restore on its way to the goroutine that owns the member.
+// restoreJob passes a restore request to the goroutine that owns the member.
 type restoreJob struct {
-	directory string // with a copy of the state that was checked
+	directory string // holds the verified copy of the state
 	about     savedState
 	operator  string
-	notes     *[]string // what is worth mending on the machine; filled in before done
+	notes     *[]string // preflight warnings; set before done receives a value
 	done      chan error
 }
 
-// newerBackup is by how much the backup of another node has to be newer to be worth a word.
+// newerBackup is how much newer another backup must be for the operator to be told about it.
 const newerBackup = 10 * time.Minute
 
 // Restore implements rpc.Initializer.
@@ -76,7 +76,7 @@ func (d *Node) Restore(ctx context.Context, operator string, request *rpc.Restor
 			return ctx.Err()
 		case d.restores <- job:
 		}
-		return <-job.done // once begun, it ends by itself
+		return <-job.done // a started restore always runs to success or failure
 	})
 	if err != nil || !request.Confirmed {
 		return result, err
@@ -135,8 +135,7 @@ func (d *Node) fetchState(ctx context.Context, r *repositories, request *rpc.Res
 	})
 }
 
-// chooseState finds the backup that is meant among those of the state of clusters, which are in
-// the order of their time.
+// chooseState selects the requested backup from all, which must be sorted by time.
 func chooseState(all []archive.Snapshot, node string, request *rpc.RestoreRequest) (chosen archive.Snapshot, err error) {
 	own, others := map[string]bool{}, map[string]bool{}
 	var first time.Time
@@ -171,7 +170,7 @@ func chooseState(all []archive.Snapshot, node string, request *rpc.RestoreReques
 	return chosen, nil
 }
 
-// restoreLines say what was found, and what a restore means.
+// restoreLines describes the backup and the consequences of restoring it for the operator.
 func (d *Node) restoreLines(about *savedState) []string {
 	member := about.Member
 	lines := []string{
@@ -193,8 +192,8 @@ func (d *Node) restoreLines(about *savedState) []string {
 	return lines
 }
 
-// runRestore makes a data directory of a copy of the state. The member is opened afterwards, as
-// after any start. On failure nothing is left.
+// runRestore turns a copy of the state into the data directory. The caller then opens the member as
+// in a normal start. On failure, all changes are undone.
 func (d *Node) runRestore(ctx context.Context, job restoreJob) (err error) {
 	dataDir, info := d.config.DataDir, job.about.Member
 	port, notes, err := d.prepareFirst(ctx)
@@ -203,7 +202,7 @@ func (d *Node) runRestore(ctx context.Context, job restoreJob) (err error) {
 	}
 	defer func() {
 		if err != nil {
-			_ = port.Close() // unless the member did
+			_ = port.Close() // the member may have closed it already
 		}
 	}()
 	if err := d.checkRoutes(poolOr(job.about.Pool), "take them away from this host, or give it other ones"); err != nil {
@@ -236,8 +235,8 @@ func (d *Node) runRestore(ctx context.Context, job restoreJob) (err error) {
 	return errors.Join(datadir.SaveMembership(dataDir, info), datadir.EndInit(dataDir))
 }
 
-// load begins the log with a saved state. It is loaded first: what cannot be must not be what this
-// node has from then on.
+// load initializes the raft log from a saved state. It decodes the state first, so that an
+// unreadable file never becomes this node's snapshot.
 func (m *member) load(path string, end cluster.LogEnd) error {
 	file, err := os.Open(path)
 	if err != nil {
@@ -253,7 +252,8 @@ func (m *member) load(path string, end cluster.LogEnd) error {
 	return m.consensus.Restore(end, file)
 }
 
-// restoreOrder has the node go on alone, as after `jaco bootstrap recover`.
+// restoreOrder returns a recovery order that makes this node the only voter, like `jaco bootstrap
+// recover`.
 func (d *Node) restoreOrder(job *restoreJob, before []rpc.MemberKey) *datadir.Recovery {
 	node := job.about.Member.Node
 	plan := consensus.Restored(consensus.Server{Name: node, Address: d.address}, job.about.Log, d.clock())
@@ -262,14 +262,14 @@ func (d *Node) restoreOrder(job *restoreJob, before []rpc.MemberKey) *datadir.Re
 		if peer.Name == node {
 			order.Servers = []rpc.MemberKey{{Name: node, Address: d.address, Key: peer.Key}}
 		}
-		if peer.Name != node || peer.Address != d.address { // the machine of before is another one
+		if peer.Name != node || peer.Address != d.address { // includes this node's former machine, if the address differs
 			order.Lost = append(order.Lost, peer)
 		}
 	}
 	return order
 }
 
-// awaitRestored waits until this node leads the cluster, and the log says why.
+// awaitRestored waits until this node is the leader and has recorded the recovery in the log.
 func (d *Node) awaitRestored(ctx context.Context) ([]string, error) {
 	ctx, cancel := context.WithTimeout(ctx, recoverTimeout)
 	defer cancel()

@@ -8,14 +8,12 @@ import (
 	"github.com/jaco-sh/jaco/cmd/jacod/datadir"
 )
 
-// This file is about who is a member, as far as this node knows. The state says
-// it. But a node that has started has an empty state until somebody leads, and
-// nobody is elected by nodes that do not let each other in; and a log on its way
-// says who was a member long ago. So until the state is current, what was saved
-// of an earlier one, or told at the join, counts as well.
+// The cluster state lists the members, but a starting node cannot rely on it. Its state is empty
+// until there is a leader, and no leader can be elected while the nodes refuse each other's
+// connections. While the log is replayed, the state shows old memberships. So until the state is
+// current, the members that were saved to disk, or received when joining, count as well.
 
-// memberName implements identity.MemberCheck over the members; the node knows
-// itself in any case.
+// memberName implements identity.MemberCheck. This node's own key is always accepted.
 func (m *member) memberName(keyHash [32]byte) (string, bool) {
 	if keyHash == m.identity.KeyHash() {
 		return m.info.Node, true
@@ -29,7 +27,7 @@ func (m *member) memberName(keyHash [32]byte) (string, bool) {
 	return "", false
 }
 
-// known are the members.
+// known returns the members that this node knows of.
 func (m *member) known() []rpc.MemberKey {
 	nodes := memberKeys(m.state.Read().Nodes())
 	if m.isCurrent() {
@@ -41,7 +39,7 @@ func (m *member) known() []rpc.MemberKey {
 		names[peer.Name] = true
 	}
 	for _, node := range nodes {
-		if !names[node.Name] { // otherwise what was saved is newer
+		if !names[node.Name] { // otherwise the saved entry is newer
 			known = append(known[:len(known):len(known)], node)
 		}
 	}
@@ -56,8 +54,8 @@ func memberKeys(nodes []cluster.Node) []rpc.MemberKey {
 	return keys
 }
 
-// watchMembers cuts off who is a member no more, on both ends, and saves who is
-// one.
+// watchMembers closes incoming and outgoing connections of former members, and saves the member
+// list to disk.
 func (m *member) watchMembers(ctx context.Context) error {
 	var before []rpc.MemberKey
 	current := m.current
@@ -86,9 +84,8 @@ func (m *member) watchMembers(ctx context.Context) error {
 	}
 }
 
-// saveMembers saves the members where they are others than before. By that this
-// node also forgets that it was given an empty log when it joined: from then on
-// an empty one is a lost one. It is tried again with the next entry of the log.
+// saveMembers saves the member list if it has changed. It also clears the Joining flag, after which
+// an empty raft log counts as data loss. A failure is retried with the next log entry.
 func (m *member) saveMembers(now []rpc.MemberKey) {
 	if saved := m.saved.Load(); !saved.Joining && sameMembers(saved.Peers, now) {
 		return
@@ -99,7 +96,7 @@ func (m *member) saveMembers(now []rpc.MemberKey) {
 	}
 }
 
-// updateSaved changes what stands on disk of this node's membership.
+// updateSaved applies change to this node's membership file.
 func (m *member) updateSaved(change func(*datadir.Membership)) error {
 	m.saving.Lock()
 	defer m.saving.Unlock()

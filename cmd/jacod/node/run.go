@@ -131,15 +131,16 @@ func (r *reporter) BackupResult(ctx context.Context, report *cluster.ReportBacku
 }
 
 const (
-	// refusalsAtOnce is how many refused tags are recorded at once, and refusalEvery how soon
-	// another one is: whoever may push tags must not fill the log. All are in this node's own log.
+	// refusalsAtOnce and refusalEvery are the burst and refill interval for recording refused tags,
+	// so that permission to push tags is not enough to fill the raft log. Refusals over the limit
+	// still appear in jacod's log output.
 	refusalsAtOnce = 20
 	refusalEvery   = time.Minute
 )
 
-// refusalLimit bounds what is recorded of refused tags.
+// refusalLimit is a token bucket for recording refused tags.
 type refusalLimit struct {
-	full time.Time // when all of refusalsAtOnce may be used again
+	full time.Time // when the bucket will be full again
 }
 
 func (l *refusalLimit) allow(now time.Time) bool {

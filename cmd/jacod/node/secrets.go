@@ -16,13 +16,14 @@ import (
 	"github.com/jaco-sh/jaco/cluster/rpc"
 )
 
-// secretsDirectory is where this node's decrypted files are: beside the socket,
-// which is on a tmpfs wherever /run is one.
+// secretsDirectory returns the directory for decrypted files. It is next to the socket, which is
+// normally on the tmpfs at /run.
 func (m *member) secretsDirectory() string {
 	return filepath.Join(filepath.Dir(m.config.Socket), "secrets", m.info.Cluster+"."+m.info.Node)
 }
 
-// linesDirectory is where the last lines of this node's crashed containers are, likewise.
+// linesDirectory returns the directory for the last log lines of crashed containers. It is also
+// next to the socket.
 func (m *member) linesDirectory() string {
 	return filepath.Join(filepath.Dir(m.config.Socket), "lines", m.info.Cluster+"."+m.info.Node)
 }
@@ -45,16 +46,16 @@ func secretGeneration(s *cluster.Snapshot) uint32 {
 	return 0
 }
 
-// noVoter reports whether derive failed because others have the secret.
+// noVoter reports whether derive failed because this node does not have the cluster secret.
 func noVoter(err error) bool {
 	return errors.Is(err, identity.ErrNotRecipient) || errors.Is(err, identity.ErrNoUnitSecret)
 }
 
-// errNoVoter is returned while no voter gives out what a node needs.
+// errNoVoter is returned if no voter provides the requested secret or service.
 var errNoVoter = errors.New("no voter answers")
 
-// askVoters tries the voters, the leader first, until one has an answer. The
-// answers of the others are the error.
+// askVoters calls ask for each other voter, starting with the leader, until a call succeeds.
+// Otherwise it returns errNoVoter with each voter's error.
 func (m *member) askVoters(ctx context.Context, ask func(ctx context.Context, voter string) error) error {
 	leader, _ := m.consensus.Leader()
 	voters := consensus.Voters(m.consensus.Servers())
@@ -76,13 +77,13 @@ func (m *member) askVoters(ctx context.Context, ask func(ctx context.Context, vo
 		if err == nil || ctx.Err() != nil {
 			return err
 		}
-		said += "; " + err.Error() // one line, as it becomes a reason
+		said += "; " + err.Error() // a single line, because it is shown as a reason in status
 	}
 	return fmt.Errorf("%w%s", errNoVoter, said)
 }
 
-// unitKeys are the identities of what this node runs. They are kept in memory,
-// so that a replica that restarts needs no voter.
+// unitKeys caches the decryption keys of the units that this node runs. They are kept in memory, so
+// that a replica can restart without a voter.
 type unitKeys struct {
 	member *member
 
@@ -96,7 +97,7 @@ var _ agent.Keys = (*unitKeys)(nil)
 func (u *unitKeys) Key(ctx context.Context, unit string) (agent.Key, error) {
 	key, err := u.key(ctx, unit)
 	if err != nil {
-		return nil, err // not an interface that holds nil
+		return nil, err // avoid a non-nil interface that holds a nil pointer
 	}
 	return key, nil
 }
@@ -140,7 +141,7 @@ func (u *unitKeys) key(ctx context.Context, unit string) (*identity.UnitKey, err
 	return key, nil
 }
 
-// forget drops what this node has no need of any more.
+// forget drops the keys that this node no longer needs.
 func (u *unitKeys) forget() {
 	may := u.member.unitKeysOf(u.member.info.Node)
 	u.mu.Lock()
@@ -148,14 +149,13 @@ func (u *unitKeys) forget() {
 	maps.DeleteFunc(u.known, func(unit string, _ *identity.UnitKey) bool { return !may[unit] })
 }
 
-// unitKeysOf names the units whose identity a node may have, as far as this one knows.
+// unitKeysOf returns the units whose keys a node may have, according to this node's state and view.
 func (m *member) unitKeysOf(node string) map[string]bool {
 	return identity.UnitKeysOf(m.state.Read(), m.verifier.View(), node)
 }
 
-// UnitKey implements rpc.PeerSecrets: a node may have what opens the secrets of
-// the deployments that it runs, or whose own certificates it serves, and of
-// cluster.yaml.
+// UnitKey implements rpc.PeerSecrets. A node gets the keys of the deployments that it runs or whose
+// user-supplied certificates it serves. See identity.UnitKeysOf for the key of cluster.yaml.
 func (n peerService) UnitKey(_ context.Context, node, unit string) (*identity.UnitKey, error) {
 	m := n.member
 	if !m.unitKeysOf(node)[unit] {

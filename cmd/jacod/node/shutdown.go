@@ -10,16 +10,17 @@ import (
 	"github.com/jaco-sh/jaco/cmd/jacod/host"
 )
 
-// turnedOffFile has, in the data directory, which containers were stopped when the machine
-// was turned off last.
+// turnedOffFile is the file in the data directory that lists the containers that were stopped at
+// the machine's last shutdown.
 const turnedOffFile = "turned-off.json"
 
-// turnedOffList is the file's content.
+// turnedOffList is the content of turnedOffFile.
 type turnedOffList struct {
-	Containers []string `json:"containers"` // ids
+	Containers []string `json:"containers"` // container IDs
 }
 
-// turnedOff are those containers. Without them, what ended with status 0 counts as done.
+// turnedOff returns the containers that were stopped at the last shutdown. Without this list, those
+// that exited with status 0 would count as completed.
 func (m *member) turnedOff() []string {
 	list, err := datadir.LoadNote[turnedOffList](m.config.DataDir, turnedOffFile)
 	if err != nil {
@@ -28,7 +29,7 @@ func (m *member) turnedOff() []string {
 	return list.Containers
 }
 
-// stopWithMachine stops the containers here when the machine is turned off.
+// stopWithMachine stops this node's containers if the machine is shutting down.
 func (m *member) stopWithMachine(ctx context.Context) {
 	if !host.MachineStops(ctx) {
 		return
@@ -38,7 +39,7 @@ func (m *member) stopWithMachine(ctx context.Context) {
 		if err := datadir.SaveNote(m.config.DataDir, turnedOffFile, turnedOffList{ids}); err != nil {
 			m.logger.Warn("not noted which containers end with the machine", "error", err)
 		}
-		// The unit's own limit is for jacod alone.
+		// The unit's stop timeout covers only jacod itself.
 		if err := host.Notify(ctx, fmt.Sprintf("EXTEND_TIMEOUT_USEC=%d", longest.Microseconds())); err != nil {
 			m.logger.Warn("cannot notify systemd", "error", err)
 		}

@@ -10,14 +10,15 @@ import (
 )
 
 const (
-	// lookForLost is how often a machine is asked for whose data may begin elsewhere, and lookForLostLater
-	// how often after lookForLostSoon times: then its data waits for something else.
+	// lookForLost is the interval for probing a Down node that has volumes with failover. After
+	// lookForLostSoon rounds it becomes lookForLostLater, because the failover must then be waiting
+	// for something else.
 	lookForLost      = 5 * time.Second
 	lookForLostLater = time.Minute
 	lookForLostSoon  = 120
 )
 
-// silences is for how long nodes have been silent whose data may begin elsewhere.
+// silences returns how long each node has been unreachable, for the scheduler's failover decisions.
 func (t *term) silences() map[string]cluster.Silence {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -39,7 +40,8 @@ func (t *term) lostWithData() []string {
 	return slices.Sorted(maps.Keys(lost))
 }
 
-// lookForMachines finds out whether the machines of such nodes are there. While none is lost it sleeps.
+// lookForMachines probes whether the machines of Down nodes with fenced volumes are reachable. It
+// sleeps while there are none.
 func (t *term) lookForMachines(ctx context.Context) error {
 	for looks := 0; ; looks++ {
 		changed := t.member.state.Changed()

@@ -10,30 +10,33 @@ import (
 	"github.com/jaco-sh/jaco/cluster"
 )
 
-// errOlder is why a state is not acted on that is older than the one before.
+// errOlder is returned for a state whose index is lower than one that this node has already acted
+// on.
 var errOlder = errors.New("the state is older than the one that this node acted on, and is not acted on for a minute: by then the log has come again, or the cluster was restored")
 
-// soundState is the state, and what this node accepted, as agent, edge and
-// scheduler see them. A state that is halted, empty, another cluster's, or behind
-// what this node knows is no wish to stop anything: while there is one, they see
-// no view, by which they touch nothing, and the last state that was sound.
+// soundState protects the agent, the edge and the scheduler from acting on a bad state. A state
+// that is halted, empty, from another cluster or outdated must not be read as a request to stop
+// containers. During that time they get a nil view, which makes them change nothing, and the last
+// good state.
 type soundState struct {
 	state *cluster.State
 	views agent.Views
-	// halted and follows say what is wrong with the log and with a state.
+	// halted returns an error if the log has halted, and follows if a state does not match this
+	// node's verified history.
 	halted  func() error
 	follows func(*cluster.Snapshot) error
 
 	mu   sync.Mutex // guards the fields below
 	last *cluster.Snapshot
-	// reached is the index that a state must have. A leader's snapshot may take it
-	// back for a moment, until the entries behind it are applied again. What stays
-	// back for cluster.RestoredAfter counts; passed is closed then, and nil while nothing is back.
+	// reached is the minimum acceptable index. A snapshot from the leader can briefly lower the
+	// state's index, until the later entries are applied again. A state that stays lower for
+	// cluster.RestoredAfter is accepted. passed is closed at that time, and is nil when no such
+	// timer runs.
 	reached uint64
 	passed  chan struct{}
 }
 
-// problem is why nobody may act on a state; nil: they may.
+// problem returns why the snapshot must not be acted on, or nil.
 func (s *soundState) problem(snapshot *cluster.Snapshot) error {
 	if err := s.halted(); err != nil {
 		return err
@@ -41,7 +44,7 @@ func (s *soundState) problem(snapshot *cluster.Snapshot) error {
 	if err := s.follows(snapshot); err != nil {
 		return err
 	}
-	now := s.state.Read().Index() // a snapshot that was merely taken before is none the worse
+	now := s.state.Read().Index() // use the live index; an earlier snapshot of a good state is fine
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if now >= s.reached {
@@ -54,7 +57,7 @@ func (s *soundState) problem(snapshot *cluster.Snapshot) error {
 	return fmt.Errorf("%w (entry %d, before %d)", errOlder, now, s.reached)
 }
 
-// pass lets a state count that has stayed back.
+// pass runs after cluster.RestoredAfter, and accepts the state even if its index is still too low.
 func (s *soundState) pass() {
 	now := s.state.Read().Index()
 	s.mu.Lock()
@@ -66,8 +69,9 @@ func (s *soundState) pass() {
 	s.passed = nil
 }
 
-// read returns the state, or the last one that was sound; the first one of all is
-// taken as it is, and nobody acts before one was sound (member.current).
+// read returns the current state if it is good, and otherwise the last good state. If there has
+// been none, it returns the current state unchecked; member.current keeps callers from acting on
+// it.
 func (s *soundState) read() *cluster.Snapshot {
 	snapshot := s.state.Read()
 	err := s.problem(snapshot)
@@ -82,7 +86,7 @@ func (s *soundState) read() *cluster.Snapshot {
 	return s.last
 }
 
-// soundViews shows what this node accepted while the state is sound.
+// soundViews provides this node's view, or nil while the state is bad.
 type soundViews struct{ *soundState }
 
 var _ agent.Views = soundViews{}
@@ -95,9 +99,9 @@ func (s soundViews) View() *cluster.View {
 	return s.views.View()
 }
 
-// Changed implements agent.Views and scheduler.Views. While the state is older than
-// it was, the next change is that it counts, or that it has come further, of which
-// the state itself tells.
+// Changed implements agent.Views and scheduler.Views. While the state's index is too low, the
+// channel is closed when the state is accepted anyway. If the state catches up instead, callers see
+// that through the state's own Changed.
 func (s soundViews) Changed() <-chan struct{} {
 	if errors.Is(s.problem(s.state.Read()), errOlder) {
 		s.mu.Lock()
@@ -109,7 +113,7 @@ func (s soundViews) Changed() <-chan struct{} {
 	return s.views.Changed()
 }
 
-// agentState shows the agent the assignments.
+// agentState adapts soundState to agent.State.
 type agentState struct{ *soundState }
 
 var _ agent.State = agentState{}

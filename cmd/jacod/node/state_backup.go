@@ -19,33 +19,33 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// This file is about what a voter keeps of the cluster outside of it: all that another machine
-// needs to go on in its place when no node is left (restore.go).
+// A voter backs up the cluster state, with everything that another machine needs to replace it
+// after all nodes are lost. See Node.Restore for the reverse.
 
-// A backup of the cluster's own state has the parts of a data directory that do not follow from
-// others, as they are there, and in the place of the log these two.
+// A state backup contains unchanged copies of the parts of the data directory that cannot be
+// rebuilt. These two files replace the raft log.
 const (
 	aboutFile = "about.json"
-	stateFile = "state.bin" // a snapshot, as cluster.Snapshot.Save writes it
+	stateFile = "state.bin" // a snapshot written by cluster.Snapshot.Save
 )
 
-// savedState says what such a backup is. Fields are added, never renamed.
+// savedState is the metadata of a state backup. Fields may be added, but never renamed.
 type savedState struct {
-	Time   time.Time    `json:"time"` // when it was written down
-	Name   string       `json:"name"` // of the cluster, for people
+	Time   time.Time    `json:"time"` // when the backup was made
+	Name   string       `json:"name"` // the cluster's display name
 	Commit signing.Hash `json:"commit"`
-	// Log is the last entry that is in the state, Format that of the log.
+	// Log is the last entry that the state includes, and Format is the log format.
 	Log    cluster.LogEnd `json:"log"`
 	Format uint32         `json:"format"`
 	Jacod  string         `json:"jacod"`
 	Pool   netip.Prefix   `json:"pool"`
-	// Repository is the node that has the repository; "" for one on a server.
+	// Repository is the node that holds the repository, or "" for a remote repository.
 	Repository string `json:"repository"`
-	// Member has as Peers all members of that moment.
+	// Member is the node's membership file. Its Peers are all members at the time of the backup.
 	Member datadir.Membership `json:"member"`
 }
 
-// stateKeeper is what the agent's backups need of this node's part of the cluster.
+// stateKeeper lets the agent back up and verify the cluster state.
 type stateKeeper struct{ member *member }
 
 var _ agent.ClusterState = stateKeeper{}
@@ -68,8 +68,8 @@ func (k stateKeeper) Save(_ context.Context, save func(directory string) error) 
 	})
 }
 
-// Prove implements agent.ClusterState. Nothing is loaded: this node has one state in memory, and
-// may have no room for another.
+// Prove implements agent.ClusterState. It checks the backup without loading it, because the node
+// may lack the memory for a second state.
 func (k stateKeeper) Prove(_ context.Context, restore func(directory string) error) error {
 	return withDirectory(k.member.config.DataDir, "prove", func(directory string) error {
 		if err := restore(directory); err != nil {
@@ -80,10 +80,10 @@ func (k stateKeeper) Prove(_ context.Context, restore func(directory string) err
 	})
 }
 
-// stateDirectory is where copies of the cluster's state are for as long as somebody reads them.
+// stateDirectory returns the directory for temporary copies of the cluster state.
 func stateDirectory(dataDir string) string { return filepath.Join(dataDir, "backup", "state") }
 
-// withDirectory lends an empty directory, which is gone afterwards.
+// withDirectory calls use with an empty temporary directory, and removes the directory afterwards.
 func withDirectory(dataDir, name string, use func(directory string) error) error {
 	directory := filepath.Join(stateDirectory(dataDir), name)
 	if err := errors.Join(os.RemoveAll(directory), os.MkdirAll(directory, 0o700)); err != nil {
@@ -93,8 +93,8 @@ func withDirectory(dataDir, name string, use func(directory string) error) error
 	return errors.Join(err, os.RemoveAll(directory))
 }
 
-// writeState writes down all that this node has of the cluster. It holds nobody up: a snapshot
-// stays as it is while entries are applied.
+// writeState writes a state backup to directory. It does not block the log, because a snapshot is
+// immutable.
 func (m *member) writeState(directory string) error {
 	// The order matters: the state may be newer than the trust store, and the identity newer than the
 	// state, but not the other way round.
@@ -140,7 +140,8 @@ func (m *member) writeState(directory string) error {
 	return datadir.SaveNote(directory, aboutFile, about)
 }
 
-// copyFiles copies the files of a directory, each of which is replaced as a whole when it changes.
+// copyFiles copies the files in a directory. It needs no lock, because those files are only ever
+// replaced atomically.
 func copyFiles(from, to string) error {
 	entries, err := os.ReadDir(from)
 	if err != nil {
@@ -152,7 +153,7 @@ func copyFiles(from, to string) error {
 	for _, entry := range entries {
 		data, err := os.ReadFile(filepath.Join(from, entry.Name()))
 		if errors.Is(err, fs.ErrNotExist) {
-			continue // it was on its way to replace another one
+			continue // a temporary file that has been renamed
 		}
 		if err != nil {
 			return err
@@ -193,7 +194,7 @@ func readState(directory string, clock func() time.Time) (savedState, error) {
 	return about, nil
 }
 
-// errBadState is returned for a copy of the cluster's state that is not whole.
+// errBadState is returned for a state backup that is incomplete or corrupt.
 var errBadState = errors.New("this backup of the cluster's state is damaged")
 
 func checkState(directory string, about savedState, clock func() time.Time) error {

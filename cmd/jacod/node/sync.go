@@ -17,15 +17,14 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// errNoSync is returned while no node follows the repository.
+// errNoSync is returned while no node polls the repository.
 var errNoSync = errors.New("no node follows the repository right now")
 
-// syncRemote follows a repository that every node reaches, for one term of this
-// leader.
+// syncRemote polls a remote repository during one term of this leader.
 func (m *member) syncRemote(ctx context.Context) error { return m.follow(ctx, "") }
 
-// syncOwn follows a repository of this machine, whoever leads: evidence
-// verifies itself, whoever brings it.
+// syncOwn polls a repository that is on this machine, even if another node leads. That is safe,
+// because every node verifies the evidence regardless of its source.
 func (m *member) syncOwn(ctx context.Context) error {
 	select {
 	case <-ctx.Done():
@@ -35,8 +34,8 @@ func (m *member) syncOwn(ctx context.Context) error {
 	return m.follow(ctx, m.info.Node)
 }
 
-// follow runs a sync whenever the repository is an owner's, "" for one that every node
-// reaches, and begins anew when it moves or gets another credential.
+// follow runs the sync whenever the repository's owner is the given node, or "" for a remote
+// repository. It restarts the sync when the repository's location or credential changes.
 func (m *member) follow(ctx context.Context, owner string) error {
 	if err := m.waitMeta(ctx); err != nil {
 		return nil // the term ended first
@@ -67,7 +66,7 @@ func (m *member) follow(ctx context.Context, owner string) error {
 	return nil
 }
 
-// await returns when the state is such, or when ctx ends.
+// await waits until the state satisfies the predicate or ctx ends.
 func (m *member) await(ctx context.Context, such func(*cluster.Snapshot) bool) {
 	for {
 		changed := m.state.Changed()
@@ -82,8 +81,8 @@ func (m *member) await(ctx context.Context, such func(*cluster.Snapshot) bool) {
 	}
 }
 
-// moved tells whether the repository is another than it was. A credential that was only
-// sealed to other voters is the same.
+// moved returns a predicate that reports whether the repository's location or credential has
+// changed. Re-encrypting the credential for other voters is not a change.
 func (m *member) moved(was *cluster.Snapshot, repository gitsync.Repository) func(*cluster.Snapshot) bool {
 	owner := was.Meta().Repo.Owner
 	sealed, _ := was.Sealed(sealedCredential)
@@ -103,7 +102,8 @@ func (m *member) moved(was *cluster.Snapshot, repository gitsync.Repository) fun
 	}
 }
 
-// repository is what to fetch, with its credential, which is sealed in state to the voters.
+// repository returns the repository to fetch, with its credential. The credential is encrypted to
+// the voters in the state.
 func (m *member) repository(snapshot *cluster.Snapshot) (gitsync.Repository, error) {
 	repo := snapshot.Meta().Repo
 	r := gitsync.Repository{URL: repo.URL, Branch: repo.Branch, Credentials: gitsync.Credentials{KnownHosts: repo.KnownHosts}}
@@ -118,7 +118,7 @@ func (m *member) repository(snapshot *cluster.Snapshot) (gitsync.Repository, err
 	return r, decodeCredential(plaintext, &r.Credentials)
 }
 
-// fetch runs a sync.
+// fetch runs the sync for one repository until ctx ends.
 func (m *member) fetch(ctx context.Context, repository gitsync.Repository) error {
 	settings := gitsync.DefaultConfig()
 	settings.Repository = repository
@@ -130,7 +130,7 @@ func (m *member) fetch(ctx context.Context, repository gitsync.Repository) error
 		return err
 	}
 	m.syncer.Store(syncer)
-	// Where the repository moves from this node to a server, the next one may be there already.
+	// When the repository moves from this node to a server, the next syncer may already be stored.
 	defer m.syncer.CompareAndSwap(syncer, nil)
 	rules := cluster.RulesOf(m.state.Read().Format())
 	group, ctx := errgroup.WithContext(ctx)
@@ -153,7 +153,8 @@ func (m *member) fetch(ctx context.Context, repository gitsync.Repository) error
 	return group.Wait()
 }
 
-// claimAgain is how often a node has what bears a wrong clock's time claimed anew.
+// claimAgain is how often the sync checks whether a claim that was dated by a wrong clock must be
+// repeated.
 const claimAgain = 10 * time.Second
 
 // misdated reports whether some node waits for the last claim to be made again.
@@ -176,8 +177,8 @@ func (m *member) syncInterval() time.Duration {
 	return 0
 }
 
-// waitMeta waits for the last entry of genesis, which comes after the first
-// election: it seals what the sync needs.
+// waitMeta waits until the cluster is initialized. The last entry of init, which follows the first
+// election, stores the secrets that the sync needs.
 func (m *member) waitMeta(ctx context.Context) error {
 	for {
 		changed := m.state.Changed()
@@ -193,7 +194,7 @@ func (m *member) waitMeta(ctx context.Context) error {
 	}
 }
 
-// syncNode names the node that follows the repository; "" when none does.
+// syncNode returns the node that polls the repository, or "".
 func (m *member) syncNode() string {
 	meta := m.state.Read().Meta()
 	if meta != nil && meta.Repo.Owner != "" {
@@ -203,7 +204,7 @@ func (m *member) syncNode() string {
 	return leader
 }
 
-// poke wakes the sync, wherever it is, and does not wait for that.
+// poke wakes the sync on whichever node runs it. It does not block.
 func (m *member) poke() {
 	if syncer := m.syncer.Load(); syncer != nil {
 		syncer.Poke()
@@ -211,15 +212,14 @@ func (m *member) poke() {
 	}
 	select {
 	case m.pokes <- struct{}{}:
-	default: // one that waits says as much
+	default: // a poke is already pending
 	}
 }
 
-// pokeTimeout bounds passing on that there is something new: the poll finds it
-// later.
+// pokeTimeout bounds forwarding a poke. If that fails, the next poll finds the change.
 const pokeTimeout = 5 * time.Second
 
-// passPokes tells the node that follows the repository what this one was told.
+// passPokes forwards pokes to the node that polls the repository.
 func (m *member) passPokes(ctx context.Context) error {
 	for {
 		select {
@@ -252,8 +252,8 @@ func (m *member) passPoke(ctx context.Context) {
 	}
 }
 
-// refresh asks the sync, wherever it is, and waits for it for as long as ctx
-// allows: between two leaders there is none.
+// refresh makes the sync fetch now, on whichever node runs it. It retries until ctx ends, because
+// no sync runs between two leaders.
 func (m *member) refresh(ctx context.Context, revision string) (head string, contains bool, err error) {
 	for {
 		node := m.syncNode()
@@ -274,7 +274,7 @@ func (m *member) refresh(ctx context.Context, revision string) (head string, con
 	}
 }
 
-// refreshHere asks this node's own sync.
+// refreshHere makes this node's own sync fetch now.
 func (m *member) refreshHere(ctx context.Context, revision string) (string, bool, error) {
 	syncer := m.syncer.Load()
 	if syncer == nil {
@@ -293,11 +293,11 @@ func (m *member) refreshHere(ctx context.Context, revision string) (string, bool
 	return head.String(), contains, nil
 }
 
-// notLeaderOrOwner says that this node does not follow the repository, in words
-// that make the asker look for who does.
+// notLeaderOrOwner returns the error for a node that runs no sync. The error makes the caller retry
+// with the right node.
 func (m *member) notLeaderOrOwner() error {
 	if m.syncNode() == m.info.Node {
-		return errNoSync // in a moment it does
+		return errNoSync // the sync is about to start
 	}
 	return m.notLeader()
 }

@@ -13,7 +13,7 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// tell tells people what happens, for one term of this leader.
+// tell sends notifications during one term of this leader.
 func (t *term) tell(ctx context.Context) error {
 	m := t.member
 	return notify.New(notify.Config{
@@ -23,8 +23,8 @@ func (t *term) tell(ctx context.Context) error {
 	}).Run(ctx)
 }
 
-// contentAtTip identifies what a unit holds at the commit last accepted, approved
-// or waiting; "" for what is no unit of a position.
+// contentAtTip identifies a unit's content at the last accepted commit, whether it is approved or
+// pending. It returns "" for an unknown unit.
 func (m *member) contentAtTip(name string) string {
 	unit, found := m.verifier.Record().Position.Units[name]
 	if !found {
@@ -33,7 +33,7 @@ func (m *member) contentAtTip(name string) string {
 	return contentOf(unit)
 }
 
-// contentOf is the content that waits or, where none does, the approved one.
+// contentOf returns the hash of a unit's pending content, or else of its approved content.
 func contentOf(unit signing.Unit) string {
 	if len(unit.Vouched) > 0 {
 		return unit.Waits.String()
@@ -41,7 +41,7 @@ func contentOf(unit signing.Unit) string {
 	return unit.Tree.String()
 }
 
-// recordHere records events in this leader's own term, and returns the index of
+// recordHere records events without forwarding them to another leader, and returns the index of
 // their entry.
 func (m *member) recordHere(ctx context.Context, events []cluster.Event) (uint64, error) {
 	for i := range events {
@@ -51,7 +51,7 @@ func (m *member) recordHere(ctx context.Context, events []cluster.Event) (uint64
 	return result.Index, err
 }
 
-// noticeSecrets are the secrets of cluster.yaml's notifications.
+// noticeSecrets resolves the secrets that cluster.yaml uses for notifications and the ACME account.
 type noticeSecrets struct {
 	files secretFiles
 	units agent.Keys
@@ -67,13 +67,13 @@ func (s noticeSecrets) Secret(ctx context.Context, secret string) ([]byte, error
 	return s.units.Decrypt(ctx, secret)
 }
 
-// secretFiles are secrets that lie on this node's disk, by name.
+// secretFiles maps secret names to the paths of files on this node.
 type secretFiles map[string]string
 
-// maxSecretFile bounds what is read of a secret.
+// maxSecretFile is the maximum number of bytes read from a secret file.
 const maxSecretFile = 64 << 10
 
-// secret reads a file, each time, so that a new secret needs no restart.
+// secret reads the named file on every call, so that changing a secret needs no restart.
 func (s secretFiles) secret(name string) ([]byte, error) {
 	path := s[name]
 	if path == "" {

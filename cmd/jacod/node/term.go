@@ -15,27 +15,27 @@ import (
 )
 
 const (
-	// probeTimeout bounds the question for a second opinion, and answerTimeout how long the
-	// node in question may take: whoever is asked has to say no in time.
+	// probeTimeout bounds the request that asks another node to probe a suspect. answerTimeout
+	// bounds the probe itself, and is shorter so that a negative result arrives in time.
 	probeTimeout  = 2 * time.Second
 	answerTimeout = time.Second
-	// assessEvery is the least time between two looks at the nodes.
+	// assessEvery is the minimum time between two liveness assessments.
 	assessEvery = 20 * time.Millisecond
 )
 
-// term is what this node knows and does while it leads.
+// term holds the leader's soft state for one raft term.
 type term struct {
 	member     *member
 	begun      time.Time
-	elected    time.Time // the same moment, by a clock that nobody sets
+	elected    time.Time // the same moment on the monotonic clock
 	wake       chan struct{}
-	second     chan struct{}      // holds a token once a second: with this node's own heartbeat
-	assessing  chan struct{}      // holds a token while somebody looks at the nodes and writes what it found
-	departures cluster.Departures // the reconciler's alone
+	second     chan struct{}      // ticks with this node's own heartbeat, about once a second
+	assessing  chan struct{}      // semaphore held while an assessment runs and writes its results
+	departures cluster.Departures // used only by the reconciler
 	stale      staleFinder        // used only by the reconciler
 
-	// admitting is held by whoever admits a node or raises the log's format: the one
-	// decides by the other.
+	// admitting serializes admitting a node and raising the log format, because each decision
+	// depends on the other.
 	admitting sync.Mutex
 
 	over <-chan struct{} // closed when the term ends
@@ -45,7 +45,7 @@ type term struct {
 	mu        sync.Mutex // guards the fields below
 	liveness  *cluster.Liveness
 	drains    cluster.Drains
-	heard     chan struct{} // closed, and made anew, when a node has news for drains
+	heard     chan struct{} // closed and replaced when a heartbeat changes drains
 	massUntil time.Time
 	pressures cluster.Pressures
 	quiet     *cluster.Silences
@@ -62,7 +62,7 @@ func newTerm(m *member, over <-chan struct{}) (*term, error) {
 	return &term{member: m, begun: now, elected: time.Now(), over: over, liveness: liveness, wake: make(chan struct{}, 1), second: make(chan struct{}, 1), images: newComingImages(), assessing: make(chan struct{}, 1), heard: make(chan struct{}), quiet: cluster.NewSilences(time.Now())}, nil
 }
 
-// lead does the leader's work in each term of this node.
+// lead runs the leader's loops in every term in which this node is the leader.
 func (m *member) lead(ctx context.Context) error {
 	return m.consensus.WhileLeader(ctx, func(ctx context.Context) error {
 		if err := m.recordRecovery(ctx); err != nil {
@@ -89,7 +89,7 @@ func (m *member) lead(ctx context.Context) error {
 	})
 }
 
-// beat takes in what a node says of itself.
+// beat processes a node's heartbeat.
 func (t *term) beat(hb cluster.Heartbeat) {
 	t.images.take(hb.Node, hb.Images)
 	t.mu.Lock()
@@ -109,7 +109,7 @@ func (t *term) beat(hb cluster.Heartbeat) {
 	}
 }
 
-// poke leaves a token in a channel that has room for one.
+// poke signals on a buffered channel without blocking.
 func poke(wake chan<- struct{}) {
 	select {
 	case wake <- struct{}{}:
@@ -117,19 +117,19 @@ func poke(wake chan<- struct{}) {
 	}
 }
 
-// soft is what was heard of the nodes.
+// soft returns each node's soft state, which comes from its heartbeats.
 func (t *term) soft() map[string]cluster.NodeSoft {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.liveness.Soft(t.member.clock())
 }
 
-// agreement is how the other nodes stand to a claim that this one refused.
+// agreement returns whether the other nodes have accepted a claim that this node refused.
 func (t *term) agreement(view *cluster.View) cluster.Agreement {
 	return cluster.AgreementWith(view, t.member.info.Node, t.member.state.Read().Nodes(), t.soft())
 }
 
-// pressure is how nodes have fared for some minutes.
+// pressure returns each node's CPU and memory pressure over the last minutes.
 func (t *term) pressure() map[string]cluster.Pressure {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -154,14 +154,14 @@ func (t *term) status() *cluster.LeaderStatus {
 	return status
 }
 
-// watch turns heartbeats, and their absence, into the states of nodes.
+// watch derives the node states from received and missing heartbeats.
 func (t *term) watch(ctx context.Context) error {
 	probes, probing := errgroup.WithContext(ctx)
-	defer func() { _ = probes.Wait() }() // a probe has no error of its own
+	defer func() { _ = probes.Wait() }() // probes return no errors
 	for {
 		changed := t.member.state.Changed()
 		select {
-		case <-t.wake: // heartbeats that came in the pause are seen by this look
+		case <-t.wake: // this assessment covers the heartbeats received during the pause
 		default:
 		}
 		next, wanted, err := t.look(ctx)
@@ -191,7 +191,7 @@ func (t *term) watch(ctx context.Context) error {
 	}
 }
 
-// until is how long to wait for a moment; none never comes, and is not now.
+// until returns the time until next, or the maximum duration if next is zero.
 func (t *term) until(next time.Time) time.Duration {
 	if next.IsZero() {
 		return math.MaxInt64
@@ -199,7 +199,7 @@ func (t *term) until(next time.Time) time.Duration {
 	return max(next.Sub(t.member.clock()), 0)
 }
 
-// assess looks once, for who cannot wait for the loop.
+// assess runs one assessment immediately, outside the watch loop.
 func (t *term) assess(ctx context.Context) error {
 	_, _, err := t.look(ctx)
 	return err
@@ -218,7 +218,7 @@ func (t *term) look(ctx context.Context) (next time.Time, probes []cluster.Probe
 	nodes := m.state.Read().Nodes()
 	t.mu.Lock()
 	found := t.liveness.Assess(m.clock(), nodes)
-	// The scheduler must know of a pause before the state says why.
+	// The scheduler must see a mass-loss pause before it sees the Down nodes that cause it.
 	t.massUntil = found.MassLossUntil
 	t.mu.Unlock()
 	for _, node := range found.Updates {
@@ -239,8 +239,8 @@ func (t *term) look(ctx context.Context) (next time.Time, probes []cluster.Probe
 	return found.NextAt, found.Probes, nil
 }
 
-// probe asks for a second opinion, and looks meanwhile whether the machine is there. A node
-// that gives no opinion has none.
+// probe asks another node whether it can reach the suspect, and concurrently checks whether the
+// suspect's machine responds. If the other node does not reply, nothing is recorded.
 func (t *term) probe(ctx context.Context, p cluster.Probe) {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
@@ -261,9 +261,9 @@ func (t *term) probe(ctx context.Context, p cluster.Probe) {
 	poke(t.wake)
 }
 
-// reconcile brings who takes part in consensus, and who may open what is
-// sealed, in line with the member table, and looks whether another should lead. It also
-// does so without a change: who is caught up or has been down for long is soft state.
+// reconcile keeps the raft configuration and the recipients of the voters' secrets in line with the
+// member table, and checks whether another node should lead. It also runs about once a second,
+// because a node's replication progress and downtime are soft state.
 func (t *term) reconcile(ctx context.Context) error {
 	for {
 		t.makeWay(ctx)

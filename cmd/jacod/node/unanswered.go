@@ -7,9 +7,9 @@ import (
 	"syscall"
 )
 
-// unanswered reports whether nothing at all answers at a node's address. A machine that runs
-// takes a connection or refuses it, also while its jacod hangs or is not there. What else goes
-// wrong is this node's own trouble, and says nothing of the other.
+// unanswered reports whether the machine at a node's address does not respond at all. A running
+// machine accepts or refuses a TCP connection, even if its jacod hangs or is stopped. Any other
+// error is a local problem, and does not count.
 func (m *member) unanswered(ctx context.Context, node string) bool {
 	address := ""
 	for _, peer := range m.known() {
@@ -30,7 +30,7 @@ func (m *member) unanswered(ctx context.Context, node string) bool {
 	return nobodyThere(err)
 }
 
-// nobodyThere reports whether a connection failed because nothing answered.
+// nobodyThere reports whether a dial error is a timeout or an unreachable host.
 func nobodyThere(err error) bool {
 	var timeout net.Error
 	return errors.As(err, &timeout) && timeout.Timeout() || errors.Is(err, syscall.EHOSTUNREACH)

@@ -11,12 +11,12 @@ import (
 	"github.com/jaco-sh/jaco/cmd/jacod/datadir"
 )
 
-// upgradePatience is how long a leader waits for every member to be heard in a
-// build that reads the newest format, before status names those that are missing.
+// upgradePatience is how long a leader waits for all members to report support for the newest log
+// format, before status lists those that have not.
 const upgradePatience = time.Minute
 
-// raiseFormat brings the newest format of the log into force once every member
-// reads it: one that does not would stop at the first entry of that format.
+// raiseFormat switches the log to the newest format once every member can read it. Any other member
+// would halt at the first entry in that format.
 func (t *term) raiseFormat(ctx context.Context) error {
 	m := t.member
 	if err := m.waitMeta(ctx); err != nil {
@@ -33,8 +33,7 @@ func (t *term) raiseFormat(ctx context.Context) error {
 	return nil
 }
 
-// tryFormat raises the format unless somebody cannot read it. Nobody is admitted
-// meanwhile.
+// tryFormat raises the format if all members can read it. It blocks admissions while it runs.
 func (t *term) tryFormat(ctx context.Context) error {
 	t.admitting.Lock()
 	defer t.admitting.Unlock()
@@ -45,15 +44,15 @@ func (t *term) tryFormat(ctx context.Context) error {
 	return m.proposeHere(ctx, &cluster.SetFormat{Format: cluster.FormatNewest})
 }
 
-// olderMembers names the members that are not known to read the newest format, by
-// what this term's leader heard of them. One that is Down counts too: it will read
-// the log when it is back. So does one on trial, whose older version may have to read it.
+// olderMembers returns the members that have not reported support for the newest format in this
+// term. That includes Down members, which must read the log when they return, and members on an
+// upgrade trial, which may roll back.
 func olderMembers(members []cluster.Node, soft map[string]cluster.NodeSoft, leader string) []string {
 	var older []string
 	for _, node := range members {
 		heard, ok := soft[node.Name]
-		// A node that was replaced by another machine is recorded with that one's
-		// version, before that one is heard.
+		// If a node was replaced, its record has the new machine's version while the soft state is
+		// still from the old machine.
 		if node.Name != leader && (!ok || heard.Reads() < cluster.FormatNewest || heard.Version != node.Version || heard.Upgrade.OnTrial()) {
 			older = append(older, node.Name)
 		}
@@ -61,8 +60,8 @@ func olderMembers(members []cluster.Node, soft map[string]cluster.NodeSoft, lead
 	return older
 }
 
-// formatHeldBy names who keeps the newest format from coming into force, once that
-// lasts.
+// formatHeldBy returns the members that block the newest format. It returns nil during the first
+// upgradePatience of the term.
 func (t *term) formatHeldBy() []string {
 	m := t.member
 	snapshot := m.state.Read()
@@ -72,7 +71,7 @@ func (t *term) formatHeldBy() []string {
 	return olderMembers(snapshot.Nodes(), t.soft(), m.info.Node)
 }
 
-// readsLog refuses a node whose build cannot read the log.
+// readsLog returns an error if a joining node's version cannot read the log.
 func (t *term) readsLog(request *rpc.JoinRequest) error {
 	if have := t.member.state.Read().Format(); request.Format < have {
 		return fmt.Errorf("%w: node %s runs jacod %s, which cannot read this cluster's log (format %d): install jacod %s there and join again; the token is still good",
@@ -81,7 +80,8 @@ func (t *term) readsLog(request *rpc.JoinRequest) error {
 	return nil
 }
 
-// haltedText says what a node needs whose state does not follow the log any more.
+// haltedText explains why this node's state has halted, and names the required version if it is
+// known.
 func (m *member) haltedText(halted error, leader *cluster.LeaderStatus) string {
 	text := halted.Error()
 	if leader != nil && errors.Is(halted, cluster.ErrUnknownCommand) {
@@ -92,9 +92,9 @@ func (m *member) haltedText(halted error, leader *cluster.LeaderStatus) string {
 	return text + "; what runs here runs on, and nothing is started or stopped until then"
 }
 
-// raiseFormat implements consensus.Config.RaiseFormat. The builds that know nothing
-// of formatFile look at the version of the trust store, and refuse a newer one
-// before they start their agent.
+// raiseFormat implements consensus.Config.RaiseFormat. It also raises the trust store's version.
+// Versions of jacod that predate the format file check that instead, and so refuse to start their
+// agent.
 func (m *member) raiseFormat(format uint32) error {
 	have, err := datadir.LoadFormat(m.config.DataDir, m.config.Version)
 	if err != nil || have.Format >= format {

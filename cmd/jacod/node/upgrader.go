@@ -11,7 +11,7 @@ import (
 	"github.com/jaco-sh/jaco/desired"
 )
 
-// openUpgrader wires who brings this node to the version that a commit names.
+// openUpgrader creates the upgrader, which installs the jacod version that cluster.yaml requests.
 func (m *member) openUpgrader() {
 	if m.machine.Process == nil {
 		return
@@ -34,7 +34,7 @@ func (m *member) openUpgrader() {
 	})
 }
 
-// upgrade runs it.
+// upgrade runs the upgrader, if there is one.
 func (m *member) upgrade(ctx context.Context) error {
 	if m.upgrader == nil {
 		return nil
@@ -42,7 +42,7 @@ func (m *member) upgrade(ctx context.Context) error {
 	return m.upgrader.Run(ctx)
 }
 
-// upgradeStatus is how this node stands with that version; nil when none is named.
+// upgradeStatus returns this node's upgrade progress, or nil if no upgrade is requested.
 func (m *member) upgradeStatus() *cluster.UpgradeBeat {
 	if m.upgrader == nil {
 		return nil
@@ -50,7 +50,7 @@ func (m *member) upgradeStatus() *cluster.UpgradeBeat {
 	return m.upgrader.Status()
 }
 
-// lookAtVersions is what whose turn it is follows from.
+// lookAtVersions collects the input for deciding which node upgrades next.
 func (m *member) lookAtVersions(context.Context) upgrade.Situation {
 	leader, _ := m.consensus.Leader()
 	now := upgrade.Situation{Nodes: m.state.Read().Nodes(), Leader: m.fromLeader(leader)}
@@ -62,7 +62,7 @@ func (m *member) lookAtVersions(context.Context) upgrade.Situation {
 	return now
 }
 
-// notFollowing says why this node is not Ready, or does not follow the log.
+// notFollowing returns why this node is not Ready or lags behind the leader, or "".
 func (m *member) notFollowing(context.Context) string {
 	if why := m.notReady(); why != "" {
 		return why

@@ -12,15 +12,15 @@ import (
 	"github.com/jaco-sh/jaco/cluster"
 )
 
-// usageMeter is an engine that says what a container uses.
+// usageMeter is implemented by engines that report a container's resource usage.
 type usageMeter interface {
 	Usage(ctx context.Context, id string) (cpu time.Duration, memory int64, err error)
 }
 
-// meterTime bounds what one minute's look may take.
+// meterTime bounds one round of usage sampling.
 const meterTime = 20 * time.Second
 
-// recordUsage notes every minute what this node's replicas and routes used, until ctx ends.
+// recordUsage samples the usage of this node's replicas and routes every minute until ctx ends.
 func (m *member) recordUsage(ctx context.Context) error {
 	for {
 		now := m.clock()
@@ -31,7 +31,7 @@ func (m *member) recordUsage(ctx context.Context) error {
 	}
 }
 
-// noteUsage looks once. What does not answer leaves a gap.
+// noteUsage takes one sample. A source that does not respond leaves a gap in its series.
 func (m *member) noteUsage(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, meterTime)
 	defer cancel()
@@ -51,7 +51,7 @@ func (m *member) noteUsage(ctx context.Context) {
 	m.usage.forget(m.clock())
 }
 
-// routeCounts reads the edge's figures.
+// routeCounts extracts the request and error counts of each route from the edge's metrics.
 func routeCounts(families []*dto.MetricFamily) map[routeKey]routeCount {
 	counts := map[routeKey]routeCount{}
 	for _, family := range families {
@@ -75,7 +75,7 @@ func routeCounts(families []*dto.MetricFamily) map[routeKey]routeCount {
 	return counts
 }
 
-// Usage implements rpc.Log: what all nodes know.
+// Usage implements rpc.Log. It merges the usage records of all nodes.
 func (a *controlService) Usage(ctx context.Context, deployment string) (*cluster.Usage, error) {
 	m := a.member
 	usage := m.usage.of(deployment)

@@ -10,29 +10,29 @@ import (
 	"github.com/jaco-sh/jaco/cluster"
 )
 
-// maxUsages bounds how many replicas and routes are remembered: a job that runs every minute
-// makes 1,440 replicas a day.
+// maxUsages limits the number of replicas in the record. A job that runs every minute creates 1,440
+// replicas a day.
 const maxUsages = 4096
 
-// usageRecord is what this node's replicas and routes used, a value a minute, for a day. It is
-// in memory alone.
+// usageRecord holds one day of per-minute usage for this node's replicas and routes. It is kept
+// only in memory.
 type usageRecord struct {
 	mu       sync.Mutex // guards the fields below
 	replicas map[string]*replicaUse
 	routes   map[routeKey]*routeUse
-	routesAt time.Time // the minute of the counts that the routes have
+	routesAt time.Time // the minute of the last route sample
 }
 
 type replicaUse struct {
 	cluster.ReplicaUsage
 	deployment string
-	cpu        time.Duration // used in all
-	at         time.Time     // when that was read
+	cpu        time.Duration // cumulative CPU time
+	at         time.Time     // when cpu was sampled
 }
 
 type routeKey struct{ deployment, service, domain, path string }
 
-// routeCount is what a route was asked since the edge began.
+// routeCount holds a route's counters since the edge started.
 type routeCount struct{ requests, errors int64 }
 
 type routeUse struct {
@@ -44,13 +44,12 @@ func newUsageRecord() *usageRecord {
 	return &usageRecord{replicas: map[string]*replicaUse{}, routes: map[routeKey]*routeUse{}}
 }
 
-// minuteBefore is the last whole minute.
+// minuteBefore returns the start of the last complete minute.
 func minuteBefore(now time.Time) time.Time {
 	return now.UTC().Truncate(time.Minute).Add(-time.Minute)
 }
 
-// extend makes a series, which begins at start, end before a minute: what is missing is -1, and
-// what is older than a day goes.
+// extend pads a series that begins at start with -1, so that the next appended value is for minute.
 func extend[V int64 | float64](series []V, start, minute time.Time) []V {
 	for length := int(minute.Sub(start) / time.Minute); len(series) < length; {
 		series = append(series, -1)
@@ -58,13 +57,13 @@ func extend[V int64 | float64](series []V, start, minute time.Time) []V {
 	return series
 }
 
-// older is how many values of a series are older than a day at a minute.
+// older returns how many values of a series that begins at start are more than a day old at minute.
 func older(start, minute time.Time) int {
 	return max(0, int(minute.Sub(start)/time.Minute)+1-int(cluster.UsageSpan/time.Minute))
 }
 
-// replica notes what a replica has used until now: of its processor time the whole since it
-// began.
+// replica records a sample for a replica. cpu is the cumulative CPU time since its container
+// started.
 func (u *usageRecord) replica(r *cluster.Replica, now time.Time, cpu time.Duration, memory int64) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
@@ -74,13 +73,13 @@ func (u *usageRecord) replica(r *cluster.Replica, now time.Time, cpu time.Durati
 		use = &replicaUse{deployment: r.Deployment, ReplicaUsage: cluster.ReplicaUsage{
 			Service: r.Service, Slot: r.Slot, Replica: r.ID, Node: r.Node, Start: minute,
 		}}
-		if now.Sub(r.StartedAt) < 2*time.Minute { // all of it was used lately
+		if now.Sub(r.StartedAt) < 2*time.Minute { // all its CPU time is recent
 			use.at = r.StartedAt
 		}
 		u.replicas[r.ContainerID] = use
 	}
 	if len(use.CPU) > 0 && !minute.After(use.Start.Add(time.Duration(len(use.CPU)-1)*time.Minute)) {
-		return // the clock was set back, or the minute is noted
+		return // the clock was set back, or this minute is already recorded
 	}
 	cores := -1.0
 	if took := now.Sub(use.at); !use.at.IsZero() && took > 0 && cpu >= use.cpu {
@@ -93,7 +92,7 @@ func (u *usageRecord) replica(r *cluster.Replica, now time.Time, cpu time.Durati
 	use.Start = use.Start.Add(time.Duration(drop) * time.Minute)
 }
 
-// count notes what the routes were asked since the edge began.
+// count records a sample of the routes' counters, which are cumulative since the edge started.
 func (u *usageRecord) count(node string, now time.Time, counts map[routeKey]routeCount) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
@@ -107,13 +106,13 @@ func (u *usageRecord) count(node string, now time.Time, counts map[routeKey]rout
 		if use == nil {
 			use = &routeUse{RouteUsage: cluster.RouteUsage{Service: key.service, Domain: key.domain, Path: key.path, Node: node, Start: minute}}
 			u.routes[key] = use
-			if first { // of which minutes these are is not known
+			if first { // the first sample is only a baseline
 				use.counted, use.Start = counted, minute.Add(time.Minute)
 				continue
 			}
 		}
 		since := routeCount{counted.requests - use.counted.requests, counted.errors - use.counted.errors}
-		if since.requests < 0 || since.errors < 0 { // the edge began again
+		if since.requests < 0 || since.errors < 0 { // the edge restarted
 			since = counted
 		}
 		use.counted = counted
@@ -124,7 +123,7 @@ func (u *usageRecord) count(node string, now time.Time, counts map[routeKey]rout
 	}
 }
 
-// forget drops what ended a day ago, and the oldest of too many.
+// forget drops series that ended more than a day ago, and the oldest replicas beyond maxUsages.
 func (u *usageRecord) forget(now time.Time) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
@@ -141,7 +140,7 @@ func (u *usageRecord) forget(now time.Time) {
 	}
 }
 
-// of returns what is known of a deployment.
+// of returns a copy of a deployment's usage.
 func (u *usageRecord) of(deployment string) *cluster.Usage {
 	u.mu.Lock()
 	defer u.mu.Unlock()

@@ -11,7 +11,7 @@ import (
 	"github.com/jaco-sh/jaco/cluster/identity"
 )
 
-// step makes at most one change, and says whether there may be another.
+// step makes at most one membership change, and reports whether another may be due.
 func (t *term) step(ctx context.Context) (again bool, err error) {
 	m := t.member
 	servers, snapshot, view, now := m.consensus.Servers(), m.state.Read(), m.verifier.View(), m.clock()
@@ -43,8 +43,8 @@ func (t *term) step(ctx context.Context) (again bool, err error) {
 	return true, nil
 }
 
-// change makes a change of who takes part. Who gets a vote can open what is
-// sealed before, and who loses it cannot after.
+// change applies a change to the raft configuration. The voters' secrets are encrypted to a node
+// before it is promoted. After a demotion, a later step re-encrypts them without that node.
 func (t *term) change(ctx context.Context, servers []consensus.Server, change consensus.Change) error {
 	m := t.member
 	if change.Kind == consensus.ChangePromote {
@@ -64,9 +64,9 @@ func (t *term) change(ctx context.Context, servers []consensus.Server, change co
 	}}})
 }
 
-// seal has these voters, and nobody else, open what is sealed to voters. The secret of
-// units is made here for a cluster that is older than it, once: the leader has applied all
-// that earlier ones wrote, and one that leads no more writes nothing.
+// seal re-encrypts the voters' secrets to exactly the given voters. It also creates the cluster
+// secret if the cluster predates it. That happens only once, because the leader has applied all
+// earlier entries and a deposed leader cannot commit.
 func (t *term) seal(ctx context.Context, voters []string) error {
 	m, snapshot := t.member, t.member.state.Read()
 	recipients := identity.SealKeys(snapshot, voters)
@@ -91,8 +91,8 @@ func sameRecipients(names []string, recipients map[string]string) bool {
 	return identity.SealedTo(names, recipients)
 }
 
-// retire takes a node out of consensus whose log is gone: were it to come back
-// as what it was, it might vote a second time in one term.
+// retire removes a node that has lost its log from the raft configuration. If it returned with its
+// old role, it could vote twice in one term.
 func (t *term) retire(ctx context.Context, name string) error {
 	c := t.member.consensus
 	for _, s := range c.Servers() {

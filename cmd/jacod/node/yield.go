@@ -9,11 +9,11 @@ import (
 	"github.com/jaco-sh/jaco/gitsync"
 )
 
-// keepAfterYield is how long a leader that made way, and leads again, does not make way: the
-// others are no better.
+// keepAfterYield is the minimum time between two leadership transfers by this node. If it is
+// elected again within that time, the other nodes are presumably no better.
 const keepAfterYield = 5 * time.Minute
 
-// makeWay hands the leadership over when this node is unfit for it.
+// makeWay transfers the leadership if this node is unfit to lead.
 func (t *term) makeWay(ctx context.Context) {
 	m := t.member
 	why, to := t.unfit()
@@ -35,11 +35,14 @@ func (t *term) makeWay(ctx context.Context) {
 	m.logger.Warn("handed the leadership over", "reason", why)
 }
 
-// unfit says why another node should lead, and which one where that matters; "" when none should.
-// A leader's clock dates claims, which the others refuse when it is wrong, and says when jobs
-// begin. A node that only the leader does not reach gets no news, and in the end stops what may
-// begin elsewhere. The log may still find room on a disk where the mirror of the repository
-// finds none.
+// unfit returns why another node should lead, or "". If it matters which node, to names it. The
+// reasons are:
+//   - This node's clock is wrong. The leader's clock schedules jobs and dates claims, which the
+//     other nodes would refuse.
+//   - Only this node cannot reach some node. That node gets no updates, and eventually fences its
+//     volumes with failover.
+//   - The other nodes follow a claim that this node refused.
+//   - This node's disk cannot hold the repository mirror, even if the raft log still fits.
 func (t *term) unfit() (why, to string) {
 	t.mu.Lock()
 	clock := t.liveness.OwnClock()
