@@ -119,7 +119,7 @@ func (c *Client) WatchStatus(ctx context.Context, each func(*cluster.Status) err
 	if err := c.status(ctx, true, each); err != nil {
 		return err
 	}
-	return errors.New("the daemon ended the watch")
+	return errors.New("the daemon closed the status watch")
 }
 
 func (c *Client) status(ctx context.Context, watch bool, each func(*cluster.Status) error) error {
@@ -236,8 +236,8 @@ func explainSocket(socket string, err error) error {
 	}
 	switch s.Code() {
 	case codes.Unavailable:
-		return fmt.Errorf("no jacod answers at %s: is it running (systemctl status jacod), may you open the socket (group jaco), "+
-			"and is it this one (--socket)? (%s)", socket, s.Message())
+		return fmt.Errorf("cannot reach jacod at %s: check that it is running (systemctl status jacod), that you may open the socket (group jaco), "+
+			"and that the path is correct (--socket): %s", socket, s.Message())
 	case codes.FailedPrecondition:
 		return ErrNotInitialized
 	case codes.Canceled:

@@ -91,11 +91,11 @@ func TestJoinClusterCarriesEverything(t *testing.T) {
 		t.Errorf("a server without a port: %v", err)
 	}
 	if _, err := c.JoinCluster(t.Context(), &JoinClusterRequest{Server: "10.0.0.1:7000", Token: newTestToken(t, cluster.TokenRead)}); err == nil ||
-		!strings.Contains(err.Error(), "to read with") {
+		!strings.Contains(err.Error(), "is a read token") {
 		t.Errorf("a read token: %v", err)
 	}
 	if _, err := c.api.JoinCluster(t.Context(), &jacov1.JoinClusterRequest{Server: "10.0.0.1:7000", Token: "jaco-join-1.x"}); err == nil ||
-		!strings.Contains(err.Error(), "cut or altered") {
+		!strings.Contains(err.Error(), "truncated or altered") {
 		t.Errorf("a cut token: %v", err)
 	}
 	if got != nil {
@@ -246,7 +246,7 @@ func TestExportInChunks(t *testing.T) {
 		t.Fatal(err)
 	}
 	if !bytes.Equal(got.Bytes(), want) {
-		t.Errorf("%d bytes arrived, or other ones, of %d", got.Len(), len(want))
+		t.Errorf("received %d bytes that differ from the %d sent", got.Len(), len(want))
 	}
 }
 
@@ -311,7 +311,7 @@ func TestDaemonNotRunning(t *testing.T) {
 	if err == nil {
 		t.Fatal("nobody's status")
 	}
-	for _, part := range []string{"no jacod answers at " + path, "is it running", "group jaco", "--socket"} {
+	for _, part := range []string{"cannot reach jacod at " + path, "check that it is running", "group jaco", "--socket"} {
 		if !strings.Contains(err.Error(), part) {
 			t.Errorf("the error does not say %q: %v", part, err)
 		}

@@ -128,9 +128,9 @@ func (l *link) handshake(ctx context.Context, raw net.Conn) (*peekedConn, error)
 func explainAlert(err error) error {
 	switch {
 	case strings.Contains(err.Error(), "tls: bad certificate"):
-		return fmt.Errorf("it says that this node is %w (%w)", identity.ErrNotMember, err)
+		return fmt.Errorf("the server reports that this node is %w (%w)", identity.ErrNotMember, err)
 	case strings.Contains(err.Error(), "tls: expired certificate"):
-		return fmt.Errorf("this node's certificate has expired by its clock (%w)", err)
+		return fmt.Errorf("this node's certificate has expired according to the server's clock (%w)", err)
 	}
 	return err
 }

@@ -233,7 +233,7 @@ func TestNodeIsReplaced(t *testing.T) {
 	}
 	c.remove(server.id)
 	if err := peers.Poke(t.Context(), "node-1"); !errors.Is(err, ErrUnreachable) || !errors.Is(err, identity.ErrNotMember) {
-		t.Errorf("a node whose key is no member's: %v", err)
+		t.Errorf("a node whose key is not in the member table: %v", err)
 	}
 	replacement := c.serve(t, c.node(t, "node-1"), rig.LoopbackAddress(t))
 	pokes := 0
@@ -278,9 +278,9 @@ func TestRemovedCallerIsRefusedAtOnce(t *testing.T) {
 	}
 	server.listener.Recheck()
 	if err := receiveFrom(t, ended); err == nil {
-		t.Error("what a removed node follows ended well")
+		t.Error("the stream of a removed node ended without an error")
 	}
-	server.log.waitFor(t, "recheck", "no member any more")
+	server.log.waitFor(t, "recheck", "no longer a member")
 }
 
 func TestKeepAndClose(t *testing.T) {

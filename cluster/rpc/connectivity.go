@@ -62,7 +62,7 @@ func checkConnectivity(ctx context.Context, now time.Time, dial Dial) {
 func connectBack(ctx context.Context, address netip.Addr, port string, dial Dial) error {
 	number, err := strconv.ParseUint(port, 10, 16)
 	if err != nil {
-		return fmt.Errorf("port %q is none", port)
+		return fmt.Errorf("invalid port %q", port)
 	}
 	ctx, cancel := context.WithTimeout(ctx, connectBackTimeout)
 	defer cancel()

@@ -41,7 +41,7 @@ func TestHelloChecksConnectivityAndClock(t *testing.T) {
 		return hello.Way
 	}
 	if way := greet(0); way != (Way{}) {
-		t.Errorf("a member that says nothing of the way: %+v", way)
+		t.Errorf("a member without the connectivity check: %+v", way)
 	}
 	const local = "127.0.0.1"
 	now = c.clock().Add(7 * time.Minute)

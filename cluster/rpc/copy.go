@@ -71,7 +71,7 @@ func (s *peerServer) Copy(stream grpc.BidiStreamingServer[jacov1.CopyRequest, ja
 	}
 	begin := first.GetBegin()
 	if begin == nil {
-		return toStatus(fmt.Errorf("%w: a copy begins with what is copied", cluster.ErrInvalid))
+		return toStatus(fmt.Errorf("%w: the first message of a copy must name the volume", cluster.ErrInvalid))
 	}
 	of := CopyOf{Volume: begin.GetVolume(), Generation: begin.GetGeneration(), Last: begin.GetLast()}
 	return toStatus(s.network.Data.Copy(stream.Context(), callerOf(stream.Context()), of, stream))

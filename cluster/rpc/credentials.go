@@ -38,10 +38,10 @@ func (h handshakenCredentials) ServerHandshake(conn net.Conn) (net.Conn, credent
 	}
 	state := secured.ConnectionState()
 	if !state.HandshakeComplete || state.NegotiatedProtocol != h.protocol {
-		return nil, nil, fmt.Errorf("connection without a finished handshake for %s", h.protocol)
+		return nil, nil, fmt.Errorf("connection has not completed a TLS handshake for %s", h.protocol)
 	}
 	if h.protocol == identity.ProtocolGRPC && identity.PeerNode(state) == "" {
-		return nil, nil, errors.New("connection without a finished handshake of two nodes")
+		return nil, nil, errors.New("connection has no verified node certificate")
 	}
 	return conn, tlsInfo(state), nil
 }
@@ -138,5 +138,5 @@ func requireRoot(ctx context.Context) error {
 	if operator == "uid:0" || operator == "uid:"+strconv.Itoa(os.Geteuid()) {
 		return nil
 	}
-	return fmt.Errorf("%w: this decides whom the node trusts: run it as root (sudo), not as %s", ErrForbidden, operator)
+	return fmt.Errorf("%w: this command requires root: run it as root (sudo), not as %s", ErrForbidden, operator)
 }

@@ -73,7 +73,7 @@ type edgeServer struct {
 
 // errReplaced ends a stream when a newer stream replaces it. This happens when jacod restarts and
 // its old connection lingers.
-var errReplaced = errors.New("another feeder took the place of this one")
+var errReplaced = errors.New("this stream was replaced by a newer connection from jacod")
 
 // Feed implements the Edge service.
 func (s *edgeServer) Feed(stream grpc.BidiStreamingServer[jacov1.FeedRequest, jacov1.FeedResponse]) error {
@@ -94,7 +94,7 @@ func (s *edgeServer) Feed(stream grpc.BidiStreamingServer[jacov1.FeedRequest, ja
 	states := make(chan *cluster.EdgeState, 1)
 	// The goroutine exits when the stream ends, at the latest when Feed returns.
 	go func() { end(receiveStates(stream, states)) }()
-	s.logger.Debug("a feeder came")
+	s.logger.Debug("jacod connected to the edge")
 	err := s.handler.Feed(ctx, states, func(report *cluster.EdgeReport) error {
 		data, err := json.Marshal(report)
 		if err != nil {
@@ -105,7 +105,7 @@ func (s *edgeServer) Feed(stream grpc.BidiStreamingServer[jacov1.FeedRequest, ja
 	if ctx.Err() != nil { // report the original cause, not the error that followed from it
 		err = context.Cause(ctx)
 	}
-	s.logger.Debug("the feeder is gone", "error", err)
+	s.logger.Debug("jacod disconnected from the edge", "error", err)
 	return edgeStatus(err)
 }
 
@@ -188,7 +188,7 @@ func DialEdge(ctx context.Context, socket string) (*EdgeStream, error) {
 		cancel()
 		err = explainEdge(socket, err)
 		if cause := failure.Load(); cause != nil && errors.Is(err, ErrUnreachable) {
-			err = unreachable("%v: is it running (systemctl status jacod-edge), and is edge.socket the same for both?", *cause)
+			err = unreachable("%v: check that the edge is running (systemctl status jacod-edge), and that jacod and the edge use the same edge.socket", *cause)
 		}
 		return nil, errors.Join(err, connection.Close())
 	}
@@ -253,7 +253,7 @@ func (e *EdgeStream) Close() error {
 // explainEdge converts an error from a call to the edge to a readable error.
 func explainEdge(socket string, err error) error {
 	if errors.Is(err, io.EOF) {
-		return unreachable("it ended the feed at %s", socket)
+		return unreachable("the edge closed the feed at %s", socket)
 	}
 	s, ok := status.FromError(err)
 	if !ok {
@@ -305,9 +305,9 @@ func (edgeCredentials) ClientHandshake(ctx context.Context, authority string, co
 func checkPeerUID(uid uint32, known bool) error {
 	switch {
 	case !known:
-		return fmt.Errorf("%w: it is not known who is at the other end of the edge's socket", ErrForbidden)
+		return fmt.Errorf("%w: cannot identify the user at the other end of the edge's socket", ErrForbidden)
 	case uid != 0 && int(uid) != os.Geteuid():
-		return fmt.Errorf("%w: at the other end of the edge's socket is user %d, who is neither root nor this process's own", ErrForbidden, uid)
+		return fmt.Errorf("%w: user %d at the other end of the edge's socket is neither root nor the user of this process", ErrForbidden, uid)
 	}
 	return nil
 }

@@ -167,7 +167,7 @@ func TestFeedKeepsNewestState(t *testing.T) {
 		t.Error(err)
 	}
 	if state := <-states; state.Index != 100 || len(states) > 0 {
-		t.Errorf("the edge finds state %d and %d more, want the last of 100 alone", state.Index, len(states))
+		t.Errorf("the edge received state %d and %d more, want only the last of 100", state.Index, len(states))
 	}
 }
 
@@ -184,7 +184,7 @@ func TestNewFeederTakesOver(t *testing.T) {
 		t.Errorf("the first feed ended because of %v, want %v", err, errReplaced)
 	}
 	if _, err := first.Recv(); err == nil || !strings.Contains(err.Error(), errReplaced.Error()) {
-		t.Errorf("the first feeder is told %v", err)
+		t.Errorf("the first feeder received %v", err)
 	}
 	if err := second.Send(&cluster.EdgeState{Index: 5}); err != nil {
 		t.Fatal(err)
@@ -218,8 +218,8 @@ func TestFeedEnds(t *testing.T) {
 		t.Errorf("without an edge a feed receives %v, want %v", err, ErrUnreachable)
 	}
 	_, err := DialEdge(t.Context(), socket)
-	if !errors.Is(err, ErrUnreachable) || !strings.Contains(err.Error(), "is it running") || strings.Contains(err.Error(), "rpc error") {
-		t.Errorf("without an edge, dialling says %v", err)
+	if !errors.Is(err, ErrUnreachable) || !strings.Contains(err.Error(), "check that the edge is running") || strings.Contains(err.Error(), "rpc error") {
+		t.Errorf("without an edge, DialEdge returned %v", err)
 	}
 }
 
@@ -236,17 +236,17 @@ func TestEdgeFailureIsReported(t *testing.T) {
 	socket, _ := serveEdge(t, failingEdge{})
 	_, err := dialEdge(t, socket).Recv()
 	if err == nil || !strings.Contains(err.Error(), "no space left on device") {
-		t.Errorf("the feeder is told %v", err)
+		t.Errorf("the feeder received %v", err)
 	}
 	if _, err := EdgeMetrics(t.Context(), socket); err == nil || !strings.Contains(err.Error(), "no figures") {
-		t.Errorf("who asks for figures is told %v", err)
+		t.Errorf("EdgeMetrics returned %v", err)
 	}
 }
 
 func TestEdgeMetrics(t *testing.T) {
 	socket, stop := serveEdge(t, newFakeEdge())
 	if text, err := EdgeMetrics(t.Context(), socket); err != nil || string(text) != "jaco_x 1\n" {
-		t.Errorf("the edge's figures are %q, %v", text, err)
+		t.Errorf("the edge's metrics are %q, %v", text, err)
 	}
 	stop()
 	if _, err := EdgeMetrics(t.Context(), socket); !errors.Is(err, ErrUnreachable) {
@@ -276,9 +276,9 @@ func TestOnlyRootAndSelfAreTrusted(t *testing.T) {
 	defer one.Close()
 	defer two.Close()
 	if _, _, err := (edgeCredentials{}).ServerHandshake(one); !errors.Is(err, ErrForbidden) {
-		t.Errorf("the server takes a connection of somebody unknown: %v", err)
+		t.Errorf("the server accepted an unidentified peer: %v", err)
 	}
 	if _, _, err := (edgeCredentials{}).ClientHandshake(t.Context(), "", two); !errors.Is(err, ErrForbidden) {
-		t.Errorf("the client takes a connection of somebody unknown: %v", err)
+		t.Errorf("the client accepted an unidentified peer: %v", err)
 	}
 }

@@ -48,7 +48,7 @@ func (e *NotLeaderError) Error() string {
 	if e.Leader == "" {
 		return "the cluster has no leader at the moment: it has no majority, or an election is under way; try again"
 	}
-	return "not the leader: that is " + e.Leader
+	return "not the leader: the leader is " + e.Leader
 }
 
 // Is makes errors.Is(err, ErrNotLeader) true.

@@ -91,7 +91,7 @@ func (r *JoinRequest) signedBytes(authority [32]byte) []byte {
 // given CA hash. Errors wrap cluster.ErrInvalid.
 func (r *JoinRequest) VerifyProof(authority [32]byte) error {
 	if !identity.VerifyProof(r.PublicKey, r.signedBytes(authority), r.Proof) {
-		return fmt.Errorf("%w: the request of node %q was not made by the holder of its key, or for another cluster", cluster.ErrInvalid, r.Name)
+		return fmt.Errorf("%w: the join request of node %q is not signed with its key, or is for another cluster", cluster.ErrInvalid, r.Name)
 	}
 	return nil
 }
@@ -109,7 +109,7 @@ func (r *JoinRequest) Check(authority [32]byte) error {
 		return fmt.Errorf("%w: node %s: %w", cluster.ErrInvalid, r.Name, err)
 	}
 	if len(r.Version) > maxVersionLength {
-		return fmt.Errorf("%w: node %s: a version of %d characters", cluster.ErrInvalid, r.Name, len(r.Version))
+		return fmt.Errorf("%w: node %s: the version is too long (%d characters)", cluster.ErrInvalid, r.Name, len(r.Version))
 	}
 	return r.VerifyProof(authority)
 }
@@ -121,7 +121,7 @@ func checkAddress(address string) error {
 		return err
 	}
 	if ip, err := netip.ParseAddr(host); err == nil && (ip.IsUnspecified() || ip.IsMulticast()) {
-		return fmt.Errorf("%s is no machine's address", host)
+		return fmt.Errorf("%s is not the address of a single machine", host)
 	}
 	return nil
 }
@@ -182,7 +182,7 @@ func joinRequest(ctx context.Context, m *jacov1.JoinRequest, authority [32]byte)
 		SealKey: m.GetSealKey(), Proof: m.GetProof(), Version: m.GetVersion(), Format: formatOf(ctx),
 	}
 	if copy(r.Secret[:], m.GetSecret()) != len(r.Secret) || len(m.GetSecret()) != len(r.Secret) {
-		return nil, fmt.Errorf("%w: the token's secret has %d bytes", cluster.ErrInvalid, len(m.GetSecret()))
+		return nil, fmt.Errorf("%w: the token's secret has the wrong length (%d bytes)", cluster.ErrInvalid, len(m.GetSecret()))
 	}
 	if err := r.Check(authority); err != nil {
 		return nil, err

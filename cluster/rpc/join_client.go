@@ -34,7 +34,7 @@ const (
 )
 
 // ErrCheckpoint is returned when the server's checkpoint or CA does not match the token.
-var ErrCheckpoint = errors.New("the server does not show what the token names")
+var ErrCheckpoint = errors.New("the server does not match the token")
 
 // JoinClient calls a member on behalf of a node that has no valid certificate. It opens a new
 // connection for each call.
@@ -84,10 +84,10 @@ func (c *JoinClient) Hello(ctx context.Context, token Token) (*HelloResult, erro
 		return nil, fmt.Errorf("%s: %w: %w", c.server, ErrCheckpoint, err)
 	}
 	if hash != token.Authority {
-		return nil, fmt.Errorf("%s: %w: its authority is another: join by another member, and tell whoever runs this one", c.server, ErrCheckpoint)
+		return nil, fmt.Errorf("%s: %w: its CA is different: join through another member, and report this to the server's operator", c.server, ErrCheckpoint)
 	}
 	if sha256.Sum256(out.GetCheckpoint()) != token.Checkpoint {
-		return nil, fmt.Errorf("%s: %w: its checkpoint is another: join by another member, and tell whoever runs this one", c.server, ErrCheckpoint)
+		return nil, fmt.Errorf("%s: %w: its checkpoint is different: join through another member, and report this to the server's operator", c.server, ErrCheckpoint)
 	}
 	pool, err := parsePool(out.GetPool())
 	if err != nil {
@@ -170,9 +170,9 @@ func explainRemote(server string, l *link, err error) error {
 		if cause := l.lastError(); cause != nil {
 			return explainConnection(server, cause, s.Message())
 		}
-		return fmt.Errorf("%s: %w in time: try again, or another member: %w", server, ErrUnreachable, context.DeadlineExceeded)
+		return fmt.Errorf("%s: %w in time: try again, or use another member: %w", server, ErrUnreachable, context.DeadlineExceeded)
 	case codes.Unimplemented:
-		return fmt.Errorf("%s: %w: run the command on a node", server, forbidden("who reads from afar may not do this"))
+		return fmt.Errorf("%s: %w: run the command on a node", server, forbidden("a read token does not permit this command"))
 	default:
 		return fmt.Errorf("%s: %s", server, s.Message())
 	}
@@ -184,7 +184,7 @@ func adviceFor(refused error) string {
 	case errors.Is(refused, cluster.ErrToken) && !strings.Contains(refused.Error(), "jaco bootstrap token"):
 		return ": " + newTokenAdvice(cluster.TokenJoin)
 	case errors.Is(refused, identity.ErrNotMember):
-		return ": a node that was removed joins anew, with a token and an empty data directory"
+		return ": a removed node must join again, with a new token and an empty data directory"
 	}
 	return ""
 }
@@ -195,22 +195,22 @@ func explainConnection(server string, cause error, message string) error {
 	var record tls.RecordHeaderError
 	switch {
 	case cause == nil:
-		return fmt.Errorf("%s: %w any more: the connection broke, or too many were open; try again (%s)", server, ErrUnreachable, message)
+		return fmt.Errorf("%s: %w: the connection broke, or the server has too many connections; try again (%s)", server, ErrUnreachable, message)
 	case errors.Is(cause, identity.ErrForeignCluster):
-		return fmt.Errorf("%s: %w: name a member of the token's cluster, or have a token made there", server, cause)
+		return fmt.Errorf("%s: %w: use a member of the token's cluster, or create a token in this server's cluster", server, cause)
 	case errors.Is(cause, identity.ErrClock):
 		return fmt.Errorf("%s: %w", server, cause)
 	case errors.Is(cause, identity.ErrBadCertificate):
-		return fmt.Errorf("%s: %w: somebody else answers in its place", server, cause)
+		return fmt.Errorf("%s: %w: another machine may be impersonating the server", server, cause)
 	case errors.As(cause, &record), errors.Is(cause, identity.ErrProtocol), strings.Contains(cause.Error(), "no application protocol"),
 		strings.Contains(cause.Error(), "protocol version not supported"):
-		return fmt.Errorf("%s: %w: name the port of `listen` in the other node's jacod.yaml, 7000 by default (%w)", server, ErrNotJaco, cause)
+		return fmt.Errorf("%s: %w: use the port of `listen` in the other node's jacod.yaml, 7000 by default (%w)", server, ErrNotJaco, cause)
 	case errors.Is(cause, io.EOF), errors.Is(cause, syscall.ECONNRESET):
-		return fmt.Errorf("%s: %w: it closed the connection at once: is this the control port, 7000 by default?", server, ErrUnreachable)
+		return fmt.Errorf("%s: %w: the server closed the connection immediately: check that this is the control port, 7000 by default", server, ErrUnreachable)
 	}
 	if _, ok := errors.AsType[*net.DNSError](cause); ok {
-		return fmt.Errorf("%s: %w: its name leads nowhere: check it, or give an address (%w)", server, ErrUnreachable, cause)
+		return fmt.Errorf("%s: %w: the host name does not resolve: check the name, or use an IP address (%w)", server, ErrUnreachable, cause)
 	}
-	return fmt.Errorf("%s: %w: is jacod running there, is it a member, is this its control port, and does a firewall let this machine through? (%w)",
+	return fmt.Errorf("%s: %w: check that jacod is running there and is a member, that this is its control port, and that no firewall blocks this machine (%w)",
 		server, ErrUnreachable, cause)
 }

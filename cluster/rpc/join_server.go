@@ -39,7 +39,7 @@ func (s *joinServer) Hello(ctx context.Context, in *jacov1.HelloRequest) (*jacov
 	if len(hello.Checkpoint) == 0 {
 		// A used token has no checkpoint. Report that here, or the client would report a confusing
 		// hash mismatch.
-		return nil, toStatus(fmt.Errorf("%w: token %s was used: %s", cluster.ErrToken, in.GetTokenId(), newTokenAdvice(cluster.TokenJoin)))
+		return nil, toStatus(fmt.Errorf("%w: token %s was already used: %s", cluster.ErrToken, in.GetTokenId(), newTokenAdvice(cluster.TokenJoin)))
 	}
 	checkConnectivity(ctx, hello.Now, s.network.Dial)
 	return &jacov1.HelloResponse{
@@ -65,7 +65,7 @@ func (s *joinServer) Join(ctx context.Context, in *jacov1.JoinRequest) (*jacov1.
 func (s *joinServer) Renew(ctx context.Context, in *jacov1.RenewRequest) (*jacov1.RenewResponse, error) {
 	state, ok := tlsStateOf(ctx)
 	if !ok {
-		return nil, toStatus(fmt.Errorf("renew certificate: %w: not over the control port", identity.ErrNotMember))
+		return nil, toStatus(fmt.Errorf("renew certificate: %w: the call did not arrive on the control port", identity.ErrNotMember))
 	}
 	node, public, err := s.network.Identity.VerifyRenewal(state, s.network.Members)
 	if err != nil {
@@ -73,7 +73,7 @@ func (s *joinServer) Renew(ctx context.Context, in *jacov1.RenewRequest) (*jacov
 	}
 	if next := in.GetNextPublicKey(); len(next) > 0 {
 		if len(next) != ed25519.PublicKeySize {
-			return nil, toStatus(fmt.Errorf("%w: a public key of %d bytes", cluster.ErrInvalid, len(next)))
+			return nil, toStatus(fmt.Errorf("%w: the public key has the wrong length (%d bytes)", cluster.ErrInvalid, len(next)))
 		}
 		public = next
 	}

@@ -133,7 +133,7 @@ func TestRenewExpiredCertificate(t *testing.T) {
 	}
 	client := NewJoinClient(s.address(), c.clock)
 	_, err = client.Renew(t.Context(), two, two.PublicKey())
-	if !errors.Is(err, identity.ErrNotMember) || !strings.Contains(err.Error(), "joins anew, with a token and an empty data directory") {
+	if !errors.Is(err, identity.ErrNotMember) || !strings.Contains(err.Error(), "must join again, with a new token and an empty data directory") {
 		t.Errorf("a removed node renews: %v", err)
 	}
 	c.mu.Lock()
@@ -175,7 +175,7 @@ func checkRefusals(t *testing.T, cases map[string]refusalCase) {
 				t.Errorf("%v, want %v with %q", err, test.want, test.says)
 			}
 			if err != nil && (strings.Contains(err.Error(), "rpc error") || strings.Contains(err.Error(), "desc =")) {
-				t.Errorf("the error speaks of gRPC: %v", err)
+				t.Errorf("the error mentions gRPC: %v", err)
 			}
 		})
 	}
@@ -204,16 +204,16 @@ func TestJoinWrongServer(t *testing.T) {
 	}
 	checkRefusals(t, map[string]refusalCase{
 		"foreign": {
-			hello(other.address(), token), identity.ErrForeignCluster, "name a member of the token's cluster, or have a token made there",
+			hello(other.address(), token), identity.ErrForeignCluster, "use a member of the token's cluster, or create a token in this server's cluster",
 		},
 		"read token": {
-			hello(s.address(), c.token(t, cluster.TokenRead, [32]byte{})), ErrTokenKind, "`jaco bootstrap token` on a voter makes one to join with",
+			hello(s.address(), c.token(t, cluster.TokenRead, [32]byte{})), ErrTokenKind, "run `jaco bootstrap token` on a voter to create a join token",
 		},
-		"not reachable":   {hello(free, token), ErrUnreachable, "is jacod running there"},
-		"no such host":    {lookup, ErrUnreachable, "node-9:7000: does not answer: its name leads nowhere"},
+		"not reachable":   {hello(free, token), ErrUnreachable, "check that jacod is running there"},
+		"no such host":    {lookup, ErrUnreachable, "node-9:7000: does not answer: the host name does not resolve"},
 		"wrong port, TLS": {hello(web.Listener.Addr().String(), token), ErrNotJaco, "7000 by default"},
 		"wrong port":      {hello(plain.Listener.Addr().String(), token), ErrNotJaco, "7000 by default"},
-		"closed at once":  {hello(closed.Addr().String(), token), ErrUnreachable, "is this the control port"},
+		"closed at once":  {hello(closed.Addr().String(), token), ErrUnreachable, "check that this is the control port"},
 		"no port":         {hello("192.0.2.1", token), cluster.ErrInvalid, "want HOST:PORT"},
 	})
 }
@@ -243,18 +243,18 @@ func TestJoinRefusals(t *testing.T) {
 	ours := c.authority.CertificatePEM()
 	foreign := newFakeCluster(t, "fedcba9876543210").authority.CertificatePEM()
 	checkRefusals(t, map[string]refusalCase{
-		"another checkpoint": {hello(&HelloResult{Authority: ours, Checkpoint: []byte("other")}, nil), ErrCheckpoint, "its checkpoint is another"},
-		"another authority":  {hello(&HelloResult{Authority: foreign, Checkpoint: checkpoint}, nil), ErrCheckpoint, "its authority is another"},
+		"another checkpoint": {hello(&HelloResult{Authority: ours, Checkpoint: []byte("other")}, nil), ErrCheckpoint, "its checkpoint is different"},
+		"another authority":  {hello(&HelloResult{Authority: foreign, Checkpoint: checkpoint}, nil), ErrCheckpoint, "its CA is different"},
 		"no authority":       {hello(&HelloResult{Checkpoint: checkpoint}, nil), ErrCheckpoint, "no PEM block"},
 		"unknown": {
-			hello(nil, CheckToken(nil, token.ID, token.Secret, cluster.TokenJoin, noon)), cluster.ErrToken, "knows no token " + token.ID,
+			hello(nil, CheckToken(nil, token.ID, token.Secret, cluster.TokenJoin, noon)), cluster.ErrToken, "token " + token.ID + " is unknown",
 		},
-		"used, at hello": {hello(&HelloResult{}, nil), cluster.ErrToken, "was used: `jaco bootstrap token` on a voter makes another"},
+		"used, at hello": {hello(&HelloResult{}, nil), cluster.ErrToken, "was already used: run `jaco bootstrap token` on a voter to create a new token"},
 		"used": {
 			join(fmt.Errorf("%w: token x was used by node node-2", cluster.ErrToken)),
-			cluster.ErrToken, "was used by node node-2: `jaco bootstrap token` on a voter makes another",
+			cluster.ErrToken, "was used by node node-2: run `jaco bootstrap token` on a voter to create a new token",
 		},
-		"expired": {join(fmt.Errorf("%w: token x expired at noon", cluster.ErrToken)), cluster.ErrToken, "expired at noon: `jaco bootstrap token`"},
+		"expired": {join(fmt.Errorf("%w: token x expired at noon", cluster.ErrToken)), cluster.ErrToken, "expired at noon: run `jaco bootstrap token`"},
 		"name taken": {
 			join(fmt.Errorf("%w: node node-3 is a member and Ready; choose another name, or stop that one first", cluster.ErrExists)),
 			cluster.ErrExists, "choose another name",
@@ -350,13 +350,13 @@ func TestRequestsAreCheckedOnArrival(t *testing.T) {
 		"no port":         {func(r *JoinRequest) { r.Address = "192.0.2.3" }, "want HOST:PORT"},
 		"port 0":          {func(r *JoinRequest) { r.Address = "192.0.2.3:0" }, "want a port"},
 		"port name":       {func(r *JoinRequest) { r.Address = "192.0.2.3:http" }, "want a port"},
-		"every address":   {func(r *JoinRequest) { r.Address = "0.0.0.0:7000" }, "is no machine's address"},
-		"every address 6": {func(r *JoinRequest) { r.Address = "[::]:7000" }, "is no machine's address"},
+		"every address":   {func(r *JoinRequest) { r.Address = "0.0.0.0:7000" }, "is not the address of a single machine"},
+		"every address 6": {func(r *JoinRequest) { r.Address = "[::]:7000" }, "is not the address of a single machine"},
 		"no host":         {func(r *JoinRequest) { r.Address = ":7000" }, "want a host"},
-		"bad seal key":    {func(r *JoinRequest) { r.SealKey = "age1x" }, "no age recipient"},
-		"long version":    {func(r *JoinRequest) { r.Version = strings.Repeat("v", 129) }, "a version of 129 characters"},
-		"another's proof": {func(r *JoinRequest) { r.PublicKey = newCandidate(t, c).PublicKey() }, "not made by the holder of its key"},
-		"short key":       {func(r *JoinRequest) { r.PublicKey = r.PublicKey[:31] }, "not made by the holder of its key"},
+		"bad seal key":    {func(r *JoinRequest) { r.SealKey = "age1x" }, "not an age recipient"},
+		"long version":    {func(r *JoinRequest) { r.Version = strings.Repeat("v", 129) }, "the version is too long (129 characters)"},
+		"another's proof": {func(r *JoinRequest) { r.PublicKey = newCandidate(t, c).PublicKey() }, "is not signed with its key"},
+		"short key":       {func(r *JoinRequest) { r.PublicKey = r.PublicKey[:31] }, "is not signed with its key"},
 	} {
 		candidate := newCandidate(t, c)
 		request := &JoinRequest{

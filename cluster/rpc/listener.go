@@ -103,9 +103,9 @@ func explainListen(address string, err error) error {
 	case errors.Is(err, syscall.EADDRINUSE):
 		advice = "another process listens there (ss -ltnp shows which): stop it, or set another port in jacod.yaml"
 	case errors.Is(err, syscall.EADDRNOTAVAIL):
-		advice = "this machine has no such address: set one of its own in jacod.yaml"
+		advice = "this machine has no such address: set a local address in jacod.yaml"
 	case errors.Is(err, fs.ErrPermission):
-		advice = "this port needs root: set one above 1023 in jacod.yaml"
+		advice = "this port needs root: set a port above 1023 in jacod.yaml"
 	}
 	return fmt.Errorf("%w %s: %w: %s", ErrListen, address, err, advice)
 }
@@ -141,7 +141,7 @@ func (l *Listener) Recheck() {
 func (l *Listener) recheck(conn *tls.Conn) {
 	state := conn.ConnectionState()
 	if err := l.config.VerifyConnection(state); err != nil {
-		l.logger.Warn("control port ends the connection of a node that is no member any more",
+		l.logger.Warn("control port closed the connection of a node that is no longer a member",
 			"remote", conn.RemoteAddr().String(), "node", identity.PeerNode(state), "error", err)
 		conn.NetConn().Close()
 	}
@@ -172,7 +172,7 @@ func (l *Listener) Run(ctx context.Context) error {
 		case errors.Is(err, net.ErrClosed):
 			return fmt.Errorf("control port: %w", err)
 		default:
-			l.logger.Warn("control port accepts nothing at the moment", "error", err)
+			l.logger.Warn("control port cannot accept connections; retrying", "error", err)
 			if !pause(ctx, acceptRetryDelay) {
 				return nil
 			}
@@ -277,7 +277,7 @@ func (l *Listener) handshake(ctx context.Context, accepted net.Conn, forget func
 	forget()
 	release, ok := to.reserve()
 	if !ok {
-		l.logger.Warn("control port turned a stranger away: too many are connected", "remote", remote, "protocol", state.NegotiatedProtocol)
+		l.logger.Warn("control port refused a non-member: too many connections", "remote", remote, "protocol", state.NegotiatedProtocol)
 		accepted.Close()
 		return
 	}
@@ -289,7 +289,7 @@ func (l *Listener) handshake(ctx context.Context, accepted net.Conn, forget func
 		l.recheck(conn) // Recheck may have run before conn was tracked
 	}
 	if !to.offer(conn) {
-		l.logger.Debug("nobody takes the connection", "remote", remote, "protocol", state.NegotiatedProtocol)
+		l.logger.Debug("control port dropped a connection: its protocol is closed or overloaded", "remote", remote, "protocol", state.NegotiatedProtocol)
 		_ = raw.Close() // frees the connection's slot
 	}
 }

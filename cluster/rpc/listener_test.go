@@ -209,10 +209,10 @@ func TestHandshakenCredentialsRefuse(t *testing.T) {
 	defer plain.Close()
 	defer other.Close()
 	if _, _, err := c.ServerHandshake(plain); err == nil {
-		t.Error("took a plain connection")
+		t.Error("accepted a connection without TLS")
 	}
 	if _, _, err := c.ServerHandshake(tls.Server(plain, p.one.ServerConfig(p.member))); err == nil {
-		t.Error("took a connection before its handshake")
+		t.Error("accepted a connection before its handshake")
 	}
 	if _, _, err := c.ClientHandshake(t.Context(), "", plain); err == nil {
 		t.Error("served as client credentials")
@@ -295,7 +295,7 @@ func TestRecheckEndsConnections(t *testing.T) {
 	p.listener.mu.Lock()
 	defer p.listener.mu.Unlock()
 	if len(p.listener.members) != 0 {
-		t.Errorf("%d connections are followed after their end", len(p.listener.members))
+		t.Errorf("%d closed connections are still tracked", len(p.listener.members))
 	}
 }
 

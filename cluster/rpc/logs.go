@@ -36,11 +36,11 @@ func (r LogsRequest) Matcher() (func(text []byte) bool, error) {
 		return func([]byte) bool { return true }, nil
 	}
 	if len(r.Grep) > maxGrep {
-		return nil, fmt.Errorf("%w: an expression of %d bytes to look for in logs; %d are possible", cluster.ErrInvalid, len(r.Grep), maxGrep)
+		return nil, fmt.Errorf("%w: the log search expression has %d bytes; the limit is %d", cluster.ErrInvalid, len(r.Grep), maxGrep)
 	}
 	expression, err := regexp.Compile(r.Grep)
 	if err != nil {
-		return nil, fmt.Errorf("%w: %q is no expression to look for in logs (RE2 syntax, https://github.com/google/re2/wiki/Syntax): %w", cluster.ErrInvalid, r.Grep, err)
+		return nil, fmt.Errorf("%w: invalid log search expression %q (RE2 syntax, https://github.com/google/re2/wiki/Syntax): %w", cluster.ErrInvalid, r.Grep, err)
 	}
 	return expression.Match, nil
 }

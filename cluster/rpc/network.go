@@ -182,7 +182,7 @@ func callerOf(ctx context.Context) string {
 func (g memberGuard) authenticate(ctx context.Context) (context.Context, error) {
 	state, ok := tlsStateOf(ctx)
 	if !ok {
-		return nil, toStatus(fmt.Errorf("%w: not over the control port", identity.ErrNotMember))
+		return nil, toStatus(fmt.Errorf("%w: the call did not arrive on the control port", identity.ErrNotMember))
 	}
 	node, err := g.identity.CheckPeer(state, g.members)
 	if err != nil {

@@ -219,9 +219,9 @@ func TestNonMemberConnectionsAreBounded(t *testing.T) {
 			mustEnd(t, conn)
 			conn.Close()
 		}
-		s.log.waitFor(t, protocol, "turned a stranger away")
+		s.log.waitFor(t, protocol, "refused a non-member")
 		if err := peers.Poke(t.Context(), "node-1"); err != nil {
-			t.Errorf("%s: a member among strangers: %v", protocol, err)
+			t.Errorf("%s: call of a member while all non-member slots are in use: %v", protocol, err)
 		}
 		free()
 		ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
@@ -229,12 +229,12 @@ func TestNonMemberConnectionsAreBounded(t *testing.T) {
 		ctx = metadata.AppendToOutgoingContext(ctx, bearerHeader, bearerScheme+"0123456789abcdef.AAAAAAAAAAAAAAAAAAAAAA")
 		l := raw(t, s, s.strangerConfig(protocol, c))
 		if err := stranger.call(ctx, l); err != nil || taken.Load() != int64(stranger.most) {
-			t.Errorf("%s: with one place left: %v, %d places taken, want all %d", protocol, err, taken.Load(), stranger.most)
+			t.Errorf("%s: with one slot left: %v, %d slots in use, want all %d", protocol, err, taken.Load(), stranger.most)
 		}
 		l.Close()
 		for len(stranger.branch.slots) == stranger.most {
 			if err := peers.Poke(ctx, "node-1"); err != nil {
-				t.Fatalf("%s: the place is not given back: %v", protocol, err)
+				t.Fatalf("%s: the slot was not released: %v", protocol, err)
 			}
 		}
 	}
@@ -320,7 +320,7 @@ func TestRemoteRead(t *testing.T) {
 		"join":  func() error { _, err := client.JoinCluster(t.Context(), &JoinClusterRequest{}); return err },
 	} {
 		if err := call(); !errors.Is(err, ErrForbidden) || !strings.Contains(err.Error(), "run the command on a node") {
-			t.Errorf("%s from afar: %v", name, err)
+			t.Errorf("remote %s: %v", name, err)
 		}
 	}
 }
@@ -347,7 +347,7 @@ func TestReadTokenIsCheckedOnEveryCall(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer other.Close()
-		if _, err := other.Status(t.Context()); !errors.Is(err, cluster.ErrToken) || !strings.Contains(err.Error(), "knows no token "+wrong.ID) {
+		if _, err := other.Status(t.Context()); !errors.Is(err, cluster.ErrToken) || !strings.Contains(err.Error(), "token "+wrong.ID+" is unknown") {
 			t.Errorf("%s: %v", name, err)
 		}
 		if _, err := other.Trace(t.Context(), "x"); !errors.Is(err, cluster.ErrToken) {
@@ -356,7 +356,7 @@ func TestReadTokenIsCheckedOnEveryCall(t *testing.T) {
 	}
 	c.pass(time.Hour)
 	_, err := client.Status(t.Context())
-	if !errors.Is(err, cluster.ErrToken) || !strings.Contains(err.Error(), "expired at 2026-11-23T13:00:00Z: `jaco bootstrap token --read`") {
+	if !errors.Is(err, cluster.ErrToken) || !strings.Contains(err.Error(), "expired at 2026-11-23T13:00:00Z: run `jaco bootstrap token --read`") {
 		t.Errorf("an expired token: %v", err)
 	}
 }
@@ -394,7 +394,7 @@ func TestMalformedReadTokens(t *testing.T) {
 		}
 		cancel()
 		for _, err := range []error{err, streamErr} {
-			if status.Code(err) != codes.Unauthenticated || !strings.Contains(err.Error(), "none was shown, or not a whole one") {
+			if status.Code(err) != codes.Unauthenticated || !strings.Contains(err.Error(), "the token is missing or malformed") {
 				t.Errorf("%s: %v", name, err)
 			}
 		}
@@ -412,7 +412,7 @@ func TestWatchEndsWithItsToken(t *testing.T) {
 	}
 	defer client.Close()
 	err = client.WatchStatus(t.Context(), func(*cluster.Status) error { return nil })
-	if !errors.Is(err, cluster.ErrToken) || !strings.Contains(err.Error(), "it expired at") {
+	if !errors.Is(err, cluster.ErrToken) || !strings.Contains(err.Error(), "the token expired at") {
 		t.Errorf("the watch ended with %v", err)
 	}
 }

@@ -101,7 +101,7 @@ func (r *IssueTokenRequest) check(node string) error {
 		return err
 	}
 	if r.Kind == cluster.TokenJoin && (len(r.Checkpoint) == 0 || len(r.Checkpoint) > cluster.MaxCheckpointBytes) {
-		return fmt.Errorf("%w: a checkpoint of %d bytes", cluster.ErrInvalid, len(r.Checkpoint))
+		return fmt.Errorf("%w: the checkpoint has an invalid size (%d bytes)", cluster.ErrInvalid, len(r.Checkpoint))
 	}
 	return nil
 }
@@ -144,61 +144,61 @@ func (s *peerServer) Propose(ctx context.Context, in *jacov1.ProposeRequest) (*j
 // leader.
 func mayPropose(node string, entry cluster.Entry) error {
 	if entry.Actor != (cluster.Actor{Kind: cluster.ActorNode, Name: node}) {
-		return forbidden("node %s proposes in the name of %s %q", node, entry.Actor.Kind, entry.Actor.Name)
+		return forbidden("node %s cannot propose in the name of %s %q", node, entry.Actor.Kind, entry.Actor.Name)
 	}
 	switch command := entry.Command.(type) {
 	case *cluster.ReportReplicas:
 		if command.Node != node {
-			return forbidden("node %s reports on the replicas of node %q", node, command.Node)
+			return forbidden("node %s cannot report on the replicas of node %q", node, command.Node)
 		}
 	case *cluster.ReportMesh:
 		if command.Node != node {
-			return forbidden("node %s reports on the mesh of node %q", node, command.Node)
+			return forbidden("node %s cannot report on the mesh of node %q", node, command.Node)
 		}
 	case *cluster.ReportVolumes:
 		if command.Node != node {
-			return forbidden("node %s reports on the volumes of node %q", node, command.Node)
+			return forbidden("node %s cannot report on the volumes of node %q", node, command.Node)
 		}
 	case *cluster.ReportCopy:
 		if command.Node != node {
-			return forbidden("node %s reports on the copies of node %q", node, command.Node)
+			return forbidden("node %s cannot report on the copies of node %q", node, command.Node)
 		}
 	case *cluster.ReportFencing:
 		if command.Node != node {
-			return forbidden("node %s promises something for node %q", node, command.Node)
+			return forbidden("node %s cannot report fencing for node %q", node, command.Node)
 		}
 	case *cluster.ReportBackup:
 		if command.Node != node {
-			return forbidden("node %s reports on the backups of node %q", node, command.Node)
+			return forbidden("node %s cannot report on the backups of node %q", node, command.Node)
 		}
 	case *cluster.ReportBackupResult:
 		if command.Result.Node != node {
-			return forbidden("node %s reports on the backups of node %q", node, command.Result.Node)
+			return forbidden("node %s cannot report on the backups of node %q", node, command.Result.Node)
 		}
 	case *cluster.WriteCertificates:
 		if command.Node != node {
-			return forbidden("node %s writes certificates as node %q", node, command.Node)
+			return forbidden("node %s cannot write certificates as node %q", node, command.Node)
 		}
 	case *cluster.LockCertificates:
 		if command.Node != node {
-			return forbidden("node %s locks certificates as node %q", node, command.Node)
+			return forbidden("node %s cannot lock certificates as node %q", node, command.Node)
 		}
 	case *cluster.ReportKeys:
 		if command.Node != node {
-			return forbidden("node %s reports the keys of node %q", node, command.Node)
+			return forbidden("node %s cannot report the keys of node %q", node, command.Node)
 		}
 	case *cluster.ReportBackupKeyRead: // it only clears a warning
 	case *cluster.RecordEvents:
 		for _, event := range command.Events {
 			if event.Node != "" && event.Node != node {
-				return forbidden("node %s records an event of node %q", node, event.Node)
+				return forbidden("node %s cannot record an event of node %q", node, event.Node)
 			}
 		}
 	case *cluster.PutObjects, *cluster.AdvanceRevision, *cluster.RecordRefusal, *cluster.SetSync, *cluster.RequestRun:
 		// Only the repository's owner may propose these. PeerLog.Propose checks that against the
 		// state.
 	default:
-		return forbidden("node %s proposes %s, which only the leader decides", node, command.Kind())
+		return forbidden("node %s cannot propose %s: only the leader can", node, command.Kind())
 	}
 	return nil
 }
@@ -226,7 +226,7 @@ func (s *peerServer) Heartbeat(ctx context.Context, in *jacov1.HeartbeatRequest)
 		return nil, toStatus(fmt.Errorf("%w: heartbeat: %w", cluster.ErrInvalid, err))
 	}
 	if node := callerOf(ctx); beat.Node != node {
-		return nil, toStatus(forbidden("node %s sends a heartbeat of node %q", node, beat.Node))
+		return nil, toStatus(forbidden("node %s cannot send a heartbeat for node %q", node, beat.Node))
 	}
 	now, err := s.network.Liveness.Heartbeat(ctx, beat)
 	if err != nil {
@@ -287,7 +287,7 @@ func (s *peerServer) Refresh(ctx context.Context, in *jacov1.RefreshRequest) (*j
 func (s *peerServer) Segment(in *jacov1.SegmentRequest, stream grpc.ServerStreamingServer[jacov1.SegmentResponse]) error {
 	var hash [32]byte
 	if copy(hash[:], in.GetHash()) != len(hash) || len(in.GetHash()) != len(hash) {
-		return toStatus(fmt.Errorf("%w: a hash of %d bytes", cluster.ErrInvalid, len(in.GetHash())))
+		return toStatus(fmt.Errorf("%w: the segment hash has the wrong length (%d bytes)", cluster.ErrInvalid, len(in.GetHash())))
 	}
 	data, err := s.network.Data.Segment(stream.Context(), in.GetFirst(), hash)
 	if err != nil {

@@ -92,7 +92,7 @@ func (p *Peers) link(node string) (*link, error) {
 	}
 	l, stale, err := p.replace(node, address, config)
 	if stale != nil {
-		p.logger.Info("the address or key of a node changed: connecting anew", "node", node, "address", address)
+		p.logger.Info("the address or key of a node changed: reconnecting", "node", node, "address", address)
 		p.close(node, stale)
 	}
 	return l, err
@@ -149,16 +149,16 @@ func explainPeer(ctx context.Context, l *link, err error) error {
 	switch s.Code() {
 	case codes.Unavailable:
 		if cause := l.lastError(); cause != nil {
-			return fmt.Errorf("it %w: %w", ErrUnreachable, cause)
+			return fmt.Errorf("the node %w: %w", ErrUnreachable, cause)
 		}
-		return fmt.Errorf("it %w: %s", ErrUnreachable, s.Message())
+		return fmt.Errorf("the node %w: %s", ErrUnreachable, s.Message())
 	case codes.Canceled:
 		if ctx.Err() == nil {
-			return fmt.Errorf("it %w: %s", ErrUnreachable, s.Message()) // the connection was closed on this side
+			return fmt.Errorf("the node %w: %s", ErrUnreachable, s.Message()) // the connection was closed on this side
 		}
 		return context.Canceled
 	case codes.DeadlineExceeded:
-		return fmt.Errorf("it %w in time: %w", ErrUnreachable, context.DeadlineExceeded)
+		return fmt.Errorf("the node %w in time: %w", ErrUnreachable, context.DeadlineExceeded)
 	default:
 		return errors.New(s.Message())
 	}

@@ -63,7 +63,7 @@ func (p *Peers) Soft(ctx context.Context, node string) (*cluster.LeaderStatus, e
 			return err
 		}
 		if err := json.Unmarshal(out.GetSoftJson(), soft); err != nil {
-			return fmt.Errorf("decode its status: %w", err)
+			return fmt.Errorf("decode the leader's status: %w", err)
 		}
 		return nil
 	})
@@ -114,7 +114,7 @@ func (p *Peers) Poke(ctx context.Context, node string) error {
 // Refresh asks node to poll the git remote now.
 func (p *Peers) Refresh(ctx context.Context, node, revision string) (head string, contains bool, err error) {
 	var out *jacov1.RefreshResponse
-	err = p.call(ctx, node, "refresh by", longCallTimeout, func(ctx context.Context, api jacov1.PeerClient) (err error) {
+	err = p.call(ctx, node, "refresh the repository on", longCallTimeout, func(ctx context.Context, api jacov1.PeerClient) (err error) {
 		out, err = api.Refresh(ctx, &jacov1.RefreshRequest{Revision: revision})
 		return err
 	})
@@ -146,7 +146,7 @@ func (p *Peers) Segment(ctx context.Context, node string, first uint64, hash [32
 			data.Write(chunk.GetChunk())
 		}
 		if sha256.Sum256(data.Bytes()) != hash {
-			return fmt.Errorf("segment %d: %w: it is not the one that was asked for", first, cluster.ErrCorrupt)
+			return fmt.Errorf("segment %d: %w: the content does not match the requested hash", first, cluster.ErrCorrupt)
 		}
 		return nil
 	})
@@ -158,13 +158,13 @@ func (p *Peers) Segment(ctx context.Context, node string, first uint64, hash [32
 
 // errTokenMismatch is returned when the leader issues a token for a different checkpoint or cluster than
 // requested.
-var errTokenMismatch = errors.New("the leader made a token that does not carry what this node pins: nobody may join with it")
+var errTokenMismatch = errors.New("the leader issued a token that does not match this node's CA or checkpoint: the token must not be used")
 
 // IssueToken asks node, the presumed leader, to issue a token. It verifies that the token names
 // this node's CA and, for a join token, the request's checkpoint.
 func (p *Peers) IssueToken(ctx context.Context, node string, authority [32]byte, request IssueTokenRequest) (*IssuedToken, error) {
 	var issued *IssuedToken
-	err := p.call(ctx, node, "have a token made by", proposeTimeout, func(ctx context.Context, api jacov1.PeerClient) error {
+	err := p.call(ctx, node, "request a token from", proposeTimeout, func(ctx context.Context, api jacov1.PeerClient) error {
 		out, err := api.IssueToken(ctx, &jacov1.IssueTokenRequest{
 			Kind: string(request.Kind), TtlSeconds: int64(request.TTL / time.Second), Checkpoint: request.Checkpoint, Operator: request.Operator,
 			Name: request.Name, Owner: request.Owner,
@@ -183,7 +183,7 @@ func (p *Peers) IssueToken(ctx context.Context, node string, authority [32]byte,
 		want.Checkpoint = sha256.Sum256(request.Checkpoint)
 	}
 	if issued.Token != want {
-		return nil, fmt.Errorf("have a token made by node %s: %w", node, errTokenMismatch)
+		return nil, fmt.Errorf("request a token from node %s: %w", node, errTokenMismatch)
 	}
 	return issued, nil
 }
@@ -191,7 +191,7 @@ func (p *Peers) IssueToken(ctx context.Context, node string, authority [32]byte,
 // Join forwards a join request to node, the presumed leader.
 func (p *Peers) Join(ctx context.Context, node string, request *JoinRequest) (*Admission, error) {
 	var out *jacov1.JoinResponse
-	err := p.call(ctx, node, "have a node admitted by", joinTimeout, func(ctx context.Context, api jacov1.PeerClient) (err error) {
+	err := p.call(ctx, node, "forward the join request to", joinTimeout, func(ctx context.Context, api jacov1.PeerClient) (err error) {
 		out, err = api.Join(request.withFormat(ctx), request.message())
 		return err
 	})

@@ -88,7 +88,7 @@ func TestRefusalsKeepTheirKind(t *testing.T) {
 	}
 	server.node.poke = func() error { return errors.New("the disk is full") }
 	if err := peers.Poke(t.Context(), "node-1"); err == nil || err.Error() != "poke node node-1: the disk is full" {
-		t.Errorf("an error of no kind became %v", err)
+		t.Errorf("an error without a sentinel became %v", err)
 	}
 }
 
@@ -244,7 +244,7 @@ func TestLeaderCannotSwapAToken(t *testing.T) {
 		token := good
 		swap(&token)
 		server.node.issue = func(string, IssueTokenRequest) (*IssuedToken, error) { return &IssuedToken{Token: token}, nil }
-		if issued, err := peers.IssueToken(t.Context(), "node-1", c.hash(t), request); err == nil || !strings.Contains(err.Error(), "nobody may join with it") {
+		if issued, err := peers.IssueToken(t.Context(), "node-1", c.hash(t), request); err == nil || !strings.Contains(err.Error(), "the token must not be used") {
 			t.Errorf("another %s: issued %v, %v", name, issued, err)
 		}
 	}
@@ -354,7 +354,7 @@ func TestPeerRecovery(t *testing.T) {
 		return nil
 	}
 	if err := peers.CutOff(t.Context(), "node-1", 4, at); err != nil || told != "node-24 true" {
-		t.Errorf("it was told %q, %v", told, err)
+		t.Errorf("the server received %q, %v", told, err)
 	}
 }
 
@@ -366,6 +366,6 @@ func TestReadIndex(t *testing.T) {
 	}
 	server.node.readIndex = func() (uint64, error) { return 0, &NotLeaderError{Leader: "node-2"} }
 	if _, err := peers.ReadIndex(t.Context(), "node-1"); !errors.Is(err, ErrNotLeader) {
-		t.Errorf("one that does not lead: %v", err)
+		t.Errorf("a node that is not the leader: %v", err)
 	}
 }

@@ -63,11 +63,11 @@ func receiveFiles(next func() (*jacov1.PlanRequest, error)) ([]PlanFile, error) 
 		size += len(part.GetChunk())
 		switch {
 		case len(part.GetPath()) > maxPlanPath:
-			return nil, fmt.Errorf("a path of more than %d bytes", maxPlanPath)
+			return nil, fmt.Errorf("a path is longer than %d bytes", maxPlanPath)
 		case part.GetPath() != "":
 			files = append(files, PlanFile{Path: part.GetPath(), Mode: part.GetMode()})
 		case len(files) == 0:
-			return nil, errors.New("the first part names no file")
+			return nil, errors.New("the first message has no file path")
 		}
 		if len(files) > maxPlanFiles || size > maxPlanBytes {
 			return nil, errPlanTooLarge

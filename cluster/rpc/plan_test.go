@@ -52,8 +52,8 @@ func TestPlanIsBounded(t *testing.T) {
 	}{
 		"too many files":     {slices.Repeat([]*jacov1.PlanRequest{part("a", 0)}, maxPlanFiles+1), "too large"},
 		"too many bytes":     {append([]*jacov1.PlanRequest{part("a", 0)}, slices.Repeat([]*jacov1.PlanRequest{part("", 1<<20)}, 33)...), "too large"},
-		"a path too long":    {[]*jacov1.PlanRequest{part(strings.Repeat("a", maxPlanPath+1), 0)}, "path of more than"},
-		"a part of no file":  {[]*jacov1.PlanRequest{part("", 1)}, "names no file"},
+		"a path too long":    {[]*jacov1.PlanRequest{part(strings.Repeat("a", maxPlanPath+1), 0)}, "path is longer than"},
+		"a part of no file":  {[]*jacov1.PlanRequest{part("", 1)}, "has no file path"},
 		"a broken transport": {nil, "broken"},
 	} {
 		next := 0

@@ -62,7 +62,7 @@ func (bearer) RequireTransportSecurity() bool { return true }
 
 // parseBearer parses the header that GetRequestMetadata produces. Errors wrap cluster.ErrToken.
 func parseBearer(header string) (bearer, error) {
-	bad := fmt.Errorf("%w: none was shown, or not a whole one: give --token-file with a read token", cluster.ErrToken)
+	bad := fmt.Errorf("%w: the token is missing or malformed: use --token-file with a read token", cluster.ErrToken)
 	text, found := strings.CutPrefix(header, bearerScheme)
 	id, encoded, whole := strings.Cut(text, ".")
 	if !found || !whole {

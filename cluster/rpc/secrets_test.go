@@ -39,7 +39,7 @@ func TestUnitKeyIsHandedOver(t *testing.T) {
 		t.Errorf("%v, %v", got, err)
 	}
 	if got, err := peers.UnitKey(t.Context(), "node-1", "blog"); got != nil || !errors.Is(err, ErrForbidden) {
-		t.Errorf("that of another deployment: %v, %v", got, err)
+		t.Errorf("the key of another deployment: %v, %v", got, err)
 	}
 	server.node.recipient = func(unit string) (string, error) { return "age1of-" + unit, nil }
 	if got, err := peers.Recipient(t.Context(), "node-1", identity.ClusterUnit); got != "age1of-cluster" || err != nil {

@@ -361,7 +361,7 @@ func TestServeFails(t *testing.T) {
 	}
 	listener.Close()
 	if err := NewServer(nil, nil).Serve(t.Context(), listener); err == nil {
-		t.Error("serving a closed listener is no error")
+		t.Error("serving a closed listener returned no error")
 	}
 }
 

@@ -35,7 +35,7 @@ func (s *Server) Reanchor(ctx context.Context, in *jacov1.ReanchorRequest) (*jac
 		return nil, err
 	}
 	if len(in.GetCommit()) != len(signing.Hash{}) {
-		return nil, toStatus(fmt.Errorf("%w: a commit's id has %d bytes", cluster.ErrInvalid, len(signing.Hash{})))
+		return nil, toStatus(fmt.Errorf("%w: a commit ID must have %d bytes", cluster.ErrInvalid, len(signing.Hash{})))
 	}
 	result, err := member.Reanchor(ctx, operatorOf(ctx), signing.Hash(in.GetCommit()))
 	if err != nil {

@@ -38,7 +38,7 @@ const (
 
 var (
 	// ErrStorageHeld is returned when a lock already has another holder.
-	ErrStorageHeld = errors.New("another holds the lock")
+	ErrStorageHeld = errors.New("the lock has another holder")
 	// ErrStorageLost is returned for a write whose lock has passed to another holder, which now
 	// produces the value.
 	ErrStorageLost = errors.New("the lock was lost")
@@ -105,7 +105,7 @@ func storageQuestion(m *jacov1.StorageResponse) (*StorageQuestion, error) {
 	case len(q.Request):
 		q.Request = cluster.RequestID(m.GetRequest())
 	default:
-		return nil, fmt.Errorf("%w: a request of %d bytes", cluster.ErrInvalid, len(m.GetRequest()))
+		return nil, fmt.Errorf("%w: the request ID has the wrong length (%d bytes)", cluster.ErrInvalid, len(m.GetRequest()))
 	}
 	return q, nil
 }

@@ -114,7 +114,7 @@ func (s *storageSession) roundTrip(ctx context.Context, q *StorageQuestion) (Sto
 		return storageAnswer(m)
 	case <-s.ctx.Done():
 		s.forget(number)
-		return StorageAnswer{}, unreachable("jacod has gone: %v", context.Cause(s.ctx))
+		return StorageAnswer{}, unreachable("jacod disconnected: %v", context.Cause(s.ctx))
 	case <-ctx.Done():
 		s.abandon(number, p)
 		return StorageAnswer{}, context.Cause(ctx)
@@ -198,9 +198,9 @@ func (s *storageSession) send(m *jacov1.StorageResponse) error {
 // Storage implements the Edge service.
 func (s *edgeServer) Storage(stream grpc.BidiStreamingServer[jacov1.StorageRequest, jacov1.StorageResponse]) error {
 	if s.storage == nil {
-		return status.Error(codes.Unimplemented, "this edge needs no certificates")
+		return status.Error(codes.Unimplemented, "this edge does not use the certificate storage")
 	}
 	err := s.storage.serve(stream)
-	s.logger.Debug("who answers for the certificate storage is gone", "error", err)
+	s.logger.Debug("jacod disconnected from the certificate storage stream", "error", err)
 	return edgeStatus(err)
 }

@@ -80,7 +80,7 @@ func (s *storageServer) dispatch(ctx context.Context, m *jacov1.StorageResponse)
 	}
 	question, err := storageQuestion(m)
 	if err == nil && len(s.cancels) >= maxStorageRequests {
-		err = unreachable("%d questions are being answered", maxStorageRequests)
+		err = unreachable("too many concurrent storage requests (%d)", maxStorageRequests)
 	}
 	if err != nil {
 		s.handlers.Go(func() { s.send(storageMessage(number, nil, err)) })
@@ -92,7 +92,7 @@ func (s *storageServer) dispatch(ctx context.Context, m *jacov1.StorageResponse)
 		defer s.done(number)
 		answer, err := s.keeper.Answer(ctx, question)
 		if err == nil && answer == nil {
-			err = fmt.Errorf("no answer to %s", question.Operation)
+			err = fmt.Errorf("no response to storage operation %s", question.Operation)
 		}
 		s.send(storageMessage(number, answer, err))
 	})

@@ -91,7 +91,7 @@ func TestStorageCarriesEverything(t *testing.T) {
 func TestStorageErrors(t *testing.T) {
 	socket, link := serveLink(t)
 	if _, err := link.Ask(t.Context(), &StorageQuestion{Operation: StorageLoad}, false); !errors.Is(err, ErrUnreachable) {
-		t.Errorf("before jacod came: %v", err)
+		t.Errorf("before jacod connected: %v", err)
 	}
 	var fails error
 	keep(t, socket, keeperFunc(func(context.Context, *StorageQuestion) (*StorageAnswer, error) { return nil, fails }))
@@ -136,14 +136,14 @@ func TestStorageConcurrentRequests(t *testing.T) {
 		asked <- err
 	}()
 	if name := receiveFrom(t, waiting); name != "l" {
-		t.Errorf("%s is asked for", name)
+		t.Errorf("%s was requested", name)
 	}
 	if _, err := link.Ask(t.Context(), &StorageQuestion{Operation: StorageLoad}, true); err != nil {
 		t.Errorf("while another waits: %v", err)
 	}
 	cancel()
 	if err := receiveFrom(t, asked); !errors.Is(err, context.Canceled) {
-		t.Errorf("a question that was given up: %v", err)
+		t.Errorf("a canceled request: %v", err)
 	}
 	if name := receiveFrom(t, ended); name != "l" {
 		t.Errorf("%s was ended", name)
@@ -174,7 +174,7 @@ func TestStorageReconnect(t *testing.T) {
 	receiveFrom(t, begun)
 	stop()
 	if err := receiveFrom(t, asked); !errors.Is(err, ErrUnreachable) {
-		t.Errorf("its jacod has gone: %v", err)
+		t.Errorf("after jacod disconnected: %v", err)
 	}
 	go func() {
 		for { // the first session may not have ended yet

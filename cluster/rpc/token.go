@@ -21,9 +21,9 @@ var (
 	// ErrNoToken is returned for a text that is not a token at all.
 	ErrNoToken = errors.New("not a token")
 	// ErrAlteredToken is returned for a token that was truncated or altered.
-	ErrAlteredToken = errors.New("the token was cut or altered on its way")
+	ErrAlteredToken = errors.New("the token was truncated or altered")
 	// ErrTokenKind is returned for a read token where a join token is needed, or the reverse.
-	ErrTokenKind = errors.New("the token is of another kind")
+	ErrTokenKind = errors.New("wrong kind of token")
 )
 
 // The prefixes of token texts, and the prefix of a secret when it is hashed. Issued tokens and
@@ -92,7 +92,7 @@ func NewToken(rand io.Reader, kind cluster.TokenKind, authority, checkpoint [32]
 	}
 	var drawn [tokenIDBytes + len(t.Secret)]byte
 	if _, err := io.ReadFull(rand, drawn[:]); err != nil {
-		return Token{}, fmt.Errorf("draw a token: %w", err)
+		return Token{}, fmt.Errorf("generate a token: %w", err)
 	}
 	t.ID = hex.EncodeToString(drawn[:tokenIDBytes])
 	copy(t.Secret[:], drawn[tokenIDBytes:])
@@ -140,16 +140,16 @@ func ParseToken(text string) (Token, error) {
 	prefix, fields := joinPrefix, [][]byte{make([]byte, tokenIDBytes), t.Secret[:], t.Authority[:], t.Checkpoint[:]}
 	switch {
 	case text == "":
-		return Token{}, fmt.Errorf("%w: it is empty", ErrNoToken)
+		return Token{}, fmt.Errorf("%w: the text is empty", ErrNoToken)
 	case len(text) > maxTokenText:
-		return Token{}, fmt.Errorf("%w: it has %d characters", ErrNoToken, len(text))
+		return Token{}, fmt.Errorf("%w: the text is too long (%d characters)", ErrNoToken, len(text))
 	case strings.HasPrefix(text, joinPrefix):
 	case strings.HasPrefix(text, readPrefix):
 		t.Kind, prefix, fields = cluster.TokenRead, readPrefix, fields[:3]
 	case strings.HasPrefix(text, "jaco-join-"), strings.HasPrefix(text, "jaco-read-"):
-		return Token{}, fmt.Errorf("%w of this version: it was made by a newer jacod, or altered on its way", ErrNoToken)
+		return Token{}, fmt.Errorf("%w of this version: it was created by a newer jacod, or altered", ErrNoToken)
 	default:
-		return Token{}, fmt.Errorf("%w: one starts with %s or %s", ErrNoToken, joinPrefix, readPrefix)
+		return Token{}, fmt.Errorf("%w: a token starts with %s or %s", ErrNoToken, joinPrefix, readPrefix)
 	}
 	size := checksumBytes
 	for _, field := range fields {
@@ -157,16 +157,16 @@ func ParseToken(text string) (Token, error) {
 	}
 	rest := text[len(prefix):]
 	if want := base64.RawURLEncoding.EncodedLen(size); len(rest) != want {
-		return Token{}, fmt.Errorf("%w: it has %d characters and should have %d: copy all of it again",
+		return Token{}, fmt.Errorf("%w: it has %d characters and should have %d: copy the whole token again",
 			ErrAlteredToken, len(text), len(prefix)+want)
 	}
 	data, err := base64.RawURLEncoding.Strict().DecodeString(rest)
 	if err != nil || len(data) != size { // the decoder skips line breaks, which shortens data
-		return Token{}, fmt.Errorf("%w: it holds a character that none has: copy all of it again", ErrAlteredToken)
+		return Token{}, fmt.Errorf("%w: it contains an invalid character: copy the whole token again", ErrAlteredToken)
 	}
 	body, sum := data[:size-checksumBytes], data[size-checksumBytes:]
 	if !bytes.Equal(sum, tokenChecksum(prefix, body)) {
-		return Token{}, fmt.Errorf("%w: its checksum does not fit: copy all of it again", ErrAlteredToken)
+		return Token{}, fmt.Errorf("%w: its checksum does not match: copy the whole token again", ErrAlteredToken)
 	}
 	for _, field := range fields {
 		body = body[copy(field, body):]
@@ -182,9 +182,9 @@ func (t Token) WantKind(kind cluster.TokenKind) error {
 	case t.Kind == kind:
 		return nil
 	case kind == cluster.TokenJoin:
-		return fmt.Errorf("%w: it is to read with: `jaco bootstrap token` on a voter makes one to join with", ErrTokenKind)
+		return fmt.Errorf("%w: this is a read token: run `jaco bootstrap token` on a voter to create a join token", ErrTokenKind)
 	default:
-		return fmt.Errorf("%w: it is to join with: `jaco bootstrap token --read` on a member makes one to read with", ErrTokenKind)
+		return fmt.Errorf("%w: this is a join token: run `jaco bootstrap token --read` on a member to create a read token", ErrTokenKind)
 	}
 }
 
@@ -197,11 +197,11 @@ func CheckTTL(kind cluster.TokenKind, ttl time.Duration) error {
 	}
 	switch {
 	case kind != cluster.TokenJoin && kind != cluster.TokenRead:
-		return fmt.Errorf("%w: token of kind %q", cluster.ErrInvalid, kind)
+		return fmt.Errorf("%w: unknown token kind %q", cluster.ErrInvalid, kind)
 	case ttl < time.Second:
-		return fmt.Errorf("%w: a token that lives for %s is worth nothing: want a second at least", cluster.ErrInvalid, ttl)
+		return fmt.Errorf("%w: token lifetime %s is too short: the minimum is 1s", cluster.ErrInvalid, ttl)
 	case ttl > longest:
-		return fmt.Errorf("%w: a token to %s with lives for %s at most", cluster.ErrInvalid, kind, longest)
+		return fmt.Errorf("%w: the maximum lifetime of a %s token is %s", cluster.ErrInvalid, kind, longest)
 	}
 	return nil
 }
@@ -217,10 +217,10 @@ func CheckToken(stored *cluster.Token, id string, secret Secret, kind cluster.To
 	got := secret.Hash()
 	// A wrong secret and an unknown ID return the same error in the same time.
 	if same := subtle.ConstantTimeCompare(got[:], want[:]) == 1; !same || stored == nil || stored.ID != id {
-		return fmt.Errorf("%w: this cluster knows no token %s, or forgot it when it expired: %s", cluster.ErrToken, id, newTokenAdvice(kind))
+		return fmt.Errorf("%w: token %s is unknown to this cluster, or expired and was deleted: %s", cluster.ErrToken, id, newTokenAdvice(kind))
 	}
 	if stored.Kind != kind {
-		return fmt.Errorf("%w: token %s is to %s with: %s", cluster.ErrToken, id, stored.Kind, newTokenAdvice(kind))
+		return fmt.Errorf("%w: token %s is a %s token: %s", cluster.ErrToken, id, stored.Kind, newTokenAdvice(kind))
 	}
 	if stored.RevokeReason != "" {
 		return RevokedError(stored)
@@ -243,7 +243,7 @@ func CheckOffer(stored *cluster.Token, id string, now time.Time) error {
 	case stored == nil:
 		return CheckToken(nil, id, Secret{}, cluster.TokenJoin, now)
 	case stored.Kind != cluster.TokenJoin:
-		return fmt.Errorf("%w: token %s is to %s with", cluster.ErrToken, id, stored.Kind)
+		return fmt.Errorf("%w: token %s is a %s token", cluster.ErrToken, id, stored.Kind)
 	case stored.UsedBy != "":
 		return fmt.Errorf("%w: token %s was used by node %s: %s", cluster.ErrToken, id, stored.UsedBy, newTokenAdvice(cluster.TokenJoin))
 	case stored.RevokeReason != "": // the client has not proved that it holds the token, so it gets no details
@@ -257,7 +257,7 @@ func CheckOffer(stored *cluster.Token, id string, now time.Time) error {
 // newTokenAdvice returns advice on how to create a new token of the given kind.
 func newTokenAdvice(kind cluster.TokenKind) string {
 	if kind == cluster.TokenRead {
-		return "`jaco bootstrap token --read` on a member makes another"
+		return "run `jaco bootstrap token --read` on a member to create a new token"
 	}
-	return "`jaco bootstrap token` on a voter makes another"
+	return "run `jaco bootstrap token` on a voter to create a new token"
 }

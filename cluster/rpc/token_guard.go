@@ -40,7 +40,7 @@ func (g tokenGuard) run(ctx context.Context, call func(context.Context) error) e
 	if err != nil {
 		return toStatus(err)
 	}
-	expired := fmt.Errorf("%w: it expired at %s: %s", cluster.ErrToken, expires.UTC().Format(time.RFC3339), newTokenAdvice(cluster.TokenRead))
+	expired := fmt.Errorf("%w: the token expired at %s: %s", cluster.ErrToken, expires.UTC().Format(time.RFC3339), newTokenAdvice(cluster.TokenRead))
 	ctx, stopTimer := context.WithDeadlineCause(ctx, expires, expired)
 	defer stopTimer()
 	ctx, cancel := context.WithCancelCause(ctx)

@@ -67,7 +67,7 @@ func (i *IssuedToken) message() *jacov1.IssueTokenResponse {
 func issuedToken(m *jacov1.IssueTokenResponse) (*IssuedToken, error) {
 	token, err := ParseToken(m.GetToken())
 	if err != nil {
-		return nil, fmt.Errorf("the answer's token: %w", err)
+		return nil, fmt.Errorf("parse the token in the response: %w", err)
 	}
 	return &IssuedToken{Token: token, ExpiresAt: fromTimestamp(m.GetExpiresAt()), Name: m.GetName(), Owner: m.GetOwner()}, nil
 }

@@ -115,15 +115,15 @@ func TestNoToken(t *testing.T) {
 		want error
 		says string
 	}{
-		"empty":            {" \n", ErrNoToken, "it is empty"},
-		"something else":   {"hunter2", ErrNoToken, "one starts with jaco-join-1. or jaco-read-1."},
-		"a newer version":  {"jaco-join-2.AAAA", ErrNoToken, "made by a newer jacod"},
+		"empty":            {" \n", ErrNoToken, "the text is empty"},
+		"something else":   {"hunter2", ErrNoToken, "a token starts with jaco-join-1. or jaco-read-1."},
+		"a newer version":  {"jaco-join-2.AAAA", ErrNoToken, "created by a newer jacod"},
 		"very long":        {join + strings.Repeat("A", maxTokenText), ErrNoToken, "characters"},
 		"the prefix alone": {joinPrefix, ErrAlteredToken, "it has 12 characters and should have 135"},
-		"two tokens":       {join + join, ErrAlteredToken, "copy all of it again"},
+		"two tokens":       {join + join, ErrAlteredToken, "copy the whole token again"},
 		"the other prefix": {joinPrefix + strings.TrimPrefix(read, readPrefix), ErrAlteredToken, "characters"},
-		"line feeds":       {strings.Replace(join, "AAA", "\n\n\n", 1), ErrAlteredToken, "it holds a character that none has"},
-		"quoted":           {`"` + join + `"`, ErrNoToken, "one starts with"},
+		"line feeds":       {strings.Replace(join, "AAA", "\n\n\n", 1), ErrAlteredToken, "it contains an invalid character"},
+		"quoted":           {`"` + join + `"`, ErrNoToken, "a token starts with"},
 	} {
 		_, err := ParseToken(c.text)
 		if !errors.Is(err, c.want) || !strings.Contains(err.Error(), c.says) {
@@ -172,10 +172,10 @@ func TestWantKind(t *testing.T) {
 		t.Error(err)
 	}
 	if err := read.WantKind(cluster.TokenJoin); !errors.Is(err, ErrTokenKind) || !strings.Contains(err.Error(), "`jaco bootstrap token` on a voter") {
-		t.Errorf("a read token to join with: %v", err)
+		t.Errorf("joining with a read token: %v", err)
 	}
 	if err := join.WantKind(cluster.TokenRead); !errors.Is(err, ErrTokenKind) || !strings.Contains(err.Error(), "`jaco bootstrap token --read`") {
-		t.Errorf("a join token to read with: %v", err)
+		t.Errorf("reading with a join token: %v", err)
 	}
 }
 
@@ -220,13 +220,13 @@ func TestCheckToken(t *testing.T) {
 	}{
 		"good":              {stored(same), token.Secret, cluster.TokenJoin, noon, ""},
 		"in its last sec":   {stored(same), token.Secret, cluster.TokenJoin, noon.Add(time.Hour - 1), ""},
-		"expired":           {stored(same), token.Secret, cluster.TokenJoin, noon.Add(time.Hour), "expired at 2026-11-23T13:00:00Z: `jaco bootstrap token` on a voter"},
+		"expired":           {stored(same), token.Secret, cluster.TokenJoin, noon.Add(time.Hour), "expired at 2026-11-23T13:00:00Z: run `jaco bootstrap token` on a voter"},
 		"used":              {stored(func(s *cluster.Token) { s.UsedBy = "node-2" }), token.Secret, cluster.TokenJoin, noon.Add(2 * time.Hour), ""},
-		"unknown":           {nil, token.Secret, cluster.TokenJoin, noon, "knows no token " + token.ID},
-		"unknown, no hash":  {&cluster.Token{}, token.Secret, cluster.TokenJoin, noon, "knows no token " + token.ID},
-		"wrong secret":      {stored(same), wrong, cluster.TokenJoin, noon, "knows no token " + token.ID},
-		"another's":         {stored(func(s *cluster.Token) { s.ID = "0000000000000000" }), token.Secret, cluster.TokenJoin, noon, "knows no token"},
-		"of the other kind": {stored(same), token.Secret, cluster.TokenRead, noon, "is to join with: `jaco bootstrap token --read`"},
+		"unknown":           {nil, token.Secret, cluster.TokenJoin, noon, "token " + token.ID + " is unknown"},
+		"unknown, no hash":  {&cluster.Token{}, token.Secret, cluster.TokenJoin, noon, "token " + token.ID + " is unknown"},
+		"wrong secret":      {stored(same), wrong, cluster.TokenJoin, noon, "token " + token.ID + " is unknown"},
+		"another's":         {stored(func(s *cluster.Token) { s.ID = "0000000000000000" }), token.Secret, cluster.TokenJoin, noon, "is unknown to this cluster"},
+		"of the other kind": {stored(same), token.Secret, cluster.TokenRead, noon, "is a join token: run `jaco bootstrap token --read`"},
 	} {
 		err := CheckToken(c.stored, token.ID, c.secret, c.kind, c.now)
 		if c.says == "" && err != nil {
@@ -243,7 +243,7 @@ func FuzzParseToken(f *testing.F) {
 		token, err := ParseToken(text)
 		if err != nil {
 			if !errors.Is(err, ErrNoToken) && !errors.Is(err, ErrAlteredToken) {
-				t.Fatalf("an error of no kind: %v", err)
+				t.Fatalf("an error without a sentinel: %v", err)
 			}
 			if token != (Token{}) {
 				t.Fatal("a refused text still gave a token")
@@ -251,7 +251,7 @@ func FuzzParseToken(f *testing.F) {
 			return
 		}
 		if got := token.Text(); got != strings.TrimSpace(text) {
-			t.Fatalf("%q is taken for %q", text, got)
+			t.Fatalf("%q was parsed as the token %q", text, got)
 		}
 	})
 }
@@ -266,10 +266,10 @@ func TestCheckOffer(t *testing.T) {
 		says   string // expected error text; "" for a valid token
 	}{
 		{&token, ""},
-		{nil, "knows no token 0123456789abcdef"},
-		{with(func(k *cluster.Token) { k.Kind = cluster.TokenRead }), "is to read with"},
-		{with(func(k *cluster.Token) { k.UsedBy = "node-2" }), "was used by node node-2: `jaco bootstrap token`"},
-		{with(func(k *cluster.Token) { k.ExpiresAt = now }), "expired at 2026-11-23T12:00:00Z: `jaco bootstrap token`"},
+		{nil, "token 0123456789abcdef is unknown"},
+		{with(func(k *cluster.Token) { k.Kind = cluster.TokenRead }), "is a read token"},
+		{with(func(k *cluster.Token) { k.UsedBy = "node-2" }), "was used by node node-2: run `jaco bootstrap token`"},
+		{with(func(k *cluster.Token) { k.ExpiresAt = now }), "expired at 2026-11-23T12:00:00Z: run `jaco bootstrap token`"},
 	} {
 		err := CheckOffer(c.stored, token.ID, now)
 		if c.says == "" && err != nil || c.says != "" && (!errors.Is(err, cluster.ErrToken) || !strings.Contains(err.Error(), c.says)) {

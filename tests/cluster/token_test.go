@@ -52,8 +52,8 @@ func refusedTokens(t *testing.T, c *stage.Cluster) {
 	refused(first, leader, string(altered), "checksum")
 	token := rig.Must[rpc.Token](t)(rpc.ParseToken(text))
 	token.Secret[0] ^= 1
-	refused(first, leader, token.Text(), "knows no token "+token.ID)
-	refused(first, leader, leader.Token("--read"), "it is to read with")
+	refused(first, leader, token.Text(), "token "+token.ID+" is unknown to this cluster")
+	refused(first, leader, leader.Token("--read"), "this is a read token")
 
 	// After all of this the token that was altered is as good as before, once.
 	first.Jaco(stage.JoinArgs(leader.Server(), text)...)

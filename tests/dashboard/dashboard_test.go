@@ -310,7 +310,7 @@ func (s *suite) outside(t *testing.T) {
 	}
 	pictures(t, page, "login")
 	s.logIn(t, "jaco-read-1.wrong")
-	s.shows(t, "#problem", "cut or altered")
+	s.shows(t, "#problem", "truncated or altered")
 	s.logIn(t, token)
 	s.shows(t, "#deployment-shop", "Healthy")
 	s.shows(t, "#live", "live")

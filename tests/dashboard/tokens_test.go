@@ -59,7 +59,7 @@ func (s *suite) logsNeedLogin(t *testing.T) {
 	s.shows(t, "h1", "Log in")
 	s.shows(t, "#live", "live")
 	s.logIn(t, "jaco-read-1.wrong")
-	s.shows(t, "#problem", "cut or altered")
+	s.shows(t, "#problem", "truncated or altered")
 	s.showsNoLogLine(t)
 	pictures(t, s.page, "log-login")
 	must(t, s.page.See(ctx, "light", 1280))
