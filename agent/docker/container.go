@@ -42,7 +42,7 @@ func (e *Engine) Create(ctx context.Context, spec agent.ContainerSpec) (string, 
 	}
 	// An older engine ignores the subpath and would mount the whole volume.
 	if slices.ContainsFunc(spec.Container.Mounts, func(m desired.Mount) bool { return m.Subpath != "" }) && e.apiMinorVersion() < subpathMinorVersion {
-		return "", fmt.Errorf("a volume's subpath needs Docker 26, and this engine speaks API %s", e.api.ClientVersion())
+		return "", fmt.Errorf("a volume's subpath needs Docker 26, but this engine has API version %s", e.api.ClientVersion())
 	}
 	if node, err := os.ReadFile(resolvConf); err == nil && len(spec.DNS) > 0 { // if the file is unreadable, the engine has no options to pass on either
 		options.HostConfig.DNSOptions = append(resolverOptions(string(node)), spec.Container.DNSOptions...)
@@ -190,7 +190,7 @@ func portBindings(ports []desired.Port) (network.PortMap, error) {
 	for _, p := range ports {
 		port, ok := network.PortFrom(p.Container, network.IPProtocol(p.Protocol))
 		if !ok {
-			return nil, fmt.Errorf("port %d/%s is none", p.Container, p.Protocol)
+			return nil, fmt.Errorf("invalid port %d/%s", p.Container, p.Protocol)
 		}
 		var binding network.PortBinding
 		if p.HostIP != "" {

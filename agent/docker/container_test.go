@@ -219,7 +219,7 @@ func TestCreateOptions(t *testing.T) {
 		t.Errorf("log config (-want +got):\n%s", diff)
 	}
 	if o.Config.Healthcheck != nil || o.Config.Cmd != nil || o.Config.Entrypoint != nil || o.HostConfig.Init != nil {
-		t.Error("what the user left out must stay the image's or the engine's")
+		t.Error("unset fields must keep the defaults of the image or the engine")
 	}
 }
 
@@ -301,7 +301,7 @@ func TestContainerFromInspect(t *testing.T) {
 		t.Errorf("a container that never ran: %+v", never)
 	}
 	if bare := containerFromInspect(container.InspectResponse{}); bare.Status != "" || bare.Networks == nil {
-		t.Errorf("an answer without anything: %+v", bare)
+		t.Errorf("an empty response: %+v", bare)
 	}
 }
 

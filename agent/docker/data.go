@@ -32,12 +32,12 @@ func (e *Engine) VolumePath(ctx context.Context, name string) (string, error) {
 	v := res.Volume
 	switch {
 	case v.Driver != "local" || v.Mountpoint == "":
-		return "", fmt.Errorf("its driver %s does not say where its files are: keep what a command prints (dump)", v.Driver)
+		return "", fmt.Errorf("the volume's driver %s does not expose its files: back up a command's output instead (dump)", v.Driver)
 	case len(v.Options) > 0 && !isMounted(v.Mountpoint):
-		return "", errors.New("it is another file system, which is mounted only while a container has it")
+		return "", errors.New("the volume is a separate file system, which is mounted only while a container uses it")
 	}
 	if _, err := os.Stat(v.Mountpoint); err != nil {
-		return "", fmt.Errorf("its files are not to be seen from here: %w", err)
+		return "", fmt.Errorf("the volume's files are not accessible to jacod: %w", err)
 	}
 	return v.Mountpoint, nil
 }

@@ -89,7 +89,7 @@ func TestErrors(t *testing.T) {
 				}
 			}
 			if !strings.Contains(err.Error(), tt.text) || strings.Contains(err.Error(), "from daemon") {
-				t.Errorf("error %q, want the engine's words %q", err, tt.text)
+				t.Errorf("error %q, want the engine's message %q", err, tt.text)
 			}
 		})
 	}
@@ -111,7 +111,7 @@ func TestPullFailsInTheMiddle(t *testing.T) {
 	})
 	err := e.Pull(t.Context(), "web:1", nil)
 	if err == nil || errors.Is(err, agent.ErrUnavailable) || !strings.Contains(err.Error(), "manifest unknown") {
-		t.Errorf("error %v, want the registry's words and an engine that answers", err)
+		t.Errorf("error %v, want the registry's message and not ErrUnavailable", err)
 	}
 }
 
@@ -124,7 +124,7 @@ func TestNoEngine(t *testing.T) {
 		t.Errorf("error %v, want unavailable", err)
 	}
 	if _, err := New("carrier-pigeon", "c0ffee"); err == nil {
-		t.Error("a host that is none was taken")
+		t.Error("an invalid host was accepted")
 	}
 }
 

@@ -78,7 +78,7 @@ func (e *Engine) exec(ctx context.Context, id string, options client.ExecCreateO
 		return 0, translate(err)
 	}
 	if ran.Running {
-		return 0, fmt.Errorf("the command closed its output and runs on")
+		return 0, fmt.Errorf("the command closed its output but is still running")
 	}
 	return ran.ExitCode, nil
 }

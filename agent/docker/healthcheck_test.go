@@ -67,7 +67,7 @@ func TestLiveCheck(t *testing.T) {
 	ended, cancel := context.WithCancel(t.Context())
 	cancel()
 	if _, err := e.Check(ended, c.ID); !errors.Is(err, context.Canceled) {
-		t.Errorf("a check that is given up: %v", err)
+		t.Errorf("a canceled check: %v", err)
 	}
 	if err := e.Destroy(t.Context(), c.ID); err != nil {
 		t.Fatal(err)

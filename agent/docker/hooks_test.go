@@ -58,7 +58,7 @@ func TestLiveSubpath(t *testing.T) {
 		t.Fatal(err)
 	}
 	if err := e.Start(t.Context(), id); err == nil {
-		t.Error("a part that is not there was mounted")
+		t.Error("a missing subpath was mounted")
 	}
 	if err := e.Destroy(t.Context(), id); err != nil {
 		t.Fatal(err)

@@ -81,7 +81,7 @@ func (e *Engine) prepareRoots(ctx context.Context, spec agent.ContainerSpec) err
 			continue
 		}
 		if e.apiMinorVersion() < subpathMinorVersion {
-			return fmt.Errorf("%s may be mounted as it is below %s, which needs Docker 26, and this engine speaks API %s; an entry bind:%s in `allow` of trust.yaml needs none",
+			return fmt.Errorf("mounting %s through the pattern for %s needs Docker 26, but this engine has API version %s: upgrade Docker, or add bind:%s to `allow` in trust.yaml",
 				m.Source, root, e.api.ClientVersion(), m.Source)
 		}
 		_, err := e.api.VolumeCreate(ctx, client.VolumeCreateOptions{

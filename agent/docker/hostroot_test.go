@@ -77,7 +77,7 @@ func TestLiveHostRoot(t *testing.T) {
 	}
 	for _, path := range []string{"link", "a\tb", "**", long + "link", "link/secret", "link/made", "there/up", "there/abs/etc"} {
 		if err := start(path, ""); err == nil {
-			t.Errorf("%s was mounted, which leads out", path)
+			t.Errorf("%s was mounted although it leads outside the root", path)
 		}
 	}
 	if made, _ := os.ReadDir(outside); len(made) != 1 {

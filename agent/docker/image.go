@@ -94,7 +94,7 @@ func (e *Engine) Disk(ctx context.Context) (agent.Disk, error) {
 func diskUsedFraction(path string) (float64, error) {
 	var stat syscall.Statfs_t
 	if err := syscall.Statfs(path, &stat); err != nil {
-		return 0, fmt.Errorf("look at the disk of %s: %w", path, err)
+		return 0, fmt.Errorf("check the disk of %s: %w", path, err)
 	}
 	used := float64(stat.Blocks - stat.Bfree)
 	if used == 0 {

@@ -31,7 +31,7 @@ func TestImages(t *testing.T) {
 				{"Id":"sha256:c","RepoTags":["db:1"]},{"Id":"sha256:d","RepoTags":null}]`)
 		case strings.HasSuffix(path, "/containers/json"):
 			if r.URL.Query().Get("all") != "1" {
-				t.Error("containers that have ended are not asked for")
+				t.Error("the request does not include stopped containers")
 			}
 			fmt.Fprint(w, `[{"Id":"x","Image":"web","ImageID":"sha256:a"},{"Id":"y","Image":"db:1","ImageID":"sha256:config"},
 				{"Id":"z","Image":"other","ImageID":"sha256:other","ImageManifestDescriptor":{"digest":"sha256:d"}}]`)

@@ -234,7 +234,7 @@ func TestLiveAgent(t *testing.T) {
 	began := time.Now()
 	s.await(t, "removed", cluster.Failed)
 	if took := time.Since(began); took > driftTimeout {
-		t.Errorf("a container removed by hand was noticed after %v", took)
+		t.Errorf("a manually removed container was detected after %v", took)
 	}
 	if err := e.Stop(t.Context(), stopped.ContainerID); err != nil {
 		t.Fatal(err)

@@ -30,7 +30,7 @@ func TestLiveIsolation(t *testing.T) {
 	}
 	c := e.run(t, spec)
 	if len(c.Networks) != 1 || c.Status != agent.StatusRunning {
-		t.Errorf("running it is %+v", c)
+		t.Errorf("running container: %+v", c)
 	}
 	if _, ok := c.Networks[string(desired.HostNetwork)]; !ok {
 		t.Errorf("the node's network is shown as %v", c.Networks)
@@ -77,7 +77,7 @@ func TestLiveIsolation(t *testing.T) {
 	missing.Container.Mounts[0].MustExist = false
 	e.run(t, missing)
 	if info, err := os.Stat(dir + "/nothing"); err != nil || !info.IsDir() {
-		t.Errorf("a path that is to be made: %v", err)
+		t.Errorf("a path that must be created: %v", err)
 	}
 }
 
@@ -113,7 +113,7 @@ func TestLiveExternalResources(t *testing.T) {
 	spec.Container.Mounts = []desired.Mount{{Kind: desired.VolumeMount, Volume: "data", Target: "/data"}}
 	c := e.run(t, spec)
 	if err := e.RemoveVolume(ctx, volume.Name); !errors.Is(err, agent.ErrConflict) {
-		t.Errorf("a volume that a container has: %v", err)
+		t.Errorf("a volume in use: %v", err)
 	}
 	if err := e.Destroy(ctx, c.ID); err != nil {
 		t.Fatal(err)

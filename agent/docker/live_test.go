@@ -206,7 +206,7 @@ func TestLiveContainer(t *testing.T) {
 		t.Fatal(err)
 	}
 	if err := e.Start(ctx, created); err != nil {
-		t.Errorf("start of what runs: %v", err)
+		t.Errorf("start a running container: %v", err)
 	}
 	c, err := e.Inspect(ctx, created)
 	if err != nil || c.Status != agent.StatusRunning || c.StartedAt.IsZero() || c.StopGrace != 5*time.Second ||
@@ -214,7 +214,7 @@ func TestLiveContainer(t *testing.T) {
 		t.Fatalf("running: %+v, error %v", c, err)
 	}
 	if err := e.Remove(ctx, created); !errors.Is(err, agent.ErrConflict) {
-		t.Errorf("removal of what runs: %v, want a conflict", err)
+		t.Errorf("remove a running container: %v, want a conflict", err)
 	}
 	img, err := e.Image(ctx, testImage)
 	if err != nil || img.ID != c.ImageID || img.Digest != img.ID {
@@ -291,7 +291,7 @@ func TestLiveRefusals(t *testing.T) {
 		t.Fatal(err)
 	}
 	if err := e.Start(ctx, id); err == nil || errors.Is(err, agent.ErrNotFound) || errors.Is(err, agent.ErrUnavailable) {
-		t.Errorf("start of no program: %v, want the engine's own refusal", err)
+		t.Errorf("start with a missing program: %v, want the engine's own error", err)
 	}
 }
 
@@ -307,7 +307,7 @@ func TestLiveEvents(t *testing.T) {
 	}
 	c := e.run(t, spec)
 	if c.Health == agent.HealthNone {
-		t.Error("a container with a healthcheck says that it has none")
+		t.Error("a container with a healthcheck reports HealthNone")
 	}
 	// wait returns the next event with one of the given actions.
 	wait := func(action ...agent.EventAction) agent.Event {
@@ -341,7 +341,7 @@ func TestLiveEvents(t *testing.T) {
 	wait(agent.ActionPause)
 	wait(agent.ActionUnpause)
 	if c, err := e.Inspect(ctx, c.ID); err != nil || c.Status != agent.StatusRunning || !c.HealthDue.After(c.StartedAt) || c.Health != agent.HealthHealthy {
-		t.Errorf("after its healthcheck was taken up again: %+v, error %v", c, err)
+		t.Errorf("after Recheck: %+v, error %v", c, err)
 	}
 	if err := e.Stop(ctx, c.ID); err != nil {
 		t.Fatal(err)
@@ -359,6 +359,6 @@ func TestLiveEvents(t *testing.T) {
 	wait(agent.ActionDestroy)
 	cancel()
 	if err := <-failed; err == nil {
-		t.Error("a stream that was given up ended without an error")
+		t.Error("a canceled stream ended without an error")
 	}
 }

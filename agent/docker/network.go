@@ -13,7 +13,7 @@ import (
 func (e *Engine) FindNetwork(ctx context.Context, name string) error {
 	res, err := e.api.NetworkInspect(ctx, name, client.NetworkInspectOptions{})
 	if err == nil && res.Network.Name != name { // the engine also matches a prefix of a network ID
-		return fmt.Errorf("it is not on this node: %w", agent.ErrNotFound)
+		return fmt.Errorf("not on this node: %w", agent.ErrNotFound)
 	}
 	return translate(err)
 }

@@ -12,7 +12,7 @@ import (
 )
 
 // errEngineStopping ends an event stream when the engine shuts down.
-var errEngineStopping = errors.New("the engine stops")
+var errEngineStopping = errors.New("the engine is shutting down")
 
 // Stopping blocks until the engine shuts down or disappears, or until ctx ends.
 //
@@ -29,19 +29,19 @@ func Stopping(ctx context.Context, api *client.Client) error {
 	// A connection counts as idle only after it has completed a request.
 	ping, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://engine/_ping", http.NoBody)
 	if err != nil {
-		return fmt.Errorf("ask the engine: %w", err)
+		return fmt.Errorf("ping the engine: %w", err)
 	}
 	if err := ping.Write(conn); err != nil {
-		return fmt.Errorf("ask the engine: %w", err)
+		return fmt.Errorf("ping the engine: %w", err)
 	}
 	reader := bufio.NewReader(conn)
 	answer, err := http.ReadResponse(reader, ping)
 	if err != nil {
-		return fmt.Errorf("ask the engine: %w", err)
+		return fmt.Errorf("ping the engine: %w", err)
 	}
 	defer answer.Body.Close()
 	if _, err := io.Copy(io.Discard, answer.Body); err != nil {
-		return fmt.Errorf("ask the engine: %w", err)
+		return fmt.Errorf("ping the engine: %w", err)
 	}
 	_, _ = reader.ReadByte() // blocks until the connection closes; the engine sends no more data
 	return nil

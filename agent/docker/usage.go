@@ -30,7 +30,7 @@ func (e *Engine) Usage(ctx context.Context, id string) (cpu time.Duration, memor
 		} `json:"memory_stats"`
 	}
 	if err := json.NewDecoder(res.Body).Decode(&stats); err != nil {
-		return 0, 0, fmt.Errorf("read what container %s uses: %w", id, err)
+		return 0, 0, fmt.Errorf("read the resource usage of container %s: %w", id, err)
 	}
 	cache, one := stats.Memory.Stats["total_inactive_file"] // cgroup v1
 	if !one {
