@@ -146,7 +146,7 @@ func (p *puller) prepare(begin *jacov1.CopyBegin) error {
 		return err
 	}
 	if err := p.prune(); err != nil {
-		return fmt.Errorf("remove what is gone: %w", err)
+		return fmt.Errorf("remove deleted files: %w", err)
 	}
 	need := p.size
 	for _, e := range p.local {
@@ -171,13 +171,13 @@ func (p *puller) receiveList() error {
 	for {
 		m, err := p.stream.Recv()
 		if errors.Is(err, io.EOF) {
-			return fmt.Errorf("%w: its list has no end", ErrMalformed)
+			return fmt.Errorf("%w: the file list is incomplete", ErrMalformed)
 		}
 		if err != nil {
 			return err
 		}
 		if len(p.list)+len(m.GetEntries()) > maxFiles {
-			return fmt.Errorf("the volume has more than %d files: that many are not copied", maxFiles)
+			return fmt.Errorf("cannot copy a volume with more than %d files", maxFiles)
 		}
 		for _, e := range m.GetEntries() {
 			if err := p.checkEntry(e); err != nil {
@@ -198,7 +198,7 @@ func (p *puller) receiveList() error {
 		}
 	}
 	if len(p.list) == 0 {
-		return fmt.Errorf("%w: it lists no volume", ErrMalformed)
+		return fmt.Errorf("%w: the file list is empty", ErrMalformed)
 	}
 	return nil
 }
@@ -221,7 +221,7 @@ func (p *puller) checkEntry(e *jacov1.CopyEntry) error {
 		wrong = true
 	}
 	if wrong {
-		return fmt.Errorf("%w: it lists %q with mode %o and size %d", ErrMalformed, name, e.GetMode(), e.GetSize())
+		return fmt.Errorf("%w: invalid entry %q with mode %o and size %d", ErrMalformed, name, e.GetMode(), e.GetSize())
 	}
 	return nil
 }
@@ -286,11 +286,11 @@ const (
 func (p *puller) checkSpace(need int64) error {
 	var s unix.Statfs_t
 	if err := unix.Fstatfs(int(p.tree.root.Fd()), &s); err != nil {
-		return fmt.Errorf("ask what the disk has free: %w", err)
+		return fmt.Errorf("check the free disk space: %w", err)
 	}
 	free := int64(s.Bavail)*s.Bsize - int64(s.Blocks)*s.Bsize/reserveDivisor //nolint:gosec // a disk's size
 	if need > 0 && need > free {
-		return fmt.Errorf("%w: it needs %d MiB more, and %d MiB are free beside what others need", ErrNoSpace, need>>20, max(free, 0)>>20)
+		return fmt.Errorf("%w: %d MiB more are needed, but only %d MiB are free above the node's reserve", ErrNoSpace, need>>20, max(free, 0)>>20)
 	}
 	return nil
 }

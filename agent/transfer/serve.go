@@ -76,7 +76,7 @@ func sendList(t *tree, final bool, stream Answers) error {
 	began := time.Now().UnixNano()
 	if !final {
 		if err := unix.Syncfs(int(t.root.Fd())); err != nil {
-			return fmt.Errorf("write the volume to the disk: %w", err)
+			return fmt.Errorf("flush the volume to disk: %w", err)
 		}
 	}
 	var stat unix.Statfs_t
@@ -129,7 +129,7 @@ func (s *server) handleRequest(want *jacov1.CopyWant) error {
 	name := string(want.GetPath())
 	if want == nil || !isLocal(name) || len(hashes)%hashSize != 0 || len(hashes) > wantBlocks*hashSize ||
 		want.GetFirst() != s.next || s.next > 0 && name != s.path {
-		return fmt.Errorf("%w: it wants %d hashes from block %d of %q", ErrMalformed, len(hashes)/hashSize, want.GetFirst(), name)
+		return fmt.Errorf("%w: request with %d hashes from block %d of %q", ErrMalformed, len(hashes)/hashSize, want.GetFirst(), name)
 	}
 	if want.GetFirst() == 0 {
 		if err := s.open(name); err != nil {

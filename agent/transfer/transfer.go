@@ -38,9 +38,9 @@ type Answers interface {
 var (
 	// ErrNoSpace is returned when the copy does not fit on the disk. Pull checks the free space as
 	// it writes, so that it stops before the disk is full.
-	ErrNoSpace = errors.New("the disk has no room for the copy")
+	ErrNoSpace = errors.New("not enough disk space for the copy")
 	// ErrMalformed is returned when the other node breaks the protocol.
-	ErrMalformed = errors.New("the other node sent what makes no sense")
+	ErrMalformed = errors.New("the other node sent an invalid message")
 )
 
 const (

@@ -172,7 +172,7 @@ func same(t *testing.T, from, to string) {
 // TestCopy copies a file of each type, changes the files and copies them again.
 func TestCopy(t *testing.T) {
 	if os.Getuid() != 0 {
-		t.Skip("only root may give files away")
+		t.Skip("changing file owners needs root")
 	}
 	from, to := t.TempDir(), t.TempDir()
 	in := func(name string) string { return filepath.Join(from, name) }
@@ -204,7 +204,7 @@ func TestCopy(t *testing.T) {
 	got := pass(t, from, to, false, &memory)
 	same(t, from, to)
 	if got.Received > 2*blockSize {
-		t.Errorf("%d bytes travelled for a change of 7", got.Received)
+		t.Errorf("transferred %d bytes for a change of 7", got.Received)
 	}
 	must(t, os.Remove(in("z-linked")), os.WriteFile(in("z-linked"), []byte("its own"), 0o600))
 	pass(t, from, to, true, &memory)

@@ -38,7 +38,7 @@ func (p *puller) receive() error {
 	}
 	if _, err := p.stream.Recv(); !errors.Is(err, io.EOF) {
 		if err == nil {
-			err = fmt.Errorf("%w: it sends more than was asked for", ErrMalformed)
+			err = fmt.Errorf("%w: unexpected data after the last requested file", ErrMalformed)
 		}
 		return err
 	}
@@ -53,7 +53,7 @@ func (p *puller) receive() error {
 		}
 	}
 	if err := unix.Syncfs(int(p.tree.root.Fd())); err != nil {
-		return fmt.Errorf("write the copy to the disk: %w", err)
+		return fmt.Errorf("flush the copy to disk: %w", err)
 	}
 	return nil
 }
@@ -75,7 +75,7 @@ func (p *puller) receiveFile(e *requestedFile) error {
 	for {
 		m, err := p.stream.Recv()
 		if errors.Is(err, io.EOF) {
-			return fmt.Errorf("%w: it ends before %q does", ErrMalformed, name)
+			return fmt.Errorf("%w: the stream ended in the middle of %q", ErrMalformed, name)
 		}
 		if err != nil {
 			return err
@@ -91,7 +91,7 @@ func (p *puller) receiveFile(e *requestedFile) error {
 			b := m.GetBlock()
 			index := b.GetOffset() / blockSize
 			if index > blocks {
-				return fmt.Errorf("%w: it skips from block %d to block %d of %q", ErrMalformed, blocks, index, name)
+				return fmt.Errorf("%w: the data skips from block %d to block %d of %q", ErrMalformed, blocks, index, name)
 			}
 			blocks = max(blocks, index+1)
 			if err := p.write(file, b); err != nil {
@@ -101,7 +101,7 @@ func (p *puller) receiveFile(e *requestedFile) error {
 				changed[index] = writtenBlock{hashOf(b.GetData()), int64(len(b.GetData())) + b.GetZeros()}
 			}
 		case end == nil:
-			return fmt.Errorf("%w: it sends nothing of %q", ErrMalformed, name)
+			return fmt.Errorf("%w: empty response for %q", ErrMalformed, name)
 		case file != nil && end.GetEntry().GetSize() > blocks*blockSize:
 			return p.setMetadata(e.CopyEntry, &jacov1.CopyEnd{}, file) // the file was truncated while it was read
 		default:
@@ -174,13 +174,13 @@ func (p *puller) write(file *os.File, b *jacov1.CopyBlock) error {
 func (p *puller) setMetadata(listed *jacov1.CopyEntry, end *jacov1.CopyEnd, file *os.File) error {
 	e, name := end.GetEntry(), string(listed.GetPath())
 	if p.final && (e == nil || e.GetChanged() != listed.GetChanged()) {
-		return fmt.Errorf("somebody still writes to the volume: %q has changed", name)
+		return fmt.Errorf("the volume is still being written to: %q has changed", name)
 	}
 	if e == nil {
 		return nil // the file is gone; the next pass handles it
 	}
 	if string(e.GetPath()) != name || e.GetSize() < 0 {
-		return fmt.Errorf("%w: %q in the place of %q", ErrMalformed, e.GetPath(), name)
+		return fmt.Errorf("%w: received %q instead of %q", ErrMalformed, e.GetPath(), name)
 	}
 	if kindOf(e) != kindOf(listed) {
 		return nil // the file changed its type; the next pass handles it
@@ -191,7 +191,7 @@ func (p *puller) setMetadata(listed *jacov1.CopyEntry, end *jacov1.CopyEnd, file
 		}
 	} else if !isDirectory(e) && p.local[name] == nil {
 		if err := p.makeSpecial(e); err != nil {
-			return fmt.Errorf("make %q: %w", name, err)
+			return fmt.Errorf("create %q: %w", name, err)
 		}
 	}
 	if err := p.setAttributes(e, end.GetAttributes()); err != nil {
@@ -248,7 +248,7 @@ func (p *puller) setAttributes(e *jacov1.CopyEntry, attributes []*jacov1.CopyAtt
 	}
 	for _, a := range attributes {
 		if !isCopiedAttribute(a.GetName()) {
-			return fmt.Errorf("%w: the attribute %q", ErrMalformed, a.GetName())
+			return fmt.Errorf("%w: extended attribute %q is not allowed", ErrMalformed, a.GetName())
 		}
 		same := func(o *jacov1.CopyAttribute) bool {
 			return a.GetName() == o.GetName() && bytes.Equal(a.GetValue(), o.GetValue())
