@@ -145,23 +145,23 @@ type Snapshot struct {
 // appended after them.
 var (
 	// ErrPassword is returned when the password does not open the repository.
-	ErrPassword = errors.New("the password does not open this repository: give the one that it was made with")
+	ErrPassword = errors.New("the password does not open this repository: use the password that it was created with")
 	// ErrUnreachable is returned when the target does not respond, or stops responding.
-	ErrUnreachable = errors.New("the target cannot be reached: check that it runs, its address, and the network")
+	ErrUnreachable = errors.New("the target cannot be reached: check that it is running, and check its address and the network")
 	// ErrRefused is returned when the target rejects the credentials, or its SSH host key is
 	// unknown.
-	ErrRefused = errors.New("the target and the credentials do not match: check user and key, and for SFTP that the known hosts are all that ssh-keyscan prints")
+	ErrRefused = errors.New("authentication with the target failed: check the user and key, and for SFTP that the known hosts include every line that ssh-keyscan prints")
 	// ErrFull is returned when the target has no free space.
-	ErrFull = errors.New("the target is full: make room there, or keep fewer snapshots")
+	ErrFull = errors.New("the target is full: free up space there, or keep fewer snapshots")
 	// ErrReadOnly is returned when the target can be read but not written.
 	ErrReadOnly = errors.New("the target cannot be written: check its permissions, and whether it is mounted read-only")
 	// ErrNoRepository is returned by operations other than Save if nothing was ever saved at the
 	// place.
-	ErrNoRepository = errors.New("there is no repository at this place: check the place; the first save makes one")
+	ErrNoRepository = errors.New("there is no repository at this location: check the target's settings; the first backup creates the repository")
 	// ErrWrongRepository is returned when the expected repository is missing or has been replaced.
 	ErrWrongRepository = errors.New("the repository of earlier backups was not found")
 	// ErrNoSnapshot is returned for an ID that is not in the repository.
-	ErrNoSnapshot = errors.New("the repository has no such snapshot: list them for those that it has")
+	ErrNoSnapshot = errors.New("the repository has no such snapshot: list the backups to see which exist")
 	// ErrDamaged is returned when data in the repository is missing or corrupt.
 	ErrDamaged = errors.New("the repository is damaged: try another snapshot, and check the target's disks")
 	// ErrUnreadable is returned when a file of the source cannot be read.
@@ -206,7 +206,7 @@ func (p Place) Validate() error {
 		}
 	}
 	if kinds != 1 {
-		return fmt.Errorf("a place is exactly one of a path, S3 and SFTP; this is %d of them", kinds)
+		return fmt.Errorf("a backup target needs exactly one of a path, S3 and SFTP, but has %d", kinds)
 	}
 	missing := ""
 	need := func(value, name string) {
@@ -231,10 +231,10 @@ func (p Place) Validate() error {
 		need(p.SFTP.KnownHosts, "known hosts")
 	}
 	if missing != "" {
-		return fmt.Errorf("the place %s lacks its %s", p, missing)
+		return fmt.Errorf("backup target %s has no %s", p, missing)
 	}
 	if p.Path != "" && !filepath.IsAbs(p.Path) {
-		return fmt.Errorf("the place %s is no absolute path", p)
+		return fmt.Errorf("backup target %s is not an absolute path", p)
 	}
 	if p.Folder != "" && !filepath.IsLocal(p.Folder) {
 		return fmt.Errorf("the folder %q is outside its target", p.Folder)

@@ -119,7 +119,7 @@ func TestDraft(t *testing.T) {
 	direct(t, place, func(ctx context.Context, _ *worker, writer repo.DirectRepositoryWriter) error {
 		all, err := snapshot.ListSnapshots(ctx, writer, sourceInfo(volume))
 		if must(t, err); len(all) != 1 || string(all[0].ID) != saved.ID {
-			t.Fatalf("the repository has %d snapshots, want %s alone", len(all), saved.ID)
+			t.Fatalf("the repository has %d snapshots, want only %s", len(all), saved.ID)
 		}
 		if stats := all[0].Stats; stats.CachedFiles != 1 || stats.NonCachedFiles != 1 {
 			t.Errorf("%d files were read and %d taken from the draft, want one each", stats.NonCachedFiles, stats.CachedFiles)
@@ -145,16 +145,16 @@ func TestCompare(t *testing.T) {
 		want           string
 		change, revert func() error
 	}{
-		{`"b/file" has other content`, func() error {
+		{`"b/file" has different content`, func() error {
 			other := bytes.Clone(whole)
 			other[random.IntN(len(other))] ^= 1
 			return os.WriteFile(file, other, 0o644)
 		}, func() error { return os.WriteFile(file, whole, 0o644) }},
-		{`"b/file" has other content`, func() error { return os.WriteFile(file, noise(random, 60<<20), 0o644) }, func() error { return os.WriteFile(file, whole, 0o644) }},
-		{`"b/file" has the mode -rw-------`, func() error { return os.Chmod(file, 0o600) }, func() error { return os.Chmod(file, 0o644) }},
-		{`"link" has other content`, func() error { return errors.Join(os.Remove(link), os.Symlink("here", link)) },
+		{`"b/file" has different content`, func() error { return os.WriteFile(file, noise(random, 60<<20), 0o644) }, func() error { return os.WriteFile(file, whole, 0o644) }},
+		{`"b/file" has mode -rw-------`, func() error { return os.Chmod(file, 0o600) }, func() error { return os.Chmod(file, 0o644) }},
+		{`"link" has different content`, func() error { return errors.Join(os.Remove(link), os.Symlink("here", link)) },
 			func() error { return errors.Join(os.Remove(link), os.Symlink("there", link)) }},
-		{`"b" has 2 entries, and 1`, func() error { return os.Mkdir(filepath.Join(root, "b/more"), 0o700) }, func() error { return os.Remove(filepath.Join(root, "b/more")) }},
+		{`"b" has 2 entries, but 1`, func() error { return os.Mkdir(filepath.Join(root, "b/more"), 0o700) }, func() error { return os.Remove(filepath.Join(root, "b/more")) }},
 		{`"b" is missing`, func() error { return os.Rename(filepath.Join(root, "b"), filepath.Join(root, "c")) },
 			func() error { return os.Rename(filepath.Join(root, "c"), filepath.Join(root, "b")) }},
 	} {
@@ -166,7 +166,7 @@ func TestCompare(t *testing.T) {
 	}
 	must(t, client.Compare(t.Context(), place, saved.ID, root))
 	if found := packFiles(t, place); len(found) != 1 {
-		t.Errorf("to compare wrote to the repository: %q", found)
+		t.Errorf("Compare wrote to the repository: %q", found)
 	}
 }
 

@@ -78,7 +78,7 @@ func singleSnapshot(a answer, err error) (Snapshot, error) {
 		return Snapshot{}, err
 	}
 	if len(a.Snapshots) != 1 {
-		return Snapshot{}, fmt.Errorf("the worker answers with %d snapshots instead of one", len(a.Snapshots))
+		return Snapshot{}, fmt.Errorf("the worker returned %d snapshots instead of one", len(a.Snapshots))
 	}
 	return a.Snapshots[0], nil
 }

@@ -80,7 +80,7 @@ func (c *comparer) leave(_ context.Context, path string, _ *snapshot.DirEntry, e
 		}
 	}
 	if found != entries {
-		return differs(path, "has %d entries, and %d in the snapshot", found, entries)
+		return differs(path, "has %d entries, but %d in the snapshot", found, entries)
 	}
 	return nil
 }
@@ -107,7 +107,7 @@ func (c *comparer) leaf(ctx context.Context, path string, entry *snapshot.DirEnt
 	}
 	id, err := c.id(ctx, content, entry)
 	if errors.Is(err, errWritesBlocked) || err == nil && id != entry.ObjectID {
-		return differs(path, "has other content than in the snapshot")
+		return differs(path, "has different content than in the snapshot")
 	}
 	if err != nil {
 		return fmt.Errorf("compare %q: %w", path, err)
@@ -144,14 +144,14 @@ func (c *comparer) attributes(path string, entry *snapshot.DirEntry) error {
 	}
 	kinds := map[snapshot.EntryType]iofs.FileMode{snapshot.EntryTypeDirectory: iofs.ModeDir, snapshot.EntryTypeSymlink: iofs.ModeSymlink}
 	if got := info.Mode().Type(); got != kinds[entry.Type] {
-		return differs(path, "is of another type than in the snapshot")
+		return differs(path, "has a different type than in the snapshot")
 	}
 	if got, want := info.Mode()&fs.ModBits, iofs.FileMode(entry.Permissions); got != want {
-		return differs(path, "has the mode %s, and %s in the snapshot", got, want)
+		return differs(path, "has mode %s, but %s in the snapshot", got, want)
 	}
 	stat, ok := info.Sys().(*syscall.Stat_t)
 	if ok && (stat.Uid != entry.UserID || stat.Gid != entry.GroupID) {
-		return differs(path, "belongs to %d:%d, and to %d:%d in the snapshot", stat.Uid, stat.Gid, entry.UserID, entry.GroupID)
+		return differs(path, "belongs to %d:%d, but to %d:%d in the snapshot", stat.Uid, stat.Gid, entry.UserID, entry.GroupID)
 	}
 	return nil
 }

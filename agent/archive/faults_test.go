@@ -171,7 +171,7 @@ func TestStream(t *testing.T) {
 		broken := fmt.Errorf("the dump lost its connection: %w", io.EOF)
 		_, err := client.SaveStream(t.Context(), place, volume, &endless{random, 2 << 20, func() error { return broken }})
 		if !errors.Is(err, broken) {
-			t.Errorf("error %v, want that of the stream", err)
+			t.Errorf("error %v, want the stream's error", err)
 		}
 	})
 	t.Run("cancelled", func(t *testing.T) {
@@ -179,7 +179,7 @@ func TestStream(t *testing.T) {
 		defer cancel()
 		_, err := client.SaveStream(ctx, place, volume, &endless{random, 25 << 20, func() error { cancel(); return nil }})
 		if !errors.Is(err, context.Canceled) {
-			t.Errorf("error %v, want that of the context", err)
+			t.Errorf("error %v, want the context's error", err)
 		}
 	})
 	t.Run("nobody reads", func(t *testing.T) {
@@ -192,7 +192,7 @@ func TestStream(t *testing.T) {
 		}
 	})
 	if listed, err := client.Snapshots(t.Context(), place, volume); err != nil || len(listed) != 2 {
-		t.Errorf("listed %+v %v, want the two that are whole", listed, err)
+		t.Errorf("listed %+v %v, want the two complete snapshots", listed, err)
 	}
 }
 
@@ -247,7 +247,7 @@ func TestWorkerPriority(t *testing.T) {
 	}
 	must(t, stdin.Close())
 	if err := command.Wait(); err == nil {
-		t.Error("a worker without a request ended well")
+		t.Error("a worker without a request exited successfully")
 	}
 }
 
@@ -268,13 +268,13 @@ func TestCancelled(t *testing.T) {
 	for _, err := os.Stat(place.Path); err != nil || len(packFiles(t, place)) == 0; _, err = os.Stat(place.Path) {
 		select {
 		case err := <-done:
-			t.Fatalf("it ended before anything was seen: %v", err)
+			t.Fatalf("the stream ended before its first message: %v", err)
 		case <-time.After(time.Millisecond):
 		}
 	}
 	cancel()
 	if err := <-done; !errors.Is(err, context.Canceled) {
-		t.Errorf("error %v, want that of the context", err)
+		t.Errorf("error %v, want the context's error", err)
 	}
 	if listed, err := client.Snapshots(t.Context(), place, volume); err != nil || len(listed) != 0 {
 		t.Errorf("listed %+v %v, want none", listed, err)
@@ -358,7 +358,7 @@ func TestStall(t *testing.T) {
 	client.config.Stall = 100 * time.Millisecond
 	must(t, server.command.Process.Signal(syscall.SIGSTOP))
 	if _, err := client.Snapshots(t.Context(), place, volume); !errors.Is(err, ErrUnreachable) || !strings.Contains(err.Error(), "no progress") {
-		t.Errorf("error %v, want ErrUnreachable for want of progress", err)
+		t.Errorf("error %v, want ErrUnreachable after a stall", err)
 	}
 	client.config.Stall = time.Minute
 	server.stop()

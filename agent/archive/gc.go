@@ -190,7 +190,7 @@ func (w *worker) sweep(ctx context.Context, writer repo.DirectRepositoryWriter, 
 		err = writer.Flush(ctx)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("delete what no snapshot has: %w", err)
+		return nil, fmt.Errorf("delete unreferenced contents: %w", err)
 	}
 	return stats, nil
 }

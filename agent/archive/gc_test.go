@@ -85,7 +85,7 @@ func lastCollected(t *testing.T, repository repo.DirectRepository) maintenancest
 	must(t, err)
 	stats, ok := kind.(*maintenancestats.SnapshotGCStats)
 	if !ok {
-		t.Fatalf("the last run noted %T", kind)
+		t.Fatalf("the last run recorded %T", kind)
 	}
 	return *stats
 }

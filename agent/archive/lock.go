@@ -22,7 +22,7 @@ const (
 )
 
 // errLocked is returned while another node holds a lock.
-var errLocked = errors.New("another node is at it")
+var errLocked = errors.New("another node holds the repository lock")
 
 // withLock runs work while it holds the named lock, or returns errLocked.
 //
@@ -82,7 +82,7 @@ func checkOtherLocks(ctx context.Context, storage blob.Storage, prefix, own blob
 		}
 	}
 	if now.IsZero() {
-		return fmt.Errorf("%w: the storage does not list what was just written", ErrUnreachable)
+		return fmt.Errorf("%w: the storage does not list a lock that was just written", ErrUnreachable)
 	}
 	for _, lock := range locks {
 		if lock.BlobID == own {

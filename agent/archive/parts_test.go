@@ -27,7 +27,7 @@ func TestNames(t *testing.T) {
 		name := strings.Join(pieces, "")
 		encoded := encodeName(name)
 		if !utf8.ValidString(encoded) {
-			t.Errorf("%q became %q, which is no UTF-8", name, encoded)
+			t.Errorf("%q became %q, which is not valid UTF-8", name, encoded)
 		}
 		if decoded := decodeName(encoded); decoded != name {
 			t.Errorf("%q became %q and then %q", name, encoded, decoded)
@@ -66,7 +66,7 @@ func TestLock(t *testing.T) {
 	idle := func(context.Context) error { return nil }
 	must(t, storage.PutBlob(t.Context(), dead, lockData("x"), blob.PutOptions{SetModTime: time.Now().Add(time.Minute - lockExpiry)}))
 	if err := withLock(t.Context(), storage, "test", idle); !errors.Is(err, errLocked) {
-		t.Errorf("beside a young lock: %v, want errLocked", err)
+		t.Errorf("with an unexpired lock: %v, want errLocked", err)
 	}
 	must(t, withLock(t.Context(), storage, "other", idle))
 	must(t, storage.PutBlob(t.Context(), dead, lockData("x"), blob.PutOptions{SetModTime: time.Now().Add(-time.Minute - lockExpiry)}))
@@ -128,10 +128,10 @@ func TestPlace(t *testing.T) {
 	}{
 		"none":            {Place{Password: "x"}, "exactly one"},
 		"two":             {Place{Path: "/x", SFTP: &SFTP{}, Password: "x"}, "exactly one"},
-		"no password":     {Place{Path: "/x"}, "lacks its password"},
-		"no key":          {s3(func(s *S3) { s.AccessKey = "" }), "lacks its access key"},
-		"relative":        {Place{Path: "x", Password: "x"}, "no absolute path"},
-		"any SFTP server": {Place{SFTP: &SFTP{Host: "h", Path: "p", User: "u", PrivateKey: "hidden"}, Password: "x"}, "lacks its known hosts"},
+		"no password":     {Place{Path: "/x"}, "has no password"},
+		"no key":          {s3(func(s *S3) { s.AccessKey = "" }), "has no access key"},
+		"relative":        {Place{Path: "x", Password: "x"}, "not an absolute path"},
+		"any SFTP server": {Place{SFTP: &SFTP{Host: "h", Path: "p", User: "u", PrivateKey: "hidden"}, Password: "x"}, "has no known hosts"},
 	} {
 		if err := test.place.Validate(); err == nil || !strings.Contains(err.Error(), test.want) || strings.Contains(err.Error(), "hidden") {
 			t.Errorf("%s: %v, want %q", name, err, test.want)

@@ -17,7 +17,7 @@ import (
 )
 
 // errPlaceholderName is the error for a file that kopia would treat as one of its own placeholders.
-var errPlaceholderName = errors.New(`names that end with "` + localfs.ShallowEntrySuffix + `" cannot be saved: rename it`)
+var errPlaceholderName = errors.New(`file names that end with "` + localfs.ShallowEntrySuffix + `" cannot be saved: rename the file`)
 
 // folder wraps kopia's view of a directory to save. It encodes file names, and opens files only
 // beneath root. Otherwise a container could replace a file with a symbolic link at the right
@@ -116,7 +116,7 @@ func (f file) Open(context.Context) (kopiafs.Reader, error) {
 	}
 	info, err := opened.Stat()
 	if err == nil && !info.Mode().IsRegular() {
-		err = fmt.Errorf("it is no file any more: %w", fs.ErrNotExist)
+		err = fmt.Errorf("the path is no longer a regular file: %w", fs.ErrNotExist)
 	}
 	if err != nil {
 		return nil, errors.Join(err, opened.Close())

@@ -231,7 +231,7 @@ func classifyS3(err minio.ErrorResponse) error {
 }
 
 // errWritesBlocked is returned for a write after blockWrites.
-var errWritesBlocked = errors.New("the repository is only read")
+var errWritesBlocked = errors.New("writes to the repository are blocked")
 
 // blockWrites makes all later PutBlob calls fail.
 func (t *target) blockWrites() {

@@ -30,7 +30,7 @@ const (
 )
 
 // errAbandoned cancels a worker whose client has gone.
-var errAbandoned = errors.New("nobody waits for the answer any more")
+var errAbandoned = errors.New("the client has disconnected")
 
 // Serve implements "jacod archive". It handles one request from a Client and returns. It lowers the
 // priority of the process group and limits the process's memory, so the process must do nothing
@@ -49,7 +49,7 @@ func ServeAtOnce(ctx context.Context, stdin io.Reader, stdout io.Writer) error {
 func runWorker(ctx context.Context, stdin io.Reader, stdout io.Writer, yield func() error) error {
 	output := os.NewFile(answerFile, "answer")
 	if _, err := output.Stat(); err != nil {
-		return fmt.Errorf("this command is for jacod itself, which reads the answer from descriptor %d: %w", answerFile, err)
+		return fmt.Errorf("this command is internal to jacod, which reads the answer from descriptor %d: %w", answerFile, err)
 	}
 	if err := yield(); err != nil {
 		return err
@@ -64,7 +64,7 @@ func runWorker(ctx context.Context, stdin io.Reader, stdout io.Writer, yield fun
 	}
 	var r request
 	if err := json.Unmarshal(line, &r); err != nil {
-		return errors.New("the request is no JSON of this version") // the error could quote a secret
+		return errors.New("the request is not valid JSON for this version") // the error could quote a secret
 	}
 	clear(line)
 	if err := json.NewEncoder(output).Encode(handleRequest(ctx, r, input, stdout)); err != nil {
@@ -170,7 +170,7 @@ func (w *worker) do(ctx context.Context, a *answer) (err error) {
 	case remove:
 		err = w.remove(ctx, repository)
 	default:
-		err = fmt.Errorf("unknown task %q: jacod was replaced while it ran", w.Task)
+		err = fmt.Errorf("unknown task %q: the jacod binary was replaced while the daemon was running", w.Task)
 	}
 	for i := range a.Snapshots {
 		a.Snapshots[i].Repository = cmp.Or(w.targetIdentity, identity(repository.UniqueID()))
