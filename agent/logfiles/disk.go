@@ -14,7 +14,7 @@ const fullThreshold = 0.9
 func isDiskFull(directory string) (bool, error) {
 	var stat syscall.Statfs_t
 	if err := syscall.Statfs(directory, &stat); err != nil {
-		return false, fmt.Errorf("look at the disk of %s: %w", directory, err)
+		return false, fmt.Errorf("check the disk of %s: %w", directory, err)
 	}
 	used := float64(stat.Blocks - stat.Bfree)
 	return used >= fullThreshold*(used+float64(stat.Bavail)), nil

@@ -222,7 +222,7 @@ func parse(text string) (agent.LogLine, error) {
 	stream, rest, _ := strings.Cut(rest, " ")
 	tag, body, whole := strings.Cut(rest, " ")
 	if stream != "stdout" && stream != "stderr" || tag != "F" || !whole {
-		return agent.LogLine{}, fmt.Errorf("%.40q is no line of a log", text)
+		return agent.LogLine{}, fmt.Errorf("%.40q is not a valid log line", text)
 	}
 	return agent.LogLine{Time: at, Stderr: stream == "stderr", Text: body}, nil
 }

@@ -82,7 +82,7 @@ func (d *Directory) file(container string) string { return filepath.Join(d.path,
 // Save implements agent.LogFiles.
 func (d *Directory) Save(log agent.SavedLog, read func(func(agent.LogLine) error) error) error {
 	if !filepath.IsLocal(log.Container) || filepath.Base(log.Container) != log.Container || log.Container == "." {
-		return fmt.Errorf("save a log: %q is no container", log.Container)
+		return fmt.Errorf("save a log: invalid container ID %q", log.Container)
 	}
 	if d.cfg.Total <= 0 || d.cfg.Container <= 0 || d.cfg.Age <= 0 {
 		return nil
@@ -153,14 +153,14 @@ func (d *Directory) loadLocked() error {
 	}
 	files, err := os.ReadDir(d.path)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("look for saved logs: %w", err)
+		return fmt.Errorf("list saved logs: %w", err)
 	}
 	logs := make(map[string]entry, len(files))
 	for _, file := range files {
 		container, ok := strings.CutSuffix(file.Name(), suffix)
 		if !ok { // a temporary file from an interrupted write
 			if err := os.RemoveAll(filepath.Join(d.path, file.Name())); err != nil {
-				return fmt.Errorf("remove half a log: %w", err)
+				return fmt.Errorf("remove a partially written log: %w", err)
 			}
 			continue
 		}
