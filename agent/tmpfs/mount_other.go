@@ -6,4 +6,4 @@ import "errors"
 
 func inMemory(string) (bool, error) { return false, nil }
 
-func mount(string) error { return errors.New("only Linux has one") }
+func mount(string) error { return errors.New("tmpfs is supported only on Linux") }

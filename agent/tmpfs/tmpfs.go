@@ -45,14 +45,14 @@ func (d *Directory) ensure() error {
 		return fmt.Errorf("%w: %w", ErrNoTmpfs, err)
 	}
 	if !info.IsDir() {
-		return fmt.Errorf("%w: %s is no directory: move it away", ErrNoTmpfs, d.path)
+		return fmt.Errorf("%w: %s is not a directory: move or remove it", ErrNoTmpfs, d.path)
 	}
 	found, err := inMemory(d.path)
 	if err == nil && !found {
 		err = mount(d.path)
 	}
 	if err != nil {
-		return fmt.Errorf("%w at %s: %w: jacod has to run as root, or mount one there", ErrNoTmpfs, d.path, err)
+		return fmt.Errorf("%w at %s: %w: run jacod as root, or mount a tmpfs there", ErrNoTmpfs, d.path, err)
 	}
 	if err := os.Chmod(d.path, 0o700); err != nil {
 		return fmt.Errorf("%w: %w", ErrNoTmpfs, err)
@@ -63,7 +63,7 @@ func (d *Directory) ensure() error {
 // Put implements agent.SecretFiles.
 func (d *Directory) Put(replica string, files []agent.SecretFile) ([]string, error) {
 	if !filepath.IsLocal(replica) || filepath.Base(replica) != replica || replica == "." {
-		return nil, fmt.Errorf("keep secrets: %q is no replica", replica)
+		return nil, fmt.Errorf("store secrets: invalid replica ID %q", replica)
 	}
 	if err := d.ensure(); err != nil {
 		return nil, err
@@ -73,13 +73,13 @@ func (d *Directory) Put(replica string, files []agent.SecretFile) ([]string, err
 	}
 	own := filepath.Join(d.path, replica)
 	if err := os.Mkdir(own, 0o700); err != nil {
-		return nil, fmt.Errorf("keep secrets: %w", err)
+		return nil, fmt.Errorf("store secrets: %w", err)
 	}
 	var paths []string
 	for i, file := range files {
 		path := filepath.Join(own, strconv.Itoa(i))
 		if err := write(path, file); err != nil {
-			return nil, errors.Join(fmt.Errorf("keep secrets: %w", err), d.Remove(replica))
+			return nil, errors.Join(fmt.Errorf("store secrets: %w", err), d.Remove(replica))
 		}
 		paths = append(paths, path)
 	}
@@ -116,7 +116,7 @@ func (d *Directory) Read(replica string) ([]byte, error) {
 		return nil, nil
 	}
 	if err != nil {
-		return nil, fmt.Errorf("read what is kept of replica %s: %w", replica, err)
+		return nil, fmt.Errorf("read the stored file of replica %s: %w", replica, err)
 	}
 	return data, nil
 }

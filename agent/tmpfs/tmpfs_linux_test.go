@@ -139,7 +139,7 @@ func TestPutRefuses(t *testing.T) {
 	d := newDirectory(t)
 	for _, replica := range []string{"", ".", "..", "../a", "a/b", "/a"} {
 		if _, err := d.Put(replica, nil); err == nil {
-			t.Errorf("replica %q was taken", replica)
+			t.Errorf("replica ID %q was accepted", replica)
 		}
 	}
 	blocked := filepath.Join(t.TempDir(), "secrets")
@@ -148,7 +148,7 @@ func TestPutRefuses(t *testing.T) {
 	}
 	for _, path := range []string{blocked, filepath.Join(blocked, "below")} {
 		if _, err := New(path).Put("a", nil); !errors.Is(err, ErrNoTmpfs) {
-			t.Errorf("a directory that is none: %v", err)
+			t.Errorf("a path that is not a directory: %v", err)
 		}
 	}
 }
