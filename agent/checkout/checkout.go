@@ -29,14 +29,14 @@ func New(path string) *Directory { return &Directory{path} }
 // Put implements agent.MountedFiles.
 func (d *Directory) Put(replica string, mounts []desired.Mount) ([]string, error) {
 	if !filepath.IsLocal(replica) || filepath.Base(replica) != replica || replica == "." {
-		return nil, fmt.Errorf("put files on the disk: %q is no replica", replica)
+		return nil, fmt.Errorf("write repository files: invalid replica ID %q", replica)
 	}
 	if err := d.Remove(replica); err != nil {
 		return nil, err
 	}
 	paths, err := d.put(filepath.Join(d.path, replica), mounts)
 	if err != nil {
-		return nil, errors.Join(fmt.Errorf("put files on the disk: %w", err), d.Remove(replica))
+		return nil, errors.Join(fmt.Errorf("write repository files: %w", err), d.Remove(replica))
 	}
 	return paths, nil
 }

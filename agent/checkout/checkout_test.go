@@ -49,7 +49,7 @@ func TestPut(t *testing.T) {
 		}
 	}
 	if info, err := os.Stat(filepath.Join(d.path, "r1")); err != nil || info.Mode().Perm() != 0o700 {
-		t.Errorf("others than root may look: %v, %v", info, err)
+		t.Errorf("the directory is accessible to users other than root: %v, %v", info, err)
 	}
 	if names, err := d.Replicas(); err != nil || len(names) != 1 || names[0] != "r1" {
 		t.Errorf("replicas %v, %v", names, err)
@@ -73,7 +73,7 @@ func TestPutStaysInside(t *testing.T) {
 	}
 	for _, replica := range []string{"", ".", "..", "a/b", "../r1"} {
 		if _, err := d.Put(replica, nil); err == nil {
-			t.Errorf("%q is a replica", replica)
+			t.Errorf("%q was accepted as a replica ID", replica)
 		}
 	}
 	clash := []desired.File{{Path: "a", Mode: 0o644}, {Path: "a/b", Mode: 0o644}}
