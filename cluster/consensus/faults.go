@@ -138,7 +138,7 @@ func (f *faults) failingFor(d time.Duration) bool {
 }
 
 // lastLogError returns the latest write error of the log, even if the fault has been cleared since.
-// If there was none, it returns otherwise.
+// If no write has failed, it returns its argument.
 func (f *faults) lastLogError(otherwise error) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()

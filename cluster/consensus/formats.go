@@ -68,8 +68,8 @@ func (s *formatSink) Write(p []byte) (int, error) {
 }
 
 // flushHead records the format and writes the buffered bytes. If this version cannot read the
-// format, pass halts the state machine and returns an error, so that the snapshot does not replace
-// a readable one.
+// format, flushHead halts the state machine and returns an error, so that the snapshot does not
+// replace a readable one.
 func (s *formatSink) flushHead(format uint32) error {
 	if format > cluster.FormatNewest {
 		err := fmt.Errorf("the leader's snapshot: %w: the snapshot has log format %d, and this jacod reads up to %d: upgrade jacod on this node to the version of the other nodes",

@@ -99,8 +99,8 @@ func (l *leadership) term() (ended, changed <-chan struct{}) {
 // It does not call fn while the state machine is halted (see Halted). WhileLeader may be called
 // concurrently, and before Run.
 //
-// If fn returns nil, or returns after its context was canceled, WhileLeader waits for the next
-// term. If fn fails with an error that suggests that leadership is ending (ErrNotLeader,
+// If fn returns nil or ErrNotRunning, or returns after its term has ended, WhileLeader waits for
+// the next term. If fn fails with an error that suggests that leadership is ending (ErrNotLeader,
 // ErrUncertain, ErrBusy or ErrDisk) but the term continues, fn is called again. WhileLeader returns
 // any other error of fn. It returns nil when ctx is done, and ErrNotRunning once Run has returned.
 func (c *Consensus) WhileLeader(ctx context.Context, fn func(context.Context) error) error {

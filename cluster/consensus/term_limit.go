@@ -27,9 +27,10 @@ const (
 	termLimitStart = 1_767_225_600
 )
 
-// checkTerm returns an error for a term that would leave no room for further elections: no server
-// votes across the end of an epoch. The limit within an epoch rises by one term per second, so a
-// cluster that was pushed to the limit can still hold its next election.
+// checkTerm returns an error for a term that would leave no room for further elections, or that
+// skips more than maxEpochJump epochs. Elections must never reach the end of an epoch, because no
+// server votes for a candidate of a later epoch. The limit within an epoch rises by one term per
+// second, so a cluster that was pushed to the limit can still hold its next election.
 func checkTerm(own, term uint64, now time.Time) error {
 	if term <= own {
 		return nil

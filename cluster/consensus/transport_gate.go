@@ -230,7 +230,7 @@ func (g *gate) AppendEntries(id raft.ServerID, target raft.ServerAddress, args *
 	if err := g.checkFollowerTerm(id, args.Term, resp.Term); err != nil {
 		return err
 	}
-	if last := afterEntries(args); resp.Success && last.PrevLogEntry > 0 { // false for a heartbeat
+	if last := afterEntries(args); resp.Success && last.PrevLogEntry > 0 { // index 0 is no position in the log
 		g.appended.Store(id, last)
 	}
 	return nil
