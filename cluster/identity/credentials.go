@@ -37,9 +37,9 @@ type credentials struct {
 	issuer *x509.Certificate // the CA that issued certificate
 
 	certificate *tls.Certificate
-	// chain is the certificate chain for clients that need no certificate. It holds the node's
-	// certificate, then earlier CAs, each followed by its endorsement of the next, and finally the
-	// issuer.
+	// chain is the certificate chain that the node presents over ProtocolJoin and ProtocolRead. It
+	// holds the node's certificate, then earlier CAs, each followed by its endorsement of the next,
+	// and finally the issuer.
 	chain [][]byte
 }
 

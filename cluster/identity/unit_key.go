@@ -51,6 +51,7 @@ var (
 type UnitKey struct {
 	identities []*age.X25519Identity
 	// Generation is the generation of the newest cluster secret. It is 0 before the first rotation.
+	// The caller sets it; this package's constructors leave it 0.
 	Generation uint32
 }
 
