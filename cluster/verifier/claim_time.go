@@ -126,7 +126,7 @@ func (v *Verifier) FollowSince(index uint64, asked time.Time) {
 	defer v.mu.Unlock()
 	v.contacts.add(index, asked)
 	if v.lagging || v.contacts.contactToSave(v.record.Heard) != nil {
-		select { // wake Run, because the state may be complete although it ends before the record
+		select { // wake Run to save the contact, or to recheck whether the state is still catching up
 		case v.wake <- struct{}{}:
 		default:
 		}

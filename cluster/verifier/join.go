@@ -22,9 +22,9 @@ func (p *Pinned) problem() error {
 }
 
 // checkJoined reports whether this node may act on the state. That is true on the cluster's first
-// node, and on other nodes once the state has matched their checkpoint. joined performs that check
-// as soon as the state has reached the checkpoint, and saves the result. It returns false with a
-// nil error while it waits, and permanently after a mismatch.
+// node, and on other nodes once the state has matched their checkpoint. checkJoined compares the
+// two as soon as the state has reached the checkpoint, and saves the result. It returns false with
+// a nil error while it waits, and permanently after a mismatch.
 func (v *Verifier) checkJoined(snapshot *cluster.Snapshot) (bool, error) {
 	record := v.Record()
 	pinned := record.Checkpoint

@@ -56,8 +56,8 @@ func (v *Verifier) JudgeRun(tag *signing.RunTag, slack time.Duration) (signer st
 	return signer, nil
 }
 
-// acceptedBefore reports whether wanted is from or one of its ancestors. It searches the nearest
-// maxRunTagDepth commits, breadth first.
+// acceptedBefore reports whether the commit wanted is reachable from the commit from, which
+// includes being the same commit. It searches the nearest maxRunTagDepth commits, breadth first.
 func acceptedBefore(src signing.Source, from, wanted signing.Hash) bool {
 	seen := map[signing.Hash]bool{from: true}
 	for open := []signing.Hash{from}; len(open) > 0; open = open[1:] {
@@ -66,7 +66,7 @@ func acceptedBefore(src signing.Source, from, wanted signing.Hash) bool {
 		}
 		commit, err := signing.ReadCommit(src, open[0])
 		if err != nil {
-			continue // this commit was not needed as evidence
+			continue // the state holds only the commits that were needed as evidence
 		}
 		for _, parent := range commit.Parents {
 			if !seen[parent] && len(seen) < maxRunTagDepth {

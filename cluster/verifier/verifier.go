@@ -234,7 +234,7 @@ func (v *Verifier) options(rules signing.Rules, at time.Time, tags []signing.Has
 // done. It retries after temporary errors, and returns any other error, such as a failure to save
 // the record.
 func (v *Verifier) Run(ctx context.Context) error {
-	desired.Prepare() // otherwise the first deployment waits for it twice: on the leader, then on the followers
+	desired.Prepare() // compile the Compose schema now, or it delays the first deployment on the leader and again on the followers
 	for {
 		changed := v.config.State.Changed()
 		err := v.step()
