@@ -16,7 +16,7 @@ const (
 	Replaced      ChangeKind = "replaced"       // its replicas are replaced
 	Scaled        ChangeKind = "scaled"         // mode or number of replicas
 	Moved         ChangeKind = "moved"          // placement
-	UpdatedPolicy ChangeKind = "updated-policy" // update, restart, depends_on, drain, rebalance or placement preferences
+	UpdatedPolicy ChangeKind = "updated-policy" // a setting that replaces no replica, such as update_config, restart, depends_on or triggers
 	Routed        ChangeKind = "routed"         // its ingress routes
 )
 

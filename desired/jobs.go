@@ -105,7 +105,7 @@ func validateWithJobs(tree *value, rep *report) map[string]*value {
 	}
 	services.value.entries = slices.DeleteFunc(slices.Clone(all), isJob)
 	for _, e := range jobs.entries {
-		if t := e.value.child("triggers"); t.shape == mapping && len(t.entries) == 0 { // applyTriggers has a clearer message for this
+		if t := e.value.child("triggers"); t.shape == mapping && len(t.entries) == 0 { // a placeholder, because the schema rejects empty triggers
 			t.entries = []entry{{"manual", t.line, &value{line: t.line, scalar: true}}}
 		}
 	}

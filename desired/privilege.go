@@ -46,7 +46,7 @@ const (
 	PrivilegeHostGateway = "host-gateway"
 
 	privilegeCapability = "cap:"     // + capability name without CAP_
-	privilegeBind       = "bind:"    // + host path, or directory and everythingBelow
+	privilegeBind       = "bind:"    // + host path, which may end in /**
 	privilegeVolume     = "volume:"  // + engine name
 	privilegeNetwork    = "network:" // + engine name
 	privilegeDomain     = "domain:"  // + domain in the form of Route.Domain
@@ -176,7 +176,8 @@ func (b *builder) need(privilege, why string, steps ...string) {
 	b.needAt(b.rep.file, privilege, why, at)
 }
 
-// needAt records a privilege unchanged, because the gate compares it. The other fields are only displayed.
+// needAt records that the field at the given position needs a privilege. It does not sanitize the
+// privilege, which gate compares exactly. The other fields are only displayed.
 func (b *builder) needAt(file, privilege, why string, at place) {
 	if line := at.line; line > lineMask { // the line is in another compose file
 		file, at.line = b.rep.splitLine(line)

@@ -14,8 +14,8 @@ func (d *Deployment) AssumedGrants(recorded map[string]string) (privileges []str
 	for _, n := range d.Needs {
 		privilege := n.Privilege
 		if source := strings.TrimPrefix(privilege, privilegeBind); n.Below {
-			// Those releases stored a root under the display text of the source, and stored
-			// none for a source that equals the pattern.
+			// Those releases stored a root under the sanitized source path, and stored no root for
+			// a source that equals the pattern.
 			root := cmp.Or(recorded[source], recorded[strings.TrimPrefix(sanitize(privilege), privilegeBind)], patternRoot([]string{privilege}, source))
 			if root != "" {
 				roots[source], privilege = root, privilegeBind+strings.TrimSuffix(root, "/")+everythingBelow

@@ -48,7 +48,7 @@ func (p Problem) String() string {
 
 // Problems is a list of problems, sorted by file, line and field. Compile and ParseCluster return
 // it as their error.
-type Problems []Problem //nolint:errname // a list of problems that is handed around as a value too
+type Problems []Problem //nolint:errname // the list is also used as a plain value
 
 // Error returns one problem per line.
 func (ps Problems) Error() string {

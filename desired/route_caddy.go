@@ -9,7 +9,8 @@ import (
 
 var (
 	caddyLabel = regexp.MustCompile(`^(caddy(?:_\d+)?)(?:\.(.+))?$`)
-	// caddyOrdinal matches the prefix and suffix that order and separate directives.
+	// caddyOrdinal matches the numeric prefix or suffix of a label segment, as in 1_header or
+	// header_1. These only order directives and make their labels unique.
 	caddyOrdinal   = regexp.MustCompile(`^\d+_|_\d+$`)
 	caddyUpstreams = regexp.MustCompile(`^(?:(\S+) )?\{\{ ?upstreams(?: http)?(?: (\d+))? ?\}\}$`)
 	// caddyHarmless matches the directives and global options, with arguments, that do not restrict access.
@@ -123,7 +124,7 @@ func caddyRoutes(services []proxiedService) (routes []proxyRoute) {
 			switch {
 			case len(addresses) == 0: // global options, which apply to all sites
 				addresses = []string{""}
-			case strings.HasPrefix(addresses[0], "("): // a snippet; importing it is an obstacle
+			case strings.HasPrefix(addresses[0], "("): // a snippet; a site that imports it gets no suggestion
 				continue
 			}
 			site, proxied := sites[prefix].routes()
@@ -131,7 +132,7 @@ func caddyRoutes(services []proxiedService) (routes []proxyRoute) {
 				proxied[i].service = s.name
 			}
 			if site.obstacle != "" && len(proxied) == 0 {
-				site.service = s.name // so that it is reported
+				site.service = s.name // so that suggestRoutes adds a note for the site
 			}
 			// Caddy merges the blocks of all services, so a site's restrictions cover their routes too.
 			if site.obstacle != "" || site.allow != nil {

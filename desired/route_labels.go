@@ -23,14 +23,14 @@ const maxProxyRoutes = 200
 type proxyRoute struct {
 	proxy    string
 	service  string // "" if the entry only restricts other routes
-	field    string // of the service, for the note
-	domain   string // "" if it is unknown, and so may be any
+	field    string // the service field that the note refers to
+	domain   string // "" if unknown; the route may then match any domain
 	path     string // without a trailing slash; "" is all paths
 	port     string
 	strip    bool
 	tls      RouteTLSMode
 	allow    []netip.Prefix // nil allows all clients
-	priority int            // of routes that match a request, the proxy uses the highest
+	priority int            // the proxy uses the matching route with the highest priority
 	// obstacle names the first setting that cannot be translated. It never includes a label's
 	// value, which may hold credentials.
 	obstacle string
@@ -155,7 +155,7 @@ func (b *builder) proxyRoutes(d *Deployment) []proxyRoute {
 	return routes
 }
 
-// The proxies, by a part of their image's name.
+// The supported proxies. Each value is a substring of the proxy's image name.
 const (
 	proxyTraefik = "traefik"
 	proxyCaddy   = "caddy-docker-proxy"

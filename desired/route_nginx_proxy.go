@@ -10,13 +10,14 @@ import (
 var (
 	// nginxProxyVariable matches the variables with which a container configures its route.
 	nginxProxyVariable = regexp.MustCompile(`^(VIRTUAL_.*|NETWORK_ACCESS|EXTERNAL_HTTPS?_PORT)$`)
-	// nginxProxyHarmless matches NAME=VALUE for those that are translated or do not restrict access.
-	// VIRTUAL_ENV belongs to Python.
+	// nginxProxyHarmless matches NAME=VALUE for the variables that are translated or do not
+	// restrict access. VIRTUAL_ENV belongs to Python.
 	nginxProxyHarmless      = regexp.MustCompile(`^(VIRTUAL_(HOST|PORT|PATH|ENV)=(?s:.*)|VIRTUAL_DEST=/?|VIRTUAL_PROTO=http|NETWORK_ACCESS=external)$`)
 	nginxProxyHarmlessLabel = regexp.MustCompile(`\.(loadbalance|keepalive|http[23]\.enable)$`)
 	// nginxProxyFile matches the paths in which nginx-proxy finds passwords and access rules.
 	nginxProxyFile = regexp.MustCompile(`^/etc/nginx/(htpasswd|vhost\.d)(/|$)`)
-	// nginxProxyOwnFile matches further such paths, which other nginx containers have too.
+	// nginxProxyOwnFile matches more paths that may hold access rules. Ordinary nginx containers
+	// use them too, so they count only in the nginx-proxy container.
 	nginxProxyOwnFile = regexp.MustCompile(`^/etc/nginx(/conf\.d(/.*)?|/[^/]*\.conf|/certs/(.*\.)?ca\.crt)?$|nginx\.tmpl$`)
 )
 

@@ -47,7 +47,8 @@ type traefikLabels struct {
 	unknown           string // a label that is not recognized
 }
 
-// readTraefikLabels sorts a service's labels, and adds its middlewares to those of the deployment.
+// readTraefikLabels groups a service's Traefik labels by router and service. It adds the
+// middlewares that the labels define to middlewares, which the whole deployment shares.
 func readTraefikLabels(labels map[string]string, middlewares traefikObjects) traefikLabels {
 	l := traefikLabels{routers: traefikObjects{}, services: traefikObjects{}}
 	kinds := map[string]traefikObjects{"routers": l.routers, "services": l.services, "middlewares": middlewares}
@@ -156,7 +157,8 @@ func (r *proxyRoute) applyTraefikMiddlewares(names []string, middlewares traefik
 	}
 }
 
-// applyTraefikService sets the port. A router without a service uses the container's only one.
+// applyTraefikService sets the route's port from the Traefik service that the router names. If the
+// router names none, it uses the only Traefik service in the container's labels.
 func (r *proxyRoute) applyTraefikService(reference string, services traefikObjects) {
 	options := services[traefikName(reference)]
 	switch {

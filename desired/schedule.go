@@ -121,7 +121,7 @@ func parseFields(text string) (*cron.SpecSchedule, error) {
 	if err != nil {
 		return nil, err
 	}
-	return schedule.(*cron.SpecSchedule), nil //nolint:forcetypeassert // of five fields the parser makes no other
+	return schedule.(*cron.SpecSchedule), nil //nolint:forcetypeassert // the parser returns no other type for five fields
 }
 
 // weekdays parses the day-of-week field into a bit set. Sunday is 0 or 7, but the cron parser

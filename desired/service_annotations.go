@@ -20,7 +20,8 @@ var runtimeNamespaces = []string{
 var pluginDomains = []string{"cdi.k8s.io", "nri.io", "noderesource.dev"}
 
 // annotations returns a service's annotations and records the privileges that they need. With a
-// runtime other than the default every annotation needs one, because its keys are unknown.
+// runtime other than the default, every annotation needs a privilege, because JACO does not know
+// which keys that runtime interprets.
 func (b *builder) annotations(svc types.ServiceConfig) map[string]string {
 	otherRuntime := svc.Runtime != "" && svc.Runtime != "runc"
 	for _, key := range sortedKeys(svc.Annotations) {

@@ -371,7 +371,7 @@ type Restart struct {
 	Condition   RestartCondition // default any
 	Delay       time.Duration    // 0 uses the scheduler's backoff, from 1 s doubling to 1 min
 	MaxAttempts int              // 0 means no limit
-	Window      time.Duration    // 0 decides immediately
+	Window      time.Duration    // a replica that ran this long resets the attempt count; 0 means no window
 }
 
 // Condition is the state that a dependency must reach.

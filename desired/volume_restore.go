@@ -15,13 +15,13 @@ import (
 type VolumeRestore struct {
 	// At is the minute as of which the data is restored; zero selects the newest backup.
 	At time.Time
-	// Started is the time as written, if it includes seconds. A backup that started at that second
-	// is preferred to other backups of the same minute.
+	// Started is the full time from the file if that includes seconds, and zero otherwise. A backup
+	// that started at that second is preferred to other backups of the same minute.
 	Started time.Time `json:",omitzero"`
 	// Exact accepts only the backup that started at Started, and makes that time part of the
 	// volume's name. Otherwise all times within one minute share a volume.
 	Exact  bool   `json:",omitempty"`
-	Target string `json:",omitempty"` // as VolumeBackup.Target
+	Target string `json:",omitempty"` // a target in cluster.yaml; see Volume.RestoreTarget for the default
 	// Abandoned is set by "none": the volume returns to the data from before any restore.
 	Abandoned bool `json:",omitempty"`
 	// Volume names another volume, as DEPLOYMENT/VOLUME, whose backups are used.
@@ -204,8 +204,8 @@ func parseRestoreTime(text string) (minute, started time.Time, err error) {
 // existing data. These are not compile errors, because revisions that were accepted earlier must
 // keep compiling.
 //
-// A revision may drop x-jaco-restore: only the scheduler knows whether that restore succeeded, and
-// it holds the revision if so.
+// Removing x-jaco-restore is not refused here. Only the scheduler knows whether the restore
+// succeeded, and in that case it holds back the revision.
 func unsafeRestores(was, is *Deployment) Problems {
 	if is == nil {
 		return nil
