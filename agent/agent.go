@@ -16,46 +16,46 @@ import (
 
 // State is the replicated state. It is safe for concurrent use.
 type State interface {
-	// Read returns the state as of now.
+	// Read returns a snapshot of the current state.
 	Read() Snapshot
-	// Changed returns a channel that is closed when the state changes next. It
-	// is taken before reading.
+	// Changed returns a channel that is closed at the next state change. Call it before Read, so
+	// that no change is missed.
 	Changed() <-chan struct{}
 }
 
-// Snapshot is what the agent reads of one moment's state. Slices are the
-// caller's.
+// Snapshot is the part of a state snapshot that the agent reads. The caller owns the returned
+// slices.
 type Snapshot interface {
-	// Index is that of the newest entry of the log in it.
+	// Index returns the raft index of the last applied entry.
 	Index() uint64
 	// ReplicasOnNode lists the assignments of a node.
 	ReplicasOnNode(node string) []cluster.Replica
-	// MovesTo lists the services of which a replica is on its way to a node.
+	// MovesTo lists the services that have a replica moving to a node.
 	MovesTo(node string) []cluster.Service
 	// ReplicasOf lists the assignments of a deployment on all nodes.
 	ReplicasOf(deployment string) []cluster.Replica
 	// ClaimsAfter lists the claims with a greater number, in order.
 	ClaimsAfter(number uint64) []cluster.Claim
-	// DeploymentStatuses lists what is recorded of deployments, such as what was taken back.
+	// DeploymentStatuses lists the status records of deployments, which include rollbacks.
 	DeploymentStatuses() []cluster.DeploymentStatus
-	// Format is the format of the log: from cluster.FormatVolumes on it takes volumes.
+	// Format returns the log format. Volume records require cluster.FormatVolumes or later.
 	Format() uint32
-	// VolumesOnNode lists the volumes that are recorded of a node.
+	// VolumesOnNode lists the volume records of a node.
 	VolumesOnNode(node string) []cluster.Volume
-	// Told reports whether a node has told of all its volumes.
+	// Told reports whether a node has reported its complete volume inventory.
 	Told(node string) bool
-	// UnnamedElsewhere says why a replica must not begin with an empty volume at a path
-	// that no file has a volume for; "" when it may.
+	// UnnamedElsewhere returns why a replica must not start with an empty unnamed volume at the
+	// mount path target, or "" if it may.
 	UnnamedElsewhere(r cluster.Replica, target string) string
-	// Volumes lists the volumes that are recorded, of all nodes.
+	// Volumes lists the volume records of all nodes.
 	Volumes() []cluster.Volume
-	// Backup returns what is known of the backups of a volume.
+	// Backup returns the backup record of a volume.
 	Backup(deployment, volume string) (cluster.Backup, bool)
 	// Backups lists the backup records of all volumes.
 	Backups() []cluster.Backup
-	// HasObject reports whether the log has ever brought a commit.
+	// HasObject reports whether the raft log has ever contained a commit.
 	HasObject(id signing.Hash) bool
-	// RunRequest returns a request for a run of a job.
+	// RunRequest returns the run or backup tag with the given ID.
 	RunRequest(id cluster.RunID) (cluster.RunRequest, bool)
 	// RunRequests lists the run and backup tags, oldest first.
 	RunRequests() []cluster.RunRequest
@@ -67,52 +67,51 @@ type Snapshot interface {
 
 var _ Snapshot = (*cluster.Snapshot)(nil)
 
-// Views is the node's own verifier: the only source of what may run. It is
-// safe for concurrent use.
+// Views provides the desired state that this node has verified, which is the only source of
+// container specs. It is safe for concurrent use.
 type Views interface {
-	// View returns what this node accepted; nil: not known yet.
+	// View returns the current view, or nil if there is none yet.
 	View() *cluster.View
-	// Changed returns a channel that is closed when the view changes next. It
-	// is taken before reading.
+	// Changed returns a channel that is closed at the next view change. Call it before View, so
+	// that no change is missed.
 	Changed() <-chan struct{}
 }
 
-// Reporter carries what the agent has to say to the cluster. Calls block until
-// the entry is committed or refused; the agent repeats a call that fails. But for
-// Volumes they come from one goroutine, one at a time.
+// Reporter sends the agent's reports to the cluster. Each call blocks until its log entry is
+// committed or refused, and the agent retries failed calls. Report, Record and NodeState are called
+// from a single goroutine. The other methods may be called concurrently.
 type Reporter interface {
-	// Report proposes a report on replicas of this node.
+	// Report proposes a report on this node's replicas.
 	Report(ctx context.Context, r *cluster.ReportReplicas) error
 	// Record proposes events for the audit log.
 	Record(ctx context.Context, events []cluster.Event) error
-	// Volumes proposes a report on this node's volumes, and returns once the state that
-	// the agent reads has it.
+	// Volumes proposes a report on this node's volumes. It returns once the local state includes
+	// the report.
 	Volumes(ctx context.Context, r *cluster.ReportVolumes) error
-	// Backup proposes what came of a backup. It may be called at the same time as the others.
+	// Backup proposes the outcome of a backup.
 	Backup(ctx context.Context, r *cluster.ReportBackup) error
-	// BackupResult proposes the outcome of an unscheduled backup. It may be called at the same time
-	// as the others.
+	// BackupResult proposes the outcome of an unscheduled backup.
 	BackupResult(ctx context.Context, r *cluster.ReportBackupResult) error
-	// Copy proposes how a copy gets on that this node gets of a volume, and returns once the state
-	// that the agent reads has it. It may be called at the same time as the others.
+	// Copy proposes the progress of a volume copy to this node. It returns once the local state
+	// includes the report.
 	Copy(ctx context.Context, r *cluster.ReportCopy) error
-	// Fencing proposes what this node stops when it has lost the cluster. It may be called at the same
-	// time as the others.
+	// Fencing proposes the list of volumes whose writers this node will stop if it loses contact
+	// with the cluster.
 	Fencing(ctx context.Context, r *cluster.ReportFencing) error
-	// NodeState proposes whether this node can run replicas. One that is
-	// recorded already should write nothing.
+	// NodeState proposes whether this node can run replicas. It should not write a log entry if the
+	// status is unchanged.
 	NodeState(ctx context.Context, s NodeStatus) error
 }
 
-// NodeStatus is whether this node can run replicas, and what it has.
+// NodeStatus describes a node's readiness to run replicas, and its capacity.
 type NodeStatus struct {
 	Ready  bool
-	Reason string // why not, for people
-	Info   Info   // what the engine said last; zero when it never answered
+	Reason string // why the node is not ready, or a warning about a full disk
+	Info   Info   // the engine's last response; zero if it has never responded
 }
 
-// Deps are what an agent works with. All but Requested, Files, LastLines, SavedLogs, Images,
-// Pulled, Archive, Data, Cluster, Copies, Contact and Misbehaviour are needed.
+// Deps holds an agent's dependencies. Engine, State, Views, Reporter, Gate, Traffic, Keys,
+// SecretFiles, Ready and Log are required.
 type Deps struct {
 	Engine   Engine
 	State    State
@@ -121,84 +120,84 @@ type Deps struct {
 	// Requested verifies a run or backup tag under this node's own trust. By default, every tag
 	// is refused.
 	Requested func(*cluster.RunRequest) error
-	// Gate is the mesh, which holds containers back.
+	// Gate delays container starts until their mesh networks are ready.
 	Gate Gate
-	// Traffic says when a replica may be stopped.
+	// Traffic delays container stops until their traffic has drained.
 	Traffic Traffic
-	// Keys and SecretFiles are for what is encrypted in the fleet repository.
+	// Keys decrypts the secrets in the fleet repository, and SecretFiles stores the plaintext.
 	Keys        Keys
 	SecretFiles SecretFiles
-	// Files is for services that mount files of the fleet repository; without it they do
-	// not start.
+	// Files stores the files that services mount from the fleet repository. If it is nil, those
+	// services cannot start.
 	Files MountedFiles
-	// LastLines keeps what crashed containers wrote last; without it that is lost.
+	// LastLines, if set, stores the last log lines of crashed containers.
 	LastLines LineFiles
-	// SavedLogs keeps the logs of containers that are removed; without it they are lost.
+	// SavedLogs, if set, stores the logs of removed containers.
 	SavedLogs LogFiles
-	// Images and Pulled are for removing images that are not needed any more; without
-	// them, all stay.
+	// Images and Pulled enable the removal of unused images. If either is nil, no image is removed.
 	Images Images
 	Pulled PulledImages
-	// Coming is told what the leader has to know of the images that this node's replicas get
-	// next. It must not block. Default: nobody is.
+	// Coming receives the status of image prefetches, to pass on to the leader. It must not block.
+	// If it is nil, no images are prefetched.
 	Coming func(*cluster.ImageBeat)
-	// Archive and Data are for backups of volumes; without them there are none. Cluster is for
-	// those of the cluster's own state; nil: there are none either.
+	// Archive and Data enable backups. Cluster additionally enables backups of the cluster's own
+	// state.
 	Archive Archive
 	Data    DataEngine
 	Cluster ClusterState
-	// Copies gets volumes from other nodes that move here; nil: none can.
+	// Copies fetches volumes from other nodes. If it or Data is nil, no volume can move to this
+	// node.
 	Copies Copies
-	// Contact says whether the cluster hears this node; nil: no data of its may begin elsewhere.
+	// Contact tracks this node's contact with the leader. If it is nil, the node does not fence, so
+	// its volumes cannot fail over.
 	Contact Contact
-	// TurnedOff are the containers that StopAll stopped when the machine was turned off
-	// last, by id.
+	// TurnedOff holds the IDs of the containers that StopAll stopped at the last machine shutdown.
 	TurnedOff []string
-	// Ready is closed once the local state is current: before that, old
-	// assignments would be started and new containers taken for strays. Whoever
-	// wires the agent decides when a state without quorum is current enough.
+	// Ready is closed once the local state is current. Before that, the agent would start outdated
+	// assignments and mistake new containers for strays. The caller decides when a state without
+	// quorum is current enough.
 	Ready <-chan struct{}
 	Log   *slog.Logger
-	// Misbehaviour is told of every assignment that was refused because no honest
-	// leader makes it, once for each replica and reason; whoever is told keeps and
-	// reports it. It must not block for long. Default: the events are recorded by
-	// Reporter, and lost with the process.
+	// Misbehaviour is called for each rejected assignment that an honest leader would not have
+	// made, once per replica and reason. It must store and report the event, and must not block for
+	// long. If it is nil, the events are queued for Reporter, and are lost if the process exits
+	// first.
 	Misbehaviour func(cluster.Event)
 }
 
-// Config are an agent's settings.
+// Config holds an agent's settings.
 type Config struct {
 	Node    string // this node's name
-	Cluster string // the cluster's id; containers with another one are not touched
-	// Workers is how many containers are created and started at a time.
-	// Default 4; more gains little, as the engine is bound by its CPU.
+	Cluster string // the cluster's ID; containers of other clusters are left alone
+	// Workers limits how many containers are created and started concurrently. The default is 4.
+	// More gains little, because the engine is CPU-bound.
 	Workers int
-	// RejectAfter is how long an assignment that is beyond the accepted number may
-	// wait for others to end. Default 30 s; it is never started before.
+	// RejectAfter is how long an assignment that exceeds the accepted replica count may wait for
+	// other replicas to end before it is rejected. It does not start while it exceeds the count.
+	// The default is 30 s.
 	RejectAfter time.Duration
-	// Coalesce is the least time between two reports. Default 20 ms; the first
-	// one after a pause goes at once.
+	// Coalesce is the minimum interval between reports. The first report after an idle period is
+	// sent immediately. The default is 20 ms.
 	Coalesce time.Duration
-	// Transient is how long a replica may be Preparing, Starting or Stopping before
-	// that is reported. Default 1 s: a quick start is one entry in the log, not
-	// three, and so is a quick stop.
+	// Transient is how long a replica must be Preparing, Starting or Stopping before that phase is
+	// reported, so that a quick start or stop costs only one log entry. The default is 1 s.
 	Transient time.Duration
-	// CallTimeout bounds one call of the engine except pulls; stopping adds the
-	// grace period. Default 30 s: an engine that answers otherwise, but does not
-	// get a container started in that time, has failed the replica.
+	// CallTimeout limits each engine call except pulls. A stop also gets the container's grace
+	// period. If a responsive engine does not start a container in this time, the replica fails.
+	// The default is 30 s.
 	CallTimeout time.Duration
-	// PullTimeout bounds one pull. Default 30 min.
+	// PullTimeout limits one image pull. The default is 30 min.
 	PullTimeout time.Duration
-	// KeepImages is how long an image stays that this agent pulled and that neither the
-	// accepted revision of a deployment nor the one before needs. Default 1 h; none stays
-	// while the disk is full.
+	// KeepImages is how long an image that this agent pulled is kept once neither the current nor
+	// the previous revision of any deployment needs it. While the disk is full, such images are
+	// removed immediately. The default is 1 h.
 	KeepImages time.Duration
-	// BackoffMin and BackoffMax bound the time between attempts at what may
-	// succeed later: a pull, a network. Defaults 1 s and 1 min; it doubles.
+	// BackoffMin and BackoffMax bound the exponential backoff after temporary failures, such as a
+	// failed pull or a missing network. The defaults are 1 s and 1 min.
 	BackoffMin, BackoffMax time.Duration
 }
 
-// DefaultConfig returns the defaults for one node of one cluster.
+// DefaultConfig returns the default settings for a node.
 func DefaultConfig(node, clusterID string) Config {
 	return Config{
 		Node:        node,
@@ -215,7 +214,7 @@ func DefaultConfig(node, clusterID string) Config {
 	}
 }
 
-// Validate reports the first setting that makes no sense.
+// Validate returns an error for the first invalid setting.
 func (c Config) Validate() error {
 	switch {
 	case c.Node == "":
@@ -240,7 +239,7 @@ type Agent struct {
 
 	Deps
 	cfg     Config
-	clean   atomic.Uint64 // index, of Clean
+	clean   atomic.Uint64 // the index that Clean returns
 	volumes volumeLocks
 }
 
@@ -259,8 +258,7 @@ func New(deps Deps, cfg Config) (*Agent, error) {
 	return &Agent{Deps: deps, cfg: cfg}, nil
 }
 
-// Run works until ctx ends, and returns nil then. Containers are left as they
-// are: what runs keeps running.
+// Run runs the agent until ctx ends, and then returns nil. It leaves containers running.
 func (a *Agent) Run(ctx context.Context) error {
 	g, ctx := errgroup.WithContext(ctx)
 	in := newInbox()

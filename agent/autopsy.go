@@ -9,24 +9,23 @@ import (
 	"github.com/jaco-sh/jaco/cluster"
 )
 
-// reasonBytes bounds a reason, which every node stores, and healthBytes what is told of a
-// failed check's output.
+// reasonBytes limits the length of a reason, because every node stores it. healthBytes limits the
+// retained output of a failed healthcheck.
 const (
 	reasonBytes = 2 << 10
 	healthBytes = 4 << 10
 )
 
-// signalWindow is how long after any signal an end is put down to it;
-// deadlySlack is added to the grace period for signals that end a process.
+// An exit is attributed to any signal that was sent up to signalWindow before it. For a terminating
+// signal, the window is the container's grace period plus deadlySlack.
 const (
 	signalWindow = time.Second
 	deadlySlack  = 5 * time.Second
 )
 
-// autopsy says why a replica's container ended. A process that ended by itself
-// is told from one that somebody stopped by what went through the engine
-// before: a crash sends no signal. taken says that the engine or the machine went, and took
-// it along.
+// autopsy determines why a replica's container exited. It distinguishes a crash from a manual stop
+// by the preceding engine events, because a crash produces no signal event. taken is true if the
+// container ended because the engine or the machine shut down.
 func autopsy(c Container, seen sightings, taken bool) outcome {
 	code := c.ExitCode
 	if code == 0 {
@@ -53,8 +52,8 @@ func autopsy(c Container, seen sightings, taken bool) outcome {
 		o.reason = fmt.Sprintf("exited with code %d", code)
 	}
 	if (taken || o.blameless || o.event == cluster.EventDriftCorrected) && code == 0 {
-		// It did not end by itself: a restart policy that spares what succeeded
-		// must not take it for done. 137 is what a killed process leaves.
+		// The process did not finish its work, so an on-failure restart policy must not treat it as
+		// a success. 137 is the exit code after SIGKILL.
 		o.exitCode = 137
 	}
 	o.reason = clip(clean(o.reason), reasonBytes)
@@ -66,8 +65,8 @@ func within(signal, end time.Time, window time.Duration) bool {
 	return !signal.IsZero() && !end.Before(signal) && end.Sub(signal) <= window
 }
 
-// clean makes a line from a container fit for a terminal: valid UTF-8 without
-// control characters.
+// clean makes container output safe to print on one terminal line. The result is valid UTF-8
+// without control characters.
 func clean(line string) string {
 	line = strings.ToValidUTF8(strings.TrimRight(line, "\r\n"), "�")
 	return strings.Map(func(r rune) rune {
@@ -81,7 +80,7 @@ func clean(line string) string {
 	}, line)
 }
 
-// clip cuts s to at most n bytes at a character's border.
+// clip truncates s to at most n bytes, at a rune boundary.
 func clip(s string, n int) string {
 	if len(s) <= n {
 		return s

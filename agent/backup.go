@@ -33,7 +33,7 @@ type backupKeeper struct {
 	scratch *scratch
 
 	wg    sync.WaitGroup
-	ended chan struct{} // holds a token when a run has ended
+	ended chan struct{} // signalled when a run ends
 
 	mu       sync.Mutex                  // guards the fields below
 	busy     map[string]bool             // the lanes with a run in progress; see backupRun.lane

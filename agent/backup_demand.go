@@ -27,7 +27,7 @@ type demandKey struct {
 type demandAttempt struct {
 	report   cluster.ReportBackupResult
 	failures int
-	retryAt  time.Time // of a failed attempt
+	retryAt  time.Time // set after a failure
 	sent     bool      // the cluster has the report
 }
 
@@ -38,7 +38,7 @@ type demands struct {
 	node     string
 	verify   func(*cluster.RunRequest) error
 	reporter Reporter
-	changed  chan struct{} // holds a token when there is a new result
+	changed  chan struct{} // signalled when there is a new result
 
 	mu       sync.Mutex // guards the field below
 	attempts map[demandKey]*demandAttempt

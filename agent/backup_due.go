@@ -21,7 +21,7 @@ const (
 type backupInput struct {
 	node    string
 	now     time.Time
-	view    *cluster.View // in force
+	view    *cluster.View // with rollbacks applied
 	format  uint32
 	volumes []cluster.Volume
 	whole   bool // the node has all of the cluster's state
@@ -82,7 +82,8 @@ func (k *backupKeeper) lookLocked() backupInput {
 	return in
 }
 
-// backsUp reports whether anything has backups: most clusters are asked often for nothing.
+// backsUp reports whether the view configures any backup. It is a fast path, because the check runs
+// at every state change and most clusters have no backups.
 func backsUp(view *cluster.View) bool {
 	if b := view.Cluster.Backup; b != nil && b.Cluster != nil {
 		return true
@@ -156,12 +157,12 @@ func earliest(a, b time.Time) time.Time {
 	return a
 }
 
-// ahead reports whether a time was told by a clock that has been put back since. Nothing may
-// wait until that time comes again.
+// ahead reports whether a timestamp is in the future, which means that the clock was set back after
+// it was taken. Callers must not wait for such a time.
 func ahead(at, now time.Time) bool { return at.After(now.Add(clockSlack)) }
 
-// dueAt is when the next backup begins, given since when there is the volume; one that was due
-// before now begins at once. Zero: never.
+// dueAt returns when the next scheduled backup or retry starts, or zero if never. made is the
+// volume's creation time. A result in the past means that the backup is overdue.
 func (r *backupRun) dueAt(now, made time.Time) time.Time {
 	schedule, late := &r.volume.Backup.Schedule, r.jitter()
 	never := time.Unix(0, 0)
@@ -182,19 +183,19 @@ func (r *backupRun) dueAt(now, made time.Time) time.Time {
 	if r.before.Problem == "" || !r.before.Ended.After(at) || ahead(r.before.Ended, now) {
 		return at
 	}
-	if since.Equal(never) { // it has been due for nobody knows how long
+	if since.Equal(never) { // it is unknown how long the backup has been overdue
 		return r.before.Ended.Add(retryBackupMin)
 	}
 	return r.before.Ended.Add(min(max(r.before.Ended.Sub(at), retryBackupMin), retryBackupMax))
 }
 
-// jitter is how much later than due the backup begins: the same each time, so that it is made
-// as often as its schedule says.
+// jitter returns the delay that is added to each scheduled time. It is constant for a volume, so
+// that the interval between backups matches the schedule.
 func (r *backupRun) jitter() time.Duration {
 	if r.volume.Backup.Jitter <= 0 {
 		return 0
 	}
 	h := fnv.New64a()
-	_, _ = h.Write([]byte(r.name.String())) // a hash takes all
+	_, _ = h.Write([]byte(r.name.String())) // cannot fail
 	return time.Duration(h.Sum64() % uint64(r.volume.Backup.Jitter)).Truncate(time.Second)
 }

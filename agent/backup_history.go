@@ -16,10 +16,10 @@ import (
 type backupHistory struct {
 	own     []SavedData
 	foreign []SavedData // made by other clusters
-	// unstored are the own backups whose verification result has yet to be written to the repository.
+	// unstored lists this cluster's backups whose verification result is not yet in the repository.
 	unstored []SavedData
-	// unconfirmed holds the IDs of the own backups whose result may come from a backup record, which
-	// the leader can forge.
+	// unconfirmed holds the IDs of this cluster's backups whose verification result may come from a
+	// backup record, which the leader can forge.
 	unconfirmed map[string]bool
 	// names are the volume's present and former names.
 	names []DataName
@@ -92,8 +92,8 @@ func listBackups(ctx context.Context, archive Archive, target *desired.BackupTar
 	return all, incomplete
 }
 
-// expired returns the IDs of the own backups that retention deletes. A result from a backup record can
-// keep a backup longer, but never expires one earlier.
+// expired returns the IDs of this cluster's backups that retention deletes. A verification result
+// from a backup record can extend a backup's life, but never shorten it.
 func (h *backupHistory) expired(keep desired.BackupKeep, now time.Time) []string {
 	confirmed := slices.Clone(h.own)
 	for i := range confirmed {
@@ -129,7 +129,7 @@ func (b *SavedData) completeFrom(record *cluster.Backup) {
 	}
 }
 
-// find returns the own backup that started at the given time, or nil.
+// find returns this cluster's backup that started at the given time, or nil.
 func (h *backupHistory) find(at time.Time) *SavedData {
 	if i := slices.IndexFunc(h.own, func(b SavedData) bool { return b.At.Equal(at) }); i >= 0 {
 		return &h.own[i]
@@ -137,7 +137,7 @@ func (h *backupHistory) find(at time.Time) *SavedData {
 	return nil
 }
 
-// before returns the own backups that started before the given time.
+// before returns this cluster's backups that started before the given time.
 func (h *backupHistory) before(at time.Time) []SavedData {
 	n, _ := slices.BinarySearchFunc(h.own, at, func(b SavedData, at time.Time) int { return b.At.Compare(at) })
 	return h.own[:n]

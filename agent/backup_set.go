@@ -15,11 +15,11 @@ import (
 // form a set of more than one.
 type backupSet struct {
 	runs []*backupRun
-	due  int // the first due runs are due; the others are included so that the set is complete
+	due  int // how many leading runs are due; the rest only complete the set
 }
 
-// groupBackups groups the runs that are due. A run with pause takes along the other paused volumes of
-// its services on this node, whatever their own schedules are.
+// groupBackups groups the runs that are due into sets. A run with pause also pulls in the other
+// paused volumes of its services on this node, regardless of their schedules.
 func groupBackups(in *backupInput, due []backupRun) []backupSet {
 	var sets []backupSet
 	grouped := map[DataName]bool{}

@@ -1,13 +1,12 @@
 package agent
 
-// Clean is the index of the newest state at which nothing was left on this node
-// of replicas that are over: no container that runs, and no start under way. 0:
-// there was none since the agent began. What such a replica has of addresses may
-// be given to others once the state holds its end at that index.
+// Clean returns the latest state index at which no ended replica had a running container or a start
+// in progress on this node. It returns 0 if that has not happened since the agent started. The
+// addresses of a replica that had ended by that index can be reused.
 func (a *Agent) Clean() uint64 { return a.clean.Load() }
 
-// clean reports whether nothing is left of replicas that are over or unknown. A
-// container that was never started, or that has ended, has no address.
+// clean reports whether no ended or unknown replica can still hold an address on this node.
+// Containers that have exited or never started have no address.
 func (in *input) clean() bool {
 	alive := make(map[string]bool, len(in.assigned))
 	for i := range in.assigned {

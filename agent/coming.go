@@ -11,21 +11,22 @@ import (
 	"github.com/jaco-sh/jaco/desired"
 )
 
-// comingImages are the images that the replicas of this node get next, and those of replicas that
-// move here. They are fetched while the present replicas run, and the leader stops none for an image that is not there.
+// comingImages tracks image prefetches. The agent pulls the images for upcoming updates and
+// incoming replicas while the current replicas still run, and the leader does not stop a replica
+// until the image of its replacement is present.
 type comingImages struct {
 	wanted map[imageKey]*comingImage
 	told   *cluster.ImageBeat
 }
 
 type comingImage struct {
-	end     context.CancelFunc // of its fetching
+	end     context.CancelFunc // cancels the prefetch
 	here    bool
 	trouble string
-	unknown bool // to its registry
+	unknown bool // the registry does not have the image
 }
 
-// take notes how an attempt to fetch it ended.
+// take records the result of a pull attempt.
 func (c *comingImage) take(err error) {
 	c.here, c.trouble, c.unknown = err == nil, "", false
 	if err != nil {
@@ -36,7 +37,7 @@ func (c *comingImage) take(err error) {
 	}
 }
 
-// fetched is news of a coming image.
+// fetched carries the result of a prefetch attempt to the loop.
 type fetched struct {
 	image *comingImage
 	err   error
@@ -44,8 +45,9 @@ type fetched struct {
 
 func (fetched) message() {}
 
-// comingImages are those of the specs in force that the node's replicas do not run yet; true for
-// those of replicas that are on their way from another node.
+// comingImages returns the images to prefetch: those of the specs in force that this node's
+// replicas do not run yet. The value is true if the image is for a replica that is moving here from
+// another node.
 func (in *input) comingImages() map[imageKey]bool {
 	wanted := map[imageKey]bool{}
 	var inForce *cluster.View
@@ -57,7 +59,7 @@ func (in *input) comingImages() map[imageKey]bool {
 			continue
 		}
 		if running, _ := in.view.Spec(r.Deployment, r.Service, r.SpecHash); running == nil {
-			continue // it does not run here
+			continue // this node has not accepted the replica's spec
 		}
 		if inForce == nil {
 			inForce = in.view.InForce(in.deployments)
@@ -82,7 +84,8 @@ func (in *input) comingImages() map[imageKey]bool {
 	return wanted
 }
 
-// nextSpec is what the service of a replica is to run instead of it; nil when that is the same.
+// nextSpec returns the spec that will replace r's spec. It returns nil if the spec is unchanged or
+// the service was removed.
 func nextSpec(view *cluster.View, r *cluster.Replica) *desired.Service {
 	a := view.Deployments[r.Deployment]
 	if a == nil || a.Desired == nil {
@@ -94,7 +97,7 @@ func nextSpec(view *cluster.View, r *cluster.Replica) *desired.Service {
 	return nil
 }
 
-// fetchComing begins and ends fetching, and has the leader told what changed.
+// fetchComing starts and cancels prefetches, and passes status changes to Deps.Coming.
 func (l *loop) fetchComing(ctx context.Context, in *input) {
 	if in.view == nil || l.Coming == nil {
 		return
@@ -137,8 +140,9 @@ func (l *loop) fetchComing(ctx context.Context, in *input) {
 	}
 }
 
-// fetchUntilHere fetches an image, and says how that goes. Once nobody waits for it here any
-// more a pull goes on, for the replica that has come; it ends with run.
+// fetchUntilHere retries a pull until it succeeds or ctx ends, and sends each result to the loop. A
+// pull in progress outlives ctx, because the new replica may be waiting for it. It is cancelled
+// only when run ends.
 func (x *executor) fetchUntilHere(ctx, run context.Context, key imageKey, image *comingImage) {
 	for {
 		_, err := x.prep.image(ctx, run, key)

@@ -13,49 +13,51 @@ import (
 	"github.com/jaco-sh/jaco/desired"
 )
 
-// Copies gets the files of volumes from other nodes.
+// Copies fetches the contents of volumes from other nodes.
 type Copies interface {
-	// Follow begins to copy a volume of another node into a directory of this one, without doing
-	// anything yet.
+	// Follow returns a Follower that copies a volume from another node into a local directory. It
+	// does not transfer anything itself.
 	Follow(node, volume, into string) Follower
 }
 
-// Follower copies one volume in passes, one at a time. Each costs what has changed since the one
-// before. What is in the directory after one that failed is no copy.
+// Follower copies one volume in sequential, incremental passes. After a failed pass, the directory
+// is incomplete.
 type Follower interface {
-	// Pass makes one. last says that nobody may write any more; then the source answers
-	// only once nobody does. told is called often, with the bytes that are there and those that
-	// there are.
-	Pass(ctx context.Context, generation uint64, last bool, told func(done, all int64)) (size int64, err error)
+	// Pass transfers the changes since the previous pass. If last is true, the source first waits
+	// until the volume has no writers. Pass calls progress frequently with the copied and total
+	// bytes.
+	Pass(ctx context.Context, generation uint64, last bool, progress func(done, all int64)) (size int64, err error)
 }
 
 const (
-	// copyClose is how long a pass may take that is the last but one: the service will stand still
-	// for about as long.
+	// A copy is ready for its final pass once a pass takes at most copyClose. The service's
+	// downtime will be about as long.
 	copyClose = 5 * time.Second
-	// copyPasses is after how many passes a volume that changes faster than it is copied counts as
-	// close all the same.
+	// After copyPasses passes, a copy counts as ready even if the volume changes faster than it can
+	// be copied.
 	copyPasses = 10
-	// copyTell is the time between two words on how far a copy is.
+	// copyTell is the interval between progress reports.
 	copyTell = 10 * time.Second
-	// copyAgain is how long a copy that waits for the others of its service stays fresh.
+	// copyAgain is how often a ready copy is refreshed while it waits for the service's other
+	// volumes.
 	copyAgain = time.Minute
-	// copyPatience bounds the time between attempts for which a service stands still.
+	// copyPatience caps the backoff after a failed final pass. It is long because every attempt
+	// stops the service.
 	copyPatience = 15 * time.Minute
 )
 
-// copyKeeper copies the volumes that move to this node, as their records say.
+// copyKeeper copies the volumes that are moving to this node, driven by their volume records.
 type copyKeeper struct {
 	*Agent
 	put   func(message)
 	wg    sync.WaitGroup
-	ended chan struct{} // holds a token when one has ended, which may have to begin again
+	ended chan struct{} // signalled when a copy ends, because it may need to restart
 
 	mu   sync.Mutex      // guards the field below
-	busy map[string]bool // by the engine's name
+	busy map[string]bool // copies in progress, by engine volume name
 }
 
-// newCopyKeeper returns nil where there is nothing to copy with.
+// newCopyKeeper returns nil if the agent cannot copy volumes.
 func newCopyKeeper(a *Agent, put func(message)) *copyKeeper {
 	if a.Copies == nil || a.Data == nil {
 		return nil
@@ -106,8 +108,8 @@ func (k *copyKeeper) begin(ctx context.Context, engine string) {
 	})
 }
 
-// record is that of a volume which this node copies; nil when it does not, or when its own view
-// names no such move.
+// record returns the record of a volume that is being copied to this node. It returns nil if there
+// is no such record, or if this node's own view does not declare the move.
 func (k *copyKeeper) record(engine string) *cluster.Volume {
 	snapshot := k.State.Read()
 	for _, v := range snapshot.VolumesOnNode(k.cfg.Node) {
@@ -118,19 +120,19 @@ func (k *copyKeeper) record(engine string) *cluster.Volume {
 	return nil
 }
 
-// following is one volume that is being copied.
+// following holds the state of one volume copy in progress.
 type following struct {
 	*copyKeeper
 	engine   string
-	source   string // that follower copies from
+	source   string // the node that follower copies from
 	follower Follower
 	passes   int
 	failures int
-	broken   int       // how often the last difference could not be copied
-	fresh    time.Time // when a pass was last close
+	broken   int       // number of failed final passes
+	fresh    time.Time // when a pass last left the copy ready
 }
 
-// follow copies one volume until it is whole, or until nobody wants that any more.
+// follow copies one volume. It returns when the move has finished or was cancelled.
 func (k *copyKeeper) follow(ctx context.Context, engine string) {
 	f := &following{copyKeeper: k, engine: engine}
 	for {
@@ -163,8 +165,8 @@ func (k *copyKeeper) follow(ctx context.Context, engine string) {
 	}
 }
 
-// advance makes one pass and tells what came of it. It returns how long to wait before the next, and
-// whether that is because it failed.
+// advance runs one pass and reports the result to the cluster. It returns the delay before the next
+// pass, and whether this pass failed.
 func (f *following) advance(ctx context.Context, v *cluster.Volume) (wait time.Duration, failed bool) {
 	if v.Source != f.source {
 		f.follower, f.source, f.passes = nil, v.Source, 0
@@ -176,7 +178,7 @@ func (f *following) advance(ctx context.Context, v *cluster.Volume) (wait time.D
 	switch {
 	case ctx.Err() != nil:
 		return 0, true
-	case err != nil && last: // the service has stood still for nothing
+	case err != nil && last: // the service was stopped in vain
 		r.Problem = problemText(err)
 		wait = min(time.Minute<<min(f.broken, 10), copyPatience)
 		f.broken++
@@ -193,7 +195,7 @@ func (f *following) advance(ctx context.Context, v *cluster.Volume) (wait time.D
 		}
 	}
 	if r.Step == v.Step && r.Problem == v.Problem && !sizeDiffers(r.Size, v.Size) {
-		return wait, err != nil // nothing is new
+		return wait, err != nil // nothing to report
 	}
 	if !f.tell(ctx, r) && wait == 0 {
 		return f.cfg.BackoffMin, false
@@ -201,7 +203,7 @@ func (f *following) advance(ctx context.Context, v *cluster.Volume) (wait time.D
 	return wait, err != nil
 }
 
-// tell has the cluster know how far a copy is, and reports whether it does.
+// tell sends a copy report to the cluster, and returns true if it was accepted.
 func (k *copyKeeper) tell(ctx context.Context, r *cluster.ReportCopy) bool {
 	ctx, cancel := context.WithTimeout(ctx, k.cfg.CallTimeout)
 	defer cancel()
@@ -209,13 +211,13 @@ func (k *copyKeeper) tell(ctx context.Context, r *cluster.ReportCopy) bool {
 		k.Log.Warn("a volume could not be copied to this node", "volume", r.Engine, "error", r.Problem)
 	}
 	err := k.Reporter.Copy(ctx, r)
-	if err != nil && !errors.Is(err, cluster.ErrConflict) { // that is about another attempt by now
+	if err != nil && !errors.Is(err, cluster.ErrConflict) { // a conflict means that a newer attempt has begun
 		k.Log.Warn("the cluster was not told of a copy", "volume", r.Engine, "error", err)
 	}
 	return err == nil
 }
 
-// open makes the volume that the copy goes into, also when somebody removed it meanwhile.
+// open creates the target volume, or recreates it if it was removed, and sets up the follower.
 func (f *following) open(ctx context.Context, v *cluster.Volume) error {
 	made, err := f.newVolume(v)
 	if err != nil {
@@ -229,8 +231,8 @@ func (f *following) open(ctx context.Context, v *cluster.Volume) error {
 	if err := f.Engine.EnsureVolume(ctx, made); err != nil {
 		return fmt.Errorf("make volume %s: %w", v.Engine, err)
 	}
-	// A small one may be whole before the engine is asked again what it has, and must not
-	// pass for gone then.
+	// A small volume may be copied completely before the next volume listing, and must not be
+	// reported as missing then.
 	f.put(volumesMade{at: time.Now(), volumes: []Volume{made}})
 	if f.follower != nil {
 		return nil
@@ -243,7 +245,7 @@ func (f *following) open(ctx context.Context, v *cluster.Volume) error {
 	return nil
 }
 
-// newVolume is the volume as a start would make it.
+// newVolume returns the volume definition that a replica's start would use.
 func (k *copyKeeper) newVolume(v *cluster.Volume) (Volume, error) {
 	r := cluster.Replica{Deployment: v.Deployment, Service: v.Service, Slot: v.Slot}
 	if v.Unnamed() {
@@ -302,7 +304,8 @@ func (f *following) pass(ctx context.Context, v *cluster.Volume) (int64, error) 
 	return size, nil
 }
 
-// tellProgress says from time to time how far the first pass is. Later ones are short.
+// tellProgress periodically reports the progress of a pass until the copy is ready. Passes after
+// that are short.
 func (k *copyKeeper) tellProgress(ctx context.Context, v *cluster.Volume, done, all *atomic.Int64) {
 	if v.Step != cluster.CopyRuns {
 		return
@@ -321,8 +324,8 @@ func (k *copyKeeper) tellProgress(ctx context.Context, v *cluster.Volume, done, 
 	}
 }
 
-// movesTo reports whether an accepted file names a node for a volume, or for the volumes of the
-// service that has it unnamed.
+// movesTo reports whether an accepted revision places a volume on node. An unnamed volume follows
+// the named volumes of its service.
 func movesTo(view *cluster.View, v *cluster.Volume, node string) bool {
 	if view == nil {
 		return false
@@ -343,7 +346,7 @@ func movesTo(view *cluster.View, v *cluster.Volume, node string) bool {
 	return false
 }
 
-// arrivingWith lists the specs that come to this node with their data.
+// arrivingWith returns the images of the services whose volumes are being copied to this node.
 func (in *input) arrivingWith(view *cluster.View) map[imageKey]bool {
 	found := map[imageKey]bool{}
 	for i := range in.records {

@@ -9,15 +9,17 @@ import (
 	"github.com/jaco-sh/jaco/cluster"
 )
 
-// ErrNotGiven is returned to a node that asks for a volume which no accepted file moves to it.
+// ErrNotGiven is returned when a node requests a volume that no accepted revision moves to that
+// node.
 var ErrNotGiven = errors.New("no accepted file moves it there")
 
 const (
-	// knownWithin is how long this node may take to hear of what another one knows already.
+	// knownWithin is how long this node waits for its state and view to catch up with the
+	// requesting node's.
 	knownWithin = 5 * time.Second
-	// endsWithin is how long writers may take to end before another node is told that they do not.
+	// endsWithin is how long the final pass waits for a volume's writers to end before it fails.
 	endsWithin = 5 * time.Minute
-	// endsLook is how often they are looked for.
+	// endsLook is the interval between checks for writers.
 	endsLook = 100 * time.Millisecond
 )
 
@@ -63,7 +65,7 @@ func (a *Agent) GiveVolume(ctx context.Context, node, engine string, generation 
 	return err
 }
 
-// awaitCopy waits until this node has heard of a copy.
+// awaitCopy waits until this node's state and view both authorize a copy.
 func (a *Agent) awaitCopy(ctx context.Context, node, engine string, generation uint64, last bool) error {
 	ctx, cancel := context.WithTimeout(ctx, knownWithin)
 	defer cancel()
@@ -82,7 +84,8 @@ func (a *Agent) awaitCopy(ctx context.Context, node, engine string, generation u
 	}
 }
 
-// mayGive returns an error unless the copy is recorded, and this node's own view has it.
+// mayGive returns an error unless the state records the copy and this node's own view declares the
+// move.
 func (a *Agent) mayGive(node, engine string, generation uint64, last bool) error {
 	snapshot := a.State.Read()
 	view := a.Views.View()
@@ -104,8 +107,8 @@ func (a *Agent) mayGive(node, engine string, generation uint64, last bool) error
 	return fmt.Errorf("volume %s is not for node %s: %w", engine, node, ErrNotGiven)
 }
 
-// awaitWriters waits until no container can write to a volume. Its lock is held, so that this
-// node starts none.
+// awaitWriters waits until no container can write to a volume. The caller holds the volume's lock,
+// so the agent starts no new writer.
 func (a *Agent) awaitWriters(ctx context.Context, node, engine string, generation uint64) error {
 	ticker := time.NewTicker(endsLook)
 	defer ticker.Stop()
@@ -128,8 +131,8 @@ func (a *Agent) awaitWriters(ctx context.Context, node, engine string, generatio
 	}
 }
 
-// writerOf is the name of a container that can write to a volume, "" when there is none, and whether
-// it is a replica: those are stopped before the last difference is copied.
+// writerOf returns the name of a container that can write to a volume, or "" if there is none. ours
+// is true if all writers are replicas of this cluster, which are stopped before the final pass.
 func (a *Agent) writerOf(ctx context.Context, engine string) (name string, ours bool, err error) {
 	all, err := call(ctx, a.cfg.CallTimeout, a.Engine.Mounted)
 	if err != nil {
@@ -138,8 +141,8 @@ func (a *Agent) writerOf(ctx context.Context, engine string) (name string, ours 
 	for i := range all {
 		c := &all[i]
 		replica := c.Labels[LabelCluster] == a.cfg.Cluster && c.Labels[LabelReplica] != ""
-		// One that was made waits for the volume's lock before it starts. One that has ended may be in
-		// the midst of a restart until it is removed.
+		// A created replica cannot start without the volume's lock. An exited replica counts as a
+		// writer until it is removed, because it may be in the middle of a restart.
 		ended := c.Status == StatusRemoving || c.Dead || c.Status == StatusCreated || c.Status == StatusExited && !replica
 		if ended || !c.writesTo(engine) {
 			continue
@@ -152,8 +155,9 @@ func (a *Agent) writerOf(ctx context.Context, engine string) (name string, ours 
 	return name, ours, nil
 }
 
-// movedAway says why nothing may start on volumes whose data is on its way to another node, or is
-// there by now; "" when they are this node's. Whoever asks holds their locks.
+// movedAway returns why no container may start on the volumes, or "" if one may. It refuses copies
+// that are incomplete, superseded, or being handed over to another node. The caller holds the
+// volumes' locks.
 func (x *executor) movedAway(volumes []string) string {
 	named := map[string]bool{}
 	for _, name := range volumes {

@@ -10,9 +10,9 @@ import (
 )
 
 // checkTarget returns an error unless a move may overwrite this node's volume. The record that
-// asks for the move is not enough: the volume must be absent, empty, already a partial copy, handed
-// on by this node and unused since, or discarded by a signed commit and unused since. The caller
-// holds the volume's lock.
+// requests the move is not enough. The volume must be absent, empty or a partial copy, or else
+// unused since it was restored, moved away, or discarded by a signed commit. The caller holds the
+// volume's lock.
 func (a *Agent) checkTarget(ctx context.Context, engine string) error {
 	if err := a.Engine.FindVolume(ctx, engine); errors.Is(err, ErrNotFound) {
 		return nil

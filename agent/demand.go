@@ -7,22 +7,23 @@ import (
 	"github.com/jaco-sh/jaco/cluster"
 )
 
-// refusedRun says why a run is not started that nobody asked for.
+// refusedRun explains why this node does not start a job run.
 type refusedRun struct {
 	reason string
-	wrong  bool // no honest leader assigns it
-	early  bool // ErrTooEarly
+	wrong  bool // an honest leader would not have assigned the run
+	early  bool // the error was ErrTooEarly
 }
 
-// ErrTooEarly is wrapped by what Deps.Requested returns of a request whose time has not come by this
-// node's clock. That may be what is wrong.
+// ErrTooEarly is wrapped by Deps.Requested when a request's time is still in the future by this
+// node's clock. The local clock may be wrong, so the request is checked again later.
 var ErrTooEarly = errors.New("not yet")
 
-// earlyAgain is how soon such a request is judged again.
+// earlyAgain is the delay before such a request is checked again.
 const earlyAgain = 10 * time.Second
 
-// refusedRuns judges the new runs of jobs that are assigned to this node. A leader says when a job
-// with a schedule runs; for any other run this node has to find who asked for it.
+// refusedRuns checks the new job runs that are assigned to this node, and returns the refused runs
+// by replica ID. The leader is trusted to decide when a scheduled job runs. Any other run needs a
+// tag that this node verifies itself.
 func (l *loop) refusedRuns(snapshot Snapshot, in *input, present map[string]bool) map[string]refusedRun {
 	refused := map[string]refusedRun{}
 	for _, r := range in.assigned {

@@ -9,8 +9,8 @@ import (
 	"github.com/jaco-sh/jaco/desired"
 )
 
-// diff decides what to do and what to report. It is called only when the state
-// is current and the engine's containers are known; it reads nothing but in.
+// diff computes the actions and reports of one reconciliation pass. It reads only its argument. The
+// loop calls it only when the state is current and the containers have been listed.
 func diff(in *input) *plan {
 	d := &differ{
 		input: in,
@@ -47,25 +47,25 @@ func diff(in *input) *plan {
 	return d.plan
 }
 
-// differ carries one pass.
+// differ holds the working state of one call to diff.
 type differ struct {
 	*input
 	plan   *plan
 	mesh   cluster.Networks
-	own    map[string]*Container // by replica
-	excess map[string]bool       // new assignments beyond declared + surge
-	wrong  map[string]bool       // those of them that no honest leader makes
-	// starting says that the engine is at work on some replica's start.
+	own    map[string]*Container // by replica ID
+	excess map[string]bool       // new assignments beyond the declared count plus surge
+	wrong  map[string]bool       // excess assignments that an honest leader would not make
+	// starting is true while the engine is starting any replica's container.
 	starting bool
-	// What the state has of this node's volumes, by the engine's name, and what slots kept.
+	// recorded holds this node's volume records by engine name. kept holds the unnamed volumes of
+	// each slot by mount path.
 	recorded map[string]*cluster.Volume
 	kept     map[slotKey]map[string]string
 }
 
-// match gives each assignment its container and returns the containers that
-// belong to none. Labels alone do not make a container a replica's: the spec
-// must be the assigned one, and of several that claim a replica the one with
-// its name wins.
+// match pairs each assignment with its container, and returns the containers that match no
+// assignment. The replica, spec, deployment and service labels must all match. If several
+// containers match, the container with the replica's name wins.
 func (d *differ) match(assigned []cluster.Replica) (strays []*Container) {
 	byID := make(map[string]cluster.Replica, len(assigned))
 	for _, r := range assigned {
@@ -92,7 +92,7 @@ func (d *differ) match(assigned []cluster.Replica) (strays []*Container) {
 	return strays
 }
 
-// replica decides about one assignment.
+// replica plans the next step for one assignment.
 func (d *differ) replica(r cluster.Replica) {
 	m, c := d.memory[r.ID], d.own[r.ID]
 	switch {
@@ -105,10 +105,10 @@ func (d *differ) replica(r cluster.Replica) {
 	case r.Stop:
 		d.stop(r, c)
 	case m.busy == actAutopsy || m.busy == actRemove || m.busy == actRecheck:
-		// The result decides.
+		// Wait for the action's result.
 	case m.busy == actStart:
 		if at := m.reached.phase; m.failed == actStart && (at == "" || at == cluster.Preparing || order(at) <= order(r.Phase)) {
-			d.again(r) // it is not farther than the last time, which the state may not know of yet
+			d.again(r) // the retry has not got further yet, and the state may still lack the last failure
 			return
 		}
 		d.report(r, cluster.ReplicaReport{
@@ -116,8 +116,7 @@ func (d *differ) replica(r cluster.Replica) {
 			Reason: m.reached.reason, ReasonCode: m.reached.code,
 		})
 	case m.unseen != "" && (c == nil || c.Status == StatusCreated && m.failed == ""):
-		// Its start may have made one, or has started it: the next look decides, which the
-		// engine still owes.
+		// A start may have created or started a container. Wait for the pending inspection.
 	case c == nil:
 		d.absent(r)
 	default:
@@ -125,23 +124,23 @@ func (d *differ) replica(r cluster.Replica) {
 	}
 }
 
-// stop ends a replica that was told to.
+// stop handles a replica that the scheduler has asked to stop.
 func (d *differ) stop(r cluster.Replica, c *Container) {
 	m := d.memory[r.ID]
 	switch {
 	case m.busy == actStart, m.busy == actCheck, m.busy == actLeave && (c == nil || c.Status != StatusRunning):
 		d.plan.cancel = append(d.plan.cancel, r.ID)
-		return // it gives up at once, and then there is more to say
+		return // the cancellation is quick, and the next pass continues
 	case c == nil && m.busy == "" && m.unseen != "":
-		return // its start was given up, and may have left a container
+		return // a cancelled start may have left a container
 	case c == nil && m.busy == "":
 		d.decide(r, c, outcome{phase: cluster.Stopped, exitCode: m.seen.exitCode})
 		return
 	case c != nil:
 		d.dismiss(r, c, "told to stop")
 		if m.failed == actRemove && (c.Status == StatusCreated || c.Status == StatusExited) {
-			// Nothing runs any more. That the engine does not let go of what is
-			// left must not hold up the deployment.
+			// The container is not running. The engine's failure to remove it must not block the
+			// deployment.
 			d.decide(r, c, outcome{phase: cluster.Stopped, reason: "its container is left behind: " + m.trouble, exitCode: c.ExitCode})
 			return
 		}
@@ -151,7 +150,7 @@ func (d *differ) stop(r cluster.Replica, c *Container) {
 	}
 }
 
-// absent decides about an assignment without a container.
+// absent handles an assignment that has no container.
 func (d *differ) absent(r cluster.Replica) {
 	if r.Phase.Live() || !d.memory[r.ID].seen.died.IsZero() {
 		d.decide(r, nil, outcome{
@@ -164,8 +163,8 @@ func (d *differ) absent(r cluster.Replica) {
 	d.begin(r, nil)
 }
 
-// begin starts a replica, from a container that an earlier start left behind
-// or from nothing, and says why the last attempt came to nothing.
+// begin plans the start of a replica. c is a container that an earlier attempt created, or nil. If
+// the last attempt failed, begin also reports why.
 func (d *differ) begin(r cluster.Replica, c *Container) {
 	if !d.takes(r) {
 		return
@@ -185,8 +184,8 @@ func (d *differ) begin(r cluster.Replica, c *Container) {
 	}
 }
 
-// again says why the last attempt to start a replica came to nothing, in the
-// phase that it had got to.
+// again reports why the last attempt to start a replica failed, in the phase that the replica had
+// reached.
 func (d *differ) again(r cluster.Replica) {
 	phase := cluster.Preparing
 	if r.Phase == cluster.Starting {
@@ -195,7 +194,7 @@ func (d *differ) again(r cluster.Replica) {
 	d.report(r, cluster.ReplicaReport{ID: r.ID, Phase: phase, Reason: d.memory[r.ID].trouble})
 }
 
-// present decides about an assignment with a container.
+// present handles an assignment that has a container.
 func (d *differ) present(r cluster.Replica, c *Container) {
 	switch c.Status {
 	case StatusCreated:
@@ -214,9 +213,9 @@ func (d *differ) present(r cluster.Replica, c *Container) {
 			d.decide(r, c, outcome{phase: cluster.Failed, reason: what, event: cluster.EventDriftCorrected})
 			return
 		}
-		// No event told that somebody did it: the agent may have been killed, or
-		// the engine stopped, in the middle of a recheck. Right after one the
-		// engine may believe in a pause that is over.
+		// No event showed a manual pause, so the agent or the engine may have stopped in the middle
+		// of a recheck. Just after a recheck, the engine may also still report a pause that has
+		// ended.
 		if calm := d.memory[r.ID].calm; d.now.Before(calm) {
 			d.wakeAt(calm)
 			return
@@ -236,23 +235,23 @@ func (d *differ) present(r cluster.Replica, c *Container) {
 		}
 		d.recheck(r, c)
 		d.check(r, c)
-	case StatusRemoving: // its end will be an event
+	case StatusRemoving: // an event will report the removal
 	}
 }
 
-// eventDelay is how long after its end a container may be seen to have ended before the events
-// tell of it, and of the signal that ended it. A busy engine answers a question first.
+// eventDelay is how long to wait for the die and signal events of a container that an inspection
+// shows as exited. A busy engine answers requests before it delivers events.
 const eventDelay = 2 * time.Second
 
-// recheckSlack is how long after the time a healthcheck may answer; recheckCalm
-// how long after a recheck the engine may still speak of its pause.
+// recheckSlack is how late a healthcheck result may be. recheckCalm is how long after a recheck the
+// engine may still report the pause that the recheck caused.
 const (
 	recheckSlack = time.Second
 	recheckCalm  = 2 * time.Second
 )
 
-// recheck has the healthcheck of a container looked into that the engine may
-// have forgotten, when it should have answered and has not.
+// recheck plans a recheck of a container whose healthcheck result is overdue, because the engine
+// may have stopped running the healthcheck. See Engine.Recheck.
 func (d *differ) recheck(r cluster.Replica, c *Container) {
 	suspect := d.memory[r.ID].suspect
 	if suspect.IsZero() || c.Health == HealthNone || c.HealthDue.After(suspect) {
@@ -265,19 +264,18 @@ func (d *differ) recheck(r cluster.Replica, c *Container) {
 	d.act(action{kind: actRecheck, key: r.ID, container: c})
 }
 
-// secondCheck is how long after its start a container is checked for the second time, and
-// then after twice as long each. The first is at once: the engine takes about as long to begin
-// it as a small program does to listen.
+// secondCheck is the time from a container's start to its second early healthcheck. It doubles for
+// each further check. The first check is immediate, because the engine takes about as long to
+// launch it as a small program takes to listen.
 const secondCheck = 100 * time.Millisecond
 
-// startsFirstFor is for how long after a container's start its checks wait while others are
-// being started. A check costs the engine a process, and holds up those that do not run yet.
+// startsFirstFor is how long after a container's start its early healthchecks yield to other
+// starts. Each check costs the engine a process, which slows those starts.
 const startsFirstFor = time.Second
 
-// check has the healthcheck of a new container run before the engine does. The
-// engine waits for a whole interval, 30 s where the file names none, and a
-// rollout would wait as long for each replica. From the first check of the
-// engine's on, its word alone counts.
+// check plans an early run of a new container's healthcheck. The engine waits a full interval (30 s
+// by default) before its first check, which would delay a rollout by that much per replica. Once
+// the engine has a result, only the engine's result counts.
 func (d *differ) check(r cluster.Replica, c *Container) {
 	m := d.memory[r.ID]
 	if c.Health != HealthStarting || m.passed == c.ID {
@@ -291,7 +289,7 @@ func (d *differ) check(r cluster.Replica, c *Container) {
 		due = latest
 	}
 	switch {
-	case !due.Before(c.HealthDue): // the engine has answered by then
+	case !due.Before(c.HealthDue): // the engine will have its own result by then
 	case d.now.Before(due):
 		d.wakeAt(due)
 	default:
@@ -299,13 +297,14 @@ func (d *differ) check(r cluster.Replica, c *Container) {
 	}
 }
 
-// firstCheckWait is for how long after a container's start the report that it runs waits for
-// the result of its first check.
+// firstCheckWait is how long after a container's start the Running report waits for the first
+// healthcheck.
 const firstCheckWait = 500 * time.Millisecond
 
-// awaitsFirstCheck reports whether nothing is said yet of a new container: when it passes its
-// check at once, that is one entry in the log and not two. What may write data, or must not
-// run again, is told of at once: after the loss of this node it counts whether it had begun.
+// awaitsFirstCheck reports whether to delay the Running report of a new container. If the first
+// healthcheck passes, that saves a log entry. A replica that can write data or must not run twice
+// is reported immediately, because if this node is lost, the scheduler needs to know whether it had
+// started.
 func (d *differ) awaitsFirstCheck(r cluster.Replica, c *Container) bool {
 	latest := c.StartedAt.Add(firstCheckWait)
 	if c.Health != HealthStarting || d.memory[r.ID].checks > 0 || !d.now.Before(latest) || d.now.Before(c.StartedAt) {
@@ -319,10 +318,10 @@ func (d *differ) awaitsFirstCheck(r cluster.Replica, c *Container) bool {
 	return true
 }
 
-// maxChecks keeps the delay, which doubles, from running over.
+// maxChecks caps the doubling of the delay, to prevent an overflow.
 const maxChecks = 20
 
-// drift says what was done to a running container by hand, "" for nothing.
+// drift describes a manual change to a running container, or returns "" if there is none.
 func (d *differ) drift(r cluster.Replica, c *Container) string {
 	seen := d.memory[r.ID].seen
 	switch {
@@ -335,9 +334,9 @@ func (d *differ) drift(r cluster.Replica, c *Container) string {
 	}
 	s, a := specOf(d.view, r)
 	if s == nil {
-		return "" // the revision is history here; the leader will stop the replica
+		return "" // the spec is no longer in the view; the leader will stop the replica
 	}
-	// What stands in the place of networks is shown as one of that name.
+	// The engine lists a network mode, such as host or none, as a network of that name.
 	want := map[string]bool{string(s.Container.Isolation.Network): true}
 	for _, at := range attachmentsOf(d.mesh, a.Desired, s) {
 		name := at.find(c.Networks)
@@ -354,7 +353,7 @@ func (d *differ) drift(r cluster.Replica, c *Container) string {
 	return ""
 }
 
-// running is the report on a container that runs as it should.
+// running returns the report for a running container without drift.
 func (d *differ) running(r cluster.Replica, c *Container) cluster.ReplicaReport {
 	rep := cluster.ReplicaReport{
 		ID:          r.ID,
@@ -362,7 +361,7 @@ func (d *differ) running(r cluster.Replica, c *Container) cluster.ReplicaReport 
 		ContainerID: c.ID,
 		ImageDigest: d.memory[r.ID].digest,
 		StartedAt:   c.StartedAt,
-		// Running is all that such a container can say.
+		// Without a healthcheck, the replica never gets past Running.
 		NoHealthcheck: c.Health == HealthNone,
 	}
 	if rep.ImageDigest == "" && r.ImageDigest == "" {
@@ -391,7 +390,7 @@ func (d *differ) running(r cluster.Replica, c *Container) cluster.ReplicaReport 
 			first = attachments[0].find(c.Networks)
 		}
 	} else if names := sortedKeys(c.Networks); len(names) > 0 {
-		first = names[0] // the revision is history here
+		first = names[0] // the spec is no longer in the view
 	}
 	if address := c.Networks[first]; address.IsValid() {
 		rep.Address = address.String()
@@ -399,7 +398,7 @@ func (d *differ) running(r cluster.Replica, c *Container) cluster.ReplicaReport 
 	return rep
 }
 
-// stray removes a container that no assignment explains.
+// stray plans the removal of a container that matches no assignment.
 func (d *differ) stray(c *Container) {
 	key := c.Labels[LabelReplica]
 	if key == "" {
@@ -408,13 +407,13 @@ func (d *differ) stray(c *Container) {
 	d.act(action{kind: actRemove, key: key, container: c, view: d.view, why: "no assignment"})
 }
 
-// decide fixes a replica's outcome and reports it.
+// decide records a replica's final outcome and reports it.
 func (d *differ) decide(r cluster.Replica, c *Container, o outcome) {
 	d.plan.outcomes[r.ID] = o
 	d.over(r, c, o)
 }
 
-// over reports an outcome that is fixed.
+// over reports a final outcome.
 func (d *differ) over(r cluster.Replica, c *Container, o outcome) {
 	rep := cluster.ReplicaReport{
 		ID: r.ID, Phase: o.phase, Reason: o.reason, ReasonCode: o.code, ExitCode: o.exitCode,
@@ -428,7 +427,7 @@ func (d *differ) over(r cluster.Replica, c *Container, o outcome) {
 	d.report(r, rep)
 }
 
-// report asks for rep unless the state says as much already.
+// report adds rep to the plan, unless the state already reflects it.
 func (d *differ) report(r cluster.Replica, rep cluster.ReplicaReport) {
 	rep = rep.ForFormat(d.format)
 	if rep.Phase != "" && isNews(r, rep) {
@@ -436,14 +435,14 @@ func (d *differ) report(r cluster.Replica, rep cluster.ReplicaReport) {
 	}
 }
 
-// act asks for an action, unless one is under way, a repeated one is not due
-// yet, or this node accepted nothing so far: then nothing is touched.
+// act adds an action to the plan. It skips the action if this node has no view, if another action
+// with the same key is in progress, or if a retry is not due yet.
 func (d *differ) act(a action) {
 	m := d.memory[a.key]
 	switch {
 	case d.view == nil || m.busy != "":
 	case slices.ContainsFunc(d.plan.actions, func(b action) bool { return a.key == b.key }):
-		// The next pass looks again.
+		// A later pass plans it again.
 	case m.failed == a.kind && d.now.Before(d.due(m)):
 		d.wakeAt(d.due(m))
 	default:
@@ -451,8 +450,8 @@ func (d *differ) act(a action) {
 	}
 }
 
-// due is when what has failed may be tried again: earlier when it waited for the end of a
-// container that is gone by now.
+// due returns when a failed action may be retried. The retry is earlier if the action waited for a
+// writer that has since ended.
 func (d *differ) due(m memory) time.Time {
 	if c, there := d.containers[m.writer]; m.writer != "" && (!there || c.Status.ended()) {
 		return m.retryAt.Add(handoverWait - writerWait)

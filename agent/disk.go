@@ -6,18 +6,19 @@ import (
 	"time"
 )
 
-// diskMemory is what is remembered of volumes beside the state.
+// diskMemory holds the loop's local knowledge of volumes, which is not in the replicated state.
 type diskMemory struct {
 	sizes sizeMemory
-	// made is when this agent made or found a volume: a listing that began before may
-	// lack it.
+	// made records when this agent created or found each volume. A listing that began earlier may
+	// lack the volume.
 	made map[string]time.Time
-	// gone is when a volume was removed: a listing that began before may have it.
+	// gone records when each volume was removed. A listing that began earlier may still contain the
+	// volume.
 	gone map[string]time.Time
-	// unnamed are the volumes that the engine named, by slot and path: builds before had
-	// it do so, and the next container of the slot goes on with them.
+	// unnamed holds the names of anonymous volumes by slot and mount path. Earlier releases let the
+	// engine create such volumes, and the slot's next container reuses them.
 	unnamed map[slotKey]map[string]string
-	shownBy map[slotKey]Container // that has them, or had
+	shownBy map[slotKey]Container // the container that each entry of unnamed came from
 }
 
 // saw schedules measurements for the volumes of a container that was just inspected.
@@ -33,7 +34,7 @@ func (d *diskMemory) saw(c *Container) {
 	}
 }
 
-// slotKey is a slot as the labels of its containers tell it.
+// slotKey identifies a slot by the values in its containers' labels.
 type slotKey struct {
 	deployment, service string
 	number              int
@@ -46,8 +47,8 @@ func newDiskMemory() diskMemory {
 	}
 }
 
-// noteUnnamed remembers which volumes that the engine named a slot has. Builds before gave
-// each container its own: of several the one that runs counts, then the newest.
+// noteUnnamed records the anonymous volumes of each slot. Earlier releases gave every container its
+// own, so a slot may have several sets. A running container takes precedence, then the newest.
 func (l *loop) noteUnnamed() {
 	runs := func(id string) bool {
 		c, there := l.containers[id]
@@ -58,7 +59,7 @@ func (l *loop) noteUnnamed() {
 		if len(unnamed) == 0 || c.Labels[LabelReplica] == "" {
 			continue
 		}
-		number, _ := strconv.Atoi(c.Labels[LabelSlot]) // every replica's container has one
+		number, _ := strconv.Atoi(c.Labels[LabelSlot]) // every replica's container has this label
 		slot := slotKey{c.Labels[LabelDeployment], c.Labels[LabelService], max(number, 0)}
 		last, known := l.disk.shownBy[slot]
 		if known && (runs(last.ID) && !runs(id) || runs(last.ID) == runs(id) && c.StartedAt.Before(last.StartedAt)) {

@@ -1,44 +1,40 @@
-// Package agent turns the assignments of one node into containers and reports
-// what became of them.
+// Package agent runs the replicas that are assigned to one node as containers, and reports their
+// state to the cluster.
 //
-// It is a pure diff and one loop. The diff compares the assignments of this
-// node, the desired state that this node accepted by itself (cluster.View) and
-// the containers that the engine showed last, and returns actions, outcomes
-// and reports as values that print. The loop feeds it and carries out what it
-// returned: a few actions at a time, never two of one replica at once.
+// The core is a pure function, diff, and a loop around it. diff compares the node's assignments,
+// the desired state that this node has verified itself (cluster.View), and the last known state of
+// the containers. It returns a printable plan of actions, outcomes and reports. The loop gathers
+// the input and executes the plan, with bounded concurrency and at most one action per replica at a
+// time.
 //
-// Rules that hold everywhere in the package:
-//   - What runs comes from the node's own View, found by the hash that the
-//     assignment names. An assignment whose hash is not there starts nothing,
-//     whoever sent it (guarantee G1), and so does one beyond the number that the
-//     accepted revisions declare for all nodes together. It is refused once this
-//     node has judged every claim that the leader may have made it from, and the
-//     leader is blamed unless an honest one may have made it. Without a View
-//     nothing is started and nothing is stopped.
-//   - A replica that is Lost, or that the state does not know, is over here as
-//     well: others may run in its place. Its container is stopped, and a start
-//     under way is given up.
-//   - Everything is level-triggered. A report says how things are and is sent
-//     when the state says otherwise; a lost event, report or process delays
-//     only. A process that is killed at any moment leaves nothing that the
-//     next one does not recognise by its labels and its name, which is unique
-//     for each replica: there are never two containers of one replica.
-//   - A replica is started once. When its container ended, for whatever
-//     reason, the replica is over, and the scheduler makes the next one.
-//   - A container that has ended is removed only after the state has its final
-//     phase, so that its reason cannot be lost. One that was told to stop is
-//     removed at once.
-//   - What a container writes stays on its node: no reason and no event quotes it.
-//   - One container writes to a volume. Before a start the engine is asked who has it,
-//     whatever the plan says and the agent remembers, and the start waits for the end
-//     of whoever may write to it, unless one accepted revision shares it on purpose.
-//     A volume that held data and is gone is never made anew.
-//   - No container is created or started before the mesh says that its networks
-//     are isolated on this node (guarantee G6). What runs is never held back, nor
-//     is an end. Networks are the mesh's to make and to remove; those of the node
-//     itself are looked for.
-//   - An image is removed only if the agent pulled it itself, nobody else has named or
-//     used it, and no accepted revision needs it.
-//   - Nothing is polled but how full the disk is, once a minute. Containers are listed
-//     when the event stream opens and inspected when an event names them.
+// The package keeps these invariants:
+//   - A container's spec comes from the node's own View, looked up by the hash in the assignment.
+//     The agent never starts an assignment with an unknown hash (guarantee G1), or one that exceeds
+//     the cluster-wide replica count of the accepted revisions. It rejects such an assignment after
+//     it has verified every claim that the assignment could be based on, and reports the leader
+//     unless an honest leader could have made it. Without a View, the loop starts and stops
+//     nothing.
+//   - A replica that is Lost or missing from the state may already have been replaced. The agent
+//     stops its container and cancels any start in progress.
+//   - Everything is level-triggered. A report describes the current state, and is sent whenever the
+//     replicated state differs. A lost event, a lost report or a crash only causes a delay. After a
+//     crash, the next process finds containers by their labels and names. Each replica has a unique
+//     container name, so it never has two containers.
+//   - A replica is started once. When its container exits for any reason, the replica has ended,
+//     and the scheduler creates a new replica.
+//   - An exited container is removed only after the state has the replica's final phase, so that
+//     the exit reason cannot be lost. If the scheduler requested the stop, the container is removed
+//     immediately.
+//   - Container output stays on the node. Reasons and events never quote it.
+//   - A volume has one writer, unless an accepted revision shares it deliberately. Before every
+//     start, the agent asks the engine which containers mount the volume, regardless of the plan or
+//     its own memory, and waits for possible writers to end. A volume that held data and has
+//     disappeared is not recreated automatically.
+//   - No container is created or started until the mesh confirms that its networks are isolated on
+//     this node (guarantee G6). This never affects running containers or delays a stop. The mesh
+//     creates and removes networks. The agent only checks that external networks exist.
+//   - An image is removed only if the agent pulled it, it has no other tags, no container uses it,
+//     and no accepted revision needs it.
+//   - Containers are not polled. They are listed when the engine's event stream opens, and
+//     inspected when an event names them. Disk usage is polled once a minute.
 package agent

@@ -9,123 +9,115 @@ import (
 	"github.com/jaco-sh/jaco/desired"
 )
 
-// What an engine answers besides success. Implementations wrap these; an error
-// that is none of them is the engine's own refusal, and its text is for people.
+// Engine implementations wrap these errors. Any other error means that the engine refused the
+// request, and its text can be shown to the operator.
 var (
 	// ErrNotFound is returned when a named container, image, network or volume
 	// does not exist on the engine.
 	ErrNotFound = errors.New("not found on the engine")
-	// ErrConflict is returned by Create when the name is taken, by Remove when the
-	// container runs, and by RemoveVolume when a container has the volume.
+	// ErrConflict is returned by Create if the name is taken, by Remove if the container is
+	// running, and by RemoveVolume if a container uses the volume.
 	ErrConflict = errors.New("conflict on the engine")
-	// ErrUnavailable is returned when the engine did not answer: it is not
-	// running, broke the connection, or ran into a deadline. What the call was
-	// to do may or may not have happened.
+	// ErrUnavailable is returned when the engine is not running, the connection broke, or the call
+	// timed out. The operation may or may not have taken effect.
 	ErrUnavailable = errors.New("engine does not answer")
 )
 
-// Engine is a container engine on this node, seen through the label
-// sh.jaco.cluster of one cluster: what does not carry it is neither listed nor
-// touched.
+// Engine is this node's container engine, scoped to one cluster by the label sh.jaco.cluster.
+// Unless a method says otherwise, it neither lists nor changes objects without that label.
 //
-// All methods may be called concurrently, also for the same object; the agent
-// never acts twice at a time on one replica. Each blocks until it is done or
-// ctx ends. A call that was given up may still take effect afterwards: callers
-// look again.
+// All methods may be called concurrently, even for the same object, although the loop runs only one
+// action per replica at a time. Each method blocks until it is done or ctx ends. A cancelled call
+// may still take effect later, so callers must inspect the result.
 type Engine interface {
-	// Info asks for the engine's version and capacity. It is also how the agent
-	// finds out whether the engine answers at all.
+	// Info returns the engine's version and capacity. The agent also uses it to check that the
+	// engine is reachable.
 	Info(ctx context.Context) (Info, error)
-	// Events opens the event stream. When it returns, what happens from now on
-	// will be delivered, or failed holds an error. failed delivers exactly one
-	// error, when the stream ends; nothing follows on events. Only events of
-	// this cluster's containers, of what is joined to networks, and of volumes that
-	// come and go are delivered.
-	// The stream is given up by ending ctx.
+	// Events opens the event stream, which lasts until ctx ends. When Events returns, either all
+	// later events will be delivered, or failed already holds an error. failed delivers exactly one
+	// error when the stream ends, and no events follow it. The stream contains only events of this
+	// cluster's containers, network connects and disconnects, and volume events.
 	Events(ctx context.Context) (events <-chan Event, failed <-chan error)
-	// List returns this cluster's containers in every state, complete as
-	// Inspect returns them.
+	// List returns this cluster's containers in all states, with the same details as Inspect.
 	List(ctx context.Context) ([]Container, error)
-	// Inspect returns a container by id or by name, whoever made it
-	// (Container.Labels tells). ErrNotFound: there is none.
+	// Inspect returns any container by ID or name, or ErrNotFound. Container.Labels shows whether
+	// it belongs to this cluster.
 	Inspect(ctx context.Context, idOrName string) (Container, error)
 
-	// Image returns what a reference stands for on this engine, without asking
-	// a registry. ErrNotFound: it is not there.
+	// Image resolves a reference to a local image, without contacting a registry. It returns
+	// ErrNotFound if the engine does not have the image.
 	Image(ctx context.Context, reference string) (Image, error)
-	// Pull fetches an image, in the name of the account unless that is nil;
-	// progress is discarded.
+	// Pull pulls an image, authenticating with account unless it is nil.
 	Pull(ctx context.Context, reference string, account *Account) error
-	// FindNetwork looks for a network by name, whoever made it. ErrNotFound: it is
-	// not there.
+	// FindNetwork returns ErrNotFound unless a network of that name exists, with any labels.
 	FindNetwork(ctx context.Context, name string) error
-	// EnsureVolume makes the volume unless one of that name exists; an existing
-	// one is used as it is, because what it holds is worth more than its label.
-	// An external one is only looked for; ErrNotFound: it is not there.
+	// EnsureVolume creates a volume unless one of that name exists. An existing volume is used
+	// unchanged, because its data matters more than its labels. An external volume is never
+	// created; EnsureVolume returns ErrNotFound if it is missing.
 	EnsureVolume(ctx context.Context, v Volume) error
-	// FindVolume looks for a volume by name, whoever made it. ErrNotFound: it is not
-	// there.
+	// FindVolume returns ErrNotFound unless a volume of that name exists, with any labels.
 	FindVolume(ctx context.Context, name string) error
-	// ListVolumes returns all volumes of the engine, whoever made them.
+	// ListVolumes returns all volumes of the engine, including those that JACO did not create.
 	ListVolumes(ctx context.Context) ([]Volume, error)
-	// VolumeSize measures what a volume holds, in bytes; 0 where that cannot be seen.
+	// VolumeSize returns the size of a volume's contents in bytes, or 0 if they are not accessible.
 	VolumeSize(ctx context.Context, name string) (int64, error)
-	// Mounted returns every container of the engine with something mounted, whoever made
-	// it and whatever it does. Of them it tells the id, name, labels, status and mounts.
+	// Mounted returns every container that has a mount, in any state, including containers that
+	// JACO did not create. Only the ID, name, labels, status and mounts are set.
 	Mounted(ctx context.Context) ([]Container, error)
-	// RemoveVolume removes a volume by name, with what it holds; ErrNotFound is
-	// not reported. ErrConflict: a container has it.
+	// RemoveVolume removes a volume and its data. A missing volume is not an error. It returns
+	// ErrConflict if a container uses the volume.
 	RemoveVolume(ctx context.Context, name string) error
 
-	// Create makes a container, attached to all its networks, without starting
-	// it, and returns its id. ErrConflict: the name is taken. ErrNotFound: the
-	// image or a network is gone. After any error but ErrUnavailable no
-	// container was left behind. It refuses a spec that needs more than its Privileges.
+	// Create creates a container, attached to all its networks, and returns its ID. It does not
+	// start the container. It returns ErrConflict if the name is taken, and ErrNotFound if the
+	// image or a network is missing. Only ErrUnavailable can leave a container behind. Create
+	// refuses a spec that exceeds its Privileges.
 	Create(ctx context.Context, c ContainerSpec) (string, error)
-	// Start starts a created container; one that runs is left alone.
+	// Start starts a created container. It does nothing if the container is running.
 	Start(ctx context.Context, id string) error
-	// Stop sends the container's own stop signal and kills it after its own
-	// grace period, both fixed when it was made; it returns when the container
-	// has ended. One that does not run is left alone.
+	// Stop sends a container its stop signal, kills it after its grace period, and returns once it
+	// has exited. The signal and the period were set at creation. Stop does nothing if the
+	// container is not running.
 	Stop(ctx context.Context, id string) error
-	// Recheck makes the engine take up the healthchecks of a container again
-	// without stopping it, and lets one go on that is paused. Docker 20.10
-	// forgets healthchecks when it is restarted under live containers, and would
-	// show their last health for ever.
+	// Recheck makes the engine resume a container's healthchecks without stopping the container. It
+	// also unpauses a paused container. Docker 20.10 stops running healthchecks when it restarts
+	// with live-restore, and would report the last result forever.
 	Recheck(ctx context.Context, id string) error
-	// Check runs a container's own healthcheck in it once, as the engine does,
-	// and reports whether it passed. What it answers does not change the health
-	// that the engine shows. A container without a healthcheck passes none.
+	// Check runs a container's healthcheck once, as the engine would, and reports whether it
+	// passed. The result does not affect the health status in the engine. It returns false for a
+	// container without a healthcheck.
 	Check(ctx context.Context, id string) (passed bool, err error)
 	// Exec runs a command in a container, and returns its exit status and output. It refuses a
 	// command that needs more than the given privileges.
 	Exec(ctx context.Context, id string, command desired.Hook, privileges []string) (status int, output string, err error)
-	// Remove removes a container that does not run. Its volumes stay. ErrNotFound is not
-	// reported. ErrConflict: it runs, as after a docker restart, and has to be stopped first: a
-	// database that is killed in its first moments may never start on its data again.
+	// Remove removes a stopped container and keeps its volumes. A missing container is not an
+	// error. Remove returns ErrConflict if the container is running, as after a docker restart. The
+	// caller must then stop it first, because a database that is killed during startup may corrupt
+	// its data.
 	Remove(ctx context.Context, id string) error
-	// Destroy kills a container if it runs, and removes it: for one without data of its own.
+	// Destroy kills a container if it is running, and removes it. Use it only if the container's
+	// data is disposable.
 	Destroy(ctx context.Context, id string) error
-	// Logs calls line for each line the container wrote, in order, until the
-	// log ends (with Follow: the container), line returns an error, which Logs
-	// then returns, or ctx ends. Lines longer than 16 KiB may come in pieces. Once a line
-	// has come, the others do so even if the container is removed meanwhile.
+	// Logs calls line for each line of a container's log, in order. It returns at the end of the
+	// log (with Follow, when the container exits), when ctx ends, or with the first error from
+	// line. Lines longer than 16 KiB may be split. Once the first line has arrived, the rest arrive
+	// even if the container is removed.
 	Logs(ctx context.Context, idOrName string, o LogOptions, line func(LogLine) error) error
 }
 
-// Info is what an engine says of itself and its host.
+// Info describes an engine and its host.
 type Info struct {
 	Version string
 	CPU     int64 // billionths of a core
 	Memory  int64 // bytes
-	// LiveRestore says that containers run on while the engine is away.
+	// LiveRestore is true if containers keep running while the engine is down.
 	LiveRestore bool
 }
 
-// Status is what a container is doing.
+// Status is a container's lifecycle state.
 type Status string
 
-// The states of a container, as the engine knows them.
+// The container states that the engine reports.
 const (
 	StatusCreated  Status = "created" // never started
 	StatusRunning  Status = "running"
@@ -134,13 +126,13 @@ const (
 	StatusRemoving Status = "removing" // ended, and about to disappear
 )
 
-// ended reports whether a container has run and runs no more.
+// ended reports whether a container has exited.
 func (s Status) ended() bool { return s == StatusExited || s == StatusRemoving }
 
-// Health is what a container's healthcheck says.
+// Health is the status of a container's healthcheck.
 type Health string
 
-// The answers of a healthcheck.
+// The health statuses that the engine reports.
 const (
 	HealthNone      Health = "" // there is no healthcheck
 	HealthStarting  Health = "starting"
@@ -148,17 +140,17 @@ const (
 	HealthUnhealthy Health = "unhealthy"
 )
 
-// Container is a container as the engine showed it.
+// Container is the result of inspecting a container.
 type Container struct {
 	ID     string
-	Name   string // without the engine's slash
+	Name   string // without the leading slash
 	Labels map[string]string
 	Status Status
-	Dead   bool // ended, and the engine failed to remove it: nobody can start it again
+	Dead   bool // the engine failed to remove it, and it cannot be started again
 	Health Health
-	// HealthOutput is what the last failed check wrote; only with HealthUnhealthy.
+	// HealthOutput is the output of the last failed check. It is set only with HealthUnhealthy.
 	HealthOutput string
-	// HealthDue is when the healthcheck should have answered next; zero without one.
+	// HealthDue is when the next healthcheck result is due, or zero if there is no healthcheck.
 	HealthDue time.Time
 	ExitCode  int
 	OOMKilled bool
@@ -166,28 +158,28 @@ type Container struct {
 	StartedAt time.Time
 	EndedAt   time.Time // zero while it runs
 	ImageID   string
-	// Networks maps each network it is attached to, by name, to its address
-	// there; the address is invalid while it does not run.
+	// Networks maps the name of each attached network to the container's address in it. The
+	// addresses are invalid while the container is not running.
 	Networks map[string]netip.Addr
 	// StopGrace is how long Stop may take before the container is killed.
 	StopGrace time.Duration
-	// Mounts are the volumes and paths of the node that it has.
+	// Mounts lists the container's volumes and bind mounts.
 	Mounts []Mount
 }
 
-// Mount is a volume or a path of the node inside a container.
+// Mount is a volume or a bind mount of a container.
 type Mount struct {
-	Volume   string // the engine's name; "" for a path
+	Volume   string // the engine's volume name; "" for a bind mount
 	Source   string // path on the node
 	Target   string // path in the container
 	Writable bool
 }
 
-// Image is what a reference stands for.
+// Image describes a local image.
 type Image struct {
-	ID string // the image's own id, "sha256:…"
-	// Digest is "repository@sha256:…" as the registry knows it, or ID when the
-	// image came from no registry.
+	ID string // "sha256:…"
+	// Digest is the registry digest, "repository@sha256:…", or ID if the image did not come from
+	// a registry.
 	Digest string
 	// Volumes are the paths that the image declares as volumes.
 	Volumes []string
@@ -195,65 +187,64 @@ type Image struct {
 	PreStopLabel string
 }
 
-// Volume is one volume.
+// Volume describes an engine volume.
 type Volume struct {
 	Name   string
-	Driver string // "": the engine's local one
-	// Options are the driver's.
+	Driver string // "" means the local driver
+	// Options are the driver options.
 	Options map[string]string
 	Labels  map[string]string
 	// Privileges must cover Driver and Options for the volume to be created.
 	Privileges []string
-	// External says that it is there already, made by somebody else.
+	// External is true if the volume must already exist, because it is managed outside JACO.
 	External bool
-	// Empty says, of a listed one of another cluster, that there was nothing in it. False
-	// where that cannot be seen.
+	// Empty is set by ListVolumes for another cluster's volume that contains no files. It is false
+	// if the files are not accessible.
 	Empty bool
-	// Mark says, of a listed one, whether it is a copy.
+	// Mark is the volume's copy mark, as read by ListVolumes.
 	Mark CopyMark
-	// target is where an unnamed one is mounted.
+	// target is the mount path of an unnamed volume.
 	target string
-	// declared is what its file says of it; nil for an unnamed one.
+	// declared is the volume's definition in the compose file, or nil for an unnamed volume.
 	declared *desired.Volume
 }
 
-// ContainerSpec is everything that Create needs: the accepted container of a
-// service and the names that it gets on this engine. Its environment holds
-// decrypted values: it is never printed.
+// ContainerSpec is the input of Engine.Create: a service's accepted container definition, plus the
+// names that it uses on this engine. Never print it, because its environment contains decrypted
+// secrets.
 type ContainerSpec struct {
 	Name      string
-	Labels    map[string]string // JACO's; they win over the user's
+	Labels    map[string]string // JACO's labels, which override the user's
 	Container desired.Container
 	// Deployment owns the container, and Privileges were granted to its accepted revision.
 	Deployment string
 	Privileges []string
-	// Networks are in the order of Container.Networks, with the engine's names:
-	// those of the mesh are bridges with room, and have no aliases here, which the
-	// engine would answer with the replicas of this node alone.
+	// Networks holds the engine's network names, in the order of Container.Networks. A mesh network
+	// is represented by a bridge with free addresses. It has no aliases, because the engine would
+	// resolve them to this node's replicas only.
 	Networks []desired.Attachment
-	// DNS are the resolvers that the engine asks on behalf of the container; empty:
-	// those of Container.DNS, or the node's own.
+	// DNS lists the upstream resolvers for the container. If it is empty, Container.DNS or the
+	// node's resolvers are used.
 	DNS []netip.Addr
-	// Volumes maps the volumes that Container.Mounts names to the engine's names.
+	// Volumes maps the volume names in Container.Mounts to the engine's names.
 	Volumes map[string]string
 	// HostRoots maps the sources of bind mounts to the directories that must confine them.
 	HostRoots map[string]string
-	// Files maps the targets of mounts that hold files to their paths on the node.
+	// Files maps the targets of repository file mounts to their paths on the node.
 	Files map[string]string
-	// Secrets are mounted read-only, in the place of Container.Secrets.
+	// Secrets replaces Container.Secrets. The files are mounted read-only.
 	Secrets []SecretMount
 }
 
-// EventAction is what happened.
+// EventAction is the type of an engine event.
 type EventAction string
 
-// The actions that the agent looks at; an engine delivers no other. They are
-// Docker's words.
+// The event actions that the agent handles, named as in Docker. An Engine delivers no others.
 const (
 	ActionCreate     EventAction = "create"
 	ActionStart      EventAction = "start"
 	ActionKill       EventAction = "kill" // a signal was sent through the engine
-	ActionStop       EventAction = "stop" // the engine was asked to stop it, and it has ended
+	ActionStop       EventAction = "stop" // the container exited after a stop request
 	ActionDie        EventAction = "die"
 	ActionOOM        EventAction = "oom"
 	ActionPause      EventAction = "pause"
@@ -261,34 +252,34 @@ const (
 	ActionRename     EventAction = "rename"
 	ActionUpdate     EventAction = "update"
 	ActionHealth     EventAction = "health_status"
-	ActionUnmount    EventAction = "unmount" // of a volume: a container that had it ended
+	ActionUnmount    EventAction = "unmount" // a container that used the volume exited
 	ActionDestroy    EventAction = "destroy"
 	ActionConnect    EventAction = "connect"    // to a network
 	ActionDisconnect EventAction = "disconnect" // from a network
 )
 
-// Event is one thing that happened on the engine.
+// Event is an event from the engine.
 type Event struct {
 	Action    EventAction
-	Container string // id
-	Replica   string // the container's label; "" with connect and disconnect
-	Network   string // name; with connect and disconnect
-	Volume    string // name, where a volume was made or removed: then there is no container
-	Signal    int    // with ActionKill
-	ExitCode  int    // with ActionDie
+	Container string // ID
+	Replica   string // the container's LabelReplica; "" for connect and disconnect
+	Network   string // network name, for connect and disconnect
+	Volume    string // volume name, for volume events, which have no container
+	Signal    int    // for ActionKill
+	ExitCode  int    // for ActionDie
 	Time      time.Time
 }
 
-// LogOptions selects lines.
+// LogOptions selects the lines that Logs returns.
 type LogOptions struct {
 	Follow bool
-	Since  time.Time // zero: from the start
-	Tail   int       // last lines only; 0: all
+	Since  time.Time // zero means from the start
+	Tail   int       // number of last lines; 0 means all
 }
 
-// LogLine is one line that a container wrote.
+// LogLine is one line of a container's log.
 type LogLine struct {
 	Time   time.Time
 	Stderr bool
-	Text   string // without the line end
+	Text   string // without the newline
 }

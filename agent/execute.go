@@ -12,10 +12,10 @@ import (
 	"github.com/jaco-sh/jaco/desired"
 )
 
-// executor carries out actions. Each runs in a goroutine of its own; what
-// costs the engine's CPU takes a slot first, so that neither a slow pull nor a
-// long grace period holds up a start, nor one deployment another. The loop sees to
-// it that no two actions of one key run at once.
+// executor runs each action in its own goroutine. Steps that load the engine first acquire a
+// semaphore. The semaphores are separate, so that a slow pull or a long grace period does not delay
+// starts, and one deployment does not delay another. The loop ensures that actions with the same
+// key never overlap.
 type executor struct {
 	engine  Engine
 	cfg     Config
@@ -28,20 +28,20 @@ type executor struct {
 	secrets *secretKeeper
 	files   *fileKeeper
 	lines   *lineKeeper
-	saved   LogFiles      // nil: none are
-	saves   chan struct{} // slots for saving long logs
+	saved   LogFiles      // nil if logs are not saved
+	saves   chan struct{} // semaphore for saving long logs
 	log     *slog.Logger
-	starts  chan struct{} // slots for create and start
-	stops   *shares       // for the time that containers take to end
-	rest    *shares       // for all else that is about one container or volume
+	starts  chan struct{} // semaphore for create and start
+	stops   *shares       // limits concurrent stops
+	rest    *shares       // limits all other operations on a container or volume
 	volumes *volumeLocks
-	data    DataEngine // nil: volumes are not copied
-	scratch *scratch   // nil: no backup can be restored
-	fence   *fence     // nil: no data may begin elsewhere
+	data    DataEngine // nil if volumes cannot be copied
+	scratch *scratch   // nil if backups cannot be restored
+	fence   *fence     // nil if this node does not fence
 	state   State
-	// volumesKnown brings a report on volumes into the state.
+	// volumesKnown commits a volume report to the state.
 	volumesKnown func(context.Context, *cluster.ReportVolumes) error
-	measuring    chan struct{} // the slot for what reads a disk
+	measuring    chan struct{} // semaphore for measuring volumes
 	wg           sync.WaitGroup
 }
 
@@ -80,8 +80,8 @@ func newExecutor(a *Agent, put func(message)) *executor {
 	return x
 }
 
-// begin starts an action and returns what gives it up. run is the loop's
-// context: what is shared between actions outlives each of them.
+// begin starts an action and returns a function that cancels it. run is the loop's context. It
+// bounds work that is shared between actions and outlives them, such as pulls.
 func (x *executor) begin(run context.Context, a action) context.CancelFunc {
 	ctx, cancel := context.WithCancel(run)
 	x.wg.Add(1)
@@ -123,8 +123,8 @@ func (x *executor) wait() {
 	x.prep.wg.Wait()
 }
 
-// start prepares, creates and starts a replica's container. It may be given up
-// or die at any step: the next start finds the container by its name.
+// start prepares, creates and starts a replica's container. It is safe to cancel or crash at any
+// step, because the next start finds the container by name.
 func (x *executor) start(ctx, run context.Context, a action) (d done) {
 	x.put(progressed{key: a.key, progress: progress{phase: cluster.Preparing}})
 	key := imageKey{
@@ -154,7 +154,7 @@ func (x *executor) start(ctx, run context.Context, a action) (d done) {
 	if err == nil {
 		err = x.checkSources(ctx, spec, desired.VolumeMount)
 	}
-	if err == nil && a.again && a.container == nil { // it may have to go on waiting, and needs none for that
+	if err == nil && a.again && a.container == nil { // a retry may have to keep waiting, so check before creating a container
 		err = x.alone(ctx, &a, &spec, "")
 	}
 	if err == nil {
@@ -171,7 +171,7 @@ func (x *executor) start(ctx, run context.Context, a action) (d done) {
 		return x.ended(ctx, d, errors.Join(err, x.secrets.drop(a.replica.ID)))
 	}
 	var id string
-	var ran bool // before this start
+	var ran bool // the container was already started
 	err = slot(ctx, x.starts, startSlot, func() error {
 		var err error
 		if id, ran, err = x.obtain(ctx, a, spec); err != nil {
@@ -194,23 +194,23 @@ func (x *executor) start(ctx, run context.Context, a action) (d done) {
 	if err == nil && !ran {
 		err = x.postStart(ctx, &a, id)
 	}
-	if errors.Is(err, ErrNotFound) { // what was prepared is gone
+	if errors.Is(err, ErrNotFound) { // the image, or something else that was prepared, has disappeared
 		x.prep.forgetImage(key)
 	}
 	d = x.ended(ctx, d, err)
-	if ctx.Err() != nil && run.Err() == nil { // given up: the engine may go on with what it was asked for
+	if ctx.Err() != nil && run.Err() == nil { // cancelled, but the engine may still complete the request
 		ctx, d.touched = run, spec.Name
 	}
 	if d.touched != "" {
 		x.look(ctx, &d)
 	}
 	if img.ID != "" && d.container != nil && d.container.ImageID != "" && d.container.ImageID != img.ID {
-		d.digest = d.container.ImageID // the tag was moved by hand in between
+		d.digest = d.container.ImageID // the tag was changed manually after the image was resolved
 	}
 	return d
 }
 
-// findNetworks looks for those networks of a start that are the node's own.
+// findNetworks checks that the external networks among attachments exist.
 func (x *executor) findNetworks(ctx context.Context, attachments []attachment) error {
 	for _, at := range attachments {
 		if at.managed {
@@ -227,8 +227,8 @@ func (x *executor) findNetworks(ctx context.Context, attachments []attachment) e
 	return nil
 }
 
-// obtain returns the replica's container: the one that an earlier start left,
-// as far as it is whole, or a new one. ran reports that it was started before.
+// obtain returns the ID of the replica's container. It reuses a complete container from an earlier
+// start, or creates a new one. ran is true if the container had already been started.
 func (x *executor) obtain(ctx context.Context, a action, spec ContainerSpec) (id string, ran bool, err error) {
 	if a.container != nil {
 		id, ran, err = x.adopt(ctx, a, spec)
@@ -249,14 +249,13 @@ func (x *executor) obtain(ctx context.Context, a action, spec ContainerSpec) (id
 	return "", false, fmt.Errorf("the name %s is taken and free in turns: %w", spec.Name, ErrConflict)
 }
 
-// adopt looks at the container that holds the replica's name. An empty id
-// without an error says that the name is free now: what held it was ours, never
-// ran, and was removed.
+// adopt inspects the container that has the replica's name, and returns its ID if it can be used.
+// An empty ID with a nil error means that the name is free again, because adopt removed the
+// replica's unusable container.
 //
-// A container that was only created is taken as it is once: the start that an
-// earlier process asked for may still be under way. When a start of it has come
-// to nothing, a new container has better chances: an engine that was restarted
-// in the middle can hang for ever on the old one.
+// A created container is reused on the first attempt, because an earlier process may already have
+// asked the engine to start it. After a failed attempt it is replaced, because an engine that
+// restarted during a start can hang on that container forever.
 func (x *executor) adopt(ctx context.Context, a action, spec ContainerSpec) (id string, ran bool, err error) {
 	c, err := call(ctx, x.cfg.CallTimeout, func(ctx context.Context) (Container, error) { return x.engine.Inspect(ctx, spec.Name) })
 	if err != nil {
@@ -282,16 +281,17 @@ func (x *executor) adopt(ctx context.Context, a action, spec ContainerSpec) (id 
 	}
 	err = x.do(ctx, 0, func(ctx context.Context) error { return x.engine.Remove(ctx, c.ID) })
 	if errors.Is(err, ErrConflict) {
-		return c.ID, true, nil // that start has come through
+		return c.ID, true, nil // the earlier start succeeded after all
 	}
 	return "", false, x.final(ctx, a.once(), "cannot replace container "+spec.Name, err)
 }
 
-// firstMoments is how long a program may take until it heeds the signal that ends it.
+// firstMoments is how long a program that has just started may need to install its stop signal
+// handler.
 const firstMoments = 2 * time.Second
 
-// remove stops a container if it runs and removes it. One that had ended may have begun again:
-// a docker restart is an end and a start.
+// remove stops a container if it is running, and removes it. An exited container may be running
+// again by now, because docker restart is a stop followed by a start.
 func (x *executor) remove(ctx, run context.Context, a action) (d done) {
 	d = x.end(ctx, run, a, a.container.Status == StatusRunning || a.container.Status == StatusPaused)
 	if errors.Is(d.trouble, ErrConflict) && pause(ctx, firstMoments) {
@@ -314,7 +314,7 @@ func (x *executor) end(ctx, run context.Context, a action, running bool) (d done
 	}
 	err := x.rest.do(ctx, deployment, func() error {
 		if a.container.Health == HealthUnhealthy {
-			_, _ = x.keep(ctx, a.container.Labels[LabelReplica], a.container) // its end does not wait for that
+			_, _ = x.keep(ctx, a.container.Labels[LabelReplica], a.container) // a failure must not block the removal
 		}
 		x.saveLog(ctx, run, a.container)
 		err := x.do(ctx, 0, func(ctx context.Context) error { return x.engine.Remove(ctx, a.container.ID) })
@@ -331,8 +331,8 @@ func (x *executor) end(ctx, run context.Context, a action, running bool) (d done
 	return d
 }
 
-// autopsy keeps the last lines of a container that ended. Why it did is put together by
-// the loop, which knows the events.
+// autopsy saves the last log lines of an exited container. The loop determines the exit reason,
+// because it has the events.
 func (x *executor) autopsy(ctx context.Context, a action) (d done) {
 	err := x.rest.do(ctx, a.replica.Deployment, func() (err error) {
 		d.kept, err = x.keep(ctx, a.replica.ID, a.container)
@@ -341,13 +341,13 @@ func (x *executor) autopsy(ctx context.Context, a action) (d done) {
 	if errors.Is(err, ErrUnavailable) || ctx.Err() != nil {
 		d.trouble = err
 	}
-	// A container that was removed meanwhile, or a log driver that cannot be
-	// read, leaves the exit code.
+	// Other errors, such as a removed container or an unreadable log driver, are ignored. The exit
+	// code is still reported.
 	return d
 }
 
-// recheck looks whether a container's healthcheck has answered since, and has
-// it taken up again when it has not. A paused container goes on.
+// recheck inspects a container and, if there is still no new healthcheck result, makes the engine
+// resume the healthcheck. That also unpauses the container.
 func (x *executor) recheck(ctx context.Context, a action) (d done) {
 	d.touched = a.container.ID
 	d.trouble = x.rest.do(ctx, a.container.Labels[LabelDeployment], func() error {
@@ -366,8 +366,8 @@ func (x *executor) recheck(ctx context.Context, a action) (d done) {
 	return d
 }
 
-// check runs a container's healthcheck. What goes wrong with that is no trouble:
-// the engine's own check decides.
+// check runs a container's healthcheck once. Errors are ignored, because the engine's own check is
+// authoritative.
 func (x *executor) check(ctx context.Context, a action) (d done) {
 	d.touched = a.container.ID
 	d.trouble = x.rest.do(ctx, a.container.Labels[LabelDeployment], func() error {
@@ -379,7 +379,8 @@ func (x *executor) check(ctx context.Context, a action) (d done) {
 	return d
 }
 
-// look inspects the container that a start made.
+// look inspects the container d.touched and stores the result in d. If the inspection fails,
+// d.touched stays set.
 func (x *executor) look(ctx context.Context, d *done) {
 	at := time.Now()
 	c, err := call(ctx, inspectTimeout, func(ctx context.Context) (Container, error) { return x.engine.Inspect(ctx, d.touched) })
@@ -391,7 +392,7 @@ func (x *executor) look(ctx context.Context, d *done) {
 	}
 }
 
-// ended sorts an error into what is final and what may be repeated.
+// ended stores err in d, as either a final outcome or a retryable error.
 func (x *executor) ended(ctx context.Context, d done, err error) done {
 	var final *finalError
 	var later *laterError
@@ -408,9 +409,10 @@ func (x *executor) ended(ctx context.Context, d done, err error) done {
 	return d
 }
 
-// final marks a refusal of the engine, or its silence, as the replica's end. It
-// is none when the engine is going away: then it refuses anything. Nor is silence for what
-// runs once: nothing would follow it, and under its name it cannot run twice.
+// final wraps an engine's refusal or timeout in a finalError, which fails the replica. The error
+// stays retryable if an object was not found, or if the engine is unreachable, because an engine
+// that is shutting down refuses everything. A timeout is also retryable if once is set: such a
+// replica would not be replaced, and its unique container name keeps it from running twice.
 func (x *executor) final(ctx context.Context, once bool, what string, err error) error {
 	if err == nil {
 		return nil
@@ -432,7 +434,7 @@ func (x *executor) final(ctx context.Context, once bool, what string, err error)
 	return &finalError{err}
 }
 
-// do bounds one call of the engine that returns only an error.
+// do calls f with a timeout of CallTimeout plus grace.
 func (x *executor) do(ctx context.Context, grace time.Duration, f func(context.Context) error) error {
 	ctx, cancel := context.WithTimeout(ctx, x.cfg.CallTimeout+grace)
 	defer cancel()

@@ -12,42 +12,45 @@ import (
 	"github.com/jaco-sh/jaco/desired"
 )
 
-// Contact says whether the cluster hears this node. It is safe for concurrent use.
+// Contact tracks whether this node's heartbeats reach the leader. It is safe for concurrent use.
 type Contact interface {
-	// Watch names the volumes of this node that hang on the contact, for this process and the next
-	// one, and Watched returns them: a process that is new knows neither state nor accepted files
-	// before it has found a leader. Without any, nobody asks how the contact stands.
+	// Watch persists the list of volumes to fence, and Watched returns it. The list must survive a
+	// restart, because a new process has neither a current state nor a view until it finds a
+	// leader. While the list is empty, the agent does not query the contact.
 	Watch(volumes []string) error
 	Watched() []string
-	// Silence is how long ago this node sent the last heartbeat that a leader took who led a majority,
-	// by a clock that nobody sets and that goes on while the machine sleeps.
+	// Silence returns the time since this node sent the last heartbeat that was accepted by a
+	// leader with a quorum. It uses a monotonic clock that keeps running while the machine is
+	// suspended.
 	Silence() time.Duration
-	// Current reports whether there is contact, and this node knows all that was decided without it.
+	// Current reports whether this node has contact, and has caught up with everything that the
+	// cluster decided in its absence.
 	Current() bool
-	// Changed returns a channel that is closed with the next such heartbeat, and when the silence may
-	// be longer than a timer says.
+	// Changed returns a channel that is closed at the next accepted heartbeat, or when Silence may
+	// have advanced further than a timer would show.
 	Changed() <-chan struct{}
 }
 
-// fenceLook is how often a node that has lost the cluster looks who writes all the same.
+// fenceLook is how often a fenced node checks again for writers.
 const fenceLook = 5 * time.Second
 
-// fence stops who writes to volumes that may begin elsewhere once this node is lost, when it has lost
-// the cluster itself. A nil one stops nothing.
+// fence stops the containers that write to volumes with failover when this node loses contact with
+// the cluster, because the cluster may then restore those volumes on another node. A nil fence
+// blocks nothing.
 type fence struct {
 	*Agent
 	put func(message)
 	wg  sync.WaitGroup
 
 	mu       sync.Mutex // guards the fields below
-	volumes  []string   // sorted
-	noted    bool       // the next process knows of them
-	lost     bool       // since then nothing may write to them
-	open     bool       // replicas may start on them
-	promises bool       // the cluster is being told
+	volumes  []string   // the volumes to fence, sorted
+	noted    bool       // volumes has been persisted
+	lost     bool       // contact is lost, so writers must be stopped
+	open     bool       // contact is current, so writers may start
+	promises bool       // a fencing report is in flight
 }
 
-// newFence returns nil where nobody knows of a contact.
+// newFence returns nil if Deps.Contact is nil.
 func newFence(a *Agent, put func(message)) *fence {
 	if a.Contact == nil {
 		return nil
@@ -55,8 +58,8 @@ func newFence(a *Agent, put func(message)) *fence {
 	return &fence{Agent: a, put: put, volumes: a.Contact.Watched()}
 }
 
-// run returns when ctx ends. It does not wait for the state to be current: a node that is restarted
-// without the cluster has none.
+// run returns when ctx ends. It does not wait for Deps.Ready, because a node that restarts without
+// contact must still fence.
 func (f *fence) run(ctx context.Context) error {
 	defer f.wg.Wait()
 	timer := time.NewTimer(time.Hour)
@@ -79,9 +82,10 @@ func (f *fence) run(ctx context.Context) error {
 	}
 }
 
-// look does what is due, and returns after which time to look again; 0: after no time.
+// look updates the fence's state, and stops writers if contact is lost. It returns the delay until
+// the next check, or 0 if no timer is needed.
 func (f *fence) look(ctx context.Context) time.Duration {
-	if err := f.follow(); err != nil { // they are watched all the same, and the cluster is not told
+	if err := f.follow(); err != nil { // the volumes are still fenced, but that is not reported to the cluster
 		f.Log.Error("the volumes that hang on the contact to the cluster are not noted", "error", err)
 	}
 	f.mu.Lock()
@@ -114,8 +118,8 @@ func (f *fence) look(ctx context.Context) time.Duration {
 	return fenceLook
 }
 
-// follow keeps up with which volumes may begin elsewhere: those for which a file says so, and those
-// for which the cluster has this node's promise.
+// follow updates and persists the list of volumes to fence. The list contains the volumes with
+// failover enabled, and those that the cluster still records as fenced.
 func (f *fence) follow() error {
 	view := f.Views.View()
 	if view == nil || !closed(f.Ready) {
@@ -140,8 +144,8 @@ func (f *fence) follow() error {
 	return err
 }
 
-// failsOver lists the volumes that may begin on another node: none before every member can be told
-// what a node does without the cluster.
+// failsOver returns the set of volumes with failover enabled. It is empty until the log format
+// supports fencing reports.
 func failsOver(view *cluster.View, snapshot Snapshot) map[string]bool {
 	if snapshot.Format() < cluster.FormatFailover {
 		return nil
@@ -149,8 +153,9 @@ func failsOver(view *cluster.View, snapshot Snapshot) map[string]bool {
 	return view.FailsOver()
 }
 
-// promise has the cluster know what this node does without it. It has begun to do that, and it ends
-// it only once the cluster knows.
+// promise reports to the cluster which volumes this node fences, if the state differs. The node
+// starts fencing a volume before it reports that, and stops only after the state no longer lists
+// the volume as fenced.
 func (f *fence) promise(ctx context.Context) {
 	snapshot, view := f.State.Read(), f.Views.View()
 	if view == nil || !closed(f.Ready) || snapshot.Format() < cluster.FormatFailover {
@@ -178,11 +183,11 @@ func (f *fence) promise(ctx context.Context) {
 		}
 		f.mu.Lock()
 		defer f.mu.Unlock()
-		f.promises = false // the next look, with the entry or the next heartbeat, goes on
+		f.promises = false // the next state change or heartbeat triggers a retry if needed
 	})
 }
 
-// stopWriters ends the replicas that can write to volumes, as far as the engine lets it.
+// stopWriters stops the replicas that can write to the volumes, and logs any failures.
 func (f *fence) stopWriters(ctx context.Context, volumes []string) {
 	all, err := call(ctx, f.cfg.CallTimeout, f.Engine.Mounted)
 	if err != nil {
@@ -206,7 +211,7 @@ func (f *fence) stopWriters(ctx context.Context, volumes []string) {
 	stops.Wait()
 }
 
-// bars says why no replica may begin to write to volumes now; "" when it may.
+// bars returns why the fence forbids starting a writer on the volumes, or "" if it does not.
 func (f *fence) bars(volumes []string) string {
 	if f == nil {
 		return ""
@@ -222,12 +227,12 @@ func (f *fence) bars(volumes []string) string {
 	return ""
 }
 
-// fenced says that a replica's container is stopped because this node has lost the cluster.
+// fenced notifies the loop that the fence is stopping a replica's container.
 type fenced struct{ replica string }
 
 func (fenced) message() {}
 
-// closed reports whether a channel is.
+// closed reports whether c is closed.
 func closed(c <-chan struct{}) bool {
 	select {
 	case <-c:

@@ -6,17 +6,17 @@ import (
 	"github.com/jaco-sh/jaco/desired"
 )
 
-// MountedFiles puts files of the fleet repository where the engine can mount them from. It
-// may be used concurrently for different replicas.
+// MountedFiles writes files from the fleet repository to a place where the engine can mount them.
+// It may be used concurrently for different replicas.
 type MountedFiles interface {
-	// Put replaces the files of a replica and returns the path of each mount. After an
-	// error there are none.
+	// Put replaces the files of a replica and returns the path of each mount. After an error, the
+	// replica has no files.
 	Put(replica string, mounts []desired.Mount) (paths []string, err error)
 	replicaStore
 }
 
-// fileKeeper brings the files that replicas mount to where the engine finds them, and takes
-// them away again. The files may be nil: then no such replica starts.
+// fileKeeper manages the repository files that replicas mount. If files is nil, replicas with such
+// mounts cannot start.
 type fileKeeper struct {
 	files MountedFiles
 	replicaFiles
@@ -26,7 +26,7 @@ func newFileKeeper(files MountedFiles) *fileKeeper {
 	return &fileKeeper{files: files, replicaFiles: replicaFiles{store: files, held: map[string]bool{}}}
 }
 
-// provide puts the files of a replica on the node and their paths into its spec.
+// provide writes a replica's files and adds their paths to spec.
 func (k *fileKeeper) provide(a action, spec *ContainerSpec) error {
 	var mounts []desired.Mount
 	for _, m := range spec.Container.Mounts {

@@ -5,20 +5,19 @@ import (
 	"net/netip"
 )
 
-// Gate is how the mesh holds back a container (guarantee G6). It is safe for
-// concurrent use.
+// Gate lets the mesh delay a container until its networks are isolated (guarantee G6). It is safe
+// for concurrent use.
 type Gate interface {
-	// Await waits until every one of the networks, by the engine's name, may take
-	// containers on this node: its bridge is there with the subnet that the state
-	// gives it, and the firewall that isolates it was read back from the kernel.
-	// It returns the bridges of each network, at least one, in their order of
-	// preference. When ctx ends first, the error says what is missing.
+	// Await waits until all the networks, given by engine name, are ready on this node. A network
+	// is ready when its bridge exists with the assigned subnet, and its firewall rules have been
+	// read back from the kernel. Await returns at least one bridge per network, in order of
+	// preference. If ctx ends first, the error describes what is missing.
 	Await(ctx context.Context, networks []string) (map[string][]Bridge, error)
 }
 
 // Bridge is one of a network's bridges on this node.
 type Bridge struct {
-	Network  string     // the engine's name of it (cluster.SliceNetwork)
-	Gateway  netip.Addr // where the mesh's DNS answers
-	Capacity int        // how many containers it holds
+	Network  string     // the engine's network name; see cluster.SliceNetwork
+	Gateway  netip.Addr // the address of the mesh's DNS server
+	Capacity int        // the maximum number of containers
 }

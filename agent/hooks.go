@@ -13,7 +13,7 @@ import (
 	"github.com/jaco-sh/jaco/desired"
 )
 
-// hookTimeout bounds a command of post_start.
+// hookTimeout limits each post_start command.
 const hookTimeout = 5 * time.Minute
 
 // hooked stores the pre_stop commands in a label, because the spec may be gone when the container

@@ -12,68 +12,68 @@ import (
 	"github.com/jaco-sh/jaco/cluster"
 )
 
-// Images are the images that an engine has, and the disk that they are on.
+// Images manages an engine's images and reports its disk usage.
 type Images interface {
 	// Images lists all images of the engine.
 	Images(ctx context.Context) ([]StoredImage, error)
-	// RemoveImage takes a name from an image, and removes the image with its last one; an
-	// id removes one that has no name. ErrConflict: a container has it. ErrNotFound is not
-	// reported.
+	// RemoveImage removes a tag, and the image along with its last tag. An untagged image is
+	// removed by ID. A missing image is not an error. It returns ErrConflict if a container uses
+	// the image.
 	RemoveImage(ctx context.Context, nameOrID string) error
-	// Disk looks at the fullest disk that the engine writes to. ErrNotFound: it is not this
-	// node's.
+	// Disk returns the usage of the fullest disk that the engine writes to. It returns ErrNotFound
+	// if the engine's storage is not on this machine.
 	Disk(ctx context.Context) (Disk, error)
 }
 
-// StoredImage is an image that an engine has.
+// StoredImage is an image in the engine's local store.
 type StoredImage struct {
 	ID   string
-	Tags []string // its names, "web:1"
-	Used bool     // a container has it, whoever made that, and whether it runs or not
+	Tags []string // such as "web:1"
+	Used bool     // some container, running or not, uses the image
 }
 
-// Disk is a file system.
+// Disk describes the usage of a file system.
 type Disk struct {
-	Path string  // a directory on it
-	Used float64 // the part of it that is, from 0 to 1
+	Path string  // a directory on the file system
+	Used float64 // the used fraction, from 0 to 1
 }
 
-// PulledImage is an image that an agent pulled and that was not there before.
+// PulledImage is an image that the agent pulled and that the engine did not have before.
 type PulledImage struct {
 	ID   string   `json:"id"`
-	Tags []string `json:"tags,omitempty"` // the names that came with it
-	// Unneeded is since when no accepted revision needs it; zero while one does.
+	Tags []string `json:"tags,omitempty"` // the tags that the agent's pulls added
+	// Unneeded is when accepted revisions stopped needing the image. It is zero while any does.
 	Unneeded time.Time `json:"unneeded,omitzero"`
 }
 
-// PulledImages keeps the list of pulled images over restarts.
+// PulledImages persists the list of pulled images across restarts.
 type PulledImages interface {
 	Load() ([]PulledImage, error)
 	Save([]PulledImage) error
 }
 
-// The disk is looked at every lookAtDisk, as nothing tells when it fills up. From diskFull
-// on the node's status says so, until it is below diskEased.
+// Disk usage is polled every lookAtDisk, because there is no event for it. The node's status
+// reports a full disk from diskFull until the usage falls below diskEased.
 const (
 	lookAtDisk = time.Minute
 	diskFull   = 0.90
 	diskEased  = 0.85
 )
 
-// imageKeeper removes the images that this agent pulled and that no accepted revision
-// needs any more: a while after that, or at once while the disk is full. It never removes
-// one that was there before, that somebody has given another name, or that a container has.
+// imageKeeper garbage-collects the images that this agent pulled and that no accepted revision
+// needs. It removes them after Config.KeepImages, or immediately while the disk is full. It keeps
+// images that existed before the pull, have other tags, or are used by a container.
 type imageKeeper struct {
 	*Agent
 	put    func(message)
-	pulled chan struct{} // holds a token when there is a new image
+	pulled chan struct{} // signalled after a new image is recorded
 
-	mu    sync.Mutex // guards the field below, and the order of Save
+	mu    sync.Mutex // guards known, and serializes calls to Save
 	known map[string]PulledImage
-	full  bool // run's alone
+	full  bool // the disk is full; used only by run
 }
 
-// newImageKeeper returns nil where nobody says what was pulled.
+// newImageKeeper returns nil if Deps.Images or Deps.Pulled is nil.
 func newImageKeeper(a *Agent, put func(message)) *imageKeeper {
 	if a.Images == nil || a.Pulled == nil {
 		return nil
@@ -89,7 +89,7 @@ func newImageKeeper(a *Agent, put func(message)) *imageKeeper {
 	return k
 }
 
-// pull has the engine pull an image, and notes what was not there before.
+// pull pulls an image, and records it for garbage collection if it is new.
 func (k *imageKeeper) pull(ctx context.Context, reference string, account *Account) error {
 	before, unknown := k.list(ctx)
 	if err := k.Engine.Pull(ctx, reference, account); err != nil {
@@ -104,7 +104,8 @@ func (k *imageKeeper) pull(ctx context.Context, reference string, account *Accou
 	return nil
 }
 
-// note remembers the image of a reference that was just pulled, unless it was there before.
+// note records the image that was just pulled for reference, unless it existed before the pull and
+// came from elsewhere.
 func (k *imageKeeper) note(ctx context.Context, reference string, before map[string]StoredImage) error {
 	image, err := call(ctx, k.cfg.CallTimeout, func(ctx context.Context) (Image, error) { return k.Engine.Image(ctx, reference) })
 	if err != nil {
@@ -131,7 +132,7 @@ func (k *imageKeeper) note(ctx context.Context, reference string, before map[str
 	return k.saveLocked()
 }
 
-// list are the images of the engine by id.
+// list returns the engine's images by ID.
 func (k *imageKeeper) list(ctx context.Context) (map[string]StoredImage, error) {
 	list, err := call(ctx, k.cfg.CallTimeout, k.Images.Images)
 	if err != nil {
@@ -155,14 +156,14 @@ func (k *imageKeeper) saveLocked() error {
 	return nil
 }
 
-// run removes images when it is time, and looks at the disk, until ctx ends.
+// run removes expired images and polls the disk usage until ctx ends.
 func (k *imageKeeper) run(ctx context.Context) error {
 	select {
 	case <-ctx.Done():
 		return nil
 	case <-k.Ready:
 	}
-	var due time.Time // the next removal; zero for now
+	var due time.Time // when to collect next; zero means now
 	for {
 		views := k.Views.Changed()
 		if k.look(ctx) || !time.Now().Before(due) {
@@ -187,11 +188,11 @@ func (k *imageKeeper) run(ctx context.Context) error {
 	}
 }
 
-// look tells the loop when the disk is full, and when it is not any more.
+// look reports whether the disk is full, and notifies the loop when that changes.
 func (k *imageKeeper) look(ctx context.Context) (full bool) {
 	disk, err := call(ctx, k.cfg.CallTimeout, k.Images.Disk)
 	if err != nil {
-		return k.full // as far as is known
+		return k.full // keep the last known state
 	}
 	limit := diskFull
 	if k.full {
@@ -203,7 +204,8 @@ func (k *imageKeeper) look(ctx context.Context) (full bool) {
 	k.full = full
 	m := pressed{}
 	if full {
-		// Without figures: each other text is an entry in the log of the whole cluster.
+		// The message omits the actual usage, because every change of the text costs a raft log
+		// entry.
 		m.reason = fmt.Sprintf("the disk with %s is more than %.0f %% full: docker system df shows what of it is the engine's, "+
 			"and docker image prune --all removes the images that no container has", disk.Path, 100*diskFull)
 	}
@@ -211,7 +213,7 @@ func (k *imageKeeper) look(ctx context.Context) (full bool) {
 	return full
 }
 
-// clean removes what is due, and returns when there will be more.
+// clean removes the expired images, and returns when it should run next.
 func (k *imageKeeper) clean(ctx context.Context) (next time.Time, err error) {
 	later := time.Now().Add(k.cfg.KeepImages)
 	view := k.Views.View()
@@ -238,7 +240,7 @@ func (k *imageKeeper) clean(ctx context.Context) (next time.Time, err error) {
 	remove := expire(k.known, stored, needed, time.Now(), keep)
 	k.mu.Unlock()
 	var errs []error
-	for _, image := range remove { // without the lock: whoever pulls notes it before the start
+	for _, image := range remove { // without the lock, which a pull needs before its replica can start
 		errs = append(errs, k.remove(ctx, image))
 	}
 	k.mu.Lock()
@@ -254,7 +256,8 @@ func (k *imageKeeper) clean(ctx context.Context) (next time.Time, err error) {
 	return later, errors.Join(errs...)
 }
 
-// needed are the ids of the images that accepted revisions name, and those before them.
+// needed returns the IDs of the images that the current and previous revision of each deployment
+// use.
 func (k *imageKeeper) needed(ctx context.Context, view *cluster.View) (map[string]bool, error) {
 	references, out := map[string]bool{}, map[string]bool{}
 	for _, first := range view.Deployments {
@@ -277,8 +280,8 @@ func (k *imageKeeper) needed(ctx context.Context, view *cluster.View) (map[strin
 	return out, nil
 }
 
-// expire notes since when images are not needed, forgets those that are gone or somebody
-// else's too, and returns those that are to go.
+// expire updates known and returns the images to remove. It records when each image became
+// unneeded, and forgets images that have disappeared or gained a tag from elsewhere.
 func expire(known map[string]PulledImage, stored map[string]StoredImage, needed map[string]bool, now time.Time, keep time.Duration) (remove []StoredImage) {
 	for _, id := range sortedKeys(known) {
 		p := known[id]
@@ -302,7 +305,8 @@ func expire(known map[string]PulledImage, stored map[string]StoredImage, needed 
 	return remove
 }
 
-// remove removes an image with all its names. A container that was made meanwhile keeps it.
+// remove removes an image with all its tags. The engine refuses if a container has started to use
+// the image.
 func (k *imageKeeper) remove(ctx context.Context, image StoredImage) error {
 	names := image.Tags
 	if len(names) == 0 {

@@ -5,11 +5,11 @@ import (
 	"time"
 )
 
-// message is what other goroutines tell the loop.
+// message is a notification from another goroutine to the loop.
 type message interface{ message() }
 
-// listed says that the event stream stands and what there is; at is when the
-// listing began.
+// listed carries the full listing that is made after the event stream opens. at is when the listing
+// began.
 type listed struct {
 	at         time.Time
 	info       Info
@@ -17,27 +17,27 @@ type listed struct {
 	volumes    []Volume
 }
 
-// lost says that the engine does not answer.
+// lost means that the engine is unreachable.
 type lost struct{ err error }
 
-// happened is an event of the engine.
+// happened carries an engine event.
 type happened struct{ event Event }
 
-// looked is the answer to one inspection that began at at; container is nil
-// when it does not exist.
+// looked carries the result of a container inspection. at is when the inspection began. container
+// is nil if the container does not exist.
 type looked struct {
 	id        string
 	at        time.Time
 	container *Container
 }
 
-// frozenChanged says that a backup pauses a replica's container, or lets it go on.
+// frozenChanged means that a backup is pausing a replica's container, or has unpaused it.
 type frozenChanged struct {
 	replica string
 	frozen  bool
 }
 
-// progressed says how far a start has come.
+// progressed carries the progress of a start.
 type progressed struct {
 	key string
 	progress
@@ -47,40 +47,39 @@ type progressed struct {
 // done is the result of an action.
 type done struct {
 	action action
-	// container is what exists now, looked at at; nil when nobody looked.
+	// container is the result of an inspection that began at the time at, or nil if there was none.
 	container *Container
 	at        time.Time
-	touched   string // id of a container that was made but not looked at
-	gone      string // id of a container that was removed, at that time
+	touched   string // ID or name of a container that still needs an inspection
+	gone      string // ID of a container that no longer existed at the time at
 	outcome   *outcome
-	kept      bool // with autopsy: there are last lines
-	passed    bool // with check
-	hung      bool // with check: it did not end in time
-	// unconfirmed is, with leave, why somebody may still send to the replica; "" for
-	// nobody.
+	kept      bool // for actAutopsy: log lines were saved
+	passed    bool // for actCheck: the healthcheck passed
+	hung      bool // for actCheck: the healthcheck timed out
+	// unconfirmed is set by actLeave if the replica may still receive traffic, and explains why.
 	unconfirmed string
-	trouble     error     // the action may be repeated
-	givenUp     bool      // its end was not waited for
-	retryAt     time.Time // with trouble; zero: after the usual back-off
-	writer      string    // with trouble: see laterError
+	trouble     error     // a retryable error
+	givenUp     bool      // the action was cancelled
+	retryAt     time.Time // when to retry after trouble; zero means the usual backoff
+	writer      string    // see laterError.writer
 	digest      string
-	size        int64         // with measure
-	took        time.Duration // with measure
+	size        int64         // for actMeasure
+	took        time.Duration // for actMeasure
 }
 
-// volumesListed says which volumes there are; at is when the listing began.
+// volumesListed carries a listing of all volumes. at is when the listing began.
 type volumesListed struct {
 	at      time.Time
 	volumes []Volume
 }
 
-// volumesMade says that volumes are there which may not have been listed yet.
+// volumesMade carries volumes that exist but may be missing from the last listing.
 type volumesMade struct {
 	at      time.Time
 	volumes []Volume
 }
 
-// pressed says that the disk is full, or, without a reason, that it is not any more.
+// pressed reports a full disk. An empty reason means that the disk is no longer full.
 type pressed struct{ reason string }
 
 func (listed) message()        {}
@@ -94,10 +93,10 @@ func (volumesListed) message() {}
 func (volumesMade) message()   {}
 func (pressed) message()       {}
 
-// inbox queues messages for the loop. Putting never blocks, so that nobody who
-// serves the loop can wait for it while it waits for him.
+// inbox is the loop's unbounded message queue. put never blocks, so a sender cannot deadlock with
+// the loop.
 type inbox struct {
-	ready chan struct{} // holds a token while messages wait
+	ready chan struct{} // signalled when a message is queued
 
 	mu       sync.Mutex // guards the field below
 	messages []message
@@ -120,7 +119,7 @@ func (b *inbox) take() []message {
 	return ms
 }
 
-// poke puts a token into a channel of capacity one unless it holds one.
+// poke signals a buffered channel without blocking.
 func poke(ch chan struct{}) {
 	select {
 	case ch <- struct{}{}:

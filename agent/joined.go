@@ -7,11 +7,12 @@ import (
 	"github.com/jaco-sh/jaco/desired"
 )
 
-// A container that has the network of another one (network_mode: service:…) is made for that
-// very container, and ends with it: the engine leaves it running without any network.
+// With network_mode: service:NAME, a container joins the network namespace of one specific
+// container. If that container exits, the engine leaves the joined container running without a
+// network, so the agent ends its replica.
 
-// networkOf is the container of this node whose network a replica of s is to have; "" when it
-// has its own. Why says what is missing.
+// networkOf returns the ID of the local container whose network a replica of s must join, or "" if
+// the replica has its own network. If no such container is running, why explains that.
 func (d *differ) networkOf(r cluster.Replica, s *desired.Service) (id, why string) {
 	owner := s.Container.Isolation.Network.Service()
 	if owner == "" {
@@ -25,8 +26,8 @@ func (d *differ) networkOf(r cluster.Replica, s *desired.Service) (id, why strin
 	return "", fmt.Sprintf("waits for a container of %s on this node, whose network it has", owner)
 }
 
-// cutOff says that the container whose network c has runs no more; "" when it does, or there
-// is none.
+// cutOff returns a reason if c joined the network of a container that is no longer running, or ""
+// otherwise.
 func (d *differ) cutOff(c *Container) string {
 	id := c.Labels[LabelJoins]
 	if owner := d.containers[id]; id == "" || owner.Status == StatusRunning || owner.Status == StatusPaused {

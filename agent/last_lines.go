@@ -11,25 +11,25 @@ import (
 	"github.com/jaco-sh/jaco/cluster"
 )
 
-// What a container wrote may hold secrets: it never leaves the node by itself. The last
-// lines of one that crashed are kept there for whoever asks for its log.
+// Container output may contain secrets, so it never leaves the node automatically. The last lines
+// of a crashed container are kept on the node, and returned when its log is requested.
 
-// LineFiles keeps the last lines of containers that are gone in memory, as SecretFiles
-// does with secrets.
+// LineFiles stores the last log lines of removed containers in memory, as SecretFiles does for
+// secrets.
 type LineFiles interface {
 	SecretFiles
-	// Read returns the first file of a replica; nil: there is none.
+	// Read returns the contents of a replica's first file, or nil if there is none.
 	Read(replica string) ([]byte, error)
 }
 
-// lastLines and lastBytes bound what is kept of a container's log.
+// lastLines and lastBytes limit how much of a container's log is kept.
 const (
 	lastLines = 200
 	lastBytes = 64 << 10
 )
 
-// lineKeeper keeps last lines until the replica's record is gone. The files may be nil:
-// then it keeps none.
+// lineKeeper keeps a replica's last log lines until its record is deleted. If files is nil, it
+// keeps nothing.
 type lineKeeper struct {
 	files LineFiles
 	replicaFiles
@@ -39,8 +39,8 @@ func newLineKeeper(files LineFiles) *lineKeeper {
 	return &lineKeeper{files: files, replicaFiles: replicaFiles{store: files, held: map[string]bool{}}}
 }
 
-// keep reads the last lines of a container that has ended or is about to be removed, and
-// reports whether there are any now.
+// keep saves the last log lines of a container that has exited or is about to be removed, and
+// reports whether it saved any.
 func (x *executor) keep(ctx context.Context, replica string, c *Container) (kept bool, err error) {
 	if x.lines.files == nil || replica == "" {
 		return false, nil
@@ -66,7 +66,7 @@ func (x *executor) keep(ctx context.Context, replica string, c *Container) (kept
 	return failed == nil, err
 }
 
-// bounded are the last lines that have room.
+// bounded returns the longest suffix of lines that fits in lastBytes.
 func bounded(lines []LogLine) []LogLine {
 	room := lastBytes
 	for i := len(lines) - 1; i >= 0; i-- {
@@ -77,7 +77,7 @@ func bounded(lines []LogLine) []LogLine {
 	return lines
 }
 
-// healthLines are what the last failed healthcheck of a container wrote.
+// healthLines returns the output of a container's last failed healthcheck as log lines.
 func healthLines(c *Container) []LogLine {
 	var lines []LogLine
 	for text := range strings.Lines(clip(c.HealthOutput, healthBytes)) {
@@ -86,19 +86,20 @@ func healthLines(c *Container) []LogLine {
 	return lines
 }
 
-// seeLines says where to look for what a replica wrote.
+// seeLines returns a hint with the command that shows a replica's log.
 func seeLines(r cluster.Replica) string {
 	return "see jaco status logs " + r.Deployment + "/" + r.Service
 }
 
-// Logs calls line for the lines that a replica's container wrote, or for the last of them
-// when it is gone, and then for what its failed healthcheck wrote. ErrNotFound: there are
-// none.
+// Logs calls line for each line of a replica's log, followed by the output of its failed
+// healthcheck. If the container was removed, it uses the saved log or the last lines. It returns
+// ErrNotFound if no log exists.
 func (a *Agent) Logs(ctx context.Context, r cluster.Replica, o LogOptions, line func(LogLine) error) error {
 	name := ContainerName(r)
 	var lines []LogLine
 	if !o.Follow {
-		// First, as it may go any time: what is kept then has this too.
+		// Inspect first. If the container is removed after this, the saved lines include the
+		// healthcheck output.
 		c, err := call(ctx, inspectTimeout, func(ctx context.Context) (Container, error) { return a.Engine.Inspect(ctx, name) })
 		if err == nil {
 			lines = healthLines(&c)
@@ -125,7 +126,7 @@ func (a *Agent) Logs(ctx context.Context, r cluster.Replica, o LogOptions, line 
 	return nil
 }
 
-// keptLines are the last lines of a replica whose container is gone.
+// keptLines returns the saved last lines of a replica whose container was removed.
 func (a *Agent) keptLines(replica string, o LogOptions) ([]LogLine, error) {
 	if a.LastLines == nil {
 		return nil, nil

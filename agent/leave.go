@@ -10,26 +10,26 @@ import (
 	"github.com/jaco-sh/jaco/desired"
 )
 
-// Traffic is what sends requests to replicas: names and routes of all nodes. It is safe
-// for concurrent use.
+// Traffic represents the DNS names and ingress routes, on all nodes, that direct requests to
+// replicas. It is safe for concurrent use.
 type Traffic interface {
-	// Release waits until nothing reaches a replica, as far as the request says. An error
-	// says that this is not known: ctx has ended.
+	// Release waits until traffic to a replica has stopped, to the extent that request specifies.
+	// It returns an error if ctx ends before that is confirmed.
 	Release(ctx context.Context, request cluster.ReleaseRequest) error
 }
 
-// releaseTimeout bounds the wait for the leader's word that nothing new is sent. It waits
-// no longer for a node than the patience, and needs a moment itself.
+// releaseTimeout limits the wait for the leader to confirm that no new requests are sent. The
+// leader waits up to cluster.ReleasePatience for each node, and needs some time itself.
 const releaseTimeout = cluster.ReleasePatience + time.Second
 
-// departure is how a replica that runs leaves its traffic before it is stopped.
+// departure describes how a running replica's traffic is drained before the replica stops.
 type departure struct {
-	delay time.Duration // it serves on for so long
-	named bool          // and for as long as a client may know its address
+	delay time.Duration // keep serving for this long
+	named bool          // also wait while clients may have its address cached from DNS
 }
 
-// departure says how r leaves its traffic; false: nobody can miss it, or waiting would
-// keep others from being served (docs/architecture.md, "Stopping").
+// departure returns how to drain r's traffic. It returns false if r has no traffic, or if waiting
+// would delay its replacement. See "Stopping" in docs/architecture.md.
 func (d *differ) departure(r cluster.Replica, c *Container) (departure, bool) {
 	if c.Status != StatusRunning || r.HealthyAt.IsZero() || d.memory[r.ID].left == c.ID || d.view == nil {
 		return departure{}, false
@@ -37,16 +37,17 @@ func (d *differ) departure(r cluster.Replica, c *Container) (departure, bool) {
 	spec, _ := specOf(d.view, r)
 	switch {
 	case r.Phase.Final():
-		// Its replacement starts now, and may need what belongs to one at a time.
+		// The replacement starts now, and may need resources that only one replica can hold.
 		if !r.Drift || spec == nil || cluster.LimitOf(spec).Slot < 2 {
 			return departure{}, false
 		}
-		// Its record is gone with the next plan, and with it who asked for it.
+		// The scheduler's next plan deletes the replica's record, and with it the knowledge of who
+		// resolved its name, so use a fixed delay.
 		return departure{delay: spec.DrainTime()}, true
 	case !d.wanted(r):
-		return departure{}, true // nobody takes over: only what is in flight ends
+		return departure{}, true // there is no replacement, so only wait for requests in flight
 	case !d.covered[r.ID]:
-		return departure{}, false // its replacement waits for its end
+		return departure{}, false // the replacement is waiting for this replica to stop
 	}
 	if spec != nil && spec.Drain != nil {
 		return departure{delay: *spec.Drain}, true
@@ -54,7 +55,7 @@ func (d *differ) departure(r cluster.Replica, c *Container) (departure, bool) {
 	return departure{named: true}, true
 }
 
-// wanted reports whether the accepted revision wants replicas of r's service.
+// wanted reports whether the accepted revision declares any replicas of r's service.
 func (d *differ) wanted(r cluster.Replica) bool {
 	a := d.view.Deployments[r.Deployment]
 	if a == nil || a.Desired == nil {
@@ -64,7 +65,8 @@ func (d *differ) wanted(r cluster.Replica) bool {
 	return s != nil && (s.Mode == desired.Global || s.Replicas > 0)
 }
 
-// dismiss ends the container of a replica, which leaves its traffic first.
+// dismiss plans the next step in removing a replica's container: draining its traffic if needed,
+// and then the removal.
 func (d *differ) dismiss(r cluster.Replica, c *Container, why string) {
 	if how, ok := d.departure(r, c); ok {
 		d.act(action{kind: actLeave, key: r.ID, replica: r, container: c, departure: how, why: why})
@@ -73,7 +75,8 @@ func (d *differ) dismiss(r cluster.Replica, c *Container, why string) {
 	d.act(action{kind: actRemove, key: r.ID, container: c, view: d.view, why: why})
 }
 
-// covered finds the replicas that are to stop while others of their service serve.
+// covered reports, for each replica that must stop, whether another replica of its service is
+// serving.
 func covered(s Snapshot, assigned []cluster.Replica) map[string]bool {
 	out := map[string]bool{}
 	for i := range assigned {
@@ -88,8 +91,8 @@ func covered(s Snapshot, assigned []cluster.Replica) map[string]bool {
 	return out
 }
 
-// leave returns once a replica may be stopped. Whatever a leader says or does not say,
-// that is in bounded time.
+// leave drains a replica's traffic, and returns when the replica may be stopped. It takes bounded
+// time, however the leader behaves.
 func (x *executor) leave(ctx context.Context, a action) (d done) {
 	request := cluster.ReleaseRequest{Index: a.replica.LeftAt()}
 	err := x.release(ctx, releaseTimeout, request)
@@ -100,7 +103,7 @@ func (x *executor) leave(ctx context.Context, a action) (d done) {
 	}
 	pause(ctx, delay)
 	if err == nil {
-		// What has not ended by then is left to the stop signal.
+		// Connections that outlast this wait are left to the stop signal.
 		request.Replica, request.Named = a.replica.ID, a.departure.named
 		_ = x.release(ctx, desired.DefaultDrain+a.container.StopGrace, request)
 	}
@@ -111,5 +114,5 @@ func (x *executor) leave(ctx context.Context, a action) (d done) {
 func (x *executor) release(ctx context.Context, limit time.Duration, request cluster.ReleaseRequest) error {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	return x.traffic.Release(ctx, request) //nolint:wrapcheck // the text is the caller's
+	return x.traffic.Release(ctx, request) //nolint:wrapcheck // the caller adds context
 }

@@ -8,8 +8,8 @@ import (
 	"github.com/jaco-sh/jaco/cluster"
 )
 
-// loop owns everything that is known: what the engine showed, and what is
-// remembered. One goroutine runs it; the others talk to it through the inbox.
+// loop is the reconciliation loop. It owns the observed state of the engine and the per-replica
+// memory. It runs in one goroutine, and other goroutines send it messages through the inbox.
 type loop struct {
 	*Agent
 	in      *inbox
@@ -17,22 +17,22 @@ type loop struct {
 	inspect *inspector
 	exec    *executor
 
-	observed   bool   // the containers are known: the event stream stands
-	wasLost    bool   // the engine's absence was reported
-	older      string // why the state is older than what runs here; "": it is not
-	pressure   string // what is to be done about the disk; "": nothing
+	observed   bool   // the containers have been listed, and the engine is reachable
+	wasLost    bool   // the engine was reported as unreachable
+	older      string // set if the state is older than the containers; see newerContainer
+	pressure   string // the warning about a full disk, or ""
 	info       Info
 	containers map[string]observation
-	gone       map[string]time.Time // removed containers, since the last listing
-	taken      map[string]bool      // containers that ended with the engine or the machine, by id
+	gone       map[string]time.Time // when containers were removed, since the last listing
+	taken      map[string]bool      // IDs of containers that ended in an engine or machine shutdown
 	volumes    map[string]Volume
 	disk       diskMemory
 	coming     comingImages
 	lastWhole  lastWhole
 	memory     map[string]memory
 	cancels    map[string]context.CancelFunc
-	events     []cluster.Event // to be audited with the next reports
-	blamed     map[string]bool // replicas and reasons that Misbehaviour was told of
+	events     []cluster.Event // audit events to send with the next reports
+	blamed     map[string]bool // replica and reason pairs already passed to Misbehaviour
 }
 
 func (l *loop) reset() {
@@ -51,7 +51,7 @@ func (l *loop) reset() {
 	l.cancels = map[string]context.CancelFunc{}
 }
 
-// run is the loop: wait, take in what happened, compute, act, report.
+// run processes messages and runs a reconciliation pass after every change, until ctx ends.
 func (l *loop) run(ctx context.Context) error {
 	defer l.exec.wait()
 	timer := time.NewTimer(time.Hour)
@@ -82,8 +82,8 @@ func (l *loop) run(ctx context.Context) error {
 	}
 }
 
-// pass computes once and carries out the result. It returns when to look again
-// by the clock alone.
+// pass computes one plan and executes it. It returns when the next pass is due even if nothing
+// changes, or zero.
 func (l *loop) pass(ctx context.Context) time.Time {
 	now := time.Now()
 	in := l.look(now)
@@ -114,8 +114,8 @@ func (l *loop) pass(ctx context.Context) time.Time {
 	return p.wake
 }
 
-// look gathers what one pass looks at. The view is read before the state: a claim
-// that it has judged is in any later state.
+// look gathers the input of one pass. It reads the view before the state, so that the state
+// contains every claim that the view has verified.
 func (l *loop) look(now time.Time) *input {
 	l.noteUnnamed()
 	in := &input{
@@ -142,7 +142,7 @@ func (l *loop) look(now time.Time) *input {
 	}
 	l.noteOlder(newerContainer(snapshot, in.containers))
 	if l.older != "" {
-		in.view = nil // nothing is touched
+		in.view = nil // without a view, diff plans no actions
 	}
 	if in.view == nil {
 		return in
@@ -166,7 +166,8 @@ func (l *loop) look(now time.Time) *input {
 	return in
 }
 
-// fix remembers a replica's outcome and has its event audited, once.
+// fix stores a replica's final outcome and queues its audit event. A misbehaviour event is sent
+// only once per replica and reason.
 func (l *loop) fix(r cluster.Replica, o outcome) {
 	l.update(r.ID, func(m *memory) { m.outcome = &o })
 	l.Log.Info("replica ended", "replica", r.ID, "deployment", r.Deployment, "service", r.Service,
@@ -184,7 +185,7 @@ func (l *loop) fix(r cluster.Replica, o outcome) {
 	}
 	key := r.ID + " " + o.reason
 	if l.blamed[key] {
-		return // the assignment was taken away and made again
+		return // the leader deleted the assignment and created it again
 	}
 	if len(l.blamed) >= maxBlamed {
 		clear(l.blamed)
@@ -193,10 +194,11 @@ func (l *loop) fix(r cluster.Replica, o outcome) {
 	l.Misbehaviour(event)
 }
 
-// maxBlamed bounds the memory of what a leader was blamed for.
+// maxBlamed limits the size of loop.blamed.
 const maxBlamed = 1024
 
-// forget drops the memory of what is neither assigned, present nor under way.
+// forget drops the memory of keys that have no assignment, engine object or running action, and
+// deletes the files of replicas that are gone. It also stores the plan's waiting times.
 func (l *loop) forget(assigned map[string]bool, waiting map[string]time.Time) {
 	present := map[string]bool{}
 	for id, c := range l.containers {
@@ -219,7 +221,7 @@ func (l *loop) forget(assigned map[string]bool, waiting map[string]time.Time) {
 	for key, since := range waiting {
 		l.update(key, func(m *memory) { m.waiting = since })
 	}
-	// Whoever has no container starts from nothing, with its files.
+	// A replica without a container needs no files, because its next start writes them again.
 	needed := func(replica string) bool {
 		return present[replica] || l.memory[replica].busy != "" || l.exec.scratch != nil && l.exec.scratch.holds(replica)
 	}
@@ -245,7 +247,7 @@ func (l *loop) update(key string, f func(*memory)) {
 	l.memory[key] = m
 }
 
-// receive takes in one message.
+// receive handles one message.
 func (l *loop) receive(m message) {
 	switch m := m.(type) {
 	case listed:
@@ -276,7 +278,7 @@ func (l *loop) receive(m message) {
 	case frozenChanged:
 		l.update(m.replica, func(mem *memory) {
 			mem.frozen = m.frozen
-			if !m.frozen { // the engine may speak of the pause a little longer
+			if !m.frozen { // the engine may still report the pause for a moment
 				mem.calm = time.Now().Add(recheckCalm)
 			}
 		})
@@ -289,7 +291,7 @@ func (l *loop) receive(m message) {
 	}
 }
 
-// onDone takes in the result of an action.
+// onDone handles the result of an action.
 func (l *loop) onDone(d done) {
 	delete(l.cancels, d.action.key)
 	if d.action.kind == actVolume && d.trouble == nil {
@@ -308,8 +310,9 @@ func (l *loop) onDone(d done) {
 		l.onMeasured(d.action.volume.Engine, d.size, d.took)
 	}
 	m := l.memory[d.action.key]
-	// What a start or a look missed: a container that was made after the start had given up, or
-	// the end of one that was seen running. A look that was asked for above sees it too.
+	// Inspect again if an event arrived after the action's last inspection. A container may have
+	// appeared after its start was cancelled, or exited after it was seen running. The inspection
+	// of d.touched above already covers that container.
 	if looked := !d.at.IsZero(); (looked || d.action.kind == actStart) && m.seen.missed.After(d.at) && m.seen.container != d.touched {
 		l.inspect.look(m.seen.container)
 	}
@@ -324,7 +327,7 @@ func (l *loop) onDone(d done) {
 		}
 	case actCheck:
 		m.checks++
-		if d.hung { // what hangs may go on in there, and is not to be heaped up
+		if d.hung { // the check may still be running in the container, so start no more
 			m.checks = maxChecks
 		}
 		if d.passed {
@@ -364,8 +367,8 @@ func (l *loop) onDone(d done) {
 	}
 }
 
-// unconfirmed has it audited that a replica is stopped although somebody may still send
-// to it.
+// unconfirmed records an audit event if a replica is being stopped while it may still receive
+// traffic.
 func (l *loop) unconfirmed(d done) {
 	if d.unconfirmed == "" {
 		return
@@ -377,7 +380,7 @@ func (l *loop) unconfirmed(d done) {
 	})
 }
 
-// pruned has the end of a volume audited.
+// pruned forgets a removed volume and records an audit event.
 func (l *loop) pruned(p cluster.PrunedVolume) {
 	delete(l.volumes, p.Engine)
 	l.Log.Info("volume pruned", "volume", p.Engine, "deployment", p.Deployment)
@@ -387,7 +390,7 @@ func (l *loop) pruned(p cluster.PrunedVolume) {
 	})
 }
 
-// repeat notes an attempt that came to nothing and when the next one is due.
+// repeat records a failed action and schedules its retry.
 func (l *loop) repeat(m *memory, d done) {
 	if d.givenUp && errors.Is(d.trouble, context.Canceled) {
 		return
@@ -397,7 +400,7 @@ func (l *loop) repeat(m *memory, d done) {
 		m.digest = ""
 	}
 	var closed *closedError
-	if !errors.As(d.trouble, &closed) { // a wait is no attempt
+	if !errors.As(d.trouble, &closed) { // waiting does not count as a failed attempt
 		m.tries++
 	}
 	m.retryAt, m.writer = d.retryAt, d.writer
@@ -407,7 +410,7 @@ func (l *loop) repeat(m *memory, d done) {
 	before := m.trouble
 	m.trouble = clip(clean(d.trouble.Error()), reasonBytes)
 	if closed != nil && sameReason(before, m.trouble) {
-		return // it goes on waiting for the same
+		return // still waiting for the same reason, which was logged before
 	}
 	l.Log.Warn("trying again later", "action", string(d.action.kind), "key", d.action.key,
 		"tries", m.tries, "error", d.trouble)

@@ -32,7 +32,7 @@ type CopyMark struct {
 }
 
 // These labels are on volumes that were created for a move or a restore. They keep such a volume
-// from passing for data in the moment before its mark is written.
+// from being mistaken for complete data before its mark is written.
 const (
 	LabelCopy      = "sh.jaco.copy"
 	LabelRestoring = "sh.jaco.restoring"

@@ -8,32 +8,31 @@ import (
 	"github.com/jaco-sh/jaco/desired"
 )
 
-// The labels of everything that JACO makes on an engine. They are how a
-// container is found again after a restart; never rename one. Add each label that is read from
-// containers to containerLabels.
+// JACO sets these labels on the engine objects that it creates. Never rename them, because they
+// identify containers after a restart. Add each label that is read from containers to
+// containerLabels.
 const (
-	LabelCluster    = "sh.jaco.cluster"    // Meta.ID
+	LabelCluster    = "sh.jaco.cluster"    // the cluster's ID
 	LabelDeployment = "sh.jaco.deployment" // containers, networks, volumes
 	LabelService    = "sh.jaco.service"
 	LabelSlot       = "sh.jaco.slot"
 	LabelReplica    = "sh.jaco.replica"
-	LabelRevision   = "sh.jaco.revision" // that this node accepted and found the spec in
+	LabelRevision   = "sh.jaco.revision" // the accepted revision in which this node found the spec
 	LabelSpec       = "sh.jaco.spec"     // Service.SpecHash
-	LabelJoins      = "sh.jaco.joins"    // id of the container whose network it has
-	LabelPreStop    = "sh.jaco.pre-stop" // the commands of pre_stop, as JSON
+	LabelJoins      = "sh.jaco.joins"    // ID of the container whose network it shares
+	LabelPreStop    = "sh.jaco.pre-stop" // the pre_stop commands, as JSON
 	LabelNetwork    = "sh.jaco.network"  // networks only: the name in the deployment
 	LabelVolume     = "sh.jaco.volume"   // volumes only: the name in the deployment
-	LabelTarget     = "sh.jaco.target"   // volumes only: where one is mounted that no file names
+	LabelTarget     = "sh.jaco.target"   // volumes only: the mount path of an unnamed volume
 )
 
-// ContainerName is the name of a replica's container. An engine holds a name
-// once, which is what keeps a replica from having two containers.
+// ContainerName returns the name of a replica's container. Names are unique in an engine, which
+// keeps a replica from having two containers.
 func ContainerName(r cluster.Replica) string {
 	return fmt.Sprintf("jaco_%s_%s_%d_%s", r.Deployment, r.Service, r.Slot, r.ID)
 }
 
-// NetworkName is the engine's name of a deployment's network that the file does
-// not name otherwise.
+// NetworkName returns the default engine name of a deployment's network.
 func NetworkName(deployment, network string) string {
 	return (&desired.Deployment{Name: deployment}).EngineNetwork(network)
 }

@@ -13,19 +13,19 @@ import (
 	"github.com/jaco-sh/jaco/desired"
 )
 
-// attachment is one network of a service as this node has it.
+// attachment describes how a service connects to one network on this node.
 type attachment struct {
 	network string // the engine's name
-	// managed says that it is the mesh's: it is made by that, and may have several
-	// bridges here. The node's own ones are only looked for.
+	// managed is true for a mesh network, which the mesh creates and which may have several bridges
+	// on this node. Other networks are external, and the agent only checks that they exist.
 	managed bool
-	// internal networks have no way out, and nothing is published from them.
+	// internal networks have no outbound access and cannot publish ports.
 	internal bool
-	aliases  []string // of the node's own; the mesh's DNS knows those of the others
+	aliases  []string // for external networks only; the mesh's DNS serves the aliases of mesh networks
 }
 
-// attachmentsOf are the networks of s, in its order. A network that s only names
-// is the mesh's when another accepted deployment declares it.
+// attachmentsOf returns the networks of s, in order. A network that d declares as external is still
+// a mesh network if it is declared elsewhere in the view.
 func attachmentsOf(mesh cluster.Networks, d *desired.Deployment, s *desired.Service) []attachment {
 	out := make([]attachment, 0, len(s.Container.Networks))
 	for _, at := range s.Container.Networks {
@@ -45,8 +45,7 @@ func isExternal(d *desired.Deployment, network string) bool {
 	return slices.ContainsFunc(d.Networks, func(n desired.Network) bool { return n.Name == network && n.External })
 }
 
-// holds reports whether a container that has a network of the engine is attached
-// to a: to any of its bridges.
+// holds reports whether the engine network engineName is a's network or one of its bridges.
 func (a *attachment) holds(engineName string) bool {
 	if a.managed {
 		return cluster.NetworkOfSlice(engineName) == a.network
@@ -54,8 +53,7 @@ func (a *attachment) holds(engineName string) bool {
 	return engineName == a.network
 }
 
-// find returns the engine's name of the network by which a container is attached
-// to a; "" when by none.
+// find returns the name in networks that belongs to a, or "" if there is none.
 func (a *attachment) find(networks map[string]netip.Addr) string {
 	for _, name := range sortedKeys(networks) {
 		if a.holds(name) {
@@ -65,7 +63,7 @@ func (a *attachment) find(networks map[string]netip.Addr) string {
 	return ""
 }
 
-// addresses are those of a container in the networks of the mesh.
+// addresses returns a container's addresses in mesh networks.
 func addresses(attachments []attachment, networks map[string]netip.Addr) cluster.NetworkAddresses {
 	found := map[string]netip.Addr{}
 	for i := range attachments {
@@ -76,23 +74,23 @@ func addresses(attachments []attachment, networks map[string]netip.Addr) cluster
 	return cluster.NewNetworkAddresses(found)
 }
 
-// The bounds of one wait for the mesh. When the first has passed, the replica says
-// what it waits for, and goes on waiting; the second is for a look at what was
-// open a moment ago.
+// gateWait limits one wait for the mesh. After it, the replica reports what it is waiting for and
+// tries again. gateGlance limits the final check just before the container starts.
 const (
 	gateWait   = 5 * time.Second
 	gateGlance = 500 * time.Millisecond
 )
 
-// closedError says why the mesh holds a container back.
+// closedError marks an error as a reason to wait, such as a network that is not ready or a volume
+// that is in use. It does not count as a failed attempt.
 type closedError struct{ err error }
 
 func (e *closedError) Error() string { return e.err.Error() }
 func (e *closedError) Unwrap() error { return e.err }
 
-// passGate waits until the mesh lets containers of the networks start, and
-// returns their bridges. What it says is a *laterError that is due at once, or
-// as soon as a gate that did not wait may be asked again.
+// passGate waits up to limit for the mesh networks among attachments, and returns their bridges. If
+// they are not ready, it returns a *laterError. The retry is due immediately, unless the gate
+// returned early, which must not cause a busy loop.
 func (x *executor) passGate(ctx context.Context, attachments []attachment, limit time.Duration) (map[string][]Bridge, error) {
 	var managed []string
 	for _, a := range attachments {
@@ -114,8 +112,8 @@ func (x *executor) passGate(ctx context.Context, attachments []attachment, limit
 	return nil, &laterError{at: again, err: &closedError{err}}
 }
 
-// stillOpen looks once more, right before a start: the container may have waited
-// for its turn, and was made in between.
+// stillOpen checks again, just before a container starts, that its bridges are ready. Time has
+// passed while the start waited for a worker and created the container.
 func (x *executor) stillOpen(ctx context.Context, attachments []attachment, spec *ContainerSpec) error {
 	bridges, err := x.passGate(ctx, attachments, gateGlance)
 	if err != nil {
@@ -130,23 +128,23 @@ func (x *executor) stillOpen(ctx context.Context, attachments []attachment, spec
 	return nil
 }
 
-// rooms knows which replicas are on which bridge: those whose containers were
-// seen, and those whose start has chosen one. It is safe for concurrent use.
+// rooms allocates bridges to replicas, within each bridge's capacity. It counts existing
+// containers, and the reservations of starts in progress. It is safe for concurrent use.
 type rooms struct {
 	mu     sync.Mutex                 // guards the fields below
-	seen   map[string]map[string]bool // replicas by the engine's network
-	chosen map[string][]string        // the engine's networks by replica
+	seen   map[string]map[string]bool // replicas with a container, by bridge
+	chosen map[string][]string        // reserved bridges, by replica
 }
 
 func newRooms() *rooms { return &rooms{chosen: map[string][]string{}} }
 
-// look takes in what there is. starting are the replicas whose start is under
-// way; what others had chosen is forgotten.
+// look updates the bridge usage from the current containers. It releases the reservations of
+// replicas for which starting returns false.
 func (r *rooms) look(containers map[string]Container, starting func(replica string) bool) {
 	seen := map[string]map[string]bool{}
 	for id, c := range containers {
 		if c.Status.ended() {
-			continue // it has no address any more
+			continue // an exited container has no address
 		}
 		key := c.Labels[LabelReplica]
 		if key == "" {
@@ -169,11 +167,11 @@ func (r *rooms) look(containers map[string]Container, starting func(replica stri
 	}
 }
 
-// errFull is why a replica has no room in a network here.
+// errFull means that all of a network's bridges on this node are full.
 var errFull = errors.New("every address that the network has on this node is taken")
 
-// choose gives a replica a bridge in each network, the first that has room, and
-// keeps it until look is told that the start is over.
+// choose reserves the first bridge with a free address in each of a replica's networks. The
+// reservation lasts until the start has ended.
 func (r *rooms) choose(replica string, attachments []attachment, bridges map[string][]Bridge) ([]Bridge, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -196,7 +194,7 @@ func (r *rooms) choose(replica string, attachments []attachment, bridges map[str
 	return out, nil
 }
 
-// takenLocked counts the others on a bridge.
+// takenLocked returns the number of other replicas that use or have reserved a bridge.
 func (r *rooms) takenLocked(bridge, replica string) int {
 	others := map[string]bool{}
 	for other := range r.seen[bridge] {
@@ -211,8 +209,8 @@ func (r *rooms) takenLocked(bridge, replica string) int {
 	return len(others)
 }
 
-// attach waits for the mesh and gives the spec its networks, and the resolver of
-// the first one that is the mesh's.
+// attach waits for the mesh and adds the replica's networks to spec. The DNS server is that of the
+// first mesh network.
 func (x *executor) attach(ctx context.Context, a *action, spec *ContainerSpec) error {
 	open, err := x.passGate(ctx, a.attachments, gateWait)
 	if err != nil {
@@ -220,7 +218,7 @@ func (x *executor) attach(ctx context.Context, a *action, spec *ContainerSpec) e
 	}
 	bridges, err := x.rooms.choose(a.replica.ID, a.attachments, open)
 	if err != nil {
-		// The leader gives a full network more addresses, and others end.
+		// The leader will allocate more addresses, or other replicas will end.
 		return &laterError{at: time.Now().Add(x.cfg.BackoffMin), err: err}
 	}
 	for i, b := range bridges {
@@ -230,8 +228,8 @@ func (x *executor) attach(ctx context.Context, a *action, spec *ContainerSpec) e
 		}
 	}
 	if len(a.attachments) > 0 && !slices.ContainsFunc(a.attachments, func(at attachment) bool { return !at.internal }) {
-		// The engine does not know that they are internal. Its proxy would answer for the
-		// container where no packet gets through.
+		// All networks are internal, but the engine does not know that. Its proxy would accept
+		// connections on published ports that no packet can reach.
 		spec.Container.Ports = nil
 	}
 	return nil

@@ -6,8 +6,8 @@ import (
 	"github.com/jaco-sh/jaco/cluster"
 )
 
-// order ranks phases: a report may only move a replica forward. Healthy and
-// Unhealthy alternate.
+// order ranks phases, because a report may only move a replica forward. Healthy and Unhealthy have
+// the same rank, so that they can alternate.
 func order(p cluster.Phase) int {
 	switch p {
 	case cluster.Assigned:
@@ -22,13 +22,13 @@ func order(p cluster.Phase) int {
 		return 4
 	case cluster.Stopping:
 		return 5
-	default: // final
+	default: // final phases
 		return 6
 	}
 }
 
-// isNews reports whether rep says more than what the state records of r. A
-// report that would take a replica back is no news.
+// isNews reports whether rep would change the record r. It returns false for a report that would
+// move the replica to an earlier phase.
 func isNews(r cluster.Replica, rep cluster.ReplicaReport) bool {
 	if r.Phase.Final() || order(rep.Phase) < order(r.Phase) {
 		return false
@@ -46,9 +46,8 @@ func isNews(r cluster.Replica, rep cluster.ReplicaReport) bool {
 
 func differs(report, recorded string) bool { return report != "" && report != recorded }
 
-// sameReason compares reasons without their digits. Errors carry local ports,
-// durations and request numbers that change with every attempt, and each
-// change would be an entry in the log of the whole cluster.
+// sameReason compares two reasons, ignoring digits. Errors contain ports, durations and request
+// numbers that differ in every attempt, and each change would cost a raft log entry.
 func sameReason(a, b string) bool {
 	strip := func(s string) string {
 		return strings.Map(func(r rune) rune {

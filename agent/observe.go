@@ -6,14 +6,14 @@ import (
 	"github.com/jaco-sh/jaco/cluster"
 )
 
-// observation is a container and when somebody began to look at it.
+// observation is a container, with the time at which its inspection or listing began.
 type observation struct {
 	Container
 	at time.Time
 }
 
-// onListed replaces what is known by what the engine lists, except what was
-// seen after the listing began.
+// onListed replaces the known containers and volumes with a full listing. It keeps observations
+// that are newer than the listing.
 func (l *loop) onListed(m listed) {
 	old := l.containers
 	l.containers = make(map[string]observation, len(m.containers))
@@ -48,7 +48,7 @@ func (l *loop) onListed(m listed) {
 		}
 	}
 	for key, mem := range l.memory {
-		if mem.busy == "" { // what failed may have failed because the engine was away
+		if mem.busy == "" { // retry now, because the failure may have been the engine's outage
 			mem.retryAt, mem.trouble, mem.unseen = time.Time{}, "", ""
 			l.memory[key] = mem
 		}
@@ -65,17 +65,18 @@ func (l *loop) onListed(m listed) {
 		Message: "engine " + m.info.Version + " answers again"})
 }
 
-// onLost stops everything that needs the engine until it is back.
+// onLost suspends reconciliation until the engine is reachable again.
 func (l *loop) onLost(err error) {
 	l.observed = false
 	for key, m := range l.memory {
-		// An engine that goes down without live-restore ends its containers as if
-		// by hand; nobody is to be blamed for that.
+		// Without live-restore, an engine that shuts down sends the same events as a manual stop.
+		// They must not be reported as drift.
 		m.seen.deadlySignal, m.seen.anySignal, m.seen.stopped = time.Time{}, time.Time{}, false
 		l.memory[key] = m
 	}
 	for id, c := range l.containers {
-		// Whoever ends by itself meanwhile is not told from the others.
+		// A container that crashes during the outage cannot be distinguished from those that the
+		// engine stopped.
 		if !l.info.LiveRestore && c.Status == StatusRunning {
 			l.taken[id] = true
 		}
@@ -90,10 +91,10 @@ func (l *loop) onLost(err error) {
 		cluster.Event{Type: cluster.EventEngineLost, Node: l.cfg.Node, Message: reason})
 }
 
-// onLooked takes in one inspection, unless something newer is known.
+// onLooked applies the result of an inspection, unless a newer observation exists.
 func (l *loop) onLooked(m looked) {
 	for key, mem := range l.memory {
-		if mem.unseen == m.id { // also when it was seen later than that
+		if mem.unseen == m.id { // even if the result is outdated
 			mem.unseen = ""
 			l.memory[key] = mem
 		}
@@ -114,10 +115,11 @@ func (l *loop) onLooked(m looked) {
 	}
 }
 
-// hasItsName reports whether a container still has the name that it was seen with: an engine
-// gives one to one container at a time. Whoever had it before was replaced, as a start does
-// with what an earlier one left. That it is gone may be heard much later, and the two would
-// be taken for each other until then.
+// hasItsName resolves name collisions between an inspected container and the known containers.
+// Names are unique in an engine, so the older observation is outdated, for example because a start
+// replaced a leftover container. The destroy event may arrive much later, and until then the two
+// containers could be confused. hasItsName drops an older container, and returns false if m is the
+// older observation.
 func (l *loop) hasItsName(m looked) bool {
 	for id, other := range l.containers {
 		if id == m.container.ID || other.Name != m.container.Name {
@@ -127,7 +129,7 @@ func (l *loop) hasItsName(m looked) bool {
 			return false
 		}
 		delete(l.containers, id)
-		l.inspect.look(id) // or it has another name now
+		l.inspect.look(id) // it may only have been renamed
 	}
 	return true
 }

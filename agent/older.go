@@ -7,10 +7,10 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// newerContainer says which container was made from a revision that the state has
-// never heard of; "" when there is none. The log brings a commit before anything of
-// it runs and never forgets it, so such a state is older than what runs here: it was
-// restored from a backup, and its assignments are no wish to stop what came later.
+// newerContainer returns a reason if some container was created from a commit that the state does
+// not contain, or "" otherwise. A commit enters the log before any of its containers run, and is
+// never deleted. Such a state was therefore restored from an older backup, and a missing assignment
+// does not mean that a container should stop.
 func newerContainer(snapshot Snapshot, containers map[string]Container) string {
 	for _, id := range sortedKeys(containers) {
 		c := containers[id]
@@ -23,8 +23,8 @@ func newerContainer(snapshot Snapshot, containers map[string]Container) string {
 	return ""
 }
 
-// noteOlder tells once that the state is older than what runs here, and that it is
-// not any more.
+// noteOlder reports the node's status when the state becomes, or stops being, older than the
+// containers.
 func (l *loop) noteOlder(reason string) {
 	if reason == l.older {
 		return
@@ -36,7 +36,7 @@ func (l *loop) noteOlder(reason string) {
 	l.reports.nodeState(l.status())
 }
 
-// status is what the node can do while its engine answers.
+// status returns the node's status, assuming that the engine is reachable.
 func (l *loop) status() NodeStatus {
 	return NodeStatus{Ready: l.older == "", Reason: cmp.Or(l.older, l.pressure), Info: l.info}
 }

@@ -10,168 +10,172 @@ import (
 	"github.com/jaco-sh/jaco/desired"
 )
 
-// input is everything that one pass looks at. The diff changes nothing in it.
+// input holds everything that diff reads. diff does not modify it.
 type input struct {
-	cluster     string // id
-	node        string // this one's name
+	cluster     string // ID
+	node        string // this node's name
 	now         time.Time
 	rejectAfter time.Duration
-	index       uint64 // of the state
+	index       uint64 // raft index of the state
 	view        *cluster.View
 	deployments []cluster.DeploymentStatus
 	lastWhole   lastWhole
-	assigned    []cluster.Replica // of this node
-	arriving    []cluster.Service // of which a replica is on its way here
-	// peers are the assignments, on all nodes, of the deployments that something
-	// new is assigned of here.
+	assigned    []cluster.Replica // this node's assignments
+	arriving    []cluster.Service // services with a replica that is moving here
+	// peers holds the cluster-wide assignments of each deployment that has a new assignment on this
+	// node.
 	peers []cluster.Replica
-	// nextClaim is the raft index of the first claim in state that this node has
-	// yet to judge; 0: there is none.
+	// nextClaim is the raft index of the first claim that this node has not verified yet, or 0 if
+	// there is none.
 	nextClaim uint64
-	// refused are new runs of jobs that nobody asked for, by replica.
+	// refused holds the new job runs that lack a valid request, by replica ID.
 	refused map[string]refusedRun
-	// covered are the assignments that are to stop while others of their service serve.
+	// covered is true for each stopping replica whose service has another serving replica.
 	covered    map[string]bool
 	containers map[string]Container
-	volumes    map[string]Volume    // the engine's, by name
-	sizes      map[string]int64     // of volumes, as far as they were measured
+	volumes    map[string]Volume    // the engine's volumes, by name
+	sizes      map[string]int64     // the sizes of the volumes measured so far
 	measureAt  map[string]time.Time // when each volume is to be measured next
-	// unnamed are the unnamed volumes that containers showed, by slot and path.
+	// unnamed holds the anonymous volumes seen on containers, by slot and mount path.
 	unnamed map[slotKey]map[string]string
-	// records are the volumes that the state has of this node; told says that it has all,
-	// format what it can hold.
+	// records holds this node's volume records. told is true if the node has reported its complete
+	// inventory. format is the log format.
 	records []cluster.Volume
 	told    bool
 	format  uint32
-	memory  map[string]memory // by action key; what is missing is zero
+	memory  map[string]memory // by action key
 }
 
-// memory is what the agent remembers of a replica, or of another thing it acts
-// on, between passes. It is lost with the process, and nothing but the wording
-// of reasons depends on it.
+// memory is the state that the loop keeps between passes for a replica or another action key. It is
+// not persisted, and correctness does not depend on it. After a restart, reasons may be less
+// precise.
 type memory struct {
-	busy    actionKind // what is under way; "" for nothing
-	reached progress   // by the start under way
-	// waiting is since when the assignment is more than may run.
+	busy    actionKind // the action in progress, or ""
+	reached progress   // of the start in progress
+	// waiting is when the assignment was first found to exceed the allowed replica count.
 	waiting time.Time
-	failed  actionKind // the last attempt, which may be repeated; "" for none
-	tries   int        // such attempts in a row
-	retryAt time.Time  // when the next one is due
-	trouble string     // why the last one failed
-	// startedAt is when the container began that was removed: it may have written.
+	failed  actionKind // the last action, if it failed and can be retried
+	tries   int        // consecutive failures
+	retryAt time.Time  // when the retry is due
+	trouble string     // the last failure's message
+	// startedAt is the start time of the removed container. It shows the cluster that the replica
+	// may have written data.
 	startedAt time.Time
-	writer    string // id of the container whose end it waits for; see laterError
+	writer    string // ID of the container that must end first; see laterError
 	digest    string // of the image that was prepared
-	// suspect is, of a container that was listed, when its healthcheck should
-	// have answered next; zero when there is no doubt that it is being run.
+	// suspect is when the next healthcheck result was due at the time of the last full listing. It
+	// is zero if the engine is known to be running the healthcheck.
 	suspect time.Time
-	// calm is until when pauses are put down to a recheck.
+	// calm is the time until which pauses are attributed to a recheck or a backup, and not to
+	// drift.
 	calm time.Time
-	// frozen says that a backup has its container paused.
+	// frozen is true while a backup has paused the container.
 	frozen bool
-	// checks counts the healthchecks that were run before the engine's first
-	// one; passed is the id of the container that passed one.
+	// checks counts the early healthchecks that the agent has run. passed is the ID of the
+	// container, if it passed one.
 	checks int
 	passed string
-	// left is the id of the container that has left its traffic and may be stopped.
+	// left is the ID of the container, once its traffic has drained and it may be stopped.
 	left string
-	// unseen is a container that a start which was given up may have left: its id or
-	// name, until somebody has looked.
+	// unseen is the ID or name of a container that a start may have left behind. It is cleared once
+	// the container has been inspected.
 	unseen  string
-	outcome *outcome // the last word on the replica, until the state has it
+	outcome *outcome // the final outcome, kept until the state has it
 	seen    sightings
 }
 
-// progress is how far a start has come.
+// progress describes how far a start has got.
 type progress struct {
 	phase     cluster.Phase         // Preparing or Starting
-	container string                // id, once there is one
-	reason    string                // what takes long, for people
+	container string                // ID, once the container exists
+	reason    string                // describes a slow step to the operator
 	code      cluster.ReplicaReason // the kind of reason; may be empty
 }
 
-// sightings are the events of a replica's container that nobody here caused.
+// sightings summarizes the engine events of a replica's container, except those that the agent's
+// own actions caused.
 type sightings struct {
-	deadlySignal time.Time // a signal that is sent to end a process
+	deadlySignal time.Time // the last terminating signal
 	anySignal    time.Time
 	stopped      bool
 	oom          bool
-	fenced       bool // this node had lost the cluster
+	fenced       bool // the fence stopped the container
 	died         time.Time
-	told         bool // an event told of its end, also of one that the agent had begun to start
+	told         bool // a die event arrived, even if during an action
 	exitCode     int
-	changed      string // what was done to it by hand, for people
-	container    string // id, of the last event
-	// missed is when the last event came into which nobody looked, as an action was under way.
+	changed      string // describes a manual change to the container
+	container    string // the container ID in the last event
+	// missed is the time of the last event that triggered no inspection, because an action was in
+	// progress.
 	missed time.Time
 }
 
-// outcome is a replica's final phase.
+// outcome is a replica's final phase and its cause.
 type outcome struct {
 	phase     cluster.Phase
 	reason    string
 	code      cluster.ReplicaReason // the kind of reason; may be empty
 	exitCode  int
-	event     cluster.EventType // to be audited; "" for none
-	blameless bool              // it ended for something else's sake, and may start again at once
+	event     cluster.EventType // the audit event to record, or ""
+	blameless bool              // the replica was not at fault, and may be replaced without backoff
 }
 
-// plan is what a pass decided.
+// plan is the result of diff.
 type plan struct {
 	actions  []action
-	cancel   []string             // keys of starts to give up
-	outcomes map[string]outcome   // newly decided, by replica
-	waiting  map[string]time.Time // assignments that cannot be taken now
+	cancel   []string             // keys of the actions to cancel
+	outcomes map[string]outcome   // new final outcomes, by replica ID
+	waiting  map[string]time.Time // since when each excess assignment has been waiting
 	reports  []cluster.ReplicaReport
-	volumes  *cluster.ReportVolumes // what the state does not know of them; nil: nothing
-	wake     time.Time              // when to look again without an event; zero: never
+	volumes  *cluster.ReportVolumes // nil if there is nothing to report
+	wake     time.Time              // when the next pass is due if nothing changes, or zero
 }
 
-// actionKind says what is to be done.
+// actionKind is the type of an action.
 type actionKind string
 
 // The kinds of actions.
 const (
-	actStart   actionKind = "start"          // prepare, create, start; or take up a created container
-	actLeave   actionKind = "leave"          // wait until nobody uses it any more
-	actRemove  actionKind = "remove"         // stop if it runs, and remove
-	actAutopsy actionKind = "autopsy"        // read the last lines of a container that ended
+	actStart   actionKind = "start"          // prepare, create or adopt, and start a container
+	actLeave   actionKind = "leave"          // drain a replica's traffic
+	actRemove  actionKind = "remove"         // stop a container if it is running, and remove it
+	actAutopsy actionKind = "autopsy"        // save the last log lines of an exited container
 	actCheck   actionKind = "check"          // run a healthcheck before the engine does
-	actRecheck actionKind = "recheck"        // see that a healthcheck is being run
+	actRecheck actionKind = "recheck"        // make the engine resume a healthcheck
 	actDiscard actionKind = "discard-volume" // remove the volume of an abandoned restore
 	actVolume  actionKind = "remove-volume"  // remove a volume that a signed commit gave up
-	actMeasure actionKind = "measure"        // find out how much a volume holds
+	actMeasure actionKind = "measure"        // measure the size of a volume
 )
 
-// action is one thing to do on the engine.
+// action is one operation for the executor.
 type action struct {
 	kind actionKind
-	// key serialises: two actions of one key never run at once. It is a
-	// replica's id, or "container:" or "volume:" and a name.
+	// key serializes actions: two actions with the same key never overlap. It is a replica ID, or
+	// an ID or name with the prefix "container:", "volume:" or "size:".
 	key       string
-	replica   cluster.Replica // with start, leave and autopsy
+	replica   cluster.Replica // for actStart, actLeave and actAutopsy
 	service   *desired.Service
 	accepted  *cluster.Accepted
-	container *Container // what exists; nil with a start from nothing
-	again     bool       // with start: an earlier one came to nothing
-	// attachments are the service's networks, with start; joins is the id of the container
-	// whose network it has instead.
+	container *Container // the existing container, if any
+	again     bool       // for actStart: an earlier attempt failed
+	// attachments lists the service's networks, for actStart. With network_mode: service, joins is
+	// the ID of the container whose network to share instead.
 	attachments []attachment
 	joins       string
-	// view is set for start and remove. The recorded volumes after it are set for start.
+	// view is set for actStart and actRemove. format, records and unnamed are set for actStart.
 	view      *cluster.View
 	format    uint32
-	records   map[string]*cluster.Volume // by the engine's name
-	unnamed   map[string]string          // the slot's unnamed volumes, by path
-	volume    cluster.PrunedVolume       // with actVolume
-	departure departure                  // with actLeave
+	records   map[string]*cluster.Volume // by engine volume name
+	unnamed   map[string]string          // the slot's unnamed volumes, by mount path
+	volume    cluster.PrunedVolume       // for actVolume, actDiscard and actMeasure
+	departure departure                  // for actLeave
 	why       string                     // for the log
 }
 
-// once reports whether a replica that has ended is not followed by another one.
+// once reports whether the replica will not be replaced after it ends.
 func (a *action) once() bool { return a.service.Restart.Condition == desired.RestartNone }
 
-// String renders the plan as tests and debug logs show it, one decision a line.
+// String formats the plan for tests and debug logs, with one decision per line.
 func (p *plan) String() string {
 	var b strings.Builder
 	for _, a := range p.actions {

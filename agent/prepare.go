@@ -12,61 +12,59 @@ import (
 )
 
 const (
-	// maxImages bounds the memory of prepared images.
+	// maxImages limits the number of cached pull results.
 	maxImages = 256
-	// maxPulls is how often a registry is asked for an image that it says it does not have:
-	// one that was just pushed may take it a moment.
+	// maxPulls is the number of attempts after which "image not found" is final. An image that was
+	// just pushed may take a moment to appear in the registry.
 	maxPulls = 3
 )
 
-// laterError is trouble that must not be tried again before a time.
+// laterError is an error that must not be retried before the time at.
 type laterError struct {
 	at     time.Time
-	writer string // id of the container of this cluster whose end is waited for; "" for none
+	writer string // ID of this cluster's container that must end first, or ""
 	err    error
 }
 
 func (e *laterError) Error() string { return e.err.Error() }
 func (e *laterError) Unwrap() error { return e.err }
 
-// finalError is trouble that no repetition mends: the replica has failed.
+// finalError is an error that a retry cannot fix. It fails the replica.
 type finalError struct{ err error }
 
 func (e *finalError) Error() string { return e.err.Error() }
 func (e *finalError) Unwrap() error { return e.err }
 
-// unknownImageError is a registry's answer that it does not have an image: waiting does not help,
-// unlike with one that does not answer.
+// unknownImageError means that the registry does not have an image. Unlike an unreachable registry,
+// this is retried only a few times.
 type unknownImageError struct{ err error }
 
 func (e *unknownImageError) Error() string { return e.err.Error() }
 func (e *unknownImageError) Unwrap() error { return e.err }
 
-// preparer fetches images, each once for all the replicas that need it: those
-// that come while it is under way wait for the same result.
+// preparer pulls images. Concurrent requests for the same image share one pull.
 type preparer struct {
 	engine Engine
-	// account says who pulls an image.
+	// account returns the registry credentials for an image.
 	account func(ctx context.Context, reference string) (*Account, error)
-	pull    func(ctx context.Context, reference string, account *Account) error // nil: the engine's
+	pull    func(ctx context.Context, reference string, account *Account) error // nil means Engine.Pull
 	cfg     Config
-	wg      sync.WaitGroup // pulls under way
+	wg      sync.WaitGroup // pulls in progress
 
 	mu     sync.Mutex // guards the field below
 	images map[imageKey]*imageJob
 }
 
-// imageKey is one image as one revision wants it. With "always" it is pulled
-// once per revision, so that the replicas of a revision run the same bytes and
-// a restart does not depend on the registry.
+// imageKey identifies an image for one revision. With pull policy "always", the image is pulled
+// once per revision, so that the revision's replicas run the same image and a restart does not
+// depend on the registry.
 type imageKey struct {
 	reference string
 	policy    desired.PullPolicy
 	revision  signing.Hash
 }
 
-// imageJob is the preparation of an image with its history of failures; image
-// and err are set when done is closed.
+// imageJob is one attempt to obtain an image. image and err are valid once done is closed.
 type imageJob struct {
 	done    chan struct{}
 	err     error
@@ -79,9 +77,9 @@ func newPreparer(e Engine, cfg Config, account func(context.Context, string) (*A
 	return &preparer{engine: e, account: account, cfg: cfg, images: map[imageKey]*imageJob{}}
 }
 
-// image makes sure that the image is there. A *finalError is the replica's end,
-// a *laterError says when to try again. A pull goes on when the caller gives up, for the next one; it
-// ends with run.
+// image returns a local image, pulling it if needed. A *finalError fails the replica, and a
+// *laterError gives the time for a retry. If ctx ends, the pull continues for the next caller until
+// run ends.
 func (p *preparer) image(ctx, run context.Context, key imageKey) (Image, error) {
 	j := p.imageJob(run, key)
 	select {
@@ -92,8 +90,8 @@ func (p *preparer) image(ctx, run context.Context, key imageKey) (Image, error) 
 	}
 }
 
-// imageJob returns the job under way, the one that succeeded, the one that
-// failed and is not due yet, or begins a new one.
+// imageJob returns the existing job for key if it is running, has succeeded, or is in backoff.
+// Otherwise it starts a new job.
 func (p *preparer) imageJob(run context.Context, key imageKey) *imageJob {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -123,7 +121,8 @@ func (p *preparer) imageJob(run context.Context, key imageKey) *imageJob {
 		if unknown := (*unknownImageError)(nil); j.tries >= maxPulls && errors.As(j.err, &unknown) {
 			j.err = &finalError{j.err}
 		}
-		// An engine that was away is asked again as soon as it is back.
+		// An unreachable engine gets no backoff, so that the pull is retried as soon as the engine
+		// is back.
 		if j.err != nil && !errors.As(j.err, &final) && !errors.Is(j.err, ErrUnavailable) {
 			j.retryAt = time.Now().Add(p.cfg.backoff(j.tries))
 			j.err = &laterError{at: j.retryAt, err: j.err}
@@ -132,7 +131,7 @@ func (p *preparer) imageJob(run context.Context, key imageKey) *imageJob {
 	return j
 }
 
-// forgetOldLocked makes room; what is forgotten is asked of the engine again.
+// forgetOldLocked drops all finished jobs if the cache is full.
 func (p *preparer) forgetOldLocked() {
 	if len(p.images) < maxImages {
 		return
@@ -146,7 +145,7 @@ func (p *preparer) forgetOldLocked() {
 	}
 }
 
-// fetch does what the policy says.
+// fetch looks up or pulls an image, according to its pull policy.
 func (p *preparer) fetch(ctx context.Context, key imageKey) (Image, error) {
 	if key.policy != desired.PullAlways {
 		img, err := p.lookup(ctx, key.reference)
@@ -184,7 +183,7 @@ func (p *preparer) lookup(ctx context.Context, reference string) (Image, error) 
 	return img, nil
 }
 
-// forgetImage makes the next start look for the image again.
+// forgetImage drops a cached result, so that the next start resolves the image again.
 func (p *preparer) forgetImage(key imageKey) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

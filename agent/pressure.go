@@ -11,10 +11,10 @@ import (
 	"time"
 )
 
-// pressureAge is how old a reading may be: what the kernel tells is over 10 s.
+// pressureAge is how long a reading is cached. The kernel's values are 10 s averages.
 const pressureAge = 5 * time.Second
 
-// PressureGauge is ReadPressure for who asks every second. The zero value is ready.
+// PressureGauge caches ReadPressure for frequent callers. The zero value is ready to use.
 type PressureGauge struct {
 	mu          sync.Mutex // guards the fields below
 	read        time.Time
@@ -22,7 +22,7 @@ type PressureGauge struct {
 	err         error
 }
 
-// Read returns what was read a moment ago, or reads.
+// Read returns the result of ReadPressure, which may be a few seconds old.
 func (g *PressureGauge) Read(proc fs.FS, now time.Time) (cpu, memory *float64, err error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -33,9 +33,9 @@ func (g *PressureGauge) Read(proc fs.FS, now time.Time) (cpu, memory *float64, e
 	return g.cpu, g.memory, g.err
 }
 
-// ReadPressure returns for how many percent of the last 10 s something on this
-// host waited for CPU and for memory. proc is /proc (os.DirFS). A value that the
-// kernel does not tell, because it is too old or was booted without, is nil.
+// ReadPressure returns the host's pressure stall information (PSI): the percentage of the last 10 s
+// in which some task waited for CPU, and for memory. proc is os.DirFS("/proc"). A value is nil if
+// the kernel lacks PSI or has it disabled.
 func ReadPressure(proc fs.FS) (cpu, memory *float64, err error) {
 	cpu, errCPU := readPressure(proc, "pressure/cpu")
 	memory, errMemory := readPressure(proc, "pressure/memory")
@@ -45,7 +45,7 @@ func ReadPressure(proc fs.FS) (cpu, memory *float64, err error) {
 func readPressure(proc fs.FS, name string) (*float64, error) {
 	data, err := fs.ReadFile(proc, name)
 	switch {
-	case errors.Is(err, fs.ErrNotExist), errors.Is(err, syscall.EOPNOTSUPP): // the latter with psi=0
+	case errors.Is(err, fs.ErrNotExist), errors.Is(err, syscall.EOPNOTSUPP): // EOPNOTSUPP means that the kernel was booted with psi=0
 		return nil, nil
 	case err != nil:
 		return nil, fmt.Errorf("read pressure: %w", err)
@@ -57,8 +57,8 @@ func readPressure(proc fs.FS, name string) (*float64, error) {
 	return &percent, nil
 }
 
-// parsePressure reads the 10 s average of the line "some", which counts the
-// time in which at least one task waited.
+// parsePressure returns the 10 s average from the "some" line, which measures the time in which at
+// least one task waited.
 func parsePressure(text string) (float64, error) {
 	for line := range strings.Lines(text) {
 		fields := strings.Fields(line)

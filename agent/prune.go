@@ -2,9 +2,9 @@ package agent
 
 import "github.com/jaco-sh/jaco/cluster"
 
-// prunedVolumes removes the volumes that a signed commit gave up, once no revision that
-// may still run declares them. The engine keeps one that a container has; that is tried
-// again.
+// prunedVolumes plans the removal of the volumes that a signed commit gave up, once no revision
+// that may still run declares them. The engine refuses to remove a volume that a container uses,
+// and the removal is then retried.
 func (d *differ) prunedVolumes() {
 	if d.view == nil || len(d.view.Prune) == 0 {
 		return
@@ -18,8 +18,9 @@ func (d *differ) prunedVolumes() {
 	}
 }
 
-// isPruned reports whether a volume is the one that was given up: its record says so, or
-// where there is none, its labels. One that merely has the name may be anybody's.
+// isPruned reports whether v is really the volume that was given up, according to its record or, if
+// it has none, its labels. A matching name is not enough, because the volume could belong to
+// something else.
 func (d *differ) isPruned(p cluster.PrunedVolume, v Volume, record *cluster.Volume) bool {
 	if record != nil {
 		return record.Deployment == p.Deployment && record.Name == p.Volume
@@ -27,7 +28,7 @@ func (d *differ) isPruned(p cluster.PrunedVolume, v Volume, record *cluster.Volu
 	return v.Labels[LabelCluster] == d.cluster && v.Labels[LabelDeployment] == p.Deployment && v.Labels[LabelVolume] == p.Volume
 }
 
-// recordsByName are the volumes that the state has of this node, by the engine's name.
+// recordsByName returns this node's volume records by engine name.
 func (in *input) recordsByName() map[string]*cluster.Volume {
 	out := make(map[string]*cluster.Volume, len(in.records))
 	for i := range in.records {
@@ -36,7 +37,7 @@ func (in *input) recordsByName() map[string]*cluster.Volume {
 	return out
 }
 
-// pruned reports whether a signed commit had a volume removed.
+// pruned reports whether a signed commit requested the removal of a volume.
 func (in *input) pruned(engine string) bool {
 	for _, p := range in.view.Prune {
 		if p.Engine == engine {

@@ -12,8 +12,8 @@ import (
 	"github.com/jaco-sh/jaco/cluster"
 )
 
-// The back-off of reports that the cluster did not take, and the most events
-// that wait for one that does.
+// Failed reports are retried with a backoff from reportRetryMin to reportRetryMax. At most
+// maxEvents audit events are queued meanwhile.
 const (
 	reportRetryMin = 100 * time.Millisecond
 	reportRetryMax = time.Second
@@ -21,13 +21,14 @@ const (
 	maxEvents      = 256
 )
 
-// reportAgain is how long the state may lack a report that the cluster took. No log is that
-// late: a leader has not written it, or has made the replica anew while the loop did not look.
+// reportAgain is how long to wait for an accepted report to appear in the local state before
+// sending it again. Replication is never that slow, so either the leader did not write the report,
+// or it recreated the replica between two passes.
 const reportAgain = 30 * time.Second
 
-// reporter brings what the loop wants reported to the cluster: the first
-// report at once, the next ones together, and nothing twice within reportAgain. It holds
-// wishes, not a queue: a newer wish for a replica replaces an older one.
+// reporter sends the loop's reports to the cluster. It sends the first report immediately, batches
+// those that follow, and does not repeat a report within reportAgain. It keeps only the latest
+// pending report for each replica.
 type reporter struct {
 	to   Reporter
 	cfg  Config
@@ -36,21 +37,21 @@ type reporter struct {
 
 	mu      sync.Mutex // guards the fields below
 	wanted  map[string]wish
-	acked   map[string]ack // what the cluster took last
+	acked   map[string]ack // the last accepted report, by replica ID
 	events  []cluster.Event
-	volumes *cluster.ReportVolumes // to be sent
-	node    *NodeStatus            // likewise
+	volumes *cluster.ReportVolumes // pending, or nil
+	node    *NodeStatus            // the latest status
 	ackNode *NodeStatus
 }
 
-// wish is a report that is wanted since a time.
+// wish is a pending report.
 type wish struct {
 	report cluster.ReplicaReport
 	since  time.Time
-	after  time.Time // the cluster took it already: it is not sent before
+	after  time.Time // set if the report was already accepted; do not resend before this time
 }
 
-// ack is a report that the cluster took at a time.
+// ack records when the cluster accepted a report.
 type ack struct {
 	report cluster.ReplicaReport
 	at     time.Time
@@ -65,9 +66,9 @@ func newReporter(to Reporter, cfg Config, log *slog.Logger) *reporter {
 	}
 }
 
-// want replaces what is to be reported of replicas and of volumes (nil: nothing), and adds
-// events to be audited, which never go ahead of the reports. assigned are the replicas that
-// exist: what is remembered of others is forgotten.
+// want replaces the pending replica and volume reports, and queues audit events, which are sent
+// after the reports. volumes may be nil. The reporter forgets all replicas that are not in
+// assigned.
 func (r *reporter) want(now time.Time, reports []cluster.ReplicaReport, volumes *cluster.ReportVolumes, assigned map[string]bool, events []cluster.Event) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -94,8 +95,7 @@ func (r *reporter) want(now time.Time, reports []cluster.ReplicaReport, volumes 
 	}
 }
 
-// nodeState says whether this node can run replicas, with the events that go
-// with it.
+// nodeState sets the node status to report, and queues the related audit events.
 func (r *reporter) nodeState(s NodeStatus, events ...cluster.Event) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -104,7 +104,7 @@ func (r *reporter) nodeState(s NodeStatus, events ...cluster.Event) {
 	poke(r.wake)
 }
 
-// recordLocked adds events. When too many wait, the oldest are dropped.
+// recordLocked queues audit events. If the queue is full, it drops the oldest.
 func (r *reporter) recordLocked(events []cluster.Event) {
 	r.events = append(r.events, events...)
 	if n := len(r.events) - maxEvents; n > 0 {
@@ -136,7 +136,8 @@ func (r *reporter) run(ctx context.Context) error {
 	return nil
 }
 
-// idle waits until there may be something to send; wait bounds it, 0 does not.
+// idle blocks until there may be something to send or, if wait is positive, until wait has passed.
+// It returns 0.
 func (r *reporter) idle(ctx context.Context, wait time.Duration) time.Duration {
 	var due <-chan time.Time
 	if wait > 0 {
@@ -152,9 +153,9 @@ func (r *reporter) idle(ctx context.Context, wait time.Duration) time.Duration {
 	return 0
 }
 
-// send brings what is due: the node's state, then reports, then events. When
-// nothing is, wait says when something will be; 0: not by itself. One that is
-// refused does not hold up the others.
+// send sends everything that is due: the node status, replica reports, the volume report, and then
+// events. A failure of one does not block the others. wait is the time until the next delayed
+// report is due, or 0 if there is none.
 func (r *reporter) send(ctx context.Context) (sent bool, wait time.Duration, err error) {
 	ctx, cancel := context.WithTimeout(ctx, reportTimeout)
 	defer cancel()
@@ -187,7 +188,7 @@ func (r *reporter) send(ctx context.Context) (sent bool, wait time.Duration, err
 		}, r.to.Volumes(ctx, volumes))
 	}
 	if len(events) > 0 {
-		// Meanwhile the oldest may have been dropped to make room.
+		// The oldest events may have been dropped during the call.
 		try(func() { r.events = slices.Clone(r.events[min(len(events), len(r.events)):]) }, r.to.Record(ctx, events))
 	}
 	return sent, wait, errors.Join(errs...)
@@ -203,8 +204,8 @@ func (r *reporter) dueNode() *NodeStatus {
 	return s
 }
 
-// dueReports returns the wishes that are due. That a replica is being prepared,
-// started or stopped is so only when it takes long; wait says how long that is.
+// dueReports returns the pending reports that are due, and the time until the next one is. A
+// transient phase is due only after it has lasted for Config.Transient.
 func (r *reporter) dueReports(now time.Time) (due []cluster.ReplicaReport, wait time.Duration) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -236,7 +237,7 @@ func (r *reporter) ackLocked(reports []cluster.ReplicaReport) {
 	}
 }
 
-// sameReport compares reports but for the digits in their reasons.
+// sameReport compares two reports, ignoring the digits in their reasons.
 func sameReport(a, b cluster.ReplicaReport) bool {
 	same := sameReason(a.Reason, b.Reason)
 	a.Reason, b.Reason = "", ""

@@ -36,8 +36,9 @@ func (x *executor) recordOf(name string) *cluster.Volume {
 	return nil
 }
 
-// lockToFill lets one replica at a time prepare the volumes that nobody has used. Whoever had to wait
-// sees what the state says of them now.
+// lockToFill locks the volumes that no replica has used yet, so that only one replica at a time
+// prepares them. It then refreshes their records in a, because another replica may have prepared
+// them in the meantime.
 func (x *executor) lockToFill(ctx context.Context, a *action, volumes []Volume) (unlock func(), err error) {
 	var names []string
 	for _, v := range volumes {
@@ -98,8 +99,8 @@ func (x *executor) restoreVolume(ctx context.Context, a *action, v *Volume, reco
 	return saved, nil
 }
 
-// fill creates a volume and restores a backup into it. The volume's mark says at every moment
-// whether the restore is complete. A volume with a driver has no place for a mark.
+// fill creates a volume and restores a backup into it. At every step, the volume's mark shows
+// whether the restore is complete. A volume with a driver has no mark.
 func (x *executor) fill(ctx context.Context, v *Volume, generation uint64, r *restoration, saved *SavedData) error {
 	mark := func(m CopyMark) error {
 		if v.Driver != "" {
@@ -125,9 +126,9 @@ func (x *executor) fill(ctx context.Context, v *Volume, generation uint64, r *re
 	return mark(CopyMark{Generation: generation, Restored: true, Unused: true})
 }
 
-// clearForRestore removes what an earlier attempt left of a volume. It removes only a volume that
-// is empty or whose own mark says that no replica ever started on it. inUse reports that the
-// restore which the record asks for has succeeded before, and that a replica has used the result.
+// clearForRestore removes the volume that an earlier attempt left behind, but only if it is empty
+// or its mark shows that no replica ever started on it. inUse is true if the requested restore has
+// already succeeded and a replica has used the result.
 func (x *executor) clearForRestore(ctx context.Context, name string, record *cluster.Volume) (inUse bool, err error) {
 	all, err := call(ctx, x.cfg.CallTimeout, x.engine.ListVolumes)
 	if err != nil {
@@ -149,7 +150,8 @@ func (x *executor) clearForRestore(ctx context.Context, name string, record *clu
 		"inspect it there, or restore another backup, which gets a new volume", name, x.cfg.Node)}
 }
 
-// restoreError makes an error final, unless the target or the engine may answer later.
+// restoreError makes an error final, unless the restore was cancelled or the backup target or the
+// engine is unreachable.
 func restoreError(ctx context.Context, name DataName, err error) error {
 	err = fmt.Errorf("restore volume %s: %w", name, err)
 	if ctx.Err() != nil || errors.Is(err, ErrTargetAway) || errors.Is(err, ErrUnavailable) {

@@ -21,7 +21,7 @@ func (x *executor) discardRestore(ctx context.Context, name string) {
 }
 
 // dropPartialRestore removes a volume whose restore was interrupted and is no longer planned, as
-// after the loss of a cluster. Its content must not pass for data.
+// after the loss of a cluster. Its contents must not be mistaken for complete data.
 func (x *executor) dropPartialRestore(ctx context.Context, name string) error {
 	if x.data == nil {
 		return nil

@@ -10,59 +10,60 @@ import (
 	"github.com/jaco-sh/jaco/cluster"
 )
 
-// SavedLog says whose log was saved when its container was removed.
+// SavedLog describes the saved log of a removed container.
 type SavedLog struct {
-	Container  string    `json:"container"` // id
+	Container  string    `json:"container"` // ID
 	Deployment string    `json:"deployment"`
 	Service    string    `json:"service"`
 	Slot       int       `json:"slot"`
 	Replica    string    `json:"replica"`
-	First      time.Time `json:"first"` // of the lines
+	First      time.Time `json:"first"` // time of the first line
 	Last       time.Time `json:"last"`
 }
 
-// LogFiles keep the logs of containers that are gone, within bounds of their own. They are safe
+// LogFiles stores the logs of removed containers, and enforces its own retention limits. It is safe
 // for concurrent use.
 type LogFiles interface {
-	// Since is from when on lines are worth saving.
+	// Since returns the time before which lines are too old to save.
 	Since() time.Time
-	// Save keeps the newest lines that read calls line with, in the place of what was saved of
-	// that container before. Where read fails, nothing changes.
+	// Save stores the newest of the lines that read produces, replacing any earlier log of the
+	// container. If read fails, nothing changes.
 	Save(log SavedLog, read func(line func(LogLine) error) error) error
 	// Saved lists the logs of a deployment, oldest first.
 	Saved(deployment string) ([]SavedLog, error)
-	// Read calls line for each line of a container from a time on. ErrNotFound: there are none.
+	// Read calls line for each saved line of a container, starting at since. It returns ErrNotFound
+	// if there is no saved log.
 	Read(ctx context.Context, container string, since time.Time, line func(LogLine) error) error
-	// Prune removes what is too old.
+	// Prune removes expired logs.
 	Prune() error
 }
 
 const (
-	// saveTail is how many of the last lines are saved before the container is removed, within
-	// saveTailTimeout.
+	// The last saveTail lines are saved before the container is removed, within saveTailTimeout.
 	saveTail        = 1000
 	saveTailTimeout = 8 * time.Second
-	// saveLines is how many are read of a longer log: an engine would hand out a log of many
-	// gigabytes from its beginning. The removal waits for the first of them, openTimeout at most;
-	// the others have until saveTimeout.
+	// saveLines limits how much of a longer log is read, because the engine would otherwise send a
+	// log of many gigabytes from its beginning. The removal waits up to openTimeout for the first
+	// line. The rest must arrive within saveTimeout.
 	saveLines   = 200_000
 	openTimeout = 2 * time.Second
 	saveTimeout = time.Minute
-	// savesAtOnce bounds the memory that long logs take on their way.
+	// savesAtOnce limits concurrent saves of long logs, to bound memory use.
 	savesAtOnce = 4
-	// pruneEvery is how long after its time a log may still be there.
+	// pruneEvery is the interval between removals of expired logs.
 	pruneEvery = 30 * time.Minute
 )
 
-// errLogCut says that an engine ended a log before its last line.
+// errLogCut means that the engine ended a log stream before the last line.
 var errLogCut = errors.New("the engine ended it early")
 
-// saveLog saves the log of a container, and returns when that may be removed. The removal does
-// not depend on it: a log that cannot be read is lost.
+// saveLog saves a container's log, and returns when the container may be removed. A failure loses
+// the log, but does not block the removal.
 //
-// An engine takes seconds to hand out a long log, and the next container on a volume waits for
-// the removal. So only its end is saved first. The whole takes the place of that later, read from
-// files that the engine has open; run bounds that.
+// The engine needs seconds to send a long log, and the next container on the same volume is waiting
+// for the removal. So saveLog saves only the tail synchronously. The longer log replaces it in the
+// background, until run ends. That works after the removal, because the engine already has the log
+// files open.
 func (x *executor) saveLog(ctx, run context.Context, c *Container) {
 	if x.saved == nil || c.Labels[LabelReplica] == "" || c.StartedAt.IsZero() {
 		return
@@ -73,7 +74,7 @@ func (x *executor) saveLog(ctx, run context.Context, c *Container) {
 	if err != nil && !errors.Is(err, ErrNotFound) && ctx.Err() == nil {
 		x.log.Info("the log of a container is lost with it", "replica", c.Labels[LabelReplica], "error", err)
 	}
-	if err != nil || tail.lines < saveTail/2 { // the engine counts a long line more than once
+	if err != nil || tail.lines < saveTail/2 { // the engine counts each piece of a long line towards the tail
 		return
 	}
 	waiting, release := context.WithTimeout(ctx, openTimeout)
@@ -87,7 +88,8 @@ func (x *executor) saveLog(ctx, run context.Context, c *Container) {
 	<-waiting.Done()
 }
 
-// saveLongLog saves a log that goes on until last. It calls opened before it waits for its turn.
+// saveLongLog saves up to saveLines lines of a log, which must reach the time last. It calls opened
+// when the first line arrives, before it waits for the semaphore.
 func (x *executor) saveLongLog(ctx context.Context, c *Container, last time.Time, opened func()) error {
 	ctx, cancel := context.WithTimeout(ctx, saveTimeout)
 	defer cancel()
@@ -106,16 +108,16 @@ func (x *executor) saveLongLog(ctx context.Context, c *Container, last time.Time
 	return err
 }
 
-// logRead is what an engine handed out of a log.
+// logRead summarizes the lines that were read from a log.
 type logRead struct {
 	lines int
 	last  time.Time
 }
 
-// copyLog saves the last lines of a container, unless they end before until. It calls begin when
-// the first one has come.
+// copyLog saves the last tail lines of a container's log. It fails without saving if they end
+// before until. It calls begin when the first line arrives.
 func (x *executor) copyLog(ctx context.Context, c *Container, tail int, until time.Time, begin func() error) (read logRead, err error) {
-	slot, _ := strconv.Atoi(c.Labels[LabelSlot]) // every replica's container has one
+	slot, _ := strconv.Atoi(c.Labels[LabelSlot]) // every replica's container has this label
 	log := SavedLog{
 		Container: c.ID, Deployment: c.Labels[LabelDeployment], Service: c.Labels[LabelService], Slot: slot, Replica: c.Labels[LabelReplica],
 	}
@@ -143,7 +145,7 @@ func (x *executor) copyLog(ctx context.Context, c *Container, tail int, until ti
 	return read, err
 }
 
-// pruneLogs removes saved logs in time until ctx ends.
+// pruneLogs periodically removes expired logs until ctx ends.
 func (a *Agent) pruneLogs(ctx context.Context) error {
 	ticker := time.NewTicker(pruneEvery)
 	defer ticker.Stop()
@@ -159,7 +161,7 @@ func (a *Agent) pruneLogs(ctx context.Context) error {
 	}
 }
 
-// Saved lists the logs that are kept of a deployment's containers that are gone, oldest first.
+// Saved lists the saved logs of a deployment's removed containers, oldest first.
 func (a *Agent) Saved(deployment string) ([]SavedLog, error) {
 	if a.SavedLogs == nil {
 		return nil, nil
@@ -167,12 +169,12 @@ func (a *Agent) Saved(deployment string) ([]SavedLog, error) {
 	return a.SavedLogs.Saved(deployment)
 }
 
-// ReadSaved calls line for the lines of a saved log from a time on.
+// ReadSaved calls line for each line of a saved log, starting at since.
 func (a *Agent) ReadSaved(ctx context.Context, log SavedLog, since time.Time, line func(LogLine) error) error {
 	return a.SavedLogs.Read(ctx, log.Container, since, line)
 }
 
-// savedLines are the lines that were saved of a replica whose container is gone.
+// savedLines calls line for the saved lines of a replica whose container was removed.
 func (a *Agent) savedLines(ctx context.Context, r cluster.Replica, o LogOptions, line func(LogLine) error) error {
 	if a.SavedLogs == nil || r.ContainerID == "" {
 		return ErrNotFound

@@ -421,7 +421,7 @@ func saysNo(answer string) bool {
 		line = strings.TrimSpace(line)
 		switch {
 		case line == "":
-		case strings.Trim(line, "-+| ") == "": // a rule below the names of columns
+		case strings.Trim(line, "-+| ") == "": // the separator below the column headers
 			values = values[:0]
 		case strings.HasPrefix(line, "(") && strings.HasSuffix(line, ")"): // "(1 row)"
 		default:

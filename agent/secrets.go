@@ -13,12 +13,12 @@ import (
 
 // Key is the age identity of one unit of the fleet repository.
 type Key interface {
-	// Recipient is what secrets are encrypted to, for people: "age1…".
+	// Recipient returns the public key that secrets are encrypted to, "age1…".
 	Recipient() string
-	// Accepts reports whether the key decrypts what is encrypted to a recipient. During a rotation
-	// of the cluster secret that is true of earlier recipients too.
+	// Accepts reports whether the key can decrypt data that was encrypted to recipient. During a
+	// rotation of the cluster secret, that includes earlier recipients.
 	Accepts(recipient string) bool
-	// Open decrypts an age file in armor.
+	// Open decrypts an ASCII-armored age file.
 	Open(armored string) ([]byte, error)
 }
 
@@ -32,24 +32,25 @@ type Keys interface {
 
 // ClusterSecrets decrypts the values of cluster.yaml that this node needs.
 type ClusterSecrets interface {
-	// Decrypt decrypts an age file in armor, exactly as cluster.yaml has it.
+	// Decrypt decrypts an ASCII-armored age file, which must be passed exactly as it appears in
+	// cluster.yaml.
 	Decrypt(ctx context.Context, encrypted string) ([]byte, error)
 }
 
-// SecretFiles keeps decrypted files in memory, where the engine can mount them
-// from. It may be used concurrently for different replicas.
+// SecretFiles stores decrypted files in memory, at paths that the engine can mount. It may be used
+// concurrently for different replicas.
 type SecretFiles interface {
-	// Put replaces the files of a replica and returns their paths. After an error
-	// there are none.
+	// Put replaces the files of a replica and returns their paths. After an error, the replica has
+	// no files.
 	Put(replica string, files []SecretFile) (paths []string, err error)
 	replicaStore
 }
 
 // replicaStore holds files for replicas.
 type replicaStore interface {
-	// Remove removes the files of a replica; that there are none is no error.
+	// Remove removes the files of a replica. It succeeds if there are none.
 	Remove(replica string) error
-	// Replicas lists whose files there are.
+	// Replicas lists the replicas that have files.
 	Replicas() ([]string, error)
 }
 
@@ -66,13 +67,13 @@ func (SecretFile) String() string { return "(secret)" }
 // GoString implements fmt.GoStringer.
 func (SecretFile) GoString() string { return "(secret)" }
 
-// SecretMount is a file of this node that a container reads.
+// SecretMount mounts a decrypted file into a container.
 type SecretMount struct {
 	Source string // on this node
 	Target string // in the container
 }
 
-// Account is who pulls an image. It prints as its name.
+// Account holds registry credentials. It prints only its username.
 type Account struct {
 	Username string
 	Password string
@@ -84,8 +85,7 @@ func (a Account) String() string { return a.Username }
 // GoString implements fmt.GoStringer.
 func (a Account) GoString() string { return a.Username }
 
-// secretKeeper brings the secrets of replicas to where the engine finds them,
-// and takes them away again.
+// secretKeeper decrypts the secrets of replicas, and manages the resulting files.
 type secretKeeper struct {
 	keys  Keys
 	files SecretFiles
@@ -96,17 +96,18 @@ func newSecretKeeper(keys Keys, files SecretFiles) *secretKeeper {
 	return &secretKeeper{keys: keys, files: files, replicaFiles: replicaFiles{store: files, held: map[string]bool{}}}
 }
 
-// replicaFiles are files that go with their replicas.
+// replicaFiles tracks which replicas have files in a store, so that the files can be removed with
+// their replicas.
 type replicaFiles struct {
 	store replicaStore
 
 	mu     sync.Mutex      // guards the fields below
 	held   map[string]bool // replicas that have files
-	listed bool            // held has those of earlier processes too
+	listed bool            // held includes the files of earlier processes
 }
 
-// provide decrypts what a replica needs into its spec. A *finalError is about
-// the files, which no repetition mends; any other error is for now.
+// provide decrypts a replica's secrets and adds them to spec. It returns a *finalError if an
+// encrypted file is unusable. Other errors can be retried.
 func (k *secretKeeper) provide(ctx context.Context, a action, spec *ContainerSpec) error {
 	c := &a.service.Container
 	if len(c.Secrets)+len(c.SecretEnvironment) == 0 {
@@ -153,7 +154,7 @@ func (k *secretKeeper) provide(ctx context.Context, a action, spec *ContainerSpe
 	return nil
 }
 
-// hold notes that a replica is about to have files.
+// hold records that a replica is about to have files.
 func (k *replicaFiles) hold(replica string) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -175,7 +176,7 @@ func addVariables(env map[string]string, key Key, a action, s *desired.SecretEnv
 	return nil
 }
 
-// decrypt opens one file of the replica's deployment.
+// decrypt decrypts one file of the replica's deployment. Its errors are final.
 func decrypt(key Key, a action, file *desired.EncryptedFile) (*sops.Plaintext, error) {
 	plain, err := Decrypt(key, a.replica.Deployment, file)
 	if err != nil {
@@ -184,8 +185,7 @@ func decrypt(key Key, a action, file *desired.EncryptedFile) (*sops.Plaintext, e
 	return plain, nil
 }
 
-// Decrypt opens an encrypted file of a deployment with its identity. An error says
-// what to do about the file.
+// Decrypt decrypts a SOPS file with its deployment's key. Decryption errors include a remedy.
 func Decrypt(key Key, deployment string, file *desired.EncryptedFile) (*sops.Plaintext, error) {
 	parsed, err := sops.Parse(file.Path, []byte(file.Data))
 	if err != nil {
@@ -203,17 +203,17 @@ func Decrypt(key Key, deployment string, file *desired.EncryptedFile) (*sops.Pla
 	return plain, nil
 }
 
-// errOtherRecipient is returned for what is encrypted to others alone, as a file
-// is that was copied from another deployment.
+// errOtherRecipient means that a file is encrypted only to other recipients, for example because it
+// was copied from another deployment.
 var errOtherRecipient = errors.New("it is not encrypted to the recipient")
 
-// unwrap finds the data key that is encrypted to this deployment.
+// unwrap decrypts the file's data key with the deployment's key.
 func unwrap(key Key, file *sops.File) ([]byte, error) {
 	for _, wrapped := range file.WrappedKeys() {
 		if !key.Accepts(wrapped.Recipient) {
 			continue
 		}
-		// An entry that only says so is one for somebody else.
+		// An entry may name this recipient but be encrypted to another, so skip it on failure.
 		if dataKey, err := key.Open(wrapped.Armored); err == nil {
 			return dataKey, nil
 		}
@@ -221,7 +221,7 @@ func unwrap(key Key, file *sops.File) ([]byte, error) {
 	return nil, errOtherRecipient
 }
 
-// secretError is final: the accepted file is what it is.
+// secretError returns a *finalError, because the files of an accepted revision never change.
 func secretError(a action, file *desired.EncryptedFile, err error) error {
 	return &finalError{fmt.Errorf("secret %s of %s: %w", file.Path, a.accepted.Revision.Short(), err)}
 }
@@ -243,8 +243,8 @@ func (k *replicaFiles) drop(replica string) error {
 	return nil
 }
 
-// sweep removes the files of all replicas but those that are wanted, also what
-// an earlier process left.
+// sweep removes the files of every replica for which wanted returns false, including files from an
+// earlier process.
 func (k *replicaFiles) sweep(wanted func(replica string) bool) error {
 	k.mu.Lock()
 	listed := k.listed

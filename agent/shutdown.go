@@ -8,14 +8,14 @@ import (
 	"time"
 )
 
-// StopAll stops all containers of the cluster on this engine, each by its own signal and
-// within its own grace period, for a machine that is turned off. The agent must have ended:
-// it would start them again. begin is called first, with their ids, which the next agent is
-// to know (Deps.TurnedOff), and the time that it takes at most.
+// StopAll stops all of the cluster's containers on an engine before the machine shuts down, each
+// with its own stop signal and grace period. The agent must have exited first, or it would start
+// replacements. Before stopping anything, StopAll calls begin with the maximum duration and the
+// container IDs, which the next agent needs as Deps.TurnedOff.
 //
-// Without it an engine with live-restore leaves its containers to systemd, which sends
-// SIGTERM whatever they expect, and kills after 90 s those that wait for their clients to
-// leave, as PostgreSQL does. One without live-restore gives all of them 15 s.
+// Without StopAll, an engine with live-restore leaves its containers to systemd. systemd always
+// sends SIGTERM, and after 90 s kills programs that wait for their clients to disconnect, such as
+// PostgreSQL. An engine without live-restore gives all containers only 15 s.
 func StopAll(ctx context.Context, engine Engine, begin func(ids []string, longest time.Duration)) error {
 	all, err := engine.List(ctx)
 	if err != nil {
@@ -51,5 +51,5 @@ func StopAll(ctx context.Context, engine Engine, begin func(ids []string, longes
 	return errors.Join(failed...)
 }
 
-// stopSlack is what the engine may need beyond the longest grace period.
+// stopSlack is the extra time that the engine gets beyond the longest grace period.
 const stopSlack = 15 * time.Second

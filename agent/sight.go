@@ -5,13 +5,13 @@ import (
 	"time"
 )
 
-// clockSlack bounds how far the clock is trusted to order events and
-// inspections; it may have been set back in between.
+// clockSlack is the largest time difference for which the wall clock is trusted to order two
+// timestamps. A larger difference may mean that the clock was set back.
 const clockSlack = 10 * time.Second
 
-// onEvent notes what an event says by itself and has its container looked at.
+// onEvent records an engine event, and requests an inspection of its container if needed.
 func (l *loop) onEvent(e Event) {
-	if e.Volume != "" { // one that is made is listed
+	if e.Volume != "" { // for new volumes, the watcher sends a listing
 		if e.Action == ActionDestroy {
 			delete(l.volumes, e.Volume)
 			l.disk.gone[e.Volume] = time.Now()
@@ -26,7 +26,7 @@ func (l *loop) onEvent(e Event) {
 		}
 		e.Replica = known.Labels[LabelReplica]
 		if !l.memory[e.Replica].seen.died.IsZero() {
-			return // a container that ends leaves its networks
+			return // an exited container is always disconnected from its networks
 		}
 	default:
 	}
@@ -38,12 +38,12 @@ func (l *loop) onEvent(e Event) {
 		l.removed(e.Container, time.Now())
 		return
 	case ActionKill, ActionStop, ActionOOM:
-		return // what they do to the container is an event of its own
+		return // any effect on the container produces another event
 	default:
 	}
 	known, ok := l.containers[e.Container]
 	if e.Replica != "" && l.memory[e.Replica].busy != "" {
-		if ok && e.Action == ActionDie { // so much is known, even if removing it fails
+		if ok && e.Action == ActionDie { // record the exit now, in case the removal fails
 			known.Status, known.ExitCode = StatusExited, e.ExitCode
 			l.containers[e.Container] = known
 		}
@@ -52,16 +52,16 @@ func (l *loop) onEvent(e Event) {
 				m.seen.missed = e.Time
 			}
 		})
-		return // the action looks by itself, and may have done so already
+		return // the action inspects the container itself; onDone catches missed events
 	}
 	if since := known.at.Sub(e.Time); ok && since > 0 && since < clockSlack {
-		return // somebody looked since
+		return // the container was inspected after the event
 	}
 	l.inspect.look(e.Container)
 }
 
-// note remembers what an event says of a replica's container. Events of what
-// the agent does itself are not held against the replica.
+// note records an event of a replica's container. Events that the agent's own actions cause do not
+// count as drift.
 func (m *memory) note(e Event) {
 	m.seen.container = e.Container
 	m.seen.told = m.seen.told || e.Action == ActionDie
@@ -84,7 +84,7 @@ func (m *memory) note(e Event) {
 	default:
 	}
 	if m.busy == actStart {
-		return // a start that fails also dies
+		return // a failed start also produces a die event
 	}
 	switch e.Action {
 	case ActionDie:
@@ -102,7 +102,7 @@ func (m *memory) note(e Event) {
 	}
 }
 
-// deadly reports whether a signal is one that people send to end a process.
+// deadly reports whether a signal is commonly used to terminate a process.
 func deadly(signal int) bool {
 	switch syscall.Signal(signal) {
 	case syscall.SIGTERM, syscall.SIGKILL, syscall.SIGINT, syscall.SIGQUIT, syscall.SIGABRT:

@@ -6,12 +6,12 @@ import (
 	"time"
 )
 
-// startSlot is how long a start holds one of the places for starts. It takes a third of a
-// second; one that takes longer waits for something, and costs the engine no CPU.
+// startSlot is the longest time that a start holds the start semaphore. A start normally takes a
+// third of a second. A slower start is waiting for something, and does not load the engine's CPU.
 const startSlot = 3 * time.Second
 
-// slot runs f while holding one of a bounded number of slots, for hold at most; 0: until f
-// has ended.
+// slot acquires the semaphore slots and runs f. It releases the semaphore when f returns or, if
+// hold is positive, after hold at the latest.
 func slot(ctx context.Context, slots chan struct{}, hold time.Duration, f func() error) error {
 	select {
 	case <-ctx.Done():
@@ -26,24 +26,24 @@ func slot(ctx context.Context, slots chan struct{}, hold time.Duration, f func()
 	return f()
 }
 
-// shares bounds how much runs at a time for each deployment by itself, so that what one has
-// to wait for holds up no other.
+// shares limits concurrency separately for each deployment, so that a blocked deployment does not
+// delay the others.
 type shares struct {
-	size int // of each
+	size int // the limit per deployment
 
 	mu   sync.Mutex // guards the field below
 	open map[string]*share
 }
 
-// share is one deployment's.
+// share is the semaphore of one deployment.
 type share struct {
 	slots chan struct{}
-	users int // that have a slot or wait for one; guarded by shares.mu
+	users int // holders and waiters; guarded by shares.mu
 }
 
 func newShares(size int) *shares { return &shares{size: size, open: map[string]*share{}} }
 
-// do runs f in a slot of a deployment.
+// do runs f while holding the deployment's semaphore.
 func (s *shares) do(ctx context.Context, deployment string, f func() error) error {
 	s.mu.Lock()
 	own := s.open[deployment]

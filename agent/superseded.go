@@ -6,14 +6,16 @@ import (
 	"github.com/jaco-sh/jaco/cluster"
 )
 
-// A node keeps revisions behind the one before the newest for one purpose: to go back to the last
-// one that ran whole while several fail in a row. No container of any other one begins.
+// A view keeps revisions older than the previous one for only one purpose: to roll back to the last
+// converged revision after several failures in a row. This file keeps the leader from starting
+// containers of any other old revision.
 
-// lastWhole is, by deployment, the claim of the newest revision that the state was seen to call
-// converged. It only goes forward: a leader that begins to lie cannot take it back.
+// lastWhole maps each deployment to the claim number of the newest revision that the state has
+// shown as converged. The numbers only increase, so a leader that turns malicious cannot lower
+// them.
 type lastWhole map[string]uint64
 
-// note takes in what the state says now, and forgets deployments that are gone.
+// note updates w from the current statuses, and forgets removed deployments.
 func (w lastWhole) note(view *cluster.View, statuses []cluster.DeploymentStatus) {
 	for name := range w {
 		if view.Deployments[name] == nil {
@@ -24,7 +26,7 @@ func (w lastWhole) note(view *cluster.View, statuses []cluster.DeploymentStatus)
 		var claim uint64
 		for a := view.Deployments[s.Name]; a != nil; a = a.Previous {
 			if a.Revision == s.Converged {
-				claim = a.Claim // the oldest, where a new policy has accepted it again
+				claim = a.Claim // use the oldest claim if a policy change accepted the revision again
 			}
 		}
 		if claim > w[s.Name] {
@@ -33,7 +35,8 @@ func (w lastWhole) note(view *cluster.View, statuses []cluster.DeploymentStatus)
 	}
 }
 
-// superseded says why a spec that this node accepted may not begin any more; "" when it may.
+// superseded returns why r's spec is too old to start, although this node accepted it, or "" if it
+// is not.
 func (in *input) superseded(r cluster.Replica) string {
 	newest := in.view.Deployments[r.Deployment]
 	_, a := in.view.Spec(r.Deployment, r.Service, r.SpecHash)

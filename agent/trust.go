@@ -9,15 +9,14 @@ import (
 	"github.com/jaco-sh/jaco/desired"
 )
 
-// This file is what the agent does not take from a leader (guarantee G1): what to
-// run, and how many, is for the accepted revisions to say, and a job without a schedule runs
-// only when a signed tag asks for it.
+// This file checks assignments, so that the agent does not have to trust the leader (guarantee G1).
+// Only accepted revisions determine which specs run and how many replicas they have. A job without
+// a schedule runs only if a signed tag requests it.
 
-// beyondDeclared finds the new assignments of each service that exceed, on all
-// nodes together, what the accepted revisions declare plus what an update may
-// add, and those of them that no honest leader makes. Those that this node took
-// up already come first: nothing that runs is refused because the leader was slow
-// to scale down.
+// beyondDeclared finds the new assignments that exceed a service's cluster-wide limit, which is the
+// declared replica count plus the surge of an update. wrong is the subset that an honest leader
+// would never make. Assignments that this node has already begun count first, so that a running
+// replica is not rejected because the leader is slow to scale down.
 func (d *differ) beyondDeclared() (excess, wrong map[string]bool) {
 	if d.view == nil {
 		return nil, nil
@@ -25,7 +24,7 @@ func (d *differ) beyondDeclared() (excess, wrong map[string]bool) {
 	groups := map[cluster.ServiceKey][]cluster.Replica{}
 	for _, r := range d.peers {
 		if d.memory[r.ID].outcome != nil {
-			continue // it has ended, and the state will hear of it
+			continue // the replica has ended, but the state does not show that yet
 		}
 		key := cluster.ServiceKey{Deployment: r.Deployment, Service: r.Service}
 		groups[key] = append(groups[key], r)
@@ -44,8 +43,8 @@ func (d *differ) beyondDeclared() (excess, wrong map[string]bool) {
 	return excess, wrong
 }
 
-// rank is 0 for an assignment that this node took up already, 1 for any other.
-// The recorded phase has no say: it came through the leader.
+// rank returns 0 for an assignment that this node has already begun, and 1 otherwise. It ignores
+// the recorded phase, which the leader could forge.
 func (d *differ) rank(r cluster.Replica) int {
 	m := d.memory[r.ID]
 	if d.own[r.ID] != nil || m.busy != "" || m.tries > 0 {
@@ -54,8 +53,8 @@ func (d *differ) rank(r cluster.Replica) int {
 	return 1
 }
 
-// takes reports whether this node may start r, and decides to reject it when it
-// never will.
+// takes reports whether this node may start r now. It rejects r if r will never be allowed to
+// start.
 func (d *differ) takes(r cluster.Replica) bool {
 	if d.view == nil {
 		return false
@@ -67,8 +66,8 @@ func (d *differ) takes(r cluster.Replica) bool {
 		return true
 	}
 	if d.nextClaim != 0 && d.nextClaim <= r.CreateIndex {
-		// The leader may have accepted what this node has yet to judge; the view
-		// changes when it has.
+		// The assignment may be based on a claim that this node has not verified yet. The view will
+		// change once it has.
 		return false
 	}
 	if s == nil {
@@ -104,10 +103,10 @@ func (d *differ) takes(r cluster.Replica) bool {
 	return false
 }
 
-// reject ends an assignment that this node does not take. What an honest leader
-// may have assigned before it knew better is not held against it, nor is anything while a
-// claim stands refused for its time: the wrong clock may be this node's, and that refusal is
-// on record already.
+// reject ends an assignment as Rejected. It reports leader misbehaviour only if wrong is true,
+// because an honest leader may have acted on older information. It also reports none while a claim
+// is refused because of its timestamp: this node's clock may be the wrong one, and that refusal is
+// already recorded.
 func (d *differ) reject(r cluster.Replica, reason string, wrong bool) {
 	o := outcome{phase: cluster.Rejected, reason: reason}
 	switch {
@@ -119,7 +118,8 @@ func (d *differ) reject(r cluster.Replica, reason string, wrong bool) {
 	d.decide(r, nil, o)
 }
 
-// unknown says what this node never accepted of an assignment.
+// unknown returns the reason for rejecting an assignment whose spec or service this node never
+// accepted.
 func (d *differ) unknown(r cluster.Replica) string {
 	for a := d.view.Deployments[r.Deployment]; a != nil; a = a.Previous {
 		if a.Desired == nil || a.Desired.Service(r.Service) == nil {
@@ -130,7 +130,7 @@ func (d *differ) unknown(r cluster.Replica) string {
 	return fmt.Sprintf("no revision that this node accepted has a service %s/%s", r.Deployment, r.Service)
 }
 
-// allowed says how many replicas the limits of a service allow at most.
+// allowed describes the highest replica counts among a service's limits.
 func allowed(limits []cluster.Limit) string {
 	var most cluster.Limit
 	for _, l := range limits {
@@ -143,9 +143,9 @@ func allowed(limits []cluster.Limit) string {
 	return fmt.Sprintf("%d %s, %d in a slot", most.Replicas, where, most.Slot)
 }
 
-// giveUp ends the starts, and the slow ends, of replicas that are over or that nobody
-// assigns any more: another node may run what takes their place. One that somebody's hand
-// has changed is over, and leaves its traffic beside the one that takes its place.
+// giveUp cancels the starts and traffic drains of replicas that have ended or are no longer
+// assigned, because a replacement may already run on another node. A replica that ended because of
+// drift keeps draining alongside its replacement.
 func (d *differ) giveUp(assigned []cluster.Replica) {
 	wanted, drifted := make(map[string]bool, len(assigned)), map[string]bool{}
 	for _, r := range assigned {
@@ -163,9 +163,9 @@ func (d *differ) giveUp(assigned []cluster.Replica) {
 	}
 }
 
-// specOf finds what r is to run in the node's own view: in the accepted revision
-// that the assignment names, if that one has the hash, else in the newest that
-// has it. Nil: this node accepted no such spec.
+// specOf returns r's spec and its revision from the node's own view. It prefers the revision that
+// the assignment names, and otherwise uses the newest revision with the same spec hash. It returns
+// nil if this node has accepted no such spec.
 func specOf(v *cluster.View, r cluster.Replica) (*desired.Service, *cluster.Accepted) {
 	if v == nil {
 		return nil, nil

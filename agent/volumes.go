@@ -40,8 +40,8 @@ func volumeLabels(clusterID string, r cluster.Replica) map[string]string {
 	}
 }
 
-// unnamedVolumes are those that no file names. The slot goes on with the one that it
-// had at that path, whoever named it.
+// unnamedVolumes returns the replica's volumes that have no name in the compose file. If the slot
+// already has a volume at a mount path, that volume is reused, even if the engine named it.
 func (a *action) unnamedVolumes(clusterID string, img Image) []Volume {
 	var out []Volume
 	for _, target := range unnamedTargets(a.service, img) {
@@ -55,14 +55,14 @@ func (a *action) unnamedVolumes(clusterID string, img Image) []Volume {
 	return out
 }
 
-// unnamedName is the engine's name of a new volume that no file names. Never change it:
-// by it the volume is found again.
+// unnamedName returns the engine name for a new unnamed volume. Never change the format, because
+// existing volumes are found by this name.
 func unnamedName(r cluster.Replica, target string) string {
 	sum := sha256.Sum256([]byte(target))
 	return fmt.Sprintf("jaco_%s_%s.%d_%s", r.Deployment, r.Service, r.Slot, hex.EncodeToString(sum[:4]))
 }
 
-// mountUnnamed puts the unnamed volumes into what the engine is asked for.
+// mountUnnamed adds mounts for unnamed volumes to the spec.
 func (c *ContainerSpec) mountUnnamed(volumes []Volume) {
 	c.Container.Mounts = slices.Clone(c.Container.Mounts)
 	for _, v := range volumes {

@@ -10,14 +10,14 @@ import (
 	"golang.org/x/sync/errgroup"
 )
 
-// The back-off between attempts to reach an engine that does not answer.
+// The bounds of the backoff between attempts to reconnect to the engine.
 const (
 	reconnectMin = 100 * time.Millisecond
 	reconnectMax = 2 * time.Second
 )
 
-// watcher keeps the event stream open. Each time it opens, everything is
-// listed once; between, the stream alone says what happens.
+// watcher keeps the engine's event stream open and forwards its events to the loop. Each time the
+// stream opens, it lists all containers and volumes once.
 type watcher struct {
 	engine Engine
 	in     *inbox
@@ -29,8 +29,7 @@ func (w *watcher) run(ctx context.Context) error {
 	for ctx.Err() == nil {
 		began := time.Now()
 		opened, err := w.session(ctx)
-		// A stream that ends is opened again at once: only an engine that does
-		// not come back is lost.
+		// Reopen a broken stream immediately. The engine counts as lost only if that fails.
 		switch {
 		case ctx.Err() != nil:
 		case opened && time.Since(began) > time.Second:
@@ -46,11 +45,11 @@ func (w *watcher) run(ctx context.Context) error {
 	return nil
 }
 
-// session opens the stream, lists, and delivers events until the stream ends.
-// It reports whether it got so far that events were delivered.
+// session opens the event stream, sends a full listing, and forwards events until the stream ends.
+// It returns true if it got as far as forwarding events.
 func (w *watcher) session(ctx context.Context) (bool, error) {
 	var relisting sync.WaitGroup
-	defer relisting.Wait() // ends with the context
+	defer relisting.Wait() // runs after cancel, which ends relist
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	info, err := call(ctx, w.cfg.CallTimeout, w.engine.Info)
@@ -90,9 +89,9 @@ func (w *watcher) session(ctx context.Context) (bool, error) {
 	}
 }
 
-// relist looks at the volumes once more when some were created, or may be empty no more: what
-// an event says is a name alone. It is apart from the events, as a volume plugin may hang. A
-// listing that fails is made up for by the next event or session.
+// relist lists the volumes again after one was created, or was unmounted and so may no longer be
+// empty. An event contains only the volume's name. relist has its own goroutine, because a volume
+// plugin may hang. After a failure, the next event or session lists again.
 func (w *watcher) relist(ctx context.Context, created <-chan struct{}) {
 	for {
 		select {
@@ -107,22 +106,21 @@ func (w *watcher) relist(ctx context.Context, created <-chan struct{}) {
 	}
 }
 
-// How many containers are inspected at a time, how long one may take, and how
-// long to leave alone one that took longer. An engine can hang on a single
-// container for ever; the others must be seen meanwhile.
+// Inspections run concurrently and with a timeout, because the engine can hang forever on one
+// container, and that must not block the others.
 const (
 	inspectors     = 4
 	inspectTimeout = 10 * time.Second
-	// checkTimeout bounds a healthcheck that the agent runs itself.
+	// checkTimeout limits a healthcheck that the agent runs itself.
 	checkTimeout = 5 * time.Second
-	// The first time it is left alone for inspectAgain, as the whole engine may have been busy, and
-	// for twice as long each time after that.
+	// The backoff after an inspection times out. It starts short, because the whole engine may have
+	// been busy, and then doubles.
 	inspectAgain = 5 * time.Second
 	inspectRetry = time.Minute
 )
 
-// inspector looks at the containers that events named. It is apart from the
-// workers, so that drift is seen while they are all busy.
+// inspector inspects the containers that events refer to. It is independent of the executor, so
+// that drift is detected even while all workers are busy.
 type inspector struct {
 	engine Engine
 	in     *inbox
@@ -131,7 +129,7 @@ type inspector struct {
 	mu     sync.Mutex // guards the fields below
 	wanted map[string]bool
 	busy   map[string]bool
-	late   map[string]int // how often in a row one did not answer in time
+	late   map[string]int // consecutive timeouts, by container ID
 }
 
 func newInspector(e Engine, in *inbox) *inspector {
@@ -139,7 +137,7 @@ func newInspector(e Engine, in *inbox) *inspector {
 		wanted: map[string]bool{}, busy: map[string]bool{}, late: map[string]int{}}
 }
 
-// look asks for an inspection that begins after this call.
+// look requests an inspection that begins after this call.
 func (i *inspector) look(id string) {
 	i.mu.Lock()
 	i.wanted[id] = true
@@ -147,7 +145,7 @@ func (i *inspector) look(id string) {
 	poke(i.wake)
 }
 
-// take returns a container that is to be inspected and is not being inspected.
+// take dequeues a container that is not currently being inspected.
 func (i *inspector) take() (string, bool) {
 	i.mu.Lock()
 	defer i.mu.Unlock()
@@ -161,7 +159,7 @@ func (i *inspector) take() (string, bool) {
 	return "", false
 }
 
-// release ends an inspection. Waking one more is how the next gets its turn.
+// release ends an inspection, and wakes a worker in case the container was queued again.
 func (i *inspector) release(id string) {
 	i.mu.Lock()
 	delete(i.busy, id)
@@ -197,7 +195,8 @@ func (i *inspector) run(ctx context.Context) error {
 	return g.Wait()
 }
 
-// inspect looks at one container and returns when to try again; 0: never.
+// inspect inspects one container and sends the result to the loop. It returns the delay before a
+// retry, or 0 if none is needed.
 func (i *inspector) inspect(ctx context.Context, id string) time.Duration {
 	at := time.Now()
 	c, err := call(ctx, inspectTimeout, func(ctx context.Context) (Container, error) { return i.engine.Inspect(ctx, id) })
@@ -205,7 +204,7 @@ func (i *inspector) inspect(ctx context.Context, id string) time.Duration {
 	switch {
 	case err == nil:
 		i.in.put(looked{id: id, at: at, container: &c})
-		if c.Status == StatusRemoving { // that may fail, and no event tells
+		if c.Status == StatusRemoving { // the removal may fail without an event
 			return reconnectMax
 		}
 	case errors.Is(err, ErrNotFound):
@@ -213,13 +212,13 @@ func (i *inspector) inspect(ctx context.Context, id string) time.Duration {
 	case ctx.Err() != nil:
 	case errors.Is(err, context.DeadlineExceeded):
 		return min(inspectAgain<<min(late-1, 10), inspectRetry)
-	default: // one connection may break while the event stream lives
+	default: // a single connection can break while the event stream stays open
 		return reconnectMax
 	}
 	return 0
 }
 
-// count counts how often in a row a container was late.
+// count updates and returns the number of consecutive timeouts for a container.
 func (i *inspector) count(id string, late bool) int {
 	i.mu.Lock()
 	defer i.mu.Unlock()
@@ -231,14 +230,14 @@ func (i *inspector) count(id string, late bool) int {
 	return i.late[id]
 }
 
-// call bounds one call of the engine.
+// call calls f with a timeout.
 func call[T any](ctx context.Context, timeout time.Duration, f func(context.Context) (T, error)) (T, error) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	return f(ctx)
 }
 
-// pause waits and reports whether ctx still holds.
+// pause sleeps for d. It returns false if ctx ends first.
 func pause(ctx context.Context, d time.Duration) bool {
 	if d <= 0 {
 		return ctx.Err() == nil

@@ -14,20 +14,21 @@ import (
 	"github.com/jaco-sh/jaco/desired"
 )
 
-// How long to wait before the engine is asked again who has a volume. Of a container of this
-// cluster events tell when it ends; then the shorter time is enough.
+// writerWait is the delay before checking again whether a volume is in use. If the writer belongs
+// to this cluster, an event shows when it ends, and the shorter handoverWait applies.
 const (
 	writerWait   = 5 * time.Second
 	handoverWait = 250 * time.Millisecond
 )
 
-// volumeLocks let one replica at a time find out that a volume is free and start on it.
+// volumeLocks holds a lock for each volume, so that checking that a volume is free and starting a
+// container on it is atomic.
 type volumeLocks struct {
 	mu   sync.Mutex // guards the field below
 	held map[string]chan struct{}
 }
 
-// lock takes volumes, in the order of their names so that no two wait for each other.
+// lock locks the named volumes, in sorted order to avoid deadlocks.
 func (l *volumeLocks) lock(ctx context.Context, names []string) (unlock func(), err error) {
 	var taken []string
 	unlock = func() {
@@ -64,8 +65,7 @@ func (l *volumeLocks) lock(ctx context.Context, names []string) (unlock func(), 
 	return unlock, nil
 }
 
-// writes lists what a container may write to outside of itself: the engine's names of
-// volumes, and paths of the node.
+// writes returns the engine volume names and host paths that the container mounts read-write.
 func (c *ContainerSpec) writes() (volumes, paths []string) {
 	for _, m := range c.Container.Mounts {
 		switch {
@@ -95,7 +95,7 @@ func (x *executor) startAlone(ctx context.Context, a *action, spec *ContainerSpe
 		}
 	}
 	if wait := (*laterError)(nil); errors.As(err, &wait) && (a.container == nil || a.again) {
-		_ = x.do(ctx, 0, func(ctx context.Context) error { return x.engine.Remove(ctx, id) }) // or the next attempt does
+		_ = x.do(ctx, 0, func(ctx context.Context) error { return x.engine.Remove(ctx, id) }) // after a failure, the next attempt removes it
 	}
 	if err != nil {
 		return err
@@ -103,9 +103,9 @@ func (x *executor) startAlone(ctx context.Context, a *action, spec *ContainerSpe
 	return x.do(ctx, 0, func(ctx context.Context) error { return x.engine.Start(ctx, id) })
 }
 
-// alone returns a *laterError while another container writes, or may begin to write, to the
-// volumes of a replica. The engine is asked, whatever the plan says and the agent remembers.
-// id is that of the replica's own container, "" before it has one.
+// alone returns a *laterError if the replica may not write to its volumes now, because they have
+// moved, are fenced, or have another writer. It always asks the engine, and does not rely on the
+// plan or the loop's memory. id is the replica's own container, or "" if there is none yet.
 func (x *executor) alone(ctx context.Context, a *action, spec *ContainerSpec, id string) error {
 	volumes, paths := spec.writes()
 	if len(volumes)+len(paths) == 0 {
@@ -138,16 +138,16 @@ func (x *executor) alone(ctx context.Context, a *action, spec *ContainerSpec, id
 	return nil
 }
 
-// sharedWith is what the replica must not write to beside another container; "" when
-// there is nothing. One of this cluster that has ended counts until it is removed: in the
-// midst of a docker restart it is about to run again.
+// sharedWith describes a volume or path that the replica must not write to while other exists, or
+// returns "" if there is no conflict. An exited replica of this cluster conflicts until it is
+// removed, because it may be in the middle of a docker restart.
 func (a *action) sharedWith(clusterID string, other *Container, volumes, paths []string) string {
 	ours := other.Labels[LabelCluster] == clusterID && other.Labels[LabelReplica] != ""
 	switch {
 	case other.Status == StatusRemoving || other.Dead:
-		return "" // even if the engine never gets rid of it
+		return "" // it cannot run again, even if the engine never removes it
 	case (other.Status == StatusExited || other.Status == StatusCreated) && !ours:
-		return "" // whoever made it would have to start it
+		return "" // only its owner would start it
 	}
 	self := cluster.ServiceKey{Deployment: a.replica.Deployment, Service: a.replica.Service}
 	its := cluster.ServiceKey{Deployment: other.Labels[LabelDeployment], Service: other.Labels[LabelService]}
@@ -159,8 +159,9 @@ func (a *action) sharedWith(clusterID string, other *Container, volumes, paths [
 			if !ours || successor || !a.view.MayShare(m.Volume, self, its) {
 				return "volume " + m.Volume
 			}
-		// Many services use one path of the node, a socket for example: only who took
-		// the place of another one waits for its end, unless they are to run together.
+		// Many services share a host path, such as a socket. So a replica waits only for its
+		// predecessor in the slot, unless the two may overlap, and for containers of services that
+		// were removed.
 		case m.Volume == "" && slices.Contains(paths, m.Source):
 			if ours && (successor && cluster.LimitOf(a.service).Slot < 2 || !a.view.Wants(its)) {
 				return "path " + m.Source
@@ -170,7 +171,8 @@ func (a *action) sharedWith(clusterID string, other *Container, volumes, paths [
 	return ""
 }
 
-// inUse says who has a volume, and what to do when that does not end by itself.
+// inUse returns an error that names the container using a volume or path, with a remedy if the
+// agent will not stop that container itself.
 func inUse(clusterID, what string, other *Container) error {
 	switch {
 	case other.Labels[LabelReplica] == "":
