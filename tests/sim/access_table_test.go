@@ -23,7 +23,7 @@ const (
 	anyone          senders = 1 << iota // also without a certificate
 	members                             // every node of the cluster
 	voters                              // including the leader
-	theLeader                           // the present leader
+	theLeader                           // the current leader
 	repositoryNode                      // has the embedded repository
 	ingressNodes                        // serve routes; by default every node
 	volumeHolder                        // has the live copy of shop/data

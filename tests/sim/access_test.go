@@ -157,7 +157,7 @@ func (c *memberTest) peers(from, to *machine) *rpc.Peers {
 	return peers
 }
 
-// roles returns the roles of a machine; nil is a stranger.
+// roles returns the roles of a machine. nil stands for a client outside the cluster.
 func (c *memberTest) roles(m *machine) senders {
 	if m == nil {
 		return anyone

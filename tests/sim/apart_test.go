@@ -8,8 +8,8 @@ import (
 	"github.com/jaco-sh/jaco/cluster"
 )
 
-// TestNodeOutOfTheLeadersReach cuts one node off from the leader alone: another one leads, and what
-// is pushed then runs on all of them.
+// TestNodeOutOfTheLeadersReach cuts only the link between the leader and one node. Another node
+// must become the leader, and the next commit must be deployed.
 func TestNodeOutOfTheLeadersReach(t *testing.T) {
 	f := newFleet(t, extras{})
 	nodes := func(dice *rand.Rand) int { return 3 + dice.IntN(4) }

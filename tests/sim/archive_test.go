@@ -34,7 +34,7 @@ type archive struct {
 // backup is a saved copy of a volume.
 type backup struct {
 	agent.SavedData
-	holds    int // as engine.written
+	holds    int // its contents, as in engine.written
 	removed  bool
 	bad      bool      // it can be restored, but fails verification
 	failedAt time.Time // when it first failed verification
@@ -202,10 +202,10 @@ func (s saver) Remove(ctx context.Context, _ *desired.BackupTarget, _ agent.Data
 	})
 }
 
-// thingsFile holds how much was written to a volume.
+// thingsFile is the file in a volume's directory that holds its value of engine.written.
 const thingsFile = "things"
 
-// VolumePath implements agent.DataEngine. What the volume holds is in a file there.
+// VolumePath implements agent.DataEngine. It writes the volume's contents to thingsFile.
 func (c *client) VolumePath(ctx context.Context, name string) (string, error) {
 	directory := filepath.Join(c.files, name)
 	err := c.call(ctx, 0, func() error {
@@ -228,7 +228,8 @@ func (c *client) VolumeMark(ctx context.Context, name string) (mark agent.CopyMa
 	return mark, err
 }
 
-// MarkVolume implements agent.DataEngine. What was copied into the files of a volume is what it holds.
+// MarkVolume implements agent.DataEngine. When a copy is marked complete, its thingsFile becomes
+// the volume's contents.
 func (c *client) MarkVolume(ctx context.Context, name string, mark agent.CopyMark) error {
 	return c.call(ctx, 0, func() error {
 		if mark.Whole {

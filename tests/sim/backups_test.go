@@ -10,14 +10,14 @@ const (
 	backupEvery = 5 * time.Minute
 	backedUp    = `x-jaco-backup: {schedule: "*/5 * * * *"}`
 	somewhere   = "backup: {targets: {main: {path: /backups}}}\n"
-	// restoredVolume is that of the database behind a commit that restores it.
+	// restoredVolume is the database's volume after a commit that restores it.
 	restoredVolume = "jaco_shop_data.latest"
 )
 
-// retryTime is after how long a backup is tried again that failed, at most.
+// retryTime is the longest delay before a failed backup is retried.
 const retryTime = 15 * time.Minute
 
-// awaitBackups has nothing happen, and sees that there is one backup for each time that is due.
+// awaitBackups checks that an undisturbed cluster makes exactly one backup per scheduled time.
 func (p *player) awaitBackups() {
 	<-time.After(retryTime)
 	calm := p.backups()
@@ -50,7 +50,7 @@ func (p *player) backups() int {
 	return len(p.archive.saved)
 }
 
-// holder is the machine on which the database runs, nil when it does nowhere.
+// holder returns the machine that runs the database, or nil.
 func (p *player) holder() *machine {
 	for _, m := range p.machines {
 		if slices.ContainsFunc(m.engine.running(), func(c running) bool { return c.service == "shop/db" }) {
@@ -60,7 +60,8 @@ func (p *player) holder() *machine {
 	return nil
 }
 
-// restore has the database begin from its newest backup, mostly because its machine is lost for good.
+// restore restores the database from its newest backup, usually after its machine was lost
+// permanently. It checks that the restore happens only once.
 func (p *player) restore() {
 	if p.await(func() bool { return p.backups() > 0 }); p.backups() == 0 {
 		p.fail("there is no backup")
@@ -78,7 +79,7 @@ func (p *player) restore() {
 	newest := p.backups()
 	p.say("git: the database is to begin from its newest backup")
 	p.move(p.fleet.steps[p.at].restored)
-	if p.dice.IntN(2) == 0 { // in the midst of it
+	if p.dice.IntN(2) == 0 { // kill the leader during the restore
 		p.pass(time.Duration(p.dice.IntN(30)) * time.Second)
 		p.killLeader()
 		p.pass(10 * time.Second)
@@ -112,7 +113,7 @@ func (p *player) restore() {
 	}
 }
 
-// restored reports whether the database runs on what was restored.
+// restored reports whether the database runs on the restored volume.
 func (p *player) restored() bool {
 	holder := p.holder()
 	return holder != nil && slices.ContainsFunc(holder.engine.running(), func(c running) bool { return slices.Contains(c.volumes, restoredVolume) })

@@ -7,8 +7,9 @@ import (
 	"time"
 )
 
-// TestLeaderWithWrongClock sets the leader's clock: another node leads, and the others accept what is
-// pushed then, though nobody has set the clock right. Once somebody has, it runs.
+// TestLeaderWithWrongClock skews the leader's clock. Another node must take over, and the other
+// nodes must accept the next commit while the clock is still wrong. After the clock is fixed, the
+// commit must be deployed.
 func TestLeaderWithWrongClock(t *testing.T) {
 	f := newFleet(t, extras{})
 	three := func(*rand.Rand) int { return 3 }
@@ -45,8 +46,9 @@ func TestLeaderWithWrongClock(t *testing.T) {
 	})
 }
 
-// TestWrongClockComesToLead has a node lead that refused two commits for their time. It takes nothing
-// back to what it saw last, and nobody is blamed. Seed 1127 of TestSimulation found that it did.
+// TestWrongClockComesToLead elects a node that refused two commits because its clock is wrong. It
+// must not return to the last revision that it accepted, and no node may accuse a leader. Seed 1127
+// of TestSimulation found this bug.
 func TestWrongClockComesToLead(t *testing.T) {
 	f := newFleet(t, extras{})
 	three := func(*rand.Rand) int { return 3 }

@@ -30,7 +30,7 @@ func TestDataSafety(t *testing.T) {
 	counts := &eventCounts{counts: map[event]int{}}
 	t.Cleanup(func() { counts.report(t) })
 	size := func(*rand.Rand) int {
-		<-time.After(time.Until(dataStart)) // time costs nothing before the machines start
+		<-time.After(time.Until(dataStart)) // advancing virtual time is cheap before the machines start
 		return 3
 	}
 	playSeeds(t, newAnchorFleet(t), 9, 6, size, func(p *player) {
@@ -125,7 +125,7 @@ func (d *dataRun) play() {
 	d.finish()
 }
 
-// pause lets clients write for a few seconds. Announcements expire if nothing is under way any more.
+// pause lets clients write for a few seconds. Announcements expire once the cluster has settled.
 func (d *dataRun) pause() {
 	d.pass(time.Duration(1+d.dice.IntN(12)) * time.Second)
 	if d.lost != nil || !d.connected(d.live.machine) || !d.settled() {

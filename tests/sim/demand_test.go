@@ -9,15 +9,16 @@ import (
 	"github.com/jaco-sh/jaco/cluster"
 )
 
-// requests is how many tags of a fleet ask for a run of the job.
+// requests is the number of run request tags in a fleet.
 const requests = 4
 
-// simStart is when every simulation begins: the tags are made by git, long after that.
+// simStart is the virtual time at which every simulation starts. The tags are dated explicitly,
+// because git would use the real time, which is decades later.
 var simStart = time.Date(2000, 1, 1, 0, 0, 0, 0, time.UTC)
 
 func requestName(i int) string { return fmt.Sprintf("run/shop/tick/%d", i) }
 
-// ask pushes a tag that asks for a run, or takes it away.
+// ask creates the tag of run request i, or deletes it if there is false.
 func (w *world) ask(i int, there bool) {
 	path := filepath.Join(w.repo, "refs", "tags", filepath.FromSlash(requestName(i)))
 	if !there {
@@ -36,8 +37,8 @@ func (w *world) ask(i int, there bool) {
 	}
 }
 
-// askAndKill kills the leader within a few seconds of a request, and has the tag pushed again.
-// There is one run.
+// askAndKill pushes a request tag and kills the leader within a few seconds, twice with the same
+// tag. The job must run exactly once.
 func (p *player) askAndKill(i int) {
 	for range 2 {
 		p.ask(i, true)
@@ -52,13 +53,13 @@ func (p *player) askAndKill(i int) {
 	p.wantAsked(i, i+1)
 }
 
-// wantAsked checks that the requests from one to another had their runs; that none had another
-// one is seen all the time.
+// wantAsked checks that the requests in the range [first, end) have run. Duplicate runs are
+// detected continuously by ticks.look.
 func (p *player) wantAsked(first, end int) {
 	asked := func() bool {
 		done := map[string]bool{}
 		for _, r := range p.runs {
-			const killed = 137 // with its machine, for a moment: it counts as failed, and is not repeated
+			const killed = 137 // exit code after a brief power failure; the run counts as failed and is not repeated
 			if r.Request != nil && (r.Phase == cluster.Complete || r.Phase == cluster.Failed && r.ExitCode != nil && *r.ExitCode == killed) {
 				done[r.Request.Tag] = true
 			}

@@ -9,8 +9,8 @@ import (
 	"syscall"
 )
 
-// disk knows what of a machine's files a loss of power leaves: what was synced. It is about the
-// directories in which something was.
+// disk tracks which of a machine's files were synced, and so survive a power failure. It covers
+// only the directories that were synced at least once.
 type disk struct {
 	mu    sync.Mutex // guards the fields below
 	full  bool
@@ -22,7 +22,7 @@ func newDisk() *disk {
 	return &disk{files: map[uint64][]byte{}, names: map[string]map[string]uint64{}}
 }
 
-// fill has no space be left, or some again.
+// fill sets whether the disk is full.
 func (d *disk) fill(full bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -36,7 +36,7 @@ func inode(info os.FileInfo) uint64 {
 	return 0
 }
 
-// sync has a file or the names in a directory outlast a loss of power.
+// sync makes a file's contents, or a directory's entries, survive a power failure.
 func (d *disk) sync(file *os.File) error {
 	info, err := file.Stat()
 	if err != nil {
@@ -72,7 +72,7 @@ func (d *disk) namesLocked(directory string) error {
 		}
 		id := inode(info)
 		names[entry.Name()] = id
-		if _, synced := d.files[id]; !synced && first { // it is from before
+		if _, synced := d.files[id]; !synced && first { // the file predates the first sync of this directory
 			if d.files[id], err = os.ReadFile(filepath.Join(directory, entry.Name())); err != nil {
 				return err
 			}
@@ -82,7 +82,8 @@ func (d *disk) namesLocked(directory string) error {
 	return nil
 }
 
-// lose leaves what was synced, of a file that never was an empty one.
+// lose discards everything that was not synced. A file whose name was synced but whose contents
+// were not becomes empty.
 func (d *disk) lose() error {
 	d.mu.Lock()
 	defer d.mu.Unlock()

@@ -1,5 +1,5 @@
-// Package sim runs whole clusters in one process and in virtual time: the nodes are those of
-// cmd/jacod/node with their raft, gRPC, TLS, verifier, sync, scheduler and agent; the network
-// between them, the container engines and the edges are simulated. What happens follows from a
-// seed, as far as Go's scheduler allows.
+// Package sim runs whole clusters in one process, in virtual time. The nodes are the real
+// cmd/jacod/node, with raft, gRPC, TLS, the verifier, the repository sync, the scheduler and the
+// agent. The network, the container engines and the edges are simulated. A seed determines each
+// run, as far as Go's scheduler allows.
 package sim

@@ -11,20 +11,21 @@ import (
 	"github.com/jaco-sh/jaco/cmd/jacod/node"
 )
 
-// edge is a node's edge. It takes its time to do what it is told, and outlasts jacod.
+// edge is a node's simulated edge. It applies each state after a delay, and survives restarts of
+// jacod.
 type edge struct {
-	key byte // no two machines have the same
+	key byte // unique per machine
 
 	mu   sync.Mutex // guards the fields below
-	sent int        // counts what it was told
-	done int        // of that
+	sent int        // number of states received
+	done int        // number of the last state applied
 	last *cluster.EdgeState
 }
 
-// edgeTime is how long an edge takes, times its key.
+// edgeTime, multiplied by an edge's key, is its delay for applying a state.
 const edgeTime = 20 * time.Millisecond
 
-// feed is jacod's connection to it.
+// feed is jacod's connection to the edge.
 type feed struct {
 	edge  *edge
 	ctx   context.Context
@@ -42,7 +43,7 @@ func (e *edge) connect(ctx context.Context) (node.EdgeStream, error) {
 	return f, nil
 }
 
-// told is the state that the edge works by.
+// told returns the state that the edge applied last.
 func (e *edge) told() *cluster.EdgeState {
 	e.mu.Lock()
 	defer e.mu.Unlock()

@@ -6,15 +6,15 @@ import (
 	"time"
 )
 
-// TestLostLeaderIsReplacedSoon: of three or five nodes another one leads when a majority has had
-// its turn, however raft's own timers fall.
+// TestLostLeaderIsReplacedSoon checks that a cluster of three or five nodes elects a new leader
+// quickly, regardless of raft's randomized timers.
 func TestLostLeaderIsReplacedSoon(t *testing.T) {
-	const soon = 950 * time.Millisecond // the time-out, two turns, and an election
+	const soon = 950 * time.Millisecond // the timeout, two candidates' turns, and an election
 	f := newFleet(t, extras{})
 	nodes := func(dice *rand.Rand) int { return 3 + 2*dice.IntN(2) }
 	playSeeds(t, f, 11, 4, nodes, func(p *player) {
 		for range 4 {
-			p.pass(time.Minute) // all vote, and have the whole log
+			p.pass(time.Minute) // until the voters are promoted and have the whole log
 			leader := p.leader()
 			p.say("%s crashes", leader.name)
 			leader.crash()

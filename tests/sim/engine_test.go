@@ -18,32 +18,32 @@ import (
 	"github.com/jaco-sh/jaco/desired"
 )
 
-// engine is a machine's container engine. It outlasts the processes that use it.
+// engine is a machine's simulated container engine. It survives restarts of jacod.
 type engine struct {
 	name  string
-	watch func(*container, agent.EventAction) // told of starts and ends, with the lock held
+	watch func(*container, agent.EventAction) // called with the lock held when a container starts or exits
 
-	mu         sync.Mutex    // guards the fields below, and whatever they hold
-	away       bool          // it does not answer
-	dark       bool          // it has no power
-	offline    bool          // it reaches no registry
-	hung       chan struct{} // closed when it answers again; nil: it does
+	mu         sync.Mutex    // guards the fields below and everything that they refer to
+	away       bool          // the daemon is down
+	dark       bool          // the machine has no power
+	offline    bool          // registries are unreachable
+	hung       chan struct{} // non-nil while the engine hangs; closed when it recovers
 	images     map[string]bool
 	serial     int
-	changes    int // containers that started or ended, but for those of jobs
+	changes    int // number of container starts and exits, excluding jobs
 	containers map[string]*container
 	volumes    map[string]agent.Volume
 	written    map[string]int // the contents of each volume: a number of writes, or a set of a history
 	marks      map[string]agent.CopyMark
-	files      string // where what volumes hold is written for those who read files
+	files      string // directory with the volumes' contents, for code that reads files
 	streams    []*events
 }
 
-// container is one on an engine.
+// container is a container on an engine.
 type container struct {
 	agent.Container
 	spec  agent.ContainerSpec
-	since int // counts starts, so that an old end is known for one
+	since int // number of starts, so that timers of an earlier run can be ignored
 }
 
 type events struct {
@@ -51,13 +51,13 @@ type events struct {
 	failed chan error
 }
 
-// How long calls take.
+// The durations of calls and container events.
 const (
 	pullTime   = time.Second
 	createTime = 20 * time.Millisecond
 	startTime  = 150 * time.Millisecond
 	stopTime   = 100 * time.Millisecond
-	healthTime = 2 * time.Second  // from the start to the first answer of a healthcheck
+	healthTime = 2 * time.Second  // from the start to the first health check result
 	slowTime   = 18 * time.Second // the same, for a slow image
 	crashTime  = time.Second
 	jobTime    = 20 * time.Second
@@ -67,7 +67,7 @@ func newEngine(name, files string, watch func(*container, agent.EventAction)) *e
 	return &engine{name: name, files: files, watch: watch, marks: map[string]agent.CopyMark{}, containers: map[string]*container{}, volumes: map[string]agent.Volume{}, written: map[string]int{}, images: map[string]bool{}}
 }
 
-// client is what one process of jacod has of the engine. A killed one gets no answers.
+// client is one jacod process's client of the engine. Its calls fail after the process is killed.
 type client struct {
 	*engine
 	cluster string
@@ -76,7 +76,7 @@ type client struct {
 
 var _ node.Engine = (*client)(nil)
 
-// call waits for as long as the engine takes, then has the effect.
+// call waits for the call's duration and then runs effect.
 func (c *client) call(ctx context.Context, takes time.Duration, effect func() error) error {
 	c.mu.Lock()
 	hung := c.hung
@@ -92,7 +92,7 @@ func (c *client) call(ctx context.Context, takes time.Duration, effect func() er
 	}
 	if takes > 0 {
 		done := make(chan error, 1)
-		time.AfterFunc(takes, func() { done <- c.now(effect) }) // it happens though nobody waits any more
+		time.AfterFunc(takes, func() { done <- c.now(effect) }) // takes effect even if the caller has given up
 		select {
 		case err := <-done:
 			return err
@@ -161,7 +161,7 @@ func (e *engine) findLocked(id string) (*container, error) {
 	return nil, fmt.Errorf("container %s: %w", id, agent.ErrNotFound)
 }
 
-// sortedLocked are the containers in the order of their making.
+// sortedLocked returns the containers in order of creation.
 func (e *engine) sortedLocked() []*container {
 	return slices.SortedFunc(maps.Values(e.containers), func(a, b *container) int { return strings.Compare(a.ID, b.ID) })
 }
@@ -303,7 +303,8 @@ func (c *client) Start(ctx context.Context, id string) error {
 	})
 }
 
-// runLocked starts a container. What it does then its image's tag says.
+// runLocked starts a container. The image name determines its behavior: -slow, -sick, -job or
+// -crash.
 func (e *engine) runLocked(c *container) {
 	c.Status, c.StartedAt, c.ExitCode = agent.StatusRunning, time.Now(), 0
 	c.since++
@@ -402,7 +403,8 @@ func (c *client) Images(context.Context) ([]agent.StoredImage, error) { return n
 func (c *client) RemoveImage(context.Context, string) error           { return nil }
 func (c *client) Disk(context.Context) (agent.Disk, error)            { return agent.Disk{}, agent.ErrNotFound }
 
-// power cuts or gives the machine's power. Nothing starts by itself: that is for the agent.
+// power turns the machine's power on or off. Containers do not restart automatically; the agent has
+// to start them.
 func (e *engine) power(on bool) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -415,7 +417,7 @@ func (e *engine) power(on bool) {
 	}
 }
 
-// answer has the engine's daemon away, or back. Containers run on.
+// answer starts or stops the engine's daemon. Containers keep running.
 func (e *engine) answer(on bool) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -425,7 +427,7 @@ func (e *engine) answer(on bool) {
 	}
 }
 
-// hang has the engine answer nothing, or all that it was asked.
+// hang makes all calls block, or releases the blocked calls.
 func (e *engine) hang(on bool) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -438,7 +440,7 @@ func (e *engine) hang(on bool) {
 	}
 }
 
-// registry has images be there to be pulled, or none.
+// registry sets whether images can be pulled.
 func (e *engine) registry(on bool) {
 	e.mu.Lock()
 	defer e.mu.Unlock()

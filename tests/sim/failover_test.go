@@ -9,18 +9,19 @@ import (
 
 const (
 	failsOver = `, x-jaco-failover: {max_age: 30m}`
-	// shopVolume is that of the database.
+	// shopVolume is the database's volume.
 	shopVolume = "jaco_shop_data"
-	// failoverTime is how long it may take until the data is on another node: its own must have been
-	// away for 100 s, by a leader that counts anew when the one before is killed.
+	// failoverTime limits the wait for a failover. The volume's node must be unreachable for 100 s,
+	// and a new leader starts counting from zero.
 	failoverTime = 8 * time.Minute
-	// watchEvery is how often it is looked who writes.
+	// watchEvery is the interval between checks of the writers.
 	watchEvery = 200 * time.Millisecond
 )
 
-// TestFailover loses the machine of a database in many ways: its power goes, the network is cut in one
-// or both directions, jacod is restarted meanwhile, and the leader is killed. The newest backup comes up
-// on another machine, once, and never while the old one may still write.
+// TestFailover loses the database's machine through a power failure or a network cut in one or both
+// directions. Meanwhile jacod may be restarted and the leader killed. The newest backup must be
+// restored on another machine exactly once, and must never run while the old copy can still be
+// written.
 func TestFailover(t *testing.T) {
 	f := newFleet(t, extras{volume: backedUp + failsOver, cluster: somewhere})
 	playSeeds(t, f, 4, 3, func(dice *rand.Rand) int { return max(3, machines(dice)) }, func(p *player) {
@@ -34,12 +35,12 @@ func TestFailover(t *testing.T) {
 	})
 }
 
-// failover is a database whose machine is lost.
+// failover is one run of TestFailover.
 type failover struct {
 	*player
-	holder *machine // of its data, as far as its clients know
-	// moved says that the database began on another one, and restores how many backups had been
-	// restored by then.
+	holder *machine // the machine that clients last wrote to
+	// moved is true once the database has started on another machine. restores is the number of
+	// restores up to then.
 	moved    bool
 	restores int
 }
@@ -56,12 +57,12 @@ func (f *failover) play() {
 		f.watch(time.Duration(f.dice.IntN(120)) * time.Second)
 		f.killOneLeader(lost)
 	}
-	if f.dice.IntN(3) == 0 { // no clock makes the silence longer
+	if f.dice.IntN(3) == 0 { // a clock jump must not lengthen the measured outage
 		m := f.machines[f.dice.IntN(len(f.machines))]
 		f.say("%s: the clock is 10 minutes ahead", m.name)
 		m.skew.Store(int64(10 * time.Minute))
 	}
-	if short { // it is back after it has stopped its containers, or when somebody else begins
+	if short { // the node returns after it has fenced its containers, or as the failover begins
 		f.watch(time.Duration(50+f.dice.IntN(70)) * time.Second)
 	} else {
 		f.await("the database is on no other machine", func() bool { return f.moved })
@@ -70,7 +71,7 @@ func (f *failover) play() {
 	f.repair()
 	f.await("the database does not run", func() bool { return f.writers() == 1 })
 	f.watch(2 * time.Minute)
-	for range 2 { // nothing of that is done again
+	for range 2 { // restarts must not repeat the failover
 		if f.failed() != "" {
 			return
 		}
@@ -82,7 +83,7 @@ func (f *failover) play() {
 	f.await("the cluster is not what the last commit says", func() bool { return f.writers() == 1 && f.wrong() == "" })
 }
 
-// maintain has jacod be away for minutes, on a machine that is there: what runs keeps running.
+// maintain stops jacod for minutes while its machine stays up. The database must keep running.
 func (f *failover) maintain(m *machine) {
 	f.say("%s: jacod is stopped for a while", m.name)
 	database := func() string {
@@ -104,7 +105,7 @@ func (f *failover) maintain(m *machine) {
 	f.watch(2 * time.Minute)
 }
 
-// lose takes a machine from the cluster.
+// lose cuts a machine's power or network.
 func (f *failover) lose(lost *machine) {
 	how := f.dice.IntN(5)
 	if how == 0 {
@@ -137,7 +138,7 @@ func (f *failover) lose(lost *machine) {
 	}
 }
 
-// killOneLeader has another machine lead, but for one that is lost.
+// killOneLeader kills and restarts the leader's jacod, unless the leader is lost.
 func (f *failover) killOneLeader(lost *machine) {
 	for _, m := range f.machines {
 		status := m.node.Load().Status()
@@ -152,7 +153,7 @@ func (f *failover) killOneLeader(lost *machine) {
 	}
 }
 
-// await watches until something holds.
+// await calls watch until the condition holds, and fails after failoverTime.
 func (f *failover) await(otherwise string, holds func() bool) {
 	for end := time.Now().Add(failoverTime); !holds() && f.failed() == ""; f.watch(time.Second) {
 		if time.Now().After(end) {
@@ -172,7 +173,8 @@ func (f *failover) writers() (n int) {
 	return n
 }
 
-// watch lets time pass, and has clients write to the database wherever it runs.
+// watch advances time, checks that there is at most one writer, and writes to the database wherever
+// it runs.
 func (f *failover) watch(d time.Duration) {
 	for end := time.Now().Add(d); time.Now().Before(end) && f.failed() == ""; {
 		<-time.After(watchEvery)
@@ -193,7 +195,8 @@ func (f *failover) watch(d time.Duration) {
 	}
 }
 
-// use is a client that finds what was written, or, once, what the newest backup holds.
+// use simulates a client. It must find all earlier writes or, right after the one failover, the
+// contents of the newest backup.
 func (f *failover) use(m *machine) {
 	m.engine.mu.Lock()
 	defer m.engine.mu.Unlock()

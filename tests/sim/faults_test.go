@@ -2,17 +2,17 @@ package sim
 
 import "time"
 
-// fault does one thing that happens to machines: to the first of two, or between them.
+// fault injects one fault into m, or between m and other.
 type fault func(p *player, m, other *machine)
 
-// faults are all there are. Each is as likely as the others.
+// faults returns all faults. They are equally likely.
 func faults() []fault {
 	return []fault{
 		stopped, killed, unpowered, cutOff, slowNetwork, engineAway, engineHangs, noRegistry, noArchive, diskFull, wrongClock, unsigned, takenOver,
 	}
 }
 
-// disturb has something happen, or ends all that did.
+// disturb injects a random fault, or ends all faults.
 func (p *player) disturb() {
 	if p.dice.IntN(4) == 0 {
 		p.repair()
@@ -123,7 +123,8 @@ func (p *player) repair() {
 		m.engine.hang(false)
 		m.engine.registry(true)
 		m.disk.fill(false)
-		// A real clock that is put back leaves the process its monotonic one, which cannot be had here.
+		// Restart jacod when its clock is set back. A real process would still have a monotonic
+		// clock, which the simulation cannot provide.
 		if m.skew.Swap(0) > 0 && m.up {
 			m.crash()
 		}

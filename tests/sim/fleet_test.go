@@ -15,53 +15,56 @@ import (
 
 type agentFile = agent.SecretFile
 
-// fleet is a repository with signed commits, made by git itself, and what each step means.
+// fleet is a repository of signed commits, created with real git, and the expected result of each
+// commit.
 type fleet struct {
 	bare  string
 	steps []step
-	// requests are the tag objects that ask for runs, by requestName.
+	// requests holds the IDs of the run request tag objects, indexed like requestName.
 	requests []string
-	// rebalances is a commit on top of the last step whose replicas move by themselves. Those
-	// of the steps do not: nothing may happen once the cluster is whole.
+	// rebalances is a commit on top of the last step that enables rebalancing. The steps disable
+	// it, because no container may start or stop once the cluster has converged.
 	rebalances string
-	// small is what clusters have that lack the nodes which the files name.
+	// small is used instead for clusters that lack some of the nodes that this fleet's files name.
 	small *fleet
 }
 
 // step is a commit of the branch.
 type step struct {
 	commit string
-	// unsigned is a commit on top that nobody signed, sick one whose web is never healthy.
+	// unsigned and sick are commits on top of this step. unsigned has no signature. In sick, the
+	// web service never becomes healthy.
 	unsigned, sick string
-	// restored is one on top that has the database begin from its newest backup.
+	// restored is a commit on top of this step that restores the database from its newest backup.
 	restored string
 	what     string
-	home     string // the node that the database's data is to be on; "" for any
-	// availability is what the commit says of spareNode.
+	home     string // the node that the database's volume is pinned to; "" for any
+	// availability is the commit's setting for spareNode.
 	availability desired.NodeAvailability
 	// rotated is set if an earlier commit has requested a rotation of the cluster's keys.
 	rotated bool
-	// wants are the replicas of each service, "shop/web", behind it.
+	// wants holds the expected state of each service after this commit, with keys like "shop/web".
 	wants map[string]want
 }
 
-// spareNode is drained and paused now and then. Small clusters do not have it.
+// spareNode is the node that some steps drain or pause. Small clusters do not have it.
 const spareNode = "n2"
 
-// availabilities are those of spareNode in the steps, in turn.
+// availabilities is the cycle of spareNode's availability over the steps.
 var availabilities = []desired.NodeAvailability{desired.NodeActive, desired.NodeDrain, desired.NodeDrain, desired.NodeActive, desired.NodePause}
 
-// homes are where the data of the database is to be in the steps, in turn: not on spareNode while
-// that is drained.
+// homes lists the node of the database's volume in each step. It is never spareNode while that node
+// is drained.
 var homes = []string{"n1", "n1", "n3", "n2", "n2", "n2", "n3", "n1", "n2", "n3", "n2", "n1"}
 
-// restoreNode is where a commit restores the database. It has the repository, and never goes for good.
+// restoreNode is the node on which a commit restores the database. It hosts the repository, so it
+// is never lost permanently.
 const restoreNode = "n1"
 
-// unsignedImage is that of the commits that nobody signed.
+// unsignedImage is the image in the unsigned commits.
 const unsignedImage = "nobody:signed"
 
-// want is what a service is to be.
+// want is the expected state of a service.
 type want struct {
 	replicas int
 	image    string
@@ -75,18 +78,19 @@ rules:
   - {paths: ["deployments/**"], approvals: 1}
 `
 
-// extras are what a fleet has beside its services.
+// extras are optional additions to a fleet's files.
 type extras struct {
-	compose string // at the end of each compose file
-	volume  string // of the database's volume
-	data    string // of the database's service
-	cluster string // of cluster.yaml
+	compose string // appended to each compose file
+	volume  string // fields of the database's volume
+	data    string // lines of the database's service
+	cluster string // appended to cluster.yaml
 	nodes   string // further entries of nodes in cluster.yaml, each after a comma
 	rotates bool   // a commit before each step rotates the CA and the cluster secret
-	moves   bool   // each step has the database's data on one of homes
+	moves   bool   // each step pins the database's volume to a node from homes
 }
 
-// at is what the database's volume says, on a node and with one more field.
+// at returns e with the field more and an x-jaco-node for home added to the database's volume.
+// Either may be empty.
 func (e extras) at(home, more string) extras {
 	for _, field := range []string{more, "x-jaco-node: " + home} {
 		if field != "" && (home != "" || field == more) {
@@ -97,7 +101,7 @@ func (e extras) at(home, more string) extras {
 	return e
 }
 
-// newFleet makes the history once; simulations get copies of it.
+// newFleet creates the repository once. Each simulation works on a copy.
 func newFleet(t *testing.T, more extras) *fleet {
 	t.Helper()
 	ctx, git := t.Context(), rig.StartGit(t)
@@ -169,10 +173,10 @@ func newFleet(t *testing.T, more extras) *fleet {
 	for i := range requests {
 		id := rig.Must[string](t)(repo.Tag(ctx, requestName(i), f.steps[0].commit, rig.CommitOptions{Message: "Run it", Key: alice, Date: simStart}))
 		f.requests = append(f.requests, id)
-		run("push", "-q", "origin", fmt.Sprintf("%s:refs/kept/%d", id, i)) // its ref comes in the simulation
+		run("push", "-q", "origin", fmt.Sprintf("%s:refs/kept/%d", id, i)) // the simulation creates the tag's ref later
 	}
 	run("push", "-q", "--all", "origin")
-	// Nodes list the references every few seconds. The objects are enough.
+	// Drop the refs, because nodes list them every few seconds and only the objects are needed.
 	run("-C", f.bare, "pack-refs", "--all")
 	if err := os.WriteFile(filepath.Join(f.bare, "packed-refs"), nil, 0o644); err != nil {
 		t.Fatal(err)
@@ -180,7 +184,7 @@ func newFleet(t *testing.T, more extras) *fleet {
 	return f
 }
 
-// shop are the files of the only deployment.
+// shop returns the files of the only deployment.
 func shop(web string, replicas int, db string, more extras) map[string]string {
 	return map[string]string{"deployments/shop/compose.yaml": fmt.Sprintf(`services:
   web:
@@ -195,13 +199,13 @@ func shop(web string, replicas int, db string, more extras) map[string]string {
 `, web, replicas, db, more.data, more.volume) + more.compose}
 }
 
-// copy makes a repository of its own at a path, whose branch stands at the anchor.
+// copy copies the repository to a path and resets its branch to the anchor.
 func (f *fleet) copy(to string) error {
 	err := os.CopyFS(to, os.DirFS(f.bare))
 	if err != nil {
 		return err
 	}
-	// A pack that is written to would be another simulation's too.
+	// Remove any lock files that were copied.
 	err = filepath.WalkDir(to, func(path string, entry fs.DirEntry, err error) error {
 		if err == nil && strings.HasSuffix(path, ".lock") {
 			err = os.Remove(path)

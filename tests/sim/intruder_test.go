@@ -14,14 +14,14 @@ import (
 )
 
 const (
-	// seizeTime is how long an intruder tries to lead and to put its lies into the log.
+	// seizeTime is how long the intruder tries to become the leader and append its forged entries.
 	seizeTime = 20 * time.Second
-	// reignTime is how long it leads then.
+	// reignTime is how long the intruder then stays the leader.
 	reignTime = 10 * time.Second
 )
 
-// takeOver gives a machine to an intruder, who leads the cluster with all that is found there,
-// and wants a commit that nobody signed to run on every machine. Then jacod is back.
+// takeOver replaces jacod on a machine with a forger, which seizes the leadership and tries to run
+// an unsigned commit on every machine. jacod is restarted afterwards.
 func (p *player) takeOver(m *machine) {
 	p.say("%s: an intruder takes the node over", m.name)
 	p.intruded = true
@@ -33,7 +33,8 @@ func (p *player) takeOver(m *machine) {
 	m.start()
 }
 
-// blameless sees that no node holds an assignment against leaders that were all honest.
+// blameless checks that no node has recorded an illegitimate assignment, unless there was an
+// intruder.
 func (p *player) blameless() {
 	if p.intruded {
 		return

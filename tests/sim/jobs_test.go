@@ -9,11 +9,11 @@ import (
 )
 
 const (
-	job = "tick" // its name
+	job = "tick" // name of the scheduled job
 	// tickEvery is how often the job is due.
 	tickEvery = 3 * time.Minute
-	// lookEvery is well below the time that a run takes. To ask a node costs more than all that it
-	// does in that time.
+	// lookEvery is the interval between status checks, well below the duration of a run. It is not
+	// shorter because a status request costs more than a node's other work in that time.
 	lookEvery = jobTime / 4
 	tick      = `jobs:
   tick:
@@ -22,18 +22,18 @@ const (
 `
 )
 
-// ticks are the runs of the job that any node has told of, by id.
+// ticks holds the job runs that any node has reported, by ID.
 type ticks map[string]cluster.RunStatus
 
-// look asks one node after the other, and checks that no run is doubled: one time has one run, and
-// another one only where its node took the first along.
+// look reads the status of the next node in turn and checks for duplicate runs. Each scheduled time
+// or request has one run, unless that run was lost with its node.
 func (all ticks) look(p *player) {
 	n := p.machines[int(time.Now().Unix()/int64(lookEvery/time.Second))%len(p.machines)].node.Load()
 	if n == nil {
 		return
 	}
 	status := n.Status()
-	if status == nil || status.Cluster.Index < p.heard { // it has yet to hear what another one told
+	if status == nil || status.Cluster.Index < p.heard { // this node lags behind one that was checked earlier
 		return
 	}
 	p.heard = status.Cluster.Index
@@ -46,7 +46,7 @@ func (all ticks) look(p *player) {
 			listed[r.ID] = true
 		}
 	}
-	// A run that its node took along is forgotten once it is started again.
+	// A run that was lost with its node disappears from the status once it is restarted.
 	maps.DeleteFunc(all, func(id string, r cluster.RunStatus) bool { return r.EndedAt == nil && !listed[id] })
 	runs := map[string]string{}
 	for id, r := range all {
@@ -64,13 +64,14 @@ func (all ticks) look(p *player) {
 	}
 }
 
-// early reports whether a run began before its time, as a clock was ahead. It is repeated only when
-// the cluster has forgotten it, with the revision that nobody else accepted.
+// early reports whether a run started before its scheduled time because a clock was ahead. Such a
+// run is repeated only if the cluster has forgotten it, along with a revision that no other node
+// accepted.
 func early(r *cluster.RunStatus) bool {
 	return r.Request == nil && r.StartedAt != nil && r.StartedAt.Before(r.Due.Add(-time.Minute))
 }
 
-// hadEarly reports whether there was such a run of a time.
+// hadEarly reports whether the given scheduled time had an early run.
 func (all ticks) hadEarly(due time.Time) bool {
 	for _, r := range all {
 		if r.Due.Equal(due) && early(&r) {
@@ -80,7 +81,7 @@ func (all ticks) hadEarly(due time.Time) bool {
 	return false
 }
 
-// of returns the run of a time that succeeded, nil when there is none.
+// of returns the successful run for a scheduled time, or nil.
 func (all ticks) of(due time.Time) *cluster.RunStatus {
 	for _, r := range all {
 		if r.Request == nil && r.Due.Equal(due) && r.Phase == cluster.Complete {
@@ -90,8 +91,8 @@ func (all ticks) of(due time.Time) *cluster.RunStatus {
 	return nil
 }
 
-// await passes time until what is due has happened, and on for as long as a run may take to be
-// doubled. It says whether it has.
+// await advances time until happened returns true, and then long enough for a duplicate run to
+// appear. It returns false after a timeout or a failure.
 func (p *player) await(happened func() bool) bool {
 	for end := time.Now().Add(settleTime); !happened(); p.pass(time.Second) {
 		if time.Now().After(end) || p.failed() != "" {
@@ -102,8 +103,8 @@ func (p *player) await(happened func() bool) bool {
 	return true
 }
 
-// killAtMinute kills the leader within a few seconds of the time that the job is due. The run
-// happens once, and soon.
+// killAtMinute kills the leader within a few seconds of the job's scheduled time. The job must
+// still run exactly once.
 func (p *player) killAtMinute() {
 	due := time.Now().Truncate(tickEvery).Add(tickEvery)
 	for p.runs.hadEarly(due) {
@@ -127,7 +128,7 @@ func (p *player) killLeader() {
 	}
 }
 
-// leader is the machine that says of itself that it leads, nil when none does.
+// leader returns a machine that reports itself as the leader, or nil.
 func (p *player) leader() *machine {
 	i := slices.IndexFunc(p.machines, func(m *machine) bool { return m.up && m.node.Load().Status().Cluster.Leader == m.name })
 	if i < 0 {

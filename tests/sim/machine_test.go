@@ -24,7 +24,7 @@ import (
 	"github.com/jaco-sh/jaco/cmd/preflight"
 )
 
-// machine is a host. Its data directory, engine and edge outlast jacod's processes.
+// machine is a simulated host. Its data directory, engine and edge survive restarts of jacod.
 type machine struct {
 	world   *world
 	name    string
@@ -34,16 +34,16 @@ type machine struct {
 	edge    *edge
 	memory  *memory
 	disk    *disk
-	skew    atomic.Int64 // how far its clock is ahead, nanoseconds
+	skew    atomic.Int64 // clock offset in nanoseconds
 
-	up   bool                      // jacod is to run
+	up   bool                      // jacod should be running
 	node atomic.Pointer[node.Node] // the last process
 	end  context.CancelFunc
-	kill context.CancelFunc // has the engine answer no more
+	kill context.CancelFunc // makes the process's engine calls fail
 	over chan error
 }
 
-// start has jacod run, and run again whenever it ends by itself, as systemd does.
+// start starts jacod and restarts it whenever it exits, as systemd does.
 func (m *machine) start() {
 	ctx, end := context.WithCancel(context.Background())
 	process, kill := context.WithCancel(context.Background())
@@ -73,7 +73,7 @@ const (
 // restartTime is how long systemd waits before it starts jacod again.
 const restartTime = 2 * time.Second
 
-// jacod makes a process, whose engine answers until its context ends.
+// jacod creates a node, whose engine calls work until the process context is canceled.
 func (m *machine) jacod(process context.Context) *node.Node {
 	settings := config.Default(m.name)
 	settings.DataDir, settings.AdvertiseAddress, settings.Version = m.dir, m.address.String(), "devel"
@@ -96,7 +96,7 @@ func (m *machine) jacod(process context.Context) *node.Node {
 			return &client{engine: m.engine, cluster: cluster, process: process}, nil
 		},
 		Edge: func(ctx context.Context, _ string) (node.EdgeStream, error) { return m.edge.connect(ctx) },
-		Certificates: func(ctx context.Context, _ string, _ rpc.StorageKeeper) error { // nobody asks
+		Certificates: func(ctx context.Context, _ string, _ rpc.StorageKeeper) error { // unused in the simulation
 			<-ctx.Done()
 			return nil
 		},
@@ -106,7 +106,7 @@ func (m *machine) jacod(process context.Context) *node.Node {
 		Memory:    func(string) agent.LineFiles { return m.memory },
 		Routes:    func(netip.Prefix) ([]string, error) { return nil, nil },
 		Addresses: func() ([]host.Address, error) { return []host.Address{{Interface: "eth0", Address: m.address}}, nil },
-		Proc:      fstest.MapFS{}, // of a kernel that does not tell how busy it is
+		Proc:      fstest.MapFS{}, // a kernel without load statistics
 		Check:     func(context.Context, preflight.Node) []preflight.Finding { return nil },
 		Disk:      atomicfile.Disk{Sync: m.disk.sync},
 		PollOnly:  true,
@@ -115,10 +115,10 @@ func (m *machine) jacod(process context.Context) *node.Node {
 	return node.New(settings, logger, m.clock, surroundings)
 }
 
-// clock is the machine's.
+// clock returns the machine's time, including its skew.
 func (m *machine) clock() time.Time { return time.Now().Add(time.Duration(m.skew.Load())) }
 
-// stop ends jacod as systemd does.
+// stop stops jacod gracefully.
 func (m *machine) stop() {
 	m.end()
 	if err := <-m.over; err != nil && !errors.Is(err, syscall.ENOSPC) { // the disk may be full
@@ -128,7 +128,7 @@ func (m *machine) stop() {
 	m.up = false
 }
 
-// crash ends jacod in the midst of whatever it does: nobody hears of it any more.
+// crash stops jacod abruptly. Nothing that it sends while shutting down reaches other nodes.
 func (m *machine) crash() {
 	m.world.network.isolate(m.address, true)
 	m.kill()
@@ -145,7 +145,7 @@ func (m *machine) powered() bool {
 	return !m.engine.dark
 }
 
-// memory holds files that are on no disk.
+// memory is an in-memory agent.LineFiles.
 type memory struct {
 	mu    sync.Mutex // guards the field below
 	files map[string][]agent.SecretFile

@@ -40,7 +40,8 @@ func (c *memberTest) cutOff(from *machine, targets ...*machine) (accepted []stri
 	return accepted
 }
 
-// TestFalseCutOff has the voter n3 stop taking part and claim a recovery that never happened.
+// TestFalseCutOff stops the voter n3 and uses its certificate to claim a recovery that never
+// happened.
 func TestFalseCutOff(t *testing.T) {
 	runMemberTest(t, func(c *memberTest) {
 		n1, n2, liar := c.machines[0], c.machines[1], c.machines[2]
@@ -62,7 +63,8 @@ func TestFalseCutOff(t *testing.T) {
 			keepTrying("after a restart of "+m.name, 8*time.Second)
 		}
 
-		// After an outage of the whole cluster, the claim cannot be told from a real recovery.
+		// After an outage of the whole cluster, the claim is indistinguishable from a real
+		// recovery.
 		for _, m := range []*machine{n1, n2} {
 			m.crash()
 		}
@@ -142,12 +144,13 @@ func TestWorkerCannotActAsLeader(t *testing.T) {
 	})
 }
 
-// TestLeaderPromotedWhileOffline has a node return that does not know that its leader is a voter.
+// TestLeaderPromotedWhileOffline restarts a node that does not know yet that the current leader has
+// become a voter.
 func TestLeaderPromotedWhileOffline(t *testing.T) {
 	runMemberTest(t, func(c *memberTest) {
 		absent := c.machines[2]
 		absent.crash()
-		for attempt := 0; c.leader() != c.worker; attempt++ { // n4 gets the vote of n3, and wins an election
+		for attempt := 0; c.leader() != c.worker; attempt++ { // until n4 has replaced n3 as a voter and won an election
 			if attempt == 60 {
 				c.t.Fatalf("%s never leads\n%s", c.worker.name, c.log.tail(40))
 			}
@@ -167,7 +170,7 @@ func TestLeaderPromotedWhileOffline(t *testing.T) {
 	})
 }
 
-// TestQuotaAtTheLeader has the worker's certificate used to fill the log.
+// TestQuotaAtTheLeader tries to fill the log using the worker's certificate.
 func TestQuotaAtTheLeader(t *testing.T) {
 	runMemberTest(t, func(c *memberTest) {
 		leader, ctx := c.leader(), c.t.Context()
@@ -194,7 +197,7 @@ func TestQuotaAtTheLeader(t *testing.T) {
 			}
 		}
 
-		// The leader writes what heartbeats say of a node.
+		// The leader also writes log entries for changes in a node's heartbeats.
 		peers := c.peers(c.worker, leader)
 		for i := range 200 {
 			if _, err := peers.Heartbeat(ctx, leader.name, cluster.Heartbeat{Node: "n4", Reason: fmt.Sprint(i, strings.Repeat("x", 100<<10))}); err != nil {

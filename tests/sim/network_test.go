@@ -10,8 +10,8 @@ import (
 	"time"
 )
 
-// network joins the machines. Bytes arrive in their order and are never lost, as TCP has it;
-// what cannot arrive waits.
+// network connects the machines. As with TCP, bytes arrive in order and are never lost. Bytes for a
+// cut link wait until it is restored.
 type network struct {
 	mu        sync.Mutex // guards the fields below
 	listeners map[string]*listener
@@ -41,17 +41,17 @@ func (n *network) set(w way, open bool) {
 	n.changed = make(chan struct{})
 }
 
-// usualDelay is how long bytes take.
+// usualDelay is the normal one-way latency.
 const usualDelay = 200 * time.Microsecond
 
-// slow has whatever is sent take that long.
+// slow sets the one-way latency.
 func (n *network) slow(delay time.Duration) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.delay = delay
 }
 
-// heal opens every direction, and has it be as fast as usual.
+// heal opens every direction and restores the normal latency.
 func (n *network) heal() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -61,7 +61,8 @@ func (n *network) heal() {
 	n.changed = make(chan struct{})
 }
 
-// state says whether a direction is open, and what tells when that may have changed.
+// state returns whether a direction is open, its latency, and a channel that is closed when that
+// may have changed.
 func (n *network) state(w way) (open bool, delay time.Duration, changed <-chan struct{}) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -84,7 +85,7 @@ func (n *network) listen(at netip.Addr, address string) (net.Listener, error) {
 	return l, nil
 }
 
-// dial connects from a machine. Where a direction is cut nobody answers.
+// dial connects from a machine. It blocks while either direction is cut.
 func (n *network) dial(ctx context.Context, from netip.Addr, address string) (net.Conn, error) {
 	at, err := netip.ParseAddrPort(address)
 	if err != nil {
@@ -177,8 +178,8 @@ func (n *network) isolated(address netip.Addr) bool {
 	return n.off[address]
 }
 
-// isolate takes a machine off the network, or brings it back. What its process writes meanwhile never
-// arrives: it is dead, and does not know.
+// isolate takes a machine off the network or reconnects it. Data that the machine writes while
+// isolated is dropped without an error, as if its process had already died.
 func (n *network) isolate(address netip.Addr, off bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()

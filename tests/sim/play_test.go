@@ -17,49 +17,50 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// player has things happen to a cluster, drawn from a seed.
+// player applies random commits and faults to a cluster.
 type player struct {
 	*world
 	dice  *rand.Rand
-	first int       // the step that it began after
+	first int       // the step before the first one that is pushed with faults
 	at    int       // the newest step that was pushed
-	whole int       // the last step that the cluster was whole at, on calm machines
-	calm  time.Time // since when nothing was disturbed
+	whole int       // the last step at which the cluster converged without faults
+	calm  time.Time // time of the last fault or repair
 	// stored counts what clients have written to each volume.
 	stored map[string]int
-	// moves says that the database's data goes from node to node, and leaves copies.
+	// moves is true if the database's volume moves between nodes, which leaves old copies behind.
 	moves bool
 	runs  ticks     // of the job
-	asked int       // how many runs tags have asked for
-	heard uint64    // the newest index of the state that ticks.look has seen
-	next  time.Time // when ticks.look is to see the next one
-	// gone are the replicas that ended, as their replacement waits for their data, and that a name
-	// still led to at the last look.
+	asked int       // number of run request tags that were pushed
+	heard uint64    // the highest log index that ticks.look has seen
+	next  time.Time // time of the next call to ticks.look
+	// gone holds the replicas that had stopped but were still ready endpoints at the last check.
+	// That is allowed briefly for a replica whose replacement waits for its volume.
 	gone map[string]bool
-	// intruded says that some leader may have lied.
+	// intruded is true if a forger has taken over a node.
 	intruded bool
 }
 
-// settleTime is how long a cluster may take to be whole after the last fault: a node that is
-// silent counts as lost only after a while, and a replica elsewhere has to start.
+// settleTime limits how long the cluster may take to converge after the last fault. It includes the
+// delay before an unreachable node counts as lost, and the start of replacement replicas.
 const settleTime = 5 * time.Minute
 
-// moveTime is how long data may take to be where its file says once nothing is disturbed: a
-// copy that failed while its service stood still is tried again after minutes.
+// moveTime limits how long a volume may take to reach its pinned node after the last fault. It is
+// long because a copy that failed while its service was stopped is retried only after minutes.
 const moveTime = 40 * time.Minute
 
 const (
-	// disturbedSteps are pushed at most while machines are disturbed, and one more after
-	// that; calmSteps are updates that nothing disturbs.
+	// disturbedSteps is the maximum number of commits that are pushed during faults. calmSteps is
+	// the number of commits that are pushed afterwards, without faults.
 	disturbedSteps = 4
 	calmSteps      = 3
-	// stillTime is how long nothing may start or end once the cluster is whole.
+	// stillTime is how long a converged cluster is watched, during which no container may start or
+	// stop.
 	stillTime = 40 * time.Second
 )
 
-// play pushes commits and disturbs machines for as many rounds, then lets everything be and
-// sees that the cluster is what the last commit says, and stays so. At last one thing is tried of
-// which the end is known.
+// play pushes commits and injects faults for the given number of rounds. It then ends the faults
+// and checks that the cluster converges and stays converged, also after further updates. Finally it
+// runs one random scenario with a known outcome.
 func (p *player) play(rounds int) {
 	p.calm = time.Now()
 	p.first = p.dice.IntN(len(p.fleet.steps) - disturbedSteps - 1 - calmSteps)
@@ -73,7 +74,7 @@ func (p *player) play(rounds int) {
 		if p.failed() != "" {
 			return
 		}
-		if runs && p.asked < requests-1 && p.dice.IntN(4) == 0 { // the job that it asks for has to be accepted
+		if runs && p.asked < requests-1 && p.dice.IntN(4) == 0 { // requires that the job's deployment was accepted
 			p.ask(p.asked, true)
 			p.asked++
 		}
@@ -88,7 +89,7 @@ func (p *player) play(rounds int) {
 	}
 	p.settle()
 	if p.failed() == "" {
-		p.calm = time.Now().Add(-settleTime) // it is whole, and nothing happens from here on
+		p.calm = time.Now().Add(-settleTime) // the cluster has converged, so enable the strict checks now
 		p.update()
 		p.settle()
 	}
@@ -143,7 +144,7 @@ func (p *player) takeBack() {
 	}
 }
 
-// pass lets time pass, and looks at everything each second.
+// pass advances time and checks the invariants every second.
 func (p *player) pass(d time.Duration) {
 	for end := time.Now().Add(d); time.Now().Before(end) && p.failed() == ""; {
 		<-time.After(time.Second)
@@ -151,7 +152,7 @@ func (p *player) pass(d time.Duration) {
 	}
 }
 
-// look checks what must hold whatever happens.
+// look checks the invariants.
 func (p *player) look() {
 	if now := time.Now(); !now.Before(p.next) {
 		p.next = now.Add(lookEvery)
@@ -180,7 +181,7 @@ func (p *player) look() {
 	}
 }
 
-// write is a client that reads what it has written so far, and writes on.
+// write simulates a client that checks that a volume has all earlier writes, and adds another.
 func (p *player) write(m *machine, c running, volume string) {
 	m.engine.mu.Lock()
 	defer m.engine.mu.Unlock()
@@ -194,9 +195,9 @@ func (p *player) write(m *machine, c running, volume string) {
 	p.stored[volume] = m.engine.written[volume]
 }
 
-// count checks the numbers of an update on machines that nothing disturbs: never more than
-// one beyond what is wanted, but for those that are leaving, never fewer, and every name leads to
-// somebody who answers.
+// count checks the invariants of an update without faults. The web service never has fewer replicas
+// than desired, nor more than one extra apart from those that are stopping. Every ready endpoint
+// belongs to a running replica.
 func (p *player) count() {
 	have, alive, leaving := map[string]int{}, map[string]bool{}, map[string]bool{}
 	for _, m := range p.machines {
@@ -242,7 +243,7 @@ func (p *player) count() {
 	}
 }
 
-// update pushes the rest of the history to machines that nothing disturbs.
+// update pushes calmSteps more commits without faults.
 func (p *player) update() {
 	p.world.calm.Store(true)
 	defer p.world.calm.Store(false)
@@ -255,8 +256,8 @@ func (p *player) update() {
 	}
 }
 
-// settle ends the faults and waits until the cluster is what the last commit says; then
-// nothing may start or end any more.
+// settle ends the faults and waits until the cluster has converged on the last commit. After that,
+// no container may start or stop.
 func (p *player) settle() {
 	p.repair()
 	p.move(p.fleet.steps[p.at].commit)
@@ -286,7 +287,7 @@ func (p *player) settle() {
 	p.prove()
 }
 
-// prove verifies the history offline, as each node gives it out.
+// prove exports an audit bundle from each node and verifies it offline.
 func (p *player) prove() {
 	anchor, err := signing.ParseHash(p.fleet.steps[0].commit)
 	if err != nil {
@@ -307,7 +308,7 @@ func (p *player) prove() {
 	}
 }
 
-// differs says in what containers are not what the last step says; "" in nothing.
+// differs describes how the running containers differ from the last step, or returns "".
 func (p *player) differs() string { return p.differsFrom(p.fleet.steps[p.at].wants) }
 
 func (p *player) differsFrom(wants map[string]want) string {
@@ -329,7 +330,7 @@ func (p *player) differsFrom(wants map[string]want) string {
 	return p.misplaced()
 }
 
-// reasons is what the first machine says of its deployments.
+// reasons returns the deployments' reasons in the first machine's status.
 func (p *player) reasons() string {
 	text := ""
 	if status := p.machines[0].node.Load().Status(); status != nil {
@@ -340,7 +341,8 @@ func (p *player) reasons() string {
 	return text
 }
 
-// misplaced says that the database runs elsewhere than the last step says; "" when it does not.
+// misplaced returns a description if the database runs on a different node than the last step
+// requires, and otherwise "".
 func (p *player) misplaced() string {
 	home, holder := p.fleet.steps[p.at].home, p.holder()
 	if home == "" || holder == nil || holder.name == home {
@@ -349,7 +351,7 @@ func (p *player) misplaced() string {
 	return fmt.Sprintf("the database is on %s, and its file says %s", holder.name, home)
 }
 
-// wrong says in what the cluster is not what the last commit says; "" in nothing.
+// wrong describes how the containers, statuses or edges differ from the last step, or returns "".
 func (p *player) wrong() string {
 	if wrong := p.differs(); wrong != "" {
 		return wrong
@@ -383,8 +385,8 @@ func (p *player) wrong() string {
 	return ""
 }
 
-// undrained says what is left on a node that the last commit drains, but for what has its
-// data there, or that the node does not say that it is drained.
+// undrained returns a description if a node that the last step drains still runs a replica without
+// volumes, or does not report its drain as done.
 func (p *player) undrained(m *machine, status *cluster.Status) string {
 	if m.name != spareNode || p.fleet.steps[p.at].availability != desired.NodeDrain {
 		return ""
@@ -404,7 +406,8 @@ func (p *player) undrained(m *machine, status *cluster.Status) string {
 	return ""
 }
 
-// misled says whom a client on a machine would ask in vain.
+// misled returns a description if the ready endpoints on a machine's edge do not match the running
+// replicas.
 func (p *player) misled(m *machine, alive map[string]bool) string {
 	told := m.edge.told()
 	if told == nil {
@@ -412,7 +415,7 @@ func (p *player) misled(m *machine, alive map[string]bool) string {
 	}
 	for i := range told.Services {
 		s := &told.Services[i]
-		if s.Name == job { // it ends by itself
+		if s.Name == job { // job runs exit on their own
 			continue
 		}
 		answers := 0
@@ -431,7 +434,7 @@ func (p *player) misled(m *machine, alive map[string]bool) string {
 	return ""
 }
 
-// changes counts what has happened on all engines.
+// changes returns the total number of container starts and exits on all engines.
 func (p *player) changes() (n int) {
 	for _, m := range p.machines {
 		m.engine.mu.Lock()
@@ -441,20 +444,20 @@ func (p *player) changes() (n int) {
 	return n
 }
 
-// running is what a look at an engine shows of a container.
+// running describes a running container.
 type running struct {
 	name, service, replica, image string
 	volumes                       []string
 }
 
-// data lists the volumes that hold any.
+// data lists the volumes that contain data.
 func (e *engine) data() []string {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	return slices.Sorted(maps.Keys(e.written))
 }
 
-// running lists the containers that run.
+// running lists the running containers.
 func (e *engine) running() (all []running) {
 	e.mu.Lock()
 	defer e.mu.Unlock()

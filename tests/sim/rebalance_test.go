@@ -10,7 +10,7 @@ import (
 
 const rebalanceMachines = 3
 
-// spread is how many replicas of web each machine runs: "2 2 2".
+// spread returns the number of web replicas on each machine, such as "2 2 2".
 func (w *world) spread() string {
 	text := ""
 	for _, m := range w.machines {
@@ -25,8 +25,8 @@ func (w *world) spread() string {
 	return text[1:]
 }
 
-// TestRebalance has a machine be away for so long that others run what it ran. Once it is back
-// it gets its share again, and web always has all its replicas.
+// TestRebalance powers a machine off until its replicas have moved. After it returns, it must get
+// its share back, and web must keep all its replicas during that rebalancing.
 func TestRebalance(t *testing.T) {
 	f := newFleet(t, extras{})
 	bubble.Test(t, func(t *testing.T) {

@@ -17,14 +17,14 @@ import (
 	"github.com/jaco-sh/jaco/tests/rig/bubble"
 )
 
-// TestRecover loses two of three voters for good, and has the third go on with a node that
-// never voted. The two come back as the majority that they are of what they remember.
+// TestRecover loses two of three voters and recovers the cluster on the third, together with a
+// worker. The two lost voters then return, although they form a majority of the old configuration.
 func TestRecover(t *testing.T) {
 	playRecovery(t, newFleet(t, extras{}), (*recovery).play)
 }
 
-// TestRecoverFromLess has the node go on that had missed the last seconds. Another one knows
-// of them, and follows it all the same.
+// TestRecoverFromLess recovers on a voter that missed the last seconds of the log. The worker has
+// those entries, and must follow the recovered leader anyway.
 func TestRecoverFromLess(t *testing.T) {
 	playRecovery(t, newFleet(t, extras{}), (*recovery).less)
 }
@@ -46,7 +46,7 @@ func playRecovery(t *testing.T, f *fleet, play func(*recovery)) {
 		if err := w.form(); err != nil {
 			t.Fatalf("%v\n%s", err, w.log.tail(40))
 		}
-		p := &player{world: w, stored: map[string]int{}, at: 4, calm: time.Now().Add(24 * time.Hour)} // what is lost runs on, and is too much
+		p := &player{world: w, stored: map[string]int{}, at: 4, calm: time.Now().Add(24 * time.Hour)} // disable the replica count checks, because the lost nodes' containers keep running
 		p.push(p.at)
 		r := &recovery{player: p}
 		r.until("the cluster is what the commit says", r.wrong)
@@ -63,15 +63,15 @@ func playRecovery(t *testing.T, f *fleet, play func(*recovery)) {
 	})
 }
 
-// recovery is who is who in it.
+// recovery holds the machines' roles in a recovery test.
 type recovery struct {
 	*player
 	lost     []*machine
 	survivor *machine
-	other    *machine // which never voted
+	other    *machine // the worker
 }
 
-// lose has two voters be gone.
+// lose crashes jacod on two voters.
 func (r *recovery) lose() {
 	for _, m := range r.lost {
 		r.say("%s: the machine is gone", m.name)
@@ -82,7 +82,7 @@ func (r *recovery) lose() {
 
 func (r *recovery) play() {
 	r.lose()
-	for _, m := range []*machine{r.survivor, r.other} { // what is applied without a leader is the last snapshot
+	for _, m := range []*machine{r.survivor, r.other} { // without a leader, a restarted node has only its last snapshot applied
 		r.say("%s: jacod starts again", m.name)
 		m.crash()
 		m.start()
@@ -129,7 +129,7 @@ func (r *recovery) play() {
 	r.prove()
 }
 
-// less has the survivor be away while the others replace what it runs.
+// less isolates the survivor while the other nodes replace its replicas, and then recovers on it.
 func (r *recovery) less() {
 	before := r.began()
 	r.say("%s: off the network", r.survivor.name)
@@ -151,7 +151,7 @@ func (r *recovery) less() {
 	}
 }
 
-// interrupt has jacod end so long after the order was given, and start again.
+// interrupt kills and restarts jacod the given time after it has recorded the recovery request.
 func (r *recovery) interrupt(after time.Duration) {
 	r.lose()
 	if r.failed() != "" {
@@ -174,7 +174,7 @@ func (r *recovery) interrupt(after time.Duration) {
 	r.survivor.start()
 	r.until("the others replace what was lost", func() string { return r.serves(r.survivor, r.other) })
 	r.same(before)
-	<-ordered // it waits for what another process has done
+	<-ordered // the call belongs to the killed process, so its result is ignored
 	var bundle bytes.Buffer
 	if err := r.survivor.node.Load().Export(context.Background(), &bundle); err != nil {
 		r.fail("no bundle: %v", err)
@@ -184,7 +184,8 @@ func (r *recovery) interrupt(after time.Duration) {
 	}
 }
 
-// assign looks who votes. The first machine goes on: it has the repository.
+// assign determines the machines' roles. The first machine is the survivor, because it hosts the
+// repository.
 func (r *recovery) assign() {
 	status := r.machines[0].node.Load().Status()
 	for i := range status.Nodes {
@@ -203,7 +204,8 @@ func (r *recovery) assign() {
 	}
 }
 
-// order is what the operator does.
+// order runs the recovery as an operator would, and checks that it is refused on the worker and
+// after it has succeeded.
 func (r *recovery) order() {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
@@ -225,7 +227,7 @@ func (r *recovery) order() {
 	}
 }
 
-// until waits for something that begins to be right, which has no more to say then.
+// until waits until wrong returns "", and fails after settleTime.
 func (r *recovery) until(what string, wrong func() string) {
 	last := "not looked at"
 	for end := time.Now().Add(settleTime); last != "" && time.Now().Before(end) && r.failed() == ""; {
@@ -239,7 +241,8 @@ func (r *recovery) until(what string, wrong func() string) {
 	r.say("%s", what)
 }
 
-// serves says what is missing of shop/web on machines that are a cluster of their own.
+// serves returns "" if the given machines form a cluster that the survivor leads and run all
+// replicas of shop/web. Otherwise it describes the difference.
 func (r *recovery) serves(members ...*machine) string {
 	want, have := r.fleet.steps[r.at].wants["shop/web"], 0
 	for _, m := range members {
@@ -259,7 +262,7 @@ func (r *recovery) serves(members ...*machine) string {
 	return ""
 }
 
-// ignorant says which of the lost machines does not know what has become of it.
+// ignorant describes a lost machine that does not warn about the recovery, or returns "".
 func (r *recovery) ignorant() string {
 	for _, m := range r.lost {
 		status := m.node.Load().Status()
@@ -271,7 +274,7 @@ func (r *recovery) ignorant() string {
 	return ""
 }
 
-// began is when each container began that runs on the survivors.
+// began returns the start times of the containers on the survivor and the worker.
 func (r *recovery) began() map[string]time.Time {
 	all := map[string]time.Time{}
 	for _, m := range []*machine{r.survivor, r.other} {
@@ -284,7 +287,7 @@ func (r *recovery) began() map[string]time.Time {
 	return all
 }
 
-// same sees that whatever ran still does, since when it did.
+// same checks that none of the containers in before was removed or restarted.
 func (r *recovery) same(before map[string]time.Time) {
 	now := r.began()
 	for _, name := range slices.Sorted(maps.Keys(before)) {
@@ -294,7 +297,7 @@ func (r *recovery) same(before map[string]time.Time) {
 	}
 }
 
-// image is that of shop/web on a machine.
+// image returns the image of shop/web on a machine.
 func image(m *machine) string {
 	for _, c := range m.engine.running() {
 		if c.service == "shop/web" {
@@ -304,7 +307,7 @@ func image(m *machine) string {
 	return ""
 }
 
-// rejoin does what a lost machine says.
+// rejoin moves a lost machine's data directory aside and joins it again, as its warning advises.
 func (r *recovery) rejoin(m *machine) {
 	if r.failed() != "" {
 		return

@@ -12,7 +12,7 @@ import (
 	"github.com/jaco-sh/jaco/tests/rig/bubble"
 )
 
-// number reads a setting.
+// number returns an integer environment variable, or otherwise if it is not set.
 func number(t *testing.T, name string, otherwise int) int {
 	text := os.Getenv(name)
 	if text == "" {
@@ -25,8 +25,8 @@ func number(t *testing.T, name string, otherwise int) int {
 	return n
 }
 
-// TestSimulation plays whatever may happen to a cluster, with a job, backups, and data that
-// commits send from node to node.
+// TestSimulation injects random faults into a cluster with a scheduled job, backups, and a volume
+// that commits move between nodes.
 func TestSimulation(t *testing.T) {
 	all := extras{compose: tick, volume: backedUp, cluster: somewhere}
 	small := newFleet(t, all)
@@ -40,7 +40,7 @@ func TestSimulation(t *testing.T) {
 // number, and JACO_SIM_SEED the first seed. stream gives each test its own random numbers.
 func playSeeds(t *testing.T, f *fleet, stream uint64, seeds int, size func(*rand.Rand) int, play func(*player)) {
 	t.Helper()
-	debug.SetGCPercent(400) // a world is small, and short-lived
+	debug.SetGCPercent(400) // each world is small and short-lived
 	if testing.Short() {
 		seeds = max(2, seeds/3)
 	}
@@ -74,10 +74,10 @@ func playSeeds(t *testing.T, f *fleet, stream uint64, seeds int, size func(*rand
 	}
 }
 
-// fewMachines is how many a cluster has that has all nodes which files name.
+// fewMachines is the smallest cluster that has all nodes that the fleet's files name.
 const fewMachines = 3
 
-// machines draws how many there are: mostly three, seldom many.
+// machines returns a random cluster size: usually three, rarely more than five.
 func machines(dice *rand.Rand) int {
 	switch n := dice.IntN(100); {
 	case n < 15:

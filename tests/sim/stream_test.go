@@ -18,20 +18,20 @@ type stream struct {
 	mu      sync.Mutex // guards the fields below
 	parts   []part
 	size    int
-	closed  bool          // by the sender: what was sent still arrives
-	dropped bool          // by the receiver: nobody will read
-	lost    bool          // the sender is dead, and only seems to write
-	reset   bool          // the sender's end is gone, as the receiver was told by a reset
-	news    chan struct{} // closed when any of them changes
+	closed  bool          // closed by the sender; sent data still arrives
+	dropped bool          // closed by the receiver
+	lost    bool          // the sender has crashed, so its writes are discarded
+	reset   bool          // the receiver has been reset
+	news    chan struct{} // closed when any field above changes
 }
 
-// part was sent in one write, and arrives at a moment.
+// part is the data of one write and its arrival time.
 type part struct {
 	data []byte
 	at   time.Time
 }
 
-// window bounds what was sent and not read.
+// window limits the number of unread bytes.
 const window = 1 << 20
 
 func newStream(n *network, w way) *stream {
@@ -62,7 +62,7 @@ func (s *stream) write(p []byte, deadline *deadline) (int, error) {
 			if told, _, _ := s.network.state(way{s.way.to, s.way.from}); told {
 				return 0, syscall.ECONNRESET
 			}
-			return len(p), nil // nobody says that it is lost
+			return len(p), nil // the reset cannot reach the sender
 		case s.size < window:
 			_, delay, _ := s.network.state(s.way)
 			s.parts = append(s.parts, part{append([]byte(nil), p...), time.Now().Add(delay)})
@@ -142,7 +142,7 @@ func (s *stream) end(reader bool) {
 	s.tellLocked()
 }
 
-// deadline can be moved while somebody waits for it.
+// deadline is a deadline that can be changed while a read or write waits for it.
 type deadline struct {
 	mu      sync.Mutex // guards the fields below
 	timer   *time.Timer
@@ -205,7 +205,7 @@ func (c *conn) Read(p []byte) (int, error) {
 func (c *conn) Write(p []byte) (int, error) {
 	_, writes := c.deadlines()
 	n, err := c.out.write(p, writes)
-	if errors.Is(err, syscall.ECONNRESET) { // that ends both directions
+	if errors.Is(err, syscall.ECONNRESET) { // a reset ends both directions
 		c.in.mu.Lock()
 		c.in.reset = true
 		c.in.tellLocked()

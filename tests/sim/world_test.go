@@ -18,7 +18,7 @@ import (
 	"github.com/jaco-sh/jaco/cluster/rpc"
 )
 
-// world is everything that there is in a simulation.
+// world holds the entire state of one simulation.
 type world struct {
 	t        *testing.T
 	began    time.Time
@@ -29,7 +29,7 @@ type world struct {
 	archive  *archive
 	machines []*machine
 	log      buffer
-	calm     atomic.Bool // nothing is disturbed, and the cluster was whole before
+	calm     atomic.Bool // the cluster has converged and no faults are being injected
 
 	mu      sync.Mutex // guards the fields below
 	story   []string
@@ -55,14 +55,14 @@ func (b *buffer) tail(lines int) string {
 	return strings.Join(all[max(0, len(all)-lines):], "\n")
 }
 
-// say tells what happened, in the words of a person.
+// say adds a line to the story, which is printed if the test fails.
 func (w *world) say(format string, args ...any) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.story = append(w.story, fmt.Sprintf("%9.3fs  ", time.Since(w.began).Seconds())+fmt.Sprintf(format, args...))
 }
 
-// fail notes what must not be. The first one counts.
+// fail records a violation. Only the first is kept.
 func (w *world) fail(format string, args ...any) {
 	w.mu.Lock()
 	first := w.problem == ""
@@ -81,7 +81,7 @@ func (w *world) failed() string {
 	return w.problem
 }
 
-// newWorld makes machines without a cluster, inside a bubble.
+// newWorld creates machines that do not form a cluster yet. It must be called inside a bubble.
 func newWorld(t *testing.T, f *fleet, machines int) *world {
 	w := &world{t: t, began: time.Now(), dir: t.TempDir(), fleet: f, network: newNetwork(), archive: &archive{}}
 	w.repo = filepath.Join(w.dir, "fleet.git")
@@ -108,9 +108,9 @@ func newWorld(t *testing.T, f *fleet, machines int) *world {
 	return w
 }
 
-// missed looks whether a client is still sent to a container at the moment of its end: what it
-// asks then is lost. The only writer of a volume ends at once, as its replacement waits for that, and
-// a job when it is done.
+// missed fails if an edge still routes to a container when it exits, because requests would then be
+// lost. The database is exempt because its replacement waits for it to stop, so it stops
+// immediately. Jobs are exempt because they exit when done.
 func (w *world) missed(c *container) {
 	if service := c.Labels[agent.LabelService]; service == "db" || service == job {
 		return
@@ -126,7 +126,7 @@ func (w *world) missed(c *container) {
 	}
 }
 
-// form makes a cluster of the first machine, and has the others join.
+// form initializes a cluster on the first machine and joins the others.
 func (w *world) form() error {
 	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Minute)
 	defer cancel()
@@ -156,14 +156,14 @@ func (w *world) push(step int) {
 	w.say("git: %s", w.fleet.steps[step].what)
 }
 
-// move has the branch be at a commit.
+// move points the branch at a commit.
 func (w *world) move(commit string) {
 	if err := os.WriteFile(filepath.Join(w.repo, "refs", "heads", "main"), []byte(commit+"\n"), 0o644); err != nil {
 		w.t.Fatal(err)
 	}
 }
 
-// end stops whatever runs.
+// end stops all nodes.
 func (w *world) end() {
 	w.network.heal()
 	for _, m := range w.machines {
