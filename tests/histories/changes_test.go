@@ -10,9 +10,8 @@ import (
 	"github.com/jaco-sh/jaco/agent"
 )
 
-// step is one thing that happens, and how long nothing else does. What it happens to
-// follows from the dice and from what there is then, so that a history with some of its
-// steps left out is one, too.
+// step is one change, followed by a wait. The change picks its target from the random numbers in
+// dice and the state at that time, so a history stays valid when steps are removed from it.
 type step struct {
 	change string
 	dice   [3]uint32
@@ -21,10 +20,10 @@ type step struct {
 
 func (s step) String() string { return fmt.Sprintf("%s %v, then %v", s.change, s.dice, s.wait) }
 
-// pick picks by dice.
+// pick selects an element by a random number.
 func pick[T any](of []T, dice uint32) T { return of[int(dice)%len(of)] }
 
-// changes are the things that may happen, with how often they do.
+// changes returns all possible changes by name, with their relative frequencies.
 func changes() map[string]struct {
 	often int
 	do    func(w *world, dice [3]uint32)
@@ -64,7 +63,7 @@ func changes() map[string]struct {
 	}
 }
 
-// draw makes a history.
+// draw generates a random history.
 func draw(r *rand.Rand) []step {
 	all := changes()
 	var lots []string
@@ -90,7 +89,7 @@ func (w *world) losePower(dice [3]uint32) {
 	}
 }
 
-// haltLocked ends the engine with all containers.
+// haltLocked stops the engine and kills all containers.
 func (m *machine) haltLocked() {
 	m.away = true
 	m.w.calls[m]++
@@ -100,7 +99,7 @@ func (m *machine) haltLocked() {
 	}
 }
 
-// bootLocked starts the engine, and what starts with it.
+// bootLocked starts the engine and the containers that have a restart policy.
 func (m *machine) bootLocked() {
 	m.away = false
 	for _, c := range m.sorted() {
@@ -122,7 +121,7 @@ func (w *world) comeBack(dice [3]uint32) {
 	}
 }
 
-// recover ends a node's troubles.
+// recover ends all faults of a node.
 func (w *world) recover(n *node) {
 	w.say(n.name, "is back")
 	if n.away {
@@ -139,7 +138,7 @@ func (w *world) cutOff(dice [3]uint32) {
 	n.online = false
 }
 
-// wipe takes the data of jacod, which then joins anew, perhaps by another name.
+// wipe deletes jacod's data. The node later joins again, sometimes under a new name.
 func (w *world) wipe(dice [3]uint32) {
 	m := pick(w.machines, dice[0])
 	n := w.nodes[m]
@@ -157,7 +156,8 @@ func (w *world) wipe(dice [3]uint32) {
 	}
 }
 
-// othersRemain reports whether the cluster goes on without what a node has of it.
+// othersRemain reports whether the cluster has another member, and so survives the loss of n's
+// data.
 func (w *world) othersRemain(n *node) bool {
 	return slices.ContainsFunc(w.machines, func(m *machine) bool {
 		_, is := w.cluster.state.Read().Node(m.name)
@@ -190,7 +190,7 @@ func (w *world) formAnew(dice [3]uint32) {
 
 func (w *world) changeLeader([3]uint32) { w.retireLocked() }
 
-// upgrade puts the present build on a node.
+// upgrade upgrades one node that still runs the first release.
 func (w *world) upgrade(dice [3]uint32) {
 	for i := range w.machines {
 		if n := w.nodes[w.machines[(i+int(dice[0]))%len(w.machines)]]; n.old {
@@ -240,7 +240,8 @@ func (w *world) makeTrouble(dice [3]uint32) {
 	w.say("world", "troubled times")
 }
 
-// pickContainer picks one of a machine whose engine answers.
+// pickContainer picks a machine and one of its containers. The container is nil if the machine has
+// none or its engine is down.
 func (w *world) pickContainer(dice [3]uint32) (*machine, *container) {
 	m := pick(w.machines, dice[0])
 	if all := m.sorted(); len(all) > 0 && !m.away {
@@ -273,12 +274,12 @@ func (w *world) byHand(dice [3]uint32) {
 	}
 }
 
-// complete reports whether all volumes of a container are there.
+// complete reports whether all volumes of a container exist.
 func (m *machine) complete(c *container) bool {
 	return !slices.ContainsFunc(c.Mounts, func(mount agent.Mount) bool { return m.volumes[mount.Volume] == nil })
 }
 
-// stranger starts a container that JACO did not make on a volume.
+// stranger starts a container that JACO does not manage, and that writes to an existing volume.
 func (w *world) stranger(dice [3]uint32) {
 	m := pick(w.machines, dice[0])
 	if names := slices.Sorted(maps.Keys(m.volumes)); len(names) > 0 && !m.away {
@@ -289,7 +290,8 @@ func (w *world) stranger(dice [3]uint32) {
 	}
 }
 
-// clearUp removes every container that is not the cluster's, as reasons advise.
+// clearUp removes every container that does not belong to the cluster, as the status reasons
+// advise.
 func (w *world) clearUp() {
 	w.say("person", "clears up")
 	for _, m := range w.machines {

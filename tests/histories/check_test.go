@@ -14,14 +14,15 @@ import (
 	"github.com/jaco-sh/jaco/scheduler"
 )
 
-// slotKey is the slot of a service; zero for what a person started.
+// slotKey identifies a slot of a service. It is zero for containers that JACO did not create.
 type slotKey struct{ deployment, service, slot string }
 
 func slotOf(c *container) slotKey {
 	return slotKey{c.Labels[agent.LabelDeployment], c.Labels[agent.LabelService], c.Labels[agent.LabelSlot]}
 }
 
-// checkStart looks at a container that the product starts. It was asked to at a time.
+// checkStart checks the invariants when JACO starts a container. asked is the time of the start
+// request.
 func (w *world) checkStart(m *machine, c *container, asked time.Time) {
 	for _, mount := range c.Mounts {
 		v := m.volumes[mount.Volume]
@@ -49,8 +50,9 @@ func (c *container) writes(volume string) bool {
 	return slices.ContainsFunc(c.Mounts, func(m agent.Mount) bool { return m.Volume == volume && m.Writable })
 }
 
-// mayWriteTogether reports whether an accepted revision has two containers share a
-// volume, or a person started the other one when nothing could be done about it any more.
+// mayWriteTogether reports whether two containers may write to a volume at the same time. That is
+// allowed if an accepted revision makes them share it, or if other was started manually after JACO
+// had already requested the start of c.
 func (w *world) mayWriteTogether(c, other *container, volume string, asked time.Time) bool {
 	if !other.byHand.IsZero() && !other.byHand.Before(asked) {
 		return true
@@ -79,11 +81,12 @@ func (w *world) mayWriteTogether(c, other *container, volume string, asked time.
 	return false
 }
 
-// checkEmpty looks at a container that begins on an empty volume.
+// checkEmpty checks that a container does not start on an empty volume while its data exists
+// elsewhere.
 func (w *world) checkEmpty(m *machine, c *container, v *volume, target string) {
 	replica, known := w.cluster.state.Read().Replica(c.Labels[agent.LabelReplica])
 	if !known || v.unrecorded || w.cluster.unaware[replica.ID] {
-		return // the log had no place for what was where
+		return // unknown replica, or the log format did not record volumes yet
 	}
 	var data []string
 	for _, other := range w.machines {
@@ -92,7 +95,7 @@ func (w *world) checkEmpty(m *machine, c *container, v *volume, target string) {
 		}
 		for _, o := range other.volumes {
 			if o.writes == 0 || o.since.After(v.asked) || o.abandoned || o.writer == (slotKey{}) || isEngineNamed(o.Name) && o.under != w.cluster {
-				continue // only containers of the same cluster tell whose engine-named ones are
+				continue // an anonymous volume can only be attributed through containers of the same cluster
 			}
 			same := o.Name == v.Name
 			if v.target != "" {
@@ -109,7 +112,8 @@ func (w *world) checkEmpty(m *machine, c *container, v *volume, target string) {
 	}
 }
 
-// assigned is when the first replica that is on its way in a slot was assigned to a node.
+// assigned returns the log index at which the oldest unfinished replica of a slot was assigned to
+// the node. Without such a replica it returns the current index.
 func (w *world) assigned(node string, labels map[string]string) uint64 {
 	first := w.cluster.index
 	for _, r := range w.cluster.state.Read().ReplicasOnNode(node) {
@@ -120,8 +124,8 @@ func (w *world) assigned(node string, labels map[string]string) uint64 {
 	return first
 }
 
-// checkOld looks at a container that goes on with data, while its slot wrote to others of
-// the same volume since: it must not go back to what was left behind.
+// checkOld checks that a container does not start on stale data, which means that its slot has
+// since written to another copy of the volume.
 func (w *world) checkOld(m *machine, c *container, v *volume, target string) {
 	replica, known := w.cluster.state.Read().Replica(c.Labels[agent.LabelReplica])
 	if !known || v.unrecorded || w.cluster.unaware[replica.ID] || w.isArranged(replica) {
@@ -142,8 +146,8 @@ func (w *world) checkOld(m *machine, c *container, v *volume, target string) {
 	}
 }
 
-// isArranged reports whether somebody said where the data of a replica's deployment are,
-// or had its replicas share them: with such a word slots change their data.
+// isArranged reports whether any revision of the replica's deployment used x-jaco-home or
+// x-jaco-shared. With those fields a slot may legitimately switch to other data.
 func (w *world) isArranged(r cluster.Replica) bool {
 	for _, view := range w.cluster.views {
 		if a := view.Deployments[r.Deployment]; a != nil && a.Desired != nil &&
@@ -154,8 +158,8 @@ func (w *world) isArranged(r cluster.Replica) bool {
 	return false
 }
 
-// knows reports whether the cluster could know what a machine has when it assigned a
-// replica: the machine had told of it, or was a member that had yet to do so.
+// knows reports whether the cluster could have known a machine's volumes at a log index. That is
+// the case if the machine had reported them, or was a live member whose report was still due.
 func (w *world) knows(m *machine, index uint64) bool {
 	if told := w.cluster.told[m]; told != 0 && told < index {
 		return true
@@ -164,8 +168,8 @@ func (w *world) knows(m *machine, index uint64) bool {
 	return joined != 0 && joined < index && w.nodes[m].aliveLocked()
 }
 
-// isLeft reports whether a volume of a deployment is most likely another one by a new
-// name: its folder was renamed, and nobody has said which data are meant.
+// isLeft reports whether the volume named data is probably the predecessor of volume: the
+// deployment's folder was renamed, and no commit has stated which data to use.
 func (w *world) isLeft(r cluster.Replica, volume, data string) bool {
 	view := w.cluster.views[len(w.cluster.views)-1]
 	a := view.Deployments[r.Deployment]
@@ -177,8 +181,8 @@ func (w *world) isLeft(r cluster.Replica, volume, data string) bool {
 	})
 }
 
-// setsOf is how many sets of data there may be in a volume of a replica: one for each
-// replica of the service that has most since it was assigned, unless they share it.
+// setsOf returns how many separate data sets a replica's volume may have. That is the highest
+// replica count, since the replica was assigned, of any service that uses the volume unshared.
 func (w *world) setsOf(r cluster.Replica, volume string) int {
 	sets := 1
 	for _, view := range slices.Backward(w.cluster.views) {
@@ -204,14 +208,15 @@ func (w *world) setsOf(r cluster.Replica, volume string) int {
 	return sets
 }
 
-// checkRemoval looks at a volume that the product removes.
+// checkRemoval checks that JACO removes a volume only if it is no longer declared, and its last
+// declaration had x-jaco-prune.
 func (w *world) checkRemoval(m *machine, v *volume) {
 	views := w.cluster.views
 	newest := uint64(len(views) - 1)
-	if view := w.nodes[m].view; view != nil { // nil: it was wiped since it asked for that
+	if view := w.nodes[m].view; view != nil { // nil if the node was wiped after it requested the removal
 		newest = min(newest, view.Claim)
 	}
-	for at := int(newest); at > 0; at-- { //nolint:gosec // a handful
+	for at := int(newest); at > 0; at-- { //nolint:gosec // a history has only a few claims
 		for _, a := range views[at].Deployments {
 			if a.Desired == nil {
 				continue
@@ -220,7 +225,7 @@ func (w *world) checkRemoval(m *machine, v *volume) {
 				if a.Desired.EngineVolume(declared.Name) != v.Name {
 					continue
 				}
-				if !declared.Prune || at == int(newest) { //nolint:gosec // a handful
+				if !declared.Prune || at == int(newest) { //nolint:gosec // a history has only a few claims
 					w.fail("%s removes volume %s, which claim %d declares with x-jaco-prune: %t", m.name, v.Name, at, declared.Prune)
 				}
 				w.say(m.name, "volume ", v.Name, " is removed")
@@ -231,8 +236,8 @@ func (w *world) checkRemoval(m *machine, v *volume) {
 	w.fail("%s removes volume %s, which nobody declared", m.name, v.Name)
 }
 
-// restless says what of a cluster at peace neither runs nor says why not; "" when all
-// is well.
+// restless describes the services that are neither healthy nor have a useful reason. It returns ""
+// if there are none.
 func (w *world) restless() string {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -252,8 +257,8 @@ func (w *world) restless() string {
 	return strings.Join(troubles, "; ")
 }
 
-// tellsWhy reports whether a reason says more than numbers, and of data which volume it
-// is and where.
+// tellsWhy reports whether a reason is useful. It must be more than progress counts, and a reason
+// about a volume must say where the volume is.
 func tellsWhy(reason string) bool {
 	if !strings.Contains(reason, "volume") || strings.HasPrefix(reason, "no node: ") {
 		return !progress.MatchString(reason)
@@ -261,5 +266,5 @@ func tellsWhy(reason string) bool {
 	return strings.Contains(reason, "node-") || strings.Contains(reason, "on no node")
 }
 
-// progress is what is said of a service that is on its way.
+// progress matches reasons that only contain progress counts.
 var progress = regexp.MustCompile(`^([0-9]+ of [0-9]+ (updated|healthy)(, )?)*$`)

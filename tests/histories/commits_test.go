@@ -9,7 +9,7 @@ import (
 	"github.com/jaco-sh/jaco/desired"
 )
 
-// firstTree is what the branch has when a history begins.
+// firstTree returns the repository's content at the start of a history.
 func firstTree() tree {
 	return tree{removed: map[string]bool{}, folders: map[string]folder{
 		"shop": {
@@ -23,7 +23,7 @@ func firstTree() tree {
 	}}
 }
 
-// commit pushes what change makes of the branch.
+// commit applies change to a copy of the branch's tree and pushes the result.
 func (w *world) commit(what string, change func(t *tree)) {
 	next := w.head.clone()
 	change(&next)
@@ -31,7 +31,7 @@ func (w *world) commit(what string, change func(t *tree)) {
 	w.say("git", what)
 }
 
-// pickFolder picks a folder; false: there is none.
+// pickFolder picks a deployment folder. It returns false if there is none.
 func (w *world) pickFolder(dice uint32) (string, folder, bool) {
 	names := slices.Sorted(maps.Keys(w.head.folders))
 	if len(names) == 0 {
@@ -68,7 +68,7 @@ func (w *world) renameFolder(dice [3]uint32) {
 		for volume, v := range moved.volumes {
 			if engine := d.EngineVolume(volume); from {
 				v.From, v.Engine = desired.VolumeFrom(engine), engine
-				if v.From == name+"/"+volume { // it is back
+				if v.From == name+"/"+volume { // renamed back to its original name
 					v.From, v.Engine = "", ""
 				}
 			}

@@ -1,30 +1,32 @@
-// Package histories tests planner and agents together for what must never happen to
-// data: it runs random histories of a cluster in virtual time and looks at every
-// container that starts.
+// Package histories tests the data safety of the scheduler and the agents together. It runs random
+// histories of a cluster in virtual time, and checks every container start.
 //
-// A history has the real state machine, fed with encoded entries, the real scheduler on
-// whichever node leads, and a real agent on each node. In their place stand in memory:
-// the engine of each machine, whose volumes know what was written to them; the network,
-// which delivers the log late or not at all; and the fleet repository, whose commits
-// become views as cluster/verifier makes them.
+// A history uses the real state machine with encoded entries, the real scheduler on the leader, and
+// a real agent on each node. Three parts are in-memory fakes:
 //
-// What must hold, whatever happens:
-//   - Nothing that the product starts writes to a volume beside another container,
-//     unless an accepted revision has the two share it.
-//   - Nothing that it starts begins on an empty volume while there is data of that
-//     volume that nobody gave up, but one more replica whose others have theirs.
-//   - No slot goes back to data that it left for newer ones, but by x-jaco-home or x-jaco-shared.
-//   - It removes no volume that a signed commit did not let go with x-jaco-prune.
-//   - Once all trouble has ended, a service runs or says why not.
+//   - each machine's engine, whose volumes track what was written to them
+//   - the network, which delivers the log late or not at all
+//   - the fleet repository, whose commits become views as in cluster/verifier
 //
-// Left out is what the first format of the log cannot remember: what was planned and made
-// before every member could read volumes, and volumes that the engine named itself.
+// These invariants must always hold:
 //
-// JACO_HISTORIES is how many histories run, 300 without it, and JACO_HISTORY the number of
-// the first. A single one prints its log:
+//   - JACO never starts a second writer on a volume, unless an accepted revision makes the two
+//     containers share it.
+//   - JACO never starts a container on an empty volume while data of that volume exists and was not
+//     given up. The exception is an additional replica of a service whose other replicas have their
+//     data.
+//   - A slot never returns to older data, except through x-jaco-home or x-jaco-shared.
+//   - JACO never removes a volume unless a signed commit released it with x-jaco-prune.
+//   - After all faults have ended, each service runs or its status explains why not.
+//
+// The checks exclude what the first log format cannot record: replicas and volumes that were
+// created before the log had volume records, and anonymous volumes.
+//
+// JACO_HISTORIES sets the number of histories (default 300), and JACO_HISTORY the number of the
+// first. A single history also prints its log:
 //
 //	JACO_HISTORIES=1 JACO_HISTORY=1308 go test ./tests/histories -v
 //
-// What happens at one instant has no order, so that one which fails may need a few runs
-// (-count) to do so again.
+// Events at the same virtual instant have no fixed order, so it may take several runs (-count) to
+// reproduce a failure.
 package histories

@@ -14,65 +14,65 @@ import (
 	"github.com/jaco-sh/jaco/desired"
 )
 
-// machine is a host with its container engine. It outlasts the node that it is.
+// machine is a host with its container engine. It persists when its node is wiped or replaced.
 type machine struct {
 	w          *world
 	name       string
-	names      []string // that it had before
+	names      []string // previous node names
 	containers map[string]*container
 	volumes    map[string]*volume
 	streams    []*stream
-	away       bool // the engine does not answer
+	away       bool // the engine is unavailable
 	serial     int
 }
 
-// container is one on a machine.
+// container is a container on a machine.
 type container struct {
 	agent.Container
-	byHand  time.Time // when a person started it last; zero: nobody did
-	restart bool      // it starts with the engine
+	byHand  time.Time // time of the last start that JACO did not request; zero if none
+	restart bool      // starts automatically with the engine
 }
 
-// volume is one on a machine, and what is known of its contents.
+// volume is a volume on a machine, with a record of its contents.
 type volume struct {
 	agent.Volume
-	born   int     // no two have the same
-	writes int     // containers that began to write to it; 0: it is empty
-	writer slotKey // that did so last
+	born   int     // unique serial number
+	writes int     // number of container starts with write access; 0 means empty
+	writer slotKey // slot of the last writer
 	wrote  time.Time
-	under  *formed // the cluster whose replica did so; nil: none of its machine's then
-	target string  // where, of one that no file names
-	// decided is when a replica was assigned that it was made for: what was known then
-	// decides whether it may begin.
+	under  *formed // cluster of the last writer; nil unless the machine was a member of it
+	target string  // mount target, for a volume that the compose file does not name
+	// decided is the log index at which the replica that the volume was created for was assigned.
+	// The cluster's knowledge at that index determines whether an empty start is allowed.
 	decided uint64
-	asked   time.Time // when it was asked for
-	since   time.Time // when it got its first data
-	// unrecorded says that it was made before the log had volumes, which may know nothing
-	// of it or take it for data when it is empty.
+	asked   time.Time // time of the create request
+	since   time.Time // time of the first write
+	// unrecorded is true if the volume was created before the log recorded volumes. The cluster may
+	// then not know it, or assume that it has data although it is empty.
 	unrecorded bool
-	// abandoned says that a signed commit gave up what it holds.
+	// abandoned is true if a signed commit gave up the volume's data.
 	abandoned bool
 }
 
-// stream is an event stream that somebody has open.
+// stream is an open event stream.
 type stream struct {
 	events chan agent.Event
 	failed chan error
 }
 
-// process is what one process of jacod sees of the engine. When it is killed it gets no
-// more answers; what it had asked for may still happen.
+// process is one jacod process's client of the engine. After the process is killed it receives no
+// responses, but its pending requests may still take effect.
 type process struct {
 	*machine
-	ctx context.Context // ends with the process
-	// old says that it is of a build which left it to the engine to name the volumes that
-	// no file names.
+	ctx context.Context // canceled when the process is killed
+	// old is true for the first release, which let the engine create anonymous volumes for the
+	// mounts that the compose file does not name.
 	old bool
 }
 
 var _ agent.Engine = (*process)(nil)
 
-// How long calls take, in virtual time. What only asks is answered at once.
+// The durations of engine calls, in virtual time. Read-only calls return immediately.
 const (
 	takesCreate = 20 * time.Millisecond
 	takesStart  = 150 * time.Millisecond
@@ -80,8 +80,8 @@ const (
 	takesRemove = 10 * time.Millisecond
 )
 
-// ask runs one call. In troubled times it may be slow, fail, or be given up and take
-// effect all the same.
+// ask runs one engine call. During a fault period the call may be slow or fail. It may also take
+// effect after the caller has given up.
 func ask[T any](ctx context.Context, p *process, op, key string, takes time.Duration, effect func() (T, error)) (T, error) {
 	type answer struct {
 		value T
@@ -157,7 +157,8 @@ func (m *machine) cutLocked() {
 	m.streams = nil
 }
 
-// emitLocked sends an event. Whoever does not take what is sent is cut off, and lists anew.
+// emitLocked sends an event to all streams. It ends any stream whose reader has fallen behind,
+// which makes that agent list the containers again.
 func (m *machine) emitLocked(c *container, action agent.EventAction, code int) {
 	e := agent.Event{Action: action, Container: c.ID, Replica: c.Labels[agent.LabelReplica], ExitCode: code, Time: time.Now()}
 	if action == agent.ActionKill {
@@ -312,7 +313,7 @@ func (p *process) Create(ctx context.Context, spec agent.ContainerSpec) (string,
 				continue
 			}
 			name := spec.Volumes[m.Volume]
-			if p.old && name == m.Volume { // it has no other name in a file
+			if p.old && name == m.Volume { // the compose file does not name this volume
 				name = fmt.Sprintf("%064x", p.w.born+1)
 				p.makeLocked(agent.Volume{Name: name})
 			}
@@ -323,7 +324,7 @@ func (p *process) Create(ctx context.Context, spec agent.ContainerSpec) (string,
 	})
 }
 
-// addLocked makes a container, and as every engine does the volumes that it lacks.
+// addLocked creates a container and, as Docker does, any volumes that are missing.
 func (m *machine) addLocked(c *container) {
 	m.serial++
 	c.ID, c.Status = fmt.Sprintf("%s-%04d", m.name, m.serial), agent.StatusCreated
@@ -349,7 +350,7 @@ func (p *process) Start(ctx context.Context, id string) error {
 	})
 }
 
-// runLocked lets a container begin to write.
+// runLocked starts a container and records its writes.
 func (m *machine) runLocked(c *container) {
 	c.Status, c.StartedAt = agent.StatusRunning, time.Now()
 	for _, mount := range c.Mounts {
@@ -357,7 +358,7 @@ func (m *machine) runLocked(c *container) {
 			if v.writes++; v.writes == 1 {
 				v.since = time.Now()
 			}
-			if slot := slotOf(c); slot != (slotKey{}) { // what a person adds changes nothing of whose they are
+			if slot := slotOf(c); slot != (slotKey{}) { // writes by unmanaged containers do not change the data's owner
 				v.writer, v.abandoned = slot, v.abandoned && !c.byHand.IsZero()
 			}
 			v.wrote, v.under = time.Now(), nil
@@ -373,7 +374,7 @@ func (m *machine) runLocked(c *container) {
 	m.emitLocked(c, agent.ActionStart, 0)
 }
 
-// endLocked ends a container that runs.
+// endLocked stops a running container with the given exit code.
 func (m *machine) endLocked(c *container, code int) {
 	if c.Status != agent.StatusRunning {
 		return
@@ -413,12 +414,13 @@ func (p *process) Remove(ctx context.Context, id string) error {
 	})
 }
 
-// Destroy is for what a backup was restored into, which no history has.
+// Destroy implements agent.Engine. The agent only uses it after restoring a backup, which no
+// history does.
 func (p *process) Destroy(ctx context.Context, id string) error { return p.Remove(ctx, id) }
 
 func (m *machine) removeLocked(c *container) {
 	m.endLocked(c, 137)
-	for _, mount := range c.Mounts { // before the log has volumes, containers alone tell whose such a one was
+	for _, mount := range c.Mounts { // without volume records, only its container links an anonymous volume to a slot
 		if v := m.volumes[mount.Volume]; v != nil && isEngineNamed(v.Name) && m.w.cluster.state.Read().Format() < cluster.FormatVolumes {
 			v.abandoned = true
 		}
@@ -431,7 +433,7 @@ func (p *process) Logs(context.Context, string, agent.LogOptions, func(agent.Log
 	return nil
 }
 
-// imageOf says what an image declares: those of odd versions have a volume.
+// imageOf returns an image's metadata. Images with an odd version declare a volume.
 func imageOf(reference string) agent.Image {
 	img := agent.Image{ID: "sha256:" + reference, Digest: reference}
 	if (reference[len(reference)-1]-'0')%2 == 1 {
@@ -442,7 +444,7 @@ func imageOf(reference string) agent.Image {
 
 func isEngineNamed(name string) bool { return len(name) == 64 }
 
-// Exec implements agent.Engine: no history has commands of post_start.
+// Exec implements agent.Engine. No history has post_start commands.
 func (p *process) Exec(context.Context, string, desired.Hook, []string) (status int, output string, err error) {
 	return 0, "", errors.New("no commands are run here")
 }

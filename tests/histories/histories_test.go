@@ -16,7 +16,7 @@ import (
 	"github.com/jaco-sh/jaco/tests/rig/bubble"
 )
 
-// TestHistories runs random histories and looks at every container that starts.
+// TestHistories runs random histories and checks the invariants in the package comment.
 func TestHistories(t *testing.T) {
 	first, count := 1, 300
 	if testing.Short() {
@@ -29,7 +29,7 @@ func TestHistories(t *testing.T) {
 		first = number(t, text)
 	}
 	last := first + count - 1
-	debug.SetGCPercent(400) // half of the time would go into collecting little
+	debug.SetGCPercent(400) // garbage collection would otherwise take half of the time
 	next := atomic.Int64{}
 	next.Store(int64(first))
 	for range min(runtime.GOMAXPROCS(0), last-first+1) {
@@ -37,7 +37,7 @@ func TestHistories(t *testing.T) {
 			t.Parallel()
 			for i := int(next.Add(1)) - 1; i <= last && !t.Failed(); i = int(next.Add(1)) - 1 {
 				seed := fmt.Sprint(i)
-				steps := draw(rand.New(rand.NewPCG(uint64(i), 1))) //nolint:gosec // it is to be the same again
+				steps := draw(rand.New(rand.NewPCG(uint64(i), 1))) //nolint:gosec // the sequence must be repeatable
 				problem, log := run(t, seed, steps)
 				if problem != "" {
 					report(t, seed, steps, problem)
@@ -59,12 +59,12 @@ func number(t *testing.T, text string) int {
 	return n
 }
 
-// report finds a shorter history that shows a problem and prints it.
+// report shrinks a failing history and prints the result.
 func report(t *testing.T, seed string, steps []step, problem string) {
 	t.Helper()
 	kind, _, _ := strings.Cut(problem, ":")
 	fails := func(steps []step) bool {
-		for range 3 { // what happens at one instant has no order
+		for range 3 { // retry, because events at the same instant have no fixed order
 			if found, _ := run(t, seed, steps); strings.HasPrefix(found, kind) {
 				return true
 			}
@@ -91,7 +91,7 @@ func report(t *testing.T, seed string, steps []step, problem string) {
 	t.Errorf("history %s: %s\nshortened to:\n%s%s", seed, problem, text, log)
 }
 
-// run runs a history and returns what went wrong, and its log.
+// run runs a history and returns the first violation, if any, and the log.
 func run(t *testing.T, seed string, steps []step) (problem, log string) {
 	bubble.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
@@ -117,7 +117,7 @@ func newWorld(ctx context.Context, seed string) *world {
 	return w
 }
 
-// pass lets time go by.
+// pass advances virtual time and calls tick every second.
 func (w *world) pass(d time.Duration) {
 	for ; d >= time.Second; d -= time.Second {
 		<-time.After(time.Second)
@@ -126,7 +126,7 @@ func (w *world) pass(d time.Duration) {
 	<-time.After(d)
 }
 
-// play runs the steps, ends all trouble and waits for rest.
+// play runs the steps, ends all faults and waits for the cluster to settle.
 func (w *world) play(steps []step) {
 	all := changes()
 	w.pass(5 * time.Second)
@@ -155,7 +155,7 @@ func (w *world) play(steps []step) {
 	w.rest()
 }
 
-// rest waits until everything runs or says why not.
+// rest waits until every service is healthy or has a useful reason.
 func (w *world) rest() {
 	trouble := ""
 	for range 60 {

@@ -11,29 +11,29 @@ import (
 	"github.com/jaco-sh/jaco/scheduler"
 )
 
-// node is jacod on a machine: its data, and its process while it runs.
+// node is jacod on a machine: its persistent data and, while it runs, its process.
 type node struct {
 	*machine
 	powered bool
-	online  bool // others hear it
-	joins   bool // it is to be a member
-	silent  int  // seconds that the leader has not heard it
-	old     bool // it runs the first release
+	online  bool // connected to the other nodes
+	joins   bool // should join the cluster
+	silent  int  // seconds since the leader's last contact
+	old     bool // runs the first release
 
-	// Its data. A node that is wiped loses them.
-	member   *formed // nil: it belongs to no cluster
+	// Persistent data, which a wipe deletes.
+	member   *formed // nil if the node belongs to no cluster
 	snapshot *cluster.Snapshot
 	changed  chan struct{}
 	view     *cluster.View
 	viewed   chan struct{}
-	planned  uint32 // format of the state that it planned from last
+	planned  uint32 // log format of the state that its scheduler last read
 
-	process context.Context // nil while there is none
+	process context.Context // nil while jacod is not running
 	kill    context.CancelFunc
 	ready   chan struct{} // closed once the process has a current state
 	current bool
-	follows bool // an entry is under way to it
-	judges  bool // it is judging claims
+	follows bool // a log delivery is pending
+	judges  bool // a claim verification is pending
 }
 
 // forgetLocked wipes the data of jacod.
@@ -41,7 +41,7 @@ func (n *node) forgetLocked() {
 	n.member, n.snapshot, n.view, n.current = nil, nil, nil, false
 }
 
-// becomeLocked makes it a member of the present cluster, with a new process.
+// becomeLocked makes the node a member of the current cluster and restarts its process.
 func (n *node) becomeLocked() {
 	w := n.w
 	n.stopLocked()
@@ -72,11 +72,11 @@ func (n *node) startLocked() {
 		return
 	}
 	ctx := n.process
-	n.w.running.Go(func() { _ = a.Run(ctx) }) // ends with ctx alone
+	n.w.running.Go(func() { _ = a.Run(ctx) }) // returns only when ctx is done
 	n.followLocked()
 }
 
-// stopLocked kills the process. Containers run on.
+// stopLocked kills the process. Containers keep running.
 func (n *node) stopLocked() {
 	if n.process == nil {
 		return
@@ -88,7 +88,7 @@ func (n *node) stopLocked() {
 	}
 }
 
-// aliveLocked reports whether the others hear it.
+// aliveLocked reports whether the node is running, connected and a member of the current cluster.
 func (n *node) aliveLocked() bool {
 	if n.process == nil || !n.online || n.member != n.w.cluster {
 		return false
@@ -97,8 +97,8 @@ func (n *node) aliveLocked() bool {
 	return is
 }
 
-// followLocked has the log sent to the node. It comes late, and in troubled times very
-// late.
+// followLocked schedules a delivery of the log to the node. The delay is short, except during a
+// fault period.
 func (n *node) followLocked() {
 	if n.follows || !n.aliveLocked() {
 		return
@@ -118,7 +118,7 @@ func (n *node) followLocked() {
 	})
 }
 
-// catchUpLocked gives it the state as it is now.
+// catchUpLocked gives the node the current state, and schedules the verification of any new claim.
 func (n *node) catchUpLocked() {
 	n.snapshot = n.member.state.Read()
 	close(n.changed)
@@ -147,7 +147,7 @@ func (n *node) catchUpLocked() {
 
 var errNoLeader = errors.New("nobody leads")
 
-// propose brings a command into the log. One that is given up may still get there.
+// propose submits a command to the leader. The command may still be applied after ctx is canceled.
 func (n *node) propose(ctx context.Context, command cluster.Command) error {
 	n.w.mu.Lock()
 	process, member := n.process, n.member
@@ -175,7 +175,7 @@ func (n *node) propose(ctx context.Context, command cluster.Command) error {
 	}
 }
 
-// agentState is what an agent sees of a node's state.
+// agentState gives an agent access to its node's state.
 type agentState struct{ n *node }
 
 func (s agentState) Read() agent.Snapshot {
@@ -186,8 +186,8 @@ func (s agentState) Read() agent.Snapshot {
 
 func (s agentState) Changed() <-chan struct{} { return plannerState(s).Changed() }
 
-// stateLocked is what the node has of the state. One that was wiped has none, and its
-// process ends.
+// stateLocked returns the node's copy of the state. A wiped node has none, so its exiting process
+// gets the cluster's state instead.
 func (n *node) stateLocked() *cluster.Snapshot {
 	if n.snapshot == nil {
 		return n.w.cluster.state.Read()
@@ -195,7 +195,7 @@ func (n *node) stateLocked() *cluster.Snapshot {
 	return n.snapshot
 }
 
-// plannerState is what a scheduler sees of it.
+// plannerState gives a scheduler access to its node's state.
 type plannerState struct{ n *node }
 
 var _ scheduler.State = plannerState{}
@@ -214,7 +214,7 @@ func (s plannerState) Changed() <-chan struct{} {
 	return s.n.changed
 }
 
-// nodeViews is what a node accepted.
+// nodeViews provides the view that a node has accepted.
 type nodeViews struct{ n *node }
 
 func (v nodeViews) View() *cluster.View {
@@ -229,13 +229,13 @@ func (v nodeViews) Changed() <-chan struct{} {
 	return v.n.viewed
 }
 
-// proposer carries plans.
+// proposer submits the scheduler's plans.
 type proposer struct{ n *node }
 
 func (p proposer) Propose(ctx context.Context, command cluster.Command) error {
 	plan, ok := command.(*cluster.ApplyPlan)
 	if !ok {
-		return nil // nothing hangs on events
+		return nil // nothing depends on events
 	}
 	p.n.w.mu.Lock()
 	for i := range plan.Create {
@@ -247,7 +247,7 @@ func (p proposer) Propose(ctx context.Context, command cluster.Command) error {
 	return p.n.propose(ctx, command)
 }
 
-// reporter carries what an agent has to say.
+// reporter submits an agent's reports.
 type reporter struct{ n *node }
 
 func (r reporter) Report(ctx context.Context, report *cluster.ReportReplicas) error {
@@ -270,7 +270,7 @@ func (r reporter) Volumes(ctx context.Context, report *cluster.ReportVolumes) er
 func (reporter) Record(context.Context, []cluster.Event) error     { return nil }
 func (reporter) NodeState(context.Context, agent.NodeStatus) error { return nil }
 
-// The parts that no history is about: containers have no networks, traffic and secrets.
+// These stubs replace networks, traffic and secrets, which the histories do not use.
 type (
 	openGate  struct{}
 	noTraffic struct{}

@@ -1,7 +1,7 @@
 package histories
 
 import (
-	"crypto/sha1" //nolint:gosec // only to tell contents apart, as git does
+	"crypto/sha1" //nolint:gosec // only identifies contents, as in git
 	"fmt"
 	"maps"
 	"slices"
@@ -12,7 +12,7 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// tree is what a commit holds: folders, and the settings of nodes.
+// tree is the content of a commit: deployment folders and node settings.
 type tree struct {
 	folders map[string]folder
 	removed map[string]bool // nodes that cluster.yaml removes
@@ -32,13 +32,13 @@ type folder struct {
 	volumes  map[string]desired.Volume // without Name
 }
 
-// service is what a file says of one.
+// service is a service in a compose file.
 type service struct {
 	image, version int
 	replicas       int
-	hosts          string   // the only node that it may run on; "": any
-	mounts         []string // volumes of the file, that of the service's own data first
-	reads          bool     // it does not write to them
+	hosts          string   // the only node that it may run on; "" means any
+	mounts         []string // names of the mounted volumes, starting with the service's own data
+	reads          bool     // the mounts are read-only
 }
 
 func (f folder) clone() folder {
@@ -50,7 +50,7 @@ func (f folder) clone() folder {
 	return out
 }
 
-// compile makes of a folder what package desired would.
+// compile converts a folder to a deployment, as package desired would.
 func (f folder) compile(name string) *desired.Deployment {
 	d := &desired.Deployment{Name: name}
 	used := map[string]bool{}
@@ -97,25 +97,25 @@ func (s service) compile(d *desired.Deployment, name string) desired.Service {
 
 // hash is equal for folders of equal content.
 func (f folder) hash() signing.Hash {
-	return sha1.Sum([]byte(fmt.Sprint(f.services, f.volumes))) //nolint:gosec // as above
+	return sha1.Sum([]byte(fmt.Sprint(f.services, f.volumes))) //nolint:gosec // only identifies contents
 }
 
-// judgement is what every honest node has of the repository: cluster/verifier's record
-// and view. It is of one cluster, and begins anew with it.
+// judgement stands in for cluster/verifier's record and views, which are the same on every honest
+// node. Each new cluster starts with an empty judgement.
 type judgement struct {
 	units   map[string]signing.Unit
 	active  map[string]*cluster.Accepted
 	prune   []cluster.PrunedVolume
 	left    []cluster.LeftVolume
 	giveUps []cluster.GiveUp
-	views   []*cluster.View // by claim; the first is before any
+	views   []*cluster.View // by claim number; index 0 is the empty view before the first claim
 }
 
 func newJudgement() *judgement {
 	return &judgement{active: map[string]*cluster.Accepted{}, views: []*cluster.View{{Deployments: map[string]*cluster.Accepted{}}}}
 }
 
-// accept judges a claim as cluster/verifier does.
+// accept computes the view after a claim, as cluster/verifier does.
 func (j *judgement) accept(claim cluster.Claim, t tree, giveUps []cluster.GiveUp) *cluster.View {
 	units, next := map[string]signing.Unit{}, map[string]*desired.Deployment{}
 	runs, gone := map[string]*desired.Deployment{}, map[string]*desired.Deployment{}
@@ -170,7 +170,8 @@ func (j *judgement) accept(claim cluster.Claim, t tree, giveUps []cluster.GiveUp
 	return view
 }
 
-// renewed is a deployment behind a claim that has next for it, or nothing new.
+// renewed returns a deployment's accepted state after a claim. next is nil if the claim does not
+// change the deployment.
 func renewed(old *cluster.Accepted, next *desired.Deployment, refused desired.Problems, claim cluster.Claim, name string) *cluster.Accepted {
 	a := cluster.Accepted{Name: name}
 	if old != nil {
@@ -188,14 +189,14 @@ func renewed(old *cluster.Accepted, next *desired.Deployment, refused desired.Pr
 			a.Previous = &previous
 		}
 	}
-	if a.Previous != nil { // handedOn writes to it
+	if a.Previous != nil { // copy it, because handedOn modifies it
 		previous := *a.Previous
 		previous.NoReturn, a.Previous = "", &previous
 	}
 	return &a
 }
 
-// prunable is what of volumes may be removed behind a claim.
+// prunable returns the volumes that may be removed after a claim.
 func (j *judgement) prunable(renaming cluster.Renaming, before, active map[string]*cluster.Accepted) []cluster.PrunedVolume {
 	held := map[string]bool{}
 	for _, a := range active {
@@ -225,7 +226,7 @@ func (j *judgement) prunable(renaming cluster.Renaming, before, active map[strin
 	return slices.DeleteFunc(out, func(p cluster.PrunedVolume) bool { return held[p.Engine] })
 }
 
-// handedOn keeps deployments from going back to a volume that another one has taken over.
+// handedOn forbids rollbacks to a revision whose volume another deployment has taken over.
 func handedOn(view *cluster.View) {
 	holders := map[string]string{}
 	for name, a := range view.Deployments {

@@ -18,25 +18,25 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// world is everything that there is in a history.
+// world holds the entire state of one history.
 type world struct {
 	seed  string
 	began time.Time
-	ctx   context.Context // ends with the history
+	ctx   context.Context // canceled when the history ends
 
-	mu       sync.Mutex // guards all below, whoever's field it is
+	mu       sync.Mutex // guards the fields below and everything that they refer to
 	machines []*machine
 	nodes    map[*machine]*node
-	calls    map[*machine]int // changes when calls under way come to nothing
+	calls    map[*machine]int // incremented to make a machine's pending engine calls fail
 	cluster  *formed
 	leader   *node
 	resign   context.CancelFunc
-	turn     int // who leads next
+	turn     int // position in the round-robin of leaders
 	trouble  time.Time
 
 	head    tree // of the branch
 	past    []tree
-	pushed  bool // the head is not claimed yet
+	pushed  bool // the leader has not claimed the head yet
 	giveUps []cluster.GiveUp
 
 	born, serial int
@@ -45,15 +45,15 @@ type world struct {
 	running      sync.WaitGroup
 }
 
-// formed is a cluster. Its hosts may form another one later.
+// formed is a cluster. Its machines may form a new cluster later.
 type formed struct {
 	id    string
 	state *cluster.State
 	index uint64
 	*judgement
 	unaware map[string]bool     // replicas that were planned before the log had volumes
-	joined  map[*machine]uint64 // index
-	told    map[*machine]uint64 // index
+	joined  map[*machine]uint64 // log index at which each machine joined
+	told    map[*machine]uint64 // log index of each machine's first complete volume report
 	leaving map[string]int
 }
 
@@ -61,7 +61,7 @@ func (w *world) say(who string, what ...string) {
 	w.log = append(w.log, fmt.Sprintf("%9.3fs  %-6s %s", time.Since(w.began).Seconds(), who, strings.Join(what, "")))
 }
 
-// fail notes what must not be. The first one counts.
+// fail records a violation. Only the first is kept.
 func (w *world) fail(format string, args ...any) {
 	if w.problem == "" {
 		w.problem = fmt.Sprintf(format, args...)
@@ -69,8 +69,8 @@ func (w *world) fail(format string, args ...any) {
 	}
 }
 
-// fate says what becomes of a call in troubled times. It follows from what is called and
-// when, so that a history that runs again is the same.
+// fate decides whether a call is delayed or fails during a fault period. The result depends only on
+// the seed, the call and the time, so that a history is repeatable.
 func (w *world) fate(call string) (slow time.Duration, fault bool) {
 	if !time.Now().Before(w.trouble) {
 		return 0, false
@@ -88,7 +88,7 @@ func (w *world) fate(call string) (slow time.Duration, fault bool) {
 	return 0, false
 }
 
-// form makes a new cluster of one machine. Others join it.
+// form creates a new cluster on one machine. The other machines join it later.
 func (w *world) form(first *machine) {
 	state, err := cluster.NewState(cluster.NewMemoryObjects(), cluster.NewMemoryAudit())
 	if err != nil {
@@ -103,7 +103,7 @@ func (w *world) form(first *machine) {
 	for _, n := range w.nodes {
 		n.stopLocked()
 		n.forgetLocked()
-		w.calls[n.machine]++ // that takes a person longer than an engine its slowest call
+		w.calls[n.machine]++ // forming a cluster takes an operator longer than any engine call takes
 	}
 	w.retireLocked()
 	w.must(first.name, &cluster.InitCluster{Meta: cluster.Meta{
@@ -122,7 +122,7 @@ func (w *world) record(m *machine) cluster.Node {
 	}
 }
 
-// apply brings a command into the log, encoded as every entry is.
+// apply encodes a command as a log entry and applies it.
 func (w *world) apply(actor string, command cluster.Command) error {
 	data, err := cluster.Encode(cluster.Entry{Time: time.Now(), Actor: cluster.Actor{Kind: cluster.ActorNode, Name: actor}, Command: command})
 	if err != nil {
@@ -149,7 +149,7 @@ func (w *world) apply(actor string, command cluster.Command) error {
 	return result.Err
 }
 
-// describe logs what a command brings about.
+// describe logs the effects of a command.
 func (w *world) describe(command cluster.Command) {
 	switch c := command.(type) {
 	case *cluster.ApplyPlan:
@@ -177,7 +177,7 @@ func (w *world) must(actor string, command cluster.Command) {
 	}
 }
 
-// named is the node that goes by a name in the cluster, nil when it is on no machine.
+// named returns the member with the given name, or nil if no machine runs it.
 func (w *world) named(name string) *node {
 	for _, m := range w.machines {
 		if n := w.nodes[m]; m.name == name && n.member == w.cluster {
@@ -187,14 +187,14 @@ func (w *world) named(name string) *node {
 	return nil
 }
 
-// tick is a second of what jacod does beside planning: elect, judge nodes, follow the
-// repository.
+// tick simulates one second of jacod's work apart from scheduling: elections, node liveness, joins
+// and repository sync.
 func (w *world) tick() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.leader != nil && !w.leader.aliveLocked() {
 		w.retireLocked()
-		return // nobody leads for a second
+		return // the cluster has no leader for a second
 	}
 	if w.leader == nil {
 		w.electLocked()
@@ -228,7 +228,7 @@ func (w *world) retireLocked() {
 	}
 }
 
-// electLocked lets the next node in turn lead that can.
+// electLocked makes the next live node the leader and starts its scheduler.
 func (w *world) electLocked() {
 	for range w.machines {
 		w.turn = (w.turn + 1) % len(w.machines)
@@ -246,13 +246,13 @@ func (w *world) electLocked() {
 			w.fail("a scheduler: %v", err)
 			return
 		}
-		w.running.Go(func() { _ = s.Run(ctx) }) // ends with ctx alone
+		w.running.Go(func() { _ = s.Run(ctx) }) // returns only when ctx is done
 		return
 	}
 }
 
-// judgeNodesLocked does what the leader does by heartbeats, and takes out what commits
-// remove.
+// judgeNodesLocked updates the node states, as the leader does from heartbeats, and removes the
+// nodes that cluster.yaml removes.
 func (w *world) judgeNodesLocked(snapshot *cluster.Snapshot) {
 	busy := map[string]bool{}
 	for _, r := range snapshot.Replicas() {
@@ -295,7 +295,7 @@ func (w *world) judgeNodesLocked(snapshot *cluster.Snapshot) {
 	}
 }
 
-// admitLocked lets a node in that belongs to no cluster, or to an earlier one.
+// admitLocked admits a node that belongs to no cluster or to an earlier cluster.
 func (w *world) admitLocked(n *node) {
 	if n.member == w.cluster || !n.joins || !n.powered || !n.online || w.head.removed[n.name] {
 		return
@@ -305,7 +305,7 @@ func (w *world) admitLocked(n *node) {
 	w.must(w.leader.name, &cluster.PutToken{Token: token})
 	err := w.apply(w.leader.name, &cluster.AdmitNode{Node: w.record(n.machine), Token: token.ID})
 	switch {
-	case errors.Is(err, cluster.ErrExists): // its predecessor is not down yet
+	case errors.Is(err, cluster.ErrExists): // the previous node with this name is not down yet
 	case err != nil:
 		w.fail("admit %s: %v", n.name, err)
 	default:
@@ -314,7 +314,7 @@ func (w *world) admitLocked(n *node) {
 	}
 }
 
-// claimLocked is the leader's word that the branch moved on.
+// claimLocked appends the leader's claim for the branch's head and computes the resulting view.
 func (w *world) claimLocked() {
 	object := signing.Object{Type: signing.CommitObject, Data: fmt.Append(nil, w.cluster.id, len(w.cluster.views))}
 	id, err := signing.HashObject(object)
