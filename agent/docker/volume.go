@@ -116,7 +116,7 @@ func (e *Engine) VolumeSize(ctx context.Context, name string) (int64, error) {
 			return ctx.Err()
 		}
 		if err != nil {
-			return nil //nolint:nilerr // files come and go while their program runs
+			return nil //nolint:nilerr // a running container may delete files during the walk
 		}
 		if info, err := entry.Info(); err == nil {
 			if stat, ok := info.Sys().(*syscall.Stat_t); ok {

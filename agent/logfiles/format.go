@@ -139,7 +139,7 @@ type logReader struct {
 func open(path string) (*logReader, agent.SavedLog, error) {
 	file, err := os.Open(path)
 	if err != nil {
-		return nil, agent.SavedLog{}, err //nolint:wrapcheck // the callers do
+		return nil, agent.SavedLog{}, err //nolint:wrapcheck // callers add context
 	}
 	l := &logReader{file: file}
 	about, err := l.readHeader()
@@ -174,7 +174,7 @@ func readHeader(path string) (agent.SavedLog, error) {
 	if err != nil {
 		return about, err
 	}
-	return about, l.file.Close() //nolint:wrapcheck // nothing was written
+	return about, l.file.Close() //nolint:wrapcheck // the error already names the file
 }
 
 // Read implements agent.LogFiles. If the file is damaged, it calls line for the readable lines
@@ -210,14 +210,14 @@ func (d *Directory) Read(ctx context.Context, container string, since time.Time,
 			return err
 		}
 	}
-	return ctx.Err() //nolint:wrapcheck // the caller's
+	return ctx.Err() //nolint:wrapcheck // the caller's own context error
 }
 
 func parse(text string) (agent.LogLine, error) {
 	stamp, rest, _ := strings.Cut(text, " ")
 	at, err := time.Parse(time.RFC3339Nano, stamp)
 	if err != nil {
-		return agent.LogLine{}, err //nolint:wrapcheck // Read does
+		return agent.LogLine{}, err //nolint:wrapcheck // Read adds context
 	}
 	stream, rest, _ := strings.Cut(rest, " ")
 	tag, body, whole := strings.Cut(rest, " ")

@@ -288,7 +288,7 @@ func (p *puller) checkSpace(need int64) error {
 	if err := unix.Fstatfs(int(p.tree.root.Fd()), &s); err != nil {
 		return fmt.Errorf("check the free disk space: %w", err)
 	}
-	free := int64(s.Bavail)*s.Bsize - int64(s.Blocks)*s.Bsize/reserveDivisor //nolint:gosec // a disk's size
+	free := int64(s.Bavail)*s.Bsize - int64(s.Blocks)*s.Bsize/reserveDivisor //nolint:gosec // disk sizes fit in int64
 	if need > 0 && need > free {
 		return fmt.Errorf("%w: %d MiB more are needed, but only %d MiB are free above the node's reserve", ErrNoSpace, need>>20, max(free, 0)>>20)
 	}

@@ -171,7 +171,7 @@ func (s *server) compare(hashes []byte) error {
 		group.Go(func() error {
 			b := newBlockReader(s.blocks.file)
 			for i := n * w / workers; i < n*(w+1)/workers; i++ {
-				offset := (int64(first) + int64(i)) * blockSize //nolint:gosec // counted up from 0
+				offset := (int64(first) + int64(i)) * blockSize //nolint:gosec // block indexes count up from 0
 				block, hole, err := b.readBlock(offset, s.entry.GetSize())
 				if err != nil {
 					return fmt.Errorf("read %q: %w", s.path, err)
@@ -232,7 +232,7 @@ func isGone(err error) bool {
 
 // sendNextBlock sends the next block of the current file, and reports whether more may follow.
 func (s *server) sendNextBlock() (bool, error) {
-	offset := int64(s.next) * blockSize //nolint:gosec // counted up from 0
+	offset := int64(s.next) * blockSize //nolint:gosec // block indexes count up from 0
 	s.next++
 	if s.blocks == nil {
 		return false, nil

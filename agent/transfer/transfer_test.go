@@ -235,7 +235,7 @@ func TestCopyWhileWritten(t *testing.T) {
 		_ = os.MkdirAll(filepath.Dir(name), 0o755)
 		file, err := os.OpenFile(name, os.O_RDWR|os.O_CREATE, 0o600)
 		if err != nil {
-			return nil //nolint:nilerr // a directory by now
+			return nil //nolint:nilerr // the path may have become a directory
 		}
 		defer file.Close()
 		_, err = file.WriteAt([]byte(fmt.Sprint(random.Int())), random.Int64N(5*blockSize))

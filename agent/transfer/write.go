@@ -213,7 +213,7 @@ func (p *puller) makeSpecial(e *jacov1.CopyEntry) error {
 	if kindOf(e) == unix.S_IFLNK {
 		return unix.Symlinkat(string(e.GetTarget()), directory, base)
 	}
-	return unix.Mknodat(directory, base, kindOf(e)|0o600, int(e.GetDevice())) //nolint:gosec // as stat gave it
+	return unix.Mknodat(directory, base, kindOf(e)|0o600, int(e.GetDevice())) //nolint:gosec // a device number from stat
 }
 
 const permissions = 0o7777

@@ -49,7 +49,7 @@ func (p *Peers) Copy(ctx context.Context, node string) (CopyRequests, error) {
 // copyStream converts the stream's receive errors to readable errors.
 type copyStream struct {
 	grpc.BidiStreamingClient[jacov1.CopyRequest, jacov1.CopyResponse]
-	ctx  context.Context //nolint:containedctx // the stream's own
+	ctx  context.Context //nolint:containedctx // the context that the stream was opened with
 	link *link
 	node string
 }

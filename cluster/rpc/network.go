@@ -210,7 +210,7 @@ func (g memberGuard) stream(server any, stream grpc.ServerStream, _ *grpc.Stream
 // contextStream overrides the context of a stream.
 type contextStream struct {
 	grpc.ServerStream
-	ctx context.Context //nolint:containedctx // gRPC has no other way to hand a stream's context on
+	ctx context.Context //nolint:containedctx // gRPC has no other way to override a stream's context
 }
 
 // Context implements grpc.ServerStream.

@@ -76,7 +76,7 @@ func (l *StorageLink) serve(stream grpc.BidiStreamingServer[jacov1.StorageReques
 // storageSession is the state of one stream from jacod.
 type storageSession struct {
 	stream grpc.BidiStreamingServer[jacov1.StorageRequest, jacov1.StorageResponse]
-	ctx    context.Context //nolint:containedctx // of the session, which questions of others end with
+	ctx    context.Context //nolint:containedctx // ends all pending requests when the session ends
 	end    context.CancelCauseFunc
 
 	sending sync.Mutex // serializes stream.Send
