@@ -106,7 +106,7 @@ func validateWithJobs(tree *value, rep *report) map[string]*value {
 	services.value.entries = slices.DeleteFunc(slices.Clone(all), isJob)
 	for _, e := range jobs.entries {
 		if t := e.value.child("triggers"); t.shape == mapping && len(t.entries) == 0 { // a placeholder, because the schema rejects empty triggers
-			t.entries = []entry{{"manual", t.line, &value{line: t.line, scalar: true}}}
+			t.entries = []entry{{"manual", t.line, &value{line: t.line, scalar: true, text: "false"}}}
 		}
 	}
 	tree.entries = append(tree.entries, entry{"jobs", services.line, jobs})
