@@ -138,8 +138,11 @@ func (b *blockCache) find(pack blob.ID, index int64) *block {
 		}
 		known.mu.Unlock()
 	}
-	if len(b.known) > maxTrackedBlocks && b.known[0].data == nil {
-		b.known = slices.Delete(b.known, 0, 1)
+	if oldest := b.known[0]; len(b.known) > maxTrackedBlocks && oldest.mu.TryLock() {
+		if oldest.data == nil {
+			b.known = slices.Delete(b.known, 0, 1)
+		}
+		oldest.mu.Unlock()
 	}
 	return found
 }
