@@ -9,46 +9,46 @@ import (
 	"slices"
 )
 
-// ErrNoAddresses is returned when the pool has nothing left to give.
+// ErrNoAddresses is returned when the address pool has no free block.
 var ErrNoAddresses = errors.New("no free block")
 
-// FewSlices is how many of the smallest slices a node has left when it is given
-// its next block.
+// FewSlices is the threshold for allocating another block. A node gets its next block when it has
+// at most this many minimum-size slices free.
 const FewSlices = 8
 
-// SlicesPerBlock is how many of the smallest slices a block holds.
+// SlicesPerBlock is the number of minimum-size slices in a block.
 const SlicesPerBlock = 1 << (MinSliceBits - BlockBits)
 
-// AddressPlan hands out blocks and slices so that none overlaps with another and
-// Apply takes what it gave. It is a value of one pass: what it gives out counts as
-// given, whether or not it is ever applied. It is not safe for concurrent use.
+// AddressPlan allocates blocks and slices that do not overlap, so that Apply accepts them. Use a
+// new AddressPlan for each scheduling pass: an allocation counts as used even if it is never
+// applied. It is not safe for concurrent use.
 //
-// What it reads it reads once, and of a node's slices nothing before that node is
-// asked for, so that a plan for a change of one node among a thousand is cheap.
+// A node's slices are read once, on first use, so a plan that changes one node among a thousand is
+// cheap.
 type AddressPlan struct {
 	pool   netip.Prefix
-	taken  []uint64 // a bit for each block of the pool
-	next   int      // no block before it is free
+	taken  []uint64 // one bit per block of the pool
+	next   int      // all blocks before this index are allocated
 	nodes  map[string]*nodePlan
-	slices []Slice // by node
+	slices []Slice // sorted by node
 }
 
-// nodePlan is what one node has.
+// nodePlan tracks the allocations of one node.
 type nodePlan struct {
 	node    *MeshNode
 	blocks  []blockPlan
-	next    int            // where the next search begins, in the smallest slices over all blocks
-	serials map[string]int // the highest of each network; nil before it is needed
+	next    int            // start of the next search, counted in minimum-size slices across all blocks
+	serials map[string]int // highest serial by network; nil until first needed
 }
 
-// blockPlan is a block with a bit for each of its smallest slices.
+// blockPlan is a block with one bit per minimum-size slice.
 type blockPlan struct {
-	first uint32 // address
+	first uint32 // the block's first address
 	used  [SlicesPerBlock / 64]uint64
 }
 
-// NewAddressPlan returns the plan of a state: its pool (Meta.Pool), and its nodes
-// and slices in any order. They are not changed.
+// NewAddressPlan returns a plan for the pool (Meta.Pool) and its existing nodes and slices, which
+// may be in any order. It does not modify its arguments.
 func NewAddressPlan(pool netip.Prefix, nodes []MeshNode, given []Slice) *AddressPlan {
 	if !pool.IsValid() {
 		pool = DefaultPool()
@@ -68,10 +68,10 @@ func NewAddressPlan(pool netip.Prefix, nodes []MeshNode, given []Slice) *Address
 	return p
 }
 
-// blocks is how many the pool holds.
+// blocks returns the number of blocks in the pool.
 func (p *AddressPlan) blocks() int { return 1 << max(BlockBits-p.pool.Bits(), 0) }
 
-// take marks a block of the pool as given. One of another pool is nothing to it.
+// take marks a block as allocated. It ignores a block outside the pool.
 func (p *AddressPlan) take(block netip.Prefix) {
 	if within(block, p.pool) && block.Bits() == BlockBits {
 		i := (addressNumber(block.Addr()) - addressNumber(p.pool.Addr())) >> (32 - BlockBits)
@@ -79,7 +79,8 @@ func (p *AddressPlan) take(block netip.Prefix) {
 	}
 }
 
-// Block gives a node its next block. The error wraps ErrNoAddresses.
+// Block allocates another block to a node. The error wraps ErrNoAddresses if the pool is exhausted,
+// and ErrNotFound if the node is not in the mesh.
 func (p *AddressPlan) Block(node string) (netip.Prefix, error) {
 	n := p.nodes[node]
 	if n == nil {
@@ -98,7 +99,7 @@ func (p *AddressPlan) Block(node string) (netip.Prefix, error) {
 	return netip.Prefix{}, fmt.Errorf("the pool %s has %w for node %s", p.pool, ErrNoAddresses, node)
 }
 
-// Free is how many of the smallest slices a node could be given from its blocks.
+// Free returns the number of minimum-size slices that are free in a node's blocks.
 func (p *AddressPlan) Free(node string) int {
 	n := p.nodes[node]
 	if n == nil {
@@ -114,11 +115,12 @@ func (p *AddressPlan) Free(node string) int {
 	return free
 }
 
-// Slice gives a network its next slice on a node, with room for a number of
-// containers as far as MaxSliceBits allows: a smaller one where the node has no
-// such piece left, and one of a new block, which Given then names, where it has
-// nothing left. The error wraps ErrNoAddresses when there is none, and ErrNotFound
-// for a node that is not in the mesh.
+// Slice allocates a network's next slice on a node, sized for the number of containers but no
+// larger than MaxSliceBits allows. If no free range is that large, it allocates a smaller slice. If
+// the node's blocks are full, it allocates a new block and returns that block as given.
+//
+// The error wraps ErrNoAddresses if the pool is exhausted, and ErrNotFound if the node is not in
+// the mesh.
 func (p *AddressPlan) Slice(network, node string, containers int) (s Slice, given *NodeBlock, err error) {
 	n := p.nodes[node]
 	if n == nil {
@@ -145,8 +147,8 @@ func (p *AddressPlan) Slice(network, node string, containers int) (s Slice, give
 	return Slice{Network: network, Node: node, Serial: n.serials[network], Prefix: prefix}, given, nil
 }
 
-// sliceBits is the length of the smallest slice that holds so many containers, or
-// of the largest that there is.
+// sliceBits returns the prefix length of the smallest slice that holds the number of containers, or
+// MaxSliceBits if no slice does.
 func sliceBits(containers int) int {
 	length := MinSliceBits
 	for length > MaxSliceBits && containers > sliceCapacity(length) {
@@ -155,10 +157,10 @@ func sliceBits(containers int) int {
 	return length
 }
 
-// sliceCapacity is Slice.Capacity by the prefix's length.
+// sliceCapacity returns Slice.Capacity for a prefix length.
 func sliceCapacity(length int) int { return 1<<(32-length) - 3 }
 
-// of lists the slices of a node.
+// of returns the existing slices of a node.
 func (p *AddressPlan) of(node string) []Slice {
 	from, _ := slices.BinarySearchFunc(p.slices, node, func(s Slice, node string) int { return cmp.Compare(s.Node, node) })
 	to := from
@@ -168,7 +170,7 @@ func (p *AddressPlan) of(node string) []Slice {
 	return p.slices[from:to]
 }
 
-// open reads what a node has, once.
+// open loads a node's existing blocks and slices on first use.
 func (p *AddressPlan) open(n *nodePlan) {
 	if n.blocks != nil || len(n.node.Blocks) == 0 {
 		return
@@ -182,7 +184,7 @@ func (p *AddressPlan) open(n *nodePlan) {
 	if !n.node.Next.IsValid() {
 		return
 	}
-	last := addressNumber(n.node.Next) - 1 // of the slice that was made last
+	last := addressNumber(n.node.Next) - 1 // last address of the newest slice
 	for i := range n.blocks {
 		if at := (last - n.blocks[i].first) >> (32 - MinSliceBits); last >= n.blocks[i].first && at < SlicesPerBlock {
 			n.next = i*SlicesPerBlock + int(at) + 1
@@ -190,8 +192,8 @@ func (p *AddressPlan) open(n *nodePlan) {
 	}
 }
 
-// addBlock adds a block. The first one's first slice is the node's own: its
-// address is there.
+// addBlock adds a block to the node. The first slice of the first block is reserved, because it
+// contains the node's own address.
 func (n *nodePlan) addBlock(block netip.Prefix) {
 	b := blockPlan{first: addressNumber(block.Addr())}
 	if len(n.blocks) == 0 {
@@ -200,7 +202,7 @@ func (n *nodePlan) addBlock(block netip.Prefix) {
 	n.blocks = append(n.blocks, b)
 }
 
-// mark notes that a slice is given.
+// mark records a slice as allocated.
 func (n *nodePlan) mark(prefix netip.Prefix) {
 	first, size := addressNumber(prefix.Addr()), 1<<max(MinSliceBits-prefix.Bits(), 0)
 	for i := range n.blocks {
@@ -211,11 +213,11 @@ func (n *nodePlan) mark(prefix netip.Prefix) {
 	}
 }
 
-// pieces is a run of that many bits.
+// pieces returns a mask with the lowest size bits set.
 func pieces(size int) uint64 { return 1<<size - 1 }
 
-// carve takes a free piece of the length, or else of the longest that is left;
-// the zero prefix when nothing is.
+// carve allocates a free prefix of the given length or, failing that, the largest smaller prefix
+// that is free. It returns the zero prefix if the node's blocks are full.
 func (n *nodePlan) carve(length int) netip.Prefix {
 	for ; length <= MinSliceBits; length++ {
 		size := 1 << (MinSliceBits - length)
@@ -235,7 +237,7 @@ func (n *nodePlan) carve(length int) netip.Prefix {
 	return netip.Prefix{}
 }
 
-// addressNumber is an IPv4 address as a number; 0 for any other.
+// addressNumber converts an IPv4 address to an integer. It returns 0 for any other address.
 func addressNumber(a netip.Addr) uint32 {
 	if !a.Is4() {
 		return 0

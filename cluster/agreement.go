@@ -2,23 +2,26 @@ package cluster
 
 import "time"
 
-// A leader that refused the newest claim cannot tell by itself who is wrong. Where the claim is
-// forged, or dated by a wrong clock, the others refused it too, and the cluster goes on from what
-// they all have. Where its own clock is wrong they accepted it, and a plan from its view would
-// take every deployment back to what this one node saw last.
+// A leader that has refused the newest claim cannot know without the other nodes whether it was
+// right. If the claim is forged or has a wrong timestamp, the other nodes refused it too, and the
+// cluster continues from the commit that they all accepted. If the leader's own clock is wrong, the
+// other nodes accepted the claim, and planning from the leader's view would revert every deployment
+// to an older revision.
 
-// AgreementPatience is how long such a leader waits for all nodes before most are enough. Its sync
-// claims the repository's tip anew in that time, which ends the question.
+// AgreementPatience is how long a leader that refused the newest claim waits for all nodes to
+// agree. After that, a majority is enough. Normally its sync loop makes a new claim for the
+// repository's tip in that time, which resolves the disagreement.
 const AgreementPatience = 30 * time.Second
 
-// Agreement says how the members that are not Down stand to a claim that the leader refused.
+// Agreement counts how the members that are not Down evaluated a claim that the leader refused.
 type Agreement struct {
-	With    int // judged it and are at the leader's commit, the leader included
-	Against int // judged it and are at another commit
-	Silent  int // have not said yet
+	With    int // verified the claim and are at the leader's commit; includes the leader
+	Against int // verified the claim and are at another commit
+	Silent  int // have not reported on the claim yet
 }
 
-// AgreementWith counts by the last heartbeats. A view that refused nothing needs nobody's word.
+// AgreementWith computes the Agreement from the latest heartbeats. If the view refused nothing, no
+// agreement is needed and only the leader is counted.
 func AgreementWith(view *View, self string, members []Node, heard map[string]NodeSoft) Agreement {
 	a := Agreement{With: 1}
 	if view == nil || view.Refusal == nil {
@@ -38,21 +41,22 @@ func AgreementWith(view *View, self string, members []Node, heard map[string]Nod
 	return a
 }
 
-// MayPlan reports whether a node that has led for so long may plan from its view. One node
-// that lies, or stays silent, holds nothing up for longer than AgreementPatience.
+// MayPlan reports whether a node that has been leader for the duration led may plan from its view.
+// A minority of lying or silent nodes cannot delay planning for longer than AgreementPatience.
 func (a Agreement) MayPlan(led time.Duration) bool {
 	others := a.Against + a.Silent
 	return others == 0 || led >= AgreementPatience && a.With > others
 }
 
-// Outvoted reports whether another node should lead.
+// Outvoted reports whether the leader should hand leadership to another node.
 func (a Agreement) Outvoted(led time.Duration) bool {
 	return led >= AgreementPatience && a.Against > 0 && !a.MayPlan(led)
 }
 
-// ClocksAgreeAgain reports whether a node that refused the newest claim for its time is to have the
-// same claimed anew: another node accepted it, and the clocks of both agree with the leader's by now,
-// so that all can take the next one. Else the two stay apart until somebody commits.
+// ClocksAgreeAgain reports whether a leader that refused the newest claim for its timestamp should
+// claim the same commit again. That is the case if another node accepted the claim and the clocks
+// of both nodes are now close, so that both can accept a new claim. Without a new claim, their
+// views would differ until the next commit.
 func ClocksAgreeAgain(view *View, self string, heard map[string]NodeSoft) bool {
 	agrees := func(n NodeSoft) bool { return n.ClockOffset.Abs() < ClockTolerance/2 }
 	if own, found := heard[self]; !view.Untimely() || !found || !agrees(own) {
@@ -66,7 +70,7 @@ func ClocksAgreeAgain(view *View, self string, heard map[string]NodeSoft) bool {
 	return false
 }
 
-// Untimely reports whether the newest claim stands refused for its time.
+// Untimely reports whether the view refuses the newest claim because of its timestamp.
 func (v *View) Untimely() bool {
 	return v != nil && v.Refusal != nil && v.Refusal.Reason == ReasonWrongTime
 }

@@ -7,8 +7,9 @@ import (
 	"github.com/hashicorp/go-memdb"
 )
 
-// tx is the application of one entry: a write transaction, the entry's index,
-// the time that it names and its applied time, which never runs back.
+// tx is the write transaction that applies one log entry. It holds the entry's raft index, the
+// timestamp that the proposer gave the entry (proposed), and the applied time (now), which never
+// decreases.
 type tx struct {
 	*memdb.Txn
 	objects ObjectStore
@@ -16,11 +17,11 @@ type tx struct {
 
 	proposed time.Time
 	now      time.Time
-	changed  bool // more than the audit log
+	changed  bool // the entry changed something besides the audit log
 }
 
-// apply carries out a command. It returns a refusal, or an error that Stops;
-// in both cases the caller drops the transaction.
+// apply executes the entry's command. An error is either a refusal of the command, or a fatal error
+// for which Stops is true. In both cases the caller must abort the transaction.
 func (t *tx) apply(e Entry) error {
 	if e.Time.IsZero() || e.Actor.Kind == "" || e.Actor.Name == "" {
 		return fmt.Errorf("%w: an entry needs a time and an actor", ErrInvalid)
@@ -82,8 +83,7 @@ func (t *tx) apply(e Entry) error {
 	return fmt.Errorf("%w: %T", ErrUnknownCommand, e.Command)
 }
 
-// recordEvents checks events; that they stand in the audit log is all that
-// they do.
+// recordEvents only validates the events. Their sole effect is the audit entry that record writes.
 func (t *tx) recordEvents(c *RecordEvents) error {
 	if err := t.initialized(); err != nil {
 		return err
@@ -99,8 +99,8 @@ func (t *tx) recordEvents(c *RecordEvents) error {
 	return nil
 }
 
-// record appends the audit entry of a command that was applied or refused,
-// seals a segment when it is time, and moves the position.
+// record appends the audit entry for an applied or refused command, moves old entries into a
+// segment if there are enough, and advances the state's position.
 func (t *tx) record(e Entry, received []byte, refusal error, store AuditStore) error {
 	p := readPosition(t.Txn)
 	if stripped := withoutBodies(e.Command); stripped != nil {
@@ -127,8 +127,8 @@ func (t *tx) record(e Entry, received []byte, refusal error, store AuditStore) e
 	})
 }
 
-// withoutBodies is what the audit log keeps of a command that carries what is
-// kept elsewhere; nil for all others, which it keeps as they are.
+// withoutBodies returns the audit log's form of a command whose payload is stored elsewhere:
+// digests replace the payload. It returns nil for all other commands, which are logged unchanged.
 func withoutBodies(c Command) Command {
 	switch c := c.(type) {
 	case *PutObjects:

@@ -7,25 +7,25 @@ import (
 	"time"
 )
 
-// AuditEntry is one link of the audit chain. Every command that was applied or
-// refused leaves one.
+// AuditEntry is one entry of the hash-chained audit log. Every applied or refused command adds an
+// entry.
 type AuditEntry struct {
-	Number uint64    // from 1, without gaps
+	Number uint64    // consecutive, starting at 1
 	Index  uint64    // raft index
 	Time   time.Time // applied time
-	// Received is the log entry as it was received. For PutObjects it is the
-	// same entry with the size and SHA-256 of each body in the body's place.
+	// Received is the encoded raft log entry. For PutObjects and WriteCertificates, each payload is
+	// replaced by its size and SHA-256.
 	Received []byte
 	// Outcome is empty if the command was applied. For a refused command it is a refusalCode, or
 	// the error's text before FormatTypedReasons.
 	Outcome string
-	// Previous is the Hash of the entry before, zero for the first.
+	// Previous is the Hash of the previous entry. It is zero in the first entry.
 	Previous [32]byte
 	// Hash is the SHA-256 over all the fields above.
 	Hash [32]byte
 }
 
-// AuditHead is the newest link of the audit chain.
+// AuditHead identifies the newest entry of an audit chain.
 type AuditHead struct {
 	Number uint64
 	Hash   [32]byte
@@ -38,9 +38,9 @@ func auditEntries() table[AuditEntry] {
 // auditDomain separates the hashes of audit entries from all others.
 const auditDomain = "jaco audit entry v1\x00"
 
-// body is the canonical encoding of all fields but the hash: integers are 64
-// bits big-endian, bytes and text follow their length. Never change it: the
-// chain of every cluster is made of it.
+// body returns the canonical encoding of all fields except Hash. Integers are 64-bit big-endian,
+// and bytes and strings are length-prefixed. Never change the encoding: the audit chain of every
+// existing cluster depends on it.
 func (e *AuditEntry) body() []byte {
 	b := make([]byte, 0, 88+len(e.Received)+len(e.Outcome))
 	b = binary.BigEndian.AppendUint64(b, e.Number)
@@ -54,7 +54,7 @@ func (e *AuditEntry) body() []byte {
 	return append(b, e.Previous[:]...)
 }
 
-// sum computes what Hash must be.
+// sum computes the expected value of Hash.
 func (e *AuditEntry) sum() [32]byte {
 	h := sha256.New()
 	h.Write([]byte(auditDomain))
@@ -62,11 +62,10 @@ func (e *AuditEntry) sum() [32]byte {
 	return [32]byte(h.Sum(nil))
 }
 
-// encode is body with the hash behind it, as snapshots, segments and bundles
-// hold it.
+// encode returns body followed by Hash. Snapshots, segments and bundles store entries in this form.
 func (e *AuditEntry) encode() []byte { return append(e.body(), e.Hash[:]...) }
 
-// decodeAuditEntry is the inverse of encode. It checks the form only.
+// decodeAuditEntry is the inverse of encode. It does not verify the hash.
 func decodeAuditEntry(data []byte) (AuditEntry, error) {
 	r := &byteReader{data: data}
 	e := AuditEntry{Number: r.uint64(), Index: r.uint64()}
@@ -83,7 +82,7 @@ func decodeAuditEntry(data []byte) (AuditEntry, error) {
 	return e, nil
 }
 
-// follows checks that e is the link after head.
+// follows checks that e matches its hash and directly follows head in the chain.
 func (e *AuditEntry) follows(head AuditHead) error {
 	switch {
 	case e.Hash != e.sum():
@@ -96,10 +95,10 @@ func (e *AuditEntry) follows(head AuditHead) error {
 	return nil
 }
 
-// byteReader takes fixed-size fields off a byte slice.
+// byteReader consumes fields from a byte slice.
 type byteReader struct {
 	data  []byte
-	short bool // more was asked for than there was
+	short bool // a read went past the end of data
 }
 
 func (r *byteReader) bytes(n uint64) []byte {

@@ -2,7 +2,8 @@ package cluster
 
 import "strings"
 
-// describeCertificates says what a node wrote, never what is in it.
+// describeCertificates describes which keys a node wrote or deleted. It never includes their
+// values.
 func (r *AuditRecord) describeCertificates(c *certificateDigests) {
 	r.Node = c.Node
 	verb := "stores"

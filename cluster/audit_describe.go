@@ -10,26 +10,26 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// AuditRecord is an audit entry as people read it. A field that holds several
-// values has them sorted, with commas between.
+// AuditRecord is the human-readable form of an audit entry. If the entry concerns several
+// deployments, services, revisions or nodes, the field lists them sorted and comma-separated.
 type AuditRecord struct {
 	Number     uint64    `json:"number"`
 	Index      uint64    `json:"index"`
 	Time       time.Time `json:"time"`
-	Type       string    `json:"type"` // a CommandKind, or the EventType of events
+	Type       string    `json:"type"` // a CommandKind, or the EventType if all events share one
 	Actor      string    `json:"actor"`
 	Deployment string    `json:"deployment,omitempty"`
 	Service    string    `json:"service,omitempty"`
 	Revision   string    `json:"revision,omitempty"`
 	Node       string    `json:"node,omitempty"`
 	Message    string    `json:"message"`
-	Outcome    string    `json:"outcome"` // "" when it was applied
+	Outcome    string    `json:"outcome"` // "" if the command was applied
 
-	// Events are the types of an entry's events, by which it is found too.
+	// Events lists the types of the entry's events. AuditFilter.Type also matches them.
 	Events []string `json:"-"`
 }
 
-// The types of records whose entry this build cannot read.
+// The record types for entries that this version cannot decode.
 const (
 	typeMalformed = "malformed"
 	typeUnknown   = "unknown"
@@ -37,8 +37,8 @@ const (
 
 const listSeparator = ","
 
-// Describe reads an audit entry for people. With an error (a newer build wrote
-// the entry) it still returns what is known of it.
+// Describe converts an audit entry to its human-readable form. If a newer version wrote the entry,
+// Describe returns a partial record together with an error.
 func Describe(e AuditEntry) (AuditRecord, error) {
 	r := AuditRecord{Number: e.Number, Index: e.Index, Time: e.Time, Outcome: describeOutcome(e.Outcome)}
 	entry, err := decodeAudited(e.Received)
@@ -46,7 +46,7 @@ func Describe(e AuditEntry) (AuditRecord, error) {
 	case Stops(err):
 		r.Type, r.Message = typeUnknown, "written by a newer build"
 		return r, fmt.Errorf("audit entry %d: %w", e.Number, err)
-	case entry.Command == nil: // it was refused for that
+	case entry.Command == nil: // the entry was refused as malformed
 		r.Type, r.Message = typeMalformed, fmt.Sprintf("%d bytes that are no entry", len(e.Received))
 		return r, nil
 	}
@@ -56,7 +56,7 @@ func Describe(e AuditEntry) (AuditRecord, error) {
 	return r, nil
 }
 
-// describe fills in what a command is about.
+// describe sets the record's message and the objects that the command concerns.
 func (r *AuditRecord) describe(c Command) {
 	switch c := c.(type) {
 	case *InitCluster:
@@ -222,7 +222,7 @@ func (r *AuditRecord) describePlan(p *ApplyPlan) {
 	}
 }
 
-// some names the first few of a list and counts the rest.
+// some joins the first few names and appends a count of the rest.
 func some(names []string) string {
 	const most = 4
 	if len(names) <= most {
@@ -265,7 +265,7 @@ func (r *AuditRecord) describeEvents(events []Event) {
 	r.Message = strings.Join(parts, "; ")
 }
 
-// set is a small set of texts; the empty one is left out.
+// set is a small set of non-empty strings.
 type set []string
 
 func (s *set) add(v string) {
@@ -279,7 +279,7 @@ func (s set) join() string {
 	return strings.Join(s, listSeparator)
 }
 
-// revisionText is a hash in full, "" for the zero hash.
+// revisionText returns the full hash, or "" for the zero hash.
 func revisionText(h signing.Hash) string {
 	if h.IsZero() {
 		return ""

@@ -6,18 +6,17 @@ import (
 	"time"
 )
 
-// RecordedEvent is an event with the audit entry that holds it.
+// RecordedEvent is an event together with its position in the audit log.
 type RecordedEvent struct {
 	Event
 
-	Number uint64    // of the audit entry
-	Index  uint64    // its raft index
+	Number uint64    // number of the audit entry
+	Index  uint64    // raft index of the audit entry
 	Time   time.Time // applied time
 }
 
-// Events walks the events of the audit entries after a number, oldest first or
-// newest first. It yields an error and ends when a segment is missing or does
-// not match its hash.
+// Events iterates over the events in the audit entries whose number is greater than after. It
+// yields an error and stops if a segment is missing or does not match its hash.
 func (s *Snapshot) Events(after uint64, newestFirst bool) iter.Seq2[RecordedEvent, error] {
 	entries := s.auditBackward
 	if !newestFirst {
@@ -30,7 +29,7 @@ func (s *Snapshot) Events(after uint64, newestFirst bool) iter.Seq2[RecordedEven
 				return
 			}
 			if e.Number <= after {
-				return // on the way back; forward there is none
+				return // only reached when iterating backward
 			}
 			events := eventsOf(&e)
 			if newestFirst {
@@ -45,8 +44,8 @@ func (s *Snapshot) Events(after uint64, newestFirst bool) iter.Seq2[RecordedEven
 	}
 }
 
-// eventsOf returns the events that an entry recorded; none when it was refused,
-// or is of another kind.
+// eventsOf returns the events that an entry recorded. It returns nil if the command was refused or
+// is not a RecordEvents.
 func eventsOf(e *AuditEntry) []Event {
 	if e.Outcome != "" {
 		return nil

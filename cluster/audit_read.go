@@ -8,20 +8,20 @@ import (
 	"time"
 )
 
-// AuditFilter selects audit records; a zero field selects all.
+// AuditFilter selects audit records. A zero field matches every record.
 type AuditFilter struct {
-	Since       time.Time // at or after
-	After       uint64    // numbers greater than this
+	Since       time.Time // inclusive
+	After       uint64    // only records with a greater number
 	Type        string
 	Deployment  string
-	Revision    string // or a prefix of it
+	Revision    string // a full hash or a prefix
 	Actor       string
 	NewestFirst bool
-	Limit       int // at most so many; 0: all
+	Limit       int // maximum number of records; 0 means no limit
 }
 
-// AuditEntries walks the whole audit log. It yields an error and ends when a
-// segment is missing or does not match its hash.
+// AuditEntries iterates over the whole audit log. It yields an error and stops if a segment is
+// missing or does not match its hash.
 func (s *Snapshot) AuditEntries(newestFirst bool) iter.Seq2[AuditEntry, error] {
 	if newestFirst {
 		return s.auditBackward
@@ -29,7 +29,7 @@ func (s *Snapshot) AuditEntries(newestFirst bool) iter.Seq2[AuditEntry, error] {
 	return func(yield func(AuditEntry, error) bool) { s.auditForward(0, yield) }
 }
 
-// auditForward yields the entries after a number.
+// auditForward yields the entries whose number is greater than after, oldest first.
 func (s *Snapshot) auditForward(after uint64, yield func(AuditEntry, error) bool) {
 	for _, segment := range segments().list(s.tx, keyIndex) {
 		if segment.Last <= after {
@@ -84,8 +84,8 @@ func (s *Snapshot) segment(segment Segment) ([]AuditEntry, error) {
 	return decodeSegment(segment, body)
 }
 
-// AuditEntry returns the entry of a number; an error wraps ErrNotFound when
-// there is none.
+// AuditEntry returns the entry with the given number. The error wraps ErrNotFound if there is no
+// such entry.
 func (s *Snapshot) AuditEntry(number uint64) (AuditEntry, error) {
 	var found AuditEntry
 	var failed error
@@ -101,24 +101,24 @@ func (s *Snapshot) AuditEntry(number uint64) (AuditEntry, error) {
 	return found, failed
 }
 
-// AuditPasses checks that the audit chain passes through head: its entry of
-// that number has that hash, and every later one up to the state's own head
-// follows from it. ErrNotFound: the log does not reach that far yet, or the body
-// of a segment has still to be fetched; ErrOtherChain: the entry is another, or
-// the chain breaks behind it; ErrCorrupt: what is stored here is damaged.
+// AuditPasses checks that the audit chain contains head: the entry with that number has that hash,
+// and all later entries chain from it. The error wraps:
+//   - ErrNotFound if the log does not reach that number yet, or a segment has not been fetched yet;
+//   - ErrOtherChain if the entry has another hash, or the chain breaks after it;
+//   - ErrCorrupt if the local data is damaged.
 func (s *Snapshot) AuditPasses(head AuditHead) error {
 	if at := s.AuditHead().Number; at < head.Number {
 		return fmt.Errorf("audit entry %d, the log ends at %d: %w", head.Number, at, ErrNotFound)
 	}
-	// That the recent entries form a chain which continues the last segment was
-	// checked when the state was loaded, and holds by construction otherwise.
+	// The in-memory entries always form a chain that continues the last segment: Load checks this,
+	// and Apply preserves it.
 	if head == (AuditHead{}) {
 		return nil
 	}
 	if e := auditEntries().get(s.tx, numberKey(head.Number)); e != nil {
 		return e.is(head)
 	}
-	var before AuditHead // the end of the segment before
+	var before AuditHead // last entry of the previous segment
 	for _, segment := range segments().list(s.tx, keyIndex) {
 		if segment.Last >= head.Number {
 			if err := s.segmentPasses(segment, before, head); err != nil {
@@ -130,14 +130,15 @@ func (s *Snapshot) AuditPasses(head AuditHead) error {
 	return nil
 }
 
-// segmentPasses checks a segment that holds head's entry, or stands behind it
-// and has to continue the one before.
+// segmentPasses checks a segment for AuditPasses. The segment must either contain head, or come
+// later and continue the previous segment, which ends at before.
 func (s *Snapshot) segmentPasses(segment Segment, before, head AuditHead) error {
 	entries, err := s.segment(segment)
 	if err != nil {
 		return err
 	}
-	// The bytes are those that the state names: what they lack is the state's lie.
+	// The segment's bytes match the hash in the state, so a wrong count means that the state is
+	// wrong, not that the disk is damaged.
 	if want := segment.Last - segment.First + 1; uint64(len(entries)) != want {
 		return fmt.Errorf("%w: audit segment %d has %d entries instead of %d", ErrOtherChain, segment.First, len(entries), want)
 	}
@@ -145,7 +146,7 @@ func (s *Snapshot) segmentPasses(segment Segment, before, head AuditHead) error 
 		if err := entries[head.Number-segment.First].is(head); err != nil {
 			return err
 		}
-		before = AuditHead{Number: segment.First - 1, Hash: entries[0].Previous} // what lies before is not asked about
+		before = AuditHead{Number: segment.First - 1, Hash: entries[0].Previous} // earlier segments are not checked
 	}
 	if err := segment.holds(entries, before); err != nil {
 		return fmt.Errorf("%w: %w", ErrOtherChain, err)
@@ -153,7 +154,7 @@ func (s *Snapshot) segmentPasses(segment Segment, before, head AuditHead) error 
 	return nil
 }
 
-// is compares an entry with what it should be.
+// is returns an error that wraps ErrOtherChain unless e has head's number and hash.
 func (e *AuditEntry) is(head AuditHead) error {
 	if e.Number != head.Number || e.Hash != head.Hash {
 		return fmt.Errorf("%w: audit entry %d is %x, not %x", ErrOtherChain, e.Number, e.Hash[:6], head.Hash[:6])
@@ -161,7 +162,7 @@ func (e *AuditEntry) is(head AuditHead) error {
 	return nil
 }
 
-// Audit walks the audit log as people read it.
+// Audit iterates over the human-readable audit records that match the filter.
 func (s *Snapshot) Audit(filter AuditFilter) iter.Seq2[AuditRecord, error] {
 	entries := s.auditBackward
 	if !filter.NewestFirst {
@@ -175,9 +176,9 @@ func (s *Snapshot) Audit(filter AuditFilter) iter.Seq2[AuditRecord, error] {
 				return
 			}
 			if filter.NewestFirst && (e.Number <= filter.After || e.Time.Before(filter.Since)) {
-				return // numbers and times never grow on this way
+				return // all remaining entries are older
 			}
-			record, _ := Describe(e) // what this build does not know reads as such
+			record, _ := Describe(e) // an undecodable entry is shown with the type "unknown"
 			if !filter.match(record) {
 				continue
 			}

@@ -13,11 +13,11 @@ import (
 const StateBackup = signing.ClusterUnit
 
 // Backup is the backup record of one volume, or of one node's copy of the cluster's state
-// (StateBackup). It serves status, failover, and the next node that holds the volume.
+// (StateBackup). It is read by status, by failover, and by the next node that holds the volume.
 type Backup struct {
 	Deployment string
 	Volume     string // the name in the compose file
-	Node       string // made the last backup
+	Node       string // the node that made the last backup
 	Target     string // the name in cluster.yaml
 	// Began and Ended describe the last run. Problem is why it failed, or "".
 	Began, Ended time.Time
@@ -41,7 +41,7 @@ type Backup struct {
 	Entries []BackupEntry
 	// Repository is the identity of the target, and Place a fingerprint of its location.
 	Repository, Place string
-	// Warnings are doubts about the newest backup.
+	// Warnings lists possible problems with the newest backup.
 	Warnings []BackupWarning
 
 	// Folder is the location of the newest backup's repository in the target, or "" for the shared
@@ -60,10 +60,12 @@ func (b *Backup) hasDetails() bool {
 // KindReportBackup is the kind of ReportBackup.
 const KindReportBackup CommandKind = "backup-reported"
 
-// ReportBackup replaces the backup record of a volume. Only the node with the volume's live copy may
-// send it; for the cluster's own state, each node reports its own record. Apply sets Backup.Node,
-// Backup.Engine and the indexes. ErrInvalid: a bad name, a run that ended before it began, or a list
-// that is too long. ErrConflict: the node does not have that volume.
+// ReportBackup replaces the backup record of a volume. Only the node with the volume's live copy
+// may send it. For the cluster's own state, each node reports its own record. Apply sets
+// Backup.Node, Backup.Engine and the indexes.
+//
+// Apply returns ErrInvalid for a bad name, a run that ended before it began, or a list that is too
+// long. It returns ErrConflict if the node does not have the volume.
 type ReportBackup struct {
 	Node   string
 	Engine string // the volume's name on the node's engine

@@ -10,7 +10,7 @@ import (
 	"github.com/jaco-sh/jaco/desired"
 )
 
-// futureSlack is how far in the future a backup may be dated before its clock counts as wrong.
+// futureSlack is how far in the future a backup's timestamp may be before it is considered wrong.
 const futureSlack = 5 * time.Minute
 
 // BackupsOf returns the record of a volume's backups. After a rename that is the record of the
@@ -27,14 +27,14 @@ func (v *View) BackupsOf(records []Backup, name DataName) Backup {
 	return found
 }
 
-// trusts reports whether a record can be about the volume with the given name. Every record can be
-// about a volume that no deployment declares any more.
+// trusts reports whether a record can describe the volume with the given name. It is always true
+// for a volume that no deployment declares any more.
 func (v *View) trusts(record *Backup, name DataName) bool {
 	return v.declaredVolume(name) == nil || record.Describes(v.Deployments[name.Deployment].Desired.EngineVolume(name.Volume))
 }
 
-// Listed returns the backups that the record knows, newest first. For a record from before
-// FormatLineage it derives them from the times.
+// Listed returns the backups in the record, newest first. For a record from before FormatLineage,
+// it derives the entries from the record's timestamps.
 func (b *Backup) Listed() []BackupEntry {
 	if len(b.Entries) > 0 {
 		return b.Entries
@@ -67,13 +67,13 @@ func RestoreSource(deployment string, v *desired.Volume) DataName {
 	return DataName{deployment, v.Name}
 }
 
-// ChooseRestore returns the index of the backup that x-jaco-restore selects from entries, which
-// are sorted newest first. self is this cluster's id.
+// ChooseRestore returns the index of the backup that x-jaco-restore selects from entries, which are
+// sorted newest first. self is this cluster's id.
 //
-// Only this cluster's backups count, unless the file names another cluster, or this cluster has
-// no backup of the volume at all and exactly one other cluster has: the case of a cluster that
-// was rebuilt. A backup that failed verification counts only if the file names its very minute.
-// A time with seconds selects the backup that started then, if there is one.
+// Only this cluster's backups are candidates, with two exceptions: x-jaco-restore names another
+// cluster, or all backups are from a single other cluster, as happens after a cluster was rebuilt.
+// A backup that failed verification is a candidate only if x-jaco-restore names its exact minute. A
+// time with seconds selects the backup that started then, if there is one.
 func ChooseRestore(entries []BackupEntry, r *desired.VolumeRestore, self string, now time.Time) (int, error) {
 	var clusters []string
 	for _, e := range entries {
@@ -102,7 +102,7 @@ func ChooseRestore(entries []BackupEntry, r *desired.VolumeRestore, self string,
 			failed++
 		case r.At.IsZero() && e.At.After(now.Add(futureSlack)):
 			if chosen < 0 {
-				chosen = i // taken only if no backup has a plausible time
+				chosen = i // used only if no backup has a plausible time
 			}
 		default:
 			return i, nil
@@ -134,8 +134,9 @@ func startedAt(entries []BackupEntry, cluster string, at time.Time) int {
 }
 
 // MissingBackup returns the error with which a restore from a target is certain to fail, or nil if
-// only the target can tell. It is certain if the record lists all of this cluster's backups there,
-// and the requested time precedes the newest of them, so that no later backup can match.
+// the record cannot rule the restore out. Failure is certain only if the record lists all of this
+// cluster's backups in the target, and the requested time precedes the newest of them, so that no
+// later backup can match.
 func (b *Backup) MissingBackup(r *desired.VolumeRestore, target, self string, now time.Time) error {
 	complete := b.Target == target && len(b.Entries) > 0 && len(b.Kept) > 0 && len(b.Kept) < maxKeptBackups && b.Warning(BackupOlderUnlisted) == nil
 	if !complete || r.Cluster != "" && r.Cluster != self || r.At.IsZero() || !cmp.Or(r.Started, r.At).Before(b.Saved) {
@@ -145,10 +146,12 @@ func (b *Backup) MissingBackup(r *desired.VolumeRestore, target, self string, no
 	return err
 }
 
-// ChooseFailover returns the index of the backup that replaces a lost copy, or -1. Entries are
-// sorted newest first. The backup is the newest of this cluster that did not fail verification
-// and that was taken of this copy's history, or that the copy was itself restored from. Backups
-// that do not record their branch count from notBefore on.
+// ChooseFailover returns the index of the backup that replaces a lost copy, or -1. The entries are
+// sorted newest first.
+//
+// It selects the newest backup of this cluster that did not fail verification and that either
+// belongs to the lost copy's branch or is the backup from which that copy was restored. A backup
+// without a recorded branch qualifies if it is not older than notBefore.
 func ChooseFailover(entries []BackupEntry, lost *Volume, notBefore, now time.Time) int {
 	return slices.IndexFunc(entries, func(e BackupEntry) bool {
 		switch {

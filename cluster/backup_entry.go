@@ -29,7 +29,7 @@ const (
 // Passed reports whether the backup was verified successfully.
 func (v Verification) Passed() bool { return v == VerifiedReadBack || v == VerifiedChecked }
 
-// Describe returns the result in words.
+// Describe returns the result as human-readable text.
 func (v Verification) Describe() string {
 	switch v {
 	case NotVerified:
@@ -47,7 +47,7 @@ func (v Verification) Describe() string {
 type BackupEntry struct {
 	At      time.Time // when it started
 	Size    int64     // bytes of data
-	Cluster string    // the id of the cluster that made it; "" is this cluster
+	Cluster string    // the id of the cluster that made it; "" means this cluster
 	// Branch is Lineage.Branch of the copy that was saved; 0 means unknown.
 	Branch       uint64
 	Verification Verification

@@ -26,7 +26,7 @@ type BackupHold struct {
 // PendingBackup is an unscheduled backup of one volume that has not succeeded yet.
 type PendingBackup struct {
 	Volume string
-	Node   string // has the live copy; "" if no node does
+	Node   string // the node with the live copy; "" if there is none
 	// Problem is why the backup failed or cannot start; "" while it is queued or running.
 	Problem string
 }

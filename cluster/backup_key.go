@@ -22,8 +22,8 @@ const (
 // BackupTargetKey derives the passwords of the repositories in a backup target.
 type BackupTargetKey struct{ key []byte }
 
-// NewBackupTargetKey stretches a target's password. It is slow on purpose: a node that knows one
-// derived password could otherwise guess a weak target password quickly.
+// NewBackupTargetKey derives a key from a target's password. It is deliberately slow, because a
+// node that knows one derived password could otherwise brute-force a weak target password.
 func NewBackupTargetKey(password string) (*BackupTargetKey, error) {
 	key, err := pbkdf2.Key(sha256.New, password, []byte(backupKeySalt), backupKeyIterations, sha256.Size)
 	if err != nil {
@@ -44,8 +44,8 @@ func (k *BackupTargetKey) Password(deployment string) (string, error) {
 // BackupFolder returns the location of a repository, relative to its target. The last element
 // depends on the repository's password, so a new password leads to a new repository.
 //
-// kopia gives no blob a name that starts with "cluster" or "deployments", so a repository at the
-// top of the target ignores these folders.
+// No kopia blob name starts with "cluster" or "deployments", so a repository at the top of the
+// target ignores these folders.
 func BackupFolder(deployment, password string) string {
 	sum := sha256.Sum256([]byte(backupFolderDomain + password))
 	id := hex.EncodeToString(sum[:8])

@@ -7,15 +7,15 @@ import (
 	"github.com/jaco-sh/jaco/desired"
 )
 
-// maxKeptBackups and maxForeignBackups bound how many backups of this cluster, and of other clusters,
-// a record lists. The repository has them all.
+// maxKeptBackups and maxForeignBackups limit how many backups a record lists for this cluster and
+// for other clusters. The repository may contain more.
 const (
 	maxKeptBackups    = 64
 	maxForeignBackups = 16
 )
 
-// SetEntries sets Entries and Kept from a list of all backups. If there are too many, it prefers the
-// newest backup, the newest verified backup, and backups that are held at the time now.
+// SetEntries sets Entries and Kept from a list of all backups. If there are too many, it prefers
+// the newest backup, the newest verified backup, and backups whose KeepUntil is after now.
 func (b *Backup) SetEntries(all []BackupEntry, now time.Time) {
 	all = slices.Clone(all)
 	newestFirst := func(x, y BackupEntry) int { return y.At.Compare(x.At) }

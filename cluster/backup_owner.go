@@ -10,8 +10,9 @@ import (
 // checkBackupOwner returns an error that wraps ErrConflict unless a node has the live copy of the
 // volume that it reports a backup for. It applies from FormatLineage on.
 //
-// The state machine cannot read compose files, so it cannot always know which volume a name stands for.
-// The leader has the files and checks HoldsVolume first, and readers check Backup.Describes.
+// The state machine cannot read compose files, so it cannot always map a name to a volume. Two
+// other checks cover that gap: the leader, which has the files, calls HoldsVolume before proposing,
+// and readers call Backup.Describes.
 func (t *tx) checkBackupOwner(node, engine string, name DataName) error {
 	live := t.liveCopy(engine)
 	if live == nil || live.Node != node {
@@ -47,12 +48,12 @@ func (t *tx) isVolumeOf(v *Volume, name DataName) bool {
 	})
 }
 
-// HoldsVolume reports whether engine is the volume that the accepted files call name, and the node
-// has its live copy. The leader requires this of every backup report.
+// HoldsVolume reports whether the accepted revision maps name to the engine volume, and the node
+// has that volume's live copy. The leader checks this for every backup report.
 //
 // A backup can finish after a commit has replaced its volume or renamed its deployment, so former
-// names count too, but only for a copy that this cluster has used: any node can report a volume
-// with any name.
+// names are accepted too. They are accepted only for a copy that this cluster has used, because any
+// node can report a volume with any name.
 func (s *Snapshot) HoldsVolume(view *View, node, engine string, name DataName) bool {
 	live := LiveCopy(volumes().list(s.tx, "engine", engine), engine)
 	if view == nil || live == nil || live.Node != node {

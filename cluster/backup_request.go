@@ -71,7 +71,7 @@ type BackupCause struct {
 type BackupResult struct {
 	DataName
 	BackupCause
-	Node string // made the attempt
+	Node string // the node that made the attempt
 	// Saved is the time of the backup and KeepUntil the end of its exemption from retention.
 	// Both are zero if the attempt failed.
 	Saved, KeepUntil time.Time
@@ -92,10 +92,12 @@ func FindBackupResult(all []BackupResult, name DataName, cause BackupCause) Back
 	return BackupResult{}
 }
 
-// ReportBackupResult records a BackupResult. A success is final: later reports for the same
-// cause change nothing. It needs FormatLineage. ErrInvalid: a bad name, not exactly one cause, or
-// not exactly one of Saved and Problem. ErrConflict: the node does not have the volume, or the tag
-// does not cover it.
+// ReportBackupResult records a BackupResult. A success is final: later reports for the same cause
+// change nothing. The command needs FormatLineage.
+//
+// Apply returns ErrInvalid for a bad name, or unless exactly one cause and exactly one of Saved and
+// Problem are set. It returns ErrConflict if the node does not have the volume or the tag does not
+// cover it.
 type ReportBackupResult struct {
 	Engine string // the volume's name on the node's engine
 	Result BackupResult

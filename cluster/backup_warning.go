@@ -6,7 +6,7 @@ import (
 	jacov1 "github.com/jaco-sh/jaco/proto/jaco/v1"
 )
 
-// BackupWarningKind identifies why a backup may not bring its service back.
+// BackupWarningKind identifies why restoring a backup might not recover its service.
 type BackupWarningKind string
 
 // The kinds of backup warnings. They appear in the log, in JSON and in metrics: never rename them.
@@ -14,7 +14,7 @@ const (
 	BackupNotVerified   BackupWarningKind = "not-verified"   // the verification could not run
 	BackupShrank        BackupWarningKind = "shrank"         // less than half the size of the last good backup
 	BackupMissesPath    BackupWarningKind = "misses-path"    // the service writes outside the volume
-	BackupLiveDatabase  BackupWarningKind = "live-database"  // database files were read without pause
+	BackupLiveDatabase  BackupWarningKind = "live-database"  // database files were read while the service was running
 	BackupFilesChanged  BackupWarningKind = "files-changed"  // files changed during the backup
 	BackupOlderUnlisted BackupWarningKind = "older-unlisted" // a repository with older backups cannot be read
 )
@@ -22,7 +22,7 @@ const (
 // maxBackupWarnings bounds the warnings of one record.
 const maxBackupWarnings = 16
 
-// BackupWarning describes a doubt about the newest backup of a volume.
+// BackupWarning describes a possible problem with the newest backup of a volume.
 type BackupWarning struct {
 	Kind    BackupWarningKind `json:"kind"`
 	Message string            `json:"message"`

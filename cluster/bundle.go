@@ -10,21 +10,22 @@ import (
 	"time"
 )
 
-// A bundle is bundleMagic and then records, uncompressed: a kind (1 byte), the
-// length of the body (4 bytes big-endian), the body, and the chain: the
-// SHA-256 over the chain before and all of this record. So a changed byte is
-// found at the record that holds it. Records come in the order of their kinds:
-// the cluster's description, every audit entry from the first, every git
-// object of the state, the head, and signatures over the chain at the head.
+// A bundle consists of bundleMagic followed by uncompressed records. Each record has a kind (1
+// byte), the body's length (4 bytes, big-endian), the body, and a chain hash. The chain hash is the
+// SHA-256 of the previous chain hash and the rest of the record, so a modified byte is detected in
+// the record that contains it.
+//
+// Records are ordered by kind: the cluster's Meta, all audit entries, all git objects in the state,
+// the head, and the signatures over the head's chain hash.
 const bundleMagic = "JACO evidence bundle 1\n"
 
-// The domains of the bundle's hashes.
+// Domain separators for the bundle's hashes.
 const (
 	bundleChainDomain = "jaco bundle chain v1\x00"
 	bundleHeadDomain  = "jaco bundle head v1\x00"
 )
 
-// bundleKind says what a record of a bundle holds. Never renumber.
+// bundleKind is the type of a bundle record. Never renumber the values.
 type bundleKind uint8
 
 const (
@@ -35,21 +36,20 @@ const (
 	bundleSignature bundleKind = 5
 )
 
-// BundleSigner signs a bundle's head with a node's key, as identity.Identity
-// does.
+// BundleSigner signs a bundle's head with a node's key. identity.Identity implements it.
 type BundleSigner interface {
-	// Sign returns the ed25519 signature over nodeSignaturePrefix and the
-	// SHA-256 digest, and the PEM certificate of the key that made it.
+	// Sign returns the ed25519 signature over nodeSignaturePrefix followed by digest, and the PEM
+	// certificate of the signing key.
 	Sign(digest [32]byte) (signature, certPEM []byte, err error)
 }
 
-// nodeSignaturePrefix keeps what a node's key signs here apart from everything
-// else that it signs. Never change it.
+// nodeSignaturePrefix separates these signatures from all other uses of a node's key. Never change
+// it.
 const nodeSignaturePrefix = "jaco node signature 1\x00"
 
-// WriteBundle writes all that is needed to verify the cluster's history
-// offline: the audit log and the git objects that its claims refer to. The
-// same snapshot gives the same bytes up to the signature.
+// WriteBundle writes everything needed to verify the cluster's history offline: the audit log and
+// the git objects that its claims refer to. Apart from the signature, the same snapshot always
+// produces the same bytes.
 func WriteBundle(w io.Writer, s *Snapshot, signer BundleSigner) error {
 	meta := s.Meta()
 	if meta == nil {
@@ -66,10 +66,10 @@ func WriteBundle(w io.Writer, s *Snapshot, signer BundleSigner) error {
 	return nil
 }
 
-// bundleStart is the chain before the first record.
+// bundleStart returns the initial chain hash.
 func bundleStart() [32]byte { return sha256.Sum256([]byte(bundleChainDomain + bundleMagic)) }
 
-// bundleNext is the chain after a record.
+// bundleNext returns the chain hash of a record, given the previous chain hash.
 func bundleNext(chain [32]byte, head [5]byte, body []byte) [32]byte {
 	h := sha256.New()
 	h.Write(chain[:])
@@ -78,12 +78,12 @@ func bundleNext(chain [32]byte, head [5]byte, body []byte) [32]byte {
 	return [32]byte(h.Sum(nil))
 }
 
-// bundleDigest is what signatures are made over.
+// bundleDigest returns the digest that is signed for a chain hash.
 func bundleDigest(chain [32]byte) [32]byte {
 	return sha256.Sum256(append([]byte(bundleHeadDomain), chain[:]...))
 }
 
-// recordHeadOf returns the kind and length that stand before a body.
+// recordHeadOf returns a record's header: its kind and the length of its body.
 func recordHeadOf(kind uint8, length int) [5]byte {
 	head := [5]byte{kind}
 	binary.BigEndian.PutUint32(head[1:], uint32(length))
@@ -131,7 +131,7 @@ func (bw *bundleWriter) write(s *Snapshot, meta Meta, signer BundleSigner) error
 	return bw.record(bundleSignature, signatureRecord{Certificate: certificate, Signature: signature}.encode())
 }
 
-// objects writes the git objects of the state and returns how many.
+// objects writes the state's git objects and returns their number.
 func (bw *bundleWriter) objects(s *Snapshot) (uint64, error) {
 	var count uint64
 	var failed error
@@ -161,14 +161,13 @@ func (bw *bundleWriter) record(kind bundleKind, body []byte) error {
 	return nil
 }
 
-// headRecord closes what a bundle says; signatures are over the chain behind
-// it.
+// headRecord ends the contents of a bundle. The signatures that follow it sign its chain hash.
 type headRecord struct {
 	Index      uint64
 	Time       time.Time
 	Audit      AuditHead
-	Objects    uint64 // how many stand in the bundle
-	Signatures uint64 // how many follow
+	Objects    uint64 // number of git objects in the bundle
+	Signatures uint64 // number of signature records that follow
 }
 
 func (h headRecord) encode() []byte {
@@ -194,7 +193,7 @@ func decodeHeadRecord(body []byte) (headRecord, error) {
 	return h, nil
 }
 
-// signatureRecord is one signature over the chain at the head.
+// signatureRecord is one signature over the head record's chain hash.
 type signatureRecord struct {
 	Certificate []byte // PEM
 	Signature   []byte // ed25519

@@ -49,7 +49,7 @@ func (h *caHistory) parse(first []byte) ([]*x509.Certificate, error) {
 	return chain, nil
 }
 
-// Verify checks that the CA previous endorsed this one, and returns its parsed certificate.
+// Verify checks that the previous CA endorsed c, and returns c's parsed certificate.
 func (c CA) Verify(previous *x509.Certificate) (*x509.Certificate, error) {
 	next, err := parseCertificate(c.Certificate)
 	if err != nil {
@@ -65,9 +65,9 @@ func (c CA) Verify(previous *x509.Certificate) (*x509.Certificate, error) {
 	return next, nil
 }
 
-// checkIssuer verifies that a signer's certificate comes from a CA that is not retired, and that
-// this is the pinned CA or a successor. A predecessor of the pinned CA does not count: its key may
-// have been stolen, and the thief can endorse any later CA.
+// checkIssuer verifies that a signer's certificate was issued by a CA that is not retired, and that
+// this CA is the pinned CA or a successor. A predecessor of the pinned CA is not accepted, because
+// its key may have been stolen, and the thief can endorse any later CA.
 func (v *bundleVerifier) checkIssuer(certificate *x509.Certificate) error {
 	chain, err := v.cas.parse(v.meta.CA)
 	if err != nil {

@@ -14,9 +14,9 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// readSignature verifies a signature over the head: by a certificate that the
-// cluster's authority issued, of a key that the log recorded for a node. The
-// certificate's validity is not looked at: a bundle outlives it.
+// readSignature verifies a signature over the head. The cluster CA must have issued the
+// certificate, and the audit log must record its key for a node. The certificate's validity period
+// is ignored, because bundles outlive certificates.
 func (v *bundleVerifier) readSignature(body []byte) error {
 	if v.head == nil {
 		return v.fail("a signature without a head")
@@ -45,7 +45,7 @@ func (v *bundleVerifier) readSignature(body []byte) error {
 	return nil
 }
 
-// parseCertificate reads exactly one PEM certificate.
+// parseCertificate parses text that contains exactly one PEM certificate.
 func parseCertificate(text []byte) (*x509.Certificate, error) {
 	block, rest := pem.Decode(text)
 	if block == nil || block.Type != "CERTIFICATE" || len(rest) > 0 {
@@ -54,7 +54,7 @@ func parseCertificate(text []byte) (*x509.Certificate, error) {
 	return x509.ParseCertificate(block.Bytes)
 }
 
-// finish verifies what needs the whole bundle.
+// finish runs the checks that need the whole bundle.
 func (v *bundleVerifier) finish() error {
 	switch {
 	case v.head == nil || uint64(len(v.report.Signatures)) != v.head.Signatures || v.head.Signatures == 0:
@@ -62,7 +62,7 @@ func (v *bundleVerifier) finish() error {
 	case v.init == nil:
 		return v.fail("the audit log does not initialize the cluster")
 	case v.init.Meta.ID != v.meta.ID || v.init.Meta.Anchor != v.meta.Anchor || string(v.init.Meta.CA) != string(v.meta.CA),
-		v.init.Meta.Repo.Branch != v.meta.Repo.Branch: // require_target is judged by it
+		v.init.Meta.Repo.Branch != v.meta.Repo.Branch: // require_target depends on the branch
 		return &VerificationError{Record: 1, What: "the description of the cluster is not that of the audit log"}
 	}
 	v.report.Cluster, v.report.Name, v.report.Branch, v.report.Anchor = v.meta.ID, v.meta.Name, v.meta.Repo.Branch, v.meta.Anchor
@@ -82,7 +82,7 @@ func (v *bundleVerifier) warn(format string, args ...any) {
 	v.report.Warnings = append(v.report.Warnings, fmt.Sprintf(format, args...))
 }
 
-// verifyClaims judges every claim again, as every node did.
+// verifyClaims verifies every claim in order, as the nodes did.
 func (v *bundleVerifier) verifyClaims() error {
 	v.report.Accepted = v.meta.Anchor
 	if len(v.claims) == 0 {
@@ -108,21 +108,22 @@ func (c *bundledClaim) fail(format string, args ...any) error {
 	return &VerificationError{Record: c.record, Entry: c.entry, What: fmt.Sprintf(format, args...)}
 }
 
-// verifyClaim judges one claim and returns where the history stands behind it:
-// where it stood before, when the nodes did not follow the claim either.
+// verifyClaim verifies one claim and returns the position after it. An invalid claim is an error
+// unless a node also refused it, in which case the position is unchanged.
 func (v *bundleVerifier) verifyClaim(at signing.Position, claim bundledClaim) (signing.Position, error) {
 	reported := BundleClaim{
 		Number: claim.Number, Index: claim.Index, Entry: claim.entry, Time: claim.Time, Commit: claim.Commit,
 		Tags: v.tagsOf(claim.Claim),
 	}
-	// A claim is judged by no earlier time than the one before it: who dates it back would
-	// have an expired key count.
+	// Never verify a claim at an earlier time than the previous valid claim. Otherwise a backdated
+	// claim could use an expired key.
 	if claim.Time.Before(v.last) {
 		claim.Time = v.last
 	}
 	verdict, problem := v.judge(at, claim.Claim)
 	if problem != "" && len(v.leftOut) > 0 {
-		// The claims that were left out may have been right, as the nodes that followed them knew.
+		// The skipped claims may have been valid, and accepted by some nodes. Retry with their
+		// approval tags.
 		whole := claim.Claim
 		whole.Tags = slices.Concat(v.leftOut, claim.Tags)
 		if completed, still := v.judge(at, whole); still == "" {
@@ -158,7 +159,7 @@ func (v *bundleVerifier) verifyClaim(at signing.Position, claim bundledClaim) (s
 		for _, c := range verdict.Commits {
 			signers.add(c.Signer)
 		}
-		signers.join() // sorts
+		signers.join() // called only to sort signers
 		reported.Commits, reported.Signers, reported.Reapproved = len(verdict.Commits), signers, verdict.Reapproved
 		reported.Reanchored = reported.Reanchored || verdict.Reanchored != nil
 	}
@@ -166,7 +167,7 @@ func (v *bundleVerifier) verifyClaim(at signing.Position, claim bundledClaim) (s
 	return at, nil
 }
 
-// tagsOf names the tags of a claim.
+// tagsOf returns the ids and names of a claim's approval tags.
 func (v *bundleVerifier) tagsOf(claim Claim) []BundleTag {
 	tags := []BundleTag{}
 	for _, id := range claim.Tags {
@@ -181,8 +182,8 @@ func (v *bundleVerifier) tagsOf(claim Claim) []BundleTag {
 	return tags
 }
 
-// ReasonWrongTime is why a node refuses a claim whose entry's time is not that at
-// which it was made. The text is in journals and reports: never change it.
+// ReasonWrongTime is the reason for refusing a claim whose timestamp does not match the time at
+// which it was made. The text is stored in journals and reports: never change it.
 const ReasonWrongTime signing.Reason = "wrong-time"
 
 // claimKey identifies the claim that an event is about.
@@ -218,8 +219,8 @@ func (v *bundleVerifier) wrongTime(claim Claim) string {
 	return fmt.Sprintf("%s: %s", ReasonWrongTime, details[slices.Min(slices.Collect(maps.Keys(details)))])
 }
 
-// judge verifies one claim from a position and says what is wrong with it, or
-// "".
+// judge verifies one claim, starting from position at. It returns the verdict, or a description of
+// the problem.
 func (v *bundleVerifier) judge(at signing.Position, claim Claim) (*signing.Verdict, string) {
 	verdict, err := signing.Verify(v.objects, at, claim.Commit, VerifyOptions(claim.Rules, claim.Time, v.meta.Repo.Branch, claim.Tags))
 	switch {

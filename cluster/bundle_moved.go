@@ -9,7 +9,7 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// noteMoved takes down that a node's operator moved its pin.
+// noteMoved records that an operator manually reanchored a node.
 func (v *bundleVerifier) noteMoved(event Event) {
 	if v.moved[event.Revision] == nil {
 		v.moved[event.Revision] = new(set)
@@ -17,11 +17,12 @@ func (v *bundleVerifier) noteMoved(event Event) {
 	v.moved[event.Revision].add(event.Node)
 }
 
-// judgeMoved judges a claim that does not follow from the position from where
-// operators moved the pins of their nodes. No signature bears that out, so that
-// it counts only where the caller names the commit, or where no root is checked
-// anyhow. It returns nil when nothing leads to the claim, and says what is wrong
-// when the caller does not trust what does.
+// judgeMoved retries a claim that failed verification, starting from each commit to which an
+// operator reanchored a node. No signature covers a manual reanchor, so it is trusted only if the
+// caller lists the commit in Reanchors or gives no Anchor.
+//
+// The verdict is nil if no reanchor makes the claim valid. If an untrusted reanchor does, untrusted
+// explains the problem.
 func (v *bundleVerifier) judgeMoved(at signing.Position, claim Claim, problem string) (verdict *signing.Verdict, untrusted string) {
 	byID := func(a, b signing.Hash) int { return bytes.Compare(a[:], b[:]) }
 	for _, to := range slices.SortedFunc(maps.Keys(v.moved), byID) {

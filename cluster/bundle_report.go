@@ -7,66 +7,63 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// BundleOptions are what a bundle is verified against. What is left out is
-// taken from the bundle itself and so proves consistency only.
+// BundleOptions holds the trusted values that a bundle is verified against. An omitted value is
+// taken from the bundle itself, which proves only that the bundle is self-consistent.
 type BundleOptions struct {
-	// Anchor is the commit that was pinned at init. Without it claims are
-	// verified from the anchor that the bundle names, and the report says that
-	// the root was not checked.
+	// Anchor is the commit that was pinned when the cluster was initialized. If it is nil, claims
+	// are verified from the bundle's own anchor, and BundleReport.RootChecked is false.
 	Anchor *signing.Hash
-	// Reanchors are the commits to which operators moved the pins of nodes by
-	// hand, as far as the caller trusts them.
+	// Reanchors lists the commits that the caller trusts as targets of a manual reanchor.
 	Reanchors []signing.Hash
-	// CAHash is the SHA-256 of the cluster authority's certificate (DER).
+	// CAHash is the SHA-256 of the cluster CA's certificate (DER).
 	CAHash *[32]byte
-	// Digest computes a claim's content digest; default ContentDigest.
+	// Digest computes a claim's content digest. The default is ContentDigest.
 	Digest func(src signing.Source, accepted signing.Position) ([32]byte, error)
 }
 
-// BundleReport is what VerifyBundle found.
+// BundleReport is the result of VerifyBundle.
 type BundleReport struct {
-	Cluster     string            `json:"cluster"` // id
+	Cluster     string            `json:"cluster"` // the cluster's id
 	Name        string            `json:"name"`
-	CA          string            `json:"ca"` // SHA-256 of the authority's certificate (DER), hexadecimal
+	CA          string            `json:"ca"` // SHA-256 of the CA's certificate (DER), in hex
 	Index       uint64            `json:"index"`
 	Time        time.Time         `json:"time"`
 	Entries     uint64            `json:"entries"`
-	Head        string            `json:"head"` // of the audit chain, hexadecimal
+	Head        string            `json:"head"` // hash of the last audit entry, in hex
 	Objects     int               `json:"objects"`
-	Branch      string            `json:"branch"` // of the repository that was followed
+	Branch      string            `json:"branch"` // the git branch that the cluster followed
 	Anchor      signing.Hash      `json:"anchor"`
-	RootChecked bool              `json:"root_checked"` // Anchor is the one that was asked for
+	RootChecked bool              `json:"root_checked"` // Anchor was checked against BundleOptions.Anchor
 	Accepted    signing.Hash      `json:"accepted"`
 	Claims      []BundleClaim     `json:"claims"`
 	Signatures  []BundleSignature `json:"signatures"`
 	Warnings    []string          `json:"warnings"`
 }
 
-// BundleClaim is one claim that was verified again.
+// BundleClaim is the result of verifying one claim.
 type BundleClaim struct {
 	Number  uint64       `json:"number"`
 	Index   uint64       `json:"index"`
 	Entry   uint64       `json:"entry"` // number of its audit entry
 	Time    time.Time    `json:"time"`
 	Commit  signing.Hash `json:"commit"`
-	Commits int          `json:"commits"` // that it brought
-	Signers []string     `json:"signers"` // of those commits, sorted
+	Commits int          `json:"commits"` // number of commits that the claim added
+	Signers []string     `json:"signers"` // signers of those commits, sorted
 	// Tags are the approval tags that the claim relies on.
 	Tags []BundleTag `json:"tags"`
 	// Reapproved names the units whose unchanged content was approved again, sorted.
 	Reapproved []string `json:"reapproved,omitempty"`
-	// Reanchored says that the claim left the history before it: root vouched for
-	// a rewritten one.
+	// Reanchored reports that the claim switched to a rewritten git history, which a root signer
+	// approved or to which an operator reanchored a node.
 	Reanchored bool `json:"reanchored,omitempty"`
-	// Refused says why the cluster's nodes did not follow the claim; "" when
-	// they did.
+	// Refused is why the claim was refused, or "" if it was accepted.
 	Refused string `json:"refused,omitempty"`
 }
 
-// BundleTag is an approval tag that stands in a bundle.
+// BundleTag is an approval tag in a bundle.
 type BundleTag struct {
 	ID   signing.Hash `json:"id"`
-	Name string       `json:"name"` // without "refs/tags/"; "" of an object that is no tag
+	Name string       `json:"name"` // without "refs/tags/"; "" if the object is not a tag
 }
 
 // BundleSignature is one valid signature over the bundle's head.
@@ -75,11 +72,11 @@ type BundleSignature struct {
 	Key  string `json:"key"` // SHA-256 of the public key, hexadecimal
 }
 
-// VerificationError names what in a bundle does not verify. Every other error
-// of VerifyBundle is one of reading.
+// VerificationError describes the part of a bundle that failed verification. All other errors from
+// VerifyBundle are read errors.
 type VerificationError struct {
-	Record int    // from 1; 0 is the header
-	Entry  uint64 // audit entry; 0 when it is not about one
+	Record int    // record number, starting at 1; 0 is the header
+	Entry  uint64 // audit entry number; 0 if no entry is concerned
 	What   string
 }
 

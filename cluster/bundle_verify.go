@@ -13,11 +13,14 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// VerifyBundle reads a bundle and verifies all of it: that no byte was
-// changed, that the audit entries chain, that the cluster's authority vouches
-// for who signed the head, that every object is what its id says, and that
-// every claim follows from signed commits, from the anchor on. What does not
-// hold is a *VerificationError. The git objects are held in memory.
+// VerifyBundle reads a bundle and verifies that:
+//   - no byte was modified;
+//   - the audit entries form a hash chain;
+//   - the cluster CA certified the key that signed the head;
+//   - every git object matches its id;
+//   - every claim follows from signed commits, starting at the anchor.
+//
+// A failed check returns a *VerificationError. All git objects are held in memory.
 func VerifyBundle(r io.Reader, opts BundleOptions) (*BundleReport, error) {
 	if opts.Digest == nil {
 		opts.Digest = ContentDigest
@@ -36,39 +39,39 @@ func VerifyBundle(r io.Reader, opts BundleOptions) (*BundleReport, error) {
 	return &v.report, nil
 }
 
-// bundleVerifier verifies record by record; what needs the whole is done in
+// bundleVerifier verifies a bundle record by record. Checks that need the whole bundle run in
 // finish.
 type bundleVerifier struct {
 	opts   BundleOptions
 	r      *bufio.Reader
-	number int // of the record at hand
+	number int // number of the current record
 	kind   bundleKind
 	chain  [32]byte
 
 	meta    *Meta
 	audit   AuditHead
-	index   uint64 // raft's, of the last audit entry
+	index   uint64 // raft index of the last audit entry
 	format  uint32 // the log format in force at that entry
 	init    *InitCluster
 	cas     caHistory
-	keys    map[[32]byte]string // node certificate keys that the log recorded, with the node's name
+	keys    map[[32]byte]string // node names by the certificate keys that the log recorded
 	claims  []bundledClaim
-	last    time.Time // by which the last claim that holds was judged
+	last    time.Time // the time at which the last valid claim was verified
 	objects *MemoryObjects
 	head    *headRecord
-	signed  [32]byte // the digest that signatures are over
-	// refusedBy holds, by commit, what nodes said when they refused a claim.
+	signed  [32]byte // the digest that the signatures cover
+	// refusedBy maps a commit to the node and message of the latest refusal of a claim for it.
 	refusedBy map[string]string
 	// untimely holds, by claim and node, why the node refused the claim's timestamp. See wrongTime.
 	untimely map[claimKey]map[string]string
-	// leftOut holds the tags of the claims that were not followed since the last that was.
+	// leftOut holds the approval tags of the claims that were refused since the last valid claim.
 	leftOut []signing.Hash
-	// moved holds the nodes whose operator moved their pin, by the commit.
+	// moved maps a commit to the nodes that an operator reanchored to it.
 	moved  map[signing.Hash]*set
 	report BundleReport
 }
 
-// bundledClaim is a claim with the place where the bundle holds it.
+// bundledClaim is a claim together with its location in the bundle.
 type bundledClaim struct {
 	Claim
 	record int
@@ -107,7 +110,7 @@ func (v *bundleVerifier) read() error {
 	}
 }
 
-// next reads a record and checks the chain; io.EOF says that there is none.
+// next reads the next record and checks its chain hash. It returns io.EOF at the end of the bundle.
 func (v *bundleVerifier) next() (bundleKind, []byte, error) {
 	var head [5]byte
 	switch n, err := io.ReadFull(v.r, head[:]); {
@@ -198,7 +201,7 @@ func (v *bundleVerifier) readAudit(body []byte) error {
 	}
 	before := v.index
 	v.audit, v.index = AuditHead{Number: e.Number, Hash: e.Hash}, e.Index
-	if e.Outcome == "" { // else it was refused, and changed nothing
+	if e.Outcome == "" { // a refused command changed nothing
 		entry, err := decodeAudited(e.Received)
 		if err != nil {
 			return v.failEntry(e.Number, "it was applied, but reads: %v", err)
@@ -213,7 +216,7 @@ func (v *bundleVerifier) readAudit(body []byte) error {
 	return nil
 }
 
-// applied takes from an applied command what the whole is verified by.
+// applied collects the data that later checks need from an applied command.
 func (v *bundleVerifier) applied(e AuditEntry, entry Entry) error {
 	switch c := entry.Command.(type) {
 	case *InitCluster:

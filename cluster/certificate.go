@@ -11,111 +11,114 @@ import (
 	"github.com/hashicorp/go-memdb"
 )
 
-// Bounds of the certificate storage. They keep a node that writes whatever it
-// likes from filling every other node's memory.
+// Limits of the certificate storage. They prevent a misbehaving node from exhausting the memory of
+// all other nodes.
 const (
-	MaxCertificateBytes  = 64 << 10  // of one value, before it is sealed
-	MaxCertificateKey    = 512       // bytes of a key, a path or the name of a lock
-	MaxCertificates      = 100_000   // values: ten thousand names have three or four each
-	MaxCertificateTotal  = 256 << 20 // bytes of all sealed values together
-	MaxCertificateWrites = 64        // values, and keys to delete, of one command
-	MaxCertificateFences = 256       // locks that one command names
-	// maxSealedCertificate is a value and what sealing adds: about 200 bytes for
-	// each node that may open it.
+	MaxCertificateBytes  = 64 << 10  // bytes of one plaintext value
+	MaxCertificateKey    = 512       // bytes of a key, path or lock name
+	MaxCertificates      = 100_000   // number of values; enough for 10,000 domains with three or four values each
+	MaxCertificateTotal  = 256 << 20 // total bytes of all encrypted values
+	MaxCertificateWrites = 64        // values to store, and keys to delete, per command
+	MaxCertificateFences = 256       // locks per list in a command
+	// maxSealedCertificate limits the size of an encrypted value. Encryption adds about 200 bytes
+	// per recipient node.
 	maxSealedCertificate = 2 * MaxCertificateBytes
-	// maxCertificateCommand bounds the sealed values of one command.
+	// maxCertificateCommand limits the total size of the encrypted values in one command.
 	maxCertificateCommand = 512 << 10
 )
 
-// keptRequests is how many requests of a node are remembered. One that is
-// repeated after so many others would be done twice.
+// keptRequests is the number of request ids that are remembered per node. A request that is retried
+// after this many later requests is applied twice.
 const keptRequests = 1024
 
-// The kinds of commands of the certificate storage.
+// The command kinds of the certificate storage.
 const (
 	KindWriteCertificates CommandKind = "certificates-written"
 	KindLockCertificates  CommandKind = "certificates-locked"
 )
 
-// CertificateValue is one value of the certificate storage: a certificate, its
-// key, an account, what answers a challenge. It is sealed to the ingress nodes.
+// CertificateValue is one value in the certificate storage, such as a certificate, its private key,
+// an ACME account or a challenge response. It is encrypted to the ingress nodes.
 type CertificateValue struct {
-	// Key names it as a path does, without a slash at either end.
+	// Key is a slash-separated path without a leading or trailing slash.
 	Key  string
-	Node string // that wrote it
-	// Recipients are the nodes that can open it, by name and sorted.
+	Node string // the node that wrote the value
+	// Recipients lists the names of the nodes that can decrypt the value, sorted.
 	Recipients []string
-	// Ciphertext is what identity.Seal made of it under SealedCertificate(Key).
+	// Ciphertext is the output of identity.Seal, called with the name SealedCertificate(Key).
 	Ciphertext []byte
 	Size       int64 // bytes of the plaintext
 	Modified   time.Time
-	// Note is what everybody may know of it.
+	// Note is unencrypted metadata that every node can read.
 	Note CertificateNote
 
 	CreateIndex uint64
 	ModifyIndex uint64
 }
 
-// CertificateNote says of a certificate who issued it and for when, and of an order
-// that failed how it stands; of anything else nothing. Of the root of the cluster's own
-// authority it has the certificate.
+// CertificateNote is the public metadata of a CertificateValue. For a certificate, it has the
+// issuer and the validity period. For a failed order, it has Reason and Next. For the root of the
+// cluster's internal certificate issuer, it has Root. It is empty for other values.
 type CertificateNote struct {
 	Issuer              string
 	NotBefore, NotAfter time.Time
 	Reason              string
-	Next                time.Time // when it is ordered again, at the latest
+	Next                time.Time // latest time at which the order is retried
 	Root                string    // PEM
 }
 
-// maxCertificateNote bounds the texts of a note, in bytes.
+// maxCertificateNote limits the total size of a note's strings, in bytes.
 const maxCertificateNote = 4 << 10
 
-// SealedCertificate is the name under which the value of a key is sealed. No
-// other sealed item has a slash in its name.
+// SealedCertificate returns the name under which the value of a key is encrypted. It cannot collide
+// with other sealed items, whose names contain no slash.
 func SealedCertificate(key string) string { return "certificate/" + key }
 
-// Sealed is the value as what can be opened.
+// Sealed returns the value as a SealedItem, for decryption.
 func (v *CertificateValue) Sealed() SealedItem {
 	return SealedItem{Name: SealedCertificate(v.Key), Recipients: v.Recipients, Ciphertext: v.Ciphertext, ModifyIndex: v.ModifyIndex}
 }
 
-// RequestID is drawn once for each thing that somebody wants done, and stays the
-// same when it is asked for again: what was applied is not applied again.
+// RequestID is an idempotency key. The caller generates a random id for each operation and reuses
+// it for retries, so that the operation is applied only once.
 type RequestID [16]byte
 
-// CertificateFence names a lock as its holder knows it.
+// CertificateFence identifies one acquisition of a lock by the lock's name and fencing token.
 type CertificateFence struct {
 	Lock  string
-	Token uint64 // CertificateLock's
+	Token uint64 // CertificateLock.Token
 }
 
-// WriteCertificates stores and deletes values of the certificate storage, all or
-// none. ErrInvalid: no request, a key that CheckCertificateKey refuses, a value
-// that is empty, larger than the bounds or for nobody, nothing to do, or too
-// much. ErrConflict: the node is no member; a lock in Fences is not, or no more,
-// the node's under that token; the storage is full; with Reseal, a value is not
-// there or has another ModifyIndex. Node, Modified and the indexes of values are
-// set by Apply; with Reseal the first two stay.
+// WriteCertificates atomically stores and deletes values in the certificate storage. Apply sets
+// each value's Node, Modified and indexes. With Reseal, it keeps the existing Node, Modified, Size
+// and Note.
+//
+// Apply returns ErrInvalid if Request is zero, CheckCertificateKey rejects a key, a value is empty,
+// too large or has no recipients, or the command has no changes or too many.
+//
+// It returns ErrConflict if the node is not a member, the node does not hold a lock in Fences with
+// that token, or the storage is full. With Reseal, it also does so if a value does not exist or has
+// a different ModifyIndex.
 type WriteCertificates struct {
 	Node    string
 	Request RequestID
-	// Fences are the locks that the writer relies on.
+	// Fences lists the locks that the writer must still hold.
 	Fences []CertificateFence
 	Put    []CertificateValue
-	// Delete takes away these keys and what is below them; one that is not there
-	// is fine. It comes before Put.
+	// Delete lists keys to delete, together with all keys below them. Missing keys are ignored.
+	// Deletions are applied before Put.
 	Delete []string
-	// Reseal says that the values are those that are there, for other recipients.
+	// Reseal marks the values in Put as existing values that were re-encrypted for other
+	// recipients.
 	Reseal bool
 }
 
 // Kind implements Command.
 func (*WriteCertificates) Kind() CommandKind { return KindWriteCertificates }
 
-// CheckCertificateKey returns an error that wraps ErrInvalid unless the text can
-// be a key of the certificate storage: at most MaxCertificateKey bytes of UTF-8,
-// without control characters and backslashes, in parts between slashes of which
-// none is empty, "." or "..".
+// CheckCertificateKey returns an error that wraps ErrInvalid unless key is valid in the certificate
+// storage. A valid key has at most MaxCertificateKey bytes of UTF-8 and no control characters or
+// backslashes. None of its slash-separated elements is empty, "." or "..".
 func CheckCertificateKey(key string) error {
 	if err := checkCertificateText("certificate key", key); err != nil {
 		return err
@@ -142,8 +145,8 @@ func certificates() table[CertificateValue] {
 	return table[CertificateValue]{name: "certificate", key: func(v *CertificateValue) string { return v.Key }}
 }
 
-// certificateTotals counts what the storage holds. It follows from the values
-// and is in no snapshot.
+// certificateTotals holds the size of the certificate storage. It is derived from the values and is
+// not saved in snapshots.
 type certificateTotals struct {
 	Values int
 	Bytes  int64
@@ -160,17 +163,17 @@ func readCertificateTotals(tx *memdb.Txn) certificateTotals {
 	return certificateTotals{}
 }
 
-// certificateWriter is what is remembered of a node that writes.
+// certificateWriter holds a node's recent request ids, to detect retries.
 type certificateWriter struct {
 	Node     string
-	Requests []byte // RequestIDs, the newest last
+	Requests []byte // concatenated RequestIDs, newest last
 }
 
 func certificateWriters() table[certificateWriter] {
 	return table[certificateWriter]{name: "certificate-writer", key: func(w *certificateWriter) string { return w.Node }}
 }
 
-// check looks at what is wrong in itself.
+// check validates the command without reading the state.
 func (c *WriteCertificates) check() error {
 	if len(c.Put)+len(c.Delete) == 0 || len(c.Put) > MaxCertificateWrites || len(c.Delete) > MaxCertificateWrites {
 		return fmt.Errorf("%w: %d certificate values to store and %d to delete", ErrInvalid, len(c.Put), len(c.Delete))
@@ -265,7 +268,7 @@ func (s *certificateTotals) remove(v *CertificateValue) {
 	s.Bytes -= int64(len(v.Ciphertext))
 }
 
-// deleteCertificates takes away a key and all below it.
+// deleteCertificates deletes a key and all keys below it.
 func (t *tx) deleteCertificates(totals *certificateTotals, key string) error {
 	var found []*CertificateValue
 	if v := certificates().get(t.Txn, key); v != nil {
@@ -284,8 +287,8 @@ func (t *tx) deleteCertificates(totals *certificateTotals, key string) error {
 	return nil
 }
 
-// noteRequest checks who asks, and remembers the request. It reports whether it
-// was applied before.
+// noteRequest checks that the node is a member and records the request id. It reports whether the
+// request was already applied.
 func (t *tx) noteRequest(node string, request RequestID) (done bool, err error) {
 	if request == (RequestID{}) {
 		return false, fmt.Errorf("%w: a change of the certificate storage without a request", ErrInvalid)
@@ -302,7 +305,7 @@ func (t *tx) noteRequest(node string, request RequestID) (done bool, err error) 
 			return true, nil
 		}
 	}
-	w.Requests = append(slices.Clip(w.Requests), request[:]...) // the old record keeps its own
+	w.Requests = append(slices.Clip(w.Requests), request[:]...) // Clip avoids writing to the old record's array
 	if most := keptRequests * len(request); len(w.Requests) > most {
 		w.Requests = slices.Clone(w.Requests[len(w.Requests)-most:])
 	}
@@ -310,8 +313,8 @@ func (t *tx) noteRequest(node string, request RequestID) (done bool, err error) 
 	return false, certificateWriters().put(t.Txn, w)
 }
 
-// leaveCertificates frees what a node held that is no member any more, or is
-// another machine from now on.
+// leaveCertificates deletes the locks and request ids of a node that was removed, or replaced by
+// another machine.
 func (t *tx) leaveCertificates(node string) error {
 	for _, l := range certificateLocks().list(t.Txn, "node", node) {
 		if err := certificateLocks().drop(t.Txn, l.Name); err != nil {
@@ -321,7 +324,8 @@ func (t *tx) leaveCertificates(node string) error {
 	return certificateWriters().drop(t.Txn, node)
 }
 
-// forgetCertificateRecipient is forgetRecipient for the certificate storage.
+// forgetCertificateRecipient removes a node from the recipients of all certificate values. See
+// forgetRecipient.
 func (t *tx) forgetCertificateRecipient(name string) error {
 	for _, v := range certificates().list(t.Txn, keyIndex) {
 		if !slices.Contains(v.Recipients, name) {

@@ -6,48 +6,48 @@ import (
 )
 
 const (
-	// MinCertificateLease and MaxCertificateLease bound how long a lock is held
-	// without being renewed.
+	// MinCertificateLease is the shortest lease for a lock.
 	MinCertificateLease = time.Second
-	// MaxCertificateLease is the longest.
+	// MaxCertificateLease is the longest lease for a lock.
 	MaxCertificateLease = 10 * time.Minute
 	// maxCertificateLocks bounds the locks that one node holds.
 	maxCertificateLocks = 1000
 )
 
-// CertificateLock is a lock of the certificate storage. It is held until its
-// holder releases it, or until another one takes it that may: the holder's node
-// is Down or no member, or the lease has passed by the leader's clock. Whoever
-// relies on it names its token with what it writes.
+// CertificateLock is a lock in the certificate storage. It is held until its holder releases it or
+// another caller takes it over. A takeover is allowed once the holder's node is Down or no longer a
+// member, or the lease has expired by the leader's clock. A write that depends on the lock must
+// include its Token in WriteCertificates.Fences.
 type CertificateLock struct {
 	Name string
 	Node string
-	// Session tells those apart that take locks on one node. This build's edges have
-	// the same, one after the other; each edge of an earlier build had its own.
+	// Session distinguishes lock holders on the same node. In this version, successive edge
+	// processes share one session. In earlier versions, each had its own.
 	Session string
-	// Token is the raft index of the entry that gave the lock: a later holder's
-	// is greater.
+	// Token is the fencing token: the raft index of the entry that granted the lock. A later holder
+	// has a greater token.
 	Token     uint64
 	ExpiresAt time.Time
 
 	ModifyIndex uint64
 }
 
-// LockCertificates releases, renews and takes locks, in this order. ErrInvalid:
-// no request, session or lease out of bounds, names that are none, nothing to
-// do. ErrConflict: the node is no member; the lock to acquire is held; the node
-// has too many; of the locks to renew none is the node's any more. A lock that
-// is not the node's under the token is passed over, to renew and to release. What
-// a session acquires that it has already is given anew: it has forgotten that.
+// LockCertificates releases, renews and acquires locks, in that order. Release and Renew skip locks
+// that the node does not hold with the given token. A session that acquires a lock that it already
+// holds gets a new token, because it must have lost track of the old token.
+//
+// Apply returns ErrInvalid if Request is zero, the session, lease or lock name is invalid, or the
+// command is empty or lists too many locks. It returns ErrConflict if the node is not a member, the
+// lock to acquire is held, the node holds too many locks, or it holds none of the locks to renew.
 type LockCertificates struct {
 	Node    string
 	Request RequestID
 	Session string
-	// Lease is how long what is acquired or renewed is held from the entry's time
-	// on; MinCertificateLease to MaxCertificateLease.
+	// Lease is how long acquired and renewed locks are held, counted from the entry's timestamp. It
+	// must be between MinCertificateLease and MaxCertificateLease.
 	Lease   time.Duration
-	Acquire string             // the name of a lock; "": none
-	Renew   []CertificateFence // of earlier builds: this one takes locks for long enough
+	Acquire string             // name of the lock to acquire, or ""
+	Renew   []CertificateFence // sent only by earlier versions; this version uses a long lease instead
 	Release []CertificateFence
 }
 
@@ -62,7 +62,7 @@ func certificateLocks() table[CertificateLock] {
 	}
 }
 
-// check looks at what is wrong in itself.
+// check validates the command without reading the state.
 func (c *LockCertificates) check() error {
 	switch {
 	case c.Acquire == "" && len(c.Renew)+len(c.Release) == 0:
@@ -110,7 +110,7 @@ func (t *tx) lockCertificates(c *LockCertificates) error {
 	return t.acquireLock(c)
 }
 
-// renewLocks lengthens what the node has of the locks that are named.
+// renewLocks extends the leases of the locks in c.Renew that the node still holds.
 func (t *tx) renewLocks(c *LockCertificates) error {
 	renewed := 0
 	for _, f := range c.Renew {
@@ -148,7 +148,7 @@ func (t *tx) acquireLock(c *LockCertificates) error {
 	})
 }
 
-// blocks reports whether a lock is another's that must be waited for.
+// blocks reports whether l is held by another session, so that c cannot acquire it.
 func (t *tx) blocks(l *CertificateLock, c *LockCertificates) bool {
 	if l.Node == c.Node && l.Session == c.Session {
 		return false
@@ -156,14 +156,14 @@ func (t *tx) blocks(l *CertificateLock, c *LockCertificates) bool {
 	return l.Held(t.proposed, nodes().get(t.Txn, l.Node))
 }
 
-// Held reports whether a lock keeps others out at a time by the leader's clock,
-// node being its holder's node; nil is one that is no member.
+// Held reports whether the lock excludes other callers at a time on the leader's clock. node is the
+// holder's node, or nil if that node is no longer a member.
 func (l *CertificateLock) Held(at time.Time, node *Node) bool {
 	return node != nil && node.State != NodeDown && at.Before(l.ExpiresAt)
 }
 
-// holds returns a node's lock, nil when it is another's or of another token. One
-// whose lease has passed is the node's until another takes it.
+// holds returns the lock that f names if the node holds it with f's token, and otherwise nil. An
+// expired lock still belongs to the node until another caller acquires it.
 func (t *tx) holds(node string, f CertificateFence) *CertificateLock {
 	if l := certificateLocks().get(t.Txn, f.Lock); l != nil && l.Node == node && l.Token == f.Token {
 		return l
@@ -171,7 +171,7 @@ func (t *tx) holds(node string, f CertificateFence) *CertificateLock {
 	return nil
 }
 
-// checkFences refuses what relies on a lock that was lost.
+// checkFences returns an error unless the node still holds all of the locks.
 func (t *tx) checkFences(node string, fences []CertificateFence) error {
 	if len(fences) > MaxCertificateFences {
 		return fmt.Errorf("%w: %d certificate locks are relied on", ErrInvalid, len(fences))

@@ -7,8 +7,8 @@ func (s *Snapshot) Certificate(key string) (CertificateValue, bool) {
 	return find(s, certificates(), key)
 }
 
-// Certificates lists the values of the certificate storage below a path, by key;
-// all of them below "". A value of that very key is not among them.
+// Certificates returns the certificate storage's values below a path, sorted by key. The path ""
+// selects all values. A value whose key equals path is not included.
 func (s *Snapshot) Certificates(path string) []CertificateValue {
 	if path == "" {
 		return certificates().list(s.tx, keyIndex)
@@ -16,23 +16,22 @@ func (s *Snapshot) Certificates(path string) []CertificateValue {
 	return certificates().list(s.tx, keyIndex+"_prefix", path+"/")
 }
 
-// CertificateEntry is a value, or a directory: what leads up to values.
+// CertificateEntry is a value, or a directory that is implied by the keys below it.
 type CertificateEntry struct {
-	CertificateValue // a directory has its Key alone
+	CertificateValue // only Key is set for a directory
 	Directory        bool
 }
 
-// CertificateEntries lists what is below a path of the certificate storage, by
-// key: its children, or with recursive all that is below them too. It is false
-// when there is nothing of that path, not even a value. A value has nothing below
-// it, unless other keys lead through its own.
+// CertificateEntries returns the children of a path in the certificate storage, sorted by key, or
+// all descendants if recursive is set. The boolean is false if the path is neither a directory nor
+// a value. A value has no children unless its key is also a directory of other keys.
 func (s *Snapshot) CertificateEntries(path string, recursive bool) ([]CertificateEntry, bool) {
 	below := ""
 	if path != "" {
 		below = path + "/"
 	}
 	var out []CertificateEntry
-	last := "" // directory that was listed last
+	last := "" // the most recently listed directory
 	for _, v := range s.Certificates(path) {
 		rest := v.Key[len(below):]
 		for at := 0; ; {
@@ -60,8 +59,8 @@ func (s *Snapshot) CertificateEntries(path string, recursive bool) ([]Certificat
 	return out, true
 }
 
-// CertificateLock returns a lock of the certificate storage. One that is there is
-// not held by that alone (Held).
+// CertificateLock returns the lock with the given name. An existing lock may have expired; see
+// CertificateLock.Held.
 func (s *Snapshot) CertificateLock(name string) (CertificateLock, bool) {
 	return find(s, certificateLocks(), name)
 }

@@ -15,18 +15,18 @@ import (
 // MaxClaimTags bounds the approval tags that one claim relies on.
 const MaxClaimTags = 1000
 
-// ClockTolerance is how far a claim's time may be from the clock of a node that follows live
-// (docs/architecture.md: Time).
+// ClockTolerance is the maximum difference between a claim's timestamp and the clock of a node that
+// receives the claim live, as opposed to replaying it. See "Time" in docs/architecture.md.
 const ClockTolerance = 5 * time.Minute
 
-// recentClaims are those that Date looks at.
+// recentClaims is the number of recent claims that Date considers.
 const recentClaims = 100
 
 func claims() table[Claim] {
 	return table[Claim]{name: "claim", key: func(c *Claim) string { return numberKey(c.Number) }}
 }
 
-// lastClaim returns the newest claim, nil when there is none.
+// lastClaim returns the newest claim, or nil if there is none.
 func lastClaim(tx *memdb.Txn) *Claim {
 	v, err := tx.Last(claims().name, keyIndex)
 	if err != nil {
@@ -36,10 +36,13 @@ func lastClaim(tx *memdb.Txn) *Claim {
 	return c
 }
 
-// Date returns the time that a command bears which is proposed now. An earlier leader's clock may
-// have been ahead of this one's. So a plan is dated later than all that was there before it, from
-// which its replicas are told by their times. A claim is dated no earlier than those that nodes
-// whose clocks are right may have accepted, as they take none that runs back behind them.
+// Date returns the timestamp for a command that is proposed at now. It differs from now only if an
+// earlier leader's clock was ahead of this leader's.
+//
+// A plan is dated after every applied entry, because its replicas are distinguished from earlier
+// replicas by their timestamps. A claim is dated no earlier than any recent claim that a node with
+// a correct clock may have accepted, because nodes refuse a claim that is older than an accepted
+// claim.
 func (s *State) Date(command Command, now time.Time) time.Time {
 	switch command.Kind() {
 	case KindApplyPlan:
@@ -85,8 +88,8 @@ func (t *tx) advanceRevision(a *AdvanceRevision) error {
 	if err := t.checkTags(c); err != nil {
 		return err
 	}
-	// The time as proposed: raising it to that of an earlier entry would let
-	// one false entry from the future date every later claim.
+	// Use the proposed time, not the applied time. The applied time never decreases, so a single
+	// entry dated in the future would affect every later claim.
 	c.Time, c.Index = t.proposed, t.index
 	c.Rules = RulesOf(metas().get(t.Txn, single).format())
 	t.changed = true
@@ -106,7 +109,7 @@ func VerifyOptions(rules signing.Rules, now time.Time, branch string, tags []sig
 	return signing.Options{Now: now, Branch: branch, Tags: tags, Rules: rules, Sections: desired.ClusterSections}
 }
 
-// checkTags checks the form of a claim's tags, and that they are there.
+// checkTags checks that a claim's tags are within the limit, sorted, unique and stored.
 func (t *tx) checkTags(c Claim) error {
 	if len(c.Tags) > MaxClaimTags {
 		return fmt.Errorf("%w: claim %d relies on %d tags, at most %d", ErrInvalid, c.Number, len(c.Tags), MaxClaimTags)
@@ -124,8 +127,8 @@ func (t *tx) checkTags(c Claim) error {
 	return nil
 }
 
-// repeats reports whether next says what c said: it was proposed twice, by a
-// leader that did not hear the answer or by the one after it.
+// repeats reports whether next is a duplicate of c. A claim can be proposed twice, by a leader that
+// did not receive the result or by its successor.
 func (c *Claim) repeats(next Claim) bool {
 	return c.Number == next.Number && c.From == next.From && c.Commit == next.Commit && c.Digest == next.Digest &&
 		slices.Equal(c.Tags, next.Tags)

@@ -9,9 +9,9 @@ import (
 	jacov1 "github.com/jaco-sh/jaco/proto/jaco/v1"
 )
 
-// Encode returns the bytes that carry e in the log. Equal entries give equal
-// bytes. Text for people is made valid UTF-8; a key that is not, and a time
-// out of the years 1 to 9999, is an error.
+// Encode encodes e for the raft log. Equal entries produce equal bytes. Invalid UTF-8 is replaced
+// in human-readable text, but is an error in keys. A time outside the years 1 to 9999 is also an
+// error.
 func Encode(e Entry) ([]byte, error) {
 	w := &encoder{}
 	m := &jacov1.Entry{Time: w.time(e.Time), Actor: w.actor(e.Actor)}
@@ -22,9 +22,8 @@ func Encode(e Entry) ([]byte, error) {
 	return marshal(m)
 }
 
-// Decode is the inverse of Encode. It returns ErrUnknownCommand for what a
-// newer build may know (commands, fields and enumerated values that this one
-// does not), and ErrInvalid for bytes that no build takes for an entry.
+// Decode is the inverse of Encode. It returns ErrUnknownCommand for a command, field or enum value
+// that only a newer version may know, and ErrInvalid for data that is malformed in every version.
 func Decode(data []byte) (Entry, error) {
 	e, err := decodeAudited(data)
 	if err != nil {
@@ -37,8 +36,8 @@ func Decode(data []byte) (Entry, error) {
 	return e, nil
 }
 
-// decodeAudited decodes an entry as Decode does, and also the form that the
-// audit log keeps of those that carry bodies.
+// decodeAudited is like Decode, but also accepts the audit log's form of a command, in which
+// digests replace the payloads.
 func decodeAudited(data []byte) (Entry, error) {
 	m := &jacov1.Entry{}
 	if err := unmarshal(data, m); err != nil {
@@ -52,7 +51,7 @@ func decodeAudited(data []byte) (Entry, error) {
 	return e, nil
 }
 
-// objectDigests is what the audit log keeps of PutObjects.
+// objectDigests is the audit log's form of PutObjects.
 type objectDigests struct {
 	Objects []objectDigest
 }
@@ -75,8 +74,8 @@ func marshal(m proto.Message) ([]byte, error) {
 	return data, nil
 }
 
-// unmarshal decodes m and refuses what this build does not know. The text of
-// protobuf's own errors differs between builds and is left out.
+// unmarshal decodes data into m and rejects unknown fields. It omits the text of protobuf errors,
+// because that text differs between builds.
 func unmarshal(data []byte, m proto.Message) error {
 	name := m.ProtoReflect().Descriptor().Name()
 	if err := proto.Unmarshal(data, m); err != nil {
@@ -88,8 +87,8 @@ func unmarshal(data []byte, m proto.Message) error {
 	return nil
 }
 
-// unknownField returns the name of the first message at or below m that holds
-// a field that this build does not know.
+// unknownField returns the name of the first message that has an unknown field, searching m and its
+// nested messages. It returns "" if there is none.
 func unknownField(m protoreflect.Message) protoreflect.Name {
 	if len(m.GetUnknown()) > 0 {
 		return m.Descriptor().Name()

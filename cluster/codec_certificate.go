@@ -8,8 +8,8 @@ import (
 	jacov1 "github.com/jaco-sh/jaco/proto/jaco/v1"
 )
 
-// certificateDigests is what the audit log keeps of WriteCertificates: what was
-// written, by whom and for whom, and not the content.
+// certificateDigests is the audit log's form of WriteCertificates. It records the keys, the writer
+// and the recipients, but not the values.
 type certificateDigests struct {
 	Node    string
 	Request RequestID
@@ -22,7 +22,7 @@ type certificateDigests struct {
 type certificateDigest struct {
 	Key         string
 	Recipients  []string
-	Size        uint64 // of the ciphertext
+	Size        uint64 // size of the ciphertext
 	SHA256      [32]byte
 	ModifyIndex uint64
 	Note        CertificateNote
@@ -31,7 +31,7 @@ type certificateDigest struct {
 // Kind implements Command.
 func (*certificateDigests) Kind() CommandKind { return KindWriteCertificates }
 
-// digests is the command as the audit log keeps it.
+// digests returns the audit log's form of c.
 func (c *WriteCertificates) digests() *certificateDigests {
 	return &certificateDigests{
 		Node: c.Node, Request: c.Request, Fences: c.Fences, Delete: c.Delete, Reseal: c.Reseal,

@@ -15,7 +15,7 @@ func (r *decoder) actor(m *jacov1.Actor) Actor {
 	return Actor{Kind: ActorKind(m.GetKind()), Name: m.GetName()}
 }
 
-// command sets the command of m.
+// command encodes c into m.Command.
 func (w *encoder) command(m *jacov1.Entry, c Command) {
 	switch c := c.(type) {
 	case *InitCluster:
@@ -85,7 +85,7 @@ func (w *encoder) command(m *jacov1.Entry, c Command) {
 	}
 }
 
-// command returns the command of m; an entry without one is malformed.
+// command decodes m.Command. An entry without a command is malformed.
 func (r *decoder) command(m *jacov1.Entry) Command {
 	switch c := m.GetCommand().(type) {
 	case *jacov1.Entry_InitCluster:

@@ -14,8 +14,8 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// encoder and decoder turn fields into their wire form and back. They keep the
-// first error, so that conversions read as plain struct literals.
+// encoder and decoder convert fields to and from their protobuf form. They record the first error
+// instead of returning it, so that conversions can be plain struct literals.
 type (
 	encoder struct{ err error }
 	decoder struct{ err error }
@@ -66,8 +66,8 @@ func (r *decoder) time(ts *timestamppb.Timestamp) time.Time {
 	return ts.AsTime()
 }
 
-// hash gives nothing for the zero hash, so that absent and zero are the same
-// on the wire too.
+// hash returns nil for the zero hash, so that a zero hash and an absent hash have the same
+// encoding.
 func (w *encoder) hash(h signing.Hash) []byte {
 	if h.IsZero() {
 		return nil
@@ -104,7 +104,7 @@ func (r *decoder) digest(b []byte) [32]byte {
 	return [32]byte{}
 }
 
-// bytes makes absent and empty the same.
+// bytes normalizes an empty slice to nil.
 func (r *decoder) bytes(b []byte) []byte {
 	if len(b) == 0 {
 		return nil
@@ -112,8 +112,8 @@ func (r *decoder) bytes(b []byte) []byte {
 	return b
 }
 
-// text makes s valid UTF-8, which protobuf demands and log lines, paths and
-// commit messages are not always.
+// text replaces invalid UTF-8 in s. Protobuf requires valid UTF-8, but log lines, paths and commit
+// messages can contain any bytes.
 func (w *encoder) text(s string) string { return strings.ToValidUTF8(s, "\uFFFD") }
 
 func (w *encoder) phase(p Phase) jacov1.Phase {
@@ -165,7 +165,7 @@ func (r *decoder) objectType(t jacov1.ObjectType) signing.ObjectType {
 	return signing.ObjectType(t)
 }
 
-// prefix gives nothing for the zero prefix.
+// prefix returns "" for the zero prefix.
 func (w *encoder) prefix(p netip.Prefix) string {
 	if !p.IsValid() {
 		return ""
@@ -173,7 +173,7 @@ func (w *encoder) prefix(p netip.Prefix) string {
 	return p.String()
 }
 
-// prefix takes the canonical form alone, so that equal prefixes are equal bytes.
+// prefix accepts only the canonical form, so that equal prefixes have equal encodings.
 func (r *decoder) prefix(s string) netip.Prefix {
 	if s == "" {
 		return netip.Prefix{}
@@ -213,7 +213,7 @@ func (r *decoder) port(p uint32) uint16 {
 	return uint16(p)
 }
 
-// each converts a list; an empty one becomes nil.
+// each applies convert to every element of in. It returns nil if in is empty.
 func each[A, B any](in []A, convert func(A) B) []B {
 	if len(in) == 0 {
 		return nil

@@ -74,7 +74,7 @@ func (r *decoder) reportCopy(m *jacov1.ReportCopy) *ReportCopy {
 	}
 }
 
-// format refuses one that this build does not read.
+// format rejects a log format that is newer than this version can read.
 func (r *decoder) format(format uint32) uint32 {
 	if format > FormatNewest {
 		r.fail(fmt.Errorf("%w: format %d", ErrUnknownCommand, format))

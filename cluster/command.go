@@ -7,20 +7,22 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// Command is one decision that the log carries. Each kind has a number that
-// reaches disk and wire and is never re-used. The comment of each says when it
-// is refused: with ErrInvalid when it is wrong in itself, with ErrConflict when
-// it was made from a state that has moved on, with ErrExists when what it makes
-// is there. All but InitCluster are refused (ErrInvalid) before a cluster was
-// initialized, and every entry needs a time and an actor. A refused command
-// changes nothing but the audit log; one that says nothing new is applied and
-// changes nothing either.
+// Command is a state change in the raft log. Each kind has a protobuf field number that is stored
+// on disk and sent between nodes, and must never be reused.
 //
-// Names of nodes, deployments, services and sealed items have at most 128
-// characters of A-Z, a-z, 0-9, "_", "-" and ".", and start with none of the
-// last two.
+// Apply may refuse a command with one of these errors, and each command documents when:
+//   - ErrInvalid: the command is malformed or breaks a rule.
+//   - ErrConflict: the state has changed since the command was prepared.
+//   - ErrExists: the record that the command creates already exists.
+//
+// Apply also returns ErrInvalid for an entry without a time or an actor, and for any command but
+// InitCluster before the cluster is initialized. A refused command changes only the audit log. So
+// does a command that repeats the current state, which counts as applied.
+//
+// Names of nodes, deployments, services and sealed items have at most 128 characters from A-Z, a-z,
+// 0-9, "_", "-" and ".". They must not start with "-" or ".".
 type Command interface {
-	// Kind names the command; it is the type that audit shows.
+	// Kind returns the command's name, which the audit log shows as the entry's type.
 	Kind() CommandKind
 }
 
@@ -45,75 +47,82 @@ const (
 	KindReportMesh      CommandKind = "mesh-reported"
 )
 
-// Entry is what one log entry holds.
+// Entry is the content of one raft log entry.
 type Entry struct {
-	// Time is the proposer's clock. Applied times never decrease: an earlier
-	// one is raised to that of the entry before.
+	// Time is the proposer's wall clock. The entry's applied time is the later of Time and the
+	// previous entry's applied time, so applied times never decrease.
 	Time    time.Time
 	Actor   Actor
 	Command Command
 }
 
-// InitCluster makes the cluster. ErrExists: there is one. ErrInvalid: the id is
-// not 16 hexadecimal digits, or name, authority, repository, branch or anchor
-// are missing, the pool is one that CheckPool refuses, or the node is one that
-// UpdateNode refuses. InitializedAt and the indexes are set by Apply.
+// InitCluster creates the cluster. Apply sets InitializedAt and the indexes.
+//
+// Apply returns ErrExists if the cluster is already initialized. It returns ErrInvalid if the id is
+// not 16 hexadecimal digits, if the name, CA, repository, branch or anchor is missing, if CheckPool
+// rejects the pool, or if UpdateNode would reject the node.
 type InitCluster struct {
 	Meta Meta
 	Node Node // the first member
 }
 
-// UpdateNode adds a node or replaces what is recorded of it. ErrInvalid: a bad
-// name, no address, or an unknown state. ErrConflict: Expect is not 0 and the
-// node is not there or its modify index is another. Since and the indexes are
-// set by Apply.
+// UpdateNode adds a node or replaces its record. Apply sets Since and the indexes.
+//
+// Apply returns ErrInvalid for a bad name, a missing address or an unknown state. If Expect is not
+// 0, it returns ErrConflict unless the node exists and its ModifyIndex equals Expect.
 type UpdateNode struct {
 	Node   Node
 	Expect uint64
 }
 
-// AdmitNode makes a node a member and uses up its join token, both or neither.
-// ErrToken: there is no such token, it is of another kind, was used or revoked, or has
-// expired by the entry's time. ErrInvalid: what UpdateNode refuses; a
-// certificate key that is missing, or another node's; another node's address.
-// ErrExists: a node of that name is a member and is not Down: only one that
-// does not answer is replaced. Of a replaced node nothing is kept but the name:
-// its replicas are Lost, it is out of the mesh with its blocks and slices, and it
-// is off the recipients of sealed items, which its key opened. The same admission again changes nothing: the same token, name,
-// keys and address.
+// AdmitNode atomically adds a member and consumes its join token. Repeating an admission with the
+// same token, name, keys and address changes nothing.
+//
+// A new node may replace a Down member of the same name, and inherits only the name. The old node's
+// replicas become Lost, its mesh record, blocks and slices are deleted, and its name is removed
+// from the recipients of sealed items, which were encrypted to the old key.
+//
+// Apply returns:
+//   - ErrToken if the token is unknown, is not a join token, was used or revoked, or has expired by
+//     the entry's time;
+//   - ErrInvalid if UpdateNode would reject the node, the certificate key is missing, another node
+//     has the same key or address, or the CA is being rotated;
+//   - ErrExists if a member that is not Down has the same name.
 type AdmitNode struct {
 	Node  Node
-	Token string // its id
+	Token string // the token's id
 }
 
-// RemoveNode takes a node out of the member table: its certificate opens
-// nothing any more, its replicas are Lost, and it is out of the mesh. One that is not there changes
-// nothing. ErrInvalid: it is the last one.
+// RemoveNode removes a member. Its certificate is no longer accepted, its replicas become Lost, and
+// it leaves the mesh. Removing an unknown node changes nothing. Apply returns ErrInvalid for the
+// last member.
 type RemoveNode struct {
 	Name   string
-	Reason string // for people
+	Reason string // human-readable
 }
 
-// ReportMesh is what a node's edge says of itself: its place in the mesh begins
-// with it. A changed key or port leaves the node's blocks and slices as they are;
-// the same again changes nothing. ErrInvalid: no key, one that another node has,
-// no port, a mode other than "kernel" and "userspace", or one that is clean as of
-// an index to come. ErrConflict: the node is no member.
+// ReportMesh records the WireGuard settings that a node's edge reports. The first report creates
+// the node's MeshNode. A new key or port does not affect the node's blocks and slices, and an
+// identical report changes nothing.
+//
+// Apply returns ErrInvalid if the key or port is missing, another node has the same key, the mode
+// is neither "kernel" nor "userspace", or Clean is not below the entry's index. It returns
+// ErrConflict if the node is not a member.
 type ReportMesh struct {
 	Node      string
 	PublicKey [32]byte
 	Port      uint16
 	Mode      string
-	// Clean is the index of a state as of which the node holds containers of no
-	// other replicas than its own that are not final; 0: it does not say. It ends
-	// MeshNode.UncleanSince when that is not newer.
+	// Clean is a raft index as of which all containers on the node belong to its own non-final
+	// replicas, or 0 if the report does not include it. It clears MeshNode.UncleanSince unless that
+	// index is greater.
 	Clean uint64
 }
 
-// PutObjects brings git objects into the object store. Storing one twice
-// changes nothing. ErrInvalid: an id that does not match its data, no objects
-// or too many (10,000), more than MaxPutBytes of data, or MaxObjectBytes when
-// it is a single object.
+// PutObjects adds git objects to the object store. Storing an object again changes nothing.
+//
+// Apply returns ErrInvalid if an id does not match its data, there are no objects or more than
+// 10,000, or the data exceeds MaxPutBytes (MaxObjectBytes for a single object).
 type PutObjects struct {
 	Objects []StoredObject
 }
@@ -124,27 +133,28 @@ type StoredObject struct {
 	signing.Object
 }
 
-// AdvanceRevision appends a claim. ErrConflict: Number does not follow the last
-// claim's, or the object of the commit or of a tag is not stored. ErrInvalid: no
-// From or Commit, more than MaxClaimTags tags, or tags that are not in the order
-// of their ids.
-// From is the proposing leader's own accepted commit
-// and is not compared with the last claim's: a claim that no honest node
-// accepted must not wedge the next one. A claim equal to the last one but for
-// its Number changes nothing. Time and Index are set by Apply.
+// AdvanceRevision appends a claim. Repeating the last claim, with the same Number, changes nothing.
+// Apply sets Time, Index and Rules.
+//
+// From is the commit that the proposing leader has accepted. It is not compared with the last
+// claim's commit, because a claim that no honest node accepted must not block the next claim.
+//
+// Apply returns ErrConflict if Number does not follow the last claim's number, or if the commit or
+// a tag is not stored. It returns ErrInvalid if From or Commit is missing, there are more than
+// MaxClaimTags tags, or the tags are not sorted by id.
 type AdvanceRevision struct {
 	Claim Claim
 }
 
-// RecordRefusal records a refusal once per (head, reason); a repeated one
-// changes nothing. The state keeps the newest 128. ErrInvalid: no head or no
-// reason. Time and CreateIndex are set by Apply.
+// RecordRefusal records that a commit was refused. Repeating the same head and reason changes
+// nothing. The state keeps the newest 128 refusals. Apply sets Time and CreateIndex, and returns
+// ErrInvalid if the head or reason is missing.
 type RecordRefusal struct {
 	Refusal Refusal
 }
 
-// SetSync records a transition of the repository's state; Since is when State
-// last changed. ErrInvalid: a State that is not recorded (SyncFetching).
+// SetSync records a change in the sync state of the fleet repository. Apply updates Sync.Since when
+// State changes. It returns ErrInvalid for a State that is never stored, such as SyncFetching.
 type SetSync struct {
 	State    SyncState
 	Reason   string
@@ -152,40 +162,48 @@ type SetSync struct {
 	WaitsFor *signing.Pending
 }
 
-// ApplyPlan carries what a scheduling pass decided. It is refused whole:
-// ErrConflict: an object in Expect has moved on; a node to place on, a replica
-// to stop, lose or remove, a service or deployment to drop is not there; a
-// replica to remove is not final; one to lose is on a member that is not Down; a
-// service to drop still has replicas. ErrExists: a replica to create is there.
-// ErrInvalid: an id that is not of ReplicaID's form, a bad name, a slot below 1,
-// a phase other than Assigned, no Revision or SpecHash, or a NextSerial that
-// shrinks. Services are written first; then replicas are lost, created, stopped,
-// removed; then services are dropped.
+// ApplyPlan atomically applies the decisions of one scheduling pass. Services are written first.
+// Then replicas are marked Lost, created, stopped and removed, in that order. Services are dropped
+// after that. Mesh changes are applied after Lose.
 //
-// Mesh changes are applied after Lose. ErrInvalid: a block
-// that is no /20 of the pool, a slice without a network or with a serial below 1,
-// or whose prefix is not a /24 to /28. ErrConflict: a block of a node that is not
-// in the mesh, or that overlaps with any block that is given; a slice that is
-// there, does not lie in a block of its node, overlaps with another slice, or
-// holds the node's own address; a slice to drop that is not there, or in which a
-// replica of the node that is not final has an address.
+// Apply returns ErrConflict if:
+//   - an object in Expect has changed;
+//   - a target node, a replica to stop, lose or remove, or a service or deployment to drop does not
+//     exist;
+//   - a replica to remove is not final;
+//   - a replica to lose is on a member that is not Down;
+//   - a service to drop still has replicas;
+//   - a block is for a node that is not in the mesh, or overlaps an allocated block;
+//   - a new slice already exists, is outside its node's blocks, overlaps another slice, or contains
+//     the node's own address;
+//   - a slice to drop does not exist, or contains an address of one of the node's non-final
+//     replicas.
+//
+// It returns ErrInvalid if:
+//   - a new replica has an id that is not in ReplicaID's format, a slot below 1, a phase other than
+//     Assigned, or no Revision or SpecHash;
+//   - a name is invalid, or a service's NextSerial decreases;
+//   - a block is not a /20 within the pool;
+//   - a slice has no network, a serial below 1, or a prefix length outside /24 to /28.
+//
+// It returns ErrExists if a replica to create already exists.
 type ApplyPlan struct {
 	Expect          []Expectation
-	Create          []Replica // Phase Assigned; CreatedAt and indexes are set by Apply
-	Stop            []string  // replica ids to mark Stop
-	Remove          []string  // ids of final replicas to forget
-	Services        []Service // records to write whole
+	Create          []Replica // in phase Assigned; Apply sets CreatedAt and the indexes
+	Stop            []string  // ids of replicas whose Stop field is to be set
+	Remove          []string  // ids of final replicas to delete
+	Services        []Service // complete records to store
 	DropService     []ServiceKey
-	Deployments     []DeploymentStatus // records to write whole
-	DropDeployments []string           // deployments to forget
-	Lose            []string           // ids of replicas whose node is down: Lost from now on
-	Blocks          []NodeBlock        // to give to nodes
-	Slices          []Slice            // to make; indexes are set by Apply
-	DropSlices      []SliceKey         // to give back, before others are made
-	Volumes         []Volume           // records to write whole, from FormatVolumes on; CreatedAt, Since and indexes are set by Apply
+	Deployments     []DeploymentStatus // complete records to store
+	DropDeployments []string           // names of deployments whose status is to be deleted
+	Lose            []string           // ids of replicas to mark Lost because their node is down
+	Blocks          []NodeBlock        // blocks to allocate to nodes
+	Slices          []Slice            // slices to create; Apply sets the indexes
+	DropSlices      []SliceKey         // slices to release, before Slices are created
+	Volumes         []Volume           // complete records to store, from FormatVolumes on; Apply sets CreatedAt, Since and the indexes
 }
 
-// NodeBlock gives a node a prefix of the pool.
+// NodeBlock allocates a block of the address pool to a node.
 type NodeBlock struct {
 	Node   string
 	Prefix netip.Prefix
@@ -204,7 +222,7 @@ type ServiceKey struct {
 	Service    string
 }
 
-// ExpectKind is the table that an expectation is about.
+// ExpectKind is the table that an Expectation refers to.
 type ExpectKind string
 
 // The tables that a plan may depend on.
@@ -213,30 +231,31 @@ const (
 	ExpectService    ExpectKind = "service"    // key: deployment/service
 	ExpectDeployment ExpectKind = "deployment" // key: name
 	ExpectNode       ExpectKind = "node"       // key: name
-	ExpectMesh       ExpectKind = "mesh"       // key: name of the node; its slices count
+	ExpectMesh       ExpectKind = "mesh"       // key: node name; also covers the node's slices
 	ExpectVolume     ExpectKind = "volume"     // key: VolumeKey
 )
 
-// Expectation is an object's modify index as the planner saw it; 0 means that
-// it must not exist.
+// Expectation is a compare-and-swap condition: an object must still have the ModifyIndex that the
+// scheduler saw. A ModifyIndex of 0 means that the object must not exist.
 type Expectation struct {
 	Kind        ExpectKind
 	Key         string
 	ModifyIndex uint64
 }
 
-// ReportReplicas is a node's report on its own replicas. ErrInvalid: one of
-// them is another node's; then none is taken. Unknown ids and final replicas
-// are passed over. A phase that is not forward is ignored with its reason; the
-// live phases (Running, Healthy, Unhealthy) follow each other in any order.
-// HealthyAt and FinishedAt are set by Apply from the entry's time.
+// ReportReplicas is a node's report on its own replicas. Unknown ids and final replicas are
+// skipped. A phase that would move a replica backward is ignored together with its reason, but
+// Running, Healthy and Unhealthy may follow each other in any order. Apply sets HealthyAt and
+// FinishedAt from the entry's time.
+//
+// If any replica belongs to another node, Apply refuses the whole report with ErrInvalid.
 type ReportReplicas struct {
 	Node    string
 	Reports []ReplicaReport
 }
 
-// ReplicaReport is what the node says of one replica. Zero fields leave what
-// is recorded.
+// ReplicaReport is a node's status update for one replica. A zero field leaves the recorded value
+// unchanged.
 type ReplicaReport struct {
 	ID          string
 	Phase       Phase
@@ -248,54 +267,54 @@ type ReplicaReport struct {
 	Addresses   NetworkAddresses
 	ExitCode    int
 	StartedAt   time.Time
-	// NoHealthcheck says that Running is as good as Healthy, so that it sets
-	// HealthyAt.
+	// NoHealthcheck reports that the container has no health check, so that the phase Running also
+	// sets HealthyAt.
 	NoHealthcheck bool
-	// Drift says that somebody's hand ended it.
+	// Drift reports that the replica ended through no fault of its own, for example because of a
+	// manual docker stop or because the node fenced it.
 	Drift bool
 }
 
-// EventType is a stable name of something worth an audit entry that changes
-// no state by itself.
+// EventType is the stable name of a kind of Event.
 type EventType string
 
 // The event types.
 const (
-	EventDriftCorrected     EventType = "drift-corrected"     // a container was removed, stopped or changed by hand
-	EventEngineLost         EventType = "engine-lost"         // the engine does not answer
-	EventEngineBack         EventType = "engine-back"         // it answers again
-	EventVolumePruned       EventType = "volume-pruned"       // a volume was removed that a signed commit gave up
+	EventDriftCorrected     EventType = "drift-corrected"     // a container was manually removed, stopped or changed
+	EventEngineLost         EventType = "engine-lost"         // the Docker engine is not responding
+	EventEngineBack         EventType = "engine-back"         // the engine is responding again
+	EventVolumePruned       EventType = "volume-pruned"       // a volume was removed after a signed commit gave it up
 	EventLeaderMisbehaviour EventType = "leader-misbehaviour" // a node refused a claim or an assignment
 	EventConverged          EventType = "converged"
 	EventDegraded           EventType = "degraded"
-	EventTakenBack          EventType = "taken-back" // a revision failed, and the one before it runs again
+	EventTakenBack          EventType = "taken-back" // a revision failed and was rolled back
 	EventJobFailed          EventType = "job-failed"
-	EventJobLeftOut         EventType = "job-left-out" // a run was due while the one before was in progress
+	EventJobLeftOut         EventType = "job-left-out" // a job run was skipped because the previous run was still in progress
 	EventAwaitingApproval   EventType = "awaiting-approval"
 	EventInvalid            EventType = "invalid"          // an approved revision of a deployment does not compile
-	EventClockOff           EventType = "clock-off"        // a node's clock is more than a few seconds off the leader's
-	EventStopUnconfirmed    EventType = "stop-unconfirmed" // a replica was stopped although a node may still have sent to it
-	EventDrained            EventType = "drained"          // a node that a commit drains has nothing left to move
-	EventUpgraded           EventType = "upgraded"         // a node runs the version of jacod that a commit names
-	EventUpgradeFailed      EventType = "upgrade-failed"   // it gave that version up
-	EventMoved              EventType = "moved"            // a replica moves for the spread, or off a node under pressure
-	EventFailedOver         EventType = "failed-over"      // the data of a node that is lost begins elsewhere from a backup
-	EventMassLoss           EventType = "mass-loss"        // too many nodes went down at once; nothing is moved for a while
-	EventVoters             EventType = "voters"           // who votes has changed
-	EventRecovered          EventType = "recovered"        // a node goes on as the only voter, as most others are lost
-	EventPolicyOutdated     EventType = "policy-outdated"  // a new policy would not approve what runs, or a compromised key did
-	EventReanchored         EventType = "reanchored"       // a node's operator moved its pin to a rewritten history
-	// EventFirewallRepaired says what in a node's firewall was not JACO's doing, and
-	// that it is right again.
+	EventClockOff           EventType = "clock-off"        // a node's clock differs from the other nodes' by more than a few seconds
+	EventStopUnconfirmed    EventType = "stop-unconfirmed" // a replica was stopped although a node may still have been sending it traffic
+	EventDrained            EventType = "drained"          // a draining node has no replicas left to move
+	EventUpgraded           EventType = "upgraded"         // a node runs the jacod version that a commit requests
+	EventUpgradeFailed      EventType = "upgrade-failed"   // a node abandoned the upgrade to that version
+	EventMoved              EventType = "moved"            // a replica is moving, to rebalance or to relieve a node under pressure
+	EventFailedOver         EventType = "failed-over"      // a lost node's volume is restored from a backup on another node
+	EventMassLoss           EventType = "mass-loss"        // too many nodes went down at once, so rescheduling is paused
+	EventVoters             EventType = "voters"           // the set of raft voters changed
+	EventRecovered          EventType = "recovered"        // disaster recovery made a node the only voter after quorum was lost
+	EventPolicyOutdated     EventType = "policy-outdated"  // a running revision does not satisfy the new policy, or was approved by a compromised key
+	EventReanchored         EventType = "reanchored"       // an operator reanchored a node to a rewritten git history
+	// EventFirewallRepaired reports that an outside change to a node's firewall was found and
+	// corrected.
 	EventFirewallRepaired EventType = "firewall-repaired"
-	// EventMeshRepaired says the same of a node's WireGuard interface, bridges and
-	// routes.
+	// EventMeshRepaired reports that an outside change to a node's WireGuard interface, bridges or
+	// routes was found and corrected.
 	EventMeshRepaired EventType = "mesh-repaired"
-	// EventRunRefused says why a tag that asks for a run starts none.
+	// EventRunRefused reports why a tag that requests a job run did not start a run.
 	EventRunRefused EventType = "run-refused"
 	// EventNotified records a delivered notification, so that a later leader does not repeat it.
 	EventNotified EventType = "notified"
-	// EventNotNotified says who could not be told, and why.
+	// EventNotNotified reports which receiver could not be notified, and why.
 	EventNotNotified EventType = "not-notified"
 )
 
@@ -326,7 +345,7 @@ type ClaimTiming struct {
 	// Timely is false if the node refuses the claim. It is true if the node withdraws that refusal,
 	// because its own clock was wrong.
 	Timely bool
-	Detail string // for people
+	Detail string // human-readable
 }
 
 // Notification records that a receiver was sent the current value of a subject.
@@ -336,14 +355,15 @@ type Notification struct {
 	Value    string
 }
 
-// RecordEvents writes events to the audit log. ErrInvalid: none, or one without
-// a type.
+// RecordEvents writes events to the audit log. Apply returns ErrInvalid if there are no events or
+// an event has no type.
 type RecordEvents struct {
 	Events []Event
 }
 
-// PutSealed stores sealed items, replacing those of the same name. ErrInvalid:
-// no items, a bad name, an item without recipients or ciphertext.
+// PutSealed stores sealed (encrypted) items, replacing existing items of the same name. Apply
+// returns ErrInvalid if there are no items, or an item has a bad name, no recipients or no
+// ciphertext.
 type PutSealed struct {
 	Items []SealedItem
 }

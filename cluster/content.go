@@ -13,31 +13,32 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// Bounds of what one revision may deploy (docs/compose.md). What one deployment's
-// folder has beyond them is that deployment's fault: desired refuses to compile it,
-// by the same bounds.
+// Limits on the content that one revision may deploy; see docs/compose.md. A deployment whose
+// folder alone exceeds them affects only itself, because package desired applies the same limits
+// and refuses to compile it.
 const (
 	MaxContentBytes = desired.MaxTotalBytes
 	MaxContentFiles = desired.MaxFiles
 	maxContentDepth = desired.MaxFolders
 )
 
-// ErrContentTooLarge is returned by ContentDigest when the deployable files
-// together exceed a bound. It is the same on every node.
+// ErrContentTooLarge is returned by ContentDigest if the deployable files together exceed a limit.
+// Every node reaches the same result.
 var ErrContentTooLarge = errors.New("too large")
 
-// ContentDigest is the SHA-256 over everything that a position pins: the trust
-// files of its commit, and the approved content of every unit. A claim carries
-// it, so that no byte hangs on SHA-1 alone. Errors other than
-// ErrContentTooLarge and those of malformed objects mean missing evidence.
+// ContentDigest returns the SHA-256 of everything that a position pins: the trust policy at its
+// commit and the approved content of every unit. Claims include this digest so that no content is
+// protected only by git's SHA-1. Any error other than ErrContentTooLarge or a malformed object
+// means that a git object is missing.
 //
-// The digest covers, each field preceded by its length as 8 bytes big-endian:
-// a domain, the commit, every file of trust.yaml and keys/, and for every unit
-// in order of its name the name, its revision and its files. A file is its
-// path, its mode (4 bytes) and the SHA-256 of its bytes; files come in git's
-// tree order. A folder that is beyond the bounds by itself can never run: the word
-// "too-large" and its tree id stand for its files, and it counts for nothing in the
-// bounds of all.
+// The digest covers these fields, each prefixed with its length as 8 bytes big-endian:
+//   - a domain separator and the commit id;
+//   - trust.yaml and every file in keys/;
+//   - the name, revision and files of every unit, sorted by name.
+//
+// A file is encoded as its path, its mode (4 bytes) and the SHA-256 of its content. Files are in
+// git's tree order. A unit that alone exceeds the limits can never run, so its files are replaced
+// by the word "too-large" and its tree id, and do not count toward the overall limits.
 func ContentDigest(src signing.Source, p signing.Position) ([32]byte, error) {
 	sum := sha256.New()
 	w := &contentWriter{src: src, out: sum}
@@ -81,7 +82,7 @@ func ContentDigest(src signing.Source, p signing.Position) ([32]byte, error) {
 	return [32]byte(sum.Sum(nil)), nil
 }
 
-// git's modes of a folder and of a plain file.
+// The git modes of a directory and of a regular file.
 const (
 	modeTree = 0o40000
 	modeFile = 0o100644
@@ -89,12 +90,12 @@ const (
 
 type contentWriter struct {
 	src   signing.Source
-	out   io.Writer // a digest or a buffer: neither fails
+	out   io.Writer // a hash or a buffer, so writes cannot fail
 	files int
 	bytes int
 }
 
-// unit writes a unit's files, or that they are too large.
+// unit writes a unit's files, or the "too-large" marker if they exceed the limits.
 func (w *contentWriter) unit(entry signing.TreeEntry) error {
 	var fields bytes.Buffer
 	alone := &contentWriter{src: w.src, out: &fields}
@@ -111,7 +112,7 @@ func (w *contentWriter) unit(entry signing.TreeEntry) error {
 	return w.count(entry.Name, alone.files, alone.bytes)
 }
 
-// count adds files to the bounds.
+// count adds files to the running totals, and returns an error if a limit is exceeded.
 func (w *contentWriter) count(path string, files, size int) error {
 	w.files += files
 	w.bytes += size
@@ -128,7 +129,7 @@ func (w *contentWriter) field(data []byte) {
 	_, _ = w.out.Write(data)
 }
 
-// entry writes one file, or all below one folder.
+// entry writes one file, or all files below a directory.
 func (w *contentWriter) entry(entry signing.TreeEntry, path string, depth int) error {
 	if depth > maxContentDepth {
 		return fmt.Errorf("%s: %w: more than %d folders deep", path, ErrContentTooLarge, maxContentDepth)
@@ -145,7 +146,7 @@ func (w *contentWriter) entry(entry signing.TreeEntry, path string, depth int) e
 		}
 		return nil
 	}
-	if entry.Mode == signing.ModeSubmodule { // a commit of elsewhere, which nobody has; nothing with one compiles
+	if entry.Mode == signing.ModeSubmodule { // the submodule's commit is not available; a deployment with a submodule does not compile
 		w.file(path, entry.Mode, entry.ID[:])
 		return nil
 	}

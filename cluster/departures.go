@@ -6,20 +6,20 @@ import (
 	"github.com/jaco-sh/jaco/desired"
 )
 
-// MoveTime is how long a node that a commit removes may stay until what it runs has
-// moved: it may have been removed because it cannot be trusted.
+// MoveTime is how long a node that a commit removes may remain a member while its replicas move
+// away. It is short because the node may have been removed for being untrustworthy.
 const MoveTime = 30 * time.Second
 
-// Departures knows, for the time of a leader's term, since when the nodes that a commit
-// removes are known to be. It knows the time from its arguments alone. The zero value has
-// seen nobody leave.
+// Departures tracks when the leader first saw each node marked as removed in cluster.yaml. It lasts
+// for one raft term and never reads the clock. The zero value is ready to use.
 type Departures struct {
 	since map[string]time.Time
 }
 
-// Due returns the nodes that the accepted cluster.yaml removes and that can go now: those that run
-// nothing, are NotReady or Down, or have had their MoveTime. A Suspect node is waited for, because
-// it has only just left the routes and may still be answering requests. Without a view it returns nil.
+// Due returns the nodes that the accepted cluster.yaml removes and that can be removed now: nodes
+// that run nothing, are NotReady or Down, or were marked at least MoveTime ago. A Suspect node is
+// not due early, because it has only just left the routes and may still be answering requests. Due
+// returns nil if v is nil.
 func (d *Departures) Due(s *Snapshot, v *View, now time.Time) map[string]bool {
 	if v == nil {
 		return nil
@@ -44,7 +44,7 @@ func (d *Departures) Due(s *Snapshot, v *View, now time.Time) map[string]bool {
 	return due
 }
 
-// DeploymentsOn names the deployments that have a replica on a node which is not over.
+// DeploymentsOn returns the names of the deployments that have a non-final replica on a node.
 func (s *Snapshot) DeploymentsOn(node string) map[string]bool {
 	runs := map[string]bool{}
 	for _, r := range s.ReplicasOnNode(node) {

@@ -13,13 +13,13 @@ import (
 	berrors "go.etcd.io/bbolt/errors"
 )
 
-// CheckBolt reads the bbolt file at path through: every page in use is
-// visited, nothing is written. Do so before opening it for writing: there
-// bbolt begins anew in an empty file, panics on a goroutine of its own over
-// pages that do not hold together, and takes no notice of a file that was cut
-// short until it needs what is gone. The error wraps fs.ErrNotExist when there
-// is no file, and ErrCorrupt when it is damaged. Another process that has the
-// file open for writing is waited for as long as timeout.
+// CheckBolt checks the bbolt file at path by reading all of its buckets, without writing. Call it
+// before opening the file for writing, because bbolt would then silently initialize an empty file,
+// panic in its own goroutine on inconsistent pages, and not notice truncation until it needs a
+// missing page.
+//
+// The error wraps fs.ErrNotExist if the file does not exist, and ErrCorrupt if it is damaged. If
+// another process has the file open for writing, CheckBolt waits up to timeout.
 func CheckBolt(path string, timeout time.Duration) error {
 	info, err := os.Stat(path)
 	switch {
@@ -33,10 +33,10 @@ func CheckBolt(path string, timeout time.Duration) error {
 	return readThrough(path, timeout)
 }
 
-// readThrough visits every page of a file that is not empty.
+// readThrough reads every bucket of a non-empty bbolt file.
 func readThrough(path string, timeout time.Duration) (err error) {
-	// bbolt panics on pages that do not hold together, and its memory map
-	// faults on a disk that cannot read them.
+	// bbolt panics on inconsistent pages, and its memory map faults on disk read errors. Convert
+	// both to errors.
 	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
 	defer func() {
 		if p := recover(); p != nil {
@@ -58,7 +58,7 @@ func readThrough(path string, timeout time.Duration) (err error) {
 	defer db.Close()
 	defer unlock(file)
 	return db.View(func(tx *bbolt.Tx) error {
-		info, err := os.Stat(path) // now that it is locked
+		info, err := os.Stat(path) // stat again, now that the file is locked
 		if err != nil {
 			return err
 		}
@@ -71,8 +71,8 @@ func readThrough(path string, timeout time.Duration) (err error) {
 	})
 }
 
-// DiskAdvice says what an operator can do about an error of reading or writing
-// dir, or a file in it. It is empty when there is no advice to give.
+// DiskAdvice returns a remedy for an error from reading or writing dir or a file in it. It returns
+// "" if it knows no remedy.
 func DiskAdvice(dir string, err error) string {
 	switch {
 	case errors.Is(err, syscall.ENOSPC), errors.Is(err, syscall.EDQUOT):

@@ -1,16 +1,16 @@
-// Package cluster is the replicated state of a JACO cluster: what every node
-// agrees on because it applied the same log.
+// Package cluster implements the replicated state machine of a JACO cluster. Every node has the
+// same state because it applies the same raft log.
 //
-// Rules of the package:
-//   - It is pure. Apply takes bytes and an index and changes tables; it reads no
-//     clock, no disk (object bodies go through the ObjectStore it was given) and
-//     draws no random number. Commands are decisions already taken: Apply checks
+// The package follows these rules:
+//   - Apply is deterministic. It takes an encoded entry and its index, and updates in-memory
+//     tables. It uses no clock and no randomness, and reaches the disk only through the stores that
+//     it was given. Commands carry decisions that were already made, so Apply only checks
 //     preconditions and sets fields.
-//   - State stores and does not judge. A claim in state says what a leader
-//     claimed; what a node accepts is in that node's own trust store
-//     (cluster/verifier), and only View carries it.
-//   - Reads are snapshots: a Snapshot never changes under its reader.
-//   - Only transitions are commands. Whatever changes by the second (heartbeats,
-//     fetch times, pressure) is soft state and lives outside; Liveness turns it
-//     into transitions on the leader.
+//   - The state stores claims without verifying them. A stored claim only records what a leader
+//     asserted. Each node verifies claims itself (see cluster/verifier), and only View holds the
+//     result.
+//   - All reads go through a Snapshot, which is immutable.
+//   - Only transitions are written to the log. Fast-changing data such as heartbeats, fetch times
+//     and resource pressure is soft state, which is not replicated. On the leader, Liveness turns
+//     heartbeats into transitions.
 package cluster

@@ -10,16 +10,18 @@ import (
 	"github.com/jaco-sh/jaco/desired"
 )
 
-// BuildEdge returns what the edge of a node needs to know. Overlay is what the
-// node has said of its own replicas and the state does not hold yet. Before is what
-// the edge was told last, nil at first. EventsSeen is left at 0.
+// BuildEdge returns the configuration for a node's edge. overlay holds the node's reports on its
+// own replicas that are not in the state yet. before is the previous EdgeState, or nil. EventsSeen
+// is left at 0.
 //
-// Only networks that the node's own view declares are in it: a leader alone cannot
-// make a node build a network that nobody signed. One that the view declared, by
-// what the edge was told, stays until the state has no slice of it on the node any
-// more: its containers may still run. It is false when that cannot be
-// told, and the edge keeps what it has: before there is a cluster, without a view,
-// or with one from before any claim on a node that has networks.
+// The result contains only networks that the node's own view declares, so a leader cannot make a
+// node create a network that no signer approved. A network in before that is no longer declared
+// remains until the state has no slice of it on the node, because its containers may still be
+// running.
+//
+// The boolean is false if the configuration cannot be determined, in which case the edge keeps its
+// current configuration. That happens if the cluster is not initialized, if v is nil, or if the
+// node has slices but its view predates the first claim.
 func BuildEdge(s *Snapshot, v *View, node string, overlay []ReplicaReport, before *EdgeState) (EdgeState, bool) {
 	meta := s.Meta()
 	if meta == nil || v == nil {
@@ -38,19 +40,19 @@ func BuildEdge(s *Snapshot, v *View, node string, overlay []ReplicaReport, befor
 	return e, true
 }
 
-// edgeBuilder is the memory of one BuildEdge.
+// edgeBuilder holds the working state of one BuildEdge call.
 type edgeBuilder struct {
 	snapshot *Snapshot
 	view     *View
 	node     string
 	declared Networks
-	said     map[string]ReplicaReport // by replica
+	said     map[string]ReplicaReport // the overlay, by replica id
 	before   keptEdge
-	// The first step finds states, the second members of the node's networks, and
-	// the third needs both.
+	// states is filled by nodes, and members by networks, with all slices of each of this node's
+	// networks. services needs both, so it must run after them.
 	states  map[string]NodeState
 	members map[string][]Slice
-	// elsewhere are the slices of networks that this node has none of, for routes.
+	// elsewhere caches the slices of networks that have no slice on this node. Routes need them.
 	elsewhere map[string][]Slice
 }
 
@@ -64,7 +66,7 @@ func newEdgeBuilder(s *Snapshot, v *View, node string, overlay []ReplicaReport) 
 	return b
 }
 
-// nodes are the members that can be reached through the mesh.
+// nodes returns the members that have a mesh key and a block.
 func (b *edgeBuilder) nodes() []EdgeNode {
 	members := b.snapshot.Nodes()
 	b.states = make(map[string]NodeState, len(members))
@@ -84,8 +86,9 @@ func (b *edgeBuilder) nodes() []EdgeNode {
 	return out
 }
 
-// endpointOf is where WireGuard of a node is: at the host of its control port.
-// One that is no address is left out, and the node waits to be called.
+// endpointOf returns a node's WireGuard endpoint: the IP of its control address with the given
+// port. If the control address is not a valid IP and port, it returns the zero value, and WireGuard
+// waits for that peer to connect.
 func endpointOf(control string, port uint16) netip.AddrPort {
 	at, err := netip.ParseAddrPort(control)
 	if err != nil {
@@ -94,7 +97,8 @@ func endpointOf(control string, port uint16) netip.AddrPort {
 	return netip.AddrPortFrom(at.Addr(), port)
 }
 
-// networks are those of the node's slices that its view declares, or declared.
+// networks returns the networks of the node's slices that the view declares, or that are kept from
+// the previous EdgeState.
 func (b *edgeBuilder) networks(own []Slice) []EdgeNetwork {
 	out := []EdgeNetwork{}
 	for _, s := range own { // sorted by network, then serial
@@ -131,9 +135,9 @@ func prefixesOf(all []Slice) []netip.Prefix {
 	return out
 }
 
-// services are those attached to one of the node's networks, in the accepted
-// revision or in the one before, whose replicas may still run, and those of before
-// of which one does.
+// services returns the services that are attached to one of the node's networks. It includes
+// services of the previous revision, whose replicas may still be running, and services of the
+// previous EdgeState that still have an endpoint.
 func (b *edgeBuilder) services() []EdgeService {
 	out := []EdgeService{}
 	names := slices.Collect(maps.Keys(b.view.Deployments))
@@ -162,7 +166,7 @@ func (b *edgeBuilder) services() []EdgeService {
 	return out
 }
 
-// attachAll notes what a revision says of its services; nil says nothing.
+// attachAll calls attach for every service of a revision. The revision may be nil.
 func (b *edgeBuilder) attachAll(found map[string]*EdgeService, a *Accepted) {
 	if a == nil || a.Desired == nil {
 		return
@@ -176,8 +180,8 @@ func (b *edgeBuilder) attachAll(found map[string]*EdgeService, a *Accepted) {
 	}
 }
 
-// attach notes on which of the node's networks a service is. What the accepted
-// revision says comes first and stands.
+// attach records in found which of the node's networks a service is attached to. Existing
+// attachments take precedence, so the current revision must be added first.
 func (b *edgeBuilder) attach(found map[string]*EdgeService, d *desired.Deployment, spec *desired.Service) {
 	published := len(spec.Container.Ports) > 0 && slices.ContainsFunc(spec.Container.Networks, func(at desired.Attachment) bool {
 		return !b.declared[d.EngineNetwork(at.Network)].Definition.Internal
@@ -197,7 +201,7 @@ func (b *edgeBuilder) attach(found map[string]*EdgeService, d *desired.Deploymen
 	}
 }
 
-// attach puts the service on a network unless it is there already.
+// attach adds a network attachment unless the service is already attached to that network.
 func (s *EdgeService) attach(at EdgeAttachment) {
 	if slices.ContainsFunc(s.Networks, func(a EdgeAttachment) bool { return a.Network == at.Network }) {
 		return
@@ -206,7 +210,8 @@ func (s *EdgeService) attach(at EdgeAttachment) {
 	slices.SortFunc(s.Networks, func(x, y EdgeAttachment) int { return strings.Compare(x.Network, y.Network) })
 }
 
-// replicas are those of a deployment that are not over, by what their nodes said last.
+// replicas returns a deployment's non-final replicas, with the overlay applied to this node's
+// replicas.
 func (b *edgeBuilder) replicas(deployment string) []Replica {
 	all := b.snapshot.ReplicasOf(deployment)
 	for i := range all {
@@ -235,9 +240,9 @@ func (b *edgeBuilder) endpoints(deployment string, found map[string]*EdgeService
 	}
 }
 
-// addressesOf are a replica's addresses in the networks of this node, as far as
-// they lie in a slice that its own node has of them: a node says nothing about
-// addresses that are not its to give.
+// addressesOf returns a replica's addresses in this node's networks. It omits addresses outside the
+// slices of the replica's own node, so that a node cannot report addresses that belong to another
+// node.
 func (b *edgeBuilder) addressesOf(r *Replica) NetworkAddresses {
 	all := r.Addresses.All()
 	maps.DeleteFunc(all, func(network string, at netip.Addr) bool {
@@ -246,7 +251,7 @@ func (b *edgeBuilder) addressesOf(r *Replica) NetworkAddresses {
 	return NewNetworkAddresses(all)
 }
 
-// ready reports whether a replica takes traffic.
+// ready reports whether a replica may receive traffic.
 func (b *edgeBuilder) ready(r *Replica) bool {
 	spec, _ := b.view.Spec(r.Deployment, r.Service, r.SpecHash)
 	return !r.Stop && r.Serving(spec) && b.states[r.Node].Alive()

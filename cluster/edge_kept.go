@@ -2,9 +2,9 @@ package cluster
 
 import "slices"
 
-// Summary is what the next BuildEdge needs of a state that an edge was told: which
-// networks the node accepted and what they were, which services were on them. It
-// is small, and shares nothing with e that is changed later.
+// Summary returns a small copy of e with only the data that the next BuildEdge needs: the node's
+// networks and their services, without nodes, routes, members and endpoints. It shares no data with
+// e that is modified later.
 func (e *EdgeState) Summary() *EdgeState {
 	kept := &EdgeState{Cluster: e.Cluster, Node: e.Node, Index: e.Index, Networks: slices.Clone(e.Networks), Services: slices.Clone(e.Services)}
 	for i := range kept.Networks {
@@ -16,14 +16,13 @@ func (e *EdgeState) Summary() *EdgeState {
 	return kept
 }
 
-// keptEdge is what an earlier state said, by name.
+// keptEdge indexes the networks and services of the previous EdgeState.
 type keptEdge struct {
 	networks map[string]*EdgeNetwork
 	services map[string][]*EdgeService // by deployment
 }
 
-// keptOf reads an earlier state. It counts when it was the same node's, in the
-// same cluster.
+// keptOf indexes the previous EdgeState. It ignores a state from another node or cluster.
 func keptOf(before *EdgeState, cluster, node string) keptEdge {
 	k := keptEdge{}
 	if before == nil || before.Cluster != cluster || before.Node != node {
@@ -41,12 +40,13 @@ func keptOf(before *EdgeState, cluster, node string) keptEdge {
 	return k
 }
 
-// keptNetwork is what an earlier state says of a network that no accepted revision
-// declares any more; nil when the slice was not one of it then. Its containers may
-// still be there, in their grace period or because their replacements are not:
-// for as long as the state has the slice they stay connected, and isolated. Only
-// slices that the node had then are kept, so that nobody can make it build a
-// network that it did not accept, or build on one that it gave up.
+// keptNetwork returns the previous EdgeState's definition of a slice's network, or nil if that
+// state did not contain the slice.
+//
+// A network that is no longer declared may still have containers that are shutting down or waiting
+// for their replacements. They stay connected and isolated for as long as the slice exists. Only
+// slices that the node already had are kept, so a leader cannot make the node create a network that
+// it never accepted, or extend a network that was removed.
 func (b *edgeBuilder) keptNetwork(s *Slice) *EdgeNetwork {
 	n := b.before.networks[s.Network]
 	if n == nil || !slices.Contains(n.Slices, EdgeSlice{Serial: s.Serial, Prefix: s.Prefix}) {
@@ -55,9 +55,10 @@ func (b *edgeBuilder) keptNetwork(s *Slice) *EdgeNetwork {
 	return n
 }
 
-// keepServices adds to the services of a deployment those of an earlier state that
-// no accepted revision has any more, and what it says of networks that none
-// declares: what runs of them is found, and may ask, until it has ended.
+// keepServices adds to found the services of the previous EdgeState that no revision declares any
+// more, and returns their names. It also keeps the attachments of other services to networks that
+// are no longer declared. The remaining containers can thus be resolved, and can use DNS, until
+// they exit.
 func (b *edgeBuilder) keepServices(deployment string, found map[string]*EdgeService) (kept []string) {
 	for _, old := range b.before.services[deployment] {
 		s := found[old.Name]

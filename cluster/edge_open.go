@@ -7,12 +7,13 @@ import (
 	"strings"
 )
 
-// Open returns, for each of the networks, its slices on this node that may take
-// containers, or what is missing. A network is open while the edge is there and follows
-// the networks as this node accepted them, and says of at least one of the network's
-// slices, with the prefix that the state gives it now, that it is ready. The state counts
-// as it was at index, at least: whoever read an assignment there waits for the networks
-// that came with it.
+// Open returns, for each network, the slices on this node on which containers may start. If any
+// network is not ready, it instead returns the reason as missing.
+//
+// A network is ready if the edge is connected, has applied the node's current networks, and reports
+// at least one of the network's slices as ready with its current prefix. The tracker must also have
+// seen the state at raft index index or later, so that a caller that read an assignment at that
+// index waits for the networks that came with it.
 func (t *EdgeTracker) Open(index uint64, networks []string) (open map[string][]Slice, missing string) {
 	switch {
 	case t.trouble != "":
@@ -35,7 +36,7 @@ func (t *EdgeTracker) Open(index uint64, networks []string) (open map[string][]S
 	return open, ""
 }
 
-// openSlices are those of one network.
+// openSlices is Open for a single network.
 func (t *EdgeTracker) openSlices(network string) (open []Slice, missing string) {
 	at := slices.IndexFunc(t.wanted.Networks, func(n EdgeNetwork) bool { return n.Name == network })
 	if at < 0 || len(t.wanted.Networks[at].Slices) == 0 {
@@ -56,7 +57,7 @@ func (t *EdgeTracker) openSlices(network string) (open []Slice, missing string) 
 	return open, ""
 }
 
-// closed says why a slice may not take containers; "" when it may.
+// closed returns why containers may not start on a slice, or "" if they may.
 func (r *EdgeReport) closed(s *Slice) string {
 	name := SliceNetwork(s.Network, s.Serial)
 	for _, n := range r.Networks {

@@ -13,46 +13,45 @@ import (
 	"github.com/jaco-sh/jaco/desired"
 )
 
-// EdgeRoute is one route with the replicas that answer it.
+// EdgeRoute is a route together with its backends.
 type EdgeRoute struct {
 	Deployment string        `json:"deployment"`
 	Route      desired.Route `json:"route"`
-	// Backends are by slot, then replica. Routes may share one slice: it is read only.
+	// Backends is sorted by slot, then by replica id. Several routes may share it, so it must not
+	// be modified.
 	Backends []EdgeBackend `json:"backends"`
 }
 
-// EdgeBackend is one replica that has an address.
+// EdgeBackend is a replica that a route can send requests to.
 type EdgeBackend struct {
 	Replica string `json:"replica"`
 	Slot    int    `json:"slot"`
 	Node    string `json:"node"`
-	// Address is the container's in one of its networks; the port is that of the route
-	// in the revision that the replica is of.
+	// Address is the container's address in one of its networks, with the port that the route has
+	// in the replica's revision.
 	Address netip.AddrPort `json:"address"`
-	// Ready says that it takes traffic, as in EdgeEndpoint. Stopping says that it takes
-	// no new one, and what it answers now may end.
+	// Ready reports that the replica may receive traffic; see EdgeEndpoint. Stopping reports that
+	// it gets no new requests, but may finish the requests in flight.
 	Ready    bool `json:"ready"`
 	Stopping bool `json:"stopping,omitempty"`
-	// Drain is, of one that is Stopping, how long its websockets and other tunnels may
-	// go on.
+	// Drain is how long a stopping replica's WebSockets and other tunnels may stay open.
 	Drain time.Duration `json:"drain,omitempty"`
 }
 
-// EdgeCertificate names a certificate of the user's own. What it is the edge is told
-// when it asks, and never here: an EdgeState is kept in clear.
+// EdgeCertificate identifies a user-supplied certificate. The edge requests the content separately,
+// because EdgeState is stored in plaintext.
 type EdgeCertificate struct {
 	Deployment string `json:"deployment"`
 	Secret     string `json:"secret"` // RouteTLS.Secret
-	// Digest is the SHA-256 of the encrypted file, in hex: another one is another
-	// certificate.
+	// Digest is the SHA-256 of the encrypted file, in hex. It changes when the certificate changes.
 	Digest string `json:"digest"`
 }
 
-// Key names the certificate between jacod and its edge, and on disk.
+// Key returns the certificate's identifier, which is used between jacod and the edge, and on disk.
 func (c EdgeCertificate) Key() string { return c.Deployment + "/" + c.Secret + "/" + c.Digest }
 
-// RouteCertificates are the certificates of their own that the routes of the
-// accepted revisions name, by deployment and secret.
+// RouteCertificates returns the user-supplied certificates that the routes of the accepted
+// revisions use, ordered by deployment and secret.
 func (v *View) RouteCertificates() []EdgeCertificate {
 	var out []EdgeCertificate
 	for _, name := range slices.Sorted(maps.Keys(v.Deployments)) {
@@ -68,7 +67,7 @@ func (v *View) RouteCertificates() []EdgeCertificate {
 	return out
 }
 
-// routed reports whether the view has any route, those to the cluster itself included.
+// routed reports whether the view has any route, including routes to the cluster's own domains.
 func (v *View) routed() bool {
 	if len(v.Cluster.Ingress.ClusterDomains()) > 0 {
 		return true
@@ -81,8 +80,9 @@ func (v *View) routed() bool {
 	return false
 }
 
-// addIngress fills in what an ingress node knows, and which nodes are ones. Without
-// any route there are none: the firewall lets the processes of ingress nodes in.
+// addIngress marks the ingress nodes in e, and adds the routes and certificates if this node is an
+// ingress node. If there are no routes, no node is marked, because the firewall lets the host
+// processes of ingress nodes reach containers.
 func (b *edgeBuilder) addIngress(e *EdgeState) {
 	if !b.view.routed() {
 		return
@@ -95,7 +95,8 @@ func (b *edgeBuilder) addIngress(e *EdgeState) {
 	}
 }
 
-// routes are those of the accepted revisions, by deployment and in their order.
+// routes returns the routes of the accepted revisions, sorted by deployment and then in each
+// deployment's own order.
 func (b *edgeBuilder) routes() []EdgeRoute {
 	total := 0
 	for _, a := range b.view.Deployments {
@@ -118,21 +119,21 @@ func (b *edgeBuilder) routes() []EdgeRoute {
 	return out
 }
 
-// candidate is a replica as all routes to its service see it.
+// candidate holds the parts of a backend that are the same for all routes to its service.
 type candidate struct {
-	backend EdgeBackend // without the port
+	backend EdgeBackend // Address is not set yet
 	address netip.Addr
-	earlier bool // it is of an earlier revision
+	earlier bool // the replica runs an earlier spec
 }
 
-// pools are what the routes of one deployment choose from.
+// pools computes and caches the backends for the routes of one deployment.
 type pools struct {
 	accepted   *Accepted
 	candidates map[string][]candidate // by service
-	// backends are the answers so far. They follow from the service and its ports now
-	// and in the revision before.
+	// backends caches the results of pools.of. They depend only on the service and on the route's
+	// port in the current and the previous revision.
 	backends map[poolKey][]EdgeBackend
-	before   map[string]*desired.Route // routes of the revision before, by key; nil: not looked at yet
+	before   map[string]*desired.Route // the previous revision's routes by key; nil until first needed
 }
 
 type poolKey struct {
@@ -140,7 +141,7 @@ type poolKey struct {
 	now, then uint16
 }
 
-// pools finds the replicas of a deployment that have an address.
+// pools collects the replicas of a deployment that have an address.
 func (b *edgeBuilder) pools(a *Accepted) *pools {
 	p := &pools{accepted: a, candidates: map[string][]candidate{}, backends: map[poolKey][]EdgeBackend{}}
 	for _, r := range b.replicas(a.Name) {
@@ -166,8 +167,8 @@ func (b *edgeBuilder) pools(a *Accepted) *pools {
 	return p
 }
 
-// of are the backends of a route. A replica of an earlier revision is asked at the
-// port that its own revision's route has: while an update rolls on, both ports serve.
+// of returns the backends of a route. A replica with an earlier spec uses the route's port from the
+// previous revision, so both ports serve during a rollout.
 func (p *pools) of(route *desired.Route) []EdgeBackend {
 	list := p.candidates[route.Service]
 	key := poolKey{route.Service, route.Port, route.Port}
@@ -191,8 +192,7 @@ func (p *pools) of(route *desired.Route) []EdgeBackend {
 	return out
 }
 
-// earlier is the same route to the same service in the revision before; nil when
-// there was none.
+// earlier returns the previous revision's route with the same key and service, or nil.
 func (p *pools) earlier(route *desired.Route) *desired.Route {
 	if p.before == nil {
 		p.before = map[string]*desired.Route{}
@@ -208,8 +208,8 @@ func (p *pools) earlier(route *desired.Route) *desired.Route {
 	return nil
 }
 
-// addressOf is a replica's address in the first of its networks that the view
-// declares, if it lies in a slice that the replica's node has there.
+// addressOf returns the replica's first address that is in a declared network and in a slice of the
+// replica's own node. It returns the zero address if there is none.
 func (b *edgeBuilder) addressOf(r *Replica) netip.Addr {
 	for part := range strings.FieldsSeq(string(r.Addresses)) {
 		network, text, _ := cutLast(part, "=")
@@ -224,7 +224,7 @@ func (b *edgeBuilder) addressOf(r *Replica) netip.Addr {
 	return netip.Addr{}
 }
 
-// everySlice are a network's slices, whether this node has one or not.
+// everySlice returns all slices of a network, even if this node has none of them.
 func (b *edgeBuilder) everySlice(network string) []Slice {
 	if here, ok := b.members[network]; ok {
 		return here

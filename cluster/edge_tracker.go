@@ -7,72 +7,73 @@ import (
 )
 
 const (
-	// EdgeGrace is how long the edge may be away or without a firewall before the
-	// node counts as one that cannot run replicas: longer than a restart of it.
+	// EdgeGrace is how long the edge may be disconnected, or its firewall not ready, before the
+	// node is considered unable to run replicas. It is longer than a restart of the edge.
 	EdgeGrace = 5 * time.Second
-	// RestoredAfter is how long a state is not acted on that is older than one before.
-	// The log does not go back by itself: after that time somebody has restored it.
+	// RestoredAfter is how long the tracker withholds a state that is older than the edge's current
+	// configuration. A raft log never shrinks, so if the state has not caught up by then, it is
+	// assumed to have been restored from a backup.
 	RestoredAfter = time.Minute
 )
 
-// EdgeTracker knows, for jacod, what its edge must know and what the edge says. By that
-// it tells when containers may start, whether a state is too old for the edge, and what
-// the leader is to hear. It does nothing itself, and knows the time from its arguments
-// alone. The zero value is not ready: use NewEdgeTracker.
+// EdgeTracker tracks, within jacod, the edge's desired configuration and its latest report. From
+// these it determines when containers may start, whether a state is too old to send to the edge,
+// and what heartbeats report. It performs no I/O and never reads the clock. Create it with
+// NewEdgeTracker.
 type EdgeTracker struct {
-	// wanted is what the edge must know, of the state at looked; nil before it is
-	// known. It is not changed once it is here.
+	// wanted is the edge's desired configuration, or nil until it is known. It is replaced, never
+	// modified. looked is the newest raft index for which it is known to be current.
 	wanted *EdgeState
 	looked uint64
-	// followed is the index of the newest state that names and routes are known to
-	// follow.
+	// followed is the newest raft index that the edge's DNS and routes are known to reflect.
 	followed uint64
-	// networksIndex is the index of the first state that had the networks of
-	// wanted: a report of an earlier one says nothing of them.
+	// networksIndex is the raft index at which wanted's networks last changed. A report for an
+	// earlier index does not cover them.
 	networksIndex uint64
-	// kept is what the edge worked from before this process told it anything, once
-	// heard is set. heldSince is since when the state has been older than it; zero
-	// while it is not.
+	// kept is the configuration that the edge had before this process sent any. It is valid once
+	// heard is set. heldSince is when the node's state was first found to be older than kept, or
+	// zero if it is not older.
 	kept      *EdgeState
 	heard     bool
 	heldSince time.Time
-	// report is the last one of the present connection; nil when there is none,
-	// and away then says why.
+	// report is the latest report on the current connection. If it is nil, away is the reason.
 	report *EdgeReport
 	away   string
-	// trouble is why containers cannot be isolated now, "" when they can, and
-	// since says since when.
+	// trouble is why containers cannot be isolated now, or "" if they can. since is when the
+	// trouble began.
 	trouble string
 	since   time.Time
-	// recorded is the number of the newest event in the log, of those of the present
-	// connection.
+	// recorded is the number of the newest edge event from the current connection that is in the
+	// audit log.
 	recorded uint64
 }
 
-// NewEdgeTracker returns the tracker of a jacod that begins now.
+// NewEdgeTracker returns a tracker for a jacod process that started at now.
 func NewEdgeTracker(now time.Time) *EdgeTracker {
 	const away = "the edge was not asked yet"
 	return &EdgeTracker{away: away, trouble: away, since: now}
 }
 
-// Wanted is what the edge must know; nil before that is known. The caller does not
-// change it.
+// Wanted returns the edge's desired configuration, or nil if it is not known yet. The caller must
+// not modify it.
 func (t *EdgeTracker) Wanted() *EdgeState { return t.wanted }
 
-// Before is what the next state for the edge is built on (BuildEdge).
+// Before returns the previous EdgeState to pass to BuildEdge.
 func (t *EdgeTracker) Before() *EdgeState { return cmp.Or(t.wanted, t.kept) }
 
-// Report is what the edge said last; nil while there is no connection to it.
+// Report returns the edge's latest report, or nil while the edge is disconnected.
 func (t *EdgeTracker) Report() *EdgeReport { return t.report }
 
-// Heard reports whether the edge has said what it works from.
+// Heard reports whether the edge has sent its first report, which includes its existing
+// configuration.
 func (t *EdgeTracker) Heard() bool { return t.heard }
 
-// Hear takes what the edge says. News tells whether the leader is to know at once.
+// Hear records a report from the edge. It reports whether the change calls for an immediate
+// heartbeat.
 func (t *EdgeTracker) Hear(r *EdgeReport, now time.Time) (news bool) {
 	old := t.report
 	news = old == nil || old.Firewall != r.Firewall || old.Problem != r.Problem || old.Mode != r.Mode || !reflect.DeepEqual(old.Ingress, r.Ingress)
-	if !t.heard { // this process has told no edge anything
+	if !t.heard { // this process has not configured any edge yet
 		t.kept, t.heard = r.ResumedFrom, true
 	}
 	t.report, t.away = r, ""
@@ -80,7 +81,8 @@ func (t *EdgeTracker) Hear(r *EdgeReport, now time.Time) (news bool) {
 	return news
 }
 
-// Lose notes that there is no connection to the edge, and why. News is as with Hear.
+// Lose records that the edge is disconnected, and why. It reports whether the change calls for an
+// immediate heartbeat.
 func (t *EdgeTracker) Lose(why string, now time.Time) (news bool) {
 	news = t.report != nil || t.away != why
 	t.report, t.away, t.recorded = nil, why, 0
@@ -88,10 +90,13 @@ func (t *EdgeTracker) Lose(why string, now time.Time) (news bool) {
 	return news
 }
 
-// Offer takes what BuildEdge made of a state that was at least as new as index. It
-// reports whether the edge is not told of it yet because it was told of a later one, by a
-// process that had seen more of the log than this one has. The log of another cluster is
-// another one, and one that was restored does not come so far for a long time.
+// Offer makes next the desired configuration. next is the result of BuildEdge for a state at raft
+// index index or later.
+//
+// Offer withholds next and returns true if the edge already has a newer configuration, from an
+// earlier jacod process that had applied more of the log. It does not withhold a state of another
+// cluster, whose indexes are unrelated. It also stops withholding after RestoredAfter, because a
+// restored log may take very long to reach the old index.
 func (t *EdgeTracker) Offer(next *EdgeState, index uint64, now time.Time) (held bool) {
 	if t.wanted == nil && t.older(next, now) {
 		return true
@@ -122,8 +127,8 @@ func (t *EdgeTracker) older(next *EdgeState, now time.Time) bool {
 	return false
 }
 
-// Held is the index of the state that the edge was told of, while the node's own is
-// older; 0 while it is not.
+// Held returns the raft index of the edge's configuration while Offer is withholding an older
+// state, and otherwise 0.
 func (t *EdgeTracker) Held() uint64 {
 	if t.heldSince.IsZero() {
 		return 0
@@ -131,8 +136,8 @@ func (t *EdgeTracker) Held() uint64 {
 	return t.kept.Index
 }
 
-// settle finds what is wrong, and what is followed: a state that would have told the edge
-// nothing new is followed by one that does what it was told last.
+// settle recomputes followed and trouble. Once the edge has applied wanted, it also counts as up to
+// date with all later states that produced the same configuration.
 func (t *EdgeTracker) settle(now time.Time) {
 	if t.report != nil && t.wanted != nil && t.report.Names >= t.wanted.Index {
 		t.followed = max(t.followed, t.looked)
@@ -147,7 +152,7 @@ func (t *EdgeTracker) settle(now time.Time) {
 	t.trouble = trouble
 }
 
-// trouble is why containers cannot be isolated, "" when they can.
+// trouble returns why containers cannot be isolated, or "" if they can.
 func (r *EdgeReport) trouble() string {
 	switch {
 	case r.Problem != "":
@@ -160,8 +165,8 @@ func (r *EdgeReport) trouble() string {
 	return "the firewall is not ready"
 }
 
-// Problem is why the node cannot take replicas for want of its edge, "" when it can. What
-// passes by itself within EdgeGrace is none.
+// Problem returns why the edge prevents the node from running replicas, or "" if it does not. A
+// problem is ignored until it has lasted for EdgeGrace.
 func (t *EdgeTracker) Problem(now time.Time) string {
 	if t.trouble == "" || now.Sub(t.since) < EdgeGrace {
 		return ""
@@ -169,7 +174,7 @@ func (t *EdgeTracker) Problem(now time.Time) string {
 	return t.trouble
 }
 
-// Mesh is what heartbeats say of the edge.
+// Mesh returns the edge's status for the heartbeat.
 func (t *EdgeTracker) Mesh() *MeshBeat {
 	if t.report == nil {
 		return &MeshBeat{Firewall: FirewallStatus{Reason: t.away}}
@@ -181,7 +186,7 @@ func (t *EdgeTracker) Mesh() *MeshBeat {
 	return &beat
 }
 
-// Traffic is what heartbeats say of the traffic that the node sends.
+// Traffic returns the status of the node's outgoing traffic for the heartbeat.
 func (t *EdgeTracker) Traffic() *TrafficBeat {
 	beat := &TrafficBeat{Index: t.followed}
 	if t.report != nil {
@@ -193,8 +198,9 @@ func (t *EdgeTracker) Traffic() *TrafficBeat {
 // Recorded is the number of the newest of the edge's events that is known to be in the log.
 func (t *EdgeTracker) Recorded() uint64 { return t.recorded }
 
-// Record notes that the log has the events of a report up to a number. The edge may have
-// been replaced since, by one that counts anew: then nothing is noted.
+// Record records that the events of a report, up to number newest, are in the audit log. It does
+// nothing if another edge process has since connected, because that process may number its events
+// differently.
 func (t *EdgeTracker) Record(of *EdgeReport, newest uint64) {
 	if t.report != nil && t.report.PID == of.PID {
 		t.recorded = max(t.recorded, newest)

@@ -2,15 +2,17 @@ package cluster
 
 import "fmt"
 
-// Unsaid is what the state does not say yet of a node's place in the mesh, by what its
-// edge reports; nil when it says all that is known. Place is what it says; known tells
-// whether it says anything. Clean returns the index of the newest state at which nothing
-// was left here of replicas that are over. Dirty means that there will be more to say
-// without another change of the state: what was lost is still here.
+// Unsaid returns the ReportMesh that brings the node's MeshNode up to date with the edge's report,
+// or nil if there is nothing to report. place is the stored MeshNode, and known reports whether it
+// exists. clean returns the newest raft index at which the node had no containers of final
+// replicas.
+//
+// dirty reports that containers of lost replicas are still on the node. Another report will then be
+// needed even if the state does not change.
 func (r *EdgeReport) Unsaid(node string, place MeshNode, known bool, clean func() uint64) (said *ReportMesh, dirty bool) {
 	said = &ReportMesh{Node: node}
 	if r == nil || r.Port == 0 || r.Mode == "" || len(r.PublicKey) != len(said.PublicKey) {
-		return nil, false // it does not know it yet
+		return nil, false // the edge has not reported its WireGuard settings yet
 	}
 	copy(said.PublicKey[:], r.PublicKey)
 	said.Port, said.Mode = r.Port, r.Mode
@@ -27,7 +29,7 @@ func (r *EdgeReport) Unsaid(node string, place MeshNode, known bool, clean func(
 	return said, dirty
 }
 
-// EventsAfter are the events of a report with a higher number.
+// EventsAfter returns the report's events whose number is greater than number.
 func (r *EdgeReport) EventsAfter(number uint64) []EdgeEvent {
 	var fresh []EdgeEvent
 	if r != nil {
@@ -40,11 +42,11 @@ func (r *EdgeReport) EventsAfter(number uint64) []EdgeEvent {
 	return fresh
 }
 
-// Entry is the event as the log has it, with its number in its text: by that it is found
-// when the edge offers it again.
+// Entry returns the event as it is stored in the audit log. The message includes the event's
+// number, so that a duplicate can be detected if the edge sends the event again.
 func (e *EdgeEvent) Entry(node string) Event {
 	event := e.Event
-	event.Node = node // the edge speaks for nobody else
+	event.Node = node // an edge may only report on its own node
 	event.Message = fmt.Sprintf("%s (event %d of the edge)", event.Message, e.Number)
 	return event
 }

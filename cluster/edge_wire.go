@@ -7,20 +7,22 @@ import (
 	"slices"
 )
 
-// edgeMessage is an EdgeState on the wire. What changes with every replica goes
-// every time, routes go when they change. With 2,000 replicas behind 10,000 routes,
-// writing and reading a change of one replica takes 9 ms of processor time so, 55 ms
-// with all routes, and 280 ms with the backends of each; with 200 routes all three take
-// the same. A state without routes is written as it is.
+// edgeMessage is the wire form of an EdgeState. Backends change with every replica and are sent in
+// every message, but route definitions are sent only when they change. A state without routes is
+// encoded as a plain EdgeState.
+//
+// With 2,000 replicas and 10,000 routes, encoding and decoding a change to one replica takes 9 ms
+// of CPU time. It would take 55 ms if all routes were resent, and 280 ms if each route also had its
+// own backend list. With 200 routes there is no difference.
 type edgeMessage struct {
 	EdgeState // without Routes
-	// Pools are the different lists of backends. Routes are all routes, and PoolOf
-	// says for each which pool it has.
+	// Pools holds the distinct backend lists. PooledRoutes holds all route definitions, and PoolOf
+	// has each route's index in Pools.
 	Pools        [][]EdgeBackend `json:"pools,omitempty"`
 	PooledRoutes []edgeRouteText `json:"pooled_routes,omitempty"`
 	PoolOf       []int           `json:"pool_of,omitempty"`
-	// RoutesUnchanged says that there are routes, and that what of PooledRoutes and PoolOf is
-	// missing is as in the message before.
+	// RoutesUnchanged is set whenever the state has routes, even if they changed. An omitted
+	// PooledRoutes or PoolOf is then the same as in the previous message.
 	RoutesUnchanged bool `json:"kept,omitempty"`
 }
 
@@ -30,10 +32,10 @@ type edgeRouteText struct {
 	Route      json.RawMessage `json:"route"`
 }
 
-// EdgeEncoder writes the states of one feed, in their order. The zero value is for
-// the first. States must not be changed once they are encoded.
+// EdgeEncoder encodes a stream of states for one connection to the edge. The zero value starts a
+// new stream. A state must not be modified after it was encoded.
 type EdgeEncoder struct {
-	routes []EdgeRoute // of the last message
+	routes []EdgeRoute // from the previous message
 	poolOf []int
 }
 
@@ -64,7 +66,8 @@ func (c *EdgeEncoder) Encode(e *EdgeState) ([]byte, error) {
 	return data, nil
 }
 
-// poolsOf finds the lists of backends that routes share.
+// poolsOf returns the distinct backend lists of routes, compared by slice identity, and each
+// route's index among them.
 func poolsOf(routes []EdgeRoute) (pools [][]EdgeBackend, poolOf []int) {
 	type identity struct {
 		first *EdgeBackend
@@ -73,7 +76,7 @@ func poolsOf(routes []EdgeRoute) (pools [][]EdgeBackend, poolOf []int) {
 	known := map[identity]int{}
 	poolOf = make([]int, len(routes))
 	for i := range routes {
-		var of identity // of an empty list
+		var of identity // zero for an empty list
 		if list := routes[i].Backends; len(list) > 0 {
 			of = identity{&list[0], len(list)}
 		}
@@ -88,7 +91,7 @@ func poolsOf(routes []EdgeRoute) (pools [][]EdgeBackend, poolOf []int) {
 	return pools, poolOf
 }
 
-// sameTexts reports whether two lists of routes differ in backends alone.
+// sameTexts reports whether two lists of routes are equal apart from their backends.
 func sameTexts(a, b []EdgeRoute) bool {
 	if len(a) != len(b) {
 		return false
@@ -101,10 +104,10 @@ func sameTexts(a, b []EdgeRoute) bool {
 	return true
 }
 
-// EdgeDecoder reads the messages of one EdgeEncoder, all and in their order. The zero
-// value is for the first.
+// EdgeDecoder decodes the stream of one EdgeEncoder. It must receive every message, in order. The
+// zero value starts a new stream.
 type EdgeDecoder struct {
-	routes []EdgeRoute // of the last message, without backends
+	routes []EdgeRoute // from the previous message, without backends
 	poolOf []int
 }
 
@@ -144,8 +147,7 @@ func (c *EdgeDecoder) Decode(data []byte) (*EdgeState, error) {
 	return e, nil
 }
 
-// Same reports whether two states say the same to an edge, whatever their Index and
-// EventsSeen are.
+// Same reports whether two states are equal apart from Index and EventsSeen.
 func (e *EdgeState) Same(o *EdgeState) bool {
 	if !sameTexts(e.Routes, o.Routes) || !slices.EqualFunc(e.Routes, o.Routes, func(a, b EdgeRoute) bool { return slices.Equal(a.Backends, b.Backends) }) {
 		return false

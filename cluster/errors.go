@@ -6,42 +6,39 @@ import "errors"
 // the audit log. Before FormatTypedReasons, the audit chain hashes the text of the refusal, so the
 // texts in testdata/apply_errors.txt must not change. Later formats hash a refusalCode.
 var (
-	// ErrUnknownCommand is returned when an entry holds a command, field or
-	// value that this build does not know. The caller must stop applying: a
-	// newer node did more with this entry than this one can.
+	// ErrUnknownCommand is returned when an entry contains a command, field or value that this
+	// version does not know. The caller must stop applying entries, because its state would diverge
+	// from that of newer nodes.
 	ErrUnknownCommand = errors.New("unknown command")
-	// ErrStorage is returned when the object or audit store did not take what
-	// an entry brings. Nothing was applied; the caller must stop applying and
-	// may apply the same entry again.
+	// ErrStorage is returned when the object store or audit store fails to write an entry's data.
+	// The entry was not applied. The caller must stop applying entries, but may retry the same
+	// entry.
 	ErrStorage = errors.New("storage")
-	// ErrInvalid is returned when a command is malformed or breaks a rule that
-	// no other state would change.
+	// ErrInvalid is returned when a command is malformed or breaks a rule, so that retrying it
+	// would not help.
 	ErrInvalid = errors.New("invalid")
-	// ErrConflict is returned when a command was made from a state that has
-	// moved on; it may be right when it is made again from the present one.
+	// ErrConflict is returned when the state has changed since a command was prepared. A command
+	// prepared from the current state may succeed.
 	ErrConflict = errors.New("conflict")
-	// ErrFormat is returned for a command that some member cannot read yet. Nothing
-	// is wrong with it: it is to be left out until the format is in force.
+	// ErrFormat is returned for a valid command that some member cannot read yet. The caller should
+	// omit the command until its log format is in force.
 	ErrFormat = errors.New("not every member can read it yet")
-	// ErrToken is returned when a join token does not admit anybody: it is
-	// unknown, was used, or has expired.
+	// ErrToken is returned when a join token is unknown, used, revoked or expired.
 	ErrToken = errors.New("token refused")
-	// ErrExists is returned when what a command makes is there already.
+	// ErrExists is returned when the record that a command creates already exists.
 	ErrExists = errors.New("exists already")
-	// ErrNotFound is returned by queries for what state does not hold.
+	// ErrNotFound is returned when a query finds no such record.
 	ErrNotFound = errors.New("not found")
 	// ErrAmbiguous is returned when a prefix matches more than one object.
 	ErrAmbiguous = errors.New("ambiguous")
-	// ErrOtherChain is returned when the audit chain of a state does not hold an
-	// entry that it should: it is the history of something else.
+	// ErrOtherChain is returned when a state's audit chain does not contain an expected entry,
+	// which means that it records a different history.
 	ErrOtherChain = errors.New("another history")
-	// ErrCorrupt is returned when a snapshot, segment, stored object or the
-	// file of a store does not hold together.
+	// ErrCorrupt is returned when a snapshot, segment, stored object or database file is damaged.
 	ErrCorrupt = errors.New("corrupt")
 )
 
-// Stops reports whether err, from Apply, obliges the caller to apply nothing
-// further.
+// Stops reports whether an error from Apply requires the caller to stop applying entries.
 func Stops(err error) bool {
 	return errors.Is(err, ErrUnknownCommand) || errors.Is(err, ErrStorage)
 }

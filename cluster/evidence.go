@@ -7,18 +7,18 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// The bounds of one PutObjects, in bytes of data. An object that is larger
-// than MaxPutBytes travels alone; MaxObjectBytes is that of the largest that
-// ContentDigest and signing read, or a claim could be right and impossible.
+// Limits of one PutObjects command. An object larger than MaxPutBytes must be sent in a command of
+// its own. MaxObjectBytes must cover the largest object that ContentDigest and package signing
+// read, or a valid claim could need an object that cannot be stored.
 const (
 	MaxPutBytes    = 256 << 10
 	MaxObjectBytes = MaxContentBytes
 	maxPutObjects  = 10_000
 )
 
-// knownObject says that an object is part of the state. Its body is in the
-// ObjectStore, which may hold more: what it holds decides nothing, or nodes
-// with different disks would differ.
+// knownObject records that a git object is part of the state. Its content is in the ObjectStore.
+// That store may contain other objects too, and Apply must not depend on them, or nodes with
+// different disk contents would diverge.
 type knownObject struct {
 	ID    signing.Hash
 	Index uint64
@@ -77,7 +77,7 @@ func checkPut(objects []StoredObject) error {
 	return nil
 }
 
-// checkObject checks that an object's id is that of its bytes.
+// checkObject checks that an object has a valid type and that its id is the hash of its content.
 func checkObject(o StoredObject) error {
 	if o.Type < signing.CommitObject || o.Type > signing.TagObject {
 		return fmt.Errorf("%w: object %s is of no type", ErrInvalid, o.ID)
@@ -92,7 +92,7 @@ func checkObject(o StoredObject) error {
 	return nil
 }
 
-// digests returns what the audit log keeps of c.
+// digests returns the audit log's form of c.
 func (c *PutObjects) digests() *objectDigests {
 	d := &objectDigests{Objects: make([]objectDigest, len(c.Objects))}
 	for i, o := range c.Objects {

@@ -10,25 +10,25 @@ import (
 	jacov1 "github.com/jaco-sh/jaco/proto/jaco/v1"
 )
 
-// The formats of the log and of what is stored. An entry of a format is written
-// only once every member can read it (SetFormat). Never renumber.
+// The log formats, which version the raft log's entries and the stored records. A format is used
+// only once every member can read it; see SetFormat. Never renumber them.
 const (
-	// FormatFirst is that of the first release: what a log without SetFormat has.
+	// FormatFirst is the format of the first release, and of any log without a SetFormat.
 	FormatFirst uint32 = 1
 	// FormatVolumes adds SetFormat itself, ReportVolumes and ApplyPlan.Volumes.
 	FormatVolumes uint32 = 2
 	// FormatMoves adds MoveRepo.
 	FormatMoves uint32 = 3
-	// FormatTakeBack adds what a DeploymentStatus says of a revision that was taken back.
+	// FormatTakeBack adds the rollback fields of DeploymentStatus.
 	FormatTakeBack uint32 = 4
-	// FormatJobs adds what a Replica and a Service say of a job with triggers, and RequestRun.
+	// FormatJobs adds RequestRun, and the fields of Replica and Service for jobs with triggers.
 	FormatJobs uint32 = 5
 	// FormatBackups adds ReportBackup.
 	FormatBackups uint32 = 6
-	// FormatCopies adds ReportCopy, and what a Volume and a VolumeReport say of copies.
+	// FormatCopies adds ReportCopy, and the fields of Volume and VolumeReport that describe copies.
 	FormatCopies uint32 = 7
-	// FormatFailover adds ReportFencing, and what a Volume and a VolumeReport say of fencing and of
-	// backups that data goes on from.
+	// FormatFailover adds ReportFencing, and the fields of Volume and VolumeReport for fencing and
+	// for restores from backups.
 	FormatFailover uint32 = 8
 	// FormatLineage adds the lineage of volumes, the details of each backup, and backups on demand.
 	FormatLineage uint32 = 9
@@ -37,16 +37,16 @@ const (
 	// FormatTypedReasons adds typed fields for the facts that earlier formats store only in
 	// sentences. legacy_text.go has those sentences.
 	FormatTypedReasons uint32 = 11
-	// FormatNewest is the newest that this build reads.
+	// FormatNewest is the newest format that this version can read.
 	FormatNewest = FormatTypedReasons
 )
 
 // KindSetFormat is the kind of SetFormat.
 const KindSetFormat CommandKind = "format-raised"
 
-// SetFormat raises the format that entries may have. One that is not above the
-// present one changes nothing, and one that this build does not know stops it. It
-// is itself of FormatVolumes.
+// SetFormat raises the log format. A format that is not above the current format changes nothing. A
+// node that does not know the format stops applying entries. The command itself belongs to
+// FormatVolumes.
 type SetFormat struct {
 	Format uint32
 }
@@ -67,7 +67,7 @@ func (t *tx) setFormat(c *SetFormat) error {
 	return metas().put(t.Txn, m)
 }
 
-// needFormat refuses what an older member could not have read.
+// needFormat returns an error that wraps ErrConflict unless format want is in force.
 func (t *tx) needFormat(want uint32) error {
 	if m := metas().get(t.Txn, single); m == nil || m.format() < want {
 		return fmt.Errorf("%w: it needs format %d of the log, which is not in force", ErrConflict, want)
@@ -78,10 +78,10 @@ func (t *tx) needFormat(want uint32) error {
 // hasLineage reports whether FormatLineage is in force.
 func (t *tx) hasLineage() bool { return t.needFormat(FormatLineage) == nil }
 
-// format is the one in force.
+// format returns the log format in force.
 func (m *Meta) format() uint32 { return max(m.Format, FormatFirst) }
 
-// Format is the format that entries may have; FormatFirst before there is a cluster.
+// Format returns the log format in force, or FormatFirst if the cluster is not initialized.
 func (s *Snapshot) Format() uint32 {
 	if m, ok := find(s, metas(), single); ok {
 		return m.format()
@@ -202,9 +202,9 @@ func (n *Node) format() uint32 {
 	return FormatFirst
 }
 
-// Permits returns an error that wraps ErrFormat for a command that a member may
-// not be able to read: it must not reach the log. SetFormat is the leader's to
-// judge, who has heard every member.
+// Permits returns an error that wraps ErrFormat if a member might be unable to read c. Such a
+// command must not be proposed. SetFormat is always permitted, because the leader checks it against
+// the heartbeats of all members.
 func (s *State) Permits(c Command) error {
 	if _, raises := c.(*SetFormat); raises {
 		return nil
@@ -215,14 +215,13 @@ func (s *State) Permits(c Command) error {
 	return nil
 }
 
-// recordPrefix is a record's kind and length, before its body.
+// recordPrefix is the size of a snapshot record's header: its kind and length.
 const recordPrefix = 1 + 4
 
-// maxSetFormat is more than the bytes of any SetFormat entry.
+// maxSetFormat is an upper bound on the size of an encoded SetFormat entry.
 const maxSetFormat = 1024
 
-// RaisesFormat returns the format that an entry brings into force; 0 for every
-// other entry.
+// RaisesFormat returns the format of an encoded SetFormat entry, or 0 for any other entry.
 func RaisesFormat(data []byte) uint32 {
 	if len(data) > maxSetFormat {
 		return 0
@@ -234,9 +233,9 @@ func RaisesFormat(data []byte) uint32 {
 	return m.GetSetFormat().GetFormat()
 }
 
-// SnapshotFormat returns the format of a snapshot by its beginning, and whether
-// that is long enough to tell. What is no snapshot is of FormatFirst: to load it
-// fails.
+// SnapshotFormat returns the log format of a snapshot, given its first bytes. known is false if
+// more bytes are needed. Data that is not a snapshot is reported as FormatFirst, and fails later
+// when it is loaded.
 func SnapshotFormat(head []byte) (format uint32, known bool) {
 	rest := head
 	if n := min(len(rest), len(snapshotMagic)); string(rest[:n]) != snapshotMagic[:n] {

@@ -8,83 +8,87 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// Heartbeat is what a node tells the leader every second, and at once when
-// something in it changes. It is soft state: it never enters the log. Its JSON
-// is the wire between members; fields are added, never renamed.
+// Heartbeat is the status that a node sends to the leader every second, and immediately when it
+// changes. It is never written to the raft log. Members exchange it as JSON, so fields may be added
+// but never renamed.
 type Heartbeat struct {
 	Node    string `json:"node"`
-	Version string `json:"version"` // of jacod
-	Index   uint64 `json:"index"`   // applied
-	// Commit and Claim are how far the node accepted; Refusal says why it does
-	// not follow the newest claim, "" when it does.
+	Version string `json:"version"` // the version of jacod
+	Index   uint64 `json:"index"`   // the last applied raft index
+	// Commit is the newest commit that the node accepted, and Claim is the number of the newest
+	// claim that it processed. Refusal is why the node refuses that claim, or "" if it does not.
 	Commit  signing.Hash `json:"commit"`
 	Claim   uint64       `json:"claim"`
 	Refusal string       `json:"refusal,omitempty"`
-	// Ready and Reason are about the node's engine.
+	// Ready and Reason describe the node's Docker engine.
 	Ready  bool   `json:"ready"`
 	Reason string `json:"reason,omitempty"`
-	// CPU (billionths of a core) and Memory (bytes) are what the engine has.
+	// CPU (in billionths of a core) and Memory (in bytes) are the engine's capacity.
 	CPU    int64 `json:"cpu"`
 	Memory int64 `json:"memory"`
-	// CPUPressure and MemoryPressure are percent of the last 10 s in which
-	// something waited for it; nil where the kernel does not tell.
+	// CPUPressure and MemoryPressure are the percentage of the last 10 seconds in which some task
+	// stalled on the resource. They are nil if the kernel does not report pressure.
 	CPUPressure    *float64 `json:"cpu_pressure,omitempty"`
 	MemoryPressure *float64 `json:"memory_pressure,omitempty"`
-	// DiskUsed is percent of the disk that the data directory is on; nil where it is not known.
+	// DiskUsed is the usage of the data directory's file system in percent, or nil if it is
+	// unknown.
 	DiskUsed *float64 `json:"disk_used,omitempty"`
-	// Fault is what keeps the node from writing to its disk.
+	// Fault is the error that prevents the node from writing to its disk.
 	Fault string `json:"fault,omitempty"`
-	// SentAt is the node's own clock.
+	// SentAt is the send time on the node's own clock.
 	SentAt time.Time `json:"sent_at"`
-	// Stopping announces a planned stop: silence that follows is no loss.
+	// Stopping announces a planned shutdown, so that the leader does not treat the following
+	// silence as a failure.
 	Stopping bool `json:"stopping,omitempty"`
-	// Mesh is what the node's edge says; nil from a node without one.
+	// Mesh is the status of the node's edge. It is nil if the node has no edge.
 	Mesh *MeshBeat `json:"mesh,omitempty"`
-	// Traffic is where the node sends requests; nil from a build that does not say.
+	// Traffic reports where the node sends requests. It is nil for versions that do not report it.
 	Traffic *TrafficBeat `json:"traffic,omitempty"`
-	// Images is about those that the node gets next; nil from a build that does not say.
+	// Images reports the progress of image prefetching. It is nil for versions that do not report
+	// it.
 	Images *ImageBeat `json:"images,omitempty"`
-	// Upgrade is how the node stands with the version that a commit names; nil when none does.
+	// Upgrade is the node's progress toward the jacod version that a commit requests. It is nil if
+	// no version is requested.
 	Upgrade *UpgradeBeat `json:"upgrade,omitempty"`
-	// Format is the newest format of the log that the node's build reads; 0 from
-	// builds that read the first alone.
+	// Format is the newest log format that the node can read. It is 0 for versions that read only
+	// FormatFirst.
 	Format uint32 `json:"format,omitempty"`
-	// Features is what leaders of builds that know no Format ask for.
+	// Features is read by leaders whose version predates the Format field.
 	Features []string `json:"features,omitempty"`
 }
 
-// FeatureCertificates is in the Features of every build: without it a leader of the
-// first format takes no certificates.
+// FeatureCertificates is always sent in Features. Without it, a leader that knows only FormatFirst
+// does not accept certificates.
 const FeatureCertificates = "certificates"
 
-// Reads is the newest format of the log that the node's build reads.
+// Reads returns the newest log format that the node can read.
 func (h *Heartbeat) Reads() uint32 { return max(h.Format, FormatFirst) }
 
-// MaxPeersTold is how many of a node's peers a heartbeat names: those that are
-// broken first, then by name. A thousand nodes that told of all of each other
-// would fill the leader's answers.
+// MaxPeersTold is the maximum number of peers in a heartbeat. Broken peers are selected first, then
+// peers by name. Without a limit, a thousand nodes that all report on each other would make the
+// leader's status responses too large.
 const MaxPeersTold = 64
 
-// MeshBeat is the mesh as one node has it.
+// MeshBeat is one node's status of the mesh.
 type MeshBeat struct {
-	// Mode is who encrypts, "kernel" or "userspace"; "" while the edge does not
-	// answer.
+	// Mode is the WireGuard implementation, "kernel" or "userspace". It is "" while the edge is not
+	// responding.
 	Mode     string         `json:"mode,omitempty"`
 	Firewall FirewallStatus `json:"firewall"`
-	// Ingress is how the node's ingress stands; nil on a node that serves no routes.
+	// Ingress is the status of the node's ingress. It is nil if the node serves no routes.
 	Ingress *IngressStatus `json:"ingress,omitempty"`
-	// Ending are certificates of the user's own that it serves and that end soon, no
-	// more than MaxEndingCertificates.
+	// Ending lists up to MaxEndingCertificates user-supplied certificates that the node serves and
+	// that expire soon.
 	Ending []EndingCertificate `json:"ending,omitempty"`
-	// PeersAt is when the peers were probed last, Unix seconds of the node's
-	// clock; 0: never. Peers is what was found then, in the first heartbeat to a
-	// leader that says so; nil in those that follow.
+	// PeersAt is when the peers were last probed, in Unix seconds on the node's clock, or 0 if they
+	// never were. Peers holds the results. They are sent to each leader once per probe round, and
+	// are nil in later heartbeats.
 	PeersAt int64        `json:"peers_at,omitempty"`
 	Peers   []PeerStatus `json:"peers,omitempty"`
 }
 
-// Told returns the heartbeat's form: of the peers no more than MaxPeersTold, and
-// none where the leader knows of that round.
+// Told returns a copy of m for sending in a heartbeat, with at most MaxPeersTold peers. It omits
+// the peers if known, the PeersAt that the leader already has, equals m.PeersAt.
 func (m *MeshBeat) Told(known int64) *MeshBeat {
 	if m == nil {
 		return nil
@@ -109,40 +113,40 @@ func (m *MeshBeat) Told(known int64) *MeshBeat {
 	return &told
 }
 
-// keepPeers takes over what an earlier heartbeat said of a round of probes that
-// this one does not tell of again.
+// keepPeers copies Peers from the previous heartbeat if m omits the results of the same probe
+// round.
 func (m *MeshBeat) keepPeers(old *MeshBeat) {
 	if m != nil && old != nil && m.Peers == nil && m.PeersAt == old.PeersAt {
 		m.Peers = old.Peers
 	}
 }
 
-// LeaderStatus is what the leader knows and the log does not carry. Without a
-// leader nobody knows it.
+// LeaderStatus is the leader's soft state, which is not in the raft log. It is unavailable while
+// the cluster has no leader.
 type LeaderStatus struct {
 	Leader string `json:"leader"`
-	Index  uint64 `json:"index"` // applied by the leader
-	// Nodes holds every member that was heard of in the leader's term.
+	Index  uint64 `json:"index"` // the leader's last applied raft index
+	// Nodes holds every member that has sent a heartbeat in the current term.
 	Nodes map[string]NodeSoft `json:"nodes"`
-	// MassLossUntil is until when replicas of lost nodes stay where they are;
-	// zero: nothing is held back (Assessment).
+	// MassLossUntil is the end of the pause in rescheduling after a mass loss, or zero if there is
+	// no pause. See Assessment.
 	MassLossUntil time.Time `json:"mass_loss_until"`
-	// FormatHeldBy names the members that are not known to read the newest format of
-	// the log, once they have kept it from coming into force for a while.
+	// FormatHeldBy lists the members that are not known to read the newest log format. It is set
+	// once they have delayed that format for a while.
 	FormatHeldBy []string `json:"format_held_by,omitempty"`
 	// OverQuota holds, by node, the kind of entry that the leader recently refused for a quota.
 	OverQuota map[string]CommandKind `json:"over_quota,omitempty"`
-	// Head is the newest tip seen, zero when none was; FetchedAt when the
-	// remote last answered.
+	// Head is the newest branch tip that the leader has seen, or zero. FetchedAt is when the git
+	// remote last responded.
 	Head      signing.Hash `json:"head"`
 	FetchedAt time.Time    `json:"fetched_at"`
 	Fetching  bool         `json:"fetching"`
 }
 
-// NodeSoft is what the leader heard from one node.
+// NodeSoft is the latest heartbeat that the leader received from a node.
 type NodeSoft struct {
 	Heartbeat
-	// Age is how long ago, by the leader's clock.
+	// Age is the time since the heartbeat arrived, by the leader's clock.
 	Age time.Duration `json:"age"`
 	// ClockOffset is how far the node's clock is ahead of the leader's.
 	ClockOffset time.Duration `json:"clock_offset"`

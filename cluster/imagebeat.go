@@ -5,27 +5,28 @@ import (
 	"slices"
 )
 
-// ImageBeat is what a node says of the images that its replicas get next: nothing is stopped
-// for one that is not there.
+// ImageBeat reports a node's progress in prefetching the images for its next replicas. The
+// scheduler does not stop a replica while the image of its replacement is missing.
 type ImageBeat struct {
-	// Claim is the newest whose images it has looked for.
+	// Claim is the number of the newest claim whose images the node has checked.
 	Claim uint64 `json:"claim"`
-	// Accepted is the raft index of the newest claim that it accepted, or AcceptedNone; 0 from a
-	// build that does not say.
+	// Accepted is the raft index of the newest claim that the node accepted, or AcceptedNone. It is
+	// 0 for versions that do not report it.
 	Accepted uint64 `json:"accepted,omitempty"`
-	// Missing are those that are not there yet, with what keeps them away; "" for nothing but
-	// their size.
+	// Missing maps each image that is not pulled yet to its pull error, or to "" if the pull is
+	// simply in progress.
 	Missing map[string]string `json:"missing,omitempty"`
-	// Unknown are those of them that their registry says it does not have, sorted.
+	// Unknown lists the missing images that do not exist according to their registry, sorted.
 	Unknown []string `json:"unknown,omitempty"`
-	// Here are those that are there for replicas on their way from another node, sorted.
+	// Here lists the images that are ready for replicas that are moving to this node, sorted.
 	Here []string `json:"here,omitempty"`
 }
 
-// AcceptedNone is an index that no claim has: the log begins with its members.
+// AcceptedNone is the value of ImageBeat.Accepted if no claim was accepted. No claim can have this
+// index, because the first raft entry is the member configuration.
 const AcceptedNone = 1
 
-// Same reports whether two nodes, or one at two times, say the same.
+// Same reports whether b and other are equal. Either may be nil.
 func (b *ImageBeat) Same(other *ImageBeat) bool {
 	if b == nil || other == nil {
 		return b == other

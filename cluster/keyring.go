@@ -62,7 +62,7 @@ func (r KeyRequests) After(old, now signing.KeyGenerations, index uint64) KeyReq
 // KeyStage is a node's progress in a CA rotation.
 type KeyStage string
 
-// The stages of a node in a CA rotation, in order. A node that has not started has none.
+// The stages of a node in a CA rotation, in order. The stage is empty until the node has started.
 const (
 	KeysAnnounced KeyStage = "announced" // the node has generated new keys
 	KeysTrusted   KeyStage = "trusted"   // it accepts the new CA and the new keys of all members
@@ -78,7 +78,7 @@ func (s KeyStage) reached(want KeyStage) bool {
 	return slices.Index(order, s) >= slices.Index(order, want)
 }
 
-// NodeRotation is a node's part in the CA rotation in progress.
+// NodeRotation is a node's state in the CA rotation in progress.
 type NodeRotation struct {
 	Stage KeyStage
 	// NextKey replaces Node.CertificateKey when the rotation finishes. Until then both are accepted.
@@ -145,8 +145,8 @@ func (p KeyPlan) Ready() bool {
 	return p.Action != KeyActionNone && !p.NeedsUpgrade && len(p.Leaving) == 0 && len(p.Waiting) == 0
 }
 
-// PlanKeys returns the next step of the rotations that trust.yaml requests. The CA
-// goes first, because its rotation also replaces the node keys to which a new secret is encrypted.
+// PlanKeys returns the next step of the rotations that trust.yaml requests. The CA is rotated
+// first, because its rotation also replaces the node keys to which a new secret is encrypted.
 func PlanKeys(s *Snapshot, v *View) KeyPlan {
 	meta := s.Meta()
 	if meta == nil || v == nil {

@@ -27,12 +27,12 @@ const (
 
 // RotateCA takes one step of a CA rotation. Only the leader proposes it.
 //
-// RotationBegin asks every node to announce new keys. RotationProgress adds the new CA, once all
-// nodes have. RotationFinish retires the old CA and the old node keys, once all nodes have switched.
-// The first and the last step revoke the unused join tokens.
+// RotationBegin asks every node to announce new keys. RotationProgress adds the new CA once all
+// nodes have done so. RotationFinish retires the old CA and the old node keys once all nodes have
+// switched. The first and the last step revoke the unused join tokens.
 //
-// ErrConflict: the step is out of order, or a node has not reached the stage that it needs.
-// ErrInvalid: an unknown step, or a missing certificate or key.
+// Apply returns ErrConflict if the step is out of order or a node has not reached the required
+// stage. It returns ErrInvalid for an unknown step, or a missing certificate or key.
 type RotateCA struct {
 	Step RotationStep
 	CA   CA // the certificates are set only for RotationProgress
@@ -45,10 +45,11 @@ type RotateCA struct {
 func (*RotateCA) Kind() CommandKind { return KindRotateCA }
 
 // ReportKeys reports that a node has reached a stage of the CA rotation. Repeating a report changes
-// nothing. Announcing other keys than before marks the node as KeysContested.
+// nothing. Announcing different keys than before marks the node as KeysContested.
 //
-// ErrConflict: that rotation is not in progress, the node is not a member, or the stage is out of
-// order. ErrInvalid: an unknown stage, a missing key, or a key that is already in use.
+// Apply returns ErrConflict if that rotation is not in progress, the node is not a member, or the
+// stage is out of order. It returns ErrInvalid for an unknown stage, a missing key, or a key that
+// is already in use.
 type ReportKeys struct {
 	Node       string
 	Generation uint32
@@ -121,7 +122,7 @@ func (t *tx) resetNodeRotations() error {
 	return nil
 }
 
-// retireNodeKeys makes every node's new key its only one.
+// retireNodeKeys replaces every node's certificate key with its new key.
 func (t *tx) retireNodeKeys() error {
 	for _, node := range nodes().list(t.Txn, keyIndex) {
 		node.CertificateKey, node.Rotation = node.Rotation.NextKey, NodeRotation{}
@@ -169,8 +170,8 @@ func (c *ReportKeys) apply(t *tx) error {
 	return fmt.Errorf("%w: stage %s of node %s is out of order", ErrConflict, c.Stage, c.Node)
 }
 
-// announceKeys records a node's new keys. The seal key takes effect at once, because the node
-// keeps its earlier ones to decrypt older items.
+// announceKeys records a node's new keys. The seal key takes effect immediately, because the node
+// keeps its earlier seal keys to decrypt older items.
 func (t *tx) announceKeys(node Node, c *ReportKeys) error {
 	if c.CertificateKey == [32]byte{} || c.SealKey == "" {
 		return fmt.Errorf("%w: node %s announces no keys", ErrInvalid, c.Node)
@@ -199,7 +200,8 @@ func (t *tx) checkNoCARotation() error {
 	return withCode(codeCARotating, fmt.Errorf("%w: the cluster CA is being rotated; wait until jaco status keys shows that it has finished, then join with a new token", ErrInvalid))
 }
 
-// CheckEndorsement returns an error unless the CA previous has endorsed the CA next.
+// CheckEndorsement checks that endorsement is a CA certificate for next's key that previous signed,
+// and that next is self-signed.
 func CheckEndorsement(previous, endorsement, next *x509.Certificate) error {
 	if err := endorsement.CheckSignatureFrom(previous); err != nil {
 		return fmt.Errorf("the previous CA did not sign the endorsement: %w", err)

@@ -12,14 +12,15 @@ const (
 	KindReportBackupKeyRead CommandKind = "backup-key-read"
 )
 
-// MaxStaleFiles is the number of files that StaleSecrets lists. It counts the others.
+// MaxStaleFiles is the maximum number of files that StaleSecrets lists. Further files are only
+// counted.
 const MaxStaleFiles = 100
 
 // SecretState describes the cluster secret, from which the key of each unit is derived.
 type SecretState struct {
 	Generation uint32 // 0 before the first rotation
 	Index      uint64 // the raft index at which the secret was created; 0 for the first one
-	// OldValid is set while earlier secrets still decrypt.
+	// OldValid is set while earlier secrets can still be used for decryption.
 	OldValid bool
 	Stale    StaleSecrets
 	// BackupKeyUnread is set from a rotation until an operator has read the new backup passwords.
@@ -31,9 +32,9 @@ func (s *SecretState) generation() uint32 { return max(s.Generation, 1) }
 // StaleSecrets lists what still depends on an earlier cluster secret.
 type StaleSecrets struct {
 	Files []StaleFile // at most MaxStaleFiles
-	Count int         // of all such files
-	// Deployments names the deployments whose files are re-encrypted, but which still run, or may
-	// roll back to, a revision that is not. It holds at most MaxStaleFiles names.
+	Count int         // total number of stale files
+	// Deployments lists the deployments whose files were re-encrypted, but which still run, or may
+	// roll back to, a revision from before that. It holds at most MaxStaleFiles names.
 	Deployments []string
 }
 
@@ -44,17 +45,17 @@ func (s *StaleSecrets) Empty() bool { return s.Count == 0 && len(s.Deployments) 
 type StaleFile struct {
 	Path          string
 	Field         string // set only for cluster.yaml
-	Recipient     string // to encrypt it to
+	Recipient     string // the new recipient to encrypt it to
 	OldRecipients []string
 }
 
 // RotateSecret takes one step of a rotation of the cluster secret. Only the leader proposes it.
 //
-// RotationBegin stores a new secret beside the earlier ones. RotationProgress updates the list of
-// stale files. RotationFinish discards the earlier secrets.
+// RotationBegin stores a new secret alongside the earlier secrets. RotationProgress updates the
+// list of stale files. RotationFinish discards the earlier secrets.
 //
-// ErrConflict: the step is out of order. ErrInvalid: an unknown step, too many files, or sealed
-// items other than those that the step needs.
+// Apply returns ErrConflict if the step is out of order. It returns ErrInvalid for an unknown step,
+// too many files, or the wrong sealed items for the step.
 type RotateSecret struct {
 	Step       RotationStep
 	Generation uint32

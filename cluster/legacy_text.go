@@ -83,7 +83,7 @@ func ClaimRefusedMessage(claim uint64, reason signing.Reason, detail string) str
 	return fmt.Sprintf("%s%d refused (%s): %s", claimPrefix, claim, reason, detail)
 }
 
-// Message returns the message of the event that has t.
+// Message returns the Event.Message for an event whose Timing is t.
 func (t ClaimTiming) Message() string {
 	if t.Timely {
 		return fmt.Sprintf("%s%d%s: %s", claimPrefix, t.Claim, timelySuffix, t.Detail)
@@ -91,7 +91,7 @@ func (t ClaimTiming) Message() string {
 	return ClaimRefusedMessage(t.Claim, ReasonWrongTime, t.Detail)
 }
 
-// Message returns the message of the EventNotified that has n.
+// Message returns the Event.Message for an EventNotified whose Notification is n.
 func (n Notification) Message() string {
 	return fmt.Sprintf("%s%s: %s %s", notifiedPrefix, n.Receiver, n.Subject, n.Value)
 }

@@ -7,22 +7,21 @@ import (
 	"github.com/jaco-sh/jaco/desired"
 )
 
-// Limit is how many replicas of a service one accepted revision lets a leader
-// assign at a time. Those that are told to stop or have ended do not count.
+// Limit is the maximum number of replicas of a service that a leader may assign at the same time
+// under one accepted revision. Replicas that are marked Stop or are final do not count.
 type Limit struct {
-	// Global services have a replica on each node; Replicas is then the bound
-	// of one node.
+	// Global is set for a service with one replica per node. Replicas is then the limit per node.
 	Global bool
-	// Replicas is the declared number and the surge of an update.
+	// Replicas is the declared number of replicas plus the surge during a rollout.
 	Replicas int
-	// Slot bounds one slot: an old replica beside the one that replaces it.
+	// Slot is the limit per slot. It is 2 if a replica may run alongside its replacement, and
+	// otherwise 1.
 	Slot int
 }
 
-// LimitOf returns the bounds that a service declares. They are those that the
-// scheduler keeps: a slot holds one replica and, where updates start first, its
-// replacement, and an update replaces as many at a time as it declares, whatever
-// it does after failures.
+// LimitOf returns the limit for a service. The scheduler never exceeds it, even after failures: a
+// slot holds one replica plus, with start-first updates, its replacement, and a rollout replaces at
+// most the declared number of replicas at a time.
 func LimitOf(spec *desired.Service) Limit {
 	l := Limit{Global: spec.Mode == desired.Global, Replicas: max(spec.Replicas, 0), Slot: 1}
 	if l.Global {
@@ -40,16 +39,17 @@ func LimitOf(spec *desired.Service) Limit {
 	return l
 }
 
-// startsFirst reports whether a replacement runs beside the old replica: not
-// where a host port or a volume belongs to one at a time.
+// startsFirst reports whether a replacement starts before the old replica stops. It cannot if the
+// service has a host port or a named volume, which only one replica may use at a time.
 func startsFirst(spec *desired.Service) bool {
 	return spec.Update.Order != desired.StopFirst &&
 		!slices.ContainsFunc(spec.Container.Ports, func(p desired.Port) bool { return p.Host != 0 }) &&
 		!slices.ContainsFunc(spec.Container.Mounts, func(m desired.Mount) bool { return m.Kind == desired.VolumeMount && m.Volume != "" })
 }
 
-// Limits returns the bounds of a service in the accepted revision and in those before, as far
-// as they have it; of these also while the deployment goes back to them.
+// Limits returns a service's limits in the accepted revision and in all earlier revisions that the
+// view retains. For earlier revisions, it also includes the limit that applies while rolling back
+// to them.
 func (v *View) Limits(deployment, service string) []Limit {
 	var limits []Limit
 	for a := v.Deployments[deployment]; a != nil; a = a.Previous {
@@ -68,9 +68,9 @@ func (v *View) Limits(deployment, service string) []Limit {
 	return limits
 }
 
-// KnownFrom is the raft index from which on a view holds every revision of a
-// deployment that could be assigned. What was assigned at or below it may be of
-// an earlier revision, which the view has forgotten.
+// KnownFrom returns the raft index after which the view knows every revision of a deployment that
+// could have been assigned. A replica created at or before that index may belong to an older
+// revision that the view no longer retains.
 func (v *View) KnownFrom(deployment string) uint64 {
 	a := v.Deployments[deployment]
 	if a == nil { // it may have been removed by the last claim
@@ -82,11 +82,11 @@ func (v *View) KnownFrom(deployment string) uint64 {
 	return a.ClaimIndex
 }
 
-// Excess returns the ids of those replicas of one service that are beyond every
-// limit of it. They take their places in the order of the list; one that is
-// beyond takes none. Wrong holds those of them that no honest plan assigns: they
-// are beyond the limits even without the replicas of revisions that the view has
-// forgotten, whose limits may have been higher.
+// Excess returns the ids of a service's replicas that exceed all of its Limits. Replicas are
+// counted in list order, and an excess replica does not count toward the limit.
+//
+// wrong holds the replicas that no honest leader would have assigned. They exceed the limits even
+// when replicas from before KnownFrom are left out, whose revisions may have had higher limits.
 func (v *View) Excess(deployment, service string, replicas []Replica) (excess, wrong map[string]bool) {
 	limits := v.Limits(deployment, service)
 	from := v.KnownFrom(deployment)
@@ -94,7 +94,7 @@ func (v *View) Excess(deployment, service string, replicas []Replica) (excess, w
 	return beyondAll(limits, replicas), beyondAll(limits, known)
 }
 
-// beyondAll returns the ids of the replicas that none of the limits admits.
+// beyondAll returns the ids of the replicas that exceed every one of the limits.
 func beyondAll(limits []Limit, replicas []Replica) map[string]bool {
 	if len(limits) == 0 {
 		return nil

@@ -44,9 +44,9 @@ func (v *Volume) Found() bool {
 	return !v.Written && (v.Origin == OriginFound || v.UsedAt.IsZero())
 }
 
-// CompareCopies orders two copies of a volume; the greater one is live in preference to the
-// other. A copy that this cluster has used always outranks one that a node merely reported,
-// whatever generation the report claims.
+// CompareCopies orders two copies of a volume. The greater copy is preferred as the live copy. A
+// copy that this cluster has used always outranks a copy that a node merely reported, whatever
+// generation the report claims.
 func CompareCopies(a, b *Volume) int {
 	return cmp.Or(cmp.Compare(a.rank(), b.rank()), cmp.Compare(a.Generation, b.Generation), a.UsedAt.Compare(b.UsedAt))
 }

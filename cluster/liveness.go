@@ -6,37 +6,39 @@ import (
 	"time"
 )
 
-// LivenessConfig says how long which silence means what.
+// LivenessConfig holds the timeouts for failure detection. A node is silent while the leader
+// receives no heartbeat from it.
 type LivenessConfig struct {
-	// Self is the leader's own name: it is the one that listens, and is never
-	// suspected. There is no default.
+	// Self is the leader's own node name. That node is never suspected. There is no default.
 	Self string
-	// Heartbeat is how often a node lets itself be heard, and how often a second
-	// node is asked about a silent one; default 1 s.
+	// Heartbeat is the interval between heartbeats, and between probes of a silent node. The
+	// default is 1s.
 	Heartbeat time.Duration
-	// Ask is the silence after which a second opinion is asked for; default 2.5 s.
+	// Ask is how long a node may be silent before a second node is asked to probe it. The default
+	// is 2.5s.
 	Ask time.Duration
-	// Suspect is the silence after which a node's endpoints step back; default 3 s.
+	// Suspect is how long a node may be silent before it becomes Suspect and its endpoints are no
+	// longer ready. The default is 3s.
 	Suspect time.Duration
-	// Down is the silence after which a node's replicas are placed elsewhere,
-	// once a second node cannot reach it either; default 6 s.
+	// Down is how long a node may be silent before it becomes Down and its replicas are
+	// rescheduled, provided that a second node cannot reach it either. The default is 6s.
 	Down time.Duration
-	// Gone is the same where the leader finds that nothing is left of the machine: it
-	// neither takes a connection nor refuses one (Unanswered); default 3.5 s. That is a
-	// heartbeat after Ask, so that of nodes that went at once all are in doubt by then.
+	// Gone replaces Down if the machine neither accepts nor refuses the leader's connections; see
+	// Liveness.Unanswered. The default is 3.5s. It is at least one heartbeat after Ask, so that all
+	// nodes that failed together are in doubt before the first becomes Down.
 	Gone time.Duration
-	// Alone is the same where there is no second node to ask; default 10 s.
+	// Alone replaces Down if there is no second node to ask. The default is 10s.
 	Alone time.Duration
-	// Apart is the silence after which the leader makes way for a node that reaches the
-	// silent one; default 15 s.
+	// Apart is how long a node may be silent while a second node still reaches it, before the
+	// leader hands leadership to that second node. The default is 15s.
 	Apart time.Duration
-	// Restart is how long a node that announced its stop, or has just joined, may
-	// be silent: as long as an upgrade takes; default 60 s.
+	// Restart is how long a node may be silent after it announced a shutdown or joined. It must be
+	// long enough for an upgrade. The default is 60s.
 	Restart time.Duration
-	// MassPause is how long nothing is placed elsewhere after many nodes went
-	// down at once, which looks like a broken network; default 60 s.
+	// MassPause is how long rescheduling is paused after many nodes went down at once, which
+	// suggests a network failure. The default is 60s.
 	MassPause time.Duration
-	// ClockWarning is how far a clock may be off before it is named; default 5 s.
+	// ClockWarning is the clock offset above which a node gets a warning. The default is 5s.
 	ClockWarning time.Duration
 }
 
@@ -56,7 +58,7 @@ func DefaultLivenessConfig() LivenessConfig {
 	}
 }
 
-// Validate says what is wrong with the configuration.
+// Validate returns an error if the configuration is incomplete or inconsistent.
 func (c LivenessConfig) Validate() error {
 	switch {
 	case c.Self == "":
@@ -74,69 +76,68 @@ func (c LivenessConfig) Validate() error {
 	return nil
 }
 
-// Liveness turns heartbeats into the states of nodes. The leader's loop owns
-// one for the time of its term and calls it from one goroutine: Beat and
-// Confirm when something was heard, and Assess after each of them and at
-// NextAt. It decides and writes nothing, and knows the time from its arguments
-// alone; a time that carries a monotonic reading makes it safe against a
-// leader's clock that is set.
+// Liveness is the leader's failure detector. It derives the state of each node from heartbeats and
+// probes.
 //
-// A node that this term has not heard yet counts as silent since the term
-// began, so that nobody is suspected before it had time to find the leader.
+// The leader creates one per raft term and uses it from a single goroutine. It calls Beat and
+// Confirm as messages arrive, and Assess after each such call and at Assessment.NextAt. Liveness
+// performs no I/O and never reads the clock. Pass times with a monotonic reading, so that it is
+// unaffected by steps of the leader's wall clock.
+//
+// A node that has sent no heartbeat in this term counts as silent since the term began, so that no
+// node is suspected before it has had time to find the new leader.
 type Liveness struct {
 	config LivenessConfig
 	start  time.Time
-	// awake is when this process was found to have slept: a silence that nobody
-	// listened to says nothing, so that all of them count from here.
+	// awake is when this process was last found to have been paused. It could not receive
+	// heartbeats during the pause, so all silences are counted from here.
 	awake time.Time
-	// next is when Assess asked to be called again.
+	// next is the last Assessment.NextAt.
 	next time.Time
-	// assessed says that Assess has seen the members once.
+	// assessed is set once Assess has run.
 	assessed  bool
 	nodes     map[string]*watch
 	massUntil time.Time
 }
 
-// watch is what is known of one node.
+// watch holds the liveness data of one node.
 type watch struct {
 	// member is set once Assess has seen the node in the member table. joined is the CreateIndex of
 	// its record, which changes when another machine takes its name.
 	member bool
 	joined uint64
-	since  time.Time // when it began to be watched
-	heard  time.Time // when it was last heard; zero: never in this term
+	since  time.Time // when tracking began
+	heard  time.Time // time of the last heartbeat; zero if there was none in this term
 	beat   Heartbeat
-	// offset is how far its clock was ahead of the leader's.
+	// offset is how far the node's clock was ahead of the leader's at the last heartbeat.
 	offset time.Duration
-	// excused is until when it may be silent.
+	// excused is the time until which the node may be silent.
 	excused time.Time
-	// asked is when by was last asked about its silence.
+	// asked is when the last probe was requested, and by is the node that was asked.
 	asked time.Time
 	by    string
-	// opinion is the last answer since it fell silent; nil: none.
+	// opinion is the latest probe result since the node fell silent, or nil.
 	opinion *opinion
-	// unanswered is when the leader last found that nothing answers at its address; zero: it
-	// has not, since the node fell silent.
+	// unanswered is the time of the last call to Unanswered since the node fell silent, or zero.
 	unanswered time.Time
-	// down is since when it is Down; zero: it is not.
+	// down is when the node became Down, or zero if it is not Down.
 	down time.Time
-	// clock says how its clock is off, "" when it is not; named is the
-	// difference that the text is about. off is the difference that lasts since
-	// offSince, give or take what is worth a warning.
+	// clock is the node's clock warning, or "", and named is the offset that the warning states.
+	// off is the offset that has been stable, within ClockWarning, since offSince.
 	clock    string
 	named    time.Duration
 	off      time.Duration
 	offSince time.Time
 }
 
-// opinion is what a second node says of a silent one.
+// opinion is the result of a second node's probe of a silent node.
 type opinion struct {
 	by      string
 	answers bool
 	at      time.Time
 }
 
-// NewLiveness returns the tracker of a term that begins at start.
+// NewLiveness returns a failure detector for a term that begins at start.
 func NewLiveness(config LivenessConfig, start time.Time) (*Liveness, error) {
 	if err := config.Validate(); err != nil {
 		return nil, err
@@ -144,8 +145,8 @@ func NewLiveness(config LivenessConfig, start time.Time) (*Liveness, error) {
 	return &Liveness{config: config, start: start, awake: start, nodes: map[string]*watch{}}, nil
 }
 
-// Beat takes a heartbeat that arrived at a time. The caller has checked that it
-// comes from the node that it names. The leader's own belong here too.
+// Beat records a heartbeat that arrived at the given time. The caller must have authenticated the
+// sender as hb.Node. The leader must pass its own heartbeats too.
 func (l *Liveness) Beat(hb Heartbeat, at time.Time) {
 	w := l.nodes[hb.Node]
 	if w == nil {
@@ -153,7 +154,7 @@ func (l *Liveness) Beat(hb Heartbeat, at time.Time) {
 		l.nodes[hb.Node] = w
 	}
 	if hb.Mesh != nil {
-		mesh := *hb.Mesh // the caller's own stays as it is
+		mesh := *hb.Mesh // do not modify the caller's value
 		mesh.keepPeers(w.beat.Mesh)
 		hb.Mesh = &mesh
 	}
@@ -164,9 +165,8 @@ func (l *Liveness) Beat(hb Heartbeat, at time.Time) {
 	}
 }
 
-// Confirm takes the opinion of the node by, which was asked whether node
-// answers it. One that nobody asked for, or that comes after the node was heard
-// again, says nothing.
+// Confirm records the result of a Probe: whether the node named by could reach node. It ignores a
+// result that was not requested, or that arrives after the node has sent a new heartbeat.
 func (l *Liveness) Confirm(node, by string, answers bool, at time.Time) {
 	w := l.nodes[node]
 	if w == nil || w.asked.IsZero() || by == node || by == l.config.Self || by == "" {
@@ -175,17 +175,18 @@ func (l *Liveness) Confirm(node, by string, answers bool, at time.Time) {
 	w.opinion = &opinion{by: by, answers: answers, at: at}
 }
 
-// Unanswered takes what the leader found itself when it had a second node asked: at the
-// node's address nothing takes a connection, and nothing refuses one. Of a machine that runs,
-// whatever became of its jacod, the kernel would do one of the two.
+// Unanswered records that the leader's own connection attempt, made alongside a Probe, was neither
+// accepted nor refused. This suggests that the machine is gone: the kernel of a running machine
+// would respond even if jacod were not running.
 func (l *Liveness) Unanswered(node string, at time.Time) {
 	if w := l.nodes[node]; w != nil && !w.asked.IsZero() {
 		w.unanswered = at
 	}
 }
 
-// Apart returns a member that the leader has not heard for long while another one reaches it,
-// and that other one; "" and "" when there is none. It goes by the last assessment.
+// Apart returns a member that has been silent for at least LivenessConfig.Apart although another
+// node reaches it, and that other node. It returns two empty strings if there is no such member. It
+// considers the members of the last Assess call.
 func (l *Liveness) Apart(at time.Time) (node, by string) {
 	for name, w := range l.nodes {
 		if w.opinion != nil && w.opinion.answers && at.Sub(w.opinion.at) < l.config.Suspect && at.Sub(l.silentSince(w)) >= l.config.Apart && (node == "" || name < node) {
@@ -195,7 +196,7 @@ func (l *Liveness) Apart(at time.Time) (node, by string) {
 	return node, by
 }
 
-// Soft returns what was heard of each node in this term.
+// Soft returns the latest heartbeat of each node that has sent any in this term.
 func (l *Liveness) Soft(at time.Time) map[string]NodeSoft {
 	out := make(map[string]NodeSoft, len(l.nodes))
 	for name, w := range l.nodes {
@@ -206,12 +207,12 @@ func (l *Liveness) Soft(at time.Time) map[string]NodeSoft {
 	return out
 }
 
-// fresh reports whether the node was heard less than limit ago.
+// fresh reports whether the node's last heartbeat arrived less than limit ago.
 func (l *Liveness) fresh(w *watch, at time.Time, limit time.Duration) bool {
 	return !w.heard.IsZero() && at.Sub(w.heard) < limit
 }
 
-// silentSince is from when on the node's silence counts.
+// silentSince returns the time from which the node's silence is measured.
 func (l *Liveness) silentSince(w *watch) time.Time {
 	since := w.since
 	for _, t := range []time.Time{w.heard, l.awake} {

@@ -7,42 +7,40 @@ import (
 	"time"
 )
 
-// The reasons that the tracker writes. They change only with what they are
-// about, because each new text is a log entry; status adds what changes by the
-// second.
+// Values for Node.Reason. A reason must not contain fast-changing details, because every change of
+// the text causes a raft log entry. The status output adds such details.
 const (
 	reasonEngine  = "the engine does not answer"
 	reasonRefuses = "does not follow the leader"
 )
 
-// Assessment is what follows from what was heard.
+// Assessment lists the actions that the leader should take after a call to Assess.
 type Assessment struct {
-	// Updates are the members whose record is to be written, by UpdateNode with
-	// Expect set to their ModifyIndex; at most one a member. They come again with
-	// the next assessment until the member's record says the same.
+	// Updates holds the node records to write, at most one per member. Use UpdateNode with Expect
+	// set to the record's ModifyIndex. Assess repeats an update until the stored record matches it.
 	Updates []Node
-	// Probes are the second opinions to ask for now.
+	// Probes lists the probes to request now.
 	Probes []Probe
-	// Events are to be recorded. Each comes once.
+	// Events lists the events to record. Each is returned only once.
 	Events []Event
-	// MassLossUntil is until when the replicas of nodes that are Down stay where
-	// they are, because too many went at once; zero: no such loss. It is to be
-	// told to the scheduler before Updates are proposed.
+	// MassLossUntil is the time until which replicas on Down nodes must not be rescheduled, because
+	// too many nodes failed at once. It is zero if there is no such pause. Pass it to the scheduler
+	// before proposing Updates.
 	MassLossUntil time.Time
-	// NextAt is when to assess again although nothing is heard; zero: never.
+	// NextAt is when to call Assess again if no message arrives. It is zero if no timer is needed.
 	NextAt time.Time
 }
 
-// Probe asks the node By whether Node answers it. The answer goes to Confirm;
-// an opinion that nobody could give is left out, and another node is asked a
-// heartbeat later. To confirm in time an answer must not take longer than from
-// Ask to Down, less a heartbeat.
+// Probe asks node By whether it can reach Node. Pass the answer to Confirm. If By does not answer,
+// do not call Confirm; another node is asked one heartbeat later. For a node to become Down on
+// time, a probe must take no longer than Down - Ask - Heartbeat.
 type Probe struct {
 	Node string
 	By   string
 }
 
-// Assess judges the members as they are recorded.
+// Assess compares the stored member records with the heartbeats and probe results, and returns the
+// resulting actions.
 func (l *Liveness) Assess(at time.Time, members []Node) Assessment {
 	members = slices.SortedFunc(slices.Values(members), func(a, b Node) int { return strings.Compare(a.Name, b.Name) })
 	if !l.next.IsZero() && at.Sub(l.next) > l.config.Suspect {
@@ -80,7 +78,7 @@ func (l *Liveness) Assess(at time.Time, members []Node) Assessment {
 	return a
 }
 
-// follow begins to watch new members and forgets those that are none.
+// follow starts tracking new members and stops tracking removed members.
 func (l *Liveness) follow(at time.Time, members []Node) {
 	known := make(map[string]bool, len(members))
 	for _, n := range members {
@@ -96,7 +94,7 @@ func (l *Liveness) follow(at time.Time, members []Node) {
 		n = n.withLegacyFields()
 		w.member, w.joined, w.clock = true, n.CreateIndex, n.ClockWarning
 		if l.assessed {
-			// It has just joined, and has to fetch what it missed.
+			// The node has just joined and needs time to catch up with the log.
 			if w.heard.IsZero() {
 				w.excused = at.Add(l.config.Restart)
 			}
@@ -104,7 +102,7 @@ func (l *Liveness) follow(at time.Time, members []Node) {
 		}
 		w.since = l.start
 		if n.State == NodeNotReady && n.Cause == NodeStopping && w.heard.IsZero() {
-			w.excused = l.start.Add(l.config.Restart) // it told the leader before
+			w.excused = l.start.Add(l.config.Restart) // it announced the shutdown to the previous leader
 		}
 		if n.State == NodeDown {
 			w.down = n.Since
@@ -121,8 +119,8 @@ func (l *Liveness) follow(at time.Time, members []Node) {
 	l.assessed = true
 }
 
-// live lists, in order, the nodes beside the leader that can give an opinion: none
-// that is in doubt itself.
+// live returns the sorted names of the nodes that can be asked to probe. They exclude the leader
+// and nodes that are silent or stopping.
 func (l *Liveness) live(at time.Time, members []Node) []string {
 	var live []string
 	for _, n := range members {
@@ -133,9 +131,8 @@ func (l *Liveness) live(at time.Time, members []Node) []string {
 	return live
 }
 
-// judge returns the member's record as it should be. Where nothing new is
-// known, that is the record as it is: a node that is Down stays so until it is
-// heard.
+// judge returns the member's record with its new state. Without new information the record is
+// unchanged, so a Down node stays Down until it sends a heartbeat.
 func (l *Liveness) judge(at time.Time, n Node, live []string) Node {
 	w := l.nodes[n.Name]
 	self := n.Name == l.config.Self
@@ -158,7 +155,7 @@ func (l *Liveness) judge(at time.Time, n Node, live []string) Node {
 	case said != nil && said.answers:
 		n.setState(NodeSuspect, "", "node "+said.by+" reaches it, the leader does not: look at the network between the two")
 	case n.State == NodeSuspect && w.heard.IsZero():
-		// An earlier leader found it silent and said since when.
+		// An earlier leader marked the node Suspect. Keep its reason, which has the original time.
 	default:
 		n.setState(NodeSuspect, NodeSilent, reasonSilent+since)
 	}
@@ -170,9 +167,9 @@ func (n *Node) setState(state NodeState, cause NodeCause, reason string) {
 	n.State, n.Cause, n.Reason, n.ClockWarning = state, cause, reason, ""
 }
 
-// following is the record of a node that was heard, NotReady where the node has
-// judged the leader's newest claim too and refuses it: it would refuse what that
-// claim brings, time and again. What the leader refuses as well holds nobody up.
+// following marks n as NotReady if the node refuses the same claim that the leader accepted,
+// because the node would keep rejecting the assignments from that claim. A refusal has no effect if
+// the leader refuses the claim too.
 func (l *Liveness) following(w *watch, n Node) Node {
 	leader := l.nodes[l.config.Self]
 	if leader == nil || w.beat.Refusal == "" || leader.beat.Refusal != "" || w.beat.Claim != leader.beat.Claim {
@@ -182,14 +179,15 @@ func (l *Liveness) following(w *watch, n Node) Node {
 	return n
 }
 
-// silent reports whether a member that is not yet Down has been silent for as
-// long as that, or longer.
+// silent reports whether a member has been silent for at least limit. It is false for the leader,
+// for Down nodes, and for nodes whose silence is excused.
 func (l *Liveness) silent(at time.Time, n Node, limit time.Duration) bool {
 	w := l.nodes[n.Name]
 	return n.State != NodeDown && n.Name != l.config.Self && !at.Before(w.excused) && at.Sub(l.silentSince(w)) >= limit
 }
 
-// lastSign returns when the node was last heard, or began to be listened to.
+// lastSign returns the time of the node's last heartbeat or, if there was none, when tracking
+// began.
 func (l *Liveness) lastSign(w *watch) time.Time {
 	if w.heard.IsZero() {
 		return w.since
@@ -197,8 +195,8 @@ func (l *Liveness) lastSign(w *watch) time.Time {
 	return w.heard
 }
 
-// said returns the record as the last heartbeat wants it. Capacities stay as
-// they are while the engine does not tell them.
+// said returns n updated from the node's last heartbeat. It keeps the recorded CPU and memory if
+// the heartbeat omits them.
 func (w *watch) said(n Node) Node {
 	hb := &w.beat
 	n.setState(NodeReady, "", hb.Reason)
@@ -225,7 +223,7 @@ func (w *watch) said(n Node) Node {
 	return n
 }
 
-// count remembers since when the node is Down.
+// count records when the node became Down, or clears that time.
 func (w *watch) count(state NodeState, at time.Time) {
 	switch {
 	case state != NodeDown:
@@ -235,9 +233,9 @@ func (w *watch) count(state NodeState, at time.Time) {
 	}
 }
 
-// ask returns who is to be asked about a silent node now; "": nobody. Whoever
-// answers is asked again, so that the reason does not change with every
-// question; whoever does not is passed over the next time.
+// ask returns the node that should probe a silent node now, or "" if no probe is due or possible. A
+// node that answered the last probe is asked again, which keeps Node.Reason stable. Otherwise the
+// next live node is asked.
 func (l *Liveness) ask(w *watch, live []string, at time.Time) string {
 	if len(live) == 0 || !w.asked.IsZero() && at.Sub(w.asked) < l.config.Heartbeat {
 		return ""
@@ -251,10 +249,13 @@ func (l *Liveness) ask(w *watch, live []string, at time.Time) string {
 	return w.by
 }
 
-// massLoss decides whether so many nodes went down at once that it is more
-// likely the network: at least two and more than a third of all. They go down
-// one after the other, because each was last heard at another moment; so while
-// one is down and others are silent, those count as if they were down too.
+// massLoss detects when so many nodes went down together that a network failure is the likelier
+// cause: at least two nodes, and more than a third of all members. It returns the end of the pause
+// in rescheduling, or zero, and an event if a mass loss has just begun.
+//
+// Nodes that fail together become Down one by one, because their last heartbeats arrived at
+// different times. Once a node is Down, the doubtful nodes (silent and not reached by a probe)
+// therefore count as Down too.
 func (l *Liveness) massLoss(at time.Time, members []Node, doubtful int) (time.Time, *Event) {
 	var last time.Time
 	for _, n := range members {
@@ -262,7 +263,7 @@ func (l *Liveness) massLoss(at time.Time, members []Node, doubtful int) (time.Ti
 			last = down
 		}
 	}
-	if last.IsZero() { // who went is back: there is nothing to hold
+	if last.IsZero() { // no node is Down, so no pause is needed
 		l.massUntil = time.Time{}
 		return time.Time{}, nil
 	}
@@ -294,7 +295,7 @@ func (l *Liveness) massLoss(at time.Time, members []Node, doubtful int) (time.Ti
 	return until, event
 }
 
-// nextAt is the next moment at which time alone changes the judgement.
+// nextAt returns the next time at which the assessment can change without a new message.
 func (l *Liveness) nextAt(at time.Time, members []Node) time.Time {
 	var next time.Time
 	consider := func(t time.Time) {

@@ -6,11 +6,12 @@ import (
 	"time"
 )
 
-// judgeClocks names the nodes whose clock is off, the leader included: the
-// clock that most of them agree on is taken for the right one. A difference is
-// believed once it has lasted as long as it takes to suspect a node: when the
-// leader's clock is set, the others are heard one after the other. A text stays
-// as it is until the clock has moved on by as much as is worth a warning.
+// judgeClocks updates the clock warnings of all nodes, including the leader, and returns an event
+// for each new warning. The median clock is taken to be correct.
+//
+// An offset must last for the Suspect timeout before it counts, because after a step of the
+// leader's clock, the other nodes' offsets change one heartbeat at a time. An existing warning is
+// reworded only when the offset has changed by more than ClockWarning.
 func (l *Liveness) judgeClocks(at time.Time, members []Node) []Event {
 	var heard []Node
 	var offsets []time.Duration
@@ -29,7 +30,8 @@ func (l *Liveness) judgeClocks(at time.Time, members []Node) []Event {
 	return events
 }
 
-// OwnClock says how the leader's clock is off, as judged in this term; "" when it is not.
+// OwnClock returns the clock warning that this term has determined for the leader, or "" if there
+// is none.
 func (l *Liveness) OwnClock() string {
 	if w := l.nodes[l.config.Self]; w != nil && w.named != 0 {
 		return w.clock
@@ -37,8 +39,8 @@ func (l *Liveness) OwnClock() string {
 	return ""
 }
 
-// judgeClock judges one clock and returns the text when it is named for the
-// first time.
+// judgeClock updates the node's clock warning, given the offset of the correct clock. It returns
+// the warning if the node had none before, and otherwise "".
 func (w *watch) judgeClock(at time.Time, right time.Duration, config LivenessConfig) string {
 	off := w.offset - right
 	if (off - w.off).Abs() > config.ClockWarning {
@@ -48,7 +50,7 @@ func (w *watch) judgeClock(at time.Time, right time.Duration, config LivenessCon
 		return ""
 	}
 	limit := config.ClockWarning
-	if w.clock != "" { // what hovers about the limit is told once
+	if w.clock != "" { // hysteresis, so that an offset near the limit is reported only once
 		limit -= limit / 5
 	}
 	known := w.clock != ""
@@ -72,8 +74,8 @@ func clockText(off time.Duration) string {
 	return fmt.Sprintf("%s%s %s the other nodes': see that it is synchronised", clockReason, off.Abs().Round(time.Second), side)
 }
 
-// middle returns the median; of two middles the one that is closer to the
-// leader's own clock, which is 0.
+// middle returns the median offset. Of two middle values, it returns the value closer to 0, the
+// leader's own clock.
 func middle(offsets []time.Duration) time.Duration {
 	if len(offsets) == 0 {
 		return 0

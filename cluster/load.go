@@ -15,12 +15,12 @@ import (
 	jacov1 "github.com/jaco-sh/jaco/proto/jaco/v1"
 )
 
-// loadBatch is how many bytes of objects go to the store by one Put.
+// loadBatch is the number of object bytes to buffer before calling ObjectStore.Put.
 const loadBatch = 4 << 20
 
-// Load replaces the state by a snapshot that Save wrote. On an error the state
-// is what it was; objects read until then may remain in the ObjectStore, where
-// they mean nothing without a state that knows them.
+// Load replaces the state with a snapshot that Save wrote. On error the state is unchanged. Objects
+// that were already read may remain in the ObjectStore, which is harmless because the state does
+// not refer to them.
 func (s *State) Load(r io.Reader) error {
 	s.applying.Lock()
 	defer s.applying.Unlock()
@@ -45,8 +45,8 @@ func (s *State) Load(r io.Reader) error {
 type loader struct {
 	tx      *memdb.Txn
 	objects ObjectStore
-	pending []StoredObject // not yet in objects
-	size    int            // of pending, in bytes
+	pending []StoredObject // objects that are not stored yet
+	size    int            // total bytes in pending
 	decoder decoder
 }
 
@@ -63,8 +63,8 @@ func (l *loader) load(r io.Reader) error {
 	return l.checkAudit()
 }
 
-// CheckSnapshot reads a snapshot through and keeps nothing of it: it is whole, and this build can
-// read it. It returns the segments of the audit log that belong to it.
+// CheckSnapshot reads a snapshot without loading it, and checks that it is intact and that this
+// version can read its format. It returns the audit log segments that the snapshot refers to.
 func CheckSnapshot(r io.Reader) ([]Segment, error) {
 	var found []Segment
 	decoder, format := decoder{}, FormatFirst
@@ -93,7 +93,8 @@ func CheckSnapshot(r io.Reader) ([]Segment, error) {
 	return found, nil
 }
 
-// readRecords hands over all records of a snapshot, and then checks that it was whole.
+// readRecords calls each for every record of a snapshot, and then verifies the checksum and the end
+// of the input.
 func readRecords(r io.Reader, each func(recordKind, []byte) error) error {
 	rr := &recordReader{r: bufio.NewReader(r), sum: sha256.New()}
 	magic := make([]byte, len(snapshotMagic))
@@ -125,7 +126,7 @@ func readRecords(r io.Reader, each func(recordKind, []byte) error) error {
 	return nil
 }
 
-// countCertificates sums up what was loaded.
+// countCertificates computes the certificateTotals of the loaded values.
 func (l *loader) countCertificates() error {
 	var totals certificateTotals
 	certificates().walk(l.tx, func(v *CertificateValue) bool {
@@ -236,8 +237,8 @@ func (l *loader) flush() error {
 	return nil
 }
 
-// checkAudit checks that the audit entries continue the segments and lead to
-// the head.
+// checkAudit checks that the segments and the audit entries after them are contiguous, and that the
+// chain ends at the snapshot's audit head.
 func (l *loader) checkAudit() error {
 	var head AuditHead
 	var failed error
@@ -264,7 +265,7 @@ func (l *loader) checkAudit() error {
 	return nil
 }
 
-// readBody reads a body without trusting its length with memory.
+// readBody reads length bytes. The length is untrusted, so the buffer grows only as data arrives.
 func readBody(r io.Reader, length uint32) ([]byte, error) {
 	var body bytes.Buffer
 	body.Grow(int(min(length, 1<<20)))
@@ -274,8 +275,7 @@ func readBody(r io.Reader, length uint32) ([]byte, error) {
 	return body.Bytes(), nil
 }
 
-// inputError says of an early end that the input is damaged, and passes on
-// what a reader reports.
+// inputError converts an unexpected end of input to ErrCorrupt, and returns other errors unchanged.
 func inputError(err error) error {
 	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
 		return fmt.Errorf("%w: it ends early", ErrCorrupt)

@@ -6,6 +6,6 @@ import "time"
 type LogEnd struct {
 	Index uint64 `json:"index"`
 	Term  uint64 `json:"term"`
-	// Time is when its leader wrote it; zero: not known.
+	// Time is when the leader appended the entry, or zero if that is unknown.
 	Time time.Time `json:"time"`
 }

@@ -10,37 +10,36 @@ import (
 	"github.com/jaco-sh/jaco/desired"
 )
 
-// MeshNode is a member's place in the mesh. It exists once the node's edge has
-// said its key, and is taken away with the member.
+// MeshNode holds a member's WireGuard settings and address blocks. It is created when the node's
+// edge reports its key, and deleted when the member is removed.
 type MeshNode struct {
 	Node string
-	// PublicKey is the WireGuard key (Curve25519) that the node made for itself;
-	// the private half never leaves it.
+	// PublicKey is the node's WireGuard key (Curve25519). The node generates the key pair, and the
+	// private key never leaves it.
 	PublicKey [32]byte
-	// Port is WireGuard's, UDP, at the host of Node.Address.
+	// Port is WireGuard's UDP port on the host of Node.Address.
 	Port uint16
-	// Mode is "kernel" or "userspace": who encrypts on that node.
+	// Mode is the node's WireGuard implementation, "kernel" or "userspace".
 	Mode string
-	// Blocks are the prefixes of the pool that are this node's alone: a /20 at
-	// first, one more whenever few are left. Empty until a leader has given the
-	// first. What is in them is routed to the node, whoever uses it there.
+	// Blocks are the /20 prefixes of the pool that belong to this node. It is empty until the
+	// leader allocates the first block, and grows when the node runs low on addresses. All
+	// addresses in the blocks are routed to the node.
 	Blocks []netip.Prefix
-	// Next is where the search for the next slice begins: behind the one that was
-	// made last, so that addresses which were given back are used again last, when
-	// no node takes them for the earlier network's any more.
+	// Next is the address after the newest slice, where the search for a free slice begins.
+	// Released addresses are thus reused as late as possible, when no node associates them with
+	// their former network any more.
 	Next netip.Addr
-	// UncleanSince is the index at which a replica of the node was lost last: its container
-	// may run on, at its address, until the node says that it does not
-	// (ReportMesh.Clean). No slice of the node is given back meanwhile. 0: there is
-	// no such replica.
+	// UncleanSince is the raft index at which a replica on the node was last marked Lost, or 0 if
+	// the node is clean. The replica's container may keep running with its address until the node
+	// reports otherwise in ReportMesh.Clean. Until then, none of the node's slices is released.
 	UncleanSince uint64
 
 	CreateIndex uint64
 	ModifyIndex uint64
 }
 
-// Address is the node's own address in the mesh: the first of its first block,
-// which no slice ever holds. It is invalid before there is a block.
+// Address returns the node's own mesh address: the first host address of its first block, which is
+// never part of a slice. It returns the zero address if the node has no block.
 func (n *MeshNode) Address() netip.Addr {
 	if len(n.Blocks) == 0 {
 		return netip.Addr{}
@@ -48,33 +47,34 @@ func (n *MeshNode) Address() netip.Addr {
 	return n.Blocks[0].Addr().Next()
 }
 
-// Slice is the part of a node's blocks that one network has there: the subnet
-// of one bridge. A network whose slice is full gets another one, with another
-// bridge and the same membership.
+// Slice is the subnet that one network uses on one node. It lies in one of the node's blocks and
+// has its own bridge. When a slice is full, the network gets another slice on that node, whose
+// containers belong to the same network.
 type Slice struct {
-	// Network is the engine's name of the network (desired.Deployment.EngineNetwork),
-	// which is what makes two networks one.
+	// Network is the network's name on the engine (see desired.Deployment.EngineNetwork). Slices
+	// with the same name belong to the same network.
 	Network string
 	Node    string
-	Serial  int // from 1
+	Serial  int // starts at 1
 	Prefix  netip.Prefix
 
 	CreateIndex uint64
 	ModifyIndex uint64
 }
 
-// Gateway is the bridge's own address, the first of the slice; DNS answers there.
+// Gateway returns the bridge's address, which is the slice's first host address. The DNS server
+// listens on it.
 func (s *Slice) Gateway() netip.Addr { return s.Prefix.Masked().Addr().Next() }
 
-// Capacity is how many containers the slice holds: its addresses without the
-// network's, the gateway's and the broadcast's.
+// Capacity returns how many containers fit in the slice. The network, gateway and broadcast
+// addresses are reserved.
 func (s *Slice) Capacity() int { return 1<<(32-s.Prefix.Bits()) - 3 }
 
-// sliceMark stands between a network's name and the number of a further slice.
+// sliceMark separates a network's name from the serial of an additional slice.
 const sliceMark = ".jaco-"
 
-// SliceNetwork is the engine's name of a slice's own network: the first slice
-// has the network's, so that a node with one slice shows what compose would.
+// SliceNetwork returns the name of the Docker network for a slice. The first slice uses the
+// network's own name, so that a node with one slice has the same names as with Compose.
 func SliceNetwork(network string, serial int) string {
 	if serial <= 1 {
 		return network
@@ -82,7 +82,7 @@ func SliceNetwork(network string, serial int) string {
 	return network + sliceMark + strconv.Itoa(serial)
 }
 
-// NetworkOfSlice is the network that SliceNetwork made a name for.
+// NetworkOfSlice returns the network for a name that SliceNetwork returned.
 func NetworkOfSlice(name string) string {
 	network, number, found := cutLast(name, sliceMark)
 	if !found {
@@ -102,12 +102,12 @@ func cutLast(s, mark string) (before, after string, found bool) {
 	return s[:i], s[i+len(mark):], true
 }
 
-// NetworkAddresses are a replica's addresses by network (Slice.Network), in a
-// comparable form: "shop_back=10.64.0.19 shop_front=10.64.0.35", by name. The
-// empty one has none.
+// NetworkAddresses holds a replica's address in each network (Slice.Network) as a sorted,
+// comparable string, such as "shop_back=10.64.0.19 shop_front=10.64.0.35". The empty string has no
+// addresses.
 type NetworkAddresses string
 
-// NewNetworkAddresses puts addresses into their form; invalid ones are left out.
+// NewNetworkAddresses encodes addresses by network. It omits invalid addresses.
 func NewNetworkAddresses(addresses map[string]netip.Addr) NetworkAddresses {
 	var parts []string
 	for network, address := range addresses {
@@ -131,75 +131,72 @@ func (a NetworkAddresses) All() map[string]netip.Addr {
 	return all
 }
 
-// In is the address in one network; the zero address when there is none.
+// In returns the address in a network, or the zero address if there is none.
 func (a NetworkAddresses) In(network string) netip.Addr {
 	for part := range strings.FieldsSeq(string(a)) {
 		if name, text, found := cutLast(part, "="); found && name == network {
-			address, _ := netip.ParseAddr(text) // what is none is the zero address
+			address, _ := netip.ParseAddr(text) // a parse error yields the zero address
 			return address
 		}
 	}
 	return netip.Addr{}
 }
 
-// EdgeState is everything that a node's edge needs to know: what the node
-// accepted and what the state says of it, and nothing else. It is a value; its
-// JSON is the wire between jacod and jacod edge and what the edge keeps on disk.
-// Fields are added, never renamed.
+// EdgeState is the complete configuration of a node's edge, derived only from the node's view and
+// the cluster state. jacod sends it to the edge as JSON, and the edge stores that JSON on disk, so
+// fields may be added but never renamed.
 type EdgeState struct {
 	Cluster string `json:"cluster"` // Meta.ID
-	Node    string `json:"node"`    // the edge's own
+	Node    string `json:"node"`    // the edge's own node
 	Index   uint64 `json:"index"`   // raft index of the state
-	// Pool is where all addresses of the mesh come from.
+	// Pool is the prefix that contains all mesh addresses.
 	Pool netip.Prefix `json:"pool"`
-	// Nodes are the members that have a key and a block, the edge's own among
-	// them, by name.
+	// Nodes lists the members that have a key and a block, including this node, sorted by name.
 	Nodes []EdgeNode `json:"nodes"`
-	// Networks are those that have a slice on this node, by name.
+	// Networks lists the networks that have a slice on this node, sorted by name.
 	Networks []EdgeNetwork `json:"networks"`
-	// Services are those that can be asked for by containers of Networks, by
-	// deployment and name.
+	// Services lists the services that containers in Networks can resolve, sorted by deployment and
+	// name.
 	Services []EdgeService `json:"services"`
-	// Ingress is what cluster.yaml says of the ingress, and Routes are what is served;
-	// both on a node that is an ingress node, and nowhere else. Ingress is nil too where
-	// cluster.yaml says nothing.
+	// Ingress holds the ingress settings from cluster.yaml, and Routes the routes to serve. Both
+	// are set only on ingress nodes. Ingress is also nil if cluster.yaml has no such settings.
 	Ingress *desired.Ingress `json:"ingress,omitempty"`
 	Routes  []EdgeRoute      `json:"routes,omitempty"`
-	// Certificates are those of the user's own that Routes name, sorted.
+	// Certificates lists the user-supplied certificates that Routes use, sorted.
 	Certificates []EdgeCertificate `json:"certificates,omitempty"`
-	// EventsSeen is the number of the newest of the edge's events that is in the
-	// audit log: it and those before need not be said again.
+	// EventsSeen is the number of the newest edge event that is in the audit log. The edge need not
+	// resend events up to this number.
 	EventsSeen uint64 `json:"events_seen"`
 }
 
-// EdgeNode is a member as its peers see it.
+// EdgeNode describes a member as a WireGuard peer.
 type EdgeNode struct {
 	Name      string         `json:"name"`
 	PublicKey []byte         `json:"public_key"` // 32 bytes
 	Endpoint  netip.AddrPort `json:"endpoint"`
-	Address   netip.Addr     `json:"address"` // in the mesh
+	Address   netip.Addr     `json:"address"` // the node's mesh address
 	Blocks    []netip.Prefix `json:"blocks"`
-	Ingress   bool           `json:"ingress"` // its own processes may reach containers of every network
-	// Down says that its state is NodeDown. Once it is silent in the mesh too, the other
-	// nodes refuse connections to its containers.
+	Ingress   bool           `json:"ingress"` // the node's host processes may reach containers in every network
+	// Down is set if the node's state is NodeDown. Once the node is also silent in the mesh, the
+	// other nodes reject connections to its containers.
 	Down bool `json:"down,omitempty"`
 }
 
-// EdgeNetwork is one network as this node has it.
+// EdgeNetwork describes a network that has a slice on this node.
 type EdgeNetwork struct {
 	Name       string `json:"name"`       // Slice.Network
-	Deployment string `json:"deployment"` // that declares it
-	Network    string `json:"network"`    // its name there
-	// Internal networks have no way out of the cluster.
+	Deployment string `json:"deployment"` // the deployment that declares the network
+	Network    string `json:"network"`    // the network's name in that deployment
+	// Internal is set if the network has no access to addresses outside the cluster.
 	Internal bool              `json:"internal"`
-	Labels   map[string]string `json:"labels,omitempty"` // the file's own
-	// Slices are this node's, by serial; Members are the prefixes of all nodes,
-	// this one's among them, sorted.
+	Labels   map[string]string `json:"labels,omitempty"` // from the compose file
+	// Slices lists this node's slices, sorted by serial. Members lists the network's prefixes on
+	// all nodes, including this node, sorted.
 	Slices  []EdgeSlice    `json:"slices"`
 	Members []netip.Prefix `json:"members"`
 }
 
-// EdgeSlice is one bridge.
+// EdgeSlice is a slice on this node. It corresponds to one bridge.
 type EdgeSlice struct {
 	Serial int          `json:"serial"`
 	Prefix netip.Prefix `json:"prefix"`
@@ -209,21 +206,20 @@ type EdgeSlice struct {
 type EdgeService struct {
 	Deployment string `json:"deployment"`
 	Name       string `json:"name"`
-	// Networks are the networks it is attached to, by Slice.Network, with its
-	// aliases there.
+	// Networks lists the networks that the service is attached to, with its aliases in each.
 	Networks []EdgeAttachment `json:"networks"`
-	// Published says that it publishes ports and is on a network that is not internal, so
-	// that they are open, whichever of its networks the engine leads them to.
+	// Published is set if the service publishes ports and is attached to a non-internal network.
+	// The ports are then open, whichever of the service's networks the engine forwards them to.
 	Published bool `json:"published,omitempty"`
-	// HostGateway says that its containers may reach their node.
+	// HostGateway is set if the service's containers may connect to their host.
 	HostGateway bool `json:"host_gateway,omitempty"`
-	// DNS are the resolvers that its containers ask for names that are not the
-	// mesh's, instead of the node's own.
+	// DNS lists the resolvers that the service's containers use for names outside the mesh, instead
+	// of the node's resolvers.
 	DNS       []netip.Addr   `json:"dns,omitempty"`
-	Endpoints []EdgeEndpoint `json:"endpoints"` // by slot, then replica
+	Endpoints []EdgeEndpoint `json:"endpoints"` // sorted by slot, then by replica id
 }
 
-// EdgeAttachment is a service on a network.
+// EdgeAttachment is a service's attachment to a network.
 type EdgeAttachment struct {
 	Network string   `json:"network"` // Slice.Network
 	Aliases []string `json:"aliases,omitempty"`
@@ -235,62 +231,62 @@ type EdgeEndpoint struct {
 	Slot      int              `json:"slot"`
 	Node      string           `json:"node"`
 	Addresses NetworkAddresses `json:"addresses"`
-	// Ready says that it takes traffic: Healthy, or Running without a
-	// healthcheck, not stopping, on a node that answers.
+	// Ready is set if the replica may receive traffic. It must be Healthy (or Running without a
+	// health check), not stopping, and on a node that sends heartbeats.
 	Ready bool `json:"ready"`
-	// Stopping says that it is about to end, and that a client may still know it.
+	// Stopping is set if the replica is about to stop. Clients may still have its address.
 	Stopping bool `json:"stopping,omitempty"`
 }
 
-// EdgeReport is what an edge says to its jacod: at once when it changes, and
-// whole each time. Its JSON is the wire; fields are added, never renamed.
+// EdgeReport is the status that an edge sends to jacod. The edge sends the complete report whenever
+// it changes. It is sent as JSON, so fields may be added but never renamed.
 type EdgeReport struct {
-	Version string `json:"version"` // of the edge's program
+	Version string `json:"version"` // the version of the edge's binary
 	PID     int    `json:"pid"`
-	// Applied is the Index of the EdgeState that DNS, firewall and mesh follow.
+	// Applied is the Index of the EdgeState that DNS, the firewall and the mesh have applied.
 	Applied uint64 `json:"applied"`
-	// Names is the Index of the EdgeState that names and routes follow. Named are the
-	// Stopping replicas whose address an answer gave away that may still be known, and
-	// Busy those with requests in flight through the ingress; both are sorted.
+	// Names is the Index of the EdgeState that DNS answers and routes reflect. Named lists the
+	// stopping replicas whose address clients may have cached from a DNS answer. Busy lists the
+	// stopping replicas with requests in flight through the ingress. Both lists are sorted.
 	Names uint64   `json:"names"`
 	Named []string `json:"named,omitempty"`
 	Busy  []string `json:"busy,omitempty"`
-	// PublicKey, Port and MeshBeat.Mode are what MeshNode records.
+	// PublicKey, Port and MeshBeat.Mode are the values to record in MeshNode.
 	PublicKey []byte `json:"public_key"`
 	Port      uint16 `json:"port"`
-	// Problem is why the edge cannot work at all, "" when it can: no right to
-	// change the network, no WireGuard.
+	// Problem is why the edge cannot work at all, such as missing network privileges or no
+	// WireGuard support. It is "" if the edge works.
 	Problem string `json:"problem,omitempty"`
-	// MeshBeat is what goes on to the leader. Peers are all that the last round of probes
-	// found.
+	// MeshBeat is forwarded to the leader in heartbeats. Here, Peers has all results of the last
+	// probe round.
 	MeshBeat
-	// Networks are the slices that are there as they should be: their bridge with
-	// the right subnet, and a firewall that was read back and isolates it.
+	// Networks reports the readiness of each slice. A slice is ready once its bridge has the right
+	// subnet, and the firewall rules that isolate it were read back.
 	Networks []EdgeReady `json:"networks"`
-	// Events are those that jacod has not seen yet, by number.
+	// Events lists the events that jacod has not acknowledged yet, sorted by number.
 	Events []EdgeEvent `json:"events,omitempty"`
-	// ResumedFrom is what the edge worked from when the feed began, in the feed's first
-	// report alone (EdgeState.Summary); nil when it had nothing.
+	// ResumedFrom is the Summary of the configuration that the edge had when jacod connected, or
+	// nil if it had none. It is set only in the first report on a connection.
 	ResumedFrom *EdgeState `json:"kept,omitempty"`
 }
 
-// EdgeReady is whether containers may start on a slice.
+// EdgeReady reports whether containers may start on a slice.
 type EdgeReady struct {
 	Network string       `json:"network"` // Slice.Network
 	Serial  int          `json:"serial"`
 	Prefix  netip.Prefix `json:"prefix"`
 	Ready   bool         `json:"ready"`
-	Reason  string       `json:"reason,omitempty"` // why not
+	Reason  string       `json:"reason,omitempty"` // why the slice is not ready
 }
 
-// EdgeEvent is something worth an audit entry. Numbers grow by one for each,
-// across restarts of the edge too.
+// EdgeEvent is an event from the edge for the audit log. Numbers are consecutive, even across
+// restarts of the edge.
 type EdgeEvent struct {
 	Number uint64 `json:"number"`
 	Event  Event  `json:"event"`
 }
 
-// String prints a slice for people.
+// String returns a human-readable description of the slice.
 func (s *Slice) String() string {
 	return fmt.Sprintf("%s on %s: %s", SliceNetwork(s.Network, s.Serial), s.Node, s.Prefix)
 }

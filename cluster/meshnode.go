@@ -6,14 +6,14 @@ import (
 	"slices"
 )
 
-// BlockBits is the length of the prefixes that nodes are given.
+// BlockBits is the prefix length of the blocks that are allocated to nodes.
 const BlockBits = 20
 
-// DefaultPool is where the addresses of the mesh come from when init named none.
+// DefaultPool returns the mesh's address pool for clusters that were initialized without a pool.
 func DefaultPool() netip.Prefix { return netip.PrefixFrom(netip.AddrFrom4([4]byte{10, 64}), 10) }
 
-// privatePools are what a pool may be part of: private addresses (RFC 1918) and
-// those shared with a provider (RFC 6598).
+// privatePools returns the ranges that may contain a pool: private addresses (RFC 1918) and the
+// shared address space (RFC 6598).
 func privatePools() [4]netip.Prefix {
 	return [4]netip.Prefix{
 		netip.PrefixFrom(netip.AddrFrom4([4]byte{10}), 8),
@@ -23,9 +23,8 @@ func privatePools() [4]netip.Prefix {
 	}
 }
 
-// CheckPool refuses, with ErrInvalid, what cannot be the pool of a cluster: a
-// pool is an IPv4 prefix of private addresses that holds at least one block. The
-// zero prefix stands for DefaultPool.
+// CheckPool returns an error that wraps ErrInvalid unless pool is a private IPv4 prefix that holds
+// at least one block. The zero prefix is valid and means DefaultPool.
 func CheckPool(pool netip.Prefix) error {
 	switch {
 	case pool == netip.Prefix{}:
@@ -50,8 +49,7 @@ func within(inner, outer netip.Prefix) bool {
 	return inner.IsValid() && outer.IsValid() && inner.Bits() >= outer.Bits() && outer.Contains(inner.Addr())
 }
 
-// pool is where the addresses come from, also in a state that is older than the
-// choice.
+// pool returns the cluster's address pool, or DefaultPool if the state records none.
 func (m *Meta) pool() netip.Prefix {
 	if m.Pool.IsValid() {
 		return m.Pool
@@ -109,14 +107,14 @@ func (t *tx) reportMesh(c *ReportMesh) error {
 	return t.putMeshNode(n)
 }
 
-// putMeshNode writes what has changed of a node of the mesh.
+// putMeshNode stores a changed MeshNode and updates its ModifyIndex.
 func (t *tx) putMeshNode(n MeshNode) error {
 	n.ModifyIndex = t.index
 	t.changed = true
 	return meshNodes().put(t.Txn, n)
 }
 
-// markUnclean notes that a container of a lost replica may be left on a node.
+// markUnclean records that the container of a lost replica may still exist on a node.
 func (t *tx) markUnclean(node string) error {
 	n := meshNodes().get(t.Txn, node)
 	if n == nil || n.UncleanSince == t.index {
@@ -127,7 +125,7 @@ func (t *tx) markUnclean(node string) error {
 	return t.putMeshNode(unclean)
 }
 
-// giveBlock gives a node a further prefix of the pool.
+// giveBlock allocates another block of the pool to a node.
 func (t *tx) giveBlock(b NodeBlock) error {
 	pool := metas().get(t.Txn, single).pool()
 	if b.Prefix.Bits() != BlockBits || b.Prefix != b.Prefix.Masked() || !within(b.Prefix, pool) {
@@ -148,11 +146,11 @@ func (t *tx) giveBlock(b NodeBlock) error {
 		return fmt.Errorf("%w: block %s for node %s: node %s has it", ErrConflict, b.Prefix, b.Node, holder)
 	}
 	n := *old
-	n.Blocks = append(slices.Clip(n.Blocks), b.Prefix) // the old record keeps its own
+	n.Blocks = append(slices.Clip(n.Blocks), b.Prefix) // Clip avoids writing to the old record's array
 	return t.putMeshNode(n)
 }
 
-// leaveMesh takes a node out of the mesh with all that it had there.
+// leaveMesh deletes a node's mesh record, including its blocks, and its slices.
 func (t *tx) leaveMesh(node string) error {
 	for _, s := range meshSlices().list(t.Txn, "node", node) {
 		if err := meshSlices().drop(t.Txn, sliceKey(s.Node, s.Network, s.Serial)); err != nil {

@@ -6,7 +6,7 @@ func metas() table[Meta] {
 	return table[Meta]{name: "meta", key: func(*Meta) string { return single }}
 }
 
-// initialized refuses what comes before InitCluster.
+// initialized returns an error unless InitCluster has been applied.
 func (t *tx) initialized() error {
 	if metas().get(t.Txn, single) == nil {
 		return fmt.Errorf("%w: no cluster was initialized", ErrInvalid)

@@ -7,9 +7,9 @@ import (
 	"github.com/jaco-sh/jaco/desired"
 )
 
-// EngineVolumes lists the volumes that a replica mounts by name, as its node's engine
-// calls them. Of a spec that the view does not have, those of the service's present
-// one count. A volume that no file names is not among them: its record says whose it is.
+// EngineVolumes returns the engine's names of the named volumes that a replica mounts. If the view
+// does not have the replica's spec, it uses the service's current spec. Anonymous volumes are not
+// included, because their Volume records identify their owner.
 func (v *View) EngineVolumes(r *Replica) []string {
 	if v == nil {
 		return nil
@@ -28,9 +28,10 @@ func (v *View) EngineVolumes(r *Replica) []string {
 	return names
 }
 
-// MountedInPlaceOf returns the volume that a replica of an unknown spec mounts where the current
-// spec has engine. Restores give one volume several names on the engine, and the current spec may
-// have another of them, so the answer is the name that the replica's slot used last on its node.
+// MountedInPlaceOf returns the volume that a replica with an unknown spec mounts where the current
+// spec mounts engine. Each restore gives a volume a new name on the engine, so the replica may use
+// an older name. The result is the name that the replica's slot last used on its node, or engine if
+// there is none.
 func MountedInPlaceOf(all []Volume, r *Replica, engine string) string {
 	var last *Volume
 	for i := range all {
@@ -46,9 +47,9 @@ func MountedInPlaceOf(all []Volume, r *Replica, engine string) string {
 	return last.Engine
 }
 
-// SeparateData says that the replicas of a service do not work on the same data: each
-// writes to a volume of its own, on its own node. "" where that is not so, and of a
-// global service, which is made to have something on each node.
+// SeparateData returns a warning if each replica of a service writes to its own volume on its own
+// node, so that the replicas do not share data. It returns "" otherwise, and for a global service,
+// where per-node data is intended.
 func SeparateData(d *desired.Deployment, s *desired.Service) string {
 	if d == nil || s == nil || s.Mode == desired.Global || s.Replicas < 2 {
 		return ""
@@ -66,7 +67,7 @@ func SeparateData(d *desired.Deployment, s *desired.Service) string {
 		s.Replicas, oneOrMany(len(names), "volume", "volumes"), strings.Join(names, ", "))
 }
 
-// SizeText is a number of bytes as people write it.
+// SizeText formats a number of bytes in binary units, such as "1.5 MiB".
 func SizeText(bytes int64) string {
 	if bytes < 1024 {
 		return fmt.Sprintf("%d B", bytes)

@@ -6,19 +6,20 @@ import (
 	jacov1 "github.com/jaco-sh/jaco/proto/jaco/v1"
 )
 
-// SealedRepoCredential names the sealed item that the repository is fetched with.
+// SealedRepoCredential is the name of the sealed item that holds the credential for the fleet
+// repository.
 const SealedRepoCredential = "repo-credential"
 
 // KindMoveRepo is the kind of MoveRepo.
 const KindMoveRepo CommandKind = "repository-moved"
 
-// MoveRepo has the cluster fetch from another place, or with another credential. The
-// branch stays: each node pinned it. ErrInvalid: no URL, or a credential that is empty,
-// for nobody or of another name.
+// MoveRepo changes the fleet repository's URL or credential. The branch cannot change, because each
+// node has pinned it. Apply returns ErrInvalid if the URL is missing, or if the credential is
+// empty, has no recipients or is not named SealedRepoCredential.
 type MoveRepo struct {
 	URL        string
 	KnownHosts []byte
-	Credential *SealedItem // nil: none is needed
+	Credential *SealedItem // nil if no credential is needed
 }
 
 // Kind implements Command.
