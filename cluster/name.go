@@ -2,11 +2,11 @@ package cluster
 
 import "fmt"
 
-// maxName bounds the names of nodes, deployments, services and sealed items.
+// maxName limits the length of the names of nodes, deployments, services and sealed items.
 const maxName = 128
 
-// checkName checks a name that becomes part of keys, labels and file names.
-// What the fleet repository allows is narrower; this is what state relies on.
+// checkName validates a name that becomes part of keys, labels and file names. It checks only what
+// the state relies on. The fleet repository has stricter rules.
 func checkName(what, name string) error {
 	if name == "" || len(name) > maxName {
 		return fmt.Errorf("%w: %s name of %d characters", ErrInvalid, what, len(name))

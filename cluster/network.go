@@ -7,22 +7,24 @@ import (
 	"github.com/jaco-sh/jaco/desired"
 )
 
-// Networks are the networks of the mesh that a view declares, by the engine's
-// name, which is what makes two networks one.
+// Networks holds the mesh networks that a view declares, keyed by their name on the engine.
+// Declarations with the same engine name refer to the same network.
 type Networks map[string]DeclaredNetwork
 
-// DeclaredNetwork is a network with the deployment that declares it; "" for one of the
-// cluster.
+// DeclaredNetwork is a network and the deployment that declares it. Deployment is "" for a network
+// from cluster.yaml.
 type DeclaredNetwork struct {
 	Deployment string
 	Definition desired.Network
 }
 
-// Networks returns the networks that cluster.yaml and accepted revisions declare, and the
-// revisions before them, whose replicas may still run. An external network is one of the
-// mesh only where something declares it: else it is the host's own, which JACO
-// neither makes nor isolates. Where several declare one name, cluster.yaml comes first, and
-// a present revision before an earlier one; then the deployment that is first by name decides.
+// Networks returns the networks declared by cluster.yaml, by the accepted revisions, and by the
+// previous revision of each deployment, whose replicas may still be running. An external network is
+// part of the mesh only if one of these declares it. Otherwise it belongs to the host, and JACO
+// neither creates nor isolates it.
+//
+// If a name is declared more than once, cluster.yaml takes precedence, then current revisions, then
+// previous revisions. Ties go to the deployment whose name sorts first.
 func (v *View) Networks() Networks {
 	all := make(Networks, len(v.Deployments)+len(v.Cluster.Networks))
 	for _, n := range v.Cluster.Networks {
@@ -53,8 +55,8 @@ func (n Networks) declare(a *Accepted) {
 	}
 }
 
-// networkOf is a deployment's definition of a network; one that says nothing of
-// it has its defaults.
+// networkOf returns a deployment's definition of a network, or the default definition if the
+// deployment has none.
 func networkOf(d *desired.Deployment, name string) desired.Network {
 	for _, n := range d.Networks {
 		if n.Name == name {
@@ -64,9 +66,9 @@ func networkOf(d *desired.Deployment, name string) desired.Network {
 	return desired.Network{Name: name}
 }
 
-// Of lists the networks of the mesh that a service of d is attached to, by the
-// engine's name, in the order of its attachments. It is empty for one that needs
-// none: without networks, or on the host's own alone.
+// Of returns the engine names of the mesh networks that a service of d is attached to, in
+// attachment order. The result is empty if the service has no networks, or only networks that
+// belong to the host.
 func (n Networks) Of(d *desired.Deployment, spec *desired.Service) []string {
 	var out []string
 	if d == nil || spec == nil {

@@ -21,7 +21,7 @@ func (t *tx) updateNode(c *UpdateNode) error {
 	return t.putNode(c.Node)
 }
 
-// admitNode is how a node comes in that nobody vouches for but its token.
+// admitNode adds a node whose only credential is its join token.
 func (t *tx) admitNode(c *AdmitNode) error {
 	if err := t.initialized(); err != nil {
 		return err
@@ -33,7 +33,7 @@ func (t *tx) admitNode(c *AdmitNode) error {
 	old := nodes().get(t.Txn, c.Node.Name)
 	if token.UsedBy != "" {
 		if token.UsedBy == c.Node.Name && old != nil && old.sameMember(&c.Node) {
-			return nil // its answer was lost
+			return nil // a retry after a lost response
 		}
 		return withCode(codeTokenUsed, fmt.Errorf("%w: token %s was used by node %s", ErrToken, token.ID, token.UsedBy))
 	}
@@ -52,7 +52,7 @@ func (t *tx) admitNode(c *AdmitNode) error {
 	if err := t.checkNewcomer(&c.Node); err != nil {
 		return err
 	}
-	// What is replaced is another machine: nothing is kept of it but the name.
+	// A node that replaces a member is a different machine and inherits only the name.
 	if err := nodes().drop(t.Txn, c.Node.Name); err != nil {
 		return err
 	}
@@ -85,12 +85,13 @@ func (t *tx) admitNode(c *AdmitNode) error {
 	return t.loseReplicasOf(c.Node.Name, "node "+c.Node.Name+" joined anew")
 }
 
-// sameMember reports whether two records are of one machine at one address.
+// sameMember reports whether two records describe the same machine at the same address.
 func (n *Node) sameMember(other *Node) bool {
 	return n.Name == other.Name && n.CertificateKey == other.CertificateKey && n.Address == other.Address && n.SealKey == other.SealKey
 }
 
-// checkNewcomer refuses a node that could be taken for another one.
+// checkNewcomer rejects a joining node that has no certificate key, or that shares its key or
+// address with another member.
 func (t *tx) checkNewcomer(node *Node) error {
 	if node.CertificateKey == ([32]byte{}) {
 		return fmt.Errorf("%w: node %s has no certificate key", ErrInvalid, node.Name)
@@ -136,7 +137,7 @@ func (t *tx) removeNode(c *RemoveNode) error {
 	return t.loseReplicasOf(c.Name, "node "+c.Name+" was removed")
 }
 
-// putNode writes a node whole; one that says nothing new changes nothing.
+// putNode creates or replaces a node's record. An identical record changes nothing.
 func (t *tx) putNode(n Node) error {
 	if err := checkName("node", n.Name); err != nil {
 		return err

@@ -9,18 +9,18 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// ObjectStore keeps the bodies of git objects. It is content-addressed: what
-// an id stands for never changes, so nothing is ever overwritten and a store
-// may hold more than the state that uses it. Implementations are safe for
-// concurrent use. Reading verifies nothing: signing does, at the point of use.
+// ObjectStore stores the bodies of git objects. It is content-addressed, so nothing is ever
+// overwritten, and a store may hold objects that the state does not refer to. Implementations are
+// safe for concurrent use. The store does not verify objects on read; package signing verifies them
+// when it uses them.
 type ObjectStore interface {
-	// Put stores objects durably before it returns; known ids are left alone.
+	// Put stores objects durably before it returns. It skips ids that are already stored.
 	Put(objects []StoredObject) error
 	// Object implements signing.Source.
 	Object(id signing.Hash) (signing.Object, error)
 	// Has reports whether the store holds id.
 	Has(id signing.Hash) (bool, error)
-	// Each calls fn for every object in the order of ids, until fn fails.
+	// Each calls fn for every object in id order, and stops at the first error.
 	Each(fn func(StoredObject) error) error
 }
 
@@ -29,8 +29,7 @@ var (
 	_ signing.Source = (*MemoryObjects)(nil)
 )
 
-// MemoryObjects is an ObjectStore in memory, for tests and for verifying
-// bundles.
+// MemoryObjects is an in-memory ObjectStore, used in tests and to verify bundles.
 type MemoryObjects struct {
 	mu      sync.RWMutex // guards objects
 	objects map[signing.Hash]signing.Object
@@ -41,8 +40,8 @@ func NewMemoryObjects() *MemoryObjects {
 	return &MemoryObjects{objects: make(map[signing.Hash]signing.Object)}
 }
 
-// Put implements ObjectStore. It keeps the data it is given, which must not
-// change afterwards.
+// Put implements ObjectStore. It does not copy the objects' data, so the caller must not modify it
+// afterwards.
 func (m *MemoryObjects) Put(objects []StoredObject) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -17,12 +17,12 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// DiskObjects is an ObjectStore in one bbolt file. A body is kept compressed
-// when that makes it smaller.
+// DiskObjects is an ObjectStore backed by a bbolt file. It compresses a body if that makes it
+// smaller.
 type DiskObjects struct {
 	db      *bbolt.DB
-	writers sync.Pool // of *flate.Writer; both kinds are large
-	readers sync.Pool // of what flate.NewReader returns
+	writers sync.Pool // *flate.Writer; writers and readers are pooled because they are large
+	readers sync.Pool // results of flate.NewReader
 }
 
 var (
@@ -30,27 +30,26 @@ var (
 	_ signing.Source = (*DiskObjects)(nil)
 )
 
-// objectBucket maps ids to a header (type, form, size as a varint) and the
-// body in that form. Never renumber the forms.
+// objectBucket maps each id to a header (type, form, size as a varint) followed by the body,
+// encoded in that form. The forms are stored on disk and must not be renumbered.
 const (
 	objectBucket = "objects"
 	formPlain    = 0
 	formDeflate  = 1
-	// versionBucket has the file's version under versionKey, one byte; a file without
-	// one is of the first.
+	// versionBucket holds the file's version, one byte, under versionKey. A file without a version
+	// is version 1.
 	versionBucket = "version"
 	versionKey    = "objects"
 	objectVersion = 1
 )
 
-// lockTimeout is how long OpenObjects waits for another process that holds
-// the file.
+// lockTimeout is how long OpenObjects waits for another process to unlock the file.
 const lockTimeout = 2 * time.Second
 
-// OpenObjects opens the store at path and makes it when there is none, for its
-// owner alone. A file that is empty, cut short or otherwise damaged is refused
-// with an error that wraps ErrCorrupt: what is gone would be missed when it is
-// needed. The file is locked: a second process gets an error after two seconds.
+// OpenObjects opens the store at path, and creates it with mode 0600 if it does not exist. If the
+// file is empty, truncated or otherwise damaged, the error wraps ErrCorrupt, so that the loss is
+// noticed now and not when an object is needed. The file is locked while it is open: a second
+// process gets an error after two seconds.
 func OpenObjects(path string) (*DiskObjects, error) {
 	db, err := openObjectFile(path)
 	if err == nil {
@@ -87,8 +86,8 @@ func openObjectFile(path string) (*bbolt.DB, error) {
 	return db, nil
 }
 
-// checkObjectVersion refuses a file that a newer build wrote, and gives one without
-// a version the first.
+// checkObjectVersion rejects a file written in a newer format. If the file has no version, it
+// records the current one.
 func checkObjectVersion(tx *bbolt.Tx) error {
 	bucket, err := tx.CreateBucketIfNotExists([]byte(versionBucket))
 	if err != nil {
@@ -104,7 +103,7 @@ func checkObjectVersion(tx *bbolt.Tx) error {
 	return nil
 }
 
-// Close releases the file once reads under way are done.
+// Close waits for reads in progress and closes the file.
 func (d *DiskObjects) Close() error {
 	if err := d.db.Close(); err != nil {
 		return fmt.Errorf("close object store: %w", err)
@@ -112,8 +111,8 @@ func (d *DiskObjects) Close() error {
 	return nil
 }
 
-// Put implements ObjectStore: all objects of a call become durable together,
-// by one fsync. Nothing is written when all are known.
+// Put implements ObjectStore. It writes all objects in one transaction, and writes nothing if they
+// are all stored already.
 func (d *DiskObjects) Put(objects []StoredObject) error {
 	var fresh []StoredObject
 	for _, o := range objects {
@@ -177,8 +176,7 @@ func (d *DiskObjects) Has(id signing.Hash) (bool, error) {
 	return found, nil
 }
 
-// Each implements ObjectStore. It walks the objects that are there when it
-// starts.
+// Each implements ObjectStore. It visits the objects that exist when the call starts.
 func (d *DiskObjects) Each(fn func(StoredObject) error) error {
 	return d.db.View(func(tx *bbolt.Tx) error {
 		return tx.Bucket([]byte(objectBucket)).ForEach(func(key, value []byte) error {
@@ -194,7 +192,7 @@ func (d *DiskObjects) Each(fn func(StoredObject) error) error {
 	})
 }
 
-// pack returns the value of an object.
+// pack encodes an object as a value of objectBucket.
 func (d *DiskObjects) pack(o signing.Object) ([]byte, error) {
 	header := binary.AppendUvarint([]byte{byte(o.Type), formDeflate}, uint64(len(o.Data)))
 	out := bytes.NewBuffer(header)
@@ -221,7 +219,7 @@ func (d *DiskObjects) pack(o signing.Object) ([]byte, error) {
 	return append(header, o.Data...), nil
 }
 
-// unpack is the inverse of pack. The result shares nothing with value.
+// unpack is the inverse of pack. The result shares no memory with value.
 func (d *DiskObjects) unpack(value []byte) (signing.Object, error) {
 	if len(value) < 3 {
 		return signing.Object{}, fmt.Errorf("%w: no header", ErrCorrupt)
@@ -250,7 +248,8 @@ func (d *DiskObjects) unpack(value []byte) (signing.Object, error) {
 	return o, nil
 }
 
-// inflate reads what is compressed in body, and at most a byte more than size.
+// inflate decompresses body. It returns at most size+1 bytes, so that the caller can detect an
+// oversized object.
 func (d *DiskObjects) inflate(body []byte, size uint64) ([]byte, error) {
 	r, ok := d.readers.Get().(io.Reader)
 	if !ok {

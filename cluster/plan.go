@@ -2,7 +2,8 @@ package cluster
 
 import "fmt"
 
-// CheckPlan returns the error with which this state would refuse a plan, or nil. It changes nothing.
+// CheckPlan returns the error that applying the plan to this state would produce, or nil. It does
+// not modify the state.
 func (s *Snapshot) CheckPlan(p *ApplyPlan) error {
 	t := &tx{Txn: s.db.Txn(true), objects: s.objects, index: s.Index() + 1, proposed: s.Time(), now: s.Time()}
 	defer t.Abort()
@@ -23,8 +24,8 @@ func (t *tx) applyPlan(p *ApplyPlan) error {
 			return err
 		}
 	}
-	// Services first and dropped last: a replica's serial is taken from its
-	// service, and a service goes only after its replicas.
+	// Services are written first and dropped after replicas are removed, because a replica takes
+	// its serial from its service and must not outlive the service's record.
 	return firstError(
 		inOrder(p.Services, t.putService),
 		inOrder(p.Lose, t.loseReplica),
@@ -41,7 +42,7 @@ func (t *tx) applyPlan(p *ApplyPlan) error {
 	)
 }
 
-// inOrder is a step that does one thing to each of a list.
+// inOrder returns a step that calls do for each element of list, and stops at the first error.
 func inOrder[T any](list []T, do func(T) error) func() error {
 	return func() error {
 		for _, v := range list {
@@ -63,7 +64,7 @@ func firstError(steps ...func() error) error {
 	return nil
 }
 
-// expect checks that an object is as the planner saw it.
+// expect checks that a record has not changed since the plan was made.
 func (t *tx) expect(e Expectation) error {
 	var present uint64
 	switch e.Kind {

@@ -5,33 +5,34 @@ import (
 	"time"
 )
 
-// Pressure is how a node has fared for some minutes.
+// Pressure summarizes a node's CPU and memory pressure over the last several minutes.
 type Pressure struct {
-	// Short is what it has been short of: ShortOfCPU, ShortOfMemory, "" for neither.
+	// Short is the resource that the node lacks: ShortOfCPU, ShortOfMemory, or "" for neither.
 	Short string
-	// Calm says that it had enough of both.
+	// Calm is true if both CPU and memory pressure are low.
 	Calm bool
 }
 
-// What a node may be short of.
+// The values of Pressure.Short.
 const (
 	ShortOfCPU    = "CPU"
 	ShortOfMemory = "memory"
 )
 
 const (
-	// pressureKnown is for how long a node has to be heard before anything is said of it.
+	// pressureKnown is how long a node must report its pressure before it is classified.
 	pressureKnown = 10 * time.Minute
-	// pressureSpan is the time over which its word is averaged, pressureGap the silence after
-	// which that begins anew.
+	// pressureSpan is the time constant of the moving average. The average restarts if two
+	// heartbeats are more than pressureGap apart.
 	pressureSpan = 5 * time.Minute
 	pressureGap  = 30 * time.Second
 )
 
-// level turns an average into a word. To leave it, the average must pass the second value.
+// level is a threshold with hysteresis. A condition starts to hold when the average crosses enter,
+// and holds until the average crosses leave.
 type level struct{ enter, leave float64 }
 
-// Percent of the time in which something waited.
+// The thresholds, as the percentage of time in which some task was stalled on the resource.
 var (
 	shortOfCPU    = level{50, 30}
 	shortOfMemory = level{20, 10}
@@ -50,22 +51,23 @@ func (l level) holds(average float64, before bool) bool {
 	return average < limit
 }
 
-// Pressures keeps what the leader hears of the pressure on nodes. A new leader begins anew.
+// Pressures tracks the pressure that nodes report to the leader. A new leader starts with no
+// history.
 type Pressures struct{ nodes map[string]*pressureRecord }
 
 type pressureRecord struct {
 	since, heard time.Time
-	cpu, memory  float64 // averages
+	cpu, memory  float64 // moving averages
 	is           Pressure
 }
 
-// Beat takes in a heartbeat and reports whether it changes All.
+// Beat records a heartbeat and reports whether the result of All changed.
 func (p *Pressures) Beat(hb Heartbeat, now time.Time) bool {
 	if p.nodes == nil {
 		p.nodes = map[string]*pressureRecord{}
 	}
 	r := p.nodes[hb.Node]
-	if hb.CPUPressure == nil || hb.MemoryPressure == nil { // its kernel does not tell
+	if hb.CPUPressure == nil || hb.MemoryPressure == nil { // the node's kernel does not report pressure
 		delete(p.nodes, hb.Node)
 		return r != nil && r.is != Pressure{}
 	}
@@ -91,7 +93,8 @@ func (p *Pressures) Beat(hb Heartbeat, now time.Time) bool {
 	return r.is != was
 }
 
-// All is how each node fares that has been heard for long enough.
+// All returns the pressure of each node that has reported for long enough and is either calm or
+// short of a resource.
 func (p *Pressures) All() map[string]Pressure {
 	all := map[string]Pressure{}
 	for name, r := range p.nodes {

@@ -9,22 +9,24 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// ReasonPrune is why a claim is not taken that removes more deployments at once
-// than it may. The text is in journals and reports: never change it.
+// ReasonPrune is the reason for refusing a claim that removes too many deployments at once. The
+// value is stored in journals and reports and must not change.
 const ReasonPrune signing.Reason = "mass-deletion"
 
-// pruneTrailer is the signed line by which a root signer allows it.
+// pruneTrailer is the commit trailer with which a root signer allows a mass deletion.
 const pruneTrailer = "Allow-Prune"
 
-// PruneGuard returns why a verdict must not be taken as a whole, nil when it may:
-// it removes more deployments than prune.max_deployments of the cluster.yaml
-// accepted before (by default one, or a third of them, whichever is more), or
-// the last one, and no root signer said "Allow-Prune: N" with an N of at least
-// as many in a commit of the range. Branch is the branch's name for advice. An
-// error means missing evidence.
+// PruneGuard returns a refusal if a verdict removes too many deployments, and nil otherwise. The
+// refusal applies to the entire verdict. The limit is prune.max_deployments in the previously
+// accepted cluster.yaml, and defaults to one deployment or a third of them, whichever is more.
+// Removing the last deployment always exceeds the limit. A root signer overrides the guard with the
+// trailer "Allow-Prune: N" on a commit in the range, where N is at least the number of deployments
+// removed.
 //
-// It counts from the last accepted claim, so that it is the claims, which every
-// node has in the same order, that decide, and not when a poll came.
+// branch is used only in the refusal's advice. An error means that evidence is missing.
+//
+// Removals are counted from the last accepted claim. Every node sees the same claims in the same
+// order, so the result does not depend on when a node polled.
 func PruneGuard(src signing.Source, from signing.Position, verdict *signing.Verdict, branch string) (*signing.Refusal, error) {
 	before, removed, left := countDeployments(from, verdict.Position)
 	if len(removed) == 0 {
@@ -51,8 +53,8 @@ func PruneGuard(src signing.Source, from signing.Position, verdict *signing.Verd
 	return pruneRefusal(pruning{removed: removed, before: before, most: most, left: left}, trust.Root, verdict.Position.Commit, branch), nil
 }
 
-// countDeployments compares two positions: how many deployments there were,
-// which of them are gone, and how many there are.
+// countDeployments returns the number of deployments in from, the sorted names of those that are
+// missing from to, and the number of deployments in to.
 func countDeployments(from, to signing.Position) (before int, removed []string, left int) {
 	for name, unit := range from.Units {
 		if name == signing.ClusterUnit || unit.Tree.IsZero() {
@@ -72,8 +74,8 @@ func countDeployments(from, to signing.Position) (before int, removed []string, 
 	return before, removed, left
 }
 
-// maxRemoved is how many of the deployments one claim may remove. A cluster.yaml
-// that cannot be read allows no more than the default.
+// maxRemoved returns how many deployments one claim may remove. It returns the default if
+// cluster.yaml cannot be parsed.
 func maxRemoved(src signing.Source, from signing.Position, before int) (int, error) {
 	fallback := max(1, before/3)
 	unit := from.Units[signing.ClusterUnit]
@@ -86,12 +88,12 @@ func maxRemoved(src signing.Source, from signing.Position, before int) (int, err
 	}
 	settings, err := desired.ParseCluster(data)
 	if err != nil || settings.MaxPrune == 0 {
-		return fallback, nil //nolint:nilerr // what cannot be read is not in force
+		return fallback, nil //nolint:nilerr // an invalid cluster.yaml sets no limit of its own
 	}
 	return settings.MaxPrune, nil
 }
 
-// pruning is what a refused claim would remove.
+// pruning describes the deployments that a refused claim would remove.
 type pruning struct {
 	removed            []string
 	before, most, left int

@@ -6,7 +6,7 @@ import (
 	"github.com/hashicorp/go-memdb"
 )
 
-// keptRefusals bounds the table; the audit log has them all.
+// keptRefusals limits the size of the refusal table. Older refusals remain in the audit log.
 const keptRefusals = 128
 
 func refusals() table[Refusal] {
@@ -17,7 +17,7 @@ func refusals() table[Refusal] {
 	}
 }
 
-// lastRefusal returns the newest refusal, nil when there is none.
+// lastRefusal returns the newest refusal, or nil if there is none.
 func lastRefusal(tx *memdb.Txn) *Refusal {
 	v, err := tx.Last(refusals().name, keyIndex)
 	if err != nil {

@@ -6,61 +6,62 @@ import (
 	"time"
 )
 
-// TrafficBeat is what a node says of the traffic that it sends: answers to names, and
-// requests through its ingress.
+// TrafficBeat is the part of a heartbeat that describes where the node's DNS server and ingress
+// send traffic.
 type TrafficBeat struct {
-	// Index is that of a state that names and routes follow: what was taken out of
-	// traffic by then gets nothing new from this node.
+	// Index is the raft index of the state that the node's DNS and routes reflect. The node sends
+	// no new traffic to replicas that were taken out of service at or before this index.
 	Index uint64 `json:"index"`
-	// Named are the replicas, of those that were taken out, whose address a client may
-	// still know from an answer of this node; Busy are those with requests in flight
-	// through its ingress. Both are sorted.
+	// Named and Busy list replicas that were taken out of service but may still receive traffic.
+	// Named lists replicas whose address a client may have cached from this node's DNS. Busy lists
+	// replicas with requests in flight through this node's ingress. Both are sorted.
 	Named []string `json:"named,omitempty"`
 	Busy  []string `json:"busy,omitempty"`
 }
 
-// uses reports whether something that went through the node may still reach the replica.
+// uses reports whether traffic through the node may still reach the replica. Cached DNS answers
+// count only if named is set.
 func (b *TrafficBeat) uses(replica string, named bool) bool {
 	return slices.Contains(b.Busy, replica) || named && slices.Contains(b.Named, replica)
 }
 
-// Settles reports whether the leader may wait for what the node says now and did not say
-// before: that nothing new is sent any more to what was taken out of traffic last, at the
-// index release, or that a replica has gone out of use.
+// Settles reports whether b shows progress since before that the leader may be waiting for. That is
+// the case if the node has caught up with release, the latest index at which a replica was taken
+// out of service, or if a replica that was in use no longer is.
 func (b *TrafficBeat) Settles(before *TrafficBeat, release uint64) bool {
 	unused := func(id string) bool { return !b.uses(id, true) }
 	return before.Index < release && release <= b.Index || slices.ContainsFunc(before.Named, unused) || slices.ContainsFunc(before.Busy, unused)
 }
 
-// ReleaseRequest asks that nothing reaches what is to be stopped.
+// ReleaseRequest asks whether traffic has stopped reaching a replica that is about to be stopped.
 type ReleaseRequest struct {
-	// Index is where the replica was taken out of traffic (Replica.LeftAt).
+	// Index is the raft index at which the replica was taken out of service (Replica.LeftAt).
 	Index uint64
-	// Replica is to be out of use too: no request to it is in flight and, with Named, no
-	// client knows its address any more. "" asks for the Index alone.
+	// Replica, if set, must also have no requests in flight. If Named is set too, no client may
+	// still have its address cached from DNS. If Replica is "", nodes only need to reach Index.
 	Replica string
 	Named   bool
 }
 
-// ReleasePatience is how long a node is waited for that does not follow.
+// ReleasePatience is how long the leader waits for a node to reach a requested index.
 const ReleasePatience = 5 * time.Second
 
-// Drains knows, for the time of a leader's term, which nodes still send something to
-// what is to be stopped. It decides and writes nothing, and knows the time from its
-// arguments alone. The zero value has heard of nobody.
+// Drains tracks, for one raft term, which nodes still send traffic to replicas that are about to be
+// stopped. It only answers queries: it writes nothing to the log and reads no clock. The zero value
+// is ready to use.
 //
-// A node that has not followed within ReleasePatience is not waited for again until it
-// has caught up with all that was asked for meanwhile: one that hangs holds up one stop,
-// and not every step of a rollout.
+// If a node does not reach a requested index within ReleasePatience, it is ignored until it has
+// caught up with every index requested in the meantime. A hung node therefore delays one stop, not
+// every step of a rollout.
 type Drains struct {
-	beats map[string]*TrafficBeat // nil: the node's build does not say it
-	// missed holds, of a node that is not waited for, the index that it must reach.
+	beats map[string]*TrafficBeat // a nil value means that the node's version does not report traffic
+	// missed maps each ignored node to the index that it must reach to be waited for again.
 	missed map[string]uint64
-	asked  map[uint64]time.Time // when an index was asked for first
+	asked  map[uint64]time.Time // when each index was first requested
 }
 
-// Beat takes what a node says in a heartbeat; nil from one whose build says nothing. It
-// reports whether that may answer a request.
+// Beat records the traffic report in a node's heartbeat. beat is nil if the node's version does not
+// send one. Beat reports whether the answer to a request may have changed.
 func (r *Drains) Beat(node string, beat *TrafficBeat) bool {
 	old, known := r.beats[node]
 	if r.beats == nil {
@@ -74,18 +75,19 @@ func (r *Drains) Beat(node string, beat *TrafficBeat) bool {
 	return beat.Index != old.Index || !slices.Equal(beat.Named, old.Named) || !slices.Equal(beat.Busy, old.Busy)
 }
 
-// Release is the answer to a request at a moment.
+// Release is the current answer to a ReleaseRequest.
 type Release struct {
-	// Waits are the nodes that still send, or are not known not to; none: the replica
-	// may be stopped.
+	// Waits lists the nodes that may still send traffic to the replica. If it is empty, the replica
+	// can be stopped.
 	Waits []string
-	// Until is when those that do not follow are given up; zero: all follow.
+	// Until is when the wait for lagging nodes times out. It is zero if no node in Waits is
+	// lagging.
 	Until time.Time
-	// Missed are those that were given up with this answer.
+	// Missed lists the nodes that timed out in this call.
 	Missed []string
 }
 
-// Ask answers a request. A member that is Down sends nothing.
+// Ask answers a request. Members that are Down are assumed to send no traffic.
 func (r *Drains) Ask(q ReleaseRequest, members []Node, now time.Time) Release {
 	since := r.since(q.Index, now)
 	var answer Release
@@ -120,7 +122,8 @@ func (r *Drains) Ask(q ReleaseRequest, members []Node, now time.Time) Release {
 	return answer
 }
 
-// since is when an index was asked for first. What was asked long ago is forgotten.
+// since returns when an index was first requested. It prunes requests that are more than an hour
+// old.
 func (r *Drains) since(index uint64, now time.Time) time.Time {
 	if at, ok := r.asked[index]; ok {
 		return at
@@ -133,20 +136,20 @@ func (r *Drains) since(index uint64, now time.Time) time.Time {
 	return now
 }
 
-// LeftAt is the raft index from which on neither names nor routes lead to the replica; 0
-// while they may.
+// LeftAt returns the raft index at which the replica was removed from DNS and routes, or 0 if it
+// may still be in them.
 func (r *Replica) LeftAt() uint64 {
 	switch {
 	case r.Phase.Final():
-		return r.ModifyIndex // nothing changes it any more
+		return r.ModifyIndex // a final replica is never modified again
 	case r.Stop:
 		return r.StopIndex
 	}
 	return 0
 }
 
-// LastRelease is the newest index at which a replica was taken out of traffic whose
-// container may still run: one that is to stop, or that somebody's hand has changed.
+// LastRelease returns the highest LeftAt among the replicas whose containers may still be running:
+// those that are marked to stop, and those that ended with Drift set.
 func (s *Snapshot) LastRelease() uint64 {
 	var newest uint64
 	replicas().walk(s.tx, func(r *Replica) bool {
@@ -156,7 +159,7 @@ func (s *Snapshot) LastRelease() uint64 {
 	return newest
 }
 
-// The index over the replicas that LastRelease looks at.
+// leavingIndex holds the replicas that LastRelease considers, all under leavingKey.
 const (
 	leavingIndex = "leaving"
 	leavingKey   = "-"

@@ -9,24 +9,24 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// Renaming finds renamed folders in what one claim changes. Git knows no renames, and
-// a volume is named after its deployment: a database that was merely renamed would
-// begin empty, while its data lies beside it.
+// Renaming detects deployment folders that a claim renames. Git does not record renames, and
+// volumes are named after their deployment. Without this check, a renamed database would start with
+// an empty volume while its data remains under the old name.
 type Renaming struct {
-	// Before and After are the units of the accepted positions.
+	// Before and After are the accepted units before and after the claim.
 	Before, After map[string]signing.Unit
-	// Old and New are what ran of a deployment before and what runs afterwards; nil
-	// when that is nothing, or not known.
+	// Old and New return a deployment's definition before and after the claim. They return nil if
+	// the deployment does not run or its definition is unknown.
 	Old, New func(deployment string) *desired.Deployment
 	Commit   signing.Hash
 }
 
-// maxLeftVolumes bounds the list: the oldest are forgotten first.
+// maxLeftVolumes limits View.LeftVolumes. The oldest entries are dropped first.
 const maxLeftVolumes = 1000
 
-// Left is the list of left volumes behind the claim, from the one before it. A
-// deployment that came and does not run yet may declare anything: it stands there
-// with all that it could mean until it runs.
+// Left returns View.LeftVolumes after the claim, given the list known before it. A new deployment
+// that does not run yet could declare any volume, so all its candidate volumes stay listed until it
+// runs.
 func (r Renaming) Left(known []LeftVolume) []LeftVolume {
 	all := append(slices.Clone(known), r.found(known)...)
 	all = slices.DeleteFunc(all, r.settled)
@@ -53,9 +53,9 @@ func (r Renaming) Keeps(known []LeftVolume, deployment, volume string) bool {
 	})
 }
 
-// found lists each volume of a deployment that goes with the claim, for each that
-// comes with it: for the one with the same content, or else for all that did not take
-// the place of another.
+// found pairs each deployment that the claim adds with the volumes of the removed deployments that
+// it may be a rename of. The candidates are the removed folders with identical content. If there
+// are none, they are all removed folders that are not identical to another added folder.
 func (r Renaming) found(known []LeftVolume) []LeftVolume {
 	went, came := missingFolders(r.Before, r.After), missingFolders(r.After, r.Before)
 	gone, moved := map[signing.Hash][]string{}, map[signing.Hash]bool{}
@@ -81,7 +81,8 @@ func (r Renaming) found(known []LeftVolume) []LeftVolume {
 	return out
 }
 
-// volumesLeft lists the volumes of a deployment that went, for one that came.
+// volumesLeft returns a LeftVolume of the added deployment for each non-external volume of the
+// removed deployment from.
 func (r Renaming) volumesLeft(known []LeftVolume, from, deployment string) []LeftVolume {
 	old := r.Old(from)
 	if old == nil {
@@ -93,7 +94,7 @@ func (r Renaming) volumesLeft(known []LeftVolume, from, deployment string) []Lef
 			continue
 		}
 		left := LeftVolume{Deployment: deployment, Volume: v.Name, From: from, Engine: old.EngineVolume(v.Name), Commit: r.Commit}
-		// It was renamed twice, and never had the data under its second name.
+		// If the folder was renamed twice, the data is still under the first name.
 		for _, l := range known {
 			if l.Deployment == from && l.Volume == v.Name {
 				left.From, left.Engine = l.From, l.Engine
@@ -104,7 +105,7 @@ func (r Renaming) volumesLeft(known []LeftVolume, from, deployment string) []Lef
 	return out
 }
 
-// settled reports whether nobody has to be asked about a volume any more.
+// settled reports whether a left volume no longer needs a decision from the user.
 func (r Renaming) settled(l LeftVolume) bool {
 	if folderOf(r.After[l.Deployment]).IsZero() || !folderOf(r.After[l.From]).IsZero() {
 		return true
@@ -115,13 +116,13 @@ func (r Renaming) settled(l LeftVolume) bool {
 	}
 	v := volumeOf(d, l.Volume)
 	if v != nil && v.From == "" && v.Restores() && v.Restore.Volume == "" && v.Restore.Cluster == "" {
-		return false // the restore line came along with the folder, and the backups have the old name
+		return false // x-jaco-restore was carried over with the folder, but the backups have the old name
 	}
 	return v == nil || v.From != "" || v.Engine != ""
 }
 
-// folderOf is the content of a unit on the branch, approved or not; zero when it is
-// not there.
+// folderOf returns the hash of a unit's content on the branch, whether approved or not. It returns
+// zero if the unit is not on the branch.
 func folderOf(u signing.Unit) signing.Hash {
 	if u.Since.IsZero() {
 		return u.Tree
@@ -129,8 +130,8 @@ func folderOf(u signing.Unit) signing.Hash {
 	return u.Waits
 }
 
-// missingFolders lists the deployments that one side has on the branch and the other
-// has not, sorted.
+// missingFolders returns the sorted names of the deployments that are on the branch in there but
+// not in here.
 func missingFolders(there, here map[string]signing.Unit) []string {
 	var names []string
 	for _, name := range slices.Sorted(maps.Keys(there)) {
@@ -141,7 +142,8 @@ func missingFolders(there, here map[string]signing.Unit) []string {
 	return names
 }
 
-// Advice returns the lines that resolve the wait, for the deployment's compose file.
+// Advice explains why the volume is blocked, and which line in the deployment's compose file
+// unblocks it.
 func (l LeftVolume) Advice() string {
 	return fmt.Sprintf("volume %s would begin empty, but the same commit removed deployment %s, which had a volume of that name; "+
 		"below volumes.%s in deployments/%s/compose.yaml, write `%s` to go on with its data, or `x-jaco-from: %s` to begin empty",
@@ -156,7 +158,7 @@ func TakeOverLine(engine string) string {
 	return "name: " + engine
 }
 
-// volumeOf is a volume of a deployment by its declared name, or nil.
+// volumeOf returns the deployment's volume with the given declared name, or nil.
 func volumeOf(d *desired.Deployment, name string) *desired.Volume {
 	i := slices.IndexFunc(d.Volumes, func(v desired.Volume) bool { return v.Name == name })
 	if i < 0 {

@@ -22,15 +22,15 @@ func replicas() table[Replica] {
 	}
 }
 
-// replicaIDLength characters of base32 are 60 bits.
+// replicaIDLength is the length of a replica id. Twelve base32 characters hold 60 bits.
 const replicaIDLength = 12
 
 // replicaIDs is the alphabet of replica ids: lower-case base32.
 const replicaIDs = "abcdefghijklmnopqrstuvwxyz234567"
 
-// ReplicaID is the id of a replica: 12 characters of lower-case base32 that
-// follow from what it is an attempt at, so that planning twice gives the same
-// id. Never change it: ids are labels of running containers.
+// ReplicaID returns the id of a replica: 12 lower-case base32 characters. The id is a hash of the
+// arguments, so planning the same replica twice gives the same id. The algorithm must not change,
+// because running containers are labelled with these ids.
 func ReplicaID(clusterID, deployment, service string, slot int, serial uint64) string {
 	h := sha256.New()
 	h.Write([]byte("jaco replica v1\x00"))
@@ -40,7 +40,7 @@ func ReplicaID(clusterID, deployment, service string, slot int, serial uint64) s
 	}
 	h.Write(binary.BigEndian.AppendUint64(nil, uint64(slot)))
 	h.Write(binary.BigEndian.AppendUint64(nil, serial))
-	// Base32 of the first bits of the sum, five to a character.
+	// Encode the first 60 bits of the hash in base32.
 	bits := binary.BigEndian.Uint64(h.Sum(make([]byte, 0, sha256.Size)))
 	var id [replicaIDLength]byte
 	for i := range id {
@@ -53,7 +53,7 @@ func validReplicaID(id string) bool {
 	return len(id) == replicaIDLength && strings.Trim(id, replicaIDs) == ""
 }
 
-// createReplica makes an assignment. What a node reports starts empty.
+// createReplica records a new assignment. The fields that the node reports start empty.
 func (t *tx) createReplica(r Replica) error {
 	switch {
 	case !validReplicaID(r.ID):
@@ -62,7 +62,7 @@ func (t *tx) createReplica(r Replica) error {
 		return fmt.Errorf("%w: replica %s: slot %d", ErrInvalid, r.ID, r.Slot)
 	case r.Attempt < 0:
 		return fmt.Errorf("%w: replica %s: attempt %d", ErrInvalid, r.ID, r.Attempt)
-	case r.Revision.IsZero() || r.SpecHash == "": // the audit chain hashes refusals: their texts never change
+	case r.Revision.IsZero() || r.SpecHash == "": // the audit chain hashes these error texts, so they must not change
 		return fmt.Errorf("%w: replica %s says not what to run", ErrInvalid, r.ID)
 	case r.Phase != Assigned:
 		return fmt.Errorf("%w: replica %s starts as %q", ErrInvalid, r.ID, r.Phase)
@@ -108,8 +108,9 @@ func (t *tx) stopReplica(id string) error {
 	return replicas().put(t.Txn, r)
 }
 
-// loseReplica ends a replica whose node is down. A final one stays as it is.
-// A node that answers again keeps its replicas, whatever was planned before.
+// loseReplica marks a replica as Lost because its node is down. A replica in a final phase is left
+// unchanged. It returns ErrConflict if the node has come back since the plan was made, so that the
+// node keeps its replicas.
 func (t *tx) loseReplica(id string) error {
 	old := replicas().get(t.Txn, id)
 	if old == nil {
@@ -121,7 +122,7 @@ func (t *tx) loseReplica(id string) error {
 	return t.lose(old, "node "+old.Node+" is down")
 }
 
-// loseReplicasOf ends all replicas of a node.
+// loseReplicasOf marks all of a node's replicas as Lost, except those in a final phase.
 func (t *tx) loseReplicasOf(node, reason string) error {
 	for _, r := range replicas().list(t.Txn, "node", node) {
 		if err := t.lose(&r, reason); err != nil {
@@ -144,7 +145,7 @@ func (t *tx) lose(old *Replica, reason string) error {
 	)
 }
 
-// removeReplica forgets a final replica.
+// removeReplica deletes the record of a replica, which must be in a final phase.
 func (t *tx) removeReplica(id string) error {
 	old := replicas().get(t.Txn, id)
 	if old == nil {
@@ -169,7 +170,7 @@ func (t *tx) reportReplicas(c *ReportReplicas) error {
 	for _, report := range c.Reports {
 		old := replicas().get(t.Txn, report.ID)
 		if old == nil {
-			continue // removed meanwhile: the node will hear of it
+			continue // the replica was removed; the node will see that in the state
 		}
 		if old.Node != c.Node {
 			return fmt.Errorf("%w: node %q reports on replica %s of node %s", ErrInvalid, c.Node, old.ID, old.Node)
@@ -190,7 +191,7 @@ func (t *tx) reportReplicas(c *ReportReplicas) error {
 	return nil
 }
 
-// withReport returns r as a report of the time now leaves it.
+// withReport returns r updated with a report that is applied at time now.
 func withReport(r Replica, p ReplicaReport, now time.Time) Replica {
 	said := p.Over(ReplicaReport{
 		Phase: r.Phase, Reason: r.Reason, ReasonCode: r.ReasonCode, ContainerID: r.ContainerID, ImageDigest: r.ImageDigest, Address: r.Address,
@@ -209,9 +210,9 @@ func withReport(r Replica, p ReplicaReport, now time.Time) Replica {
 	return r
 }
 
-// Over returns what an earlier report and this one say together. What this one leaves out
-// stands. A phase that lies behind is ignored together with its reason; the rest of the
-// report still counts. State, names and traces all merge reports by it.
+// Over merges p onto an earlier report. Fields that p leaves empty keep their earlier values. If p
+// would move the phase backwards, its phase and reason are ignored, but its other fields still
+// apply. The state, DNS and traces all merge reports with this method.
 func (p ReplicaReport) Over(earlier ReplicaReport) ReplicaReport {
 	switch {
 	case p.Phase == "" || p.Phase == earlier.Phase:
@@ -235,8 +236,8 @@ func (p ReplicaReport) Over(earlier ReplicaReport) ReplicaReport {
 	return p
 }
 
-// precedes reports whether a replica may go from p to q: forward, or between
-// the live phases.
+// precedes reports whether a replica may move from phase p to phase q. A replica moves only
+// forward, or between the live phases.
 func (p Phase) precedes(q Phase) bool {
 	if p.Live() && q.Live() {
 		return true
@@ -244,7 +245,7 @@ func (p Phase) precedes(q Phase) bool {
 	return p.rank() < q.rank()
 }
 
-// rank orders the phases; those of equal rank exclude each other.
+// rank returns the position of p in a replica's life cycle. Phases of equal rank are alternatives.
 func (p Phase) rank() int {
 	switch p {
 	case Assigned:
@@ -257,7 +258,7 @@ func (p Phase) rank() int {
 		return 3
 	case Stopping:
 		return 4
-	default: // the final ones
+	default: // the final phases
 		return 5
 	}
 }

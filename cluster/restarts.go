@@ -2,17 +2,17 @@ package cluster
 
 import "time"
 
-// Restarts tells of the replicas before one in its slot that ran the same and ended by
-// themselves, or with their node. From FormatJobs on.
+// Restarts summarizes the earlier replicas in a slot that ran the same spec and either exited on
+// their own or were lost with their node. It is stored from FormatJobs on.
 type Restarts struct {
 	Count int
-	Since time.Time // when the first of them ended
-	// Reason and ExitCode are those of the last one's end.
+	Since time.Time // when the first of those replicas ended
+	// Reason and ExitCode describe how the last of those replicas ended.
 	Reason   string
 	ExitCode int
 }
 
-// RestartsAfter are those of a replica that takes the place of one that ended.
+// RestartsAfter returns the Restarts of the replica that replaces ended.
 func RestartsAfter(ended *Replica) Restarts {
 	r := ended.Restarts
 	if r.Count == 0 {
@@ -23,12 +23,12 @@ func RestartsAfter(ended *Replica) Restarts {
 	return r
 }
 
-// RestartStatus is how often a replica was started again.
+// RestartStatus describes how often a replica was restarted.
 type RestartStatus struct {
 	Count    int       `json:"count"`
-	Since    time.Time `json:"since"` // when the first end was recorded that it made up for
+	Since    time.Time `json:"since"` // when the exit that caused the first restart was recorded
 	Reason   string    `json:"reason"`
-	ExitCode int       `json:"exit_code"` // with Reason, of the last end
+	ExitCode int       `json:"exit_code"` // ExitCode and Reason describe the most recent exit
 }
 
 func (r Restarts) status() *RestartStatus {

@@ -6,13 +6,13 @@ import (
 	"github.com/jaco-sh/jaco/desired"
 )
 
-// RollbackNeeding returns the newest revision of a deployment that has left a copy, for example by
-// a restore, and whose rollback would return to that copy. It returns nil if there is none. Such a
-// copy must not be given up.
+// RollbackNeeding returns a deployment's newest revision if that revision no longer uses the copy
+// c, for example after a restore, but its rollback would use c again. It returns nil if there is no
+// such revision. A copy that a rollback needs must not be given up.
 //
 // v is the accepted view, not the view in force. node is the state of the copy's node, or "" if it
-// is not a member. A copy that a rollback is waiting for on a node that is down may be given up,
-// because that is how its service is released.
+// is not a member. If a rollback is already waiting for the copy and the node is down, the result
+// is nil, because giving up the copy is the way to unblock the service.
 func (v *View) RollbackNeeding(c *Volume, node NodeState, statuses []DeploymentStatus) *Accepted {
 	if v == nil || node == "" || c.State != VolumeHeld || !c.Binds() {
 		return nil
@@ -43,8 +43,8 @@ func (a *Accepted) fallbacks(s DeploymentStatus) []*Accepted {
 	return []*Accepted{target, a.RollbackTarget(failed)}
 }
 
-// declaredBy reports whether a revision has the volume: by name, or as the unnamed volume of one of
-// its services.
+// declaredBy reports whether d contains the volume, either by name or as an unnamed volume of one
+// of its services.
 func (v *Volume) declaredBy(d *desired.Deployment) bool {
 	if d == nil {
 		return false

@@ -11,15 +11,16 @@ import (
 )
 
 const (
-	// RunRequestAge is how long after its own time a tag can start a run.
+	// RunRequestAge is how long after its timestamp a tag can start a run.
 	RunRequestAge = 24 * time.Hour
-	// maxRunRequests and maxRefusedRuns bound what is remembered. Only who may ask for runs
-	// can fill the first; anybody who may push tags fills the second.
+	// maxRunRequests and maxRefusedRuns limit the accepted and refused requests in the state. They
+	// are separate because only authorized signers can add accepted requests, while anyone who can
+	// push tags can add refused ones.
 	maxRunRequests = 1000
 	maxRefusedRuns = 100
 )
 
-// RunID tells one request for a run from another (signing.RunTag.ID). The zero id is none.
+// RunID identifies a run request (signing.RunTag.ID). The zero value means no request.
 type RunID [32]byte
 
 // RunRequest is a signed tag that requests a job run or a backup. The state keeps it so that the
@@ -33,7 +34,7 @@ type RunRequest struct {
 	// FormatLineage on.
 	Volumes  []string
 	Signer   string
-	SignedAt time.Time // in the tag
+	SignedAt time.Time // the tag's timestamp
 	// Content is the raw tag. Each node verifies it before it starts the run or backup.
 	Content []byte
 	// Refused is why the tag was refused, with the remedy; "" if it was accepted.
@@ -54,10 +55,12 @@ func (q *RunRequest) Waits(now time.Time) bool {
 // KindRequestRun is the kind of RequestRun.
 const KindRequestRun CommandKind = "run-requested"
 
-// RequestRun records a run or backup tag that the proposer has accepted or refused. A known id
-// changes nothing. Apply sets CreatedAt and the indexes, and may set Refused. ErrInvalid: no id
-// or tag; or, for an accepted tag, a bad name, no signer, no time, or content that is empty or
-// larger than signing.MaxApprovalTag.
+// RequestRun records a run or backup tag that the proposer has accepted or refused. It has no
+// effect if the id is already recorded. Apply sets CreatedAt and the indexes, and may set Refused.
+//
+// Apply returns ErrInvalid if the id or tag is missing. For an accepted tag, it also returns
+// ErrInvalid if a name is invalid, the signer or time is missing, or the content is empty or larger
+// than signing.MaxApprovalTag.
 type RequestRun struct {
 	Request RunRequest
 }
@@ -112,7 +115,9 @@ func (t *tx) makeRoom(q *RunRequest) error {
 		case known.Refused != "":
 			refused = append(refused, known)
 		case q.Refused == "" && known.SignedAt.Sub(q.SignedAt) > 2*RunRequestAge:
-			// No honest node took both. A leader that lied must not have the last word on what is old.
+			// An honest node cannot have accepted both tags, so the future-dated request is
+			// dropped. Otherwise a dishonest leader could use such requests to make all new tags
+			// look too old.
 			if err := t.dropRequest(&known); err != nil {
 				return err
 			}
@@ -136,8 +141,8 @@ func (t *tx) makeRoom(q *RunRequest) error {
 	return nil
 }
 
-// beginRun gives a request its run: one, and another only where its node took the first along
-// or refused it.
+// beginRun records r as the run for its request, if it has one. A request gets a second run only if
+// the first was Lost or Rejected.
 func (t *tx) beginRun(r *Replica) error {
 	if r.Request == (RunID{}) {
 		return nil
@@ -156,13 +161,13 @@ func (t *tx) beginRun(r *Replica) error {
 	return runRequests().put(t.Txn, q)
 }
 
-// RunRequest returns a request for a run by its id.
+// RunRequest returns the run request with the given id.
 func (s *Snapshot) RunRequest(id RunID) (RunRequest, bool) {
 	return find(s, runRequests(), string(id[:]))
 }
 
-// RunRequests lists the requests for runs that are remembered, the refused ones among them, in
-// the order in which they came.
+// RunRequests returns the stored run requests, including refused requests, in the order in which
+// they were recorded.
 func (s *Snapshot) RunRequests() []RunRequest {
 	all := runRequests().list(s.tx, keyIndex)
 	slices.SortFunc(all, func(a, b RunRequest) int { return cmp.Compare(a.CreateIndex, b.CreateIndex) })

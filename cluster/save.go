@@ -13,15 +13,16 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// A snapshot is snapshotMagic and then records: a kind (1 byte), the length of
-// the body (4 bytes big-endian), the body. Tables follow each other in the
-// order of saveTables and saveBodies, and keys within a table, so that equal
-// states give equal bytes. The last record's body is the SHA-256 of everything
-// before the record. Bodies are messages of log.proto, but for objects (type,
-// id, data) and audit entries (their canonical encoding).
+// snapshotMagic starts a snapshot. It is followed by records, each made of a kind (1 byte), the
+// length of the body (4 bytes, big-endian) and the body. Tables are written in the order of
+// saveTables and saveBodies, and each table in key order, so equal states produce equal bytes. The
+// body of the last record is the SHA-256 of everything before that record.
+//
+// Bodies are messages from log.proto, except for git objects (see encodeObject) and audit entries,
+// which use their canonical encoding.
 const snapshotMagic = "JACO cluster snapshot 1\n"
 
-// recordKind says what a record of a snapshot holds. Never renumber.
+// recordKind identifies the content of a snapshot record. The values must not be renumbered.
 type recordKind uint8
 
 const (
@@ -41,7 +42,7 @@ const (
 	recordToken      recordKind = 14
 	recordMeshNode   recordKind = 15
 	recordSlice      recordKind = 16
-	// Of the certificate storage.
+	// Certificate storage.
 	recordCertificate       recordKind = 17
 	recordCertificateLock   recordKind = 18
 	recordCertificateWriter recordKind = 19
@@ -57,12 +58,11 @@ const (
 	recordEnd          recordKind = 255
 )
 
-// maxRecord bounds a record, so that a damaged length cannot ask for all
-// memory.
+// maxRecord limits the size of a record, so that a corrupt length cannot exhaust memory.
 const maxRecord = 64 << 20
 
-// Save writes a snapshot of the present state. It may run while entries are
-// applied. Two nodes at the same index write the same bytes.
+// Save writes a snapshot of the current state. It may run concurrently with Apply. Two nodes at the
+// same index write the same bytes.
 func (s *State) Save(w io.Writer) error { return s.Read().Save(w) }
 
 // Save writes the snapshot in a form that State.Load reads.
@@ -117,8 +117,9 @@ func saveTable[T any, M proto.Message](s *Snapshot, rw *recordWriter, kind recor
 	}, keyIndex)
 }
 
-// saveBodies writes what is not a message: objects and the audit log. Segments
-// are in between, because the recent entries continue them.
+// saveBodies writes the git objects and the audit log, which are not protobuf messages. The segment
+// table comes before the recent audit entries, because those entries continue the segments' hash
+// chain.
 func (s *Snapshot) saveBodies(rw *recordWriter) {
 	knownObjects().walk(s.tx, func(known *knownObject) bool {
 		o, err := s.objects.Object(known.ID)
@@ -136,8 +137,8 @@ func (s *Snapshot) saveBodies(rw *recordWriter) {
 	}, keyIndex)
 }
 
-// encodeObject is an object in a snapshot: the index that brought it, its id,
-// its type, its data.
+// encodeObject returns the snapshot record of a git object: the raft index that added it, then its
+// id, type and data.
 func encodeObject(known knownObject, o signing.Object) []byte {
 	b := make([]byte, 0, 8+len(known.ID)+1+len(o.Data))
 	b = binary.BigEndian.AppendUint64(b, known.Index)
@@ -192,14 +193,13 @@ func (rw *recordWriter) message(kind recordKind, m proto.Message) {
 	rw.record(kind, body)
 }
 
-// recordReader reads what recordWriter wrote.
+// recordReader reads the records that recordWriter writes.
 type recordReader struct {
 	r   io.Reader
-	sum hash.Hash // of everything read
+	sum hash.Hash // running checksum of the input
 }
 
-// next returns the next record. An error wraps ErrCorrupt when the input ends
-// early or makes no sense.
+// next returns the next record. The error wraps ErrCorrupt if the input is truncated or malformed.
 func (rr *recordReader) next() (recordKind, []byte, error) {
 	var head [5]byte
 	if err := rr.read(head[:]); err != nil {

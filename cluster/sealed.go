@@ -37,9 +37,8 @@ func (t *tx) putSealed(c *PutSealed) error {
 	return nil
 }
 
-// forgetRecipient takes a name off all sealed items. A newcomer of that name
-// has another key than the one that they are encrypted to: who looks for items
-// to seal anew must find that it lacks them.
+// forgetRecipient removes a node name from the recipients of all sealed items. A new node with that
+// name has a different key and cannot decrypt them, so they must show up as needing re-encryption.
 func (t *tx) forgetRecipient(name string) error {
 	for _, item := range sealedItems().list(t.Txn, keyIndex) {
 		if !slices.Contains(item.Recipients, name) {

@@ -12,17 +12,18 @@ type BackupRight int
 
 // The rights to backups.
 const (
-	// BackupRead allows listing and restoring them through a voter.
+	// BackupRead allows listing and restoring backups through a voter.
 	BackupRead BackupRight = iota + 1
-	// BackupManage also allows deleting them and storing verification results through a voter.
+	// BackupManage also allows deleting backups and storing verification results through a voter.
 	BackupManage
 )
 
 // BackupGrant is a node's access to the backups of one volume.
 type BackupGrant struct {
 	Right BackupRight
-	// Engine is set for a former name that only a backup record gives. Records are not signed, so
-	// the grant then covers only backups that were taken from this engine volume.
+	// Engine is set if the grant is for a former name of the volume that is known only from a
+	// backup record. Records are not signed, so such a grant covers only backups that were taken
+	// from this engine volume.
 	Engine string
 }
 
@@ -173,7 +174,8 @@ type backupNamer struct {
 	views   []*View
 }
 
-// of maps each name to its BackupGrant.Engine. It never includes the cluster's state.
+// of returns the present and former names of a volume's backups, each with its BackupGrant.Engine.
+// The result never includes backups of the cluster's state.
 func (b backupNamer) of(name DataName) map[DataName]string {
 	names := map[DataName]string{}
 	for _, view := range b.views {

@@ -13,22 +13,21 @@ import (
 	"github.com/hashicorp/go-memdb"
 )
 
-// AuditStore keeps sealed segments of the audit log. Implementations are safe
-// for concurrent use.
+// AuditStore stores segments of the audit log. Implementations are safe for concurrent use.
 type AuditStore interface {
-	// PutSegment stores a segment durably before it returns; storing one
-	// again changes nothing.
+	// PutSegment stores a segment durably before it returns. It is idempotent.
 	PutSegment(s Segment, body []byte) error
 	// Segment returns the body of a segment, or an error that wraps
 	// ErrNotFound. The caller checks it against the hash.
 	Segment(s Segment) ([]byte, error)
 }
 
-// Segment identifies 1,024 consecutive audit entries that left the state.
+// Segment identifies 1,024 consecutive audit entries that were moved from the state to the
+// AuditStore.
 type Segment struct {
 	First uint64   // number of the first entry
-	Last  uint64   // number of the last
-	Head  [32]byte // Hash of the last
+	Last  uint64   // number of the last entry
+	Head  [32]byte // Hash of the last entry
 	Hash  [32]byte // SHA-256 of the segment's bytes
 }
 
@@ -36,8 +35,8 @@ func segments() table[Segment] {
 	return table[Segment]{name: "segment", key: func(s *Segment) string { return numberKey(s.First) }}
 }
 
-// When more than recentAudit entries are in the state, the oldest
-// segmentEntries of them become a segment. Every node seals at the same entry.
+// When the state holds more than recentAudit audit entries, the oldest segmentEntries of them are
+// moved into a segment. Every node does so at the same entry.
 const (
 	recentAudit    = 2048
 	segmentEntries = 1024
@@ -46,8 +45,8 @@ const (
 // segmentMagic starts the bytes of a segment.
 const segmentMagic = "JACO audit segment 1\n"
 
-// seal makes a segment of the oldest entries when there are enough; newest is
-// the number of the newest entry.
+// seal moves the oldest audit entries into a segment if the state holds more than recentAudit.
+// newest is the number of the newest entry.
 func (t *tx) seal(newest uint64, store AuditStore) error {
 	sealed := lastSealed(t.Txn)
 	if newest-sealed <= recentAudit {
@@ -84,7 +83,8 @@ func lastSealed(tx *memdb.Txn) uint64 {
 	return 0
 }
 
-// encodeSegment returns the bytes of a segment: each entry after its length.
+// encodeSegment returns the bytes of a segment: segmentMagic, then each entry prefixed with its
+// length.
 func encodeSegment(entries []AuditEntry) []byte {
 	body := []byte(segmentMagic)
 	for i := range entries {
@@ -95,8 +95,7 @@ func encodeSegment(entries []AuditEntry) []byte {
 	return body
 }
 
-// decodeSegment checks a segment's bytes against what the state knows of it
-// and returns its entries.
+// decodeSegment checks body against the hash in s and returns its entries.
 func decodeSegment(s Segment, body []byte) ([]AuditEntry, error) {
 	if sha256.Sum256(body) != s.Hash {
 		return nil, fmt.Errorf("%w: audit segment %d does not match its hash", ErrCorrupt, s.First)
@@ -116,9 +115,9 @@ func decodeSegment(s Segment, body []byte) ([]AuditEntry, error) {
 	return entries, nil
 }
 
-// CheckSegment checks bytes that came from elsewhere before they are stored:
-// they hash to what the state says, and hold the entries from First to Last as
-// one chain that ends in Head. An error wraps ErrCorrupt.
+// CheckSegment validates a segment body from an outside source before it is stored. The body must
+// match s.Hash, and must hold the entries from First to Last as an unbroken chain that ends in
+// Head. Any error wraps ErrCorrupt.
 func CheckSegment(s Segment, body []byte) error {
 	entries, err := decodeSegment(s, body)
 	if err != nil {
@@ -130,7 +129,7 @@ func CheckSegment(s Segment, body []byte) error {
 	return s.holds(entries, AuditHead{Number: s.First - 1, Hash: entries[0].Previous})
 }
 
-// holds checks that entries are the segment's and continue the chain from head.
+// holds checks that entries continue the hash chain from head and end at the segment's last entry.
 func (s Segment) holds(entries []AuditEntry, head AuditHead) error {
 	for i := range entries {
 		if err := entries[i].follows(head); err != nil {
@@ -144,9 +143,9 @@ func (s Segment) holds(entries []AuditEntry, head AuditHead) error {
 	return nil
 }
 
-// MissingSegments lists, oldest first, the segments that the state names and
-// the AuditStore does not have: a node that was given a snapshot has yet to
-// fetch them. It reads no bodies where the store can tell without.
+// MissingSegments returns the segments that the state refers to but the AuditStore lacks, oldest
+// first. A node that received a snapshot must still fetch them. Bodies are read only if the store
+// has no HasSegment method.
 func (s *Snapshot) MissingSegments() []Segment {
 	has := func(segment Segment) bool {
 		_, err := s.audit.Segment(segment)
@@ -158,10 +157,10 @@ func (s *Snapshot) MissingSegments() []Segment {
 	return slices.DeleteFunc(s.Segments(), has)
 }
 
-// segmentHolder is an AuditStore that can tell what it has without reading it.
+// segmentHolder is an AuditStore that can check for a segment without reading it.
 type segmentHolder interface {
-	// HasSegment reports whether the store has a body for the segment; it may be
-	// damaged, which reading it shows.
+	// HasSegment reports whether the store has a body for the segment. It does not check the body
+	// for damage.
 	HasSegment(s Segment) bool
 }
 
@@ -170,7 +169,7 @@ var (
 	_ segmentHolder = (*DirAudit)(nil)
 )
 
-// MemoryAudit is an AuditStore in memory, for tests.
+// MemoryAudit is an in-memory AuditStore for tests.
 type MemoryAudit struct {
 	mu       sync.Mutex // guards segments
 	segments map[Segment][]byte
@@ -206,9 +205,9 @@ func (m *MemoryAudit) HasSegment(s Segment) bool {
 	return ok
 }
 
-// DirAudit is an AuditStore in a directory, one file a segment. Files are
-// named by number and hash, so that the segments of a state that was replaced
-// by a restored one do not get in the way.
+// DirAudit is an AuditStore that keeps one file per segment in a directory. File names contain the
+// first entry's number and the hash, so that segments from before a restore do not collide with
+// those of the restored state.
 type DirAudit struct{ dir string }
 
 var (
@@ -216,7 +215,7 @@ var (
 	_ AuditStore = (*DirAudit)(nil)
 )
 
-// OpenAudit returns a store in dir, which is made when it is not there.
+// OpenAudit returns a store in dir, and creates the directory if necessary.
 func OpenAudit(dir string) (*DirAudit, error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, fmt.Errorf("make audit directory: %w", err)
@@ -228,8 +227,7 @@ func (d *DirAudit) path(s Segment) string {
 	return filepath.Join(d.dir, fmt.Sprintf("%016d-%x.audit", s.First, s.Hash[:8]))
 }
 
-// PutSegment implements AuditStore. A file that is there but damaged is
-// replaced.
+// PutSegment implements AuditStore. It replaces an existing file that is damaged.
 func (d *DirAudit) PutSegment(s Segment, body []byte) error {
 	if have, err := os.ReadFile(d.path(s)); err == nil && sha256.Sum256(have) == s.Hash {
 		return nil
@@ -252,7 +250,7 @@ func (d *DirAudit) Segment(s Segment) ([]byte, error) {
 	return body, nil
 }
 
-// LinkTo puts segments into another directory of the same disk, where they take no room.
+// LinkTo hard-links segments into another directory on the same file system.
 func (d *DirAudit) LinkTo(directory string, segments []Segment) error {
 	for _, s := range segments {
 		err := os.Link(d.path(s), filepath.Join(directory, filepath.Base(d.path(s))))
@@ -266,14 +264,13 @@ func (d *DirAudit) LinkTo(directory string, segments []Segment) error {
 	return nil
 }
 
-// HasSegment reports whether there is a file of the segment.
+// HasSegment reports whether the segment's file exists.
 func (d *DirAudit) HasSegment(s Segment) bool {
 	info, err := os.Stat(d.path(s))
 	return err == nil && info.Mode().IsRegular()
 }
 
-// writeFile writes a file so that after a crash it is there whole or not at
-// all. Only the owner may read it.
+// writeFile writes a file atomically and durably, with mode 0600.
 func writeFile(path string, body []byte) error {
 	temporary, err := writeTemporary(filepath.Dir(path), body)
 	if err != nil {

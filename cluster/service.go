@@ -9,12 +9,13 @@ import (
 // DataBranch identifies the data in one volume of a deployment.
 type DataBranch struct {
 	Engine string // the volume's name on the engine
-	Branch uint64 // of the live copy; 0 if unknown
+	Branch uint64 // branch of the live copy; 0 if unknown
 }
 
 func (s *Service) hasGateData() bool { return len(s.GateData) > 0 || s.RerunFrom > 0 }
 
-// hasRollbackData reports whether a plan records kept services or the data of gates.
+// hasRollbackData reports whether a plan sets DeploymentStatus.Kept or a migration gate's GateData
+// or RerunFrom.
 func (c *ApplyPlan) hasRollbackData() bool {
 	return slices.ContainsFunc(c.Services, func(s Service) bool { return s.hasGateData() }) ||
 		slices.ContainsFunc(c.Deployments, func(d DeploymentStatus) bool { return len(d.Kept) > 0 })
@@ -24,7 +25,7 @@ func services() table[Service] {
 	return table[Service]{name: "service", key: func(s *Service) string { return serviceKey(s.Deployment, s.Name) }}
 }
 
-// serviceKey is a service's key in its table and in Expectation.
+// serviceKey returns a service's key in its table and in Expectation.
 func serviceKey(deployment, service string) string { return deployment + "/" + service }
 
 // putService replaces a service's record. An identical record changes nothing. NextSerial must
@@ -59,8 +60,8 @@ func (t *tx) putService(s Service) error {
 	return services().put(t.Txn, s)
 }
 
-// dropService forgets a service that has no replica left: with the record its
-// serials go, and they must not be used again beside older replicas.
+// dropService deletes a service's record. It fails while the service has replicas, because deleting
+// the record resets its serials, which could then collide with those of the remaining replicas.
 func (t *tx) dropService(k ServiceKey) error {
 	key := serviceKey(k.Deployment, k.Service)
 	if services().get(t.Txn, key) == nil {

@@ -2,9 +2,9 @@ package cluster
 
 import "github.com/jaco-sh/jaco/desired"
 
-// Serving reports whether the replica serves as its spec asks: scheduler, status, names
-// and routes all go by it. It is Healthy, or Running where its node said that no
-// healthcheck will say more. Spec is the replica's own, nil when that is not known.
+// Serving reports whether the replica is ready for traffic: it is Healthy, or it is Running and its
+// node reported that it has no healthcheck. The scheduler, status, DNS and routes all use this
+// definition. spec is the replica's spec, or nil if that is unknown.
 func (r *Replica) Serving(spec *desired.Service) bool {
 	switch r.Phase {
 	case Healthy:
@@ -19,8 +19,8 @@ func (r *Replica) Serving(spec *desired.Service) bool {
 // Ending reports whether the replica is about to end, so that it gets no new requests.
 func (r *Replica) Ending() bool { return r.Stop || r.Phase == Stopping }
 
-// HasHealthcheck reports whether the spec itself says how a replica is checked. Where it
-// does not, only the node knows whether the image does.
+// HasHealthcheck reports whether the spec defines a healthcheck. If it does not, the image may
+// still define one, which only the node can know.
 func HasHealthcheck(spec *desired.Service) bool {
 	if spec == nil {
 		return false
@@ -29,13 +29,13 @@ func HasHealthcheck(spec *desired.Service) bool {
 	return h != nil && !h.Disable && len(h.Test) > 0 && h.Test[0] != "NONE"
 }
 
-// Succeeded reports whether the replica ran and ended by itself with status 0.
+// Succeeded reports whether the replica started and then exited on its own with status 0.
 func (r *Replica) Succeeded() bool {
 	return r.Phase == Failed && r.ExitCode == 0 && !r.StartedAt.IsZero()
 }
 
-// Completed reports whether the replica did its work: it succeeded, and its spec, nil when
-// that is not known, has nothing started in its place.
+// Completed reports whether the replica succeeded, was not asked to stop, and has a restart policy
+// that does not replace it. It returns false if spec is nil, which means that the spec is unknown.
 func (r *Replica) Completed(spec *desired.Service) bool {
 	return spec != nil && !r.Stop && r.Succeeded() && spec.Restart.Condition != desired.RestartAny && spec.Restart.Condition != ""
 }

@@ -2,47 +2,52 @@ package cluster
 
 import "time"
 
-// Silence is for how long a leader has had no sign of a node that is Down.
+// Silence describes how long the leader has been unable to reach a node that is Down.
 type Silence struct {
-	// Since is when the last sign came: a heartbeat, or that the machine took or refused a connection.
+	// Since is the time of the last sign of life: a heartbeat, or a connection that the machine
+	// accepted or refused.
 	Since time.Time
-	// For is how much later it was found last that nothing answers there. It is 0 until that was so.
+	// For is the time from Since to the latest unanswered probe. It is 0 if there has been none.
 	For time.Duration
-	// Answers says that the machine does and the node's jacod does not: its containers may run on,
-	// and nobody stops them.
+	// Answers is true if the machine responds but its jacod does not. Its containers may then keep
+	// running, with no jacod to stop them.
 	Answers bool
 }
 
-// Silences counts them for the time of a term, and anew with each: an earlier leader may have heard
-// what this one does not know of. Whoever owns one serialises its calls, with times that carry a
-// monotonic reading, so that no clock that is set makes a silence longer.
+// Silences tracks how long each node has been unreachable. It starts from zero in every raft term,
+// because an earlier leader may have received heartbeats that this leader did not.
+//
+// It is not safe for concurrent use. Times passed to it must have a monotonic clock reading, so
+// that setting the wall clock cannot lengthen a silence.
 type Silences struct {
 	begun  time.Time
-	looked time.Time // when it was last called: before that somebody listened
+	looked time.Time // time of the last call, used to detect that the process was paused
 	nodes  map[string]*silence
 }
 
 type silence struct {
 	heard   time.Time
-	asked   time.Time // when nothing answered last; zero: not since heard
+	asked   time.Time // time of the last unanswered probe; zero if there was none since heard
 	answers bool
 }
 
-// listensEvery is more than the time between two of a leader's own heartbeats.
+// listensEvery is the longest gap between calls that does not count as a pause. It exceeds the
+// interval of the leader's own heartbeats.
 const listensEvery = 10 * time.Second
 
-// NewSilences returns those of a term that begins at start.
+// NewSilences returns a tracker for a raft term that begins at start.
 func NewSilences(start time.Time) *Silences {
 	return &Silences{begun: start, looked: start, nodes: map[string]*silence{}}
 }
 
-// Heard takes a heartbeat. The leader's own say that it listens.
+// Heard records a heartbeat from a node. The leader's own heartbeats show that it has not been
+// paused.
 func (s *Silences) Heard(node string, at time.Time) {
 	s.listen(at)
 	s.nodes[node] = &silence{heard: at}
 }
 
-// Asked takes whether anything answers at a node's address.
+// Asked records whether a probe of the node's address got any response.
 func (s *Silences) Asked(node string, answers bool, at time.Time) {
 	s.listen(at)
 	n := s.nodes[node]
@@ -58,7 +63,7 @@ func (s *Silences) Asked(node string, answers bool, at time.Time) {
 	}
 }
 
-// listen counts anew when this process stood still: nobody listened.
+// listen resets all silences if this process was paused, because it may have missed heartbeats.
 func (s *Silences) listen(at time.Time) {
 	if at.Sub(s.looked) > listensEvery {
 		s.begun = at
@@ -67,7 +72,7 @@ func (s *Silences) listen(at time.Time) {
 	s.looked = at
 }
 
-// All returns the silences of the nodes that were asked about.
+// All returns the silences of the nodes that have been probed since their last heartbeat.
 func (s *Silences) All() map[string]Silence {
 	all := map[string]Silence{}
 	for name, n := range s.nodes {

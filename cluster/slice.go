@@ -6,15 +6,15 @@ import (
 	"strings"
 )
 
-// The lengths of a slice's prefix. The smallest holds 13 containers, the largest
-// 253; a network that needs more on one node gets further slices.
+// The prefix lengths of the smallest and largest slice, which hold 13 and 253 containers. A network
+// that needs more addresses on one node gets additional slices.
 const (
 	MinSliceBits = 28
 	MaxSliceBits = 24
 )
 
-// maxNetworkName bounds the engine's name of a network: "jaco_", a deployment's
-// name, "_" and a network's.
+// maxNetworkName limits the length of a network's name on the engine, which has the form
+// jaco_DEPLOYMENT_NETWORK.
 const maxNetworkName = 2*maxName + 6
 
 func meshSlices() table[Slice] {
@@ -28,12 +28,12 @@ func meshSlices() table[Slice] {
 	}
 }
 
-// sliceKey sorts by node, then network, then number. "/" is in no name.
+// sliceKey returns a key that sorts by node, network and serial. Names cannot contain "/".
 func sliceKey(node, network string, serial int) string {
 	return node + "/" + network + "/" + numberKey(uint64(serial))
 }
 
-// putSlice makes a slice.
+// putSlice creates a slice.
 func (t *tx) putSlice(s Slice) error {
 	if err := s.check(); err != nil {
 		return err
@@ -48,7 +48,7 @@ func (t *tx) putSlice(s Slice) error {
 	if s.Prefix.Contains(n.Address()) {
 		return fmt.Errorf("%w: slice %s of %s holds the address of node %s", ErrConflict, s.Prefix, s.Network, s.Node)
 	}
-	// Blocks are one node's alone, so that no slice of another can overlap.
+	// Each block belongs to one node, so only this node's slices can overlap.
 	var other *Slice
 	meshSlices().walk(t.Txn, func(o *Slice) bool {
 		if o.Prefix.Overlaps(s.Prefix) {
@@ -68,7 +68,7 @@ func (t *tx) putSlice(s Slice) error {
 	return meshSlices().put(t.Txn, s)
 }
 
-// check refuses what no state would make right.
+// check validates the fields of a slice, independently of the state.
 func (s *Slice) check() error {
 	switch {
 	case s.Network == "" || len(s.Network) > maxNetworkName || strings.Contains(s.Network, "/"):
@@ -93,8 +93,8 @@ func (n *MeshNode) holds(p netip.Prefix) bool {
 	return false
 }
 
-// dropSlice gives a slice back that nothing uses. A node that lost replicas, whose
-// containers may be left there, keeps all of its slices.
+// dropSlice frees an unused slice. It fails while the node may still have containers of lost
+// replicas, because they could be using the slice's addresses.
 func (t *tx) dropSlice(k SliceKey) error {
 	key := sliceKey(k.Node, k.Network, k.Serial)
 	s := meshSlices().get(t.Txn, key)
@@ -115,7 +115,7 @@ func (t *tx) dropSlice(k SliceKey) error {
 		if n.UncleanSince != 0 {
 			return fmt.Errorf("%w: slice %s of %s on %s may hold replicas that were lost at %d", ErrConflict, s.Prefix, s.Network, s.Node, n.UncleanSince)
 		}
-		if err := t.putMeshNode(*n); err != nil { // its slices count into its index
+		if err := t.putMeshNode(*n); err != nil { // bump the node's ModifyIndex, which also covers its slices
 			return err
 		}
 	}
@@ -123,12 +123,12 @@ func (t *tx) dropSlice(k SliceKey) error {
 	return meshSlices().drop(t.Txn, key)
 }
 
-// after is the first address behind a prefix.
+// after returns the first address after the end of a prefix.
 func after(p netip.Prefix) netip.Addr {
 	return addressAt(addressNumber(p.Addr()) + 1<<(32-p.Bits()))
 }
 
-// addressAt is the IPv4 address of a number.
+// addressAt converts a number to an IPv4 address.
 func addressAt(n uint32) netip.Addr {
 	return netip.AddrFrom4([4]byte{byte(n >> 24), byte(n >> 16), byte(n >> 8), byte(n)})
 }

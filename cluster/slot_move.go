@@ -2,8 +2,8 @@ package cluster
 
 import "fmt"
 
-// SlotMove describes a replica that leaves a node on which it could stay, to even out the spread or
-// to relieve a node under pressure. It also names the destination of a replica that must stop
+// SlotMove describes a voluntary move of a replica to another node, either to balance the replicas
+// or to relieve a node under pressure. It also names the destination of a replica that must stop
 // before its replacement starts, so that the image can be pulled there first.
 //
 // The move is stored in the service's Rollout. A new leader resumes it from there, the destination
@@ -47,7 +47,7 @@ func (m SlotMove) String() string {
 	return fmt.Sprintf("slot %d %s from %s to %s: %s", m.Slot, moveVerbs[m.State], m.From, m.To, m.Why)
 }
 
-// Active reports whether the replica is on its way.
+// Active reports whether the move is in progress. m may be nil.
 func (m *SlotMove) Active() bool {
 	return m != nil && (m.State == Moving || m.State == MovingBack || m.State == Prepares)
 }
@@ -72,7 +72,7 @@ func (r *Rollout) SetMove(m SlotMove) { r.Reason, r.SlotMove = m.String(), m }
 // SetReason replaces the rollout's reason, and clears its move.
 func (r *Rollout) SetReason(text string) { r.Reason, r.SlotMove = text, SlotMove{} }
 
-// MovesTo lists the services of which a replica is on its way to a node.
+// MovesTo returns the services that have a replica moving to the node.
 func (s *Snapshot) MovesTo(node string) []Service {
 	var moving []Service
 	services().walk(s.tx, func(service *Service) bool {
@@ -84,7 +84,8 @@ func (s *Snapshot) MovesTo(node string) []Service {
 	return moving
 }
 
-// moveOf says of a replica that runs that it moved, or did not, and why; "" of any other.
+// moveOf describes the move that involves a replica, with its cause. It returns "" if the replica
+// has ended or is not part of a move.
 func (r *Rollout) moveOf(replica *Replica) string {
 	m := r.Move()
 	switch {

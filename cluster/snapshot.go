@@ -9,10 +9,9 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// Snapshot is the state at one index. It never changes and is safe for
-// concurrent use. What it returns are copies; slices of bytes in them are
-// shared and must not be changed. Lists are sorted by key unless said
-// otherwise.
+// Snapshot is the state at one raft index. It is immutable and safe for concurrent use. Its methods
+// return shallow copies, so callers must not modify the slices in them. Lists are sorted by key
+// unless documented otherwise.
 type Snapshot struct {
 	db      *memdb.MemDB // a private fork, for CheckPlan
 	tx      *memdb.Txn   // read-only
@@ -20,17 +19,17 @@ type Snapshot struct {
 	audit   AuditStore
 }
 
-// Index is the raft index of the last entry applied; 0 when there was none.
+// Index returns the raft index of the last applied entry, or 0 if there is none.
 func (s *Snapshot) Index() uint64 { return readPosition(s.tx).Index }
 
-// Time is the applied time of the last entry.
+// Time returns the applied time of the last entry.
 func (s *Snapshot) Time() time.Time { return readPosition(s.tx).Time }
 
 // AuditHead returns the number and hash of the newest audit entry.
 func (s *Snapshot) AuditHead() AuditHead { return readPosition(s.tx).Audit }
 
-// Meta returns the cluster's description, nil before InitCluster. Its Pool is the
-// one in force.
+// Meta returns the cluster's metadata, or nil before InitCluster. If no pool is stored, Pool is set
+// to the default.
 func (s *Snapshot) Meta() *Meta {
 	m, ok := find(s, metas(), single)
 	if !ok {
@@ -40,8 +39,7 @@ func (s *Snapshot) Meta() *Meta {
 	return &m
 }
 
-// Sync returns the stored part of the repository's state; its State is "" until
-// the first SetSync.
+// Sync returns the stored sync state of the repository. Its State is "" until the first SetSync.
 func (s *Snapshot) Sync() Sync {
 	v, _ := find(s, syncs(), single)
 	return v
@@ -53,8 +51,8 @@ func (s *Snapshot) Node(name string) (Node, bool) { return find(s, nodes(), name
 // Nodes lists all nodes.
 func (s *Snapshot) Nodes() []Node { return nodes().list(s.tx, keyIndex) }
 
-// MeshNode returns a node's place in the mesh; false while its edge has said
-// nothing. The blocks are shared and must not be changed.
+// MeshNode returns a node's mesh record, or false if the node's edge has not reported yet. The
+// caller must not modify the record's blocks.
 func (s *Snapshot) MeshNode(node string) (MeshNode, bool) { return find(s, meshNodes(), node) }
 
 // MeshNodes lists the nodes of the mesh, by name.
@@ -87,8 +85,8 @@ func (s *Snapshot) ReplicasOf(deployment string) []Replica {
 	return replicas().list(s.tx, "deployment", deployment)
 }
 
-// ReplicaByContainer finds the replica of a container by the container's id or
-// a prefix of it. ErrNotFound: no replica has it; ErrAmbiguous: several do.
+// ReplicaByContainer returns the replica whose container id starts with id. The error wraps
+// ErrNotFound if no replica matches, and ErrAmbiguous if several do.
 func (s *Snapshot) ReplicaByContainer(id string) (Replica, error) {
 	var found []Replica
 	if id != "" {
@@ -111,17 +109,17 @@ func (s *Snapshot) Service(deployment, name string) (Service, bool) {
 // Services lists all service records.
 func (s *Snapshot) Services() []Service { return services().list(s.tx, keyIndex) }
 
-// DeploymentStatus returns what is recorded of a deployment.
+// DeploymentStatus returns the record of a deployment.
 func (s *Snapshot) DeploymentStatus(name string) (DeploymentStatus, bool) {
 	return find(s, deployments(), name)
 }
 
-// DeploymentStatuses lists what is recorded of deployments.
+// DeploymentStatuses lists all deployment records.
 func (s *Snapshot) DeploymentStatuses() []DeploymentStatus {
 	return deployments().list(s.tx, keyIndex)
 }
 
-// LastClaim returns the newest claim; false when there is none.
+// LastClaim returns the newest claim, or false if there is none.
 func (s *Snapshot) LastClaim() (Claim, bool) {
 	if c := lastClaim(s.tx); c != nil {
 		return *c, true
@@ -129,7 +127,7 @@ func (s *Snapshot) LastClaim() (Claim, bool) {
 	return Claim{}, false
 }
 
-// Claim returns the claim of a number.
+// Claim returns the claim with the given number.
 func (s *Snapshot) Claim(number uint64) (Claim, bool) { return find(s, claims(), numberKey(number)) }
 
 // ClaimsAfter lists the claims with a greater number, in order.
@@ -145,11 +143,10 @@ func (s *Snapshot) ClaimsAfter(number uint64) []Claim {
 	}
 }
 
-// Refusals lists the recorded refusals, oldest first. The audit log keeps those
-// that are too old to be here.
+// Refusals lists the recent refusals, oldest first. Older refusals are only in the audit log.
 func (s *Snapshot) Refusals() []Refusal { return refusals().list(s.tx, keyIndex) }
 
-// LastRefusal returns the newest refusal; false when there is none.
+// LastRefusal returns the newest refusal, or false if there is none.
 func (s *Snapshot) LastRefusal() (Refusal, bool) {
 	if r := lastRefusal(s.tx); r != nil {
 		return *r, true
@@ -163,18 +160,18 @@ func (s *Snapshot) Sealed(name string) (SealedItem, bool) { return find(s, seale
 // SealedItems lists all sealed items.
 func (s *Snapshot) SealedItems() []SealedItem { return sealedItems().list(s.tx, keyIndex) }
 
-// Token returns a token by its id; one that has expired may be gone.
+// Token returns a token by id. An expired token may already have been deleted.
 func (s *Snapshot) Token(id string) (Token, bool) { return find(s, tokens(), id) }
 
 // Tokens lists all tokens.
 func (s *Snapshot) Tokens() []Token { return tokens().list(s.tx, keyIndex) }
 
-// Segments lists the audit segments that the state names, oldest first. Their
-// bodies are in the AuditStore, or have still to be fetched from another node.
+// Segments lists the audit segments that the state refers to, oldest first. Their bodies are in the
+// AuditStore, unless they still have to be fetched from another node.
 func (s *Snapshot) Segments() []Segment { return segments().list(s.tx, keyIndex) }
 
-// HasObject reports whether a git object is part of the state; its body is in
-// the ObjectStore.
+// HasObject reports whether a git object is part of the state. If so, its body is in the
+// ObjectStore.
 func (s *Snapshot) HasObject(id signing.Hash) bool {
 	_, ok := find(s, knownObjects(), string(id[:]))
 	return ok

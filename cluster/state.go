@@ -12,7 +12,8 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// State is the replicated state. One goroutine applies; any number read.
+// State is the replicated state. One goroutine applies entries, and any number of goroutines may
+// read concurrently.
 type State struct {
 	objects ObjectStore
 	audit   AuditStore
@@ -24,17 +25,17 @@ type State struct {
 	changed chan struct{}
 }
 
-// Result is what became of one entry.
+// Result is the outcome of applying one entry.
 type Result struct {
 	// Index is the entry's raft index.
 	Index uint64
 	// Err is why the command was refused, or why applying must stop (Stops).
 	Err error
-	// Changed reports that more than the audit log changed.
+	// Changed is true if the entry changed anything besides the audit log.
 	Changed bool
 }
 
-// position is how far the log was applied.
+// position records how far the log has been applied.
 type position struct {
 	Index uint64
 	Time  time.Time // applied time of the entry at Index
@@ -45,7 +46,7 @@ func positions() table[position] {
 	return table[position]{name: "position", key: func(*position) string { return single }}
 }
 
-// readPosition returns the position, zero when nothing was applied.
+// readPosition returns the current position, which is zero if no entry has been applied.
 func readPosition(tx *memdb.Txn) position {
 	if p := positions().get(tx, single); p != nil {
 		return *p
@@ -53,8 +54,8 @@ func readPosition(tx *memdb.Txn) position {
 	return position{}
 }
 
-// NewState returns an empty state over the two stores. What they hold already
-// is used when the log or a snapshot brings it back, and harmless otherwise.
+// NewState returns an empty state that uses the two stores. They need not be empty: existing
+// content is reused if the log or a snapshot refers to it, and is harmless otherwise.
 func NewState(store ObjectStore, audit AuditStore) (*State, error) {
 	db, err := newDB()
 	if err != nil {
@@ -63,10 +64,9 @@ func NewState(store ObjectStore, audit AuditStore) (*State, error) {
 	return &State{objects: store, audit: audit, db: db, changed: make(chan struct{})}, nil
 }
 
-// Apply applies the entry at index. Entries come in the order of the log; one
-// that was applied already is skipped. A refused command (Result.Err) changes
-// nothing but the audit log. When Stops(Result.Err), nothing at all was done,
-// and the caller must apply no further entry.
+// Apply applies the entry at index. Entries must arrive in log order, and an entry that was already
+// applied is skipped. A refused command sets Result.Err and changes only the audit log. If
+// Stops(Result.Err) is true, the state is unchanged and the caller must not apply further entries.
 func (s *State) Apply(index uint64, data []byte) Result {
 	s.applying.Lock()
 	defer s.applying.Unlock()
@@ -108,22 +108,22 @@ func (s *State) Apply(index uint64, data []byte) Result {
 	return result
 }
 
-// Read returns the state as it is now.
+// Read returns a snapshot of the current state.
 func (s *State) Read() *Snapshot {
 	db := s.tables().Snapshot()
 	return &Snapshot{db: db, tx: db.Txn(false), objects: s.objects, audit: s.audit}
 }
 
-// Changed returns a channel that is closed when the next entry is applied or
-// refused, or a snapshot is loaded. Take it before Read, so that nothing is
-// missed between the two.
+// Changed returns a channel that is closed when the next entry is applied or refused, or a snapshot
+// is loaded. Call it before Read, so that no change is missed between the two calls.
 func (s *State) Changed() <-chan struct{} {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.changed
 }
 
-// WaitIndex waits until index was applied, or returns the context's error.
+// WaitIndex blocks until index has been applied. If ctx ends first, the error wraps the context's
+// cause.
 func (s *State) WaitIndex(ctx context.Context, index uint64) error {
 	for {
 		changed := s.Changed()
@@ -145,7 +145,7 @@ func (s *State) tables() *memdb.MemDB {
 	return s.db
 }
 
-// notify wakes whoever waits for a change.
+// notify wakes the goroutines that are waiting on Changed.
 func (s *State) notify() {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -2,8 +2,8 @@ package cluster
 
 import "time"
 
-// Status is the answer of `jaco status -o json`. Its JSON is a stable
-// contract: fields are added, never renamed (docs/json.md).
+// Status is the output of `jaco status -o json`. Its JSON is a stable contract: fields may be added
+// but are never renamed (docs/json.md).
 type Status struct {
 	Cluster      ClusterStatus       `json:"cluster"`
 	Sync         SyncStatus          `json:"sync"`
@@ -21,52 +21,52 @@ type Status struct {
 	Keys   KeysStatus    `json:"keys"`
 }
 
-// ClusterStatus is the cluster as a whole, as the answering node sees it.
+// ClusterStatus describes the cluster as a whole, as seen by the node that answers the request.
 type ClusterStatus struct {
 	ID      string `json:"id"`
 	Name    string `json:"name"`
-	Version string `json:"version"` // of the answering node's jacod
-	Node    string `json:"node"`    // that answers
-	Leader  string `json:"leader"`  // "" when there is none
+	Version string `json:"version"` // the answering node's jacod version
+	Node    string `json:"node"`    // the answering node
+	Leader  string `json:"leader"`  // "" if there is no leader
 	Term    uint64 `json:"term"`
-	Index   uint64 `json:"index"`  // applied by the answering node
-	Quorum  bool   `json:"quorum"` // enough voters answer, so that something can change
+	Index   uint64 `json:"index"`  // last raft index that the answering node applied
+	Quorum  bool   `json:"quorum"` // enough voters are reachable to commit changes
 	Voters  int    `json:"voters"`
 	Nodes   int    `json:"nodes"`
 	Ready   int    `json:"ready"`
-	// Warnings say what endangers the cluster as a whole, and what to do.
+	// Warnings describe problems that affect the whole cluster, and how to fix them.
 	Warnings []string `json:"warnings"`
 }
 
-// SyncStatus is how the repository and the cluster stand to each other.
+// SyncStatus describes how far the cluster is in sync with the fleet repository.
 type SyncStatus struct {
 	Repo     string    `json:"repo"`
 	Branch   string    `json:"branch"`
 	State    SyncState `json:"state"`
 	Reason   string    `json:"reason"`
-	Head     string    `json:"head"`     // the newest tip seen
-	Accepted string    `json:"accepted"` // the commit last accepted
+	Head     string    `json:"head"`     // the newest known tip of the branch
+	Accepted string    `json:"accepted"` // the last accepted commit
 	Claim    uint64    `json:"claim"`
 	Anchor   string    `json:"anchor"` // pinned in the answering node's own trust store
-	// FetchedAt is soft: null until the leader has asked the remote.
+	// FetchedAt is null until the leader has contacted the remote. It is not stored in the log.
 	FetchedAt *time.Time      `json:"fetched_at"`
-	Signers   []string        `json:"signers"` // of the accepted commit
+	Signers   []string        `json:"signers"` // signers of the accepted commit
 	Pending   []PendingStatus `json:"pending"`
 	Refused   []RefusalStatus `json:"refused"` // newest first
-	// Invalid is set when the newest approved cluster.yaml cannot be read; the
-	// last one that can is in force.
+	// Invalid is set if the newest approved cluster.yaml cannot be parsed. The last valid version
+	// stays in force.
 	Invalid *InvalidStatus `json:"invalid"`
 	// Outdated lists the units in force that are PolicyOutdated or Suspect, with their remedy.
 	Outdated []OutdatedStatus `json:"outdated,omitempty"`
 }
 
-// InvalidStatus is approved content that cannot be read.
+// InvalidStatus describes an approved revision whose content is invalid.
 type InvalidStatus struct {
 	Revision string `json:"revision"`
-	Reason   string `json:"reason"` // with file:line
+	Reason   string `json:"reason"` // includes file:line
 }
 
-// PendingStatus is one unit that waits for a signature.
+// PendingStatus describes a unit that is waiting for approvals.
 type PendingStatus struct {
 	Deployment string   `json:"deployment"`
 	Revision   string   `json:"revision"`
@@ -77,17 +77,17 @@ type PendingStatus struct {
 	Reason     string   `json:"reason"`
 }
 
-// RefusalStatus is one refused head.
+// RefusalStatus describes a branch head that was refused.
 type RefusalStatus struct {
-	Revision string    `json:"revision"` // the bad commit
+	Revision string    `json:"revision"` // the commit that failed verification
 	Reason   string    `json:"reason"`
 	At       time.Time `json:"at"`
 	Head     string    `json:"head"`
 	Code     string    `json:"code"`   // signing.Reason
-	Advice   string    `json:"advice"` // what to do, with commands
+	Advice   string    `json:"advice"` // how to fix it, including commands
 }
 
-// SyncAxis is a deployment's state against the repository.
+// SyncAxis is the state of a deployment relative to the repository.
 type SyncAxis string
 
 // The sync states of a deployment.
@@ -96,16 +96,16 @@ const (
 	AxisOutOfSync        SyncAxis = "OutOfSync"
 	AxisAwaitingApproval SyncAxis = "AwaitingApproval"
 	AxisInvalid          SyncAxis = "Invalid"
-	AxisHeld             SyncAxis = "Held" // it failed and was taken back, until a commit changes it
-	// AxisPolicyOutdated: what runs was approved by an earlier policy, and would
-	// not be by the one in force; it runs on.
+	AxisHeld             SyncAxis = "Held" // rolled back after a failed rollout, until a commit changes it
+	// AxisPolicyOutdated means that the running revision was approved under an earlier trust
+	// policy, and the current policy would not approve it. It keeps running.
 	AxisPolicyOutdated SyncAxis = "PolicyOutdated"
-	// AxisSuspect: what runs was approved with a key that is compromised; it runs
-	// on.
+	// AxisSuspect means that the running revision was approved with a compromised key. It keeps
+	// running.
 	AxisSuspect SyncAxis = "Suspect"
 )
 
-// HealthAxis is a deployment's state against its own wishes.
+// HealthAxis is the state of a deployment's replicas relative to its specs.
 type HealthAxis string
 
 // The health states of a deployment.
@@ -117,7 +117,8 @@ const (
 	HealthSuspended   HealthAxis = "Suspended"
 )
 
-// DeploymentState is one deployment: Revision runs, Target is wanted.
+// DeploymentState describes one deployment. Revision is the last revision that converged, and
+// Target is the newest accepted revision.
 type DeploymentState struct {
 	Name     string          `json:"name"`
 	Revision string          `json:"revision"`
@@ -127,16 +128,16 @@ type DeploymentState struct {
 	Health   HealthAxis      `json:"health"`
 	Reason   string          `json:"reason"`
 	Services []ServiceStatus `json:"services"`
-	// Ignored lists the fields of its files that are read and have no effect.
+	// Ignored lists the fields in the deployment's files that are parsed but have no effect.
 	Ignored []IgnoredField `json:"ignored"`
 }
 
-// IgnoredField is one field that has no effect.
+// IgnoredField describes a field that has no effect.
 type IgnoredField struct {
 	File    string `json:"file"` // path in the repository
-	Line    int    `json:"line"` // 0 when it is about the whole file
+	Line    int    `json:"line"` // 0 if the message is about the whole file
 	Field   string `json:"field"`
-	Message string `json:"message"` // why, and what to do instead
+	Message string `json:"message"` // why the field is ignored, and what to use instead
 }
 
 // ServiceStatus is one service of a deployment.
@@ -151,8 +152,8 @@ type ServiceStatus struct {
 	Updated int          `json:"updated"` // live replicas of the target spec
 	Rollout RolloutState `json:"rollout"` // "" | progressing | paused | done
 	Reason  string       `json:"reason"`
-	// Note is what to know of a service that is as it was asked for: that its replicas
-	// have data of their own.
+	// Note is additional information that does not indicate a failure, for example that each
+	// replica has its own data.
 	Note     string          `json:"note"`
 	Replicas []ReplicaStatus `json:"replicas"`
 }
@@ -169,101 +170,105 @@ type ReplicaStatus struct {
 	ContainerID string     `json:"container_id"`
 	Address     string     `json:"address"`
 	StartedAt   *time.Time `json:"started_at"`
-	// Restarts is null for a replica that is the first of its version in its slot.
+	// Restarts is null if the replica is the first to run its spec in its slot.
 	Restarts *RestartStatus `json:"restarts"`
 }
 
-// NodeStatus is one member. Accepted is the commit that the node itself
-// accepted, "" when it is not known; null-able fields are soft and unknown when
-// the leader was not told them, or there is none. Of itself the answering node
-// knows Accepted and Index in any case.
+// NodeStatus describes one member. Accepted is the commit that the node itself accepted, or "" if
+// that is unknown.
+//
+// Most pointer fields come from heartbeats, not from the log. They are null if there is no leader,
+// or the leader has not received the value. The answering node always knows its own Accepted and
+// Index.
 type NodeStatus struct {
 	Name           string            `json:"name"`
 	Address        string            `json:"address"`
 	Role           string            `json:"role"` // voter | non-voter
 	State          NodeState         `json:"state"`
 	Availability   string            `json:"availability"`
-	Drain          *DrainStatus      `json:"drain"` // null for a node that is not Ready, or that no commit drains
+	Drain          *DrainStatus      `json:"drain"` // null unless the node is Ready and cluster.yaml drains it
 	Labels         map[string]string `json:"labels"`
 	Version        string            `json:"version"`
-	Upgrade        *UpgradeBeat      `json:"upgrade"` // null where the leader heard of none
+	Upgrade        *UpgradeBeat      `json:"upgrade"` // null if the node has not reported an upgrade to the leader
 	Replicas       int               `json:"replicas"`
 	CPUPressure    *float64          `json:"cpu_pressure"`
 	MemoryPressure *float64          `json:"memory_pressure"`
-	DiskUsed       *float64          `json:"disk_used"` // percent of the disk that the node's data directory is on
+	DiskUsed       *float64          `json:"disk_used"` // percent used of the disk that holds the data directory
 	Accepted       string            `json:"accepted"`
-	Index          *uint64           `json:"index"`         // applied by it
+	Index          *uint64           `json:"index"`         // last raft index that the node applied
 	Lag            *uint64           `json:"lag"`           // entries behind the leader
-	HeartbeatAge   *float64          `json:"heartbeat_age"` // seconds since the leader heard it
+	HeartbeatAge   *float64          `json:"heartbeat_age"` // seconds since the leader's last heartbeat from the node
 	ClockOffset    *float64          `json:"clock_offset"`  // seconds ahead of the leader's clock
-	// WireGuard is who encrypts on it, "kernel" or "userspace"; "" when not known.
+	// WireGuard is the node's WireGuard implementation: "kernel", "userspace", or "" if unknown.
 	WireGuard string          `json:"wireguard"`
 	Firewall  *FirewallStatus `json:"firewall"`
 	// Ingress is null for a node that serves no routes.
 	Ingress *IngressStatus `json:"ingress"`
-	// Peers are as the node's last round of probes found them; empty before the
-	// first. Of other nodes than the answering one at most MaxPeersTold are known,
-	// broken ones first.
+	// Peers holds the results of the node's last round of mesh probes, and is empty before the
+	// first round. For nodes other than the answering node it has at most MaxPeersTold entries,
+	// with priority given to broken connections.
 	Peers  []PeerStatus `json:"peers"`
 	Reason string       `json:"reason"`
 }
 
-// FirewallStatus is the isolation on one node; null where no mesh runs.
+// FirewallStatus describes the network isolation rules on one node. It is null if the node runs no
+// mesh.
 type FirewallStatus struct {
-	// Ready says that the rules were read back from the kernel and are right. Where
-	// they are not, no container starts.
+	// Ready is true if the rules were read back from the kernel and are correct. No container
+	// starts while it is false.
 	Ready  bool   `json:"ready"`
-	Reason string `json:"reason"` // why not
-	// Generation counts the times that the rules were written.
+	Reason string `json:"reason"` // why Ready is false
+	// Generation counts how often the rules have been written.
 	Generation uint64 `json:"generation"`
-	// Blocked is what another firewall of the machine is seen to drop; "": nothing.
+	// Blocked describes traffic that another firewall on the machine drops, or is "" if none was
+	// detected.
 	Blocked string `json:"blocked,omitempty"`
 }
 
-// IngressStatus is how the ingress of one node stands.
+// IngressStatus describes the ingress on one node.
 type IngressStatus struct {
-	// Ready says that it listens on every port that its routes want.
+	// Ready is true if the ingress listens on every port that its routes need.
 	Ready  bool   `json:"ready"`
-	Reason string `json:"reason"` // why not
-	// Ports are the TCP ports that it listens on, sorted.
+	Reason string `json:"reason"` // why Ready is false
+	// Ports lists the TCP ports that the ingress listens on, sorted.
 	Ports []uint16 `json:"ports"`
 }
 
 // PeerStatus is one mesh connection of a node, as that node sees it.
 type PeerStatus struct {
 	Node         string  `json:"node"`
-	HandshakeAge float64 `json:"handshake_age"` // seconds; -1: there was none yet
-	RTT          float64 `json:"rtt_ms"`        // 0: no answer
-	MTU          int     `json:"mtu"`           // bytes of the largest packet that came through; 0: none did
-	// Mode is who encrypts at this end, "kernel" or "userspace".
+	HandshakeAge float64 `json:"handshake_age"` // seconds; -1 before the first handshake
+	RTT          float64 `json:"rtt_ms"`        // 0 if the peer did not respond
+	MTU          int     `json:"mtu"`           // size in bytes of the largest packet that got through; 0 if none did
+	// Mode is the WireGuard implementation at this end: "kernel" or "userspace".
 	Mode string `json:"mode"`
-	// Reason is what is broken and what to do, "" when nothing is.
+	// Reason describes what is broken and how to fix it. It is "" if the connection works.
 	Reason string `json:"reason"`
 }
 
-// RouteStatus is one route of the ingress, of the accepted revision.
+// RouteStatus describes one ingress route of an accepted revision.
 type RouteStatus struct {
-	Domain     string `json:"domain"` // "" for a route of a port
-	Path       string `json:"path"`   // likewise
-	Listen     string `json:"listen"` // "5432/tcp"; "" for a route of a domain
+	Domain     string `json:"domain"` // "" for a port route
+	Path       string `json:"path"`   // "" for a port route
+	Listen     string `json:"listen"` // such as "5432/tcp"; "" for a domain route
 	Deployment string `json:"deployment"`
 	Service    string `json:"service"`
-	Port       int    `json:"port"` // of the service's containers
-	// TLS is auto, internal, off or the name of a secret; "" for a route of a port.
+	Port       int    `json:"port"` // the container port
+	// TLS is auto, internal, off or the name of a secret. It is "" for a port route.
 	TLS       string `json:"tls"`
-	Endpoints int    `json:"endpoints"` // replicas that take traffic
-	// Ready says that there is one, and that every ingress node that answers listens
-	// for the route.
+	Endpoints int    `json:"endpoints"` // number of replicas that can receive traffic
+	// Ready is true if the route has an endpoint, and every reachable ingress node listens on its
+	// port.
 	Ready  bool   `json:"ready"`
-	Reason string `json:"reason"` // why not
+	Reason string `json:"reason"` // why Ready is false
 }
 
 // CertificateStatus is one certificate of the ingress.
 type CertificateStatus struct {
 	Domain   string     `json:"domain"`
-	Issuer   string     `json:"issuer"`    // "" without one
-	NotAfter *time.Time `json:"not_after"` // null without one, and for one of a secret that does not end soon
+	Issuer   string     `json:"issuer"`    // "" if there is no certificate
+	NotAfter *time.Time `json:"not_after"` // null if there is no certificate, or it is user-supplied and not about to expire
 	State    string     `json:"state"`     // valid | pending | failing | expiring | expired | own
-	Reason   string     `json:"reason"`    // of the last order that failed, and when the next one is due
-	Root     string     `json:"root"`      // of the cluster's own authority, as PEM, for clients to trust; "" where it issues none
+	Reason   string     `json:"reason"`    // why the last order failed, and when the next is due
+	Root     string     `json:"root"`      // PEM root of the internal issuer, for clients to trust; "" for other issuers
 }

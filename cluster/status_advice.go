@@ -17,7 +17,7 @@ func (c *volumeCopies) useAdvice(v *Volume) string {
 	case current != nil:
 		advice = append(advice, switchAdvice(deployment, current, v.Engine))
 	case v.Name != "" && desired.VolumeFrom(v.Engine) == v.Deployment+"/"+v.Name:
-		// x-jaco-from cannot name the volume that it is written under.
+		// x-jaco-from cannot refer to the volume that it is set on.
 		advice = append(advice, fmt.Sprintf("declare volume %s in deployment %s again, or write `%s` under another volume", v.Name, v.Deployment, TakeOverLine(v.Engine)))
 	default:
 		advice = append(advice, "write `"+TakeOverLine(v.Engine)+"`")
@@ -61,7 +61,8 @@ func switchAdvice(deployment string, current *desired.Volume, engine string) str
 	if from != name && from != current.From {
 		lines = append(lines, "`"+TakeOverLine(engine)+"`")
 	}
-	// The original needs "none": without it the scheduler takes the return for a mistake.
+	// Returning to the original volume needs "none", or the scheduler treats the change as a
+	// mistake.
 	if engine == desired.BaseVolume(engine) || len(lines) == 0 {
 		lines = append(lines, "`x-jaco-restore: none`")
 	}

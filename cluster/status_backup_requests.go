@@ -23,8 +23,8 @@ type BackupRequestStatus struct {
 	Deployment string `json:"deployment"`
 	Volume     string `json:"volume"`
 	Tag        string `json:"tag"`
-	Signer     string `json:"signer"`   // of the tag
-	Revision   string `json:"revision"` // that before_update requested the backup for
+	Signer     string `json:"signer"`   // signer of the tag
+	Revision   string `json:"revision"` // the revision for which before_update requested the backup
 	Node       string `json:"node"`
 
 	State BackupRequestState `json:"state"`

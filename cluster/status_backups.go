@@ -14,14 +14,14 @@ import (
 type BackupStatus struct {
 	Deployment string     `json:"deployment"`
 	Volume     string     `json:"volume"`
-	Node       string     `json:"node"`   // has the live copy; "" if no node does
+	Node       string     `json:"node"`   // the node with the live copy; "" if there is none
 	Target     string     `json:"target"` // the name in cluster.yaml
 	Schedule   string     `json:"schedule"`
 	Next       *time.Time `json:"next"`
 	// BeganAt and EndedAt describe the last run, successful or not; null before the first.
 	BeganAt *time.Time `json:"began_at"`
 	EndedAt *time.Time `json:"ended_at"`
-	// SavedAt is when the newest backup started. Later writes are in no backup.
+	// SavedAt is when the newest backup started. Later writes are not backed up.
 	SavedAt *time.Time `json:"saved_at"`
 	Size    int64      `json:"size"`  // bytes of data in the newest backup
 	Added   int64      `json:"added"` // bytes that were new to the target
@@ -31,7 +31,8 @@ type BackupStatus struct {
 	Kept         []time.Time  `json:"kept"` // this cluster's backups, newest first
 	State        BackupState  `json:"state"`
 	Reason       string       `json:"reason"`
-	// Warnings are doubts about the newest backup. Only BackupNotVerified affects State.
+	// Warnings lists possible problems with the newest backup. Only BackupNotVerified affects
+	// State.
 	Warnings []BackupWarning `json:"warnings"`
 	// Entries lists the backups of all clusters in the repository, newest first.
 	Entries []BackupEntryStatus `json:"entries"`
@@ -41,12 +42,13 @@ type BackupStatus struct {
 type BackupEntryStatus struct {
 	At           time.Time    `json:"at"`
 	Size         int64        `json:"size"`
-	Cluster      string       `json:"cluster"` // "" is this cluster
+	Cluster      string       `json:"cluster"` // "" for this cluster
 	Verification Verification `json:"verification"`
-	KeepUntil    *time.Time   `json:"keep_until"` // null unless the backup is held now
+	KeepUntil    *time.Time   `json:"keep_until"` // null unless the backup is currently exempt from retention
 	Reason       string       `json:"reason,omitempty"`
 	FormerName   string       `json:"former_name,omitempty"`
-	// Restore is the line that restores this backup. Only jaco status backups fills it in.
+	// Restore is the compose file line that restores this backup. Only jaco status backups fills it
+	// in.
 	Restore string `json:"restore,omitempty"`
 }
 
@@ -128,7 +130,8 @@ func stateBackupStatus(in StatusInput, node string, plan *desired.VolumeBackup) 
 	return backupStatus(in, &record, plan, record.Saved)
 }
 
-// backupStatus converts a record. The first backup after the time since determines whether it is overdue.
+// backupStatus builds the status for a backup record. The status is overdue if a backup was
+// scheduled after since and is later than the plan's jitter plus backupPatience.
 func backupStatus(in StatusInput, record *Backup, plan *desired.VolumeBackup, since time.Time) BackupStatus {
 	s := BackupStatus{
 		Deployment: record.Deployment, Volume: record.Volume, Node: record.Node, Target: cmp.Or(plan.Target, record.Target), Schedule: plan.Schedule.String(), State: BackupOK,

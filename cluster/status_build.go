@@ -12,14 +12,14 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// StatusInput is all that a status is computed from.
+// StatusInput holds the inputs of BuildStatus.
 type StatusInput struct {
 	Snapshot *Snapshot
-	View     *View // of the answering node; nil before it knows
+	View     *View // the answering node's view; nil if not known yet
 	Now      time.Time
-	// Health holds the scheduler's judgement per deployment.
+	// Health holds the scheduler's assessment of each deployment.
 	Health map[string]DeploymentHealth
-	// Drains holds its judgement of each node that is drained.
+	// Drains holds the progress of each node that is being drained.
 	Drains map[string]*DrainStatus
 	Soft   SoftStatus
 }
@@ -30,47 +30,47 @@ type DeploymentHealth struct {
 	Reason string
 }
 
-// SoftStatus is what the log does not carry.
+// SoftStatus holds the inputs that are not stored in the raft log.
 type SoftStatus struct {
-	Node    string // the answering one
+	Node    string // the answering node
 	Version string
-	Leader  string // as consensus knows it; "" when there is none
+	Leader  string // according to raft; "" if there is no leader
 	Term    uint64
-	// Quorum says that enough voters answer for something to change.
+	// Quorum is true if enough voters are reachable to commit changes.
 	Quorum bool
-	// Voters holds the names of the nodes that vote.
+	// Voters maps the name of each raft member to whether it votes.
 	Voters map[string]bool
-	// FromLeader is the leader's soft answer; nil without one.
+	// FromLeader is the in-memory status that the leader returned, or nil if it is unavailable.
 	FromLeader *LeaderStatus
-	// Fetching, Head and FetchedAt are what the answering node's own sync knows;
-	// the leader's answer counts too, and the newer one is shown.
+	// Fetching, Head and FetchedAt come from the answering node's own syncer. If FromLeader has
+	// more recent values, those are shown instead.
 	Fetching bool
-	// Head is the newest tip seen; zero: that of the log.
+	// Head is the newest known tip of the branch. If it is zero, the head in the log is shown.
 	Head      signing.Hash
-	FetchedAt time.Time // zero: unknown
-	// Fault is what keeps the answering node from writing to its disk, "" when
-	// nothing does. The log cannot say it: it is what cannot be written.
+	FetchedAt time.Time // zero if unknown
+	// Fault explains why the answering node cannot write to its disk, or is "". It cannot come from
+	// the log, because the node cannot write the log either.
 	Fault string
-	// Problem is why the answering node's verifier accepts nothing of the state
-	// that it was given, and the node goes on with what it had: a history that contradicts
-	// the checkpoint; "" when there is none.
+	// Problem explains why the answering node's verifier does not follow the cluster state and
+	// keeps its previous view, for example because the history contradicts its checkpoint. It is ""
+	// if there is no such problem.
 	Problem string
-	// CutOff is said by a node that a recovery of the cluster has left behind: what has
-	// become of it, and what to do. "" on all others.
+	// CutOff is set if a disaster recovery continued the cluster without the answering node. It
+	// explains what happened and what to do.
 	CutOff string
 	// Undecryptable lists the fields of cluster.yaml that the cluster cannot decrypt. Only voters know them.
 	Undecryptable []string
 	// RefusedCutOff is the warning about a cut-off that this node recently refused, or "".
 	RefusedCutOff string
-	// Mesh is what the answering node's own edge says; nil where there is none.
+	// Mesh is the latest report from the answering node's edge, or nil if there is none.
 	Mesh *MeshBeat
-	// Misled is what the answering node refused last of what a leader gave it, ""
-	// when that was nothing, or long ago.
+	// Misled describes the last data from a leader that the answering node refused. It is "" if
+	// there was no recent refusal.
 	Misled string
 }
 
-// BuildStatus computes the status document. It is pure: equal inputs give
-// equal documents, and every list is sorted and never null.
+// BuildStatus computes the status document. It is a pure function of its input. Every list is
+// sorted and is never null.
 func BuildStatus(in StatusInput) *Status {
 	uses := newVolumeUses(VolumeInput{
 		View: in.View, Nodes: in.Snapshot.Nodes(), Replicas: in.Snapshot.Replicas(), Volumes: in.Snapshot.Volumes(), Format: in.Snapshot.Format(),
@@ -159,7 +159,7 @@ func syncStatus(in StatusInput) SyncStatus {
 	refused := refusedHead(in.Snapshot)
 	for _, r := range in.Snapshot.Refusals() {
 		if r.Head != refused {
-			r.Advice = "" // it was for a branch that has gone on, and may harm that
+			r.Advice = "" // the branch has moved on, so following the advice could do harm
 		}
 		s.Refused = append(s.Refused, RefusalStatus{
 			Revision: hashText(r.Commit), Reason: r.Detail, At: r.Time,
@@ -170,11 +170,11 @@ func syncStatus(in StatusInput) SyncStatus {
 	return s
 }
 
-// refusedHead is the head whose refusal holds now; zero when none does.
+// refusedHead returns the branch head that is currently refused, or zero if there is none.
 func refusedHead(snapshot *Snapshot) signing.Hash {
 	stored := snapshot.Sync()
 	if last, ok := snapshot.LastRefusal(); ok && last.CreateIndex > stored.ModifyIndex {
-		return last.Head // the state that follows from it is the next entry
+		return last.Head // the entry that updates the sync state has not been applied yet
 	}
 	if stored.State == SyncStalled {
 		return stored.Head
@@ -202,7 +202,7 @@ func deploymentStates(in StatusInput) []DeploymentState {
 		}
 	}
 	replicas := map[string][]Replica{}
-	for _, r := range in.Snapshot.Replicas() { // a removed deployment shows until its last replica is gone
+	for _, r := range in.Snapshot.Replicas() { // a removed deployment is listed until its last replica is gone
 		replicas[r.Deployment] = append(replicas[r.Deployment], r)
 		names[r.Deployment] = true
 	}
@@ -235,7 +235,7 @@ func deploymentState(in StatusInput, name string, replicas []Replica) Deployment
 			state.Signers = append(state.Signers, a.Signer)
 		}
 		slices.Sort(state.Signers)
-		state.Signers = slices.Compact(state.Signers) // who signed many commits is one signer
+		state.Signers = slices.Compact(state.Signers) // a signer may have signed several commits
 		running := accepted
 		if accepted.TakenBack(recorded) {
 			running = accepted.RollbackTarget(recorded)
@@ -262,8 +262,8 @@ func deploymentState(in StatusInput, name string, replicas []Replica) Deployment
 	return state
 }
 
-// setSyncAxis decides the first axis: what is wrong with the repository's side
-// comes before what is merely not done yet.
+// setSyncAxis sets a deployment's Sync field. Problems with the repository's content or approvals
+// take precedence over an unfinished rollout.
 func setSyncAxis(state *DeploymentState, view *View, accepted *Accepted) {
 	if accepted != nil && accepted.Invalid != nil {
 		state.Sync, state.Reason = AxisInvalid, accepted.Invalid.Reason
@@ -289,8 +289,8 @@ func setSyncAxis(state *DeploymentState, view *View, accepted *Accepted) {
 	}
 }
 
-// waitingText says in a deployment's row which change waits, for whom, and the
-// command, on a line of its own, by which it is approved.
+// waitingText returns the reason shown for a deployment that is waiting for approval. It names the
+// change and the missing approvals, followed by the approval command on its own line.
 func waitingText(p signing.Pending) string {
 	text := fmt.Sprintf("change %s waits: %s", p.Revision.Short(), p.Reason)
 	if p.Command != "" {
@@ -327,7 +327,7 @@ func serviceStatus(in StatusInput, deployment, name string, spec *desired.Servic
 			s.Desired = slotsOf(replicas)
 		}
 		if spec.Triggered() {
-			s.Desired = 0 // it waits for its time
+			s.Desired = 0 // runs only on a schedule or on request
 		}
 	}
 	sort.Slice(replicas, func(i, j int) bool {
@@ -347,8 +347,7 @@ func serviceStatus(in StatusInput, deployment, name string, spec *desired.Servic
 		case completed && current:
 			s.Healthy++
 			s.Updated++
-		// What a node that is Down said of its replicas holds no more, as in the
-		// scheduler's judgement.
+		// The last reports from a node that is Down are stale. The scheduler ignores them too.
 		case r.Phase.Live() && !r.Stop && !isDown(in.Snapshot, r.Node):
 			s.Running++
 			if current {
@@ -370,8 +369,8 @@ func serviceStatus(in StatusInput, deployment, name string, spec *desired.Servic
 	return s
 }
 
-// rolloutStatus is what the record of a service says of its present spec, nil for one that
-// is not wanted any more, or not known.
+// rolloutStatus returns the rollout state and reason to show for a service. spec is the service's
+// current spec, or nil if the service was removed or its spec is unknown.
 func rolloutStatus(view *View, record *Service, spec *desired.Service) (state RolloutState, reason string) {
 	var accepted *Accepted
 	if view != nil {
@@ -382,19 +381,19 @@ func rolloutStatus(view *View, record *Service, spec *desired.Service) (state Ro
 	case spec == nil && view != nil && (accepted == nil || accepted.Desired != nil):
 		return RolloutNone, "is being removed"
 	case spec != nil && spec.SpecHash != ro.SpecHash:
-		// One towards an earlier spec says nothing of this one, which the scheduler has
-		// not taken up yet.
+		// The recorded rollout is for an earlier spec. The scheduler has not started on this spec
+		// yet.
 		return RolloutNone, record.Reason
 	case spec != nil && ro.State == RolloutPaused && ro.Revision != accepted.RevisionOf(record.Name):
-		return RolloutProgressing, record.Reason // the next commit resumes it
+		return RolloutProgressing, record.Reason // a newer revision resumes the rollout
 	case record.Reason != "":
 		return ro.State, record.Reason
 	}
 	return ro.State, ro.Reason
 }
 
-// slotsOf counts the slots of replicas: one may hold several, all but one of which ended
-// or make room.
+// slotsOf returns the number of distinct slots. A slot may hold several replicas, of which all but
+// one have ended or are being replaced.
 func slotsOf(replicas []Replica) int {
 	slots := map[int]bool{}
 	for i := range replicas {
@@ -403,13 +402,13 @@ func slotsOf(replicas []Replica) int {
 	return len(slots)
 }
 
-// isDown reports whether the node of that name is Down.
+// isDown reports whether the named node is Down.
 func isDown(s *Snapshot, name string) bool {
 	n, known := s.Node(name)
 	return known && n.State == NodeDown
 }
 
-// replaced reports whether one of the later replicas runs in a slot.
+// replaced reports whether any replica in later is live in the given slot.
 func replaced(later []Replica, slot int) bool {
 	return slices.ContainsFunc(later, func(r Replica) bool { return r.Slot == slot && r.Phase.Live() })
 }
@@ -426,13 +425,13 @@ func replicaStatus(r *Replica, completed bool) ReplicaStatus {
 	switch {
 	case completed:
 		s.Phase = Complete
-	case r.Stop && r.Phase.Live(): // its node says so only when that takes long
+	case r.Stop && r.Phase.Live(): // the node reports Stopping only if the stop is slow
 		s.Phase = Stopping
 	}
 	return s
 }
 
-// joinReasons puts reasons into one, leaving out the empty ones.
+// joinReasons joins the non-empty reasons with semicolons.
 func joinReasons(reasons ...string) string {
 	return strings.Join(slices.DeleteFunc(reasons, func(r string) bool { return r == "" }), "; ")
 }

@@ -9,26 +9,27 @@ import (
 	"github.com/jaco-sh/jaco/desired"
 )
 
-// The states of a certificate in status.
+// The values of CertificateStatus.State.
 const (
-	// CertificateValid: it is served, and renewed in time.
+	// CertificateValid means that the certificate exists and its renewal is not overdue.
 	CertificateValid = "valid"
-	// CertificatePending: there is none yet, and nothing went wrong so far.
+	// CertificatePending means that there is no certificate yet, and no order has failed.
 	CertificatePending = "pending"
-	// CertificateFailing: there is none yet, and the reason says why.
+	// CertificateFailing means that there is no certificate yet because an order failed.
 	CertificateFailing = "failing"
-	// CertificateExpiring: it should have been renewed for a while.
+	// CertificateExpiring means that the renewal is overdue; see Late.
 	CertificateExpiring = "expiring"
 	CertificateExpired  = "expired"
-	// CertificateOwn: it is a secret of a deployment, which nobody here renews.
+	// CertificateOwn means that the user supplies the certificate as a secret. JACO does not renew
+	// it.
 	CertificateOwn = "own"
 )
 
-// MaxEndingCertificates is how many a node tells of, those first that end first.
+// MaxEndingCertificates limits how many expiring certificates a node reports. Those that expire
+// first take priority.
 const MaxEndingCertificates = 16
 
-// EndingCertificate is one of the user's own that should have been renewed by now, or
-// that has ended.
+// EndingCertificate is a user-supplied certificate that is overdue for renewal or has expired.
 type EndingCertificate struct {
 	Deployment string    `json:"deployment"`
 	Secret     string    `json:"secret"` // RouteTLS.Secret
@@ -36,14 +37,13 @@ type EndingCertificate struct {
 	NotAfter   time.Time `json:"not_after"`
 }
 
-// Late is from when on a certificate should have been renewed: that is due when a third
-// of its time is left, and half of that third is for trouble that passes.
+// Late returns the time from which a certificate's renewal counts as overdue. Renewal is due when a
+// third of the lifetime is left. Half of that third is a grace period for temporary failures.
 func Late(notBefore, notAfter time.Time) time.Time {
 	return notAfter.Add(-notAfter.Sub(notBefore) / 6)
 }
 
-// Where certmagic keeps things. The last part of a certificate's directory is the
-// name that it is for.
+// Parts of certmagic's storage keys. A certificate's directory is named after its domain.
 const (
 	certificatesPath = "certificates"
 	certificateFile  = ".crt"
@@ -53,7 +53,7 @@ const (
 	wildcard         = "wildcard_"
 )
 
-// certificateStatuses lists what the routes' domains have and want, by domain.
+// certificateStatuses returns the status of each domain that needs a certificate, sorted by domain.
 func certificateStatuses(in StatusInput) []CertificateStatus {
 	out := []CertificateStatus{}
 	if in.View == nil {
@@ -86,17 +86,17 @@ func certificateStatuses(in StatusInput) []CertificateStatus {
 	return out
 }
 
-// routeTLS is a route's, with whose it is.
+// routeTLS is a route's TLS setting and the deployment that declares it.
 type routeTLS struct {
 	desired.RouteTLS
 	deployment string
 }
 
-// ownName names a certificate of the user's own.
+// ownName identifies a user-supplied certificate.
 type ownName struct{ deployment, secret string }
 
-// wantedCertificates are the domains that have a certificate, with who issues it: of
-// two routes that differ, the public authority, as in the ingress.
+// wantedCertificates returns the TLS setting of each domain that needs a certificate. If routes for
+// one domain disagree, the public CA takes precedence, as it does in the ingress.
 func wantedCertificates(view *View) map[string]routeTLS {
 	wanted := map[string]routeTLS{}
 	add := func(deployment, domain string, tls desired.RouteTLS) {
@@ -121,8 +121,9 @@ func wantedCertificates(view *View) map[string]routeTLS {
 	return wanted
 }
 
-// endingCertificates are those of the user's own that ingress nodes tell the leader of.
-// Of two that differ the later one counts: a node may not have the new one yet.
+// endingCertificates returns the expiring user-supplied certificates that ingress nodes reported to
+// the leader. If reports differ, the later expiry wins, because a node may not have the new
+// certificate yet.
 func endingCertificates(leader *LeaderStatus) map[ownName]EndingCertificate {
 	out := map[ownName]EndingCertificate{}
 	if leader == nil {
@@ -141,8 +142,8 @@ func endingCertificates(leader *LeaderStatus) map[ownName]EndingCertificate {
 	return out
 }
 
-// judgeOwn says how it stands with a certificate of the user's own; ending is empty
-// while there is time.
+// judgeOwn fills in the status of a user-supplied certificate. ending is the zero value unless the
+// certificate is expiring or has expired.
 func (s *CertificateStatus) judgeOwn(now time.Time, tls routeTLS, ending EndingCertificate) {
 	s.State = CertificateOwn
 	if ending.NotAfter.IsZero() {
@@ -155,13 +156,14 @@ func (s *CertificateStatus) judgeOwn(now time.Time, tls routeTLS, ending EndingC
 	s.Reason = fmt.Sprintf("it is yours to renew: put another one into secret %s of %s", tls.Secret, tls.deployment)
 }
 
-// issuedName is a name as the storage writes it, and whose authority issued.
+// issuedName identifies an issued certificate by its name in storage and whether the internal
+// issuer signed it.
 type issuedName struct {
 	name     string
 	internal bool
 }
 
-// issuedCertificates are the notes of the newest certificates.
+// issuedCertificates returns the note of the newest certificate for each issuedName.
 func issuedCertificates(s *Snapshot) map[issuedName]CertificateNote {
 	out := map[issuedName]CertificateNote{}
 	certificates().walk(s.tx, func(v *CertificateValue) bool {
@@ -177,8 +179,8 @@ func issuedCertificates(s *Snapshot) map[issuedName]CertificateNote {
 	return out
 }
 
-// judge says how it stands with a certificate, of which none is there when issued is
-// empty, and with the order for the next one.
+// judge fills in the status of a managed certificate. issued describes the current certificate, and
+// is the zero value if there is none. order describes the order for the next certificate.
 func (s *CertificateStatus) judge(now time.Time, issued, order CertificateNote) {
 	s.Reason = order.Reason
 	if order.Reason != "" && order.Next.After(now) {

@@ -6,14 +6,14 @@ import (
 	"time"
 )
 
-// volumeCopies decides for status which copies of volumes are live and which may be removed.
+// volumeCopies determines which copies of volumes status shows as live or removable.
 type volumeCopies struct {
 	byEngine map[string][]Volume
 	nodes    map[string]NodeState
-	accepted *View // with held revisions; nil if not known yet
-	view     *View // in force
+	accepted *View // includes held revisions; nil if not known yet
+	view     *View // the view in force
 	statuses []DeploymentStatus
-	declared map[string]bool // the engine's names that the revisions in force declare
+	declared map[string]bool // engine names of the volumes that the revisions in force declare
 	// families maps desired.BaseVolume to the volume that declares it. It is built on first use.
 	families map[string]DataName
 }
@@ -64,7 +64,7 @@ func (c *volumeCopies) mountedUnnamed(v *Volume) bool {
 	return !v.CoveredBy(c.view.Deployments[v.Deployment].Desired.Service(v.Service))
 }
 
-// removable reports whether a copy exists and removing it loses nothing that is wanted.
+// removable reports whether a copy exists and is either given up or redundant.
 func (c *volumeCopies) removable(v *Volume) bool {
 	if v.Follows() || v.State == VolumePlanned || v.State == VolumeMissing {
 		return false
@@ -140,7 +140,7 @@ func (c *volumeCopies) unusedReason(v *Volume, orphan bool) string {
 	return what + ". To use it, " + c.useAdvice(v)
 }
 
-// abandoned reports whether a record was planned for a volume that no revision will create any more.
+// abandoned reports whether v is a planned restore that no revision declares any more.
 func (c *volumeCopies) abandoned(v *Volume) bool {
 	if v.State != VolumePlanned || v.Origin != OriginBackup || c.view == nil || c.declared[v.Engine] {
 		return false

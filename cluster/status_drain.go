@@ -5,23 +5,24 @@ import (
 	"strings"
 )
 
-// DrainStatus is how far a node is that a commit drains.
+// DrainStatus is the progress of draining a node.
 type DrainStatus struct {
-	// Done says that nothing is left that can move, and no job: the node may be stopped.
+	// Done is true if no movable replica and no job is left, so the node can be stopped.
 	Done bool `json:"done"`
-	// Moving counts the replicas that still have to move or to end. A job is in Stays, too.
+	// Moving counts the replicas that still have to move or end. A job is counted here and also
+	// listed in Stays.
 	Moving int `json:"moving"`
-	// Stays lists the replicas that run on there, sorted.
+	// Stays lists the replicas that keep running on the node, sorted by name.
 	Stays []StayingReplica `json:"stays"`
 }
 
 // StayingReplica is a replica that cannot move off a drained node.
 type StayingReplica struct {
 	Replica string `json:"replica"` // DEPLOYMENT/SERVICE.SLOT
-	Reason  string `json:"reason"`  // why, and what to do
+	Reason  string `json:"reason"`  // why it cannot move, and what to do
 }
 
-// Text says how far the node is, for people, with the reasons of what stays.
+// Text describes the drain's progress for display, including why replicas stay on the node.
 func (d *DrainStatus) Text() string {
 	const most = 4
 	parts := []string{d.progress()}
@@ -35,7 +36,7 @@ func (d *DrainStatus) Text() string {
 	return strings.Join(parts, "; ")
 }
 
-// Summary is Text without reasons.
+// Summary is like Text, but omits the reasons.
 func (d *DrainStatus) Summary() string {
 	if len(d.Stays) == 0 {
 		return d.progress()

@@ -2,8 +2,9 @@ package cluster
 
 import "slices"
 
-// heldJobStatuses lists the one-shot jobs that a rollback has removed, if one of their runs is
-// still recorded: the rollback does not undo what the run did. listed are the jobs in force.
+// heldJobStatuses lists the one-shot jobs that a rollback has removed but that still have a
+// recorded run. They are shown because a rollback does not undo the effects of a run. listed holds
+// the jobs in force, which are skipped.
 func heldJobStatuses(in StatusInput, runs map[ServiceKey][]Replica, listed []JobStatus) []JobStatus {
 	var out []JobStatus
 	for key, of := range runs {

@@ -9,24 +9,25 @@ import (
 	"github.com/jaco-sh/jaco/desired"
 )
 
-// JobStatus is a job: a service that runs to its end.
+// JobStatus describes a job, which is a service that runs to completion.
 type JobStatus struct {
 	Deployment string `json:"deployment"`
 	Job        string `json:"job"`
-	// Schedule has the times with their zones, as "0 2 * * * UTC"; empty for one that runs once
-	// for each version.
+	// Schedule lists the job's schedules with their time zones, such as "0 2 * * * UTC". It is
+	// empty for a job without a schedule.
 	Schedule []string   `json:"schedule"`
 	Next     *time.Time `json:"next"` // null without a schedule
-	// OnDemand says that a signed tag run/DEPLOYMENT/JOB/ANYTHING runs it. Waiting are those
-	// whose run has not begun, the oldest first.
+	// OnDemand is true if a signed tag run/DEPLOYMENT/JOB/ANYTHING starts the job. Waiting lists
+	// the tags whose run has not started, oldest first.
 	OnDemand bool               `json:"on_demand"`
 	Waiting  []RunRequestStatus `json:"waiting"`
-	// Reason says why nothing runs that is due, what was left out, or that the last run failed.
+	// Reason explains why a due run has not started, that a run was skipped, or that the last run
+	// failed.
 	Reason string      `json:"reason"`
 	Runs   []RunStatus `json:"runs"` // newest first
 }
 
-// RunRequestStatus is who asked for a run, and how.
+// RunRequestStatus describes the signed tag that requested a run.
 type RunRequestStatus struct {
 	Tag      string    `json:"tag"`
 	Signer   string    `json:"signer"`
@@ -35,16 +36,16 @@ type RunRequestStatus struct {
 
 // RunStatus is one run of a job.
 type RunStatus struct {
-	ID string `json:"id"` // of the replica
-	// Due is when it was due, or asked for; null for a job that runs once for each version.
+	ID string `json:"id"` // the replica's id
+	// Due is when the run was scheduled or requested. It is null for a job that runs once per spec.
 	Due *time.Time `json:"due"`
-	// Request is null for a run that nobody asked for, and for one of so long ago that more
-	// than 1000 others followed.
+	// Request is null if no tag requested the run, or if the request is no longer among the 1000
+	// that the state keeps.
 	Request *RunRequestStatus `json:"request"`
 	Node    string            `json:"node"`
-	// Phase is a replica's: Complete when the run succeeded.
+	// Phase is the replica's phase, or Complete if the run succeeded.
 	Phase     Phase      `json:"phase"`
-	ExitCode  *int       `json:"exit_code"` // null while it has none
+	ExitCode  *int       `json:"exit_code"` // null unless the run has exited on its own
 	StartedAt *time.Time `json:"started_at"`
 	EndedAt   *time.Time `json:"ended_at"`
 	Revision  string     `json:"revision"`
@@ -128,7 +129,7 @@ func runStatus(r *Replica) RunStatus {
 	return s
 }
 
-// known is nil for a time that is not.
+// known returns a pointer to t, or nil if t is zero.
 func known(t time.Time) *time.Time {
 	if t.IsZero() {
 		return nil
@@ -136,8 +137,8 @@ func known(t time.Time) *time.Time {
 	return &t
 }
 
-// ofSchedule keeps of a job's runs the one in progress, or else the last: the others are in
-// JobStatus.
+// ofSchedule returns only the last replica of a scheduled or on-demand job, because JobStatus lists
+// all its runs. For other services it returns replicas unchanged.
 func ofSchedule(spec *desired.Service, replicas []Replica) []Replica {
 	if spec == nil || !spec.Triggered() || len(replicas) == 0 {
 		return replicas
@@ -145,13 +146,15 @@ func ofSchedule(spec *desired.Service, replicas []Replica) []Replica {
 	return replicas[len(replicas)-1:]
 }
 
-// runRequestAge is how long it is told that a tag started no run, and refusedShown of how many.
+// runRequestAge is how long status warns about a tag that started no run. refusedShown limits how
+// many such tags it lists.
 const (
 	runRequestAge = 24 * time.Hour
 	refusedShown  = 3
 )
 
-// refusedRunTexts warns of the run tags that were refused or expired within the last day.
+// refusedRunTexts returns warnings for the run tags that were refused or expired within the last
+// day.
 func refusedRunTexts(in StatusInput) []string {
 	var out []string
 	for _, q := range slices.Backward(in.Snapshot.RunRequests()) {

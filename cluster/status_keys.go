@@ -26,7 +26,7 @@ type KeyStatus struct {
 // CAStatus describes the cluster CA.
 type CAStatus struct {
 	KeyStatus
-	Hash string `json:"hash"` // of the current CA, as --ca-hash takes it
+	Hash string `json:"hash"` // hash of the current CA, in the form that --ca-hash takes
 }
 
 // SecretStatus describes the secret from which the keys of deployments are derived.

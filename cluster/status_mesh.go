@@ -6,11 +6,12 @@ import (
 	"sort"
 )
 
-// maxPairWarnings is how many broken pairs are warned of one by one: where there
-// are more, one cause is behind them.
+// maxPairWarnings limits how many broken connections get their own warning. A larger number usually
+// has a single cause.
 const maxPairWarnings = 5
 
-// addMesh fills in what the node's edge says. Newer words are added last.
+// addMesh fills in the fields that the node's edge reports. A later call overrides an earlier one,
+// so pass the newest report last.
 func (s *NodeStatus) addMesh(m *MeshBeat) {
 	if m == nil {
 		return
@@ -28,15 +29,14 @@ func (s *NodeStatus) addMesh(m *MeshBeat) {
 	sort.Slice(s.Peers, func(i, j int) bool { return s.Peers[i].Node < s.Peers[j].Node })
 }
 
-// modeOf is who encrypts on a node, as the log has it.
+// modeOf returns a node's WireGuard implementation as recorded in the log.
 func modeOf(in StatusInput, node string) string {
 	recorded, _ := in.Snapshot.MeshNode(node)
 	return recorded.Mode
 }
 
-// brokenPairs says of each of the node's connections that is broken which one
-// it is and why. That a node which is known to be silent does not answer its
-// peers either is no news.
+// brokenPairs describes each of the node's broken mesh connections. It skips connections to or from
+// a silent node, which are expected to fail.
 func brokenPairs(in StatusInput, s NodeStatus) []string {
 	var reasons []string
 	if silent(in, s.Name) {
@@ -50,19 +50,20 @@ func brokenPairs(in StatusInput, s NodeStatus) []string {
 	return reasons
 }
 
-// silent reports whether a node is not heard, or is a member no more.
+// silent reports whether a node is Suspect, Down or no longer a member.
 func silent(in StatusInput, name string) bool {
 	n, known := in.Snapshot.Node(name)
 	return !known || n.State == NodeDown || n.State == NodeSuspect
 }
 
-// pairText names the two ends of a connection and what is wrong with it.
+// pairText describes a broken connection: its two ends and the problem.
 func pairText(node string, p PeerStatus) string {
 	return fmt.Sprintf("%s \u2194 %s: %s", node, p.Node, p.Reason)
 }
 
-// pairWarnings names each broken pair once, whichever of the two says so first
-// by name.
+// pairWarnings returns one warning per pair of nodes with a broken connection, up to
+// maxPairWarnings. If both ends report the problem, it uses the report of the node whose name sorts
+// first.
 func pairWarnings(in StatusInput, nodes []NodeStatus) []string {
 	var out []string
 	told := map[[2]string]bool{}

@@ -10,9 +10,9 @@ import (
 	"github.com/jaco-sh/jaco/desired"
 )
 
-// lagWorthTelling is the number of entries that a node may be behind without
-// its reason saying so: heartbeats are a second old, and a busy cluster writes
-// some hundred entries in one.
+// lagWorthTelling is how many entries a node may lag behind the leader before its reason mentions
+// it. Some lag is normal: heartbeats are up to a second old, and a busy cluster writes a few
+// hundred entries per second.
 const lagWorthTelling = 500
 
 func nodeStatuses(in StatusInput, uses *volumeUses) []NodeStatus {
@@ -30,8 +30,8 @@ func nodeStatuses(in StatusInput, uses *volumeUses) []NodeStatus {
 	return out
 }
 
-// nodeStatus is one node: what is recorded of it, what the leader heard of it,
-// and, of the answering node, what it knows of itself.
+// nodeStatus builds a node's status from its record, its heartbeats to the leader and, for the
+// answering node, local information.
 func nodeStatus(in StatusInput, uses *volumeUses, n Node, replicas int) NodeStatus {
 	s := NodeStatus{
 		Name: n.Name, Address: n.Address, Role: "non-voter", State: n.State, Availability: string(desired.NodeActive),
@@ -52,7 +52,7 @@ func nodeStatus(in StatusInput, uses *volumeUses, n Node, replicas int) NodeStat
 	}
 	soft, refusal := s.addSoft(in)
 	removed := s.Availability == string(desired.NodeRemoved)
-	left := "" // what becomes of those who use its volumes, should it go
+	left := "" // what removing the node would mean for the services that use its volumes
 	if removed || n.State == NodeDown {
 		left = leftText(uses.bound(n.Name))
 	}
@@ -61,7 +61,7 @@ func nodeStatus(in StatusInput, uses *volumeUses, n Node, replicas int) NodeStat
 		reasons = append(reasons, refusal)
 	}
 	if n.Name == in.Soft.Node {
-		// The record may say the same already, or cannot be written.
+		// Add local problems that the record lacks. The node may be unable to update its record.
 		for _, own := range []string{in.Soft.CutOff, in.Soft.Problem, in.Soft.Fault} {
 			if own != "" && !strings.Contains(n.Reason, own) {
 				s.State, reasons = NodeNotReady, append([]string{own}, reasons...)
@@ -81,7 +81,7 @@ func nodeStatus(in StatusInput, uses *volumeUses, n Node, replicas int) NodeStat
 		reasons = append(reasons, s.Drain.Text())
 	}
 	if f := s.Firewall; f != nil && !f.Ready && n.State != NodeDown && f.Reason != "" && !strings.Contains(n.Reason, f.Reason) {
-		reasons = append(reasons, "no container starts: "+f.Reason) // it is recorded once it lasts
+		reasons = append(reasons, "no container starts: "+f.Reason) // the record includes this only if it persists
 	}
 	if f := s.Firewall; f != nil && n.State != NodeDown {
 		reasons = append(reasons, f.Blocked)
@@ -94,8 +94,8 @@ func nodeStatus(in StatusInput, uses *volumeUses, n Node, replicas int) NodeStat
 	return s
 }
 
-// addSoft fills in what the log does not carry, and returns what the leader
-// heard, nil when nothing, and why the node does not follow, "" when it does.
+// addSoft fills in the fields that do not come from the log. It returns the leader's heartbeat data
+// for the node, or nil, and the reason why the node refuses the newest claim, or "".
 func (s *NodeStatus) addSoft(in StatusInput) (soft *NodeSoft, refusal string) {
 	leader := in.Soft.FromLeader
 	if leader != nil {
@@ -119,7 +119,7 @@ func (s *NodeStatus) addSoft(in StatusInput) (soft *NodeSoft, refusal string) {
 	}
 	if leader != nil && s.Index != nil {
 		lag := leader.Index - min(leader.Index, *s.Index)
-		if s.Name == leader.Leader { // its own heartbeat is as old as any
+		if s.Name == leader.Leader { // the leader only appears to lag because its own heartbeat is stale
 			lag = 0
 		}
 		s.Lag = &lag
@@ -127,8 +127,8 @@ func (s *NodeStatus) addSoft(in StatusInput) (soft *NodeSoft, refusal string) {
 	return soft, refusal
 }
 
-// stateReason says why the node is in its state, and what to do about it. What
-// is recorded changes with the state alone; what changes by the second is here.
+// stateReason explains why the node is in its state, and what to do about it. The recorded reason
+// changes only on transitions, so details that change every second are added here.
 func stateReason(n Node, soft *NodeSoft, down string) string {
 	switch {
 	case n.State == NodeSuspect && soft != nil && n.Cause == NodeSilent:
@@ -143,8 +143,9 @@ func stateReason(n Node, soft *NodeSoft, down string) string {
 	return n.Reason
 }
 
-// downReason says what a node that is Down means for what ran there, and what to do.
-// Who removes it must know beforehand that its data is not elsewhere.
+// downReason explains what a Down node means for its replicas, and what to do. It mentions the
+// node's volumes, because an operator must know before removing the node that their data exists
+// nowhere else.
 func downReason(n Node, replicas int, removed bool, left string) string {
 	why := n.Reason
 	if n.Cause != NodeUnreachable {
@@ -166,8 +167,8 @@ func downReason(n Node, replicas int, removed bool, left string) string {
 	return fmt.Sprintf("%s; %s; start it, or remove it with a signed nodes.%s.availability: removed", why, where, n.Name)
 }
 
-// RefusalText is why this node does not follow the newest claim, as heartbeats
-// carry it; "" when it does.
+// RefusalText returns why this node refused the newest claim, in the form that heartbeats carry. It
+// returns "" if the node did not refuse it.
 func (v *View) RefusalText() string {
 	if v == nil || v.Refusal == nil {
 		return ""
@@ -175,8 +176,8 @@ func (v *View) RefusalText() string {
 	return string(v.Refusal.Reason) + ": " + v.Refusal.Detail
 }
 
-// refuses says what a node does not follow, and why. The claim that it refused
-// is the last one that it judged.
+// refuses describes a node's refusal, or returns "" if why is empty. claim is the last claim that
+// the node verified, which is the refused claim.
 func refuses(claim uint64, why string) string {
 	if why == "" {
 		return ""
@@ -184,7 +185,7 @@ func refuses(claim uint64, why string) string {
 	return fmt.Sprintf("refuses claim %d: %s", claim, why)
 }
 
-// seconds is a duration as the document has it, to the millisecond.
+// seconds converts a duration to seconds, rounded to the millisecond.
 func seconds(d time.Duration) *float64 {
 	s := math.Round(d.Seconds()*1000) / 1000
 	return &s

@@ -6,7 +6,8 @@ import (
 	"slices"
 )
 
-// quotaWarnings names the nodes whose log entries the leader has recently refused for a quota.
+// quotaWarnings returns a warning for each node whose log entries the leader recently rejected for
+// exceeding a quota.
 func quotaWarnings(leader *LeaderStatus) []string {
 	if leader == nil {
 		return nil

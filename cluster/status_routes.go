@@ -8,15 +8,15 @@ import (
 	"github.com/jaco-sh/jaco/desired"
 )
 
-// routeStatuses lists the routes by domain, path and port. Like all of status they
-// are of the answering node's own view; nodes are the members as it knows them.
+// routeStatuses lists the routes in the answering node's view, sorted by domain, path and port.
+// nodes holds the status of each member.
 func routeStatuses(in StatusInput, nodes []NodeStatus) []RouteStatus {
 	out := []RouteStatus{}
 	if in.View == nil {
 		return out
 	}
 	builder := newEdgeBuilder(in.Snapshot, in.View, in.Soft.Node, nil)
-	builder.nodes() // which of them are alive
+	builder.nodes() // loads the node states, which determine the ready backends
 	for _, r := range builder.routes() {
 		s := RouteStatus{
 			Domain: r.Route.Domain, Path: r.Route.Path, Deployment: r.Deployment, Service: r.Route.Service,
@@ -43,13 +43,13 @@ func routeStatuses(in StatusInput, nodes []NodeStatus) []RouteStatus {
 	return out
 }
 
-// The ports of routes with a domain.
+// The ports on which domain routes are served.
 const (
 	httpPort  = 80
 	httpsPort = 443
 )
 
-// portOf is the port of every ingress node at which a route is served.
+// portOf returns the port on which ingress nodes serve a route.
 func portOf(r *desired.Route) uint16 {
 	switch {
 	case r.Listen != 0:
@@ -60,9 +60,8 @@ func portOf(r *desired.Route) uint16 {
 	return httpsPort
 }
 
-// unserved says why a port is not served as it should be, "" when it is. A node
-// that does not answer, or that nothing is known of, is no reason: clients have the
-// others.
+// unserved explains why some ingress node does not serve a port, or returns "" if all do. It
+// ignores nodes that are unreachable or have not reported, because clients can use the other nodes.
 func unserved(v *View, nodes []NodeStatus, port uint16) string {
 	var reasons []string
 	any := false

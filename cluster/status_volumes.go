@@ -12,34 +12,35 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// VolumeStatus is one volume that is recorded: one data set on one node.
+// VolumeStatus describes one recorded copy of a volume on one node.
 type VolumeStatus struct {
 	Node   string `json:"node"`
-	Engine string `json:"engine"` // its name on the node's engine
-	// Deployment and Name are who declared it, and how its file calls it. Both are ""
-	// for a volume that nobody declared, Name alone for an unnamed one.
+	Engine string `json:"engine"` // the volume's name on the node's engine
+	// Deployment is the deployment that declared the volume, and Name is its name in the compose
+	// file. Both are "" for an undeclared volume. Only Name is "" for an unnamed volume.
 	Deployment string `json:"deployment"`
 	Name       string `json:"name"`
-	// Service and Slot used it last; Path is where an unnamed one is mounted, "" of a
-	// named one.
+	// Service and Slot identify the volume's last user. Path is the mount point of an unnamed
+	// volume, and is "" for a named volume.
 	Service string      `json:"service"`
 	Slot    int         `json:"slot"`
 	Path    string      `json:"path"`
 	State   VolumeState `json:"state"`    // planned | held | missing | copying | superseded
-	GivenUp string      `json:"given_up"` // the commit that gave the data up; "" when none did
-	Since   time.Time   `json:"since"`    // when state last changed
-	Size    *int64      `json:"size"`     // bytes as measured last; null before that
-	// UsedAt is when a replica last was placed on it, or ended there; null: none is known.
+	GivenUp string      `json:"given_up"` // the commit that gave up the data, or ""
+	Since   time.Time   `json:"since"`    // when State last changed
+	Size    *int64      `json:"size"`     // bytes at the last measurement; null before the first
+	// UsedAt is the last time that a replica was assigned to the volume or stopped using it. It is
+	// null if unknown.
 	UsedAt *time.Time `json:"used_at"`
-	UsedBy []string   `json:"used_by"` // replicas that are not final, as DEPLOYMENT/SERVICE.SLOT
-	// CopiedFrom is the node from which the volume is copied, Copied how many bytes of it are here;
-	// both are absent of any other.
+	UsedBy []string   `json:"used_by"` // replicas that have not ended, as DEPLOYMENT/SERVICE.SLOT
+	// CopiedFrom is the node from which the volume is being copied, and Copied is the number of
+	// bytes copied so far. Both are omitted unless a copy is in progress.
 	CopiedFrom string `json:"copied_from,omitempty"`
 	Copied     *int64 `json:"copied,omitempty"`
-	// RestoredFrom is when the backup was begun from which the data goes on, as its node was lost: of
-	// the volume that began from it, and of the one that was left behind. Absent of any other.
+	// RestoredFrom is the start time of the backup that a failover restored. It is set on both the
+	// restored copy and the copy on the lost node, and omitted otherwise.
 	RestoredFrom *time.Time `json:"restored_from,omitempty"`
-	// Origin, Parent, AsOf and Written are those of Lineage.
+	// Origin, Parent, AsOf and Written are copied from Lineage.
 	Origin  Origin     `json:"origin,omitempty"` // empty | backup | move | found
 	Parent  string     `json:"parent,omitempty"`
 	AsOf    *time.Time `json:"as_of,omitempty"`
@@ -49,25 +50,26 @@ type VolumeStatus struct {
 	// Removable reports that removing the copy loses nothing: all its writes exist elsewhere, or
 	// a signed commit gave it up.
 	Removable bool `json:"removable"`
-	// Orphan says that no accepted revision declares it, and that nobody uses it.
+	// Orphan reports that no accepted revision declares the volume and no replica uses it.
 	Orphan bool   `json:"orphan"`
-	Reason string `json:"reason"` // what is to be known of it, and what to do
+	Reason string `json:"reason"` // explains the state, and what to do
 }
 
-// VolumeInput is all that the state of volumes is computed from.
+// VolumeInput holds the inputs of VolumeStatuses.
 type VolumeInput struct {
-	View     *View // nil: not known yet, so that nothing counts as an orphan
+	View     *View // nil if not known yet; no volume is then reported as an orphan
 	Nodes    []Node
 	Replicas []Replica
 	Volumes  []Volume
-	// Deployments says which revisions were rolled back.
+	// Deployments is used to determine which revisions were rolled back.
 	Deployments []DeploymentStatus
-	// Format is that of the log: before FormatVolumes it has no records, and replicas
-	// tell which volumes there are.
+	// Format is the log format. Before FormatVolumes the log has no volume records, so volumes are
+	// inferred from replicas.
 	Format uint32
 }
 
-// volumes lists those that are recorded, or that replicas tell of.
+// volumes returns the recorded volumes or, before FormatVolumes, the volumes inferred from
+// replicas.
 func (in *VolumeInput) volumes() []Volume {
 	if in.Format >= FormatVolumes {
 		return in.Volumes
@@ -92,25 +94,24 @@ func (in *VolumeInput) volumes() []Volume {
 	})
 }
 
-// volumeUses is who uses volumes and who declares them.
+// volumeUses indexes which replicas use each volume and which deployment declares it.
 type volumeUses struct {
 	VolumeInput
 	all   []Volume
-	users map[string][]string  // by VolumeKey
-	ended map[string]time.Time // when the last one ended, likewise
-	// declared maps the engine's names in all revisions that may still run to the first
-	// deployment that has them: the revision before the present one counts too, as a
-	// rollout that fails goes back to it.
+	users map[string][]string  // replicas that have not ended, by VolumeKey
+	ended map[string]time.Time // when the last replica ended, by VolumeKey
+	// declared maps each engine name to the first deployment, in name order, that declares it.
+	// Earlier revisions count too, because a failed rollout returns to them.
 	declared map[string]declaration
 }
 
-// declaration is where a volume stands in a file.
+// declaration identifies a volume in a deployment's compose file.
 type declaration struct {
 	deployment string
 	name       string
 }
 
-// unnamedKey finds the replicas that may use a volume that no file names.
+// unnamedKey returns the key that matches an unnamed volume to the replicas that may use it.
 func unnamedKey(node, deployment, service string, slot int) string {
 	return fmt.Sprintf("%s//%s/%s.%d", node, deployment, service, slot)
 }
@@ -162,12 +163,13 @@ func newVolumeUses(in VolumeInput) *volumeUses {
 	}
 	for key, users := range u.users {
 		slices.Sort(users)
-		u.users[key] = slices.Compact(users) // a slot may have two while one takes over
+		u.users[key] = slices.Compact(users) // a slot may have two replicas during a replacement
 	}
 	return u
 }
 
-// revisions lists what may run of a deployment, the newest first.
+// revisions yields the definitions of a and its earlier revisions, newest first. Any of them may
+// still run.
 func (a *Accepted) revisions() iter.Seq[*desired.Deployment] {
 	return func(yield func(*desired.Deployment) bool) {
 		for ; a != nil; a = a.Previous {
@@ -178,8 +180,8 @@ func (a *Accepted) revisions() iter.Seq[*desired.Deployment] {
 	}
 }
 
-// wanted reports whether a revision that may still run has the volume. Of an unnamed
-// one that is so as long as its service mounts nothing else in its place.
+// wanted reports whether a revision that may still run has the volume. An unnamed volume is wanted
+// as long as its service exists and mounts nothing else at its path.
 func (u *volumeUses) wanted(v *Volume) bool {
 	if u.View == nil || u.declared[v.Engine] != (declaration{}) {
 		return true
@@ -192,8 +194,7 @@ func (u *volumeUses) wanted(v *Volume) bool {
 	return false
 }
 
-// VolumeStatuses says of each volume whose it is, who uses it, and what to do, sorted by
-// name and node.
+// VolumeStatuses returns the status of each volume, sorted by engine name and node.
 func VolumeStatuses(in VolumeInput) []VolumeStatus {
 	return newVolumeUses(in).statuses()
 }
@@ -210,17 +211,17 @@ func (u *volumeUses) statuses() []VolumeStatus {
 			Node: v.Node, Engine: v.Engine, Deployment: v.Deployment, Name: v.Name, Service: v.Service, Slot: v.Slot, Path: v.Target,
 			State: v.State, GivenUp: hashText(v.GivenUp), Since: v.Since, UsedBy: emptyNotNil(u.users[key]),
 		}
-		if !v.GivenUp.IsZero() { // the slot has begun with another one
+		if !v.GivenUp.IsZero() { // the slot has moved on to another volume
 			s.UsedBy = []string{}
 		}
-		if s.Deployment == "" { // somebody made it by hand
+		if s.Deployment == "" { // the volume was created manually
 			s.Deployment, s.Name = u.declared[v.Engine].deployment, u.declared[v.Engine].name
 		}
 		if v.Size > 0 {
 			s.Size = &v.Size
 		}
 		if v.FailingOver() && v.State == VolumeSuperseded {
-			s.State = VolumeHeld // how a log before FormatLineage records a failover in progress
+			s.State = VolumeHeld // before FormatLineage, the log records a failover in progress as superseded
 		}
 		if !v.Restored.IsZero() && !v.FailingOver() && v.State != VolumePlanned {
 			s.RestoredFrom = &v.Restored
@@ -247,7 +248,7 @@ func (u *volumeUses) statuses() []VolumeStatus {
 	return out
 }
 
-// GiveUpAdvice says how the data of a volume is given up.
+// GiveUpAdvice returns instructions for discarding the volume's data.
 func (v *Volume) GiveUpAdvice() string {
 	return "give it up by a commit of a root signer with the trailer " + v.giveUpTrailer()
 }
@@ -256,8 +257,8 @@ func (v *Volume) giveUpTrailer() string {
 	return fmt.Sprintf(`"Give-Up: %s"`, signing.GiveUp{Node: v.Node, Volume: v.Engine})
 }
 
-// bound lists what services wait for when a node is away: the volumes that it holds and
-// that somebody uses or declares.
+// bound returns the volumes that services would wait for if the node were unavailable: its copies
+// that bind services and are in use or still declared.
 func (u *volumeUses) bound(node string) []Volume {
 	var out []Volume
 	for _, v := range u.all {
@@ -268,8 +269,8 @@ func (u *volumeUses) bound(node string) []Volume {
 	return out
 }
 
-// leftText says what becomes of who uses the volumes of a node that goes; "" when it
-// has none.
+// leftText explains what happens to the services that use the given volumes if their node is
+// removed. It returns "" if there are no volumes.
 func leftText(volumes []Volume) string {
 	if len(volumes) == 0 {
 		return ""

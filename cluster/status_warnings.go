@@ -9,10 +9,10 @@ import (
 	"github.com/jaco-sh/jaco/desired"
 )
 
-// warnings lists what endangers the cluster as a whole.
+// warnings returns the warnings that concern the cluster as a whole.
 func warnings(in StatusInput, nodes []NodeStatus) []string {
 	out := []string{}
-	if in.Soft.CutOff != "" { // nothing else that it shows is of any use
+	if in.Soft.CutOff != "" { // the node's state is obsolete, so other warnings would mislead
 		return append(out, in.Soft.CutOff)
 	}
 	if in.Soft.RefusedCutOff != "" {
@@ -59,8 +59,9 @@ func warnings(in StatusInput, nodes []NodeStatus) []string {
 	return append(out, pairWarnings(in, nodes)...)
 }
 
-// staleText says that no new commit has come for longer than the trust policy
-// thinks right: the repository, or who reads it, may be held back.
+// staleText returns a warning if no commit was accepted within the trust policy's
+// freshness.max_age, or "". The repository, or the leader that polls it, may be withholding new
+// commits.
 func staleText(in StatusInput) string {
 	v := in.View
 	if v == nil || v.MaxAge == 0 || v.Advanced.IsZero() || in.Now.Sub(v.Advanced) <= v.MaxAge {
@@ -71,11 +72,11 @@ func staleText(in StatusInput) string {
 		v.Advanced.UTC().Format(time.RFC3339), v.MaxAge, v.Commit.Short())
 }
 
-// giveUpAge is how long it is told that a signed word gave nothing up.
+// giveUpAge is how long status warns about a Give-Up trailer that had no effect.
 const giveUpAge = 24 * time.Hour
 
-// giveUpTexts says which signed words were to give data up and did not: whoever wrote
-// them waits for something that does not come.
+// giveUpTexts returns a warning for each recent Give-Up trailer that had no effect. Its author
+// would otherwise keep waiting for the data to be given up.
 func giveUpTexts(in StatusInput) []string {
 	var out []string
 	if in.View == nil {
@@ -89,13 +90,14 @@ func giveUpTexts(in StatusInput) []string {
 	return out
 }
 
-// removesItself reports whether the answering node has itself accepted that it
-// is removed: nobody tells it more after that.
+// removesItself reports whether the answering node has accepted a cluster.yaml that removes it. A
+// removed node receives no further updates.
 func removesItself(in StatusInput) bool {
 	return in.View != nil && in.View.Cluster.Nodes[in.Soft.Node].Availability == desired.NodeRemoved
 }
 
-// leaderless says what is missing for a leader, and how old what is shown is.
+// leaderless returns the warning for a cluster without quorum. It names the voters that are needed
+// to elect a leader, and the age of the displayed state.
 func leaderless(in StatusInput) string {
 	all := voters(in, func(string) bool { return true })
 	others := voters(in, func(name string) bool { return name != in.Soft.Node })
@@ -122,7 +124,7 @@ func leaderless(in StatusInput) string {
 	return text
 }
 
-// fragile says whose loss stops all changes; "" when one voter may be lost.
+// fragile returns a warning if losing one more voter would lose the quorum, or "".
 func fragile(in StatusInput) string {
 	down := map[string]bool{}
 	nodes := in.Snapshot.Nodes()
@@ -151,8 +153,8 @@ func fragile(in StatusInput) string {
 	return fmt.Sprintf("%d of %d voters: %s; %s", needed, count, losing, add)
 }
 
-// massLossText says that what is lost is not replaced yet. A node that is Down
-// for long has nothing to do with it.
+// massLossText returns a warning if replica replacement is paused because many nodes went down at
+// once, or "". It does not name nodes that were already Down well before the pause.
 func massLossText(in StatusInput) string {
 	if in.Soft.FromLeader == nil || in.Soft.FromLeader.MassLossUntil.IsZero() {
 		return ""
@@ -175,7 +177,8 @@ func massLossText(in StatusInput) string {
 	return fmt.Sprintf("%s, which looks like a broken network: their replicas stay where they are until %s", who, until.UTC().Format(time.RFC3339))
 }
 
-// formatText says who keeps the newest format of the log from coming into force.
+// formatText returns a warning that names the nodes that block the upgrade to the newest log
+// format, or "".
 func formatText(in StatusInput) string {
 	leader := in.Soft.FromLeader
 	if leader == nil || len(leader.FormatHeldBy) == 0 {
@@ -192,7 +195,7 @@ func formatText(in StatusInput) string {
 		"run jacod %s there, or remove the node", oneOrMany(len(held), "one is", "some are"), strings.Join(held, ", "), leader.Nodes[leader.Leader].Version)
 }
 
-// voters lists, in order, the voters that qualify.
+// voters returns the sorted names of the voters for which qualifies returns true.
 func voters(in StatusInput, qualifies func(string) bool) []string {
 	var names []string
 	for name, votes := range in.Soft.Voters {

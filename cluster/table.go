@@ -7,10 +7,9 @@ import (
 	"github.com/hashicorp/go-memdb"
 )
 
-// table is one kind of record. Each kind has a file of its own that names its
-// table and keeps its rules; reading and writing are the five functions below,
-// the same for all. Records are stored by pointer and never changed once they
-// are in.
+// table describes the memdb table for one record type. Each record type defines its table and its
+// validation rules in its own file, and all use the generic methods get, walk, list, put and drop.
+// Records are stored by pointer and must not be modified after they are inserted.
 type table[T any] struct {
 	name    string
 	key     func(*T) string
@@ -23,7 +22,7 @@ const keyIndex = "id"
 // single is the key of a table that holds one record.
 const single = "-"
 
-// numberKey is a key that sorts as the number does.
+// numberKey encodes n as a key that sorts in numeric order.
 func numberKey(n uint64) string {
 	return string(binary.BigEndian.AppendUint64(nil, n))
 }
@@ -39,23 +38,23 @@ func (t table[T]) schema() *memdb.TableSchema {
 	return s
 }
 
-// get returns the record of a key, nil when there is none.
+// get returns the record with the given key, or nil if there is none.
 func (t table[T]) get(tx *memdb.Txn, key string) *T {
 	v, err := tx.First(t.name, keyIndex, key)
 	if err != nil {
-		return nil // only for a table that the schema does not have
+		return nil // happens only if the table is missing from the schema
 	}
 	record, _ := v.(*T)
 	return record
 }
 
-// walk calls yield for the records that match an index, in the order of keys,
-// until it returns false. Index keyIndex without an argument is all records;
-// an index name with the suffix "_prefix" matches prefixes.
+// walk calls yield for each record that matches args in an index, in key order, until yield returns
+// false. keyIndex without arguments matches all records. An index name with the suffix "_prefix"
+// matches by prefix.
 func (t table[T]) walk(tx *memdb.Txn, yield func(*T) bool, index string, args ...any) {
 	it, err := tx.Get(t.name, index, args...)
 	if err != nil {
-		return // only for an index that the schema does not have
+		return // happens only if the index is missing from the schema
 	}
 	for v := it.Next(); v != nil; v = it.Next() {
 		if record, ok := v.(*T); ok && !yield(record) {
@@ -64,9 +63,9 @@ func (t table[T]) walk(tx *memdb.Txn, yield func(*T) bool, index string, args ..
 	}
 }
 
-// list copies the records that match an index.
+// list returns copies of the records that match args in an index.
 func (t table[T]) list(tx *memdb.Txn, index string, args ...any) []T {
-	var found []*T // records are large: their copies are made room for once
+	var found []*T // records are large, so collect pointers first and allocate the result once
 	t.walk(tx, func(v *T) bool {
 		found = append(found, v)
 		return true
@@ -81,7 +80,7 @@ func (t table[T]) list(tx *memdb.Txn, index string, args ...any) []T {
 	return out
 }
 
-// put writes a record whole.
+// put inserts or replaces a record.
 func (t table[T]) put(tx *memdb.Txn, v T) error {
 	if err := tx.Insert(t.name, &v); err != nil {
 		return fmt.Errorf("%w: table %s: %w", ErrStorage, t.name, err)
@@ -89,7 +88,7 @@ func (t table[T]) put(tx *memdb.Txn, v T) error {
 	return nil
 }
 
-// drop removes the record of a key; one that is not there is fine.
+// drop deletes the record with the given key, if it exists.
 func (t table[T]) drop(tx *memdb.Txn, key string) error {
 	v := t.get(tx, key)
 	if v == nil {
@@ -101,8 +100,8 @@ func (t table[T]) drop(tx *memdb.Txn, key string) error {
 	return nil
 }
 
-// indexer implements memdb's index over a function. An empty key leaves the
-// record out of the index.
+// indexer is a memdb indexer that gets its keys from a function. A record with an empty key is left
+// out of the index.
 type indexer[T any] struct {
 	key func(*T) string
 }
@@ -143,7 +142,7 @@ func (x indexer[T]) PrefixFromArgs(args ...any) ([]byte, error) {
 	return []byte(key), nil
 }
 
-// newDB returns empty tables.
+// newDB returns a database with all tables, empty.
 func newDB() (*memdb.MemDB, error) {
 	schema := &memdb.DBSchema{Tables: make(map[string]*memdb.TableSchema)}
 	for _, s := range []*memdb.TableSchema{

@@ -9,9 +9,9 @@ import (
 )
 
 // A revision whose rollout fails is rolled back: the deployment runs its last converged revision
-// until a commit changes it again. Services whose data has moved on are exempt (KeptService).
-// Every node resolves the revisions in its own view, so the leader can only choose among specs
-// that the node accepted.
+// until a commit changes it again. A service is exempt if the older spec may no longer fit its data
+// (see KeptService). Every node resolves the revisions in its own view, so the leader can only
+// choose among specs that the node accepted.
 
 // KeptService is a service that a rollback must not return to the converged revision, because it
 // has used its data with a new image or has written to a different volume since.
@@ -74,8 +74,8 @@ func (a *Accepted) RevisionOf(service string) signing.Hash {
 // takenBack is the NoReturn of a held revision in the view in force.
 const takenBack = "it failed"
 
-// InForce returns the view that the deployments run by. A held revision is replaced by its
-// RollbackTarget, which is also the predecessor of the next revision.
+// InForce returns a view with the revisions that should actually run. A held revision is replaced
+// by its RollbackTarget, which is also the predecessor of the next revision.
 func (v *View) InForce(statuses []DeploymentStatus) *View {
 	if v == nil {
 		return nil
@@ -100,7 +100,8 @@ func (v *View) InForce(statuses []DeploymentStatus) *View {
 	return in
 }
 
-// inForce returns what runs of a deployment whose newest revision a has not converged.
+// inForce returns the revision that should run when a, the deployment's newest revision, has not
+// converged.
 func (a *Accepted) inForce(s DeploymentStatus) *Accepted {
 	newest := *a
 	if a.TakenBack(s) {

@@ -11,20 +11,22 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// TakeOver judges whether a deployment may go on with the volume of another
-// (x-jaco-from). Who could approve the folder of the one that had it could have the
-// data anyway, by bringing that folder back. So the same people may hand it over, and
-// nobody else without root's word.
+// TakeOver decides whether a deployment may take over another deployment's volume with x-jaco-from.
+// Signers who may approve the previous owner's folder could get at the data anyway, by restoring
+// that folder. They may therefore hand the volume over. Anyone else needs a root signer's
+// permission.
 type TakeOver struct {
 	Trust *signing.Trust
-	// Before is what ran until now, with what goes in the same moment.
+	// Before holds the deployments that ran before the change, including those that the change
+	// removes.
 	Before map[string]*desired.Deployment
 	Now    time.Time
 }
 
-// Requirement returns the approvals that the need requires of the deployment's file, and which
-// of them the unit has. It returns nil if the deployment already has the volume, so that later
-// changes need no further approval. Restoring another backup of the source is a new need.
+// Requirement returns the approvals that a deployment's file needs in order to take over a volume,
+// and which of them the unit has. It returns nil if the deployment already has the volume, so that
+// later changes need no further approval. Restoring a different backup of the source counts as a
+// new takeover.
 func (t TakeOver) Requirement(deployment string, unit signing.Unit, need desired.Need) *signing.Requirement {
 	owner := need.From
 	if need.Into != "" && holdsVolume(t.Before[deployment], "volume:"+need.Into) {
@@ -37,7 +39,7 @@ func (t TakeOver) Requirement(deployment string, unit signing.Unit, need desired
 		if name == deployment {
 			return nil
 		}
-		owner = name // it took the volume over from the deployment that the volume is named after
+		owner = name // this deployment took the volume over from its original owner
 	}
 	r := t.Trust.AlsoApproves("deployments/"+owner+"/compose.yaml", need.File, unit, t.Now)
 	return &r
@@ -50,7 +52,8 @@ func holdsVolume(d *desired.Deployment, privilege string) bool {
 	})
 }
 
-// Missing is Requirement in words, for desired.Options.TakeOver: "" when it is met.
+// Missing describes the approvals that Requirement still lacks, or returns "" if it is met. It is
+// used for desired.Options.TakeOver.
 func (t TakeOver) Missing(deployment string, unit signing.Unit, need desired.Need) string {
 	r := t.Requirement(deployment, unit, need)
 	switch {

@@ -98,13 +98,15 @@ func tokens() table[Token] {
 	return table[Token]{name: "token", key: func(k *Token) string { return k.ID }}
 }
 
-// PutToken issues a token, and deletes the tokens that have expired by the entry's time.
-// Apply sets UsedBy and the indexes, and IssuedAt if the token names its node.
+// PutToken issues a token, and deletes the tokens that have expired by the entry's time. Apply sets
+// UsedBy and the indexes, and IssuedAt if the token names its node.
 //
-// ErrInvalid: a malformed ID, name or owner, an unknown kind, no hash, an expired or revoked token,
-// a join token without a checkpoint of at most MaxCheckpointBytes, or a read token with one.
-// ErrExists: the ID is taken, or an active token has the name.
-// ErrConflict: the issuing node is not a member, or has MaxTokensPerNode active tokens.
+// Apply returns:
+//   - ErrInvalid for a malformed ID, name or owner, an unknown kind, a missing hash, an expired or
+//     revoked token, a join token whose checkpoint is empty or exceeds MaxCheckpointBytes, or a
+//     read token with a checkpoint;
+//   - ErrExists if the ID is taken, or an active token has the same name;
+//   - ErrConflict if the issuing node is not a member, or has MaxTokensPerNode active tokens.
 type PutToken struct {
 	Token Token
 }

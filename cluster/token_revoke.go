@@ -11,8 +11,9 @@ const KindRevokeToken CommandKind = "token-revoked"
 // maxRevokeReason limits RevokeToken.Reason, in bytes.
 const maxRevokeReason = 1024
 
-// RevokeToken revokes a token. Revoking it again changes nothing. It needs FormatRevocation.
-// ErrInvalid: the reason is missing or too long. ErrConflict: the token does not exist or was used.
+// RevokeToken revokes a token. Revoking it again changes nothing. It needs FormatRevocation. Apply
+// returns ErrInvalid if the reason is missing or too long, and ErrConflict if the token does not
+// exist or was used.
 type RevokeToken struct {
 	ID     string
 	Name   string // the token's display name, for the audit log

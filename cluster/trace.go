@@ -12,24 +12,24 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// FactSource says what stands behind a fact of a trace.
+// FactSource identifies the evidence for a fact in a trace.
 type FactSource string
 
 // The sources of facts.
 const (
-	FactSigned   FactSource = "signed"   // follows from signed commits that were verified
-	FactReported FactSource = "reported" // a node or a leader said so
+	FactSigned   FactSource = "signed"   // follows from verified, signed commits
+	FactReported FactSource = "reported" // reported by a node or a leader, without proof
 )
 
-// Fact is one step of a trace: a named value and what stands behind it. The
-// names are those of TraceReport's JSON fields.
+// Fact is one named value in a trace, with its source. The names follow the JSON fields of
+// TraceReport.
 type Fact struct {
 	Name   string     `json:"name"`
 	Value  string     `json:"value"`
 	Source FactSource `json:"source"`
 }
 
-// TraceReport leads from a container to who signed what it runs.
+// TraceReport links a container to the signers who approved what it runs.
 type TraceReport struct {
 	Container  string       `json:"container"`
 	Replica    string       `json:"replica"`
@@ -38,7 +38,7 @@ type TraceReport struct {
 	Service    string       `json:"service"`
 	Slot       int          `json:"slot"`
 	Phase      Phase        `json:"phase"`
-	Image      string       `json:"image"` // that runs: digest or id
+	Image      string       `json:"image"` // digest or id of the running image
 	SpecHash   string       `json:"spec_hash"`
 	Revision   signing.Hash `json:"revision"`
 	Claim      TraceClaim   `json:"claim"`
@@ -46,28 +46,28 @@ type TraceReport struct {
 	Signers       []signing.Approval `json:"signers"`
 	PolicyVersion int                `json:"policy_version"`
 	CreatedAt     time.Time          `json:"created_at"`
-	// Forgotten says that the replica is no longer in the state, and that
-	// what is said of it comes from the audit log.
+	// Forgotten is true if the replica is no longer in the state and was reconstructed from the
+	// audit log.
 	Forgotten bool `json:"forgotten"`
-	// Facts says of the values above what stands behind them.
+	// Facts lists the values above with their sources.
 	Facts []Fact `json:"facts"`
 }
 
-// TraceClaim is the claim that brought a revision; zero when none is known.
+// TraceClaim is the claim that introduced a revision. It is zero if that claim is unknown.
 type TraceClaim struct {
 	Number    uint64       `json:"number"`
 	Commit    signing.Hash `json:"commit"`
 	Index     uint64       `json:"index"` // raft index
 	Time      time.Time    `json:"time"`
-	Entry     uint64       `json:"entry"`      // audit entry
-	EntryHash string       `json:"entry_hash"` // its hash, hexadecimal
+	Entry     uint64       `json:"entry"`      // number of the audit entry
+	EntryHash string       `json:"entry_hash"` // hash of the audit entry, in hexadecimal
 }
 
-// Trace leads from a container (its id or a prefix of it) or a replica (its
-// id) to the claim that brought its revision. Replicas that were removed are
-// found in the audit log. Everything in the report is what nodes and leaders
-// said until Prove adds what was verified again. The view, which may be nil, tells a job that
-// is done from a program that ended.
+// Trace finds a replica and the claim that introduced its revision. id is a replica id, a container
+// id, or a prefix of a container id. Removed replicas are looked up in the audit log. All facts in
+// the report are FactReported until Prove is called.
+//
+// The view is used to distinguish a completed job from a service that exited. It may be nil.
 func Trace(s *Snapshot, view *View, id string) (*TraceReport, error) {
 	r, forgotten, err := findReplica(s, id)
 	if err != nil {
@@ -89,7 +89,8 @@ func Trace(s *Snapshot, view *View, id string) (*TraceReport, error) {
 	return t, nil
 }
 
-// listFacts fills in Facts; desired is the source of what the spec says.
+// listFacts fills in Facts. desired is the source to record for the deployment, service, spec hash
+// and revision.
 func (t *TraceReport) listFacts(desired FactSource) {
 	t.Facts = nil
 	add := func(source FactSource, name, value string) {
@@ -121,7 +122,7 @@ func (t *TraceReport) listFacts(desired FactSource) {
 	}
 }
 
-// findReplica looks in the state first, then in the audit log.
+// findReplica looks up a replica in the state, and then in the audit log.
 func findReplica(s *Snapshot, id string) (r Replica, forgotten bool, err error) {
 	if r, ok := s.Replica(id); ok {
 		return r, false, nil
@@ -134,8 +135,8 @@ func findReplica(s *Snapshot, id string) (r Replica, forgotten bool, err error) 
 	return r, true, err
 }
 
-// forgottenReplica puts a replica together from the audit log, newest first:
-// its node's reports, then the plan that made it.
+// forgottenReplica reconstructs a removed replica from the audit log. It reads backwards through
+// the node's reports until it reaches the plan that created the replica.
 func forgottenReplica(s *Snapshot, id string) (Replica, error) {
 	if !validReplicaID(id) {
 		var err error
@@ -143,7 +144,7 @@ func forgottenReplica(s *Snapshot, id string) (Replica, error) {
 			return Replica{}, err
 		}
 	}
-	var said ReplicaReport // all that its node reported
+	var said ReplicaReport // the merge of all reports seen so far
 	for e, err := range s.AuditEntries(true) {
 		if err != nil {
 			return Replica{}, err
@@ -167,7 +168,8 @@ func forgottenReplica(s *Snapshot, id string) (Replica, error) {
 	return Replica{}, fmt.Errorf("replica %s: %w", id, ErrNotFound)
 }
 
-// replicaOfContainer finds in the audit log which replica last had a container.
+// replicaOfContainer searches the audit log for the replica that last reported a container id with
+// the given prefix.
 func replicaOfContainer(s *Snapshot, container string) (string, error) {
 	for e, err := range s.AuditEntries(true) {
 		if err != nil {
@@ -186,8 +188,8 @@ func replicaOfContainer(s *Snapshot, container string) (string, error) {
 	return "", fmt.Errorf("no container or replica %q: %w", container, ErrNotFound)
 }
 
-// appliedCommand returns the command of an entry that was applied; nil when it
-// was refused or this build cannot read it.
+// appliedCommand returns the command in an audit entry, or nil if the command was refused or this
+// version cannot decode it.
 func appliedCommand(e AuditEntry) Command {
 	if e.Outcome != "" {
 		return nil
@@ -199,8 +201,8 @@ func appliedCommand(e AuditEntry) Command {
 	return entry.Command
 }
 
-// claimOf finds the claim that brought a revision: the first one whose commit
-// is the revision or descends from it.
+// claimOf returns the claim that introduced a revision: the first claim whose commit is the
+// revision or descends from it.
 func claimOf(s *Snapshot, revision signing.Hash) (TraceClaim, error) {
 	all := s.ClaimsAfter(0)
 	at := slices.IndexFunc(all, func(c Claim) bool { return c.Commit == revision })
@@ -229,8 +231,8 @@ func claimOf(s *Snapshot, revision signing.Hash) (TraceClaim, error) {
 	return t, nil
 }
 
-// reaches reports whether a commit is at or behind tip. Commits that are not
-// in the store (those behind the anchor) and commits in seen end the walk.
+// reaches reports whether commit is tip or one of its ancestors. The walk stops at commits in seen,
+// and at commits that are missing from the store because they precede the anchor.
 func reaches(src signing.Source, tip, commit signing.Hash, seen map[signing.Hash]bool) bool {
 	next := []signing.Hash{tip}
 	for len(next) > 0 {

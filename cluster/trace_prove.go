@@ -6,9 +6,9 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// Prove adds who approved the revision that the replica names, and by which
-// version of the policy. The caller has re-verified that from the anchor
-// (verifier.Prove), so that what is deployed now follows from signatures.
+// Prove adds the signers who approved the replica's revision and the version of the trust policy,
+// and marks the facts about the desired state as FactSigned. The caller must have verified the
+// revision again from the anchor, with verifier.Prove.
 func (t *TraceReport) Prove(signers []signing.Approval, policyVersion int) {
 	t.Signers = slices.Clone(signers)
 	t.PolicyVersion = policyVersion

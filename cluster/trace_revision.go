@@ -11,57 +11,60 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// RevisionTrace leads from a commit to what became of it, as the log and the answering
-// node's own view have it.
+// RevisionTrace describes what happened to a commit, according to the log and the answering node's
+// view.
 type RevisionTrace struct {
 	Revision signing.Hash
-	// Subject and Author are what the commit says, which decides nothing; "" for a commit
-	// that is not in the state, as those that are refused.
+	// Subject and Author come from the commit and are informational only. They are "" if the commit
+	// is not in the state, for example because it was refused.
 	Subject, Author string
 	AuthoredAt      time.Time
-	Claim           TraceClaim // zero: none brought it
-	Refusal         *Refusal   // nil: it was not refused
+	Claim           TraceClaim // zero if no claim includes the commit
+	Refusal         *Refusal   // nil if the commit was not refused
 	Nodes           []NodeVerdict
 	Deployments     []DeploymentTrace
 }
 
-// Verdict is how one node judged a commit.
+// Verdict is the result of one node's verification of a commit.
 type Verdict string
 
-// The verdicts of nodes.
+// The values of Verdict.
 const (
 	VerdictAccepted Verdict = "Accepted"
 	VerdictRefused  Verdict = "Refused"
-	VerdictPending  Verdict = "Pending" // the node has not come as far
-	VerdictUnknown  Verdict = "Unknown" // the leader does not hear the node
+	VerdictPending  Verdict = "Pending" // the node has not reached the commit yet
+	VerdictUnknown  Verdict = "Unknown" // the leader has no heartbeat from the node
 )
 
-// NodeVerdict is one node's verdict on the claim that brought the commit.
+// NodeVerdict is one node's verdict on the claim that introduced the commit.
 type NodeVerdict struct {
 	Node    string
 	Verdict Verdict
 	Reason  string
 }
 
-// DeploymentTrace is what became of one deployment at a commit. A time is zero where that
+// DeploymentTrace describes the effect of a commit on one deployment. A time is zero if its event
 // has not happened.
 type DeploymentTrace struct {
 	Name     string
 	Signers  []signing.Approval
-	Pending  *signing.Pending // nil: no approval is missing
-	WaitedAt time.Time        // it began to wait for approvals
-	// Later is the commit at which its files were approved in the end, with what had changed
-	// since; zero: they were at this one, or not yet.
+	Pending  *signing.Pending // nil if no approval is missing
+	WaitedAt time.Time        // when the deployment started waiting for approvals
+	// Later is the later commit at which the deployment's files were finally approved, together
+	// with any changes since. It is zero if they were approved at this commit, or are not approved
+	// yet.
 	Later signing.Hash
-	// PlannedAt is when the first replica was assigned, Replicas how many there were in all.
+	// PlannedAt is when the first replica was assigned. Replicas is the total number of replicas
+	// assigned.
 	PlannedAt   time.Time
 	Replicas    int
-	ConvergedAt time.Time // it ran whole and healthy
-	FailedAt    time.Time // it was taken back, or could not be compiled
-	Reason      string    // of FailedAt
+	ConvergedAt time.Time // when all services were running and healthy
+	FailedAt    time.Time // when the revision was rolled back or failed to compile
+	Reason      string    // why the revision failed
 }
 
-// TraceRevision follows a commit through the log. ErrNotFound: nothing is known of it.
+// TraceRevision follows a commit through the log. The error wraps ErrNotFound if the commit is
+// unknown.
 func TraceRevision(s *Snapshot, view *View, nodes []NodeStatus, revision signing.Hash) (*RevisionTrace, error) {
 	t := &RevisionTrace{Revision: revision}
 	if commit, err := signing.ReadCommit(s.objects, revision); err == nil {
@@ -103,7 +106,8 @@ func TraceRevision(s *Snapshot, view *View, nodes []NodeStatus, revision signing
 	return t, nil
 }
 
-// deploymentsIn finds the deployments whose files the commit changed, as far as the view has them.
+// deploymentsIn returns the deployments for which the view has the commit as an accepted or pending
+// revision.
 func (t *RevisionTrace) deploymentsIn(view *View) map[string]*DeploymentTrace {
 	found := map[string]*DeploymentTrace{}
 	if view == nil {
@@ -130,8 +134,8 @@ func (t *RevisionTrace) deploymentsIn(view *View) map[string]*DeploymentTrace {
 	return found
 }
 
-// approvedAfter is the first revision of a deployment that a later claim brought, as far as the view
-// goes back; zero: none did.
+// approvedAfter returns the oldest revision of a deployment in the view that was introduced after
+// the given claim, or zero if there is none.
 func approvedAfter(view *View, deployment string, claim uint64) (first signing.Hash) {
 	if view == nil {
 		return first
@@ -142,7 +146,8 @@ func approvedAfter(view *View, deployment string, claim uint64) (first signing.H
 	return first
 }
 
-// add takes in what an entry of the audit log says of the commit. Entries come newest first.
+// add updates found and refused with what an audit entry records about the commit. Entries must be
+// passed newest first.
 func (t *RevisionTrace) add(e AuditEntry, found map[string]*DeploymentTrace, refused map[string]string) {
 	of := func(name string) *DeploymentTrace {
 		if found[name] == nil {
@@ -177,8 +182,8 @@ func (t *RevisionTrace) add(e AuditEntry, found map[string]*DeploymentTrace, ref
 	}
 }
 
-// verdicts says of each node whether it accepted a claim: its accepted commit is that of the
-// claim, or of a later one.
+// verdicts returns each node's verdict on a claim. A node has accepted the claim if its accepted
+// commit is the commit of that claim or of a later claim.
 func verdicts(s *Snapshot, nodes []NodeStatus, claim uint64, refused map[string]string) []NodeVerdict {
 	later := map[string]bool{}
 	for _, c := range s.ClaimsAfter(claim - 1) {
@@ -200,20 +205,20 @@ func verdicts(s *Snapshot, nodes []NodeStatus, claim uint64, refused map[string]
 	return out
 }
 
-// DeploymentRevision is one revision that a deployment had.
+// DeploymentRevision is one revision in a deployment's history.
 type DeploymentRevision struct {
 	Revision   signing.Hash
-	Subject    string // of the commit
+	Subject    string // first line of the commit message
 	AcceptedAt time.Time
 	Signers    []signing.Approval
-	// Changes name the fields that differ from the revision before, without values; nil for
-	// the oldest one that is kept.
+	// Changes lists the fields that differ from the previous revision, without their values. It is
+	// nil for the oldest revision that the node keeps.
 	Changes  []desired.Change
 	Oldest   bool
-	NoReturn string // why it is not rolled back to
+	NoReturn string // why a rollback to this revision is not allowed
 }
 
-// RevisionsOf lists the revisions of a deployment that the node keeps, the newest first.
+// RevisionsOf lists the revisions of a deployment that the node keeps, newest first.
 func RevisionsOf(s *Snapshot, view *View, deployment string) []DeploymentRevision {
 	if view == nil {
 		return nil
@@ -235,10 +240,10 @@ func RevisionsOf(s *Snapshot, view *View, deployment string) []DeploymentRevisio
 	return out
 }
 
-// maxSubject is where the first line of a commit message is cut, in characters.
+// maxSubject is the number of characters after which a commit's subject is truncated.
 const maxSubject = 120
 
-// subject is the first line of a commit's message.
+// subject returns the first line of a commit message, truncated to maxSubject.
 func subject(c *signing.Commit) string {
 	line, _, _ := strings.Cut(strings.TrimSpace(c.Message), "\n")
 	line = strings.ToValidUTF8(line, "�")
@@ -248,24 +253,24 @@ func subject(c *signing.Commit) string {
 	return line
 }
 
-// EntryProof is an audit entry with how it stands in the chain.
+// EntryProof is an audit entry and the result of checking it against the hash chain.
 type EntryProof struct {
 	Record         AuditRecord
 	Previous, Hash [32]byte
-	Size           int       // of the log entry as it was received, in bytes
-	Head           AuditHead // of the chain at present
-	// Problem is why the entry is not proved: it does not match its hash, or the chain from
-	// it to the head is broken. Nil: every later entry follows from it.
+	Size           int       // size of the log entry as received, in bytes
+	Head           AuditHead // current head of the chain
+	// Problem is set if the entry does not match its hash, or the chain from the entry to the head
+	// is broken.
 	Problem error
 }
 
-// ProveEntry checks an entry of the audit log and the chain from there to its head.
+// ProveEntry checks an audit entry and the hash chain from that entry to the head.
 func ProveEntry(s *Snapshot, number uint64) (*EntryProof, error) {
 	e, err := s.AuditEntry(number)
 	if err != nil {
 		return nil, err
 	}
-	record, _ := Describe(e) // what this build does not know reads as such
+	record, _ := Describe(e) // the record itself says so if this version cannot decode the entry
 	p := &EntryProof{Record: record, Previous: e.Previous, Hash: e.Hash, Size: len(e.Received), Head: s.AuditHead()}
 	if e.Hash != e.sum() {
 		p.Problem = fmt.Errorf("%w: entry %d does not match its hash", ErrCorrupt, number)

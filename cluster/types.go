@@ -7,19 +7,19 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// Meta describes the cluster itself. There is one, made by InitCluster.
+// Meta holds the cluster's identity and settings. InitCluster creates the only record.
 type Meta struct {
-	ID   string // 16 hexadecimal digits, drawn at init
-	Name string // for people; default "jaco"
-	// CA is the certificate of the cluster's first CA, PEM. CurrentCA returns the one in use.
+	ID   string // 16 hexadecimal digits, chosen randomly at init
+	Name string // display name; default "jaco"
+	// CA is the PEM certificate of the cluster's first CA. CurrentCA returns the CA in use.
 	CA   []byte
 	Keys Keyring
 	Repo Repo
-	// Anchor is the pinned commit that everything accepted descends from.
+	// Anchor is the pinned commit from which all accepted commits descend.
 	Anchor signing.Hash
-	// Pool is where all addresses of the mesh come from; default DefaultPool.
+	// Pool is the range from which all mesh addresses are allocated. The default is DefaultPool.
 	Pool netip.Prefix
-	// Format is what entries of the log may be, since SetFormat; 0: FormatFirst.
+	// Format is the log format in force, as set by SetFormat. 0 means FormatFirst.
 	Format uint32
 	// InitializedAt is the time of the InitCluster entry.
 	InitializedAt time.Time
@@ -28,37 +28,38 @@ type Meta struct {
 	ModifyIndex uint64
 }
 
-// Repo is where the fleet repository is. Credentials are sealed items.
+// Repo is the location of the fleet repository. Its credentials are stored as sealed items.
 type Repo struct {
 	URL    string // https://…, ssh://…, git@host:path, or an absolute path on Owner
 	Branch string // default "main"
-	// Owner is the node that holds a repository given by path; "" for remote ones.
+	// Owner is the node that holds the repository if URL is a local path. It is "" for a remote
+	// repository.
 	Owner string
-	// KnownHosts is the content of the known_hosts file for ssh; public, not sealed.
+	// KnownHosts is the content of the SSH known_hosts file. It is public and stored unencrypted.
 	KnownHosts []byte
 }
 
-// Node is one member.
+// Node is a member of the cluster.
 type Node struct {
 	Name    string
 	Address string // host:port of the control port, as other nodes reach it
-	// CertificateKey is the SHA-256 of the node certificate's public key
-	// (SubjectPublicKeyInfo), which a connection must present.
+	// CertificateKey is the SHA-256 of the public key (SubjectPublicKeyInfo) of the node's
+	// certificate. The node must present this key on every connection.
 	CertificateKey [32]byte
-	// SealKey is the node's age recipient ("age1…"): sealed items are
-	// encrypted to it.
+	// SealKey is the node's age recipient ("age1…"), to which sealed items are encrypted.
 	SealKey string
 	// Rotation is set only during a CA rotation.
 	Rotation NodeRotation
 	State    NodeState
 	Since    time.Time // when State last changed
-	Reason   string    // of State, for people
+	Reason   string    // explains State; for display
 	// Cause and ClockWarning are the facts in Reason that code acts on. They are stored from
 	// FormatTypedReasons on, so read them through withLegacyFields.
 	Cause        NodeCause
 	ClockWarning string // empty if the node's clock agrees with the others
-	Version      string // of jacod
-	// CPU (billionths of a core) and Memory (bytes) are what the engine has.
+	Version      string // the node's jacod version
+	// CPU (in billionths of a core) and Memory (in bytes) are the capacity that the node's engine
+	// reports.
 	CPU    int64
 	Memory int64
 
@@ -66,49 +67,49 @@ type Node struct {
 	ModifyIndex uint64
 }
 
-// NodeState is whether a node can run replicas.
+// NodeState describes whether a node can run replicas.
 type NodeState string
 
 // The states of a node, as status shows them.
 const (
 	NodeReady    NodeState = "Ready"
-	NodeNotReady NodeState = "NotReady" // its engine does not answer; nothing moves
-	NodeSuspect  NodeState = "Suspect"  // it has missed heartbeats; its endpoints step back, nothing moves
-	NodeDown     NodeState = "Down"     // it does not answer: its replicas are placed elsewhere
+	NodeNotReady NodeState = "NotReady" // it cannot start replicas, for example because its engine is down; its replicas are not moved
+	NodeSuspect  NodeState = "Suspect"  // it has missed heartbeats; traffic avoids its replicas, but they are not moved
+	NodeDown     NodeState = "Down"     // it is unreachable; its replicas are rescheduled
 )
 
-// NodeCause identifies why a node is in its state. It is empty for causes that only people read.
+// NodeCause identifies why a node is in its state. It is empty for causes that code does not act
+// on.
 type NodeCause string
 
-// The causes. They are stored in the log: never rename one.
+// The values of NodeCause. They are stored in the log and must not change.
 const (
 	NodeStopping    NodeCause = "stopping"    // NotReady: jacod announced that it is stopping
 	NodeSilent      NodeCause = "silent"      // Suspect: its heartbeats stopped, and no other node is known to reach it
 	NodeUnreachable NodeCause = "unreachable" // Down: no node that was asked reaches it
 )
 
-// Alive reports whether the node's jacod answers.
+// Alive reports whether the node's jacod is responding.
 func (s NodeState) Alive() bool { return s == NodeReady || s == NodeNotReady }
 
-// Claim is what a leader says that the repository's accepted revision is. It
-// is evidence to be judged, not an order.
+// Claim is a leader's statement that a commit of the repository is approved. Nodes do not trust it:
+// each node verifies the claim before acting on it.
 type Claim struct {
-	Number uint64 // from 1, without gaps
-	// From is the commit that the proposer had accepted (the anchor at first), Commit
-	// the claimed tip.
+	Number uint64 // consecutive, starting at 1
+	// From is the commit that the proposer had accepted before, initially the anchor. Commit is the
+	// claimed tip.
 	From   signing.Hash
 	Commit signing.Hash
-	// Digest is the SHA-256 over the content that the leader accepted
-	// (ContentDigest): every byte is bound by it, not only by SHA-1. What Tags
-	// approve shows in it as soon as a revision moves; the tags are in it by
-	// that alone.
+	// Digest is the SHA-256 of the content that the leader accepted (ContentDigest), so that the
+	// content is not protected by git's SHA-1 alone. Tags affect the digest only indirectly,
+	// through the revisions that they approve.
 	Digest [32]byte
-	// Tags are the approval tags that the claim relies on, in the order of their
-	// ids, each once. Every node judges by exactly these: what tags the
-	// repository has now, or had, is nothing to it.
+	// Tags lists the approval tags that the claim relies on, sorted by id and without duplicates.
+	// Every node verifies the claim with exactly these tags, regardless of which tags the
+	// repository has or had.
 	Tags []signing.Hash
-	// Time is the entry's time as its proposer stamped it: valid_until is
-	// judged by it. The verifier takes none that runs back.
+	// Time is the proposer's timestamp on the entry. valid_until is checked against it. The
+	// verifier refuses a claim whose time goes backwards.
 	Time time.Time
 	// Index is the claim's raft index.
 	Index uint64
@@ -117,11 +118,11 @@ type Claim struct {
 	Rules signing.Rules
 }
 
-// Refusal records once, per head and reason, why the repository's head was
-// not accepted.
+// Refusal records why the repository's head was not accepted. There is one record per head and
+// reason.
 type Refusal struct {
 	Head   signing.Hash // the branch's tip
-	Commit signing.Hash // the bad commit; zero when the head itself could not be judged
+	Commit signing.Hash // the commit that failed verification; zero if the head itself could not be verified
 	Reason signing.Reason
 	Detail string
 	Advice string
@@ -130,54 +131,54 @@ type Refusal struct {
 	CreateIndex uint64
 }
 
-// SyncState is how the repository and the cluster stand to each other.
+// SyncState describes whether the cluster is in sync with the fleet repository.
 type SyncState string
 
-// The states of the repository.
+// The values of SyncState.
 const (
 	SyncSynced      SyncState = "Synced"
-	SyncFetching    SyncState = "Fetching" // soft: never written to the log
+	SyncFetching    SyncState = "Fetching" // shown in status only; never written to the log
 	SyncStalled     SyncState = "Stalled"
 	SyncUnreachable SyncState = "Unreachable"
 )
 
-// Sync is the stored part of the repository's state; it changes on
-// transitions only.
+// Sync is the part of the repository's sync state that is stored in the log. It is written only on
+// transitions, not on every poll.
 type Sync struct {
 	State  SyncState
 	Reason string
-	Head   signing.Hash // the newest head that was judged
-	// WaitsFor is what a Stalled repository waits for, when signatures are all that
-	// is missing. The syncing node reports it: what is not accepted is on no other
-	// node.
+	Head   signing.Hash // the newest head that was verified, whether accepted or not
+	// WaitsFor is set if the state is Stalled only because approvals are missing. The syncing node
+	// records it here, because no other node has commits that are not accepted yet.
 	WaitsFor *signing.Pending
 	Since    time.Time
 
 	ModifyIndex uint64
 }
 
-// Phase is how far a replica has come. Phases only move forward.
+// Phase is a replica's stage in its life cycle. Phases only move forward, except among the live
+// phases.
 type Phase string
 
-// The phases of a replica in their order. Healthy and Unhealthy alternate;
-// the last four are final.
+// The phases of a replica, in order. A replica may alternate between Healthy and Unhealthy. The
+// last four phases are final.
 const (
-	Assigned  Phase = "Assigned"  // the leader placed it
-	Preparing Phase = "Preparing" // image, networks, volumes
+	Assigned  Phase = "Assigned"  // the leader assigned it to a node
+	Preparing Phase = "Preparing" // the node is preparing its image, networks and volumes
 	Starting  Phase = "Starting"  // the container exists and is being started
-	Running   Phase = "Running"   // runs; no healthcheck, or none has answered yet
+	Running   Phase = "Running"   // it has no healthcheck, or no healthcheck result yet
 	Healthy   Phase = "Healthy"   // its healthcheck passes
 	Unhealthy Phase = "Unhealthy" // its healthcheck fails
-	Stopping  Phase = "Stopping"  // told to stop
-	Stopped   Phase = "Stopped"   // ended because it was told to
-	Failed    Phase = "Failed"    // ended, or never started, by itself
-	Rejected  Phase = "Rejected"  // the node refused it: it accepted no such spec
+	Stopping  Phase = "Stopping"  // it was asked to stop
+	Stopped   Phase = "Stopped"   // it ended because it was asked to stop
+	Failed    Phase = "Failed"    // it exited on its own, or failed to start
+	Rejected  Phase = "Rejected"  // the node refused it, for example because its view has no such spec
 	Lost      Phase = "Lost"      // its node is down
 )
 
-// Complete is what status calls a replica that did its work (Replica.Completed): a job
-// that ended with status 0. In the log and the state that is Failed with exit code 0,
-// which every version reads.
+// Complete is the phase that status shows for a replica that finished successfully
+// (Replica.Completed). The log and the state record this as Failed with exit code 0, which every
+// version can read.
 const Complete Phase = "Complete"
 
 // Final reports whether no phase follows p.
@@ -190,68 +191,69 @@ func (p Phase) Final() bool {
 	}
 }
 
-// Live reports whether a container may exist and serve in phase p.
+// Live reports whether a replica in phase p has a running container that may serve traffic.
 func (p Phase) Live() bool { return p == Running || p == Healthy || p == Unhealthy }
 
-// Replica is one assignment and what became of it. It is never re-used: a new
-// spec, node or attempt is a new replica in the same slot.
+// Replica is the assignment of one container to a slot and a node, together with its reported
+// state. A replica is never reused: a new spec, node or attempt creates a new replica in the same
+// slot.
 type Replica struct {
-	ID         string // ReplicaID
+	ID         string // see ReplicaID
 	Deployment string
 	Service    string
-	Slot       int // from 1
+	Slot       int // starts at 1
 	Serial     uint64
 	Node       string
-	// Revision and SpecHash say what to run; the node looks the spec up in its
-	// own View and runs nothing that is not there.
+	// Revision and SpecHash identify the spec to run. The node looks the spec up in its own View,
+	// and does not run the replica if it is not there.
 	Revision signing.Hash
 	SpecHash string
-	// Stop is the leader's wish that the replica ends. It is never taken back.
+	// Stop is set when the leader wants the replica to stop. It is never cleared.
 	Stop bool
 	// StopIndex is the raft index at which Stop was set.
 	StopIndex uint64
-	// Attempt counts the starts in this slot that did not last: 0 for the
-	// first, and again after one that was healthy for 10 minutes.
+	// Attempt counts the preceding short-lived starts in this slot. It is 0 for the first start,
+	// and returns to 0 after a replica was healthy for 10 minutes.
 	Attempt   int
 	CreatedAt time.Time
 	Restarts  Restarts
-	// Due is, of a job's run, the time of its schedule that it stands for, or that at which it
-	// was asked for. Request is then the RunRequest. From FormatJobs on.
+	// Due is the time for which a job's run was scheduled, or at which it was requested. Request
+	// identifies the RunRequest of a requested run. Both are written from FormatJobs on.
 	Due     time.Time
 	Request RunID
 
-	// What its node reported:
+	// The fields below come from the node's reports.
 	Phase       Phase
-	Reason      string        // of Phase, for people; the last log lines of a failed start
+	Reason      string        // explains Phase, for display; has the last log lines after a failed start
 	ReasonCode  ReplicaReason // empty before FormatTypedReasons; read it with Code
 	ContainerID string
-	ImageDigest string // the image that runs: repo digest, or image id when it has none
-	Address     string // in its first network
-	// Addresses are those in all its networks of the mesh.
+	ImageDigest string // repo digest of the running image, or its id if it has no digest
+	Address     string // address in the replica's first network
+	// Addresses holds the replica's address in each of its mesh networks.
 	Addresses  NetworkAddresses
 	ExitCode   int
-	Drift      bool // it did not end by itself: somebody removed, stopped or changed its container
+	Drift      bool // the replica was not at fault for ending; for example, its container was removed, stopped or changed manually
 	StartedAt  time.Time
 	HealthyAt  time.Time // when it first became Healthy, or Running without a healthcheck
-	FinishedAt time.Time // entry time of the final phase
+	FinishedAt time.Time // time of the log entry that recorded the final phase
 
 	CreateIndex uint64
 	ModifyIndex uint64
 }
 
-// Service is the scheduler's memory of one service.
+// Service is the scheduler's persistent state for one service.
 type Service struct {
 	Deployment string
 	Name       string
-	// NextSerial numbers replicas; it only grows.
+	// NextSerial is the serial of the next replica. It never decreases.
 	NextSerial uint64
 	Rollout    Rollout
-	// Reason says why the service is short of replicas: "no node: 2 lack label ssd=true".
+	// Reason explains why the service lacks replicas, for example "no node: 2 lack label ssd=true".
 	Reason string
 	// ReasonCode is empty in records from before FormatTypedReasons. Read it with Code.
 	ReasonCode ServiceReason
-	// Decided is, of a job with a schedule, the time up to which is decided what runs, and
-	// Schedule the one by which it was. From FormatJobs on.
+	// Decided is the time up to which the scheduler has handled a job's scheduled runs, and
+	// Schedule is the schedule that it used. Both are written from FormatJobs on.
 	Decided  time.Time
 	Schedule string
 	// GateData is the data on which a migration gate last ran. RerunFrom is the serial of its first
@@ -264,39 +266,42 @@ type Service struct {
 	ModifyIndex uint64
 }
 
-// RolloutState is how a service's replacement of old replicas stands.
+// RolloutState is the state of a service's rollout.
 type RolloutState string
 
 // The states of a rollout.
 const (
 	RolloutNone        RolloutState = ""
 	RolloutProgressing RolloutState = "progressing"
-	RolloutPaused      RolloutState = "paused" // its gate failed; a new revision resumes
+	RolloutPaused      RolloutState = "paused" // new replicas failed; a new revision resumes the rollout
 	RolloutDone        RolloutState = "done"
 )
 
 // Rollout is the progress of a service towards one spec.
 type Rollout struct {
 	State     RolloutState
-	Revision  signing.Hash // that brought the spec
+	Revision  signing.Hash // the revision that introduced the spec
 	SpecHash  string
 	Reason    string // for display: why the rollout is paused, or which replica moves
-	Failures  int    // replicas of the new spec that failed within monitor
+	Failures  int    // number of replicas of the new spec that failed within the monitor period
 	StartedAt time.Time
-	// StepAt is when a move ended; in logs of earlier builds, when the last batch became healthy.
+	// StepAt is when the last move ended. Earlier versions stored the time at which the last batch
+	// became healthy.
 	StepAt time.Time
 	// SlotMove is zero in records from before FormatTypedReasons. Read it with Move.
 	SlotMove SlotMove
 }
 
-// DeploymentStatus is what is recorded of a deployment as a whole.
+// DeploymentStatus is the stored record of a deployment.
 type DeploymentStatus struct {
 	Name string
-	// Converged is the newest revision that ran whole and healthy; zero when none did.
+	// Converged is the newest revision whose services all ran and were healthy. It is zero if no
+	// revision has converged.
 	Converged   signing.Hash
 	ConvergedAt time.Time
-	// TakenBack is the revision that failed last, in whose place the one before runs as long
-	// as it is the newest; Failure is why. From FormatTakeBack on.
+	// TakenBack is the last revision that was rolled back, and Failure is the reason. While
+	// TakenBack is the newest revision, its RollbackTarget runs instead. Both are written from
+	// FormatTakeBack on.
 	TakenBack signing.Hash
 	Failure   string
 	// FailedService is empty in records from before FormatTypedReasons. Read it with BlamedService.
@@ -309,7 +314,7 @@ type DeploymentStatus struct {
 	ModifyIndex uint64
 }
 
-// SealedItem is a secret encrypted to the nodes that need it (age).
+// SealedItem is a secret that is encrypted with age to the nodes that need it.
 type SealedItem struct {
 	Name       string   // "ca-key", "repo-credential"
 	Recipients []string // node names
@@ -318,17 +323,17 @@ type SealedItem struct {
 	ModifyIndex uint64
 }
 
-// ActorKind says what kind of party a command comes from.
+// ActorKind is the kind of party that a command comes from.
 type ActorKind string
 
 // The kinds of actors.
 const (
-	ActorNode     ActorKind = "node"     // a member, by its certificate
-	ActorOperator ActorKind = "operator" // whoever may open the local socket
+	ActorNode     ActorKind = "node"     // a member, authenticated by its certificate
+	ActorOperator ActorKind = "operator" // a user with access to the local socket
 )
 
-// Actor is who caused a command.
+// Actor identifies the node or operator that caused a command.
 type Actor struct {
 	Kind ActorKind
-	Name string // the node's name; for an operator "uid:1000@node-1"
+	Name string // a node's name, or an operator such as "uid:1000@node-1"
 }

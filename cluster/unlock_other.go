@@ -4,5 +4,5 @@ package cluster
 
 import "os"
 
-// unlock has nothing to do where no process begins with copies of another's files.
+// unlock does nothing on this platform, where child processes do not inherit open files.
 func unlock(*os.File) {}

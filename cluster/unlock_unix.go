@@ -7,6 +7,6 @@ import (
 	"syscall"
 )
 
-// unlock gives the lock of a file up. Closing alone would leave it to any process that is just
-// being started, with copies of this one's files.
+// unlock releases the lock on a file. Closing the file is not enough, because a child process that
+// is being started holds a copy of the descriptor, and with it the lock.
 func unlock(file *os.File) { _ = syscall.Flock(int(file.Fd()), syscall.LOCK_UN) }

@@ -2,23 +2,23 @@ package cluster
 
 import "fmt"
 
-// UpgradeBeat is how a node stands with the version of jacod that cluster.yaml names. A node
-// that has accepted such a file says so, and one on trial in any case.
+// UpgradeBeat is a node's progress in upgrading to the version of jacod that cluster.yaml names. A
+// node reports it once it has accepted such a file, and always while it runs a version on trial.
 type UpgradeBeat struct {
 	Version string `json:"version"`
-	// Done says that nothing is left to do: the node runs it, or a newer package.
+	// Done is true if the node runs that version, or a newer installed package.
 	Done bool `json:"done,omitempty"`
-	// Trial says that the node runs a version that has not proved itself yet.
+	// Trial is true if the node runs a new version that it may still roll back.
 	Trial bool `json:"trial,omitempty"`
-	// GivenUp says that the version did not work there, and the one before runs again.
+	// GivenUp is true if the version failed on the node, and the previous version is running again.
 	GivenUp bool `json:"given_up,omitempty"`
-	// Failed says that the program could not be fetched or checked; the node tries again.
+	// Failed is true if the binary could not be downloaded or verified. The node retries.
 	Failed bool `json:"failed,omitempty"`
-	// Reason is why it was given up, or why it is not there yet.
+	// Reason explains why the upgrade was rolled back or is delayed.
 	Reason string `json:"reason,omitempty"`
 }
 
-// Text says what an operator has to know of it; "" when that is nothing.
+// Text describes the upgrade for an operator. It returns "" if there is nothing to report.
 func (b *UpgradeBeat) Text() string {
 	switch {
 	case b == nil || b.Done:
@@ -33,6 +33,6 @@ func (b *UpgradeBeat) Text() string {
 	return ""
 }
 
-// OnTrial reports whether the node may still go back to the version before: nothing may be
-// written then that only the new one reads.
+// OnTrial reports whether the node may still roll back to the previous version. While it may,
+// nothing must be written that only the new version can read.
 func (b *UpgradeBeat) OnTrial() bool { return b != nil && b.Trial }

@@ -2,34 +2,34 @@ package cluster
 
 import "time"
 
-// UsageSpan is how far back usage is remembered, a value a minute.
+// UsageSpan is how long usage data is kept. There is one sample per minute.
 const UsageSpan = 24 * time.Hour
 
-// Usage is what the replicas and routes of a deployment used over the last day, as JSON the
-// answer of `jaco status usage`. Nodes keep it in memory: what was before jacod or the edge
-// began there is not known.
+// Usage is the resource use and traffic of a deployment over the last day. It is the JSON output of
+// `jaco status usage`. Nodes keep the samples in memory, so there are none from before jacod or the
+// edge last started on a node.
 type Usage struct {
 	Deployment string         `json:"deployment"`
-	Replicas   []ReplicaUsage `json:"replicas"` // also of those that are gone, by service, slot and start
-	Routes     []RouteUsage   `json:"routes"`   // one for each node that was asked
-	// Missing are the nodes whose part is missing, because they did not answer or run a
-	// version without it.
+	Replicas   []ReplicaUsage `json:"replicas"` // includes removed replicas; sorted by service, slot and start
+	Routes     []RouteUsage   `json:"routes"`   // one entry per route and ingress node
+	// Missing lists the nodes that did not respond, or whose version does not record usage.
 	Missing []string `json:"missing"`
 }
 
-// ReplicaUsage is the use of one replica. Both series have a value for each minute from Start
-// on; -1 stands for a minute that nobody looked in.
+// ReplicaUsage is the resource use of one replica. CPU and Memory have one value per minute,
+// beginning at Start. A value of -1 means that the minute has no sample.
 type ReplicaUsage struct {
 	Service string    `json:"service"`
 	Slot    int       `json:"slot"`
 	Replica string    `json:"replica"`
 	Node    string    `json:"node"`
 	Start   time.Time `json:"start"`  // a whole minute, UTC
-	CPU     []float64 `json:"cpu"`    // cores, the mean of the minute
-	Memory  []int64   `json:"memory"` // bytes without the page cache that the kernel can drop, at the minute's end
+	CPU     []float64 `json:"cpu"`    // cores, averaged over the minute
+	Memory  []int64   `json:"memory"` // bytes at the end of the minute, excluding reclaimable page cache
 }
 
-// RouteUsage is what one node's ingress was asked for a route; see ReplicaUsage for the series.
+// RouteUsage counts the requests that one node's ingress received for a route. The series have the
+// same layout as in ReplicaUsage.
 type RouteUsage struct {
 	Service  string    `json:"service"`
 	Domain   string    `json:"domain"`
@@ -37,5 +37,5 @@ type RouteUsage struct {
 	Node     string    `json:"node"`
 	Start    time.Time `json:"start"`
 	Requests []int64   `json:"requests"`
-	Errors   []int64   `json:"errors"` // of those, answered with a status from 500 on
+	Errors   []int64   `json:"errors"` // requests answered with status 500 or higher
 }

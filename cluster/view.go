@@ -10,16 +10,17 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// View is the desired state that one node accepted under its own trust. Only
-// cluster/verifier makes one, and scheduler and agent know no other source. It
-// is immutable. A nil View means "not known yet": act on nothing.
+// View is the desired state that one node has verified and accepted. Only cluster/verifier creates
+// views, and they are the only source of desired state for the scheduler and the agent. A View is
+// immutable. A nil View means that the desired state is not known yet, and callers must take no
+// action.
 type View struct {
-	// Claim is the number of the newest claim that was judged into this view;
-	// 0 right after the anchor was pinned.
+	// Claim is the number of the newest claim that the node has processed, whether it accepted or
+	// refused it. It is 0 right after the anchor was pinned.
 	Claim        uint64
 	ClaimIndex   uint64       // raft index of the newest claim that was accepted
 	Commit       signing.Hash // the accepted commit
-	Signers      []string     // of Commit; empty right after the anchor was pinned
+	Signers      []string     // signers of Commit; empty right after the anchor was pinned
 	Anchor       signing.Hash // pinned in this node's own trust store
 	TrustVersion int
 	// KeyRequests holds the newest requests in trust.yaml to rotate the cluster's own keys.
@@ -27,26 +28,26 @@ type View struct {
 	// TokenOwners holds the current and former signers by name. It is nil while the node has
 	// not loaded its accepted trust.yaml.
 	TokenOwners map[string]TokenOwner
-	// Advanced is the time of the newest claim that brought a commit; MaxAge is
-	// how long there may be none before status warns, 0: for ever.
+	// Advanced is the time of the newest claim that introduced a new commit. Status warns if that
+	// is more than MaxAge ago. A MaxAge of 0 disables the warning.
 	Advanced    time.Time
 	MaxAge      time.Duration
 	Deployments map[string]*Accepted
 	Cluster     desired.Cluster
-	// ClusterInvalid is set when the newest approved cluster.yaml cannot be
-	// read; Cluster stays at the last one that can.
+	// ClusterInvalid is set if the newest approved cluster.yaml cannot be parsed. Cluster then
+	// holds the last valid version.
 	ClusterInvalid *Invalid
-	// Prune lists the volumes that may be removed where no accepted revision
-	// declares them.
+	// Prune lists the volumes that may be removed, provided that no accepted revision declares
+	// them.
 	Prune []PrunedVolume
-	// GiveUps lists the data that root gave up, newest last.
+	// GiveUps lists the copies that root signers gave up, oldest first.
 	GiveUps []GiveUp
-	// GiveUpProblems lists signed words that were to give data up and did not.
+	// GiveUpProblems lists the Give-Up trailers that had no effect.
 	GiveUpProblems []GiveUpProblem
-	// LeftVolumes lists volumes that must not begin empty without a word: the data
-	// that they most likely mean lies under another name.
+	// LeftVolumes lists the volumes that must not be created empty without the user's confirmation,
+	// because their data probably exists under another name.
 	LeftVolumes []LeftVolume
-	// Pending lists the units that wait for a signature.
+	// Pending lists the units that are waiting for approvals.
 	Pending []signing.Pending
 	// Outdated lists the units in force that the policy would not accept again, sorted by name, each
 	// with its remedy.
@@ -59,95 +60,96 @@ type View struct {
 	// GuardBackupSecrets is set if cluster.yaml may have been changed by signers who may not change
 	// its backup section.
 	GuardBackupSecrets bool
-	// Refusal is why this node did not follow the newest claim; nil when it did.
+	// Refusal is why this node refused the newest claim, or nil if it accepted it.
 	Refusal *signing.Refusal
 }
 
-// PrunedVolume is a volume with x-jaco-prune: true that a signed commit gave up,
-// by dropping it or its deployment.
+// PrunedVolume is a volume with x-jaco-prune: true that a signed commit removed, either on its own
+// or with its deployment.
 type PrunedVolume struct {
 	Deployment string       `json:"deployment"`
-	Volume     string       `json:"volume"`   // the deployment's name of it
-	Engine     string       `json:"engine"`   // the engine's
-	Revision   signing.Hash `json:"revision"` // that gave it up
+	Volume     string       `json:"volume"`   // the name in the compose file
+	Engine     string       `json:"engine"`   // the name on the engine
+	Revision   signing.Hash `json:"revision"` // the revision that removed the volume
 }
 
-// GiveUp is data that a root signer's commit gave up. It is about what lay on the
-// node when the claim came, not about what is made there later.
+// GiveUp is a copy of a volume that a root signer's commit gave up. It applies to the data that was
+// on the node when the claim was made, not to a volume that is created there later.
 type GiveUp struct {
 	Node       string       `json:"node"`
-	Volume     string       `json:"volume"` // the engine's name
+	Volume     string       `json:"volume"` // the name on the engine
 	Commit     signing.Hash `json:"commit"`
-	ClaimIndex uint64       `json:"claim_index"` // raft index of the claim that brought it
+	ClaimIndex uint64       `json:"claim_index"` // raft index of the claim that introduced Commit
 }
 
-// GiveUpProblem is a trailer "Give-Up" that gives nothing up.
+// GiveUpProblem describes a Give-Up trailer that had no effect.
 type GiveUpProblem struct {
 	Commit signing.Hash `json:"commit"`
 	Reason string       `json:"reason"`
-	At     time.Time    `json:"at"` // of the claim that brought it
+	At     time.Time    `json:"at"` // time of the claim that introduced Commit
 }
 
-// LeftVolume is a volume of a deployment that went with the very claim that brought
-// another one with a volume of that name: most likely a renamed folder.
+// LeftVolume is a volume of a removed deployment, where the same claim added another deployment
+// with a volume of the same name. This usually means that the folder was renamed.
 type LeftVolume struct {
 	Deployment string       `json:"deployment"`
-	Volume     string       `json:"volume"` // declared name, in both
-	From       string       `json:"from"`   // the deployment that went
-	Engine     string       `json:"engine"` // its volume on the engine
+	Volume     string       `json:"volume"` // the declared name in both deployments
+	From       string       `json:"from"`   // the removed deployment
+	Engine     string       `json:"engine"` // the engine name of the removed deployment's volume
 	Commit     signing.Hash `json:"commit"`
 }
 
-// Accepted is one deployment as a node accepted it.
+// Accepted is one revision of a deployment, as a node accepted it.
 type Accepted struct {
 	Name     string
 	Revision signing.Hash // the commit at which the folder was approved
-	Claim    uint64       // that brought it
+	Claim    uint64       // number of the claim that introduced Revision
 	// ClaimIndex is that claim's raft index.
 	ClaimIndex uint64
 	Signers    []signing.Approval
-	// Desired is nil when no accepted revision of it ever compiled.
+	// Desired is nil if no accepted revision of the deployment has ever compiled.
 	Desired *desired.Deployment
-	// Outdated is set when the policy in force would not approve Revision any
-	// more, or when a compromised key approved it. It runs on all the same.
+	// Outdated is set if the current trust policy would no longer approve Revision, or if it was
+	// approved with a compromised key. The revision keeps running.
 	Outdated *Outdated
-	// HostGateway says that the policy in force lets its containers reach the node that
-	// they run on, where their spec has a name for it.
+	// HostGateway is true if the current trust policy allows the deployment's containers to connect
+	// to their own node. It affects only services whose spec maps a host name to the node.
 	HostGateway bool
 	// Privileges were granted to this revision when it was accepted. The agent checks its
 	// requests to the engine against them. A later trust.yaml does not change them.
 	Privileges []string
 	// HostRoots maps the sources of bind mounts to the directories that must confine them.
 	HostRoots map[string]string
-	// NoReturn, of a Previous, says why nothing is rolled back to it: the policy
-	// in force would not approve it, or a signed rollback floor lies between. "":
-	// it may be.
+	// NoReturn explains why a rollback to this earlier revision is not allowed: the current trust
+	// policy would not approve it, or it precedes a rollback floor. It is "" if a rollback is
+	// allowed.
 	NoReturn string
-	// Invalid is set when a newer approved revision does not compile; Revision
-	// and Desired stay at the last one that does.
+	// Invalid is set if a newer approved revision does not compile. Revision and Desired then
+	// describe the last revision that does.
 	Invalid *Invalid
-	// Previous is the accepted revision before, whose replicas may still have
-	// to be started while a rollout is under way, and to which it is rolled back. A few
-	// earlier ones follow, by their own Previous.
+	// Previous is the preceding accepted revision. It is needed for rollbacks, and because its
+	// replicas may have to be restarted during a rollout. A few older revisions are linked in the
+	// same way.
 	Previous *Accepted
 	// Kept is set only in a RollbackTarget. It maps each service whose spec comes from a later
 	// revision to that revision.
 	Kept map[string]signing.Hash
 }
 
-// Outdated is how an accepted revision stands under a later policy.
+// Outdated explains why the current trust policy would not approve an accepted revision.
 type Outdated struct {
 	Suspect bool   // approved with a key that is revoked as compromised
-	Reason  string // for people
+	Reason  string // for display
 }
 
 // Invalid is an approved revision that cannot be compiled.
 type Invalid struct {
 	Revision signing.Hash
-	Reason   string // with file:line
+	Reason   string // includes file:line
 }
 
-// CheckOnDemand says why a job does not run on demand, with what to do.
+// CheckOnDemand returns nil if a tag can start the job. Otherwise the error explains why not, and
+// what to do.
 func (v *View) CheckOnDemand(deployment, job string) error {
 	var d *desired.Deployment
 	if a := v.Deployments[deployment]; a != nil {
@@ -172,8 +174,8 @@ func (v *View) CheckOnDemand(deployment, job string) error {
 	return fmt.Errorf("deployment %s has no job %s that runs on demand (%s): what stands under jobs in its compose file does, unless triggers has manual: false", deployment, job, have)
 }
 
-// Spec looks for a service's spec by its hash in the accepted revision and those
-// before, the newest first. A hash that is in none must not run.
+// Spec returns a service's spec with the given hash, and the newest accepted revision that contains
+// it. It returns nil, nil if no revision does. Such a spec must not run.
 func (v *View) Spec(deployment, service, specHash string) (*desired.Service, *Accepted) {
 	if v == nil {
 		return nil, nil

@@ -10,17 +10,18 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// Volume is one data set: a volume on the engine of one node. Its record lasts
-// for as long as the data may, whatever becomes of the services that used it, and
-// says where they are to run.
+// Volume records one copy of a volume on the engine of one node. The record determines where the
+// services that use the volume must run. It is kept as long as the data may exist, even after those
+// services are removed.
 type Volume struct {
 	Node   string
-	Engine string // the engine's name
-	// Deployment and Name are who declared it, and how its file calls it. Both are
-	// "" for a volume that JACO did not make; Name alone for an unnamed one.
+	Engine string // the volume's name on the engine
+	// Deployment is the deployment that declared the volume, and Name is its name in the compose
+	// file. Both are "" for a volume that JACO did not create. Only Name is "" for an unnamed
+	// volume.
 	Deployment string
 	Name       string
-	// Service and Slot are who used it last.
+	// Service and Slot identify the volume's last user.
 	Service string
 	Slot    int
 	// Target is where an unnamed volume is mounted.
@@ -28,20 +29,20 @@ type Volume struct {
 
 	State     VolumeState
 	Since     time.Time // when State last changed
-	CreatedAt time.Time // when the record was made
-	UsedAt    time.Time // when a replica was last placed on it; zero: before it was recorded
-	Size      int64     // bytes, as measured last; 0: not yet
-	// Begun says that a replica has run on it, or that it was found on its node: without
-	// that there is nothing in it.
+	CreatedAt time.Time // when the record was created
+	UsedAt    time.Time // when a replica was last assigned to it; zero if not since the record was created
+	Size      int64     // bytes at the last measurement; 0 before the first
+	// Begun is true if a replica has run on the volume, or the volume was found on its node.
+	// Otherwise the volume is empty.
 	Begun bool
-	// GivenUp is the commit that gave the data up; zero: none did. Nothing starts on
-	// such a volume any more, and nothing waits for it.
+	// GivenUp is the commit that gave up the data, or zero. No replica starts on a volume that was
+	// given up, and no service waits for it.
 	GivenUp signing.Hash
-	// Heard is the raft index of the newest claim whose word on this volume was
-	// considered: an earlier one says nothing of what the volume holds now.
+	// Heard is the raft index up to which Give-Up trailers have been handled for this volume.
+	// Trailers from claims up to that index do not apply to its current content.
 	Heard uint64
-	// Fenced says that its node has promised to stop who writes to it when it has lost the cluster
-	// (ReportFencing).
+	// Fenced is true if the node has promised to stop the volume's writers when it loses contact
+	// with the cluster (ReportFencing).
 	Fenced bool
 	VolumeCopy
 	Lineage
@@ -50,21 +51,21 @@ type Volume struct {
 	ModifyIndex uint64
 }
 
-// VolumeState is what a node's engine has of a volume.
+// VolumeState is the state of a volume on its node's engine.
 type VolumeState string
 
 // The states of a volume.
 const (
-	// VolumePlanned is to be made by the first replica that gets it. It holds
-	// nothing: a replica starts on it only once the record says that it is held.
+	// VolumePlanned is a volume that will be created for the first replica that uses it. It holds
+	// no data. The replica starts only after the state has changed to VolumeHeld.
 	VolumePlanned VolumeState = "planned"
-	VolumeHeld    VolumeState = "held"    // it is on the engine
-	VolumeMissing VolumeState = "missing" // it was on the engine, and is there no more
-	// VolumeCopying is a copy that is not whole: nothing starts on it. One that nobody wants any
-	// more has no Source.
+	VolumeHeld    VolumeState = "held"    // the volume exists on the engine
+	VolumeMissing VolumeState = "missing" // the volume has disappeared from the engine
+	// VolumeCopying is an incomplete copy, on which no replica starts. If the copy was abandoned,
+	// its Source is empty.
 	VolumeCopying VolumeState = "copying"
-	// VolumeSuperseded is what was left behind when its data was moved to another node, or began
-	// there from a backup.
+	// VolumeSuperseded is the old copy that remains after the data was moved to another node, or
+	// restored there from a backup.
 	VolumeSuperseded VolumeState = "superseded"
 )
 
@@ -78,11 +79,11 @@ func (v *Volume) Binds() bool {
 // succeeded, and used again if its node returns first.
 func (v *Volume) FailingOver() bool { return v.Step == CopyLost }
 
-// IsCopy reports whether the volume is a copy that is not the data: not yet, or no more.
+// IsCopy reports whether the volume is an incomplete or superseded copy.
 func (v *Volume) IsCopy() bool { return v.State == VolumeCopying || v.State == VolumeSuperseded }
 
-// Unnamed reports whether no file names the volume: it is of one slot of a service,
-// and of one path there.
+// Unnamed reports whether the volume has no name in a compose file. Such a volume belongs to one
+// mount path in one slot of a service.
 func (v *Volume) Unnamed() bool { return v.Target != "" }
 
 // CoveredBy reports whether a service mounts something else at the path of an unnamed volume.
@@ -92,11 +93,11 @@ func (v *Volume) CoveredBy(s *desired.Service) bool {
 	})
 }
 
-// VolumeKey is a volume's key in its table and in Expectation.
+// VolumeKey returns a volume's key in its table and in Expectation.
 func VolumeKey(node, engine string) string { return node + "/" + engine }
 
-// Inventory says that a node has told of all its volumes since it was admitted:
-// what is not recorded of it is not there.
+// Inventory records that a node has reported all its volumes since it joined. A volume without a
+// record is then known not to exist on that node.
 type Inventory struct {
 	Node string
 	At   time.Time
@@ -104,9 +105,9 @@ type Inventory struct {
 	ModifyIndex uint64
 }
 
-// Bounds of what a node may tell of its volumes.
+// Limits on a node's volume reports.
 const (
-	MaxVolumeReports = 16384 // in one command: all that a node has
+	MaxVolumeReports = 16384 // per command; a complete report must fit in one command
 	maxVolumeName    = 255
 	maxVolumeTarget  = 4096
 )
@@ -114,21 +115,22 @@ const (
 // KindReportVolumes is the kind of ReportVolumes.
 const KindReportVolumes CommandKind = "volumes-reported"
 
-// ReportVolumes is what a node's engine has of volumes. One that is recorded as
-// missing is held again; with Complete, one that is recorded as held and is not
-// among them is missing. ErrInvalid: a bad name, or more than MaxVolumeReports.
-// ErrConflict: the node is no member, or the format does not have volumes yet.
+// ReportVolumes reports the volumes on a node's engine. A reported volume that was missing becomes
+// held again. If Complete is set, a held volume that is not reported becomes missing.
+//
+// Apply returns ErrInvalid for an invalid name or more than MaxVolumeReports volumes. It returns
+// ErrConflict if the node is not a member, or the log format is too old for the report.
 type ReportVolumes struct {
 	Node     string
 	Volumes  []VolumeReport
 	Complete bool
-	// Removed are the engine's names of volumes that the node removed because a
-	// signed commit said so: their records go.
+	// Removed lists the engine names of volumes that the node removed as instructed by a signed
+	// commit. Their records are deleted.
 	Removed []string
 }
 
-// VolumeReport is one volume of a node. Fields but Engine are those of Volume, as
-// far as its labels tell.
+// VolumeReport describes one volume of a node. Deployment, Name, Service, Slot and Target have the
+// same meaning as in Volume, and come from the volume's labels.
 type VolumeReport struct {
 	Engine     string
 	Deployment string
@@ -136,13 +138,13 @@ type VolumeReport struct {
 	Service    string
 	Slot       int
 	Target     string
-	Size       int64 // 0: not measured
-	// Generation is that of the copy that it is, and Partial says that the copy is not whole.
-	// Both are told from FormatCopies on.
+	Size       int64 // 0 if not measured
+	// Generation is the copy's generation (see VolumeCopy), and Partial is true if the copy is
+	// incomplete. Both are reported from FormatCopies on.
 	Generation uint64
 	Partial    bool
-	// Restored is as in VolumeCopy, of a volume that was filled in the place of data that is lost. It
-	// is told from FormatFailover on.
+	// Restored is set for a volume that a failover restored; see VolumeCopy. It is reported from
+	// FormatFailover on.
 	Restored time.Time
 	// Parent and AsOf are the name and time of the backup that the volume was just restored
 	// from. They are reported from FormatLineage on.
@@ -168,7 +170,7 @@ func inventories() table[Inventory] {
 	return table[Inventory]{name: "inventory", key: func(i *Inventory) string { return i.Node }}
 }
 
-// check refuses what no state would make right.
+// check validates the fields of a volume, independently of the state.
 func (v *Volume) check() error {
 	switch {
 	case v.Engine == "" || len(v.Engine) > maxVolumeName || strings.Contains(v.Engine, "/"):
@@ -185,7 +187,7 @@ func (v *Volume) check() error {
 	return checkName("node", v.Node)
 }
 
-// putVolume writes a volume whole; one that says nothing new changes nothing.
+// putVolume creates or replaces a volume's record. An identical record changes nothing.
 func (t *tx) putVolume(v Volume) error {
 	if err := t.needFormat(FormatVolumes); err != nil {
 		return err
@@ -254,22 +256,25 @@ func (t *tx) reportVolumes(c *ReportVolumes) error {
 	return t.putInventory(c.Node)
 }
 
-// reported returns the record of a volume after a node's report. The labels in the report name
-// its owner only if there is no record yet. A new volume that is reported on its own is about to
-// be used; one in a complete inventory was used at an unknown time, and must not seem newer than
-// a copy in use.
+// reported returns the record of a volume after a node's report. The labels in the report determine
+// the owner only if there is no record yet.
+//
+// UsedAt is set for a new volume in a partial report, because that volume is about to be used. A
+// new volume in a complete report was used at an unknown time, and must not appear newer than a
+// copy that is in use.
 func (t *tx) reported(c *ReportVolumes, r *VolumeReport) Volume {
 	lineage := t.hasLineage()
 	v := Volume{
 		Node: c.Node, Engine: r.Engine, Deployment: r.Deployment, Name: r.Name, Service: r.Service, Slot: r.Slot, Target: r.Target,
 	}
-	// The scheduler records a named volume before a node creates it, so this one has another creator.
+	// The scheduler records a named volume before a node creates it. A named volume without a
+	// record was therefore created outside JACO, and may hold data.
 	v.Begun = c.Complete || r.Target == ""
 	if !c.Complete {
 		v.UsedAt = t.now
 	}
 	if inventories().get(t.Txn, c.Node) != nil {
-		v.Heard = t.index // it is new, so no earlier Give-Up refers to it
+		v.Heard = t.index // the volume is new, so no earlier Give-Up refers to it
 	}
 	if lineage {
 		v.Origin = OriginFound
@@ -282,8 +287,8 @@ func (t *tx) reported(c *ReportVolumes, r *VolumeReport) Volume {
 		v = *old
 	}
 	if lineage && v.State == VolumeMissing {
-		// The volume was put back manually, and may hold anything. It gets a new branch. A copy that
-		// was only ever reported does not become a used one this way.
+		// The volume was put back manually and may hold anything, so it starts a new branch. If the
+		// cluster never used the copy before, it still counts as unused.
 		v.Lineage = Lineage{Origin: OriginFound, Written: !v.Found(), Path: v.Path}
 	}
 	planned := v.State == VolumePlanned
@@ -296,7 +301,7 @@ func (t *tx) reported(c *ReportVolumes, r *VolumeReport) Volume {
 	default:
 		v.State = VolumeHeld
 	}
-	// From FormatLineage on a report cannot change the history of a copy that is recorded.
+	// From FormatLineage on, a report cannot change the history of a recorded copy.
 	if old == nil || !lineage {
 		v.Generation = max(v.Generation, r.Generation)
 	}
@@ -312,8 +317,9 @@ func (t *tx) reported(c *ReportVolumes, r *VolumeReport) Volume {
 	return v
 }
 
-// missVolumes marks what a node should have and has not. Of what was given up, or
-// never made, nothing is left to remember.
+// missVolumes handles the node's recorded volumes that are absent from its complete report, whose
+// names are in told. It marks them as missing, or deletes their records if they were given up,
+// superseded or abandoned. Planned volumes and copies in progress are left unchanged.
 func (t *tx) missVolumes(node string, told map[string]bool) error {
 	for _, v := range volumes().list(t.Txn, "node", node) {
 		var err error
@@ -321,7 +327,7 @@ func (t *tx) missVolumes(node string, told map[string]bool) error {
 		case told[v.Engine] || v.State == VolumePlanned && v.GivenUp.IsZero() || v.Follows():
 			continue
 		case v.FailingOver() && v.GivenUp.IsZero() && t.hasLineage():
-			v.State = VolumeMissing // the record stays, or the replacement would start empty
+			v.State = VolumeMissing // keep the record, or the replacement would start empty
 			err = t.putVolume(v)
 		case !v.GivenUp.IsZero() || v.IsCopy():
 			err = t.forgetVolume(node, v.Engine)
@@ -345,8 +351,8 @@ func (t *tx) forgetVolume(node, engine string) error {
 	return volumes().drop(t.Txn, key)
 }
 
-// putInventory notes that a node has told of all that it has; that it did so before
-// is not news.
+// putInventory records that a node has reported all its volumes. Only the first such report changes
+// the state.
 func (t *tx) putInventory(node string) error {
 	if inventories().get(t.Txn, node) != nil {
 		return nil
@@ -355,14 +361,15 @@ func (t *tx) putInventory(node string) error {
 	return inventories().put(t.Txn, Inventory{Node: node, At: t.now, ModifyIndex: t.index})
 }
 
-// leaveVolumes is for a node that goes, or is another machine from now on: what it
-// had stays recorded, until the one that comes says what it has.
+// leaveVolumes is called when a node is removed or replaced by another machine. It clears the
+// node's inventory and fencing promises. Its volume records remain until a new node of that name
+// reports its volumes.
 func (t *tx) leaveVolumes(node string) error {
 	for _, v := range volumes().list(t.Txn, "node", node) {
 		if !v.Fenced {
 			continue
 		}
-		v.Fenced = false // whoever promised it is gone
+		v.Fenced = false // the node that made the promise is gone
 		if err := t.putVolume(v); err != nil {
 			return err
 		}
@@ -376,15 +383,15 @@ func (s *Snapshot) Volumes() []Volume { return volumes().list(s.tx, keyIndex) }
 // VolumesOnNode lists the volumes of a node.
 func (s *Snapshot) VolumesOnNode(node string) []Volume { return volumes().list(s.tx, "node", node) }
 
-// Told reports whether a node has told of all its volumes.
+// Told reports whether a node has reported all its volumes.
 func (s *Snapshot) Told(node string) bool {
 	_, told := find(s, inventories(), node)
 	return told
 }
 
-// UnnamedElsewhere says why a replica must not begin with an empty volume that no file
-// names: another node has what its slot kept at that path, or has yet to tell what it
-// has. "" when it may.
+// UnnamedElsewhere explains why a replica must not start with a new, empty unnamed volume at the
+// path target, or returns "" if it may. It must not if another node has the slot's volume for that
+// path, or if any node has not reported its volumes yet.
 func (s *Snapshot) UnnamedElsewhere(r Replica, target string) string {
 	for _, v := range s.Volumes() {
 		if v.Node != r.Node && v.Target == target && v.Binds() && v.Deployment == r.Deployment && v.Service == r.Service && v.Slot == r.Slot {
@@ -399,10 +406,10 @@ func (s *Snapshot) UnnamedElsewhere(r Replica, target string) string {
 	return ""
 }
 
-// Inventories lists the nodes that have told of all their volumes.
+// Inventories lists the nodes that have reported all their volumes.
 func (s *Snapshot) Inventories() []Inventory { return inventories().list(s.tx, keyIndex) }
 
-// describe says for the audit log what a node told of its volumes.
+// describe returns the message of the command's audit record.
 func (c *ReportVolumes) describe() string {
 	names := make([]string, len(c.Volumes))
 	for i := range c.Volumes {

@@ -5,54 +5,57 @@ import (
 	"time"
 )
 
-// CopyStep is how far the copy of a volume is, from one node to another.
+// CopyStep is the progress of copying a volume from one node to another.
 type CopyStep string
 
-// The steps of a copy. The node that gets it says when it is ready, failed or whole; the
-// scheduler says when the last difference is copied, for which it stops who writes.
+// The steps of a copy. The destination node reports CopyRuns, CopyReady, CopyWhole and failures.
+// The scheduler stops the volume's writers and sets CopyLast.
 const (
-	CopyRuns  CopyStep = ""      // the service runs on the source
+	CopyRuns  CopyStep = ""      // copying while the service runs on the source node
 	CopyReady CopyStep = "ready" // little is left to copy
-	CopyLast  CopyStep = "last"  // nobody writes any more: the last difference is copied
-	CopyWhole CopyStep = "whole" // all is there
-	// CopyLost marks a copy whose node was lost, while its replacement is restored from the backup
-	// Restored (Volume.FailingOver).
+	CopyLast  CopyStep = "last"  // the writers have stopped, and the remaining changes are being copied
+	CopyWhole CopyStep = "whole" // the copy is complete
+	// CopyLost marks a copy whose node was lost, while its replacement is being restored from the
+	// backup that Restored identifies. See Volume.FailingOver.
 	CopyLost CopyStep = "lost"
 )
 
-// VolumeCopy is what a volume has that is, or was, a copy of another node's.
+// VolumeCopy holds the fields of a Volume that describe moves and failovers.
 type VolumeCopy struct {
-	// Generation tells copies of the same data apart: the one with the highest is the data.
-	// Each attempt to move it has a new one, which what is moved together shares.
+	// Generation orders the copies of a volume: the copy with the highest generation has the
+	// current data. Each attempt to move a volume gets a new generation, which volumes that move
+	// together share.
 	Generation uint64
-	// Source is the node that it is copied from; "" when it is not being copied.
+	// Source is the node from which the volume is being copied, or "" if no copy is in progress.
 	Source string
 	Step   CopyStep
 	// SteppedAt is when Step last changed.
 	SteppedAt time.Time
-	Copied    int64  // bytes, of Volume.Size
-	Problem   string // why the copy does not get on; "" when it does
-	// Restored is when the backup was begun from which the data goes on after its node was lost: of
-	// the volume that begins from it, and of the one that was left behind. Zero: no node was lost.
+	Copied    int64  // bytes copied so far, out of Volume.Size
+	Problem   string // why the copy is not making progress, or ""
+	// Restored is the start time of the backup that a failover restored. It is set on both the
+	// restored copy and the copy on the lost node, and is zero if there was no failover.
 	Restored time.Time
 }
 
-// Follows reports whether the volume is a copy on its way from another node.
+// Follows reports whether the volume is being copied from another node.
 func (v *Volume) Follows() bool { return v.State == VolumeCopying && v.Source != "" }
 
-// maxCopyProblem bounds what a node may say of its trouble.
+// maxCopyProblem limits ReportCopy.Problem, in bytes.
 const maxCopyProblem = 1000
 
 // KindReportCopy is the kind of ReportCopy.
 const KindReportCopy CommandKind = "copy-reported"
 
-// ReportCopy is what a node says of a copy that it gets. ErrInvalid: a bad step or number.
-// ErrConflict: it gets no such copy, or the word is about an earlier attempt, or it says that
-// all is there before anybody was stopped.
+// ReportCopy reports the progress of a copy. The destination node sends it.
+//
+// Apply returns ErrInvalid for an invalid step or size, or a Problem that is too long. It returns
+// ErrConflict if the node is not receiving such a copy, if the report is about an earlier attempt,
+// or if it reports CopyWhole before the writers were stopped.
 type ReportCopy struct {
 	Node       string
 	Engine     string
-	Generation uint64 // as the record has it
+	Generation uint64 // must match the volume's record
 	Step       CopyStep
 	Copied     int64
 	Size       int64
@@ -87,7 +90,7 @@ func (t *tx) reportCopy(c *ReportCopy) error {
 	return t.putVolume(next)
 }
 
-// describe says for the audit log how a copy gets on.
+// describe returns the message of the command's audit record.
 func (c *ReportCopy) describe() string {
 	text := fmt.Sprintf("node %s has copied %s of %s of volume %s", c.Node, SizeText(c.Copied), SizeText(c.Size), c.Engine)
 	switch {

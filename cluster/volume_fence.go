@@ -11,13 +11,15 @@ import (
 // KindReportFencing is the kind of ReportFencing.
 const KindReportFencing CommandKind = "fencing-reported"
 
-// ReportFencing names the volumes whose writers a node stops when it has lost the cluster for
-// desired.FenceAfter. It is a promise, which ends with the next report: while it stands, the data may
-// begin on another node once that time is over. ErrInvalid: more than MaxVolumeReports. ErrConflict:
-// the node is no member.
+// ReportFencing is a node's promise to stop the writers of the listed volumes after it has been out
+// of contact with the cluster for desired.FenceAfter. The promise holds until the node's next
+// report. While it holds, the volumes may fail over to another node once that time has passed.
+//
+// Apply returns ErrInvalid for more than MaxVolumeReports volumes, and ErrConflict if the node is
+// not a member.
 type ReportFencing struct {
 	Node    string
-	Volumes []string // the engine's names; those that are not recorded of the node are passed over
+	Volumes []string // engine names; volumes that are not recorded on the node are ignored
 }
 
 // Kind implements Command.
@@ -46,7 +48,7 @@ func (t *tx) reportFencing(c *ReportFencing) error {
 	return nil
 }
 
-// describe says for the audit log what the node does without the cluster.
+// describe returns the message of the command's audit record.
 func (c *ReportFencing) describe() string {
 	if len(c.Volumes) == 0 {
 		return fmt.Sprintf("node %s stops nothing when it has lost the cluster", c.Node)
@@ -54,8 +56,8 @@ func (c *ReportFencing) describe() string {
 	return fmt.Sprintf("node %s stops who writes to %s when it has lost the cluster for %s", c.Node, some(c.Volumes), desired.FenceAfter)
 }
 
-// FailsOver lists, by the engine's names, the volumes that a revision which may run lets begin on
-// another node when theirs is lost.
+// FailsOver returns the engine names of the volumes that have failover enabled in any revision that
+// may still run.
 func (v *View) FailsOver() map[string]bool {
 	found := map[string]bool{}
 	if v == nil {
@@ -76,7 +78,7 @@ func (v *View) FailsOver() map[string]bool {
 // FencedAfter returns how long an unreachable node may need to stop the writers of a deployment's
 // volume, under any revision that may be running there.
 func (v *View) FencedAfter(deployment, volume string) time.Duration {
-	after := new(desired.Deployment).FencedAfter(volume) // the least, for a deployment that was removed
+	after := new(desired.Deployment).FencedAfter(volume) // the minimum, which also applies to a removed deployment
 	for d := range v.Deployments[deployment].revisions() {
 		after = max(after, d.FencedAfter(volume))
 	}

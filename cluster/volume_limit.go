@@ -5,7 +5,7 @@ import "fmt"
 // Limits on the volume records of one node. The leader enforces them before it appends a report.
 const (
 	maxNodeVolumes     = 2 * MaxVolumeReports // leaves room for the records of missing volumes
-	maxNodeVolumeBytes = 16 << 20             // of names and paths
+	maxNodeVolumeBytes = 16 << 20             // total size of names and paths
 )
 
 // CheckVolumeRoom returns an error that wraps ErrInvalid if a report adds volume records beyond

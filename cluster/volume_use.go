@@ -8,15 +8,15 @@ import (
 
 // VolumeUse is a volume that a service mounts by name.
 type VolumeUse struct {
-	Engine string // the engine's name
-	Name   string // in the deployment's file
-	// ReadOnly says that the service writes nothing to it.
+	Engine string // the name on the engine
+	Name   string // the name in the compose file
+	// ReadOnly is true if all of the service's mounts of the volume are read-only.
 	ReadOnly bool
 	Shared   bool // x-jaco-shared
 	External bool
 	Home     string // x-jaco-home
 	Node     string // x-jaco-node
-	From     string // x-jaco-from, where it takes data over
+	From     string // x-jaco-from, if it names a volume to take over
 	Restore  *desired.VolumeRestore
 	// Explicit reports that the file states which data the volume starts with.
 	Explicit bool
@@ -55,10 +55,13 @@ func VolumesOf(d *desired.Deployment, s *desired.Service) []VolumeUse {
 	return uses
 }
 
-// MayShare reports whether replicas of two services may write to a volume at the same
-// time: one accepted revision has them both do it, or its file says that several
-// replicas of the one service may. Of two deployments both say that it belongs to
-// somebody else (external), or one that it does.
+// MayShare reports whether replicas of services a and b may write to a volume at the same time.
+// That is allowed in three cases:
+//   - a and b are different services of one deployment, and one of its accepted revisions mounts
+//     the volume in both;
+//   - a and b are the same service, and an accepted revision sets x-jaco-shared on the volume;
+//   - a and b are in different deployments, both mount the volume, and at least one declares it as
+//     external.
 func (v *View) MayShare(engine string, a, b ServiceKey) bool {
 	if a.Deployment != b.Deployment {
 		one, other := v.Deployments[a.Deployment].use(engine, a.Service), v.Deployments[b.Deployment].use(engine, b.Service)
@@ -73,7 +76,7 @@ func (v *View) MayShare(engine string, a, b ServiceKey) bool {
 	return false
 }
 
-// use is how a service of an accepted revision uses a volume, nil when it does not.
+// use returns how a service of the revision uses a volume, or nil if it does not.
 func (a *Accepted) use(engine, service string) *VolumeUse {
 	if a == nil || a.Desired == nil {
 		return nil
@@ -86,7 +89,7 @@ func (a *Accepted) use(engine, service string) *VolumeUse {
 	return nil
 }
 
-// Wants reports whether the present revision of a deployment has a service.
+// Wants reports whether the current revision of a deployment has the service.
 func (v *View) Wants(k ServiceKey) bool {
 	a := v.Deployments[k.Deployment]
 	return a != nil && a.Desired != nil && a.Desired.Service(k.Service) != nil
