@@ -23,8 +23,9 @@ func activeHolds(in Input) map[string]*cluster.BackupHold {
 	return BackupHolds(in)
 }
 
-// freezeHeld handles the held deployments whose running revision is forgotten or may not start
-// again. Their unchanged services are scheduled as usual, and all others are left as they are.
+// freezeHeld handles the held deployments whose running revision is no longer in the view or may
+// not start again. Their unchanged services are scheduled as usual, and all others are left as they
+// are.
 func (p *pass) freezeHeld() {
 	if len(p.backupHolds) == 0 {
 		return

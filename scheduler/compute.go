@@ -9,97 +9,98 @@ import (
 	"github.com/jaco-sh/jaco/cluster"
 )
 
-// Input is everything that a plan follows from. Compute reads it and keeps
-// nothing of it; the order of the lists is of no account.
+// Input holds everything that a plan depends on. Compute does not retain it, and the order of its
+// lists does not matter.
 type Input struct {
-	// ClusterID goes into the ids of new replicas.
+	// ClusterID is used to derive the IDs of new replicas.
 	ClusterID string
-	// Now must not be before the time of the last applied entry, or replicas
-	// would seem to be from the future.
+	// Now must not be before the time of the last applied entry, or replicas would appear to have
+	// been created in the future.
 	Now time.Time
-	// Logged is the time of the last applied entry, which never goes back: under a leader whose
-	// clock is behind it stands still, but for a nanosecond with each plan (cluster.State.Date).
+	// Logged is the time of the last applied entry. It never decreases: while the leader's clock is
+	// behind it, it advances by one nanosecond per plan (see cluster.State.Date).
 	Logged time.Time
-	// Index is that of the state. It says from where on the replicas of a service
-	// that is new to the state are numbered (serialsPerEntry). 0 starts at 1.
+	// Index is the raft index of the state. It determines the first serial of a service that has no
+	// record yet (see serialsPerEntry). If it is 0, serials start at 1.
 	Index uint64
-	// View is what this node accepted; with nil, nothing is done, and before any
-	// claim nodes get their first blocks and nothing else is done.
+	// View is the desired state that this node has accepted. If it is nil, Compute does nothing.
+	// Before the first claim, Compute only gives nodes their first address blocks.
 	View        *cluster.View
 	Nodes       []cluster.Node
 	Replicas    []cluster.Replica
 	Services    []cluster.Service
 	Deployments []cluster.DeploymentStatus
-	// Requests are the runs of jobs that were asked for, in that order.
+	// Requests are the requested runs of jobs, oldest first.
 	Requests []cluster.RunRequest
-	// Pool, Mesh and Slices are what addresses are given out from
-	// (cluster.AddressPlan): a zero Pool is cluster.DefaultPool.
+	// Pool, Mesh and Slices are the address pool and its current allocations (see
+	// cluster.AddressPlan). A zero Pool means cluster.DefaultPool.
 	Pool   netip.Prefix
 	Mesh   []cluster.MeshNode
 	Slices []cluster.Slice
-	// Volumes are the records of data, Inventories the nodes that have told of all
-	// that they have. Both are written from cluster.FormatVolumes on; 0 is the first
-	// format.
+	// Volumes are the records of volume copies. Inventories lists the nodes that have reported all
+	// their volumes. Both are empty before cluster.FormatVolumes.
 	Volumes     []cluster.Volume
 	Inventories []cluster.Inventory
-	// Format is that of the log: from cluster.FormatTakeBack on a revision that fails can be
-	// taken back.
+	// Format is the log format; 0 means the first format. A failed revision can be rolled back from
+	// cluster.FormatTakeBack on.
 	Format uint32
-	// Still keeps jobs from running by their schedules, and replicas from moving for the sake
-	// of others: a preview is about a commit.
+	// Still disables job runs by schedule or request, rebalancing, and waiting for backups. A
+	// preview sets it, so that it shows only the effects of a commit.
 	Still bool
-	// MassLossUntil is until when nothing is lost or moved because nodes are
-	// Down: so many went down at once that the fault may be elsewhere. Zero or
-	// past: no such pause.
+	// MassLossUntil is the end of the mass-loss pause, during which no replica is marked lost or
+	// moved because its node is Down. The pause begins when so many nodes go down at once that the
+	// fault may lie elsewhere. A zero or past time means no pause.
 	MassLossUntil time.Time
-	// Gap is the newest one before Now.
+	// Gap is the most recent interruption of scheduling before Now.
 	Gap Gap
-	// Images is what nodes say of the images that their replicas get next. A node that is not
-	// there was not heard yet; nil: nothing waits for an image.
+	// Images holds each node's report on the images that it needs next. A node without an entry has
+	// not reported yet. If the map is nil, the scheduler does not wait for images.
 	Images map[string]*cluster.ImageBeat
-	// Pressure is what the leader knows of nodes that it has heard for a while.
+	// Pressure holds the CPU and memory pressure of the nodes that the leader has observed for long
+	// enough.
 	Pressure map[string]cluster.Pressure
-	// Silences is for how long this leader has had no sign of nodes that are Down. Without it no
-	// data begins elsewhere.
+	// Silences holds how long each Down node has been unreachable for this leader. No failover
+	// starts without it.
 	Silences map[string]cluster.Silence
-	// Backups is what is known of the backups of volumes.
+	// Backups are the records of volume backups.
 	Backups []cluster.Backup
 	// BackupResults are the outcomes of unscheduled backups.
 	BackupResults []cluster.BackupResult
-	// Limit bounds the replicas that one plan creates, so that a log entry
-	// stays small; 0 means no bound. What is left over sets Result.More.
+	// Limit is the maximum number of replicas that one plan creates, which keeps log entries small.
+	// 0 means no limit. Result.More is set if the limit is reached.
 	Limit int
 
 	// snapshot is the state that the loop read this input from; nil for other callers.
 	snapshot *cluster.Snapshot
-	// frozen names the deployments that the plan must leave alone (see quarantine).
+	// frozen names the deployments that the plan must not change (see quarantine).
 	frozen map[string]bool
 }
 
-// serialsPerEntry is how many replicas a log entry creates at most. A service that
-// is new to the state begins with this many serials for each entry so far, so that
-// one that was dropped and comes back never gives an id twice: a container of its
-// former replicas may be left on a node that was down, and the audit log tells of
-// them.
+// serialsPerEntry is the maximum number of replicas that one log entry creates. A service without a
+// record starts its serials at the raft index times this number, so a service that is removed and
+// added again never reuses a replica ID. That matters because a node that was down may still have a
+// container with an old ID, and because the audit log refers to old IDs.
 const serialsPerEntry = 1000
 
-// Result is what a pass decided.
+// Result is the outcome of one scheduling pass.
 type Result struct {
 	// Plan is nil when there is nothing to do.
 	Plan *cluster.ApplyPlan
-	// Wake is when time alone changes the answer; zero when it never does.
+	// Wake is the earliest time at which the result can change without a change of state. It is
+	// zero if there is no such time.
 	Wake time.Time
-	// Events tell of transitions that Plan brings about; they are to be
-	// recorded once it is applied.
+	// Events describe the transitions that Plan causes. The caller records them once Plan has been
+	// applied.
 	Events []cluster.Event
-	// Explain has one line for each thing done and for each thing left undone.
+	// Explain lists the actions of the plan and the reasons for waiting.
 	Explain []Decision
-	// More reports that Limit cut the plan: compute again once it is applied.
+	// More reports that the plan was cut short by a size limit. Call Compute again once it has been
+	// applied.
 	More bool
 }
 
-// Compute returns the plan that leads from the state to the view by one step.
-// On a state that needs nothing it returns a nil plan and a zero Wake.
+// Compute returns a plan that takes the state one step closer to the view. If the state needs no
+// change, it returns a nil plan and a zero Wake.
 func Compute(in Input) Result {
 	if in.View == nil {
 		return Result{}
@@ -107,7 +108,7 @@ func Compute(in Input) Result {
 	p := newPass(in)
 	p.openMesh()
 	if !actionable(in.View) {
-		return p.out.result() // a node is in the mesh whatever it will run
+		return p.out.result() // nodes get address blocks even before the first claim
 	}
 	services := p.inTurn()
 	for _, s := range services {
@@ -143,15 +144,15 @@ func Compute(in Input) Result {
 	return p.out.result()
 }
 
-// actionable reports whether v may be acted on. A view before any claim knows
-// of no deployment: a node that lost its trust store has one, and taking it
-// for the wish to run nothing would stop everything.
+// actionable reports whether the scheduler may act on v. A view from before the first claim has no
+// deployments. A node that lost its trust store has such a view, and treating it as an empty
+// desired state would stop every replica.
 func actionable(v *cluster.View) bool {
 	return v != nil && (v.Claim > 0 || len(v.Deployments) > 0)
 }
 
-// reconcile brings one service a step closer to its spec. It reports whether there is
-// something to record of it.
+// reconcile takes one service a step closer to its spec. It reports whether the service's record
+// may need to be written.
 func (p *pass) reconcile(s *service) bool {
 	switch {
 	case s.untouchable:

@@ -6,8 +6,8 @@ import (
 	"github.com/jaco-sh/jaco/cluster"
 )
 
-// converge records which deployments have converged and which services are kept, and drops the
-// statuses of removed deployments.
+// converge records which deployments have converged and which services a rollback must keep, and
+// drops the statuses of removed deployments.
 func (p *pass) converge() {
 	statuses := make(map[string]*cluster.DeploymentStatus, len(p.in.Deployments))
 	for i := range p.in.Deployments {
@@ -40,8 +40,8 @@ func (p *pass) converge() {
 	p.recordKept()
 }
 
-// watched reports whether each replica of a deployment that runs whole passed the gate of a
-// rollout: one that fails again and again is up for a moment between.
+// watched reports whether all running replicas of a deployment are stable. Being up is not enough,
+// because a replica in a crash loop is up for a moment between crashes.
 func (p *pass) watched(a *cluster.Accepted) bool {
 	for i := range a.Desired.Services {
 		s := p.byKey[cluster.ServiceKey{Deployment: a.Name, Service: a.Desired.Services[i].Name}]
@@ -82,9 +82,9 @@ func (p *pass) expectStatus(name string, was *cluster.DeploymentStatus) {
 	p.out.expect[expectKey{cluster.ExpectDeployment, name}] = index
 }
 
-// whole reports whether a service is exactly what is wanted: each slot holds
-// one current, healthy replica and nothing else, or did its work; a retired
-// service is whole when nothing of it is left.
+// whole reports whether a service is in its desired state: each slot either holds exactly one
+// current, healthy replica or has completed its job. A removed service is in its desired state once
+// all its replicas have ended.
 func (p *pass) whole(s *service) bool {
 	if s.untouchable || s.refused {
 		return false
@@ -92,11 +92,11 @@ func (p *pass) whole(s *service) bool {
 	if s.spec == nil {
 		return !slices.ContainsFunc(s.replicas, p.remains)
 	}
-	if s.triggered() { // it waits for its time, and nothing waits for it
+	if s.triggered() { // runs by schedule or request do not delay convergence
 		return !slices.ContainsFunc(s.replicas, func(r *cluster.Replica) bool { return r.Due.IsZero() && p.remains(r) })
 	}
 	if code := s.rec.Code(); code == cluster.ServiceVolumeMoving || code == cluster.ServiceVolumeStuck {
-		return false // its data is not yet where it is to be
+		return false // a volume move is pending
 	}
 	if state := s.rec.Rollout.State; state == cluster.RolloutProgressing || state == cluster.RolloutPaused {
 		return false
@@ -119,7 +119,7 @@ func (p *pass) whole(s *service) bool {
 	return true
 }
 
-// remains reports whether a replica is still to end, or ends with this plan.
+// remains reports whether a replica is still active, or is marked lost only by this plan.
 func (p *pass) remains(r *cluster.Replica) bool { return active(r) || p.lost[r] }
 
 // active reports whether a replica may still have a container.

@@ -11,27 +11,30 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// Data is moved to the node that its file names (x-jaco-node). That node copies it while the
-// service runs, again and again, until little is left. Then the scheduler stops who writes, the
-// last difference is copied, and the copy takes the place of the data: from then on the service
-// runs there, as it does wherever its data is. All of that stands in the records of the volumes,
-// so that any leader goes on with it, and nothing is done twice.
+// A volume is moved when its x-jaco-node names another node. The target node copies the volume
+// repeatedly while the service runs, until little is left to copy. The scheduler then stops the
+// replicas that write to it, and the target makes a final copy pass. The new copy becomes the live
+// copy, and the service follows it. Every step is stored in the volume records, so a new leader
+// continues the move without repeating work.
 //
-// Who may write is decided by the order of the log: a node's word that all is there counts only
-// for the attempt that it is about, and one that is called off is another attempt from then on.
+// The order of the log decides which copy may be written to. A node's report that a copy is
+// complete counts only for the generation that it names, and cancelling a final pass starts a new
+// generation.
 
-// moveLasts is how long a service waits for the last difference, before it goes on where it was.
+// moveLasts is how long a service stays stopped for the final pass of a volume move. After that, it
+// resumes on the source node.
 const moveLasts = 10 * time.Minute
 
-// dataMove is what goes to another node together: all that those services have which share any of it.
+// dataMove is a group of volumes that must move to a node together, because their services share a
+// volume or a network namespace.
 type dataMove struct {
 	to       string
-	sets     []*dataSet // that are not there yet
-	copies   []*dataSet // on that node, in the same order
+	sets     []*dataSet // the source copies
+	copies   []*dataSet // the copies on the target node, in the order of the sources; nil until created
 	services []*service
 }
 
-// copyOf is the copy that another node gets of a data set; nil when none does.
+// copyOf returns the copy that a move is making of d on another node, or nil.
 func (p *pass) copyOf(d *dataSet) *dataSet {
 	for _, c := range p.all(d.Engine) {
 		if c.Follows() && c.Source == d.Node {
@@ -41,7 +44,8 @@ func (p *pass) copyOf(d *dataSet) *dataSet {
 	return nil
 }
 
-// lastPass reports whether nobody may write to what a copy is made of.
+// lastPass reports whether d is the target of a move in its final pass. The source must not be
+// written to during that pass.
 func (d *dataSet) lastPass() bool {
 	return d.Follows() && (d.Step == cluster.CopyLast || d.Step == cluster.CopyWhole)
 }
@@ -57,7 +61,7 @@ func (p *pass) handover(homes []*dataSet) reason {
 	return reason{}
 }
 
-// nextGeneration is above that of all copies so far.
+// nextGeneration returns a generation that is higher than that of every existing copy.
 func (p *pass) nextGeneration() uint64 {
 	for i := range p.in.Volumes {
 		p.volumes.generation = max(p.volumes.generation, p.in.Volumes[i].Generation)
@@ -66,11 +70,11 @@ func (p *pass) nextGeneration() uint64 {
 	return p.volumes.generation
 }
 
-// settleCopies completes the moves whose final pass has ended, cancels those that no file asks
-// for any more, and supersedes older copies.
+// settleCopies completes the moves whose final pass has ended, cancels those that x-jaco-node no
+// longer asks for or whose source is gone, and supersedes older copies.
 func (p *pass) settleCopies() {
 	if !slices.ContainsFunc(p.in.Volumes, func(v cluster.Volume) bool { return v.Generation > 0 }) {
-		return // nothing ever moved
+		return // no volume has ever moved
 	}
 	unfinished := map[uint64]bool{}
 	var following []*dataSet
@@ -107,7 +111,7 @@ func (p *pass) inherit(c *dataSet, completed time.Time) {
 	}
 }
 
-// eachSet lists all data sets, unnamed ones included, in a fixed order.
+// eachSet returns all copies of all volumes, including unnamed ones, sorted by node and name.
 func (p *pass) eachSet() []*dataSet {
 	var all []*dataSet
 	for _, sets := range p.volumes.sets {
@@ -117,13 +121,13 @@ func (p *pass) eachSet() []*dataSet {
 	return all
 }
 
-// hasSource reports whether there is still something to copy.
+// hasSource reports whether the source of the move target c is still a usable copy.
 func (p *pass) hasSource(c *dataSet) bool {
 	d := p.onNode(c.Engine, c.Source)
 	return d != nil && d.Binds()
 }
 
-// wantsCopy reports whether a file still names the node of a copy.
+// wantsCopy reports whether x-jaco-node still names the node of the move target c.
 func (p *pass) wantsCopy(c *dataSet) bool {
 	for _, s := range p.services {
 		if s.spec == nil || c.Unnamed() && !p.owns(s, c) {
@@ -136,7 +140,8 @@ func (p *pass) wantsCopy(c *dataSet) bool {
 	return false
 }
 
-// moveData brings data closer to the nodes that their files name.
+// moveData starts or advances the move of each volume that is not on the node that x-jaco-node
+// names.
 func (p *pass) moveData(services []*service) {
 	for _, m := range p.dataMoves(services) {
 		switch why := p.cannotMove(m); {
@@ -151,7 +156,8 @@ func (p *pass) moveData(services []*service) {
 	}
 }
 
-// dataMoves lists the volumes that are not on the node that x-jaco-node names.
+// dataMoves returns the pending volume moves. Services that share a volume or a network namespace
+// are merged into one move.
 func (p *pass) dataMoves(services []*service) []*dataMove {
 	var moves []*dataMove
 	for _, s := range services {
@@ -186,7 +192,8 @@ func (p *pass) dataMoves(services []*service) []*dataMove {
 	return moves
 }
 
-// dataMoveOf is what a service has that is to go elsewhere; nil when all is in its place.
+// dataMoveOf returns the move that the volumes of s need, or nil if they are all in place. Unnamed
+// volumes move along with the named ones.
 func (p *pass) dataMoveOf(s *service) *dataMove {
 	m := &dataMove{services: []*service{s}}
 	for _, u := range s.usesOf(s.spec) {
@@ -214,7 +221,7 @@ func (p *pass) dataMoveOf(s *service) *dataMove {
 	return m
 }
 
-// dataFor is the data that a service has of a volume; nil when there are none.
+// dataFor returns the copy of a volume that s uses, or nil if there is none.
 func (p *pass) dataFor(s *service, engine string) *dataSet {
 	for i := range s.slots {
 		for _, d := range s.slots[i].data {
@@ -226,7 +233,7 @@ func (p *pass) dataFor(s *service, engine string) *dataSet {
 	return newest(p.volumes.sets[engine], func(d *dataSet) bool { return d.Binds() })
 }
 
-// onNode is what a node has of a volume, an unnamed one included.
+// onNode returns a node's copy of a volume, or nil.
 func (p *pass) onNode(engine, node string) *dataSet {
 	return setOf(p.all(engine), node)
 }
@@ -252,7 +259,7 @@ func movingReason(volume, node, progress string) reason {
 	return reasonf(cluster.ServiceVolumeMoving, "moves its volume %s to node %s: %s", volume, node, progress)
 }
 
-// cannotMove says what has to be mended first; "" when the data can be copied.
+// cannotMove returns the problem that prevents the move from starting, or "" if there is none.
 func (p *pass) cannotMove(m *dataMove) string {
 	to := p.node(m.to)
 	switch {
@@ -304,7 +311,7 @@ func (p *pass) protects(c *dataSet) string {
 	return ""
 }
 
-// otherUser is a service that runs on the data and would not go along.
+// otherUser returns a running service that writes to d but is not part of the move, or nil.
 func (p *pass) otherUser(m *dataMove, d *dataSet) *service {
 	for _, s := range p.services {
 		if slices.Contains(m.services, s) || !slices.ContainsFunc(s.replicas, func(r *cluster.Replica) bool { return active(r) && !r.Stop && r.Node == d.Node }) {
@@ -317,7 +324,8 @@ func (p *pass) otherUser(m *dataMove, d *dataSet) *service {
 	return nil
 }
 
-// beginCopies has the node copy what it does not copy yet. It reports whether there was anything to begin.
+// beginCopies starts copying all volumes of the move under one new generation, unless that is
+// already in progress. It reports whether it started the copies.
 func (p *pass) beginCopies(m *dataMove) bool {
 	begun := true
 	for i, d := range m.sets {
@@ -342,7 +350,8 @@ func (p *pass) beginCopies(m *dataMove) bool {
 	return true
 }
 
-// callOff lets the services of a move go on where they were, if they wait for it.
+// callOff cancels the final pass of a move, if it is in one, so that its services resume on the
+// source node.
 func (p *pass) callOff(m *dataMove) {
 	if !slices.ContainsFunc(m.copies, func(c *dataSet) bool { return c != nil && c.lastPass() }) {
 		return
@@ -397,7 +406,7 @@ func (p *pass) advanceMove(m *dataMove) {
 	}
 }
 
-// refusesMove says why the node cannot take the services of a move.
+// refusesMove returns why the target node cannot run the services of a move, or "" if it can.
 func (p *pass) refusesMove(m *dataMove) string {
 	at := p.nodeAt[m.to]
 	for _, s := range m.services {
@@ -415,7 +424,8 @@ func (p *pass) refusesMove(m *dataMove) string {
 	return ""
 }
 
-// handOver stops who writes, for the last difference.
+// handOver starts the final pass of a move. It marks the affected slots as waiting, which stops
+// their replicas.
 func (p *pass) handOver(m *dataMove) {
 	for _, c := range m.copies {
 		c.Step, c.SteppedAt, c.changed = cluster.CopyLast, p.now, true

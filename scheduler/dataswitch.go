@@ -9,9 +9,9 @@ import (
 	"github.com/jaco-sh/jaco/desired"
 )
 
-// A revision can switch a service to other data without meaning to: it renames a volume, names
-// an unnamed one, drops a restore line or repeats one. Such a revision is refused with the line
-// that says what is meant, and the previous revision stays in force.
+// A revision can switch a service to other data by accident: it renames a volume, names an unnamed
+// volume, or drops or repeats an x-jaco-restore line. The scheduler holds such a revision and
+// suggests the line that would make the intent explicit. The previous revision stays in force.
 
 // unintendedSwitch returns why a service must not start on the volumes that its spec names, or
 // "" if it may. Only a new revision is checked: whether a rollback may return to an earlier volume
@@ -34,8 +34,9 @@ func (p *pass) unintendedSwitch(s *service, spec *desired.Service, uses []volume
 	return ""
 }
 
-// staleCopy detects a file that selects a copy from before the latest restore or switch, without
-// naming that copy explicitly by a time, by `x-jaco-restore: none` or by x-jaco-from.
+// staleCopy returns an explanation if a compose file selects a copy from before the latest restore
+// or switch, or else "". A file may select such a copy explicitly: by a time, by `x-jaco-restore:
+// none` or by x-jaco-from.
 func (p *pass) staleCopy(s *service, u volumeUse, d *dataSet) string {
 	latest := u.Restores() && u.Restore.At.IsZero()
 	implicit := u.Restore == nil && u.Engine == desired.BaseVolume(u.Engine)
@@ -91,8 +92,8 @@ func (p *pass) lastUsed(engine string) *cluster.Volume {
 	return nil
 }
 
-// replacedMount detects a new, empty volume at a path where the service has kept data in another
-// volume that no file declares any more.
+// replacedMount returns an explanation if a new, empty volume would be mounted at a path where the
+// service has data in another volume that is no longer declared, or else "".
 func (p *pass) replacedMount(s *service, u volumeUse) string {
 	if u.Explicit {
 		return ""
@@ -111,7 +112,8 @@ func (p *pass) replacedMount(s *service, u volumeUse) string {
 		u.Path, old.Engine, old.Node, u.Name, cluster.TakeOverLine(old.Engine), desired.FromNothing)
 }
 
-// missingBackup detects a restore that is certain to find no backup, before the service is stopped for it.
+// missingBackup returns an explanation if a restore is certain to find no backup, or else "". This
+// avoids stopping the service for a restore that must fail.
 func (p *pass) missingBackup(s *service, u volumeUse) string {
 	v := p.declaration(u.Engine)
 	if v == nil || !v.Restores() {
@@ -141,10 +143,11 @@ func (p *pass) setsOf(key cluster.ServiceKey) []*dataSet {
 	return p.volumes.owned[key]
 }
 
-// declared reports whether a revision in force declares a volume, by the engine's name.
+// declared reports whether a revision in force declares a volume with the given engine name.
 func (p *pass) declared(engine string) bool { return p.declaration(engine) != nil }
 
-// declaration returns the volume that a revision in force declares under an engine's name, or nil.
+// declaration returns the volume that a revision in force declares with the given engine name, or
+// nil.
 func (p *pass) declaration(engine string) *desired.Volume {
 	if p.volumes.declared == nil {
 		p.volumes.declared = map[string]*desired.Volume{}

@@ -7,22 +7,23 @@ import (
 	"github.com/jaco-sh/jaco/cluster"
 )
 
-// dates mends the times of what the log dates ahead of the clock. The log's time never goes
-// back: after a leader's clock was ahead and was set right, it stands still until that time
-// has come, and everything that happens seems to happen at once, in the future. What is dated
-// so counts from the moment at which this scheduler saw it first.
+// dates corrects replica timestamps that lie in the future. The log's time never decreases. If a
+// leader's clock was ahead and is then corrected, the log's time stands still until the clock
+// catches up, and all events in between get nearly the same future timestamp. Each such timestamp
+// is replaced by the time at which this scheduler first saw it.
 type dates struct {
 	seen map[date]time.Time
 }
 
-// date is a time in the record of a replica.
+// date identifies one timestamp in a replica's record.
 type date struct {
 	replica string
 	event   string
 	at      time.Time
 }
 
-// mend returns the replicas as they are to be planned for at a time.
+// mend returns the replicas with their future timestamps corrected. It does not modify its
+// argument.
 func (d *dates) mend(replicas []cluster.Replica, now time.Time) []cluster.Replica {
 	before, latest := d.seen, now.Add(clockSlack)
 	d.seen = nil
@@ -34,7 +35,7 @@ func (d *dates) mend(replicas []cluster.Replica, now time.Time) []cluster.Replic
 		}
 		for event, at := range map[string]*time.Time{"started": &r.StartedAt, "healthy": &r.HealthyAt, "finished": &r.FinishedAt} {
 			key := date{r.ID, event, *at}
-			first, known := before[key] // one stays mended when its time has come
+			first, known := before[key] // a correction stays in effect after the clock has caught up
 			if !known && !at.After(latest) {
 				continue
 			}
@@ -53,8 +54,9 @@ func (d *dates) mend(replicas []cluster.Replica, now time.Time) []cluster.Replic
 	return mended
 }
 
-// begins is the time that the log gives what this plan begins, or a little before. It is later than
-// all that there is: the replicas of a rollout are told from older ones by their times.
+// begins returns the start time for a rollout that this plan begins. It is at most the time that
+// the log will give the plan, and later than every existing timestamp, because a rollout recognises
+// its own replicas by their creation times.
 func (p *pass) begins() time.Time {
 	if p.now.After(p.in.Logged) {
 		return p.now

@@ -2,25 +2,25 @@ package scheduler
 
 import "time"
 
-// Gap is a time in which nobody planned, though something waited: the clock was set ahead, the
-// machine stood still, or there was no leader. Nothing that was in progress could get on, so that
-// it does not count for a deadline.
+// Gap is a period in which no plan was computed, for example because the clock jumped ahead, the
+// machine was suspended or there was no leader. Rollouts could not progress during a gap, so it
+// does not count towards their deadlines.
 type Gap struct {
 	From time.Time
 	Time time.Duration
 }
 
-// gapAfter is how long there is no plan when all is well: while a time is waited for, plans are no
-// further apart than longestWait.
+// gapAfter is the interval between two plans above which it counts as a Gap. While a deadline is
+// pending, plans are normally at most longestWait apart.
 const gapAfter = 2 * longestWait
 
-// gaps finds them.
+// gaps detects gaps between plans.
 type gaps struct {
-	last   time.Time // of the newest plan, or of the log when the term began
+	last   time.Time // time of the latest plan, or the log's time when the term began
 	newest Gap
 }
 
-// note says that a plan is made now.
+// note records that a plan is computed at now, and returns the most recent gap.
 func (g *gaps) note(now time.Time) Gap {
 	if away := now.Sub(g.last); !g.last.IsZero() && away > gapAfter {
 		g.newest = Gap{From: g.last, Time: away}
@@ -29,7 +29,8 @@ func (g *gaps) note(now time.Time) Gap {
 	return g.newest
 }
 
-// deadline is when something has taken too long that began at since.
+// deadline returns the time at which an operation that began at since times out. It is extended by
+// the most recent gap if that gap interrupted the operation.
 func (p *pass) deadline(since time.Time, patience time.Duration) time.Time {
 	at := since.Add(patience)
 	if gap := p.in.Gap; !since.After(gap.From) && at.After(gap.From) {

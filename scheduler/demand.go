@@ -6,8 +6,8 @@ import (
 	"github.com/jaco-sh/jaco/cluster"
 )
 
-// nextRequest is the oldest request for a run of a job that waits for it; nil when there is none.
-// A run in progress, and one that was due before, come first: each request has its run.
+// nextRequest returns the oldest pending request to run the job s, or nil. Each request gets its
+// own run, after any run that is in progress or was due earlier.
 func (p *pass) nextRequest(s *service) *cluster.RunRequest {
 	i := slices.IndexFunc(p.in.Requests, func(q cluster.RunRequest) bool {
 		return s.spec.OnDemand && q.Deployment == s.key.Deployment && q.Job == s.key.Service && q.Waits(p.now)

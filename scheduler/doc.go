@@ -1,53 +1,58 @@
-// Package scheduler decides where replicas run and when they are replaced: from
-// the desired state that this node accepted and the state that every node
-// shares, it computes a plan that the log applies.
+// Package scheduler decides where replicas run and when they are replaced. [Compute] takes the
+// desired state that this node has accepted and the replicated cluster state, and returns a plan.
+// [Scheduler] runs on the leader and proposes these plans to the raft log. See
+// docs/design/scheduler.md for the phases of a pass, and docs/glossary.md for the terms.
 //
-// Rules of the package:
-//   - Compute is pure. Time is an argument, the order of its input lists does not
-//     matter, and equal inputs give equal plans. It decides where and how many,
-//     never what: a spec is named by its hash, and only hashes that the view
-//     holds are started.
-//   - Level-triggered: every decision follows from the state as it is. Nothing is
-//     remembered between two calls, so a new leader goes on where the last one
-//     stopped, and a lost event costs nothing.
-//   - Sticky: a replica is replaced when its spec changed, when its node no longer
-//     qualifies, or when it ended. Nothing at all is moved off a node that is NotReady
-//     or Suspect.
-//   - Rebalanced: once all is at rest, replicas without data move for the sake of the spread,
-//     one at a time. No move can undo another, and what only moves risks nothing.
-//   - A drained node gives away what has a place elsewhere, as an update would replace it. The
-//     rest runs on there, and is as good as any other.
-//   - A node that is Down, or removed and not Ready, takes its replicas along:
-//     they are Lost for good, in the plan that places their successors.
-//   - Data has a home. A slot goes on where the records say that its volumes are,
-//     and waits for them, also when their node is removed, until a signed word gives
-//     them up; nothing else waits with it. An empty volume is begun only where none
-//     of that name may hold data. Services that share a volume run on one node; the
-//     replicas of one service have data of their own, on nodes of their own. While
-//     a member cannot read the records, those of the replicas say the same.
-//   - Who has the network of another service runs beside it, where the data of both are.
-//   - Nothing waits for what only its own end can give: where there is no room for two, the
-//     old replica stops first, and those that have each other's room stop together. Who
-//     made room keeps it for its successor.
-//   - What is new is watched like what is replaced, and a revision is deployed once all of
-//     it has passed.
+// # Terms
+//
+// A replica is current if it runs the service's spec hash on an eligible node, and old if it has to
+// be replaced. The revision does not matter, so a commit never restarts an unchanged service. A
+// replica is final once it has ended, and active until then. It is stable once it is healthy and
+// has stayed so for its monitoring period; rollouts wait for that.
+//
+// # Guarantees
+//
+//   - Compute is pure. Time is an argument, the order of the input lists does not matter, and equal
+//     inputs give equal plans. It decides where replicas run and how many, but not what they run:
+//     it refers to specs by hash, and starts only specs that the view contains.
+//   - Compute is level-triggered. It remembers nothing between calls, so a new leader continues
+//     where the last one stopped, and a missed notification does no harm.
+//   - Placement is sticky. A replica is replaced when its spec changes, its node stops being
+//     eligible, or it ends. No replica is moved off a NotReady or Suspect node.
+//   - When the cluster is idle, replicas without data are rebalanced one at a time. No move undoes
+//     another, and a failed move leaves the service running where it was.
+//   - A drained node hands over the replicas that fit elsewhere, under the rules of an update. The
+//     others keep running there and count as normal replicas.
+//   - The replicas of a node that is Down, or removed and not Ready, are marked Lost by the same
+//     plan that places their replacements. Lost is permanent.
+//   - A slot is pinned to the node that has its volumes. It waits for that node, even after the
+//     node is removed, until a signed commit gives the data up. Other slots do not wait with it. A
+//     volume starts empty only if no copy of that name can hold data. Services that share a volume
+//     run on one node, while the replicas of one service each have their own copy on their own
+//     node. Before the log format has volume records, the replica records supply the same
+//     information.
+//   - A service that uses another service's network namespace runs on the same node as that
+//     service, and that node must have the data of both.
+//   - Rollouts do not deadlock on resources. If there is no room for two replicas, the old one
+//     stops first, and replicas that block each other stop together. The freed resources are
+//     reserved for the replacement.
+//   - New replicas are monitored like replacements. A revision has converged once all its replicas
+//     are stable.
 //   - A rollback never returns a service to an old image or volume once it has run healthy on a new
 //     one (kept.go). A running migration finishes first (migration.go), and a migration runs again
-//     when its data is replaced (rerun.go).
-//   - Bounded: no plan brings a service, or a slot of it, above cluster.LimitOf,
-//     whatever led there. What would exceed it is left out, with a reason.
-//   - Connected: a plan that creates a replica brings the slices that its networks
-//     lack on its node, and only a node that can be given them takes it. A slice
-//     goes back when neither a replica of its network nor the record of one is on
-//     the node, and never from a node that is not Ready.
-//   - A job is run once for each version, or by its schedule: what is due follows from the
-//     time and the record, whoever leads. No run is doubled, and one makes up for what was missed.
-//   - Each pass is a file: home, drain, place, move, rollout, restart, schedule, remove, exchange,
-//     mesh, converge, rebalance; ranking.go finds the best node in the groups of topology.go,
-//     node.go judges nodes for all of them, room.go what they have left, failure.go what failed in a rollout. They
-//     share the pass in world.go and write to the plan in plan.go within quota.go, and each
-//     decision carries its reason.
+//     when its data is replaced (migration_rerun.go).
+//   - No plan takes a service or a slot above cluster.LimitOf. A replica that would exceed the
+//     limit is not created, and the service records why.
+//   - A plan that creates a replica also allocates the address slices that its networks need on the
+//     node, and a node that cannot get them is not chosen. A slice is released only from a Ready
+//     node, and only if no replica record on that node uses its network.
+//   - A job runs once per spec, or by its schedule. Which run is due depends only on the time and
+//     the service's record, not on the leader. No run is started twice, and one run makes up for
+//     all missed ones.
 //
-// A replica is current when it runs the service's spec hash on a node that
-// qualifies. The revision does not matter, so an unchanged service never rolls.
+// # Files
+//
+// compute.go calls the phases in order. They share the indexed state in pass.go and write to the
+// plan builder in plan.go, within the limits of quota.go. Every decision carries a reason
+// (reason.go). place.go chooses a node for a replica, using filter.go, capacity.go and ranking.go.
 package scheduler

@@ -8,13 +8,13 @@ import (
 	"github.com/jaco-sh/jaco/desired"
 )
 
-// A node that is drained gives away what has a place elsewhere, as an update would replace
-// it: within its service's limits, and only once the replacement serves where updates start
-// first. The rest stays and runs. Whether there is a place is asked anew in each pass, so
-// that a replica without one is as good as any other, and moves when there is.
+// A drained node hands over the replicas that fit on another node. They are replaced as in an
+// update: within the service's limits, and for start-first services only once the replacement
+// serves. All other replicas keep running and count as normal replicas. Every pass checks again
+// whether they fit elsewhere, so they move as soon as they can.
 
-// drain finds the replicas that leave their node because it is drained. It follows on
-// keepRooms, which knows what is already taken elsewhere.
+// drain marks the replicas that must leave a drained node as old. It must run after reserveFreed,
+// so that resources reserved on other nodes are taken into account.
 func (p *pass) drain(services []*service) {
 	for _, s := range services {
 		if !s.needsWork || !s.uprooted {
@@ -32,22 +32,22 @@ func (p *pass) drain(services []*service) {
 	}
 }
 
-// movable reports whether r is on a node that is drained and nothing but a lack of room
-// elsewhere may keep it there. Who runs once is not begun a second time, and who has the
-// network of another follows that one.
+// movable reports whether r is on a drained node and can move if another node has room. Replicas
+// with data do not move, nor do those that run only once. A replica that uses another service's
+// network namespace follows that service instead.
 func (p *pass) movable(s *service, sl *slot, r *cluster.Replica) bool {
 	i, known := p.nodeAt[r.Node]
 	return known && p.nodes[i].standing == nodeDrains && sl.pin == "" && sl.home == nil && !sl.waits &&
 		!hasVolume(s.spec) && !runsOnce(s.spec) && p.qualifies(s, i)
 }
 
-// runsOnce reports whether a replica of spec that ends is done.
+// runsOnce reports whether replicas of spec run to completion and are not restarted.
 func runsOnce(spec *desired.Service) bool {
 	return spec.Job || spec.Restart.Condition == desired.RestartNone
 }
 
-// leftBehind reports whether r, on a node that is drained, has a replacement on one that
-// is not.
+// leftBehind reports whether r is on a drained node and already has a replacement on a node that is
+// not drained.
 func (p *pass) leftBehind(s *service, sl *slot, r *cluster.Replica) bool {
 	return p.movable(s, sl, r) && slices.ContainsFunc(sl.replicas, func(o *cluster.Replica) bool {
 		n := p.node(o.Node)
@@ -55,8 +55,8 @@ func (p *pass) leftBehind(s *service, sl *slot, r *cluster.Replica) bool {
 	})
 }
 
-// hasPlaceElsewhere reports whether some node can take the slot's replica, and all that has
-// its network.
+// hasPlaceElsewhere reports whether another node can take the slot's replica, together with the
+// services that use its network namespace.
 func (p *pass) hasPlaceElsewhere(s *service, sl *slot) bool {
 	q := p.request(s, s.spec)
 	q.pin, q.slot, q.leaving, q.frees = "", sl, sl.current, false
@@ -71,8 +71,8 @@ func (p *pass) hasPlaceElsewhere(s *service, sl *slot) bool {
 	return false
 }
 
-// hasAddresses reports whether the node surely has addresses for the replica that q asks
-// for. Where it might not, nothing is stopped for a place there.
+// hasAddresses reports whether the node is certain to have addresses for the replica that q
+// requests. No replica is stopped in order to move to a node where that is uncertain.
 func (n *node) hasAddresses(q *request) bool {
 	return len(q.networks) == 0 || n.free > cluster.FewSlices || n.hasRoom(q)
 }
@@ -85,12 +85,12 @@ func (p *pass) joinerSpecs(s *service) []*desired.Service {
 	return specs
 }
 
-// placeSlot chooses the node for the next replica of a slot. One that leaves a drained node
-// takes along who has its network.
+// placeSlot returns the index of the node for the slot's next replica, or -1. If the replica leaves
+// a drained node, the new node must also fit the services that use its network namespace.
 func (p *pass) placeSlot(q *request) int {
 	switch s := q.service; {
 	case q.slot.drains:
-	case s.moves(q.slot) && q.slot.old != nil: // there or nowhere
+	case s.moves(q.slot) && q.slot.old != nil: // a rebalancing move accepts only its target node
 		q.pin = s.move.To
 		return p.place(q, "")
 	case s.moves(q.slot):
@@ -106,14 +106,14 @@ func (p *pass) placeSlot(q *request) int {
 	return p.place(q, "")
 }
 
-// staysOn reports whether a node that takes nothing new takes the replica that q asks for:
-// its data is there, or its slot is.
+// staysOn reports whether n accepts the requested replica although it is paused or drained. It does
+// if the slot is pinned to n or is already there.
 func (q *request) staysOn(n *node) bool {
 	return n.standing.keeps() && (q.pin == n.name || q.stays)
 }
 
-// restartsOn reports whether q asks for what ended on a paused node by itself: to start it
-// again is nothing new.
+// restartsOn reports whether q restarts a replica that exited on the paused node n. A paused node
+// accepts no new replicas, but allows restarts.
 func (q *request) restartsOn(n *node) bool {
 	if n.standing != nodePaused || q.slot == nil || q.slot.old != nil {
 		return false
@@ -122,15 +122,16 @@ func (q *request) restartsOn(n *node) bool {
 	return last != nil && last.Node == n.name && !last.Stop && last.Phase != cluster.Lost && last.SpecHash == q.spec.SpecHash
 }
 
-// mayStay asks whether the i-th node can take the replica, given that its slot is there.
+// mayStay reports whether the i-th node can take the replica, given that the slot is already on
+// that node.
 func (p *pass) mayStay(q *request, i int) bool {
 	q.stays = true
 	defer func() { q.stays = false }()
 	return p.refuse(q, i).kind == fits
 }
 
-// stay is the node that a slot is on, where that one takes nothing new and no other can take
-// the slot's next replica; -1 when there is none. Better there than nowhere.
+// stay returns the index of the slot's current node if that node is paused or drained but can still
+// take the replica, or else -1. It is the last resort when no other node fits.
 func (p *pass) stay(q *request) int {
 	if q.slot == nil || q.slot.drains {
 		return -1
@@ -142,16 +143,17 @@ func (p *pass) stay(q *request) int {
 	return i
 }
 
-// takesGlobal reports whether a global service begins on n. What stays on a drained node
-// goes on with those beside it, also after the node was away.
+// takesGlobal reports whether global services get a new slot on n. A drained node gets one as long
+// as it runs replicas of non-global services, which may depend on the global ones. This matters
+// when such a node returns after being down.
 func (n *node) takesGlobal() bool {
 	return n.standing == nodeServes || n.standing == nodeDrains && n.apps > 0
 }
 
-// endingGlobals finds the slots of a global service whose replica ends now, or has, as
-// nothing else is left on its drained node. It is the last to go: it may serve what else runs there. And it goes only as far
-// as an update may stop replicas of the service at a time, and never the last one that
-// serves.
+// endingGlobals returns the numbers of the slots of a global service that end, or have ended,
+// because their drained node runs nothing else. Global replicas stop last, because other replicas
+// on the node may depend on them. They stop within the service's update parallelism, and the last
+// serving replica never stops.
 func (p *pass) endingGlobals(s *service, groups []slot) map[int]bool {
 	if !slices.ContainsFunc(p.nodes, func(n node) bool { return n.standing == nodeDrains }) {
 		return nil
@@ -196,7 +198,7 @@ func (p *pass) endingGlobals(s *service, groups []slot) map[int]bool {
 	return ending
 }
 
-// servesIn reports whether a replica in the slot serves and is to go on.
+// servesIn reports whether the slot has a replica that serves and is not being stopped.
 func (p *pass) servesIn(s *service, sl *slot) bool {
 	return slices.ContainsFunc(sl.replicas, func(r *cluster.Replica) bool { return !r.Stop && p.carries(s, r) })
 }

@@ -9,8 +9,8 @@ import (
 	"github.com/jaco-sh/jaco/desired"
 )
 
-// Drains says of each node that a commit drains, and that is Ready, how far it is. It looks
-// at the same state as Compute and by the same rules.
+// Drains returns the progress of each Ready node that cluster.yaml drains, by node name. It uses
+// the same state and rules as Compute.
 func Drains(in Input) map[string]*cluster.DrainStatus {
 	if in.View == nil || !drainsAny(in.View) {
 		return nil
@@ -30,7 +30,7 @@ func Drains(in Input) map[string]*cluster.DrainStatus {
 		}
 	}
 	p.drain(p.services)
-	for _, global := range []bool{false, true} { // these end last, and stay with what stays
+	for _, global := range []bool{false, true} { // global services come last, because their status depends on the others
 		for _, s := range p.services {
 			if (s.spec != nil && s.spec.Mode == desired.Global) == global {
 				p.noteDrain(s, drains)
@@ -53,7 +53,7 @@ func drainsAny(v *cluster.View) bool {
 	return false
 }
 
-// noteDrain counts the replicas of s that leave drained nodes, and names those that stay.
+// noteDrain counts the replicas of s that are leaving drained nodes, and lists those that stay.
 func (p *pass) noteDrain(s *service, drains map[string]*cluster.DrainStatus) {
 	for _, r := range s.replicas {
 		d := drains[r.Node]
@@ -64,13 +64,14 @@ func (p *pass) noteDrain(s *service, drains map[string]*cluster.DrainStatus) {
 		if why != "" {
 			d.Stays = append(d.Stays, cluster.StayingReplica{Replica: fmt.Sprintf("%s/%s.%d", r.Deployment, r.Service, r.Slot), Reason: why})
 		}
-		if why == "" || s.spec != nil && s.spec.Job { // a job ends by itself, and may have yet to begin
+		if why == "" || s.spec != nil && s.spec.Job { // the drain waits for a job, which may not have started yet
 			d.Moving++
 		}
 	}
 }
 
-// staysFor says why a replica stays on its drained node, and what to do; "": it leaves.
+// staysFor returns why a replica stays on its drained node and what the user can do about it. It
+// returns "" if the replica is leaving.
 func (p *pass) staysFor(s *service, r *cluster.Replica, d *cluster.DrainStatus) string {
 	i := slices.IndexFunc(s.slots, func(sl slot) bool { return sl.number == r.Slot })
 	switch {
@@ -101,7 +102,7 @@ func (p *pass) staysFor(s *service, r *cluster.Replica, d *cluster.DrainStatus) 
 	return fmt.Sprintf("no other node can take it (%s): it starts again with this one; to move it, make room or change its placement", p.refusals(q, r.Node))
 }
 
-// globalStaysFor is staysFor for the replica of a global service.
+// globalStaysFor is drainBlocker for a replica of a global service.
 func (p *pass) globalStaysFor(s *service, r *cluster.Replica, d *cluster.DrainStatus) string {
 	elsewhere := slices.ContainsFunc(s.replicas, func(o *cluster.Replica) bool { return o.Node != r.Node && active(o) && !o.Stop })
 	switch {

@@ -7,30 +7,30 @@ import (
 	"github.com/jaco-sh/jaco/desired"
 )
 
-// mover is a slot whose old replica makes room on its node for others and for its own
-// successor. The one that an exchange is for may be empty.
+// mover is a slot that takes part in an exchange: its old replica stops to free resources for its
+// own replacement and for other slots. The slot for which the exchange is made may be empty.
 type mover struct {
 	service *service
 	slot    *slot
 }
 
-// movers are the slots that wait for the room of others, by the node of their old replica.
+// movers holds the slots that wait for resources held by other replicas, by the node of their old
+// replica.
 type movers struct {
 	on    map[string][]mover
-	spare map[*service]int // how many more of each service may be replaced at a time
-	// more is what all movers of a node together will take more than they have, by the node's
-	// index. It is worked out when it is first asked for, and forgotten when one moves.
+	spare map[*service]int // how many more slots of each service may be replaced at once
+	// more caches the additional resources that a node's movers need after their update, by node
+	// index. It is cleared whenever a mover stops.
 	more map[int]need
 }
 
-// exchange ends standstills: slots whose replicas have what the others are to get, such as
-// two services that swap their host ports, and one that waits for a service that waits for
-// its room. None could begin without another; so the old replicas stop together, and only
-// where all that follows them fits.
+// exchange resolves resource deadlocks between rollouts. For example, two services swap their host
+// ports, or a service waits for a dependency that needs the service's resources. Neither can go
+// first, so the old replicas stop together, provided that all their replacements then fit.
 func (p *pass) exchange() {
 	var others *movers
 	for _, s := range p.services {
-		hopeless := false // for slots that are new: they are all alike
+		hopeless := false // set once a new slot cannot be helped, because all new slots are alike
 		for i := range s.slots {
 			sl := &s.slots[i]
 			isNew := len(sl.replicas) == 0 && sl.pin == ""
@@ -70,7 +70,8 @@ func (p *pass) movers() *movers {
 	return all
 }
 
-// beside are first and the movers on a node that may stop with it.
+// beside returns first, followed by the movers on a node that may stop together with it without
+// exceeding their update parallelism.
 func (all *movers) beside(first mover, node string) []mover {
 	group, taken := []mover{first}, map[*service]int{}
 	if first.slot.old != nil {
@@ -85,7 +86,7 @@ func (all *movers) beside(first mover, node string) []mover {
 	return group
 }
 
-// moved notes that a mover's old replica stops.
+// moved records that a mover's old replica is being stopped.
 func (all *movers) moved(m mover) {
 	node := m.slot.old.Node
 	clear(all.more)
@@ -93,7 +94,8 @@ func (all *movers) moved(m mover) {
 	all.on[node] = slices.DeleteFunc(all.on[node], func(o mover) bool { return o == m })
 }
 
-// blocked reports whether s waits for a service that has no room for a replica.
+// blocked reports whether s depends, directly or indirectly, on a service that has no room for a
+// replica.
 func (p *pass) blocked(s *service, seen map[*service]bool) bool {
 	if seen[s] || s.spec == nil || p.unreadyDependency(s) == "" {
 		return false
@@ -105,8 +107,8 @@ func (p *pass) blocked(s *service, seen map[*service]bool) bool {
 	})
 }
 
-// exchangeFor stops as few of the movers as make room for first, on one node. It reports
-// whether there is such a node.
+// exchangeFor looks for a node on which stopping some movers makes room for first, and stops a
+// minimal set of them. It reports whether it found such a node.
 func (p *pass) exchangeFor(first mover, others *movers) bool {
 	for i := range p.nodes {
 		n := &p.nodes[i]
@@ -114,7 +116,7 @@ func (p *pass) exchangeFor(first mover, others *movers) bool {
 			continue
 		}
 		if first.slot.old == nil && !p.roomBeside(first, others, i) {
-			continue // as for thousands of slots that nobody has room for
+			continue // a cheap check, because thousands of slots may lack room
 		}
 		group := others.beside(first, n.name)
 		if len(group) == 1 || !p.fitTogether(group, i) {
@@ -137,8 +139,8 @@ func (p *pass) exchangeFor(first mover, others *movers) bool {
 	return false
 }
 
-// roomBeside reports whether the i-th node has the processors and the memory for a slot that is
-// new, once all movers there have moved.
+// roomBeside reports whether the i-th node has enough CPU and memory for a new slot once all its
+// movers have been replaced.
 func (p *pass) roomBeside(first mover, others *movers, i int) bool {
 	n := &p.nodes[i]
 	more, known := others.more[i]
@@ -153,8 +155,8 @@ func (p *pass) roomBeside(first mover, others *movers, i int) bool {
 	return n.usedCPU-n.endingCPU+more.cpu+wants.cpu <= n.cpu && n.usedMemory-n.endingMemory+more.memory+wants.memory <= n.memory
 }
 
-// fitTogether reports whether the i-th node holds the new replicas of a group once the old
-// ones are gone, and all that is on its way out.
+// fitTogether reports whether the new replicas of a group fit on the i-th node once their old
+// replicas, and all replicas that are already ending, have ended.
 func (p *pass) fitTogether(group []mover, i int) bool {
 	n := &p.nodes[i]
 	cpu, memory := n.usedCPU-n.endingCPU, n.usedMemory-n.endingMemory
@@ -194,7 +196,8 @@ func (p *pass) fitTogether(group []mover, i int) bool {
 	return true
 }
 
-// mayMoveOn reports whether nothing but room keeps the next replica of a slot off a node.
+// mayMoveOn reports whether the i-th node can take the slot's next replica, apart from CPU, memory
+// and host ports.
 func (p *pass) mayMoveOn(m mover, i int) bool {
 	q := p.request(m.service, m.service.spec)
 	q.pin, q.slot, q.leaving, q.frees = m.slot.pin, m.slot, m.slot.old, m.slot.old != nil

@@ -11,29 +11,31 @@ import (
 	"github.com/jaco-sh/jaco/desired"
 )
 
-// With x-jaco-failover, the newest backup of a volume is restored on another node when its own
-// node is lost. Three things keep two nodes from writing to it:
+// With x-jaco-failover, the newest backup of a volume is restored on another node when its own node
+// is lost. Three rules prevent two nodes from writing to the volume:
 //
-//   - The node has promised in the log to stop the volume's writers once it has had no contact
-//     with the cluster for desired.FenceAfter. It counts from when it sent the last heartbeat
-//     that a leader with a majority accepted. The leader counts from when that heartbeat arrived,
-//     and waits longer.
-//   - A machine that answers while its jacod does not is not lost, because nothing would stop its
-//     containers.
+//   - The node has promised in the log to stop the volume's writers once it has had no contact with
+//     the cluster for desired.FenceAfter. It counts from when it sent the last heartbeat that a
+//     leader with a majority accepted. The leader counts from when that heartbeat arrived, and
+//     waits longer.
+//   - A machine that responds while its jacod does not is not considered lost, because nothing
+//     would stop its containers.
 //   - The lost copy is suspended in the log (cluster.Volume.FailingOver) before the restore starts.
 //     A node that returns starts nothing before it has applied the entries that it missed.
 //
 // The lost copy is superseded only when the restore has succeeded. If its node returns first, the
 // failover is cancelled. The order of the log decides which of the two happened.
 
-// stranded is data on a node that is lost, with all who would leave something behind without it.
+// stranded is a group of copies on a lost node that must fail over together, with the services that
+// use them.
 type stranded struct {
 	node     *node
 	sets     []*dataSet
 	services []*service
 }
 
-// failOver lets data begin on another node whose own is lost.
+// failOver starts the failovers that are due. If a failover cannot start yet, it adds the cause to
+// the reasons of the waiting slots.
 func (p *pass) failOver(services []*service) {
 	var done []*dataSet
 	for _, s := range services {
@@ -59,8 +61,8 @@ func (p *pass) failOver(services []*service) {
 	}
 }
 
-// strandedOf is what waits with s for a node that is down; nil when nothing does, or none of it may
-// begin elsewhere.
+// strandedOf returns the group of copies and services that wait together with s for a Down node. It
+// returns nil if s does not wait for one, or if none of the volumes has failover enabled.
 func (p *pass) strandedOf(s *service) *stranded {
 	l := &stranded{}
 	for i := range s.slots {
@@ -72,7 +74,7 @@ func (p *pass) strandedOf(s *service) *stranded {
 		return nil
 	}
 	l.services = []*service{s}
-	for i := 0; i < len(l.services); i++ { // which grows meanwhile
+	for i := 0; i < len(l.services); i++ { // the list grows during the loop
 		for k := range l.services[i].slots {
 			for _, d := range l.services[i].slots[k].data {
 				if d.node == l.node && !slices.Contains(l.sets, d) {
@@ -93,15 +95,15 @@ func (p *pass) strandedOf(s *service) *stranded {
 	return l
 }
 
-// goesWith reports whether o cannot run without what s has.
+// goesWith reports whether o belongs to the group l, because it shares a network namespace with s
+// or mounts one of the group's volumes.
 func (p *pass) goesWith(o, s *service, l *stranded) bool {
 	return p.owner(o) == s || p.owner(s) == o || slices.ContainsFunc(o.usesOf(o.spec), func(u volumeUse) bool {
 		return slices.ContainsFunc(l.sets, func(d *dataSet) bool { return d.Engine == u.Engine })
 	})
 }
 
-// failoverOf is the volume that a file declares for stranded data and lets begin elsewhere; nil when
-// none does.
+// failoverOf returns the declaration of the volume of d if it has failover enabled, or else nil.
 func (p *pass) failoverOf(l *stranded, d *dataSet) *desired.Volume {
 	for _, s := range l.services {
 		for i := range s.accepted.Desired.Volumes {
@@ -114,7 +116,8 @@ func (p *pass) failoverOf(l *stranded, d *dataSet) *desired.Volume {
 	return nil
 }
 
-// keepsWaiting says why the data does not begin elsewhere now, and what to do; "" when it may.
+// keepsWaiting returns why the failover cannot start now and what the user can do about it. It
+// returns "" if the failover can start.
 func (p *pass) keepsWaiting(l *stranded) string {
 	const stays = "nothing begins elsewhere by itself, as "
 	if p.in.Format < cluster.FormatFailover {
@@ -155,7 +158,7 @@ func (p *pass) failoverBackup(d *dataSet, target string) time.Time {
 	if record.Target != target {
 		return time.Time{}
 	}
-	created := d.CreatedAt // an older backup of unknown branch is of other data
+	created := d.CreatedAt // an earlier backup without a branch belongs to an older volume of this name
 	for _, o := range p.all(d.Engine) {
 		at := o.CreatedAt
 		if !o.Restored.IsZero() && !o.FailingOver() {
@@ -190,8 +193,9 @@ func (p *pass) usableBackup(l *stranded, d *dataSet, v *desired.Volume) (at time
 	return at, why
 }
 
-// safeAfter is how long the node must have been silent: as long as the files say, and until it has
-// stopped what they or the revisions before let it run.
+// safeAfter returns how long the node must have been unreachable before the failover starts. That
+// is at least the configured delay, and long enough for the node to have fenced the volumes.
+// Earlier revisions count too, because the node may still be running one.
 func (p *pass) safeAfter(l *stranded) time.Duration {
 	var after time.Duration
 	for _, s := range l.services {
@@ -209,7 +213,7 @@ func (p *pass) safeAfter(l *stranded) time.Duration {
 	return after
 }
 
-// noOtherNode says why no other node can take what is stranded; "" when one can.
+// noOtherNode returns why no other node can run all services of the group, or "" if one can.
 func (p *pass) noOtherNode(l *stranded) string {
 	var why string
 	for i := range p.nodes {
@@ -237,7 +241,7 @@ func (p *pass) suspend(l *stranded) string {
 		d.VolumeCopy = cluster.VolumeCopy{Generation: d.Generation, Step: cluster.CopyLost, SteppedAt: p.now, Restored: at}
 		d.used, d.changed = false, true
 		if !p.hasLineage() {
-			d.State = cluster.VolumeSuperseded // the only state in which older members leave it alone
+			d.State = cluster.VolumeSuperseded // older versions do not know CopyLost, and ignore only superseded copies
 		}
 		from = append(from, fmt.Sprintf("%s from the backup of %s or a newer one", d.Engine, at.UTC().Format(time.DateTime)))
 	}
@@ -254,7 +258,7 @@ func (p *pass) lostData(engine string) *dataSet {
 	return nil
 }
 
-// beginFrom records which backup a planned copy is restored from if it replaces a lost one.
+// beginFrom records which backup the planned copy d is restored from, if d replaces a lost copy.
 func (p *pass) beginFrom(d *dataSet) {
 	lost := p.lostData(d.Engine)
 	switch {
@@ -328,8 +332,8 @@ func (p *pass) completeFailover(lost, replacement *dataSet) {
 	p.out.events = append(p.out.events, event)
 }
 
-// cancelFailover makes a lost copy the live one again. Its planned replacements become
-// unfinished copies, so that no replica starts on one even if its restore still succeeds.
+// cancelFailover makes a lost copy live again. Its planned replacements are marked as unfinished
+// copies, so that no replica starts on them even if a restore still succeeds.
 func (p *pass) cancelFailover(lost *dataSet) {
 	if lost.State == cluster.VolumeSuperseded {
 		lost.State = cluster.VolumeHeld

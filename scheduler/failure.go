@@ -10,15 +10,16 @@ import (
 	"github.com/jaco-sh/jaco/desired"
 )
 
-// maxStarts is how often a replica may be started in one slot during a rollout
-// without becoming healthy, before the slot counts as failed.
+// maxStarts is how many times a rollout starts a replica in one slot without success before the
+// slot counts as failed.
 const maxStarts = 3
 
-// failureMemory is for how long a failed replica speaks against its node, as with Docker Swarm.
+// failureMemory is how long placement disfavours a node after a replica of the service has failed
+// there. Docker Swarm uses the same period.
 const failureMemory = 5 * time.Minute
 
-// failedNodes says for each node whether a replica of s failed there lately, as far as it is
-// still recorded; nil when none did. One that was lost or ended by hand did not fail.
+// failedNodes reports, by node index, whether a replica of s that still has a record failed there
+// recently. It returns nil if none did. Replicas that were lost, or stopped manually, do not count.
 func (p *pass) failedNodes(s *service) []bool {
 	var failed []bool
 	for _, r := range s.replicas {
@@ -35,16 +36,16 @@ func (p *pass) failedNodes(s *service) []bool {
 	return failed
 }
 
-// passOver goes on past the slots that failed in a rollout which goes on after
-// failures: the old replica is stopped, as it is by Docker Swarm, or the slots
-// that failed would hold ever more replicas. A replacement that fell ill before
-// the rollout began has not been tried in it, and is: the old one stays.
+// passOver lets a rollout that tolerates failures continue past its failed slots. Like Docker
+// Swarm, it stops their old replicas; otherwise the failed slots would accumulate surplus replicas.
+// If the unhealthy replacement predates this rollout, it stops that replacement instead, so that
+// the rollout can try the slot.
 func (p *pass) passOver(s *service) {
 	for i := range s.slots {
 		sl := &s.slots[i]
 		why := p.failure(s, sl)
 		switch {
-		case sl.old == nil || why == "" || sl.drains || s.moves(sl): // what only moves is not given up for a failure
+		case sl.old == nil || why == "" || sl.drains || s.moves(sl): // a failed drain or move keeps its old replica
 		case sl.current != nil && sl.current.CreatedAt.Before(s.rec.Rollout.StartedAt):
 			p.halt(s, sl, sl.current, "fell ill before the rollout")
 		default:
@@ -53,12 +54,12 @@ func (p *pass) passOver(s *service) {
 	}
 }
 
-// judge pauses the rollout when more of its slots failed than it may lose. A
-// replica that fell ill before it began says nothing of it: a move off a node
-// must not stop for that.
+// judge pauses the rollout if more slots have failed than max_failure_ratio allows, and starts a
+// rollback if the service asks for one. Replicas from before the rollout are ignored, so that an
+// unhealthy replica cannot block the evacuation of a node.
 func (p *pass) judge(s *service) {
 	if s.spec.Update.FailureAction == desired.Continue || s.move != nil {
-		return // a move that fails ends, and nothing else does for it
+		return // checkMove handles a failed move, which never pauses the rollout
 	}
 	failed, first := 0, ""
 	for i := range s.slots {
@@ -85,9 +86,9 @@ func (p *pass) judge(s *service) {
 	}
 }
 
-// takeBack holds the revision that s is being rolled out for, until a commit changes the deployment.
-// From the next plan on, its rollback target runs instead (cluster.View.InForce). takeBack does
-// nothing if there is no target, or if the log format cannot record the kept services.
+// takeBack holds the revision that s is being rolled out for, until a commit changes the
+// deployment. From the next plan on, its rollback target runs instead (cluster.View.InForce). It
+// does nothing if there is no target, or if the log format cannot record the kept services.
 func (p *pass) takeBack(s *service, why string) {
 	a := findRevision(p.accepted.Deployments[s.key.Deployment], s.accepted.Revision)
 	i := slices.IndexFunc(p.in.Deployments, func(d cluster.DeploymentStatus) bool { return d.Name == a.Name })
@@ -104,8 +105,8 @@ func (p *pass) takeBack(s *service, why string) {
 	p.recordRollbackEvent(a, status, "")
 }
 
-// blamedServices are the services whose failure had a revision taken back, each with its spec
-// there.
+// blamedServices returns the services whose failure caused a rollback, each with the hash of the
+// spec that failed.
 func blamedServices(in Input) map[cluster.ServiceKey]string {
 	blamed := map[cluster.ServiceKey]string{}
 	for _, s := range in.Deployments {
@@ -167,11 +168,12 @@ func (p *pass) restoreFailed(s *service, r *cluster.Replica) bool {
 	})
 }
 
-// progressDeadline is how long a new replica may take to start while something keeps it from
-// that, such as an image that nobody has.
+// progressDeadline is how long a new replica may take to start while its node reports an obstacle,
+// such as a missing image.
 const progressDeadline = 15 * time.Minute
 
-// overdue says that the slot's replica, which this rollout made, has had its time.
+// overdue returns a failure message if the slot's current replica was created by this rollout and
+// has not started within progressDeadline, or else "".
 func (p *pass) overdue(s *service, sl *slot) string {
 	r := sl.current
 	if r.Reason == "" || r.Code() == cluster.ReplicaRestoring || r.Phase.Live() || !p.acts(r.Node) || s.rec.Rollout.State != cluster.RolloutProgressing || r.CreatedAt.Before(s.rec.Rollout.StartedAt) {
@@ -184,7 +186,8 @@ func (p *pass) overdue(s *service, sl *slot) string {
 	return fmt.Sprintf("slot %d on %s did not start within %s%s", sl.number, r.Node, progressDeadline, because(r))
 }
 
-// because returns what the node said of the replica, to be appended.
+// because returns the replica's reported reason, exit status or final phase as a suffix that starts
+// with ": ". It returns "" if there is none.
 func because(r *cluster.Replica) string {
 	switch {
 	case r.Reason != "":
@@ -197,16 +200,16 @@ func because(r *cluster.Replica) string {
 	return ""
 }
 
-// triedInRollout reports whether r is a start of the current spec in the
-// present rollout that ended by itself. One that its node took along proves
-// nothing.
+// triedInRollout reports whether r is a replica of the current spec that this rollout created and
+// that ended without being stopped. A lost replica does not count, because its loss is no evidence
+// against the spec.
 func (p *pass) triedInRollout(s *service, r *cluster.Replica) bool {
 	return r != nil && !r.Stop && r.Phase.Final() && r.Phase != cluster.Lost && r.SpecHash == s.spec.SpecHash &&
 		!r.CreatedAt.Before(s.rec.Rollout.StartedAt)
 }
 
-// freeze stops the replacements of a paused rollout that have not passed, if the old replica still
-// runs or can be started again. A running migration is left to finish.
+// freeze stops the replacements of a paused rollout that are not stable yet, if the old replica
+// still runs or can be started again. A running migration is left to finish.
 func (p *pass) freeze(s *service) {
 	for i := range s.slots {
 		sl := &s.slots[i]
@@ -222,7 +225,7 @@ func (p *pass) freeze(s *service) {
 	}
 }
 
-// tolerant reports whether a rollout of s may go on after failures.
+// tolerant reports whether a rollout of s may continue after failures.
 func (s *service) tolerant() bool {
 	return s.spec.Update.FailureAction == desired.Continue || s.spec.Update.MaxFailureRatio > 0
 }

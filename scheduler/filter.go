@@ -11,14 +11,14 @@ import (
 	"github.com/jaco-sh/jaco/desired"
 )
 
-// refusal is why a node cannot take a replica; its zero value is that it can.
+// refusal is the reason why a node cannot take a replica. The zero value means that it can.
 type refusal struct {
 	kind refusalKind
-	at   int // index of the constraint, port or state that decided
+	at   int // index of the constraint or port that failed, or the node's stateOrder
 }
 
-// refusalKind names a filter. The filters ask in this order, the lasting
-// reasons first, and the first that refuses is the one that is told.
+// refusalKind identifies a placement filter. The filters run in this order, with permanent causes
+// before temporary ones, and only the first refusal is reported.
 type refusalKind int
 
 const (
@@ -39,13 +39,13 @@ const (
 	refusedMax
 )
 
-// refuse asks every filter whether n, the i-th node, can take a replica.
+// refuse runs the placement filters on the i-th node and returns the first refusal.
 func (p *pass) refuse(q *request, i int) refusal {
 	n := &p.nodes[i]
 	if q.pin != "" && q.pin != n.name {
 		return refusal{kind: refusedPin}
 	}
-	if n.removed { // bringing it back or labelling it would not help
+	if n.removed { // checked early, because fixing any other cause would not help
 		return refusal{kind: refusedState, at: n.stateOrder()}
 	}
 	if d := p.othersData(q, n); d != nil && d.isLeftover() {
@@ -79,7 +79,8 @@ func (p *pass) refuse(q *request, i int) refusal {
 	return maxRefusal(q, n)
 }
 
-// fixedRefusal asks what only a commit can change: constraints and hosts.
+// fixedRefusal applies the filters that only a commit can change: the constraints and the list of
+// hosts.
 func fixedRefusal(spec *desired.Service, n *node) refusal {
 	for i, c := range spec.Placement.Constraints {
 		if !satisfies(c, n) {
@@ -98,7 +99,7 @@ func satisfies(c desired.Constraint, n *node) bool {
 	}
 	label, ok := strings.CutPrefix(c.Key, "node.labels.")
 	if !ok {
-		return false // desired refuses other keys; if one came through, nothing matches it
+		return false // package desired rejects other keys; if one gets through, no node matches
 	}
 	value, has := n.labels[label]
 	return (has && value == c.Value) == c.Equal
@@ -111,9 +112,8 @@ func portsClash(a, b desired.Port) bool {
 
 func anyAddress(ip string) bool { return ip == "" || ip == "0.0.0.0" || ip == "::" }
 
-// maxRefusal asks whether the node holds as many of the service as it may. The
-// replica that makes room for the new one does not count: two in one slot are
-// one.
+// maxRefusal refuses a node that already has max_replicas_per_node replicas of the service. The
+// replica that is being replaced does not count.
 func maxRefusal(q *request, n *node) refusal {
 	limit := q.spec.Placement.MaxReplicasPerNode
 	if limit == 0 {
@@ -129,13 +129,14 @@ func maxRefusal(q *request, n *node) refusal {
 	return refusal{}
 }
 
-// explain tells why no node can take a replica, each node counted under the
-// first filter that refused it. States come first, as they pass by themselves.
+// explain returns the reason for a replica that no node can take.
 func (p *pass) explain(q *request) reason {
 	return reason{code: cluster.ServiceNoNode, text: "no node: " + p.refusals(q, "")}
 }
 
-// refusals counts the reasons of all nodes but one.
+// refusals summarises why nodes refuse the replica, ignoring the node named but. Each node is
+// counted under the first filter that refuses it. Node states are listed first, because they may
+// resolve without intervention.
 func (p *pass) refusals(q *request, but string) string {
 	counts := map[refusal]int{}
 	for i := range p.nodes {
@@ -174,7 +175,7 @@ func (p *pass) refusals(q *request, but string) string {
 	return text
 }
 
-// describe says what a refusal is about, to follow the number of nodes.
+// describe returns the text for a refusal, phrased to follow a number of nodes.
 func describe(spec *desired.Service, r refusal, nodes int) string {
 	switch r.kind {
 	case refusedPin:
@@ -232,7 +233,7 @@ func describeConstraint(c desired.Constraint) string {
 	return "excluded by " + c.Key + "!=" + c.Value
 }
 
-// formatBytes writes a size in the largest binary unit that divides it.
+// formatBytes formats a size in the largest binary unit that divides it.
 func formatBytes(n int64) string {
 	units := []string{"B", "KiB", "MiB", "GiB", "TiB"}
 	i := 0

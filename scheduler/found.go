@@ -8,11 +8,13 @@ import (
 	"github.com/jaco-sh/jaco/cluster"
 )
 
-// unsure says why a slot that does not run must not go on with a data set yet: there may be
-// others. Another replica was to begin there, and did not, or a node has just found it, and
-// nobody knows when it was used. Which of several is meant is asked only of those that JACO
-// made for the slot, and that no other slot has: what somebody put on several nodes by hand
-// may be the same everywhere.
+// unsure returns why a slot without active replicas must not use the copy d yet, or "" if it may. A
+// better copy may exist if d was planned but never filled, or if a node has only just reported d
+// and its last use is unknown.
+//
+// If ask is set, the user must choose between several such copies. That applies only to copies that
+// JACO created for this slot and that no other slot has been assigned, because manually created
+// copies may well be identical.
 func (p *pass) unsure(sl *slot, d *dataSet, allotted map[int]*dataSet, ask bool) string {
 	switch {
 	case slices.ContainsFunc(sl.replicas, active):
@@ -23,7 +25,7 @@ func (p *pass) unsure(sl *slot, d *dataSet, allotted map[int]*dataSet, ask bool)
 		return ""
 	case p.volumes.joined != "":
 		return fmt.Sprintf("%s%s was found on node %s, and node %s has not told yet which volumes it has", itsVolume, d.Engine, d.Node, p.volumes.joined)
-	case !ask || d.Slot == 0 || len(sl.replicas) > 0: // a replica tells
+	case !ask || d.Slot == 0 || len(sl.replicas) > 0: // a replica record shows which copy the slot used
 		return ""
 	}
 	for _, o := range p.all(d.Engine) {
@@ -38,7 +40,8 @@ func (p *pass) unsure(sl *slot, d *dataSet, allotted map[int]*dataSet, ask bool)
 	return ""
 }
 
-// untold says which member may have a volume that is nowhere else; "" when all have told.
+// untold returns a reason to wait if a member has not reported its volumes yet and so might have
+// the volume. It returns "" if all members have reported.
 func (p *pass) untold(engine string) string {
 	if p.volumes.silent == "" {
 		return ""

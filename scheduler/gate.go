@@ -18,9 +18,10 @@ func (s *service) revisionOf(spec *desired.Service) signing.Hash {
 	return s.accepted.RevisionOf(s.key.Service)
 }
 
-// unreadyDependency returns what a new replica of s waits for, or "". Only the first replica of a
-// spec waits for its required dependencies; otherwise a brief failure of a dependency would block
-// every restart. The exception is a gate that runs again on replaced data.
+// unreadyDependency returns the dependency that a new replica of s waits for as a reason, or "".
+// Only the first replica of a spec waits for its required dependencies; otherwise a brief failure
+// of a dependency would block every restart. The exception is a migration gate that runs again on
+// replaced data.
 func (p *pass) unreadyDependency(s *service) string {
 	if why := cmp.Or(p.retiredMigrationWait(s), p.newDataWait(s)); why != "" || len(s.spec.DependsOn) == 0 {
 		return why
@@ -76,7 +77,8 @@ func (s *service) opener() *cluster.Replica {
 	return newest
 }
 
-// up counts the slots that run the present spec, and are healthy if asked.
+// up counts the slots that run the current spec or have completed it. If healthy is set, running
+// replicas must also be healthy.
 func (p *pass) up(s *service, healthy bool) int {
 	n := 0
 	for i := range s.slots {

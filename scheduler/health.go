@@ -7,39 +7,40 @@ import (
 	"github.com/jaco-sh/jaco/cluster"
 )
 
-// DeploymentHealth is how a deployment stands to what is wanted of it.
+// DeploymentHealth describes how well a deployment matches its desired state.
 type DeploymentHealth struct {
 	Deployment string
 	State      cluster.HealthAxis
-	// Reason says what the state rests on, "" when all is well.
+	// Reason explains State. It is empty if the deployment is healthy.
 	Reason   string
-	Services []ServiceHealth // sorted by name; retired ones while they last
+	Services []ServiceHealth // sorted by name; includes services that are still being removed
 }
 
-// ServiceHealth is the same of a service.
+// ServiceHealth describes how well a service matches its desired state.
 type ServiceHealth struct {
 	Service string
 	State   cluster.HealthAxis
 	Reason  string
-	// Desired is how many replicas are wanted, for a global service one for
-	// each node that qualifies.
+	// Desired is the desired number of replicas. A global service has one per eligible node.
 	Desired int
-	// Running, Healthy and Updated count slots, not containers: those with a
-	// live replica, with a healthy one, and with a live one of the present spec.
+	// Running, Healthy and Updated count slots, not containers. They count the slots with a live
+	// replica, a healthy replica, and a live replica of the current spec respectively.
 	Running, Healthy, Updated int
 
 	code cluster.ServiceReason // the kind of Reason, if the service is Missing
 }
 
-// Health judges every deployment of the view, and those that are still being
-// removed, sorted by name. It looks at the same state as Compute and by the
-// same rules, so that status never contradicts what the scheduler does. With a
-// nil view it returns nothing.
+// Health returns the health of every deployment that is in the view or is still being removed,
+// sorted by name. It uses the same state and rules as Compute, so the status never contradicts the
+// scheduler. It returns nil if the view is nil.
 //
-// A deployment is Degraded when a rollout is paused, a replica failed or is
-// unhealthy, or one has no node or waits for one that is down; Missing when
-// nothing of it runs or is on its way; Suspended when it wants no replica; Progressing while it moves towards
-// what is wanted by itself.
+// A deployment is:
+//
+//   - Degraded if a rollout is paused, or a replica has failed, is unhealthy, cannot be placed or
+//     waits for a Down node;
+//   - Missing if none of its replicas is running or starting;
+//   - Suspended if it has no desired replicas;
+//   - Progressing while it approaches its desired state without intervention.
 func Health(in Input) []DeploymentHealth {
 	if in.View == nil {
 		return nil
@@ -77,8 +78,9 @@ func Health(in Input) []DeploymentHealth {
 	return all
 }
 
-// combine returns the worst state of the services and its reason. What is
-// missing beside something that runs is on its way, unless it waits for a node.
+// combine derives a deployment's state and reason from the worst state of its services. If only
+// some services are Missing, the deployment is Progressing, or Degraded if one of them has a
+// persistent fault.
 func combine(services []ServiceHealth) (cluster.HealthAxis, string) {
 	count := map[cluster.HealthAxis]int{}
 	reasons := map[cluster.HealthAxis]string{}
@@ -151,7 +153,7 @@ func (p *pass) serviceHealth(s *service) ServiceHealth {
 	return h
 }
 
-// count fills the numbers and reports whether the service is whole.
+// count fills in the slot counts of h, and reports whether the service is in its desired state.
 func (p *pass) count(s *service, h *ServiceHealth) bool {
 	for i := range s.slots {
 		sl := &s.slots[i]
@@ -205,15 +207,15 @@ func (p *pass) trouble(s *service) reason {
 	return reason{}
 }
 
-// bereft reports whether the service is short because nodes are away: the rest
-// of what Missing takes is that nothing of it runs.
+// bereft reports whether the service lacks replicas because nodes or volumes are unavailable. Such
+// a service is Missing if none of its replicas runs.
 func (s *service) bereft() bool {
 	return awaitsNode(s.rec.Code()) || slices.ContainsFunc(s.slots, func(sl slot) bool {
 		return sl.waits || sl.current == nil && sl.old == nil && sl.last != nil && sl.last.Phase == cluster.Lost
 	})
 }
 
-// advancement says how far a service is on its way.
+// advancement describes the progress of a service that is Progressing.
 func (s *service) advancement(h ServiceHealth) string {
 	if s.rec.Reason != "" {
 		return s.rec.Reason
@@ -238,7 +240,7 @@ func (s *service) advancement(h ServiceHealth) string {
 			return fmt.Sprintf("%s; slot %d on %s: %s: %s", text, r.Slot, r.Node, r.Phase, r.Reason)
 		}
 	}
-	if h.Healthy == h.Desired { // the numbers alone would not say what is waited for
+	if h.Healthy == h.Desired { // the counts would not show what the service is waiting for
 		if i := slices.IndexFunc(s.replicas, func(r *cluster.Replica) bool { return r.Stop && active(r) }); i >= 0 {
 			return fmt.Sprintf("%s; a replica of slot %d on %s is being stopped", text, s.replicas[i].Slot, s.replicas[i].Node)
 		}

@@ -11,8 +11,8 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// house finds for each slot of s the node that has its data, and says why a slot
-// must wait for it. A slot without data begins with volumes of its own.
+// house pins each slot of s to the node that has its data, and marks the slots that must wait for
+// their data. A slot without data will get new volumes.
 func (p *pass) house(s *service) {
 	spec := s.fallback()
 	uses := s.usesOf(spec)
@@ -33,7 +33,7 @@ func (p *pass) house(s *service) {
 	for i := range s.slots {
 		sl := &s.slots[i]
 		var homes []*dataSet
-		missing := "" // why a volume of which there are no data may not begin
+		missing := "" // why the slot may not start on its volumes yet
 		for at, u := range uses {
 			d := allotted[at][sl.number]
 			if global {
@@ -67,8 +67,8 @@ func (p *pass) house(s *service) {
 	}
 }
 
-// namedNode is where volumes are to begin, by their file. What was lost there begins elsewhere until
-// that node is back.
+// namedNode returns the node on which x-jaco-node asks for new volumes to be created, or "". A
+// volume that is failing over from that node is not tied to it until the node is Ready again.
 func (p *pass) namedNode(uses []volumeUse) string {
 	for _, u := range uses {
 		if u.Node != "" && (p.acts(u.Node) || p.lostData(u.Engine) == nil) {
@@ -78,7 +78,8 @@ func (p *pass) namedNode(uses []volumeUse) string {
 	return ""
 }
 
-// housed reports whether each replica of s has its data, where it is to be.
+// housed reports whether every replica of s has its volumes, and runs on the node that x-jaco-home
+// or x-jaco-node names.
 func (p *pass) housed(s *service) bool {
 	if len(p.volumes.sets) == 0 {
 		return true
@@ -86,7 +87,7 @@ func (p *pass) housed(s *service) bool {
 	for _, u := range s.usesOf(s.spec) {
 		for i, r := range s.replicas {
 			if !u.together && slices.ContainsFunc(s.replicas[:i], func(o *cluster.Replica) bool { return o.Node == r.Node }) {
-				return false // they shared it until now
+				return false // two replicas share a copy, which the spec no longer allows
 			}
 			if d := p.setOn(u.Engine, r.Node); d == nil || d.State == cluster.VolumeMissing || u.Home != "" && u.Home != r.Node || u.Node != "" && u.Node != r.Node {
 				return false
@@ -96,7 +97,8 @@ func (p *pass) housed(s *service) bool {
 	return true
 }
 
-// settle makes the node of a slot's data its only one.
+// settle pins a slot to the node of its copies. It sets sl.why if they are unavailable or on
+// different nodes.
 func (p *pass) settle(s *service, sl *slot, homes []*dataSet) {
 	home := homes[0]
 	sl.home, sl.data, sl.pin, sl.why = home, homes, home.Node, reason{}
@@ -118,12 +120,12 @@ func (p *pass) settle(s *service, sl *slot, homes []*dataSet) {
 	sl.settled = sl.settled || p.owns(s, home)
 }
 
-// divide gives the slots of a service the data sets of a volume: each its own, and
-// what is left to those that have none, the set that was used last first. With
-// x-jaco-home there is one, on that node.
+// divide assigns the copies of a volume to the slots of s, and returns them by slot number. Each
+// slot gets the copy that it used before. The remaining copies go to the slots without one, the
+// most recently used copy first. With x-jaco-home, only the copy on that node is considered.
 func (p *pass) divide(s *service, u volumeUse) map[int]*dataSet {
 	var sets []*dataSet
-	failingOver := p.lostData(u.Engine) != nil // then only the replacement counts
+	failingOver := p.lostData(u.Engine) != nil // if so, only the replacement copy is considered
 	for _, d := range p.volumes.sets[u.Engine] {
 		if d.binds() && (u.Home == "" || u.Home == d.Node) && (!failingOver || d.State == cluster.VolumePlanned) {
 			sets = append(sets, d)
@@ -135,7 +137,7 @@ func (p *pass) divide(s *service, u volumeUse) map[int]*dataSet {
 			p.revive(d)
 		}
 		if d != nil && d.State == cluster.VolumeHeld {
-			if !d.GivenUp.IsZero() { // named all the same: its file takes that back
+			if !d.GivenUp.IsZero() { // naming a copy in x-jaco-home revokes its give-up
 				d.GivenUp, d.changed = signing.Hash{}, true
 			}
 			sets = append(sets, d)
@@ -146,7 +148,8 @@ func (p *pass) divide(s *service, u volumeUse) map[int]*dataSet {
 		return found
 	}
 	if u.together && slices.ContainsFunc(sets, func(d *dataSet) bool { return d.Begun }) {
-		// They share what there is, and not the empty volume that one was about to get.
+		// Replicas that share the volume use a copy with data, not an empty copy that was only
+		// planned.
 		sets = slices.DeleteFunc(sets, func(d *dataSet) bool { return !d.Begun && !d.used })
 	}
 	taken := map[*dataSet]bool{}
@@ -155,12 +158,12 @@ func (p *pass) divide(s *service, u volumeUse) map[int]*dataSet {
 			found[sl.number], taken[d] = d, true
 		}
 	}
-	for i := range s.slots { // as this pass has decided
+	for i := range s.slots { // first, the node that this pass has already chosen
 		if sl := &s.slots[i]; sl.home != nil {
 			take(sl, setOf(sets, sl.home.Node))
 		}
 	}
-	for i := range s.slots { // where a replica is, or was last
+	for i := range s.slots { // then, the node of the slot's current or last replica
 		sl := &s.slots[i]
 		take(sl, setOf(sets, p.lastNode(s, sl)))
 	}
@@ -184,13 +187,13 @@ func (p *pass) divide(s *service, u volumeUse) map[int]*dataSet {
 	return found
 }
 
-// owns reports whether s used a data set last.
+// owns reports whether s was the last service to use d.
 func (p *pass) owns(s *service, d *dataSet) bool {
 	return d.Service == s.key.Service && d.Deployment == s.key.Deployment
 }
 
-// lastNode is where a replica of the slot has volumes, or had them last; "" when none
-// did. Where the records say who had what, only what is certain counts.
+// lastNode returns the node on which a replica of the slot has volumes or last had them, or "". If
+// the log has volume records, replicas with an unknown spec are ignored.
 func (p *pass) lastNode(s *service, sl *slot) string {
 	node := ""
 	for _, r := range sl.replicas {
@@ -207,7 +210,7 @@ func (p *pass) lastNode(s *service, sl *slot) string {
 	return node
 }
 
-// setOf is the data set of a node.
+// setOf returns the copy on the given node, or nil.
 func setOf(sets []*dataSet, node string) *dataSet {
 	for _, d := range sets {
 		if d.Node == node {
@@ -228,8 +231,9 @@ func newest(sets []*dataSet, qualifies func(*dataSet) bool) *dataSet {
 	return best
 }
 
-// unnamedOf is the volume of the slot that no file names, as far as spec mounts nothing
-// else in its place: the one where the slot is, or was last, else the newest.
+// unnamedOf returns the slot's copy of an unnamed volume, or nil. It ignores a volume if spec
+// mounts something else at its path. It prefers the copy on the node of the slot's latest replica,
+// and otherwise returns the newest copy.
 func (p *pass) unnamedOf(s *service, spec *desired.Service, sl *slot) *dataSet {
 	sets := p.volumes.unnamed[s.key]
 	if sets == nil {
@@ -244,14 +248,14 @@ func (p *pass) unnamedOf(s *service, spec *desired.Service, sl *slot) *dataSet {
 			return d
 		}
 		if d == nil && !r.StartedAt.IsZero() && r.SpecHash == spec.SpecHash {
-			return nil // it ran without: its image declares none any more
+			return nil // the spec has run without it, so the image no longer declares the volume
 		}
 	}
 	return newest(sets, qualifies)
 }
 
-// mayBegin says why a service may not begin with an empty volume yet: there may be
-// data that is meant. "": it may.
+// mayBegin returns why s may not create the volume empty, or "" if it may. It may not if the
+// intended data could exist somewhere else.
 func (p *pass) mayBegin(s *service, u volumeUse) string {
 	switch {
 	case u.External && !p.volumes.records:
@@ -267,7 +271,7 @@ func (p *pass) mayBegin(s *service, u volumeUse) string {
 	case p.volumes.silent != "":
 		return p.untold(u.Engine)
 	}
-	if u.From != "" && !u.Restores() && p.lostData(u.Engine) == nil && !slices.ContainsFunc(p.volumes.sets[u.Engine], (*dataSet).binds) { // else it is one more replica
+	if u.From != "" && !u.Restores() && p.lostData(u.Engine) == nil && !slices.ContainsFunc(p.volumes.sets[u.Engine], (*dataSet).binds) { // if a copy exists, this is just an additional replica
 		return fmt.Sprintf("%s%s, which x-jaco-from: %s means, is on no node: correct that line, or take it away to begin empty", itsVolume, u.Engine, u.From)
 	}
 	for _, l := range p.in.View.LeftVolumes {
@@ -286,7 +290,7 @@ func (p *pass) mayBegin(s *service, u volumeUse) string {
 	return ""
 }
 
-// awayReason says why nothing can run on a data set now; "" when its node answers.
+// awayReason returns why no replica can use d now, or "" if d is available.
 func (p *pass) awayReason(d *dataSet) string {
 	where := itsVolume + d.Engine + " is on node " + d.Node
 	switch n := d.node; {
@@ -312,9 +316,9 @@ func sinceText(t time.Time) string {
 	return " since " + t.UTC().Format(time.DateTime)
 }
 
-// leaveBehind stops what runs on a node that a commit removes when its data stays
-// there: whoever moves the data finds it whole. Likewise what writes to data of which the last
-// difference is copied to another node.
+// leaveBehind stops the replicas whose data must not change any more. That applies during the final
+// pass of a volume move, and on a node that is being removed, so that the data is consistent if the
+// user copies it later. It also stops the restores of cancelled failovers.
 func (p *pass) leaveBehind(s *service) {
 	for i := range s.slots {
 		sl := &s.slots[i]
@@ -337,7 +341,7 @@ func (p *pass) leaveBehind(s *service) {
 	}
 }
 
-// misfit says that the data of a slot keeps it on a node that its rules exclude.
+// misfit adds a reason to s if a slot's data pins it to a node that its placement rules exclude.
 func (p *pass) misfit(s *service) {
 	q := p.request(s, s.spec)
 	if q.admitted == nil {
@@ -356,8 +360,8 @@ func (p *pass) misfit(s *service) {
 	}
 }
 
-// othersData is data of a volume on a node that the replica is not to go on with: another
-// slot's, or data that were given up. Nil when there are none.
+// othersData returns a copy on n that the requested replica would mount but must not use, or nil.
+// Examples are the copy of another slot, a superseded copy, and a copy that was given up.
 func (p *pass) othersData(q *request, n *node) *dataSet {
 	if q.slot == nil || len(p.volumes.sets) == 0 {
 		return nil
@@ -375,8 +379,8 @@ func (p *pass) othersData(q *request, n *node) *dataSet {
 	return nil
 }
 
-// findHome looks once more whether there is data for a slot that has none: this very
-// plan may have placed who shares it. It reports whether the slot may run now.
+// findHome checks again for existing data for a slot that has none, because this plan may have just
+// placed a service that shares its volume. It reports whether the slot may run now.
 func (p *pass) findHome(s *service, sl *slot, spec *desired.Service) bool {
 	if sl.home != nil {
 		return true
@@ -404,9 +408,10 @@ func (p *pass) findHome(s *service, sl *slot, spec *desired.Service) bool {
 	return sl.why.text == ""
 }
 
-// mayHaveData says which node has still to tell whether a slot that is new here ran there
-// before: its image may declare volumes, which no file tells of. Nodes tell as soon as
-// their engine answers; one whose engine does not is not waited for.
+// mayHaveData returns a reason to wait if the slot is new and a Ready node has not reported its
+// volumes yet, or else "". The slot may have run on that node before and left volumes that only its
+// image declares. Nodes report as soon as their engine responds, and a node whose engine does not
+// respond is not waited for.
 func (p *pass) mayHaveData(sl *slot) string {
 	if p.volumes.joined == "" || len(sl.replicas) > 0 {
 		return ""
@@ -414,8 +419,8 @@ func (p *pass) mayHaveData(sl *slot) string {
 	return "node " + p.volumes.joined + " has not told yet which volumes it has"
 }
 
-// placeWithTenants prefers a node that also suits those who share the replica's new
-// volume, and takes any other when there is none.
+// placeWithTenants places a replica, preferring a node that also fits the services that must run on
+// the same node. If there is no such node, it places the replica on its own.
 func (p *pass) placeWithTenants(q *request, prefer string) int {
 	tenants := p.tenants(q.service, q.spec)
 	if len(tenants)+len(q.tenants) > 0 {
@@ -429,7 +434,7 @@ func (p *pass) placeWithTenants(q *request, prefer string) int {
 	return i
 }
 
-// tenantRefusal asks whether those who share the volume could run on the node too.
+// tenantRefusal refuses a node that cannot also run the services in q.colocated.
 func tenantRefusal(q *request, n *node) refusal {
 	if len(q.tenants) == 0 {
 		return refusal{}
@@ -452,8 +457,8 @@ func tenantRefusal(q *request, n *node) refusal {
 	return refusal{}
 }
 
-// tenants lists the other services of the deployment that share a volume with spec
-// that is nowhere yet, or have its network: they have to run on the node that is chosen for it.
+// tenants returns the services of the deployment that have no replicas yet and must run on the node
+// that is chosen for spec. They share a new volume with spec, or use its network namespace.
 func (p *pass) tenants(s *service, spec *desired.Service) []*desired.Service {
 	uses := s.usesOf(spec)
 	if len(uses) == 0 && len(p.joiners(s)) == 0 {

@@ -7,15 +7,15 @@ import (
 	"github.com/jaco-sh/jaco/cluster"
 )
 
-// awaitsImage says why the old replica of a slot runs on: what follows it on its node has no
-// image there yet. trouble says that this is for another reason than the time that it takes.
+// awaitsImage returns why an old replica must keep running, or "": its node does not have the image
+// of the replacement yet. trouble is set if the pull has failed, as opposed to being in progress.
 func (p *pass) awaitsImage(s *service, old *cluster.Replica) (why string, trouble bool) {
 	if p.in.Images == nil {
 		return "", false
 	}
 	beat, heard := p.in.Images[old.Node]
 	switch {
-	case heard && beat == nil: // an earlier build fetches it once the place is free
+	case heard && beat == nil: // an older version pulls the image only after the old replica has stopped
 		return "", false
 	case !heard || beat.Claim < s.accepted.Claim:
 		return old.Node + " looks whether it has the image", false
@@ -32,15 +32,16 @@ func (p *pass) awaitsImage(s *service, old *cluster.Replica) (why string, troubl
 	return fmt.Sprintf("%s does not get %s: %s", old.Node, s.spec.Container.Image, text), true
 }
 
-// disowns reports whether a node has judged the claim that brought the revision of s, and did not
-// accept it, as where the leader's clock is wrong: it would refuse each replica of it.
+// disowns reports whether a node has verified the claim that introduced the revision of s and
+// refused it, for example because the leader's clock is wrong. The node would reject every replica
+// of that revision.
 func (p *pass) disowns(s *service, node string) bool {
 	beat := p.in.Images[node]
 	return beat != nil && s.accepted != nil && beat.Accepted != 0 && beat.Claim >= s.accepted.Claim && beat.Accepted < s.accepted.ClaimIndex
 }
 
-// arrivalAwaits says why a replica that has to stop before it moves runs on: the other node has no
-// image for it yet.
+// arrivalAwaits returns why a replica cannot stop yet to move to another node, or "": that node
+// does not have the image yet.
 func (p *pass) arrivalAwaits(s *service, to string) string {
 	if p.in.Images == nil {
 		return ""
@@ -56,9 +57,9 @@ func (p *pass) arrivalAwaits(s *service, to string) string {
 	return fmt.Sprintf("%s fetches %s", to, image)
 }
 
-// hasImage says for each node whether a replica with the image was started there, as far as it
-// is still recorded; nil when none was. What nodes say of images is no help here: it is about
-// those that their own replicas get next.
+// hasImage reports, by node index, whether a replica that still has a record has started there with
+// the image. It returns nil if none has. Input.Images does not help here, because nodes report only
+// on the images that they need next.
 func (p *pass) hasImage(image string) []bool {
 	if p.imageNodes == nil {
 		p.imageNodes = map[string][]bool{}
@@ -81,8 +82,9 @@ func (p *pass) hasImage(image string) []bool {
 	return p.imageNodes[image]
 }
 
-// withoutImage says that a slot has waited for its image for as long as a new replica may take
-// to start, or that its registry does not have it; or "". Its old replica runs.
+// withoutImage returns a failure message if a slot still runs its old replica because the new image
+// cannot be pulled, or else "". The slot fails at once if the registry does not have the image, and
+// otherwise after progressDeadline.
 func (p *pass) withoutImage(s *service, sl *slot) string {
 	if sl.old == nil || sl.current != nil || sl.waits || !p.acts(sl.old.Node) {
 		return ""

@@ -7,10 +7,11 @@ import (
 	"github.com/jaco-sh/jaco/desired"
 )
 
-// A job runs to its end once for each version. Its rollout is over when every slot has
-// completed, and until then one that fails counts as a start that did not last.
+// A job runs to completion once per spec. Its rollout ends when every slot has completed. Until
+// then, each failed run counts as a failed start.
 
-// didWork returns a test for whether a replica completed spec on the data that is live now.
+// didWork returns a function that reports whether a replica completed spec on the data that is live
+// now.
 func (s *service) didWork(spec *desired.Service) func(*cluster.Replica) bool {
 	return func(r *cluster.Replica) bool {
 		return r != nil && r.SpecHash == spec.SpecHash && r.Completed(spec) && !s.stale(r)
@@ -20,7 +21,7 @@ func (s *service) didWork(spec *desired.Service) func(*cluster.Replica) bool {
 // did reports whether r completed the current spec.
 func (s *service) did(r *cluster.Replica) bool { return s.didWork(s.spec)(r) }
 
-// done counts the slots that did their work.
+// done counts the slots that have completed the current spec.
 func (s *service) done() int {
 	n := 0
 	for i := range s.slots {
@@ -42,8 +43,8 @@ func (p *pass) mayCount(s *service, r *cluster.Replica) bool {
 	})
 }
 
-// remembersJob reports whether a slot of a global job is done on a node that is down: it does
-// not run there again when the node is back.
+// remembersJob reports whether a global job has completed on the i-th node and that node is Down.
+// The slot is then retained, so that the job does not run again when the node returns.
 func (p *pass) remembersJob(s *service, i int, replicas []*cluster.Replica) bool {
 	return !p.nodes[i].removed && p.nodes[i].standing == nodeGone && slices.ContainsFunc(replicas, s.did)
 }

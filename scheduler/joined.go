@@ -7,11 +7,12 @@ import (
 	"github.com/jaco-sh/jaco/desired"
 )
 
-// A service may have the network of another one (network_mode: service:vpn). Its replica runs
-// on the node of that one's, which goes where the data of both are. The node's agent ends it
-// with the network, so that a new one follows.
+// A service can use the network namespace of another service (network_mode: service:vpn), which is
+// called the owner. Its replica runs on the owner's node, and the owner is placed where the data of
+// both is. When the owner's container ends, the agent ends the dependent replica too, and the
+// scheduler replaces it.
 
-// owner is the service whose network s has; nil: it has its own.
+// owner returns the service whose network namespace s uses, or nil if s has its own.
 func (p *pass) owner(s *service) *service {
 	if s.spec == nil {
 		return nil
@@ -23,10 +24,10 @@ func (p *pass) owner(s *service) *service {
 	return p.byKey[cluster.ServiceKey{Deployment: s.key.Deployment, Service: name}]
 }
 
-// joiners are the services that have the network of s.
+// joiners returns the services that use the network namespace of s.
 func (p *pass) joiners(s *service) []*service { return p.joined[s.key] }
 
-// indexJoined notes who has whose network.
+// indexJoined builds the index of services by the owner of their network namespace.
 func (p *pass) indexJoined() {
 	for _, s := range p.services {
 		if on := p.owner(s); on != nil {
@@ -38,8 +39,8 @@ func (p *pass) indexJoined() {
 	}
 }
 
-// join keeps the slots of services that share a network together. There is one of each, or
-// one of each on every node, which is together by itself.
+// join pins services that share a network namespace to the same node. Such services either have one
+// replica each, or are all global and need no pinning.
 func (p *pass) join(s *service) {
 	if s.spec.Mode == desired.Global {
 		return
@@ -56,12 +57,12 @@ func (p *pass) join(s *service) {
 	}
 }
 
-// follow keeps a slot on the node where the owner of its network runs. Before there is one, the
-// gate of dependencies keeps the first replica waiting.
+// follow pins a slot to the node on which the owner of its network namespace runs. If the owner has
+// no replica yet, the dependency on it keeps the first replica waiting.
 func (p *pass) follow(s *service, sl *slot, on *service) {
 	at := on.runsOn()
 	switch {
-	case sl.waits: // for its data
+	case sl.waits: // already waiting for its data
 	case at == "" && s.opener() != nil:
 		sl.waits, sl.why, sl.follows = true, reasonf(cluster.ServiceOther, "waits for %s, whose network it has", on.key.Service), true
 	case at == "":
@@ -73,8 +74,8 @@ func (p *pass) follow(s *service, sl *slot, on *service) {
 	}
 }
 
-// runsOn is the node of the only replica of a service, or of the one that replaces it once
-// that has begun; "" when there is none.
+// runsOn returns the node of a service's only replica, or "" if it has none. During a rollout it
+// returns the replacement's node once the replacement has started.
 func (s *service) runsOn() string {
 	for i := range s.slots {
 		switch sl := &s.slots[i]; {
@@ -87,7 +88,8 @@ func (s *service) runsOn() string {
 	return ""
 }
 
-// inTurn lists the services so that those that have another one's network come after it.
+// inTurn returns the services in scheduling order, in which the owner of a network namespace
+// precedes the services that use it.
 func (p *pass) inTurn() []*service {
 	if len(p.joined) == 0 {
 		return p.services
@@ -105,8 +107,8 @@ func (p *pass) inTurn() []*service {
 	return order
 }
 
-// followPlaced has slots go on that waited for the owner of their network, which this very
-// plan has placed.
+// followPlaced unblocks the slots that were waiting for the owner of their network namespace, if
+// this plan has just placed the owner.
 func (p *pass) followPlaced(s *service) {
 	on := p.owner(s)
 	if on == nil || on.placed == "" {
@@ -120,7 +122,8 @@ func (p *pass) followPlaced(s *service) {
 	}
 }
 
-// dataOf is the data that the only slot of a service goes on with; nil when there are none.
+// dataOf returns the copy that determines the node of a single-replica service, or nil if the
+// service has no data.
 func (p *pass) dataOf(s *service) *dataSet {
 	sets := slices.Clone(p.volumes.unnamed[s.key])
 	for _, u := range s.usesOf(s.spec) {

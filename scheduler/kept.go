@@ -15,8 +15,8 @@ import (
 // services have reached that point and records them in DeploymentStatus.Kept. The record outlives
 // the replicas and carries over to later revisions.
 
-// findKept computes the kept services of every deployment that has not converged, and applies
-// them to the statuses that the rest of the pass reads.
+// findKept computes the kept services of every deployment that has not converged, and applies them
+// to the statuses that the rest of the pass reads.
 func (p *pass) findKept() {
 	statuses := map[string]cluster.DeploymentStatus{}
 	for _, d := range p.recorded {
@@ -239,7 +239,7 @@ func changesData(base, newer *cluster.Accepted, name string, unnamed []*dataSet)
 		return hasData
 	}
 	old := base.Desired.Service(name)
-	if old == nil { // a new or renamed service matters if it took over data of the base
+	if old == nil { // a new or renamed service matters only if it took over data from the base revision
 		return slices.ContainsFunc(base.Desired.Services, func(other desired.Service) bool {
 			return anyPair(cluster.VolumesOf(base.Desired, &other), written, func(a, b cluster.VolumeUse) bool { return a.Name == b.Name || a.Engine == b.Engine })
 		})

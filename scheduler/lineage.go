@@ -33,8 +33,8 @@ func (p *pass) setLineage(d *dataSet, l cluster.Lineage) {
 	}
 }
 
-// assignBranches gives a branch to each copy that holds data and has none: a copy that a node
-// found, or one from before FormatLineage.
+// assignBranches gives a branch to each copy that holds data and has no branch. Such a copy was
+// found by a node, or predates FormatLineage.
 func (p *pass) assignBranches() {
 	lacksBranch := func(v cluster.Volume) bool { return v.State == cluster.VolumeHeld && v.Branch == 0 }
 	if !p.hasLineage() || !slices.ContainsFunc(p.in.Volumes, lacksBranch) {
@@ -99,8 +99,9 @@ func (p *pass) adopt(d *dataSet) {
 	}
 }
 
-// confirmLive keeps cluster.LiveCopy on a copy that a replica uses. Otherwise the copy of a slot
-// that was scaled away, which was used last, would be the one that is backed up.
+// confirmLive ensures that cluster.LiveCopy selects a copy that a replica uses. Otherwise, after
+// scaling down, the removed slot's copy would be the most recently used one and would be backed up
+// instead.
 func (p *pass) confirmLive(copies []*dataSet) {
 	if len(copies) < 2 {
 		return
@@ -117,9 +118,9 @@ func (p *pass) confirmLive(copies []*dataSet) {
 	}
 }
 
-// supersedeOlder marks copies as superseded once a newer generation of their volume is complete.
-// A generation that only a node's report claims decides among other such copies, as in a cluster
-// that was formed again. It never supersedes a copy that this cluster has used.
+// supersedeOlder marks copies as superseded once a newer generation of their volume is complete. A
+// generation that is known only from a node's report supersedes only other reported copies, as
+// happens in a re-created cluster. It never supersedes a copy that this cluster has used.
 func (p *pass) supersedeOlder() {
 	for _, d := range p.eachSet() {
 		if d.Generation == 0 || d.State != cluster.VolumeHeld || !d.Binds() {

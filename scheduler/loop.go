@@ -10,74 +10,73 @@ import (
 	"github.com/jaco-sh/jaco/cluster"
 )
 
-// State is the shared state that plans are made from.
+// State provides the replicated cluster state.
 type State interface {
-	// Read returns the state as it is now.
+	// Read returns a snapshot of the current state.
 	Read() *cluster.Snapshot
-	// Changed returns a channel that is closed by the next change.
+	// Changed returns a channel that is closed at the next change.
 	Changed() <-chan struct{}
 }
 
-// Views is what this node accepted of the repository.
+// Views provides the desired state that this node has accepted.
 type Views interface {
-	// View returns the present view, nil while it is not known.
+	// View returns the current view, or nil if there is none yet.
 	View() *cluster.View
-	// Changed returns a channel that is closed by the next change.
+	// Changed returns a channel that is closed at the next change.
 	Changed() <-chan struct{}
 }
 
-// Proposer brings a command into the log and returns once this node applied it.
+// Proposer appends commands to the raft log.
 type Proposer interface {
-	// Propose returns an error that wraps cluster.ErrConflict when the command
-	// was made from a state that has moved on.
+	// Propose returns once this node has applied the command. The error wraps cluster.ErrConflict
+	// if the command was computed from an outdated state.
 	Propose(ctx context.Context, c cluster.Command) error
 }
 
 var _ State = (*cluster.State)(nil)
 
-// Config tunes the loop.
+// Config holds the options of a Scheduler.
 type Config struct {
-	// Quiet is how long the state must stand still before the next plan is made, so
-	// that one plan answers a burst of reports. A change that comes later than that
-	// after the last plan is answered at once. Default 10 ms; 0 always plans at once.
+	// Quiet is the debounce period: the state must be unchanged for this long before the next plan
+	// is computed, so that one plan handles a burst of reports. A change that comes more than Quiet
+	// after the last plan is handled at once. The default is 10 ms; 0 disables debouncing.
 	Quiet time.Duration
-	// Ceiling bounds that wait under constant change. Default 50 ms; at least
-	// Quiet.
+	// Ceiling is the longest that debouncing can delay a plan. It must be at least Quiet. The
+	// default is 50 ms.
 	Ceiling time.Duration
-	// Limit bounds the replicas that one log entry creates. Default 512, about
-	// 150 KiB; at least 1, at most 1000.
+	// Limit is the maximum number of replicas that one log entry creates, from 1 to 1000. The
+	// default is 512, or about 150 KiB.
 	Limit int
-	// Retry is the pause after a proposal that failed for another reason than a
-	// conflict. Default 1 s; must be positive.
+	// Retry is the delay after a proposal has failed for a reason other than a conflict. It must be
+	// positive. The default is 1 s.
 	Retry time.Duration
-	// Clock is the time that plans are made for; default time.Now.
+	// Clock returns the current time. The default is time.Now.
 	Clock func() time.Time
-	// MassLossUntil tells until when nothing is lost or moved because too many
-	// nodes went down at once (Input.MassLossUntil). It is asked after the state
-	// was read: who answers must know of the pause before the node that makes it
-	// one is recorded as Down. Default nil: there is never a pause.
+	// MassLossUntil supplies Input.MassLossUntil. It is called after the state has been read, so it
+	// must report a pause before the node that triggers the pause is recorded as Down. If it is
+	// nil, there is never a pause.
 	MassLossUntil func() time.Time
-	// Images tells what the nodes that were heard say of images (Input.Images). Default nil:
-	// nothing waits for an image.
+	// Images supplies Input.Images. If it is nil, the scheduler does not wait for images.
 	Images func() map[string]*cluster.ImageBeat
-	// Pressure tells how nodes have fared (Input.Pressure). Default nil: nothing moves for it.
+	// Pressure supplies Input.Pressure. If it is nil, no replica moves because of pressure.
 	Pressure func() map[string]cluster.Pressure
-	// Silences tells for how long nodes have been silent (Input.Silences). Default nil: no data begins
-	// elsewhere when its node is lost.
+	// Silences supplies Input.Silences. If it is nil, no failover starts.
 	Silences func() map[string]cluster.Silence
-	// News tells that what Images, Pressure or Silences says has changed. Default nil: it never does.
+	// News receives a value when the result of Images, Pressure or Silences has changed. It may be
+	// nil.
 	News <-chan struct{}
-	// Agreed tells whether the other nodes stand where a view does that refused the newest claim
-	// (cluster.Agreement). It is asked again after Retry. Default nil: they do.
+	// Agreed is called when this node has refused the newest claim. It reports whether the other
+	// nodes agree with this node's view (see cluster.Agreement). If they do not, no plan is
+	// computed, and it is called again after Retry. If it is nil, agreement is assumed.
 	Agreed func(*cluster.View) bool
 }
 
-// DefaultConfig returns the defaults.
+// DefaultConfig returns the default options.
 func DefaultConfig() Config {
 	return Config{Quiet: 10 * time.Millisecond, Ceiling: 50 * time.Millisecond, Limit: 512, Retry: time.Second, Clock: time.Now}
 }
 
-// Validate reports the first field that cannot work.
+// Validate returns an error for the first invalid field.
 func (c Config) Validate() error {
 	switch {
 	case c.Quiet < 0:
@@ -94,7 +93,7 @@ func (c Config) Validate() error {
 	return nil
 }
 
-// Scheduler plans while this node leads.
+// Scheduler computes and proposes plans while this node is the leader.
 type Scheduler struct {
 	state    State
 	views    Views
@@ -104,12 +103,12 @@ type Scheduler struct {
 	dates    dates // only Run uses this field and those below
 	refusals quarantine
 	gaps     gaps
-	planned  time.Time            // when the last plan was done with
-	read     func() (Input, bool) // false: nothing may be planned yet
+	planned  time.Time            // when the last planning round ended
+	read     func() (Input, bool) // returns false if planning must wait
 }
 
-// New returns a scheduler that does nothing before Run. It fails only on a
-// config that does not validate.
+// New returns a Scheduler, which does nothing until Run is called. It fails only if config is
+// invalid.
 func New(state State, views Views, proposer Proposer, log *slog.Logger, config Config) (*Scheduler, error) {
 	if err := config.Validate(); err != nil {
 		return nil, fmt.Errorf("scheduler config: %w", err)
@@ -119,8 +118,8 @@ func New(state State, views Views, proposer Proposer, log *slog.Logger, config C
 	return s, nil
 }
 
-// Run plans until ctx ends, which is how leadership ends; it returns ctx's
-// error. Only a leader may call it: two planners would conflict without end.
+// Run computes and proposes plans until ctx is done, and returns ctx's error. Only the leader may
+// call it, and must cancel ctx when it loses leadership: two schedulers would conflict endlessly.
 func (s *Scheduler) Run(ctx context.Context) error {
 	s.gaps = gaps{last: s.state.Read().Time()}
 	for {
@@ -135,7 +134,8 @@ func (s *Scheduler) Run(ctx context.Context) error {
 	}
 }
 
-// plan computes and proposes one plan. It returns when to plan again if nothing changes; 0 means never.
+// plan computes and proposes one plan. It returns the delay after which to plan again if nothing
+// changes; 0 means never.
 func (s *Scheduler) plan(ctx context.Context) (time.Duration, error) {
 	in, ok := s.read()
 	if !ok {
@@ -173,10 +173,11 @@ func (s *Scheduler) plan(ctx context.Context) (time.Duration, error) {
 	return min(max(result.Wake.Sub(in.Now), time.Millisecond), longestWait), nil
 }
 
-// longestWait bounds a wait for a time: a timer does not notice that the clock was set.
+// longestWait caps the wait for a wake-up time, because timers do not notice changes of the wall
+// clock.
 const longestWait = time.Minute
 
-// refused decides when to plan again after a proposal that failed.
+// refused logs a failed proposal and returns the delay before the next plan.
 func (s *Scheduler) refused(ctx context.Context, err error) (time.Duration, error) {
 	if ctx.Err() != nil {
 		return 0, ctx.Err()
@@ -189,8 +190,8 @@ func (s *Scheduler) refused(ctx context.Context, err error) (time.Duration, erro
 	return s.config.Retry, nil
 }
 
-// tell records the transitions of an applied plan. Losing them loses an audit
-// entry's comment, not the transition, which the plan carries.
+// tell records the events of an applied plan. A failure is only logged: the plan itself contains
+// the transitions, and the events merely describe them in the audit log.
 func (s *Scheduler) tell(ctx context.Context, events []cluster.Event) {
 	if len(events) == 0 {
 		return
@@ -200,7 +201,8 @@ func (s *Scheduler) tell(ctx context.Context, events []cluster.Event) {
 	}
 }
 
-// wait returns when a change is to be answered, or when wake has passed.
+// wait blocks until the inputs have changed or the duration wake has elapsed. A wake of 0 means no
+// timeout.
 func (s *Scheduler) wait(ctx context.Context, state, views <-chan struct{}, wake time.Duration) error {
 	var timer <-chan time.Time
 	if wake > 0 {
@@ -220,8 +222,9 @@ func (s *Scheduler) wait(ctx context.Context, state, views <-chan struct{}, wake
 	return s.settle(ctx)
 }
 
-// settle waits until nothing changed for the quiet period, or the ceiling. The first
-// change after a calm does not wait: each step of a rollout is one.
+// settle waits until the state and view have been unchanged for Config.Quiet, but at most for
+// Config.Ceiling. It returns at once for the first change after an idle period, because every step
+// of a rollout is such a change.
 func (s *Scheduler) settle(ctx context.Context) error {
 	if time.Since(s.planned) >= s.config.Quiet {
 		return ctx.Err()
@@ -246,10 +249,9 @@ func (s *Scheduler) settle(ctx context.Context) error {
 	}
 }
 
-// input reads everything that a plan follows from. A view that has not judged
-// the newest claim yet is not planned from: a node that has just become leader
-// would take the cluster back to what it last saw. A claim that this node
-// refused counts as judged; Config.Agreed says whether it holds it up.
+// input gathers the input for a plan. It returns false until this node has verified the newest
+// claim; otherwise a new leader would revert the cluster to an outdated view. A refused claim
+// counts as verified, and Config.Agreed decides whether it blocks planning.
 func (s *Scheduler) input() (Input, bool) {
 	view := s.views.View()
 	snap := s.state.Read()
@@ -280,12 +282,12 @@ func (s *Scheduler) input() (Input, bool) {
 	return in, true
 }
 
-// clockSlack is how far the clocks of two leaders may differ without a word.
+// clockSlack is the tolerated difference between the clocks of two leaders.
 const clockSlack = 5 * time.Second
 
-// TimeOf is the time to plan for by a clock: one that is a little behind the last leader's
-// must not look into the past. A state that is from further ahead was written by a leader
-// whose clock was wrong, and nobody waits for its time to come.
+// TimeOf returns the time to plan for, given the local time now. If the state's time is slightly
+// ahead of now, it returns the state's time, so that time does not run backwards after a change of
+// leader. If it is further ahead, an earlier leader's clock was wrong, and TimeOf returns now.
 func TimeOf(snap *cluster.Snapshot, now time.Time) time.Time {
 	if at := snap.Time(); at.After(now) && at.Sub(now) <= clockSlack {
 		return at
@@ -293,8 +295,8 @@ func TimeOf(snap *cluster.Snapshot, now time.Time) time.Time {
 	return now
 }
 
-// InputOf is what follows from a state and a view at a time, without a limit and
-// without what the leader alone knows.
+// InputOf returns the Input for a state, a view and a time. It leaves Limit unset, as well as the
+// fields that only the leader knows.
 func InputOf(snap *cluster.Snapshot, view *cluster.View, now time.Time) Input {
 	return inputOf(snap, view, now, new(dates))
 }

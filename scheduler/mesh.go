@@ -8,44 +8,44 @@ import (
 	"github.com/jaco-sh/jaco/desired"
 )
 
-// meshPass is the part of a pass that gives out addresses. A network is known by
-// its number here, so that ten thousand replicas are counted without comparing
-// names; numbers follow the order of the names.
+// meshPass is the state of address allocation during a pass. Networks are identified by their index
+// in the sorted list of names, so that counting thousands of replicas needs no string comparisons.
 type meshPass struct {
 	declared cluster.Networks
 	names    []string
 	numbers  map[string]int32
-	slices   []sliceAt // of the input, in its order
-	// expected is how many containers of each network a node may come to hold;
-	// nil before a slice is first made.
+	slices   []sliceAt // parallel to Input.Slices
+	// expected is the expected maximum number of containers per node, by network. It is computed
+	// when the first slice is allocated.
 	expected []int
-	plan     *cluster.AddressPlan // nil before something is given out
-	usedUp   string               // why the first node that could not be given more was not
-	// holders are the replicas of each node that said their addresses; nil before
-	// somebody asks.
+	plan     *cluster.AddressPlan // created on first use
+	usedUp   string               // the first allocation error
+	// holders lists, by node, the active replicas that have reported their addresses. It is built
+	// on first use.
 	holders map[string][]*cluster.Replica
-	// unserved says which networks lack addresses for replicas that run, and why.
+	// unserved holds the allocation error of each network that lacks addresses for running
+	// replicas.
 	unserved map[int32]string
 }
 
-// sliceAt is where a slice is, and of which network.
+// sliceAt is the node and network of a slice.
 type sliceAt struct {
-	node    *node // nil when it is not known
-	network int32 // -1 when it is not declared
+	node    *node // nil if the node is not a member
+	network int32 // -1 if the network is not declared
 }
 
-// netUse is a network on a node.
+// netUse is the usage of one network on one node.
 type netUse struct {
 	network int32
-	need    int32 // replicas that are not final, those of this plan among them
-	room    int32 // containers that its slices hold
-	kept    bool  // something on the node is still of it
+	need    int32 // active replicas, including those that this plan creates
+	room    int32 // number of containers that its slices can hold
+	kept    bool  // a replica record on the node still uses the network
 }
 
-// usualNets is how many networks of a node there is room for from the start.
+// usualNets is the number of netUse entries that are preallocated per node.
 const usualNets = 12
 
-// indexMesh numbers the networks, and sets down what nodes have of them.
+// indexMesh numbers the networks, and records each node's blocks and slices.
 func (p *pass) indexMesh() {
 	m := &p.mesh
 	m.declared = p.in.View.Networks()
@@ -91,7 +91,7 @@ func (p *pass) indexMesh() {
 	}
 }
 
-// networksOf are the numbers of the networks that a service of a revision needs.
+// networksOf returns the numbers of the networks that spec needs in revision a.
 func (p *pass) networksOf(a *cluster.Accepted, spec *desired.Service) []int32 {
 	names := p.mesh.declared.Of(a.Desired, spec)
 	if len(names) == 0 {
@@ -104,7 +104,7 @@ func (p *pass) networksOf(a *cluster.Accepted, spec *desired.Service) []int32 {
 	return out
 }
 
-// networksFor are those that the service needs when it runs spec.
+// networksFor returns the networks that s needs when it runs spec.
 func (s *service) networksFor(spec *desired.Service) []int32 {
 	switch spec {
 	case nil:
@@ -115,7 +115,7 @@ func (s *service) networksFor(spec *desired.Service) []int32 {
 	return s.networks
 }
 
-// use is the node's entry of a network.
+// use returns the node's entry for a network, creating it if necessary.
 func (n *node) use(network int32) *netUse {
 	for i := range n.nets {
 		if n.nets[i].network == network {
@@ -126,7 +126,7 @@ func (n *node) use(network int32) *netUse {
 	return &n.nets[len(n.nets)-1]
 }
 
-// attach books a replica on its networks.
+// attach counts one more replica on each of the networks.
 func (n *node) attach(networks []int32) {
 	for _, network := range networks {
 		u := n.use(network)
@@ -135,12 +135,12 @@ func (n *node) attach(networks []int32) {
 	}
 }
 
-// inMesh reports whether replicas with networks can be placed on n at all.
+// inMesh reports whether n is in the mesh and has an address block. Replicas with networks need
+// both.
 func (n *node) inMesh() bool { return n.place != nil && (len(n.place.Blocks) > 0 || n.given) }
 
-// meshRefusal asks whether the node can connect the replica: it is in the mesh,
-// and has addresses for its networks. A replica that makes room for it gives its
-// own back.
+// meshRefusal refuses a node that is not in the mesh or has no addresses left for the replica's
+// networks.
 func meshRefusal(q *request, n *node) refusal {
 	switch {
 	case len(q.networks) == 0:
@@ -153,7 +153,8 @@ func meshRefusal(q *request, n *node) refusal {
 	return refusal{}
 }
 
-// hasRoom reports whether the slices that the node has hold one more replica.
+// hasRoom reports whether the node's existing slices can hold the requested replica. An old replica
+// that stops first frees its addresses.
 func (n *node) hasRoom(q *request) bool {
 	for _, network := range q.networks {
 		u := n.use(network)
@@ -168,10 +169,9 @@ func (n *node) hasRoom(q *request) bool {
 	return true
 }
 
-// openMesh gives each node of the mesh its first block, and running replicas the
-// addresses that they lack: those from before there was a mesh. Whoever does not
-// answer at all waits until it does; one that is NotReady may be so for want of a
-// block, without which it cannot isolate anything.
+// openMesh gives each node in the mesh its first block, and allocates slices for running replicas
+// that predate the mesh. Down nodes are skipped until they return. NotReady nodes are included,
+// because a node cannot isolate networks without a block and may be NotReady for that reason.
 func (p *pass) openMesh() {
 	for i := range p.nodes {
 		n := &p.nodes[i]
@@ -200,7 +200,7 @@ func (p *pass) openMesh() {
 	}
 }
 
-// lack notes that a network has no addresses where its replicas run.
+// lack records that a network has no addresses on a node where its replicas run.
 func (p *pass) lack(network int32, err error) {
 	if p.mesh.unserved == nil {
 		p.mesh.unserved = map[int32]string{}
@@ -210,7 +210,8 @@ func (p *pass) lack(network int32, err error) {
 	}
 }
 
-// missingAddresses says why a service has replicas without addresses, "" when none has.
+// missingAddresses returns why one of the networks of s lacks addresses for running replicas, or
+// "".
 func (p *pass) missingAddresses(s *service) string {
 	if len(p.mesh.unserved) == 0 {
 		return ""
@@ -223,7 +224,7 @@ func (p *pass) missingAddresses(s *service) string {
 	return ""
 }
 
-// addresses is what is left to give out.
+// addresses returns the allocator for blocks and slices.
 func (p *pass) addresses() *cluster.AddressPlan {
 	if p.mesh.plan == nil {
 		p.mesh.plan = cluster.NewAddressPlan(p.in.Pool, p.in.Mesh, p.in.Slices)
@@ -231,7 +232,7 @@ func (p *pass) addresses() *cluster.AddressPlan {
 	return p.mesh.plan
 }
 
-// giveBlock gives n its next block.
+// giveBlock allocates another address block to n.
 func (p *pass) giveBlock(n *node) error {
 	block, err := p.addresses().Block(n.name)
 	if err != nil {
@@ -252,9 +253,9 @@ func (p *pass) takeBlock(n *node, block cluster.NodeBlock) {
 	p.out.dependOnMesh(n)
 }
 
-// allot makes the slices that networks lack on n for its replicas and as many
-// more, of all networks or of none. A node that has nothing left is dry from then
-// on.
+// allot allocates the slices that the networks need on n for its existing replicas plus more
+// additional ones. It allocates for all networks or for none. On failure it marks n as exhausted
+// for the rest of the pass.
 func (p *pass) allot(n *node, networks []int32, more int) error {
 	var made []cluster.Slice
 	var blocks []cluster.NodeBlock
@@ -284,7 +285,7 @@ func (p *pass) allot(n *node, networks []int32, more int) error {
 	return nil
 }
 
-// dry notes that n can be given nothing, and why.
+// dry records that no more addresses can be allocated to n, and why.
 func (p *pass) dry(n *node, err error) {
 	n.dry = true
 	if p.mesh.usedUp == "" {
@@ -292,8 +293,8 @@ func (p *pass) dry(n *node, err error) {
 	}
 }
 
-// place finds a node for one more replica as pick does, with the addresses that
-// it needs there.
+// place chooses a node as pick does, and allocates the replica's addresses there. If allocation
+// fails, it tries the next best node.
 func (p *pass) place(q *request, prefer string) int {
 	for {
 		i := p.pick(q, prefer)
@@ -307,8 +308,8 @@ func (p *pass) place(q *request, prefer string) int {
 	}
 }
 
-// expect is how many containers of a network a node may come to hold, by what
-// the services that are attached to it declare.
+// expect returns the expected maximum number of containers of a network on one node, based on the
+// specs of the attached services.
 func (p *pass) expect(network int32) int {
 	m := &p.mesh
 	if m.expected == nil {
@@ -326,8 +327,8 @@ func (p *pass) expect(network int32) int {
 	return m.expected[network]
 }
 
-// share is how many replicas of a service, with those that an update starts
-// first, a node may come to hold when they are laid out as the service asks.
+// share returns the expected maximum number of replicas of s on one node under its placement
+// strategy. That includes the extra replicas of a start-first update.
 func (p *pass) share(s *service) int {
 	limit := cluster.LimitOf(s.spec)
 	if limit.Global {
@@ -352,7 +353,7 @@ func (p *pass) share(s *service) int {
 	return share
 }
 
-// growMesh gives a further block to each node that has few slices left.
+// growMesh allocates another block to each node that has few free slices left.
 func (p *pass) growMesh() {
 	for i := range p.nodes {
 		n := &p.nodes[i]
@@ -360,17 +361,15 @@ func (p *pass) growMesh() {
 			continue
 		}
 		if p.giveBlock(n) != nil {
-			return // nor is there one for the others
+			return // the pool is exhausted
 		}
 	}
 }
 
-// releaseMesh gives back the slices that serve nothing any more: those of a
-// network that no accepted revision declares, or of which the node holds no
-// replica, not even the record of one. A record stays until another replica takes
-// its place, so that a restart, or an update that stops first, keeps the network.
-// Nodes that are not Ready keep what they have, and so do those on which a
-// container of a lost replica may be left.
+// releaseMesh releases unused slices. A slice is unused if no accepted revision declares its
+// network, or if no replica record on its node uses that network. A record stays until its replica
+// is replaced, so a restart or a stop-first update keeps the slice. Nothing is released from a node
+// that is not Ready, or that may still run the container of a lost replica.
 func (p *pass) releaseMesh() {
 	if len(p.in.Slices) == 0 {
 		return
@@ -393,7 +392,7 @@ func (p *pass) releaseMesh() {
 	})
 }
 
-// keepNetworks marks the networks of which the plan leaves something on a node.
+// keepNetworks marks the networks that replica records on each node will still use after this plan.
 func (p *pass) keepNetworks() {
 	removed := make(map[string]bool, len(p.out.plan.Remove))
 	for _, id := range p.out.plan.Remove {
@@ -401,7 +400,7 @@ func (p *pass) keepNetworks() {
 	}
 	for _, s := range p.services {
 		if s.spec != nil && !s.needsWork {
-			continue // it is steady: all of its replicas are attached
+			continue // a steady service has only active replicas, which attach has marked
 		}
 		for _, r := range s.replicas {
 			n := p.node(r.Node)
@@ -412,8 +411,8 @@ func (p *pass) keepNetworks() {
 			for _, network := range s.networksFor(cmp.Or(spec, s.spec)) {
 				n.use(network).kept = true
 			}
-			// What is of a revision that the view has dropped, and has not said where
-			// it is, may be attached to anything.
+			// A replica with an unknown spec that has not reported its addresses may be attached to
+			// any network.
 			n.opaque = n.opaque || spec == nil && active(r) && r.Addresses == ""
 		}
 	}
@@ -425,8 +424,8 @@ func (p *pass) keepNetworks() {
 	}
 }
 
-// holds reports whether a replica that is not final says that it has an address
-// in a slice: the log keeps it then.
+// holds reports whether an active replica has reported an address in the slice. The state machine
+// does not allow such a slice to be dropped.
 func (p *pass) holds(s *cluster.Slice) bool {
 	if p.mesh.holders == nil {
 		p.mesh.holders = map[string][]*cluster.Replica{}

@@ -8,9 +8,9 @@ import (
 	"github.com/jaco-sh/jaco/desired"
 )
 
-// A migration gate is a one-shot service that other services wait for. A run that is interrupted
-// can leave a schema half changed, so neither a commit nor a rollback stops it, or replaces the
-// services that it works with.
+// A migration gate is a one-shot service that other services wait for. An interrupted run can leave
+// a schema half changed, so neither a commit nor a rollback stops it, or replaces the services that
+// it works with.
 
 // migration is an unfinished run of a gate.
 type migration struct {
@@ -25,8 +25,8 @@ func isGate(d *desired.Deployment, spec *desired.Service) bool {
 	})
 }
 
-// gateRevision returns the revision in which r is a run of a gate, or nil if it is none. A run
-// that is older than the whole view belongs to the newest revision.
+// gateRevision returns the revision in which r is a run of a migration gate, or nil if r is not
+// such a run. A run that predates every revision in the view is attributed to the newest revision.
 func (p *pass) gateRevision(r *cluster.Replica) *cluster.Accepted {
 	newest := p.accepted.Deployments[r.Deployment]
 	a := revisionOfReplica(newest, r)
@@ -78,9 +78,10 @@ func dependenciesOf(d *desired.Deployment, name string) []string {
 	return found[1:]
 }
 
-// dataServicesOf lists the services whose volumes a gate migrates: its dependencies that write to
-// a volume. If there are none and the gate has no volume itself, the file does not say where it
-// connects, so every writer that does not wait for the gate counts.
+// dataServicesOf lists the services whose volumes a gate migrates, which are its dependencies that
+// write to a volume. If there are none and the gate has no volume itself, the compose file does not
+// show what the gate connects to. Every service that writes to a volume and does not wait for the
+// gate is then included.
 func dataServicesOf(d *desired.Deployment, gate string) []string {
 	dependencies := dependenciesOf(d, gate)
 	var declared, possible []string
@@ -113,7 +114,8 @@ func (p *pass) migrationWait(r *cluster.Replica) string {
 	return ""
 }
 
-// keepsForMigration reports whether r must keep running, and gives s the reason.
+// keepsForMigration reports whether r must keep running for a migration. If so, it adds the reason
+// to s.
 func (p *pass) keepsForMigration(s *service, r *cluster.Replica) bool {
 	why := p.migrationWait(r)
 	s.addReason(reasonGate, otherReason(why))
@@ -155,8 +157,8 @@ func (p *pass) isUnconvergedRun(r *cluster.Replica) bool {
 	return converged != nil && isLater(own, converged)
 }
 
-// retainsRun reports whether the record of a finished run stays visible in status jobs. Until the
-// deployment converges, that holds for the last run of a gate at each revision.
+// retainsRun reports whether the record of a finished run must stay visible in jaco status jobs.
+// The last run of a gate at each revision stays until the deployment converges.
 func (p *pass) retainsRun(s *service, r *cluster.Replica) bool {
 	return r.Phase.Final() && p.isUnconvergedRun(r) && !slices.ContainsFunc(s.replicas, func(o *cluster.Replica) bool {
 		return o.Slot == r.Slot && o.Revision == r.Revision && o.Serial > r.Serial && !o.StartedAt.IsZero()

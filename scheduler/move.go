@@ -7,31 +7,32 @@ import (
 	"github.com/jaco-sh/jaco/cluster"
 )
 
-// A replica that may stay where it is moves for the sake of the others (rebalance.go) as an
-// update would replace it. The record of its service's rollout says which one, and where to.
-// What only moves risks nothing: at the first trouble the old replica runs on.
+// A replica that is rebalanced (rebalance.go) is replaced as in an update. The service's rollout
+// record names the slot and the target node. The move is optional, so it is abandoned at the first
+// problem and the replica stays on its original node.
 
-// moveDeadline is how long the replacement may take to come up on the other node.
+// moveDeadline is how long the replacement may take to become healthy on the target node.
 const moveDeadline = progressDeadline
 
-// readMove finds out what the record says of a move. A commit that changes the spec ends it.
+// readMove loads the move in progress from the rollout record. A commit that changes the spec ends
+// the move.
 func (p *pass) readMove(s *service) {
 	if ro := &s.rec.Rollout; ro.State == cluster.RolloutProgressing && ro.SpecHash == s.spec.SpecHash {
 		if s.move = ro.Move(); s.move != nil && s.move.State == cluster.Prepares {
-			s.move = nil // a rollout like any other (prepare.go)
+			s.move = nil // an ordinary rollout that prefetches an image (prefetch.go)
 		}
 	}
 }
 
-// moves reports whether the slot's replica is the one that moves.
+// moves reports whether the slot is the one being moved.
 func (s *service) moves(sl *slot) bool { return s.move != nil && s.move.Slot == sl.number }
 
-// leaves reports whether r is the old one of the replicas of a slot that moves.
+// leaves reports whether r is the original replica of the slot being moved.
 func (s *service) leaves(sl *slot, r *cluster.Replica) bool {
 	return s.moves(sl) && sl.home == nil && r.Node == s.move.From && r.CreatedAt.Before(s.rec.Rollout.StartedAt)
 }
 
-// followMove ends a move that comes to nothing.
+// followMove ends the move in progress if it has failed or a drain has overtaken it.
 func (p *pass) followMove(s *service) {
 	if s.move == nil {
 		return
@@ -41,7 +42,7 @@ func (p *pass) followMove(s *service) {
 		if !s.moves(sl) {
 			continue
 		}
-		if sl.drains { // it leaves by a commit now, for whichever node has room
+		if sl.drains { // the drain may choose any node
 			s.move = nil
 			s.rec.Rollout.SetReason("")
 			return
@@ -53,7 +54,7 @@ func (p *pass) followMove(s *service) {
 	}
 }
 
-// moveFails says why a slot's replica does not come to run on the other node, "" while it may.
+// moveFails returns why the slot's move has failed, or "" if it has succeeded or still can.
 func (p *pass) moveFails(s *service, sl *slot) string {
 	ro, to, last := &s.rec.Rollout, s.move.To, sl.last
 	ended := last != nil && !last.Stop && last.Node == to && !last.CreatedAt.Before(ro.StartedAt)
@@ -67,7 +68,7 @@ func (p *pass) moveFails(s *service, sl *slot) string {
 	case ended:
 		return "it ended there" + because(last)
 	case sl.old == nil:
-		return "" // it has made room
+		return "" // the old replica has already been stopped
 	case !p.takes(s, sl, to):
 		return "that node does not take it any more"
 	}
@@ -85,7 +86,7 @@ func (p *pass) moveFails(s *service, sl *slot) string {
 	return fmt.Sprintf("it did not come up there within %s%s", moveDeadline, why)
 }
 
-// takes reports whether a node has a place for the replica that leaves the slot.
+// takes reports whether the named node can take the replacement for the slot's old replica.
 func (p *pass) takes(s *service, sl *slot, name string) bool {
 	i, known := p.nodeAt[name]
 	if !known {
@@ -97,8 +98,9 @@ func (p *pass) takes(s *service, sl *slot, name string) bool {
 	return p.refuse(q, i).kind == fits && p.nodes[i].hasAddresses(q)
 }
 
-// endMove has the old replica run on. Where that one has made room already, the next one goes
-// back to its node, and if it does not run there either, the move is not to blame.
+// endMove abandons a failed move and keeps the old replica. If the old replica has already been
+// stopped, the slot moves back to its original node. If that fails too, the move was not the cause,
+// and it simply ends.
 func (p *pass) endMove(s *service, sl *slot, why string) {
 	ro, m := &s.rec.Rollout, *s.move
 	m.Why, m.ForPressure = why, false

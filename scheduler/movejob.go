@@ -9,8 +9,9 @@ import (
 )
 
 // moveWaitsForJob reports whether a job is using the data of a move that is ready for its final
-// pass. The final pass cannot finish while the job writes, so the services keep running until
-// the job ends. No new run starts meanwhile: overlapping runs would postpone the move for ever.
+// pass. The final pass cannot finish while the job writes, so the services keep running until the
+// job ends. No new run starts meanwhile, because overlapping runs could postpone the move
+// indefinitely.
 func (p *pass) moveWaitsForJob(m *dataMove) bool {
 	run := cmp.Or(p.runUsing(m.sets), p.migrationUsing(m.services))
 	if run == nil {

@@ -8,34 +8,34 @@ import (
 	"github.com/jaco-sh/jaco/desired"
 )
 
-// standing is what may be done with a node. It follows from the node's state,
-// from what cluster.yaml says of it, and from how many are down at once.
+// standing is a node's status for scheduling. It is derived from the node's state, its availability
+// in cluster.yaml, and the mass-loss pause.
 type standing int
 
 const (
-	// nodeServes: the node is Ready and takes replicas.
+	// nodeServes means that the node is Ready and accepts replicas.
 	nodeServes standing = iota
-	// nodeLeaves: it is Ready, but a commit removes it. It takes none, and what it
-	// runs is moved while it still runs.
+	// nodeLeaves means that the node is Ready, but cluster.yaml removes it. It accepts no replicas,
+	// and its replicas are moved while it still runs.
 	nodeLeaves
-	// nodeSilent: it is NotReady or Suspect, or it is Down and so many are that
-	// nothing is concluded from it yet. It takes none and nothing moves.
+	// nodeSilent means that the node is NotReady or Suspect, or Down during a mass-loss pause. It
+	// accepts no replicas, and its replicas are not moved.
 	nodeSilent
-	// nodeGone: it is Down, or it is removed and does not answer. What it ran is
-	// lost, but for replicas that wait for a volume on a Down node.
+	// nodeGone means that the node is Down, or removed and not Ready. Its replicas are lost, except
+	// those that wait for a volume on a Down node.
 	nodeGone
-	// nodePaused: it is Ready, and a commit has it take nothing new. What it runs goes
-	// on there.
+	// nodePaused means that the node is Ready, but cluster.yaml pauses it. It keeps its replicas
+	// and accepts no new ones.
 	nodePaused
-	// nodeDrains: it is Ready, and a commit has it run as little as can be. It takes
-	// nothing new, and what has a place elsewhere moves (drain.go).
+	// nodeDrains means that the node is Ready, but cluster.yaml drains it. It accepts no new
+	// replicas, and those that fit elsewhere are moved (drain.go).
 	nodeDrains
 )
 
-// keeps reports whether what a node runs may go on there.
+// keeps reports whether replicas may continue to run on the node.
 func (s standing) keeps() bool { return s == nodeServes || s == nodePaused || s == nodeDrains }
 
-// standing judges n by its state and settings.
+// standing returns the scheduling status of n.
 func (p *pass) standing(n *node) standing {
 	switch {
 	case n.removed && n.state != cluster.NodeReady:
@@ -54,12 +54,11 @@ func (p *pass) standing(n *node) standing {
 	return nodeSilent
 }
 
-// paused reports whether so many nodes went down at once that nothing is lost
-// or moved for that. A node that a commit removes is not waited for: somebody
-// has decided.
+// paused reports whether a mass-loss pause is in effect (see Input.MassLossUntil). The pause does
+// not apply to removed nodes, because their removal was deliberate.
 func (p *pass) paused() bool { return p.now.Before(p.in.MassLossUntil) }
 
-// pauseReason says why nothing moves while the pass is paused.
+// pauseReason returns the reason that services show during a mass-loss pause.
 func (p *pass) pauseReason() string {
 	members := 0
 	for i := range p.nodes {
@@ -75,11 +74,10 @@ func (p *pass) pauseReason() string {
 	return fmt.Sprintf("%d of %d %s down: waiting until %s before moving replicas", p.down, members, are, until)
 }
 
-// down reports whether n is Down and still to come back: one that is removed
-// is waited for by nobody.
+// down reports whether n is Down and expected to return. A removed node is not.
 func (n *node) down() bool { return n.state == cluster.NodeDown && !n.removed }
 
-// stateText is n's state for a sentence: "which is down".
+// stateText returns the state of n for use in a message, as in "which is down".
 func (n *node) stateText() string {
 	switch {
 	case n.removed:
@@ -90,7 +88,7 @@ func (n *node) stateText() string {
 	return string(n.state)
 }
 
-// stateOrder is n's place in an explanation, the worst state first.
+// stateOrder returns the position of n's state in an explanation. The worst state comes first.
 func (n *node) stateOrder() int {
 	switch {
 	case n.state == cluster.NodeDown && !n.removed:
@@ -107,7 +105,7 @@ func (n *node) stateOrder() int {
 	return 3
 }
 
-// stateName names what stateOrder returned.
+// stateName returns the name for a value returned by stateOrder.
 func stateName(order int) string {
 	switch order {
 	case 0:
@@ -124,21 +122,20 @@ func stateName(order int) string {
 	return string(cluster.NodeNotReady)
 }
 
-// isDown reports whether the node of that name is Down.
+// isDown reports whether the named node is Down and not removed.
 func (p *pass) isDown(name string) bool {
 	n := p.node(name)
 	return n != nil && n.down()
 }
 
-// acts reports whether the node of that name does what the plan says: it is
-// Ready.
+// acts reports whether the named node is Ready, and so will carry out the plan.
 func (p *pass) acts(name string) bool {
 	n := p.node(name)
 	return n != nil && n.state == cluster.NodeReady
 }
 
-// carries reports whether r is healthy as far as its node can be heard. One on
-// a Suspect or Down node may be dead, and traffic avoids it already.
+// carries reports whether r is healthy and its node is reachable. A replica on a Suspect or Down
+// node may be dead, and traffic already avoids it.
 func (p *pass) carries(s *service, r *cluster.Replica) bool {
 	if !s.healthy(r) {
 		return false
@@ -147,8 +144,8 @@ func (p *pass) carries(s *service, r *cluster.Replica) bool {
 	return n != nil && n.state.Alive()
 }
 
-// pinned reports whether r has data that its slot must come back to: a volume that
-// both its own spec and the present one mount, or one that no file names.
+// pinned reports whether r has data that its slot must return to. That is a named volume that both
+// r's spec and the current spec mount, or an unnamed volume.
 func (p *pass) pinned(s *service, r *cluster.Replica) bool {
 	if s.spec == nil || neverRan(r) {
 		return false
@@ -165,14 +162,14 @@ func (p *pass) pinned(s *service, r *cluster.Replica) bool {
 	})
 }
 
-// holdsData reports whether a data set has something in it, as far as that is known.
-// Without records a replica that was assigned may have begun to write.
+// holdsData reports whether d may contain data. Without volume records, any replica that was
+// assigned may have written to it.
 func (p *pass) holdsData(d *dataSet) bool {
 	return d.Binds() || !p.volumes.records && d.GivenUp.IsZero()
 }
 
-// keeperOf is the replica whose record says where the slot's data is, the newest that
-// had it: it is kept while nothing else says so.
+// keeperOf returns the newest replica that had the slot's data, or nil. Before the log format has
+// volume records, only that replica's record shows where the data is, so it must not be deleted.
 func (p *pass) keeperOf(s *service, sl *slot) *cluster.Replica {
 	if p.volumes.records || s.spec.Mode == desired.Global {
 		return nil
@@ -186,14 +183,14 @@ func (p *pass) keeperOf(s *service, sl *slot) *cluster.Replica {
 	return keeper
 }
 
-// isLost reports whether a replica that is not final must be marked as lost now. n is its node, or
-// nil if that node is not a member. A replica that was told to stop is not waited for, because the
+// isLost reports whether an active replica must be marked as lost now. n is its node, or nil if
+// that node is not a member. A replica that is being stopped is not waited for, because the
 // volume's record outlives it.
 func (p *pass) isLost(s *service, r *cluster.Replica, n *node) bool {
 	return n == nil || n.standing == nodeGone && (n.removed || r.Stop || !p.pinned(s, r)) && p.pendingFenceOf(s, r, n) == nil
 }
 
-// markLost returns r as it is once the plan has ended it.
+// markLost returns a copy of r in the Lost phase, as it will be after this plan.
 func (p *pass) markLost(r *cluster.Replica, n *node) *cluster.Replica {
 	c := *r
 	c.Phase, c.FinishedAt, c.Reason, c.ReasonCode = cluster.Lost, p.now, lossReason(r.Node, n), cluster.ReplicaOther
@@ -214,7 +211,7 @@ func lossReason(name string, n *node) string {
 	return "node " + name + " is down"
 }
 
-// lose ends the replicas of s whose node is gone.
+// lose adds the lost replicas of s to the plan.
 func (p *pass) lose(s *service) {
 	for _, r := range s.replicas {
 		if p.lost[r] {
@@ -223,7 +220,7 @@ func (p *pass) lose(s *service) {
 	}
 }
 
-// noteWaits notes what s waits for: nodes that are down, and data.
+// noteWaits adds reasons to s if it waits for Down nodes or for its data.
 func (p *pass) noteWaits(s *service) {
 	if s.uprooted && p.paused() && slices.ContainsFunc(s.replicas, func(r *cluster.Replica) bool {
 		return active(r) && p.isDown(r.Node) && !p.pinned(s, r)

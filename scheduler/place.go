@@ -8,30 +8,30 @@ import (
 	"github.com/jaco-sh/jaco/desired"
 )
 
-// request asks for nodes for replicas of one spec of the service in hand.
+// request is a placement request for one spec of a service. It is reused for all replicas of that
+// spec in a pass.
 type request struct {
 	service  *service
 	spec     *desired.Service
-	networks []int32 // of the mesh
-	// admitted has a false for each node that the spec's fixed rules exclude;
-	// nil when there are none.
+	networks []int32 // mesh network numbers
+	// admitted reports, by node index, whether the spec's constraints and hosts allow the node. It
+	// is nil if the spec has neither.
 	admitted []bool
-	ranking  *ranking // made when the first free choice is due
+	ranking  *ranking // built when a replica first needs a node other than its preferred one
 
-	// tenants are services that share a volume with spec which is nowhere yet: the
-	// node must suit them too.
+	// tenants are the services that must run on the same node, so the node must fit them too.
 	tenants []*desired.Service
 
-	// Of one pick:
+	// The remaining fields are set for each replica.
 	pin     string
 	slot    *slot
-	leaving *cluster.Replica // makes room for the new one in its slot
-	frees   bool             // and does so before the new one starts
-	later   bool             // what is on its way out has ended
-	stays   bool             // it is asked of the node that the slot is on already
+	leaving *cluster.Replica // the replica that is being replaced
+	frees   bool             // leaving stops before its replacement starts
+	later   bool             // assume that all ending replicas have ended
+	stays   bool             // the slot is already on the node being checked
 }
 
-// request returns the service's request for spec.
+// request returns the placement request of s for spec, creating it if necessary.
 func (p *pass) request(s *service, spec *desired.Service) *request {
 	for _, q := range s.requests {
 		if q.spec == spec {
@@ -43,15 +43,15 @@ func (p *pass) request(s *service, spec *desired.Service) *request {
 	return q
 }
 
-// settled reports whether the slot goes on where its data is, whatever its placement
-// says now.
+// settled reports whether the slot has already run on the node of its data, and so may stay there
+// regardless of its placement rules.
 func (q *request) settled() bool { return q.slot != nil && q.slot.home != nil && q.slot.settled }
 
-// admits reports whether constraints and hosts let the replica run on the i-th node.
+// admits reports whether the constraints and hosts allow the replica on the i-th node.
 func (q *request) admits(i int) bool { return q.admitted == nil || q.admitted[i] || q.settled() }
 
-// admitted says for each node whether constraints and hosts let spec run there;
-// nil when it has neither. Services with the same rules share the answer.
+// admitted reports, by node index, whether the constraints and hosts of spec allow the node. It
+// returns nil if spec has neither. Services with the same rules share the cached result.
 func (p *pass) admitted(spec *desired.Service) []bool {
 	if len(spec.Placement.Constraints) == 0 && spec.Placement.Strategy != desired.Hosts {
 		return nil
@@ -68,8 +68,8 @@ func (p *pass) admitted(spec *desired.Service) []bool {
 	return admitted
 }
 
-// placementKey is equal for placements with equal fixed rules. Every part is
-// quoted, so that no two rules can run together.
+// placementKey returns a cache key for the constraints and hosts of a placement. Each part is
+// quoted, so that different rules cannot produce the same key.
 func placementKey(pl desired.Placement) string {
 	var b strings.Builder
 	for _, c := range pl.Constraints {
@@ -84,14 +84,14 @@ func placementKey(pl desired.Placement) string {
 	return b.String()
 }
 
-// qualifies reports whether the fixed rules of s admit the i-th node.
+// qualifies reports whether the constraints and hosts of s allow the i-th node.
 func (p *pass) qualifies(s *service, i int) bool {
 	q := p.request(s, s.spec)
 	return q.admitted == nil || q.admitted[i]
 }
 
-// pick returns the index of the node for one more replica, or -1. The preferred
-// node wins when it fits, so that a slot stays where it is.
+// pick returns the index of the node for one more replica, or -1. It chooses the preferred node if
+// the replica fits there, so that slots stay where they are.
 func (p *pass) pick(q *request, prefer string) int {
 	p.hand(q.service)
 	if q.pin != "" {
@@ -104,21 +104,21 @@ func (p *pass) pick(q *request, prefer string) int {
 		return -1
 	}
 	if q.ranking == nil {
-		// Constraints and room refuse many nodes at once. The other filters are asked
-		// below, of the few nodes that come first.
+		// Constraints and resources rule out many nodes cheaply. The loop below runs the other
+		// filters only on the best-ranked nodes.
 		q.ranking = p.rank(q, func(i int) bool { return q.admits(i) && roomRefusal(q, &p.nodes[i]).kind == fits })
 	}
 	for i := q.ranking.best(); i >= 0; i = q.ranking.best() {
 		if p.refuse(q, i).kind == fits {
 			return i
 		}
-		q.ranking.drop(i) // what refuses now refuses to the end of the pass
+		q.ranking.drop(i) // a refusal holds for the rest of the pass
 	}
 	return p.stay(q)
 }
 
-// book takes the place on node i for a replica of spec and keeps the rankings
-// of the service in hand in order.
+// book reserves resources on the i-th node for a new replica of spec, and updates the rankings of
+// s.
 func (p *pass) book(s *service, spec *desired.Service, i int, id string) {
 	p.nodes[i].occupy(spec, id)
 	p.nodes[i].attach(s.networksFor(spec))

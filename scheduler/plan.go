@@ -10,10 +10,10 @@ import (
 	"github.com/jaco-sh/jaco/cluster"
 )
 
-// Action is what a decision does.
+// Action is the kind of a Decision.
 type Action string
 
-// The actions. Wait is a decision to do nothing yet.
+// The actions. ActionWait is a decision to do nothing yet.
 const (
 	ActionCreate  Action = "create"
 	ActionStop    Action = "stop"
@@ -24,20 +24,20 @@ const (
 	ActionWait    Action = "wait"
 )
 
-// Decision is one line of an explanation.
+// Decision is one entry in the explanation of a plan.
 type Decision struct {
 	Action     Action
 	Deployment string
 	Service    string
-	Slot       int    // 0 when it is about the whole service
-	Serial     uint64 // of the replica; 0 when there is none
+	Slot       int    // 0 if the decision concerns the whole service
+	Serial     uint64 // 0 if the decision concerns no replica
 	Node       string
-	Spec       string // hash
+	Spec       string // spec hash
 	Attempt    int
 	Why        string
 }
 
-// String prints the decision in one line.
+// String formats the decision as one line.
 func (d Decision) String() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "%-7s %s/%s", d.Action, d.Deployment, d.Service)
@@ -62,7 +62,7 @@ func (d Decision) String() string {
 	return b.String()
 }
 
-// String prints what was decided and why, then when to look again.
+// String formats the decisions, the events and the wake-up time, one per line.
 func (r Result) String() string {
 	var b strings.Builder
 	for _, d := range r.Explain {
@@ -87,8 +87,8 @@ func (r Result) String() string {
 	return b.String()
 }
 
-// builder collects the plan. What it is told comes in a fixed order, so that
-// equal inputs give equal plans.
+// builder assembles a plan. Its methods must be called in a deterministic order, so that equal
+// inputs give equal plans.
 type builder struct {
 	plan    cluster.ApplyPlan
 	expect  map[expectKey]uint64
@@ -96,7 +96,7 @@ type builder struct {
 	events  []cluster.Event
 	explain []Decision
 	limit   int
-	format  uint32 // of the log
+	format  uint32 // the log format
 	more    bool
 }
 
@@ -109,7 +109,7 @@ func newBuilder(limit int, format uint32) builder {
 	return builder{expect: map[expectKey]uint64{}, limit: limit, format: format}
 }
 
-// full reports whether the plan may create no more; it is then to be continued.
+// full reports whether the plan has reached its limit of new replicas. If so, it sets Result.More.
 func (b *builder) full() bool {
 	if b.limit > 0 && len(b.plan.Create) >= b.limit {
 		b.more = true
@@ -118,7 +118,7 @@ func (b *builder) full() bool {
 	return false
 }
 
-// wakeAt asks for another look at t.
+// wakeAt requests another pass no later than t.
 func (b *builder) wakeAt(t time.Time) {
 	if b.wake.IsZero() || t.Before(b.wake) {
 		b.wake = t
@@ -127,8 +127,8 @@ func (b *builder) wakeAt(t time.Time) {
 
 func (b *builder) note(d Decision) { b.explain = appendDoubling(b.explain, d) }
 
-// appendDoubling is append for long lists of large values. Append itself grows those by a
-// quarter, and so copies each value four times instead of once.
+// appendDoubling is like append, but always doubles the capacity. The built-in grows long slices by
+// only a quarter, which copies each element about four times instead of once.
 func appendDoubling[T any](list []T, v T) []T {
 	if len(list) == cap(list) {
 		list = slices.Grow(list, len(list))
@@ -148,8 +148,8 @@ func (b *builder) dependOnService(s *service) {
 	b.expect[expectKey{cluster.ExpectService, s.key.Deployment + "/" + s.key.Service}] = index
 }
 
-// dependOnNode makes the plan void when the node of that name changes; nil is
-// one that is no member.
+// dependOnNode makes the plan conditional on the named node being unchanged. n is nil if the node
+// is not a member.
 func (b *builder) dependOnNode(name string, n *node) {
 	var index uint64
 	if n != nil {
@@ -158,13 +158,12 @@ func (b *builder) dependOnNode(name string, n *node) {
 	b.expect[expectKey{cluster.ExpectNode, name}] = index
 }
 
-// dependOnMesh makes the plan void when n's place in the mesh changes, or what
-// networks have there.
+// dependOnMesh makes the plan conditional on n's mesh record and slices being unchanged.
 func (b *builder) dependOnMesh(n *node) {
 	b.expect[expectKey{cluster.ExpectMesh, n.name}] = n.place.ModifyIndex
 }
 
-// volume writes a volume's record, whose indexes are those that the pass read.
+// volume adds a volume record to the plan. v must have the indexes with which it was read.
 func (b *builder) volume(v *cluster.Volume) {
 	b.plan.Volumes = append(b.plan.Volumes, *v)
 	b.expect[expectKey{cluster.ExpectVolume, cluster.VolumeKey(v.Node, v.Engine)}] = v.ModifyIndex
@@ -185,7 +184,7 @@ func (b *builder) stop(s *service, r *cluster.Replica, why string) {
 	b.note(decide(ActionStop, r, why))
 }
 
-// lose ends a replica whose node n is gone; nil is one that is no member.
+// lose marks a replica as lost. n is its node, or nil if that node is not a member.
 func (b *builder) lose(s *service, r *cluster.Replica, n *node) {
 	b.plan.Lose = append(b.plan.Lose, r.ID)
 	b.dependOn(r)
@@ -208,8 +207,8 @@ func decide(a Action, r *cluster.Replica, why string) Decision {
 	}
 }
 
-// record writes the service's record when it changed, and tells of the
-// transitions that it makes.
+// record adds the service's record to the plan if it has changed, together with decisions and
+// events for its transitions.
 func (b *builder) record(s *service) {
 	stored := s.rec.ForFormat(b.format)
 	if s.old != nil && sameRecord(*s.old, stored) {
@@ -246,7 +245,7 @@ func (b *builder) record(s *service) {
 	}
 }
 
-// degradation returns what got worse between two records, or "".
+// degradation returns the reason if a service has become degraded between two records, or else "".
 func degradation(was, is cluster.Service) string {
 	switch {
 	case is.Rollout.State == cluster.RolloutPaused && was.Rollout.State != cluster.RolloutPaused:
@@ -276,7 +275,7 @@ func moveOrZero(ro *cluster.Rollout) cluster.SlotMove {
 	return cluster.SlotMove{}
 }
 
-// result closes the plan.
+// result finishes the plan and returns the Result.
 func (b *builder) result() Result {
 	r := Result{Wake: b.wake, Events: b.events, Explain: b.explain, More: b.more}
 	if b.empty() {

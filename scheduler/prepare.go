@@ -8,17 +8,16 @@ import (
 	"github.com/jaco-sh/jaco/cluster"
 )
 
-// Where an old replica has to stop first and what follows it goes to another node, in an update
-// or off a drained node, that node gets the image before the old one stops. The record of the
-// rollout names it (cluster.Prepares), which is how it learns of that. There is one at a time;
-// the others wait for their turn.
+// In an update or a drain, an old replica may have to stop before its replacement starts on another
+// node. That node then pulls the image before the old replica stops. It learns about this from the
+// rollout record (cluster.Prepares). The record names one slot at a time, and the other slots wait.
 
-// silentNode is how long a node may say nothing of an image that it is to get. One of an earlier
-// build never will, and fetches it once the old replica has stopped.
+// silentNode is how long to wait for a node to mention an image that it was asked to prefetch. A
+// node with an older version never does; it pulls the image once the old replica has stopped.
 const silentNode = 10 * time.Second
 
-// prepared is the node that got ready, or does, for the next replica of a slot; "" when none
-// does.
+// prepared returns the node that was asked to prefetch the image for the slot's next replica, or
+// "".
 func (s *service) prepared(sl *slot) string {
 	m := s.rec.Rollout.Move()
 	if m == nil || m.State != cluster.Prepares || m.Slot != sl.number || sl.old != nil && m.From != sl.old.Node {
@@ -27,7 +26,7 @@ func (s *service) prepared(sl *slot) string {
 	return m.To
 }
 
-// changesNode reports whether the slot's next replica is about to get its place.
+// changesNode reports whether the slot's next replica is about to be placed.
 func (s *service) changesNode(sl *slot) bool {
 	switch {
 	case sl.current != nil || sl.homeless || sl.waits:
@@ -38,8 +37,8 @@ func (s *service) changesNode(sl *slot) bool {
 	return sl.touched || len(sl.replicas) > 0 && sl.replicas[len(sl.replicas)-1].Stop
 }
 
-// prepare says why the old replica of a slot runs on: the node that what follows it goes to has
-// no image for it yet.
+// prepare asks the target node to prefetch the image for the slot's next replica. It returns why the
+// old replica must keep running meanwhile, or "" if it may stop.
 func (p *pass) prepare(s *service, sl *slot, to string) string {
 	if beat, heard := p.in.Images[to]; p.in.Images == nil || heard && beat == nil {
 		return ""
@@ -58,8 +57,8 @@ func (p *pass) prepare(s *service, sl *slot, to string) string {
 	return why
 }
 
-// elsewhereAwaits says what a node that was told to get ready lacks; trouble says that this is
-// for another reason than the time that it takes.
+// elsewhereAwaits returns why the node that was asked to prefetch an image is not ready, or "".
+// trouble is set if the pull has failed, as opposed to being in progress.
 func (p *pass) elsewhereAwaits(s *service, to string) (why string, trouble bool) {
 	image, beat := s.spec.Container.Image, p.in.Images[to]
 	if beat == nil {
@@ -73,7 +72,7 @@ func (p *pass) elsewhereAwaits(s *service, to string) (why string, trouble bool)
 		return fmt.Sprintf("%s does not get %s: %s", to, image, text), true
 	case !missing && beat.Claim >= s.accepted.Claim:
 		since := p.now.Sub(s.rec.Rollout.StepAt)
-		if since < 0 || since >= silentNode { // a clock that was wrong dated it ahead
+		if since < 0 || since >= silentNode { // a negative value means that a clock was ahead
 			return "", false
 		}
 		p.out.wakeAt(p.now.Add(silentNode - since))

@@ -7,17 +7,17 @@ import (
 	"github.com/jaco-sh/jaco/cluster"
 )
 
-// quarantine contains the effect of a scheduler bug. A plan that is refused by the very state that
-// it was computed from is not stale: proposing it again cannot succeed, and since a plan covers all
-// deployments, none would progress. The quarantine finds the deployments that cause the refusal,
-// leaves them out of plans, and reports that in their status. While it is active, every plan is
-// checked locally first, so that no refusal reaches the audit log.
+// quarantine limits the damage of a scheduler bug. If the state that a plan was computed from
+// refuses that plan, proposing it again cannot succeed. A plan covers all deployments, so none
+// would progress. The quarantine finds the deployments that cause the refusal, leaves them out of
+// plans, and reports that in their status. While it is active, every plan is checked locally first,
+// so that no refusal reaches the audit log.
 type quarantine struct {
 	active   bool
 	errors   map[string]error // by deployment; "" stands for volumes without one
-	view     *cluster.View    // at the last search
-	searches int              // since activation
-	retryAt  time.Time        // of the next search, unless the view changes first
+	view     *cluster.View    // the view at the last search
+	searches int              // number of searches since activation
+	retryAt  time.Time        // time of the next search, unless the view changes first
 }
 
 // activate is called after a failed proposal. It reports whether the plan itself is at fault.
@@ -125,8 +125,8 @@ func touchedDeployments(in Input, plan *cluster.ApplyPlan) []string {
 	return names
 }
 
-// report returns a plan that writes the refusal into the reasons of one deployment's services. It
-// has no plan if all reasons are current.
+// report returns a plan that records the refusal as the reason of one deployment's services. The
+// plan is nil if all reasons are up to date.
 func (q *quarantine) report(in Input) Result {
 	p := newPass(in)
 	for _, name := range sortedKeys(q.errors) {

@@ -5,19 +5,19 @@ import (
 	"github.com/jaco-sh/jaco/desired"
 )
 
-// quota counts what is assigned of a service against what its spec allows, as
-// the plan leaves it. Agents refuse what is beyond cluster.LimitOf and hold it
-// against the leader, so no creation may pass it, whatever led there.
+// quota counts a service's assigned replicas, including this plan's changes, against the limit of
+// its spec. Agents refuse replicas beyond cluster.LimitOf and treat them as misbehaviour of the
+// leader, so a plan must never exceed it.
 type quota struct {
 	limit cluster.Limit
 	total int
-	on    []int // of a global service, at each node
-	// pairs is how many slots have an old and a current replica, and surge how
-	// many may. What is beyond would take the places of slots that are empty.
+	on    []int // replicas by node index; only for a global service
+	// pairs is the number of slots that have both an old and a current replica, and surge is its
+	// maximum. More pairs would use up the quota of empty slots.
 	pairs, surge int
 }
 
-// newQuota counts the replicas of s that are meant to run.
+// newQuota counts the active replicas of s that are not being stopped.
 func (p *pass) newQuota(s *service) quota {
 	q := quota{limit: cluster.LimitOf(s.spec)}
 	q.surge = q.limit.Replicas - len(s.slots)
@@ -26,7 +26,7 @@ func (p *pass) newQuota(s *service) quota {
 		q.surge = len(s.slots)
 	}
 	if q.limit.Slot < 2 || s.order() == desired.StopFirst {
-		q.surge = 0 // also where only a node could tell that the image keeps data
+		q.surge = 0 // LimitOf does not know about volumes that only the image declares
 	}
 	for i := range s.slots {
 		if s.slots[i].paired() {
@@ -41,10 +41,10 @@ func (p *pass) newQuota(s *service) quota {
 	return q
 }
 
-// paired reports whether the slot has a replica and its replacement.
+// paired reports whether the slot has both an old replica and its replacement.
 func (sl *slot) paired() bool { return sl.old != nil && sl.current != nil }
 
-// charge books n more replicas of a service on a node.
+// charge adds n replicas on a node to the quota.
 func (p *pass) charge(q *quota, node string, n int) {
 	q.total += n
 	if i, ok := p.nodeAt[node]; ok && q.on != nil {
@@ -52,7 +52,8 @@ func (p *pass) charge(q *quota, node string, n int) {
 	}
 }
 
-// release gives back the place of a replica that this plan ends.
+// release returns the quota of a replica that this plan ends, and marks its resources as soon to be
+// free.
 func (p *pass) release(s *service, r *cluster.Replica) {
 	p.ends(s, r)
 	if s.spec != nil && !r.Stop && active(r) {
@@ -60,8 +61,7 @@ func (p *pass) release(s *service, r *cluster.Replica) {
 	}
 }
 
-// admits reports whether the slot may get one more replica, and says so when it
-// must wait for others to go.
+// admits reports whether the quota allows the slot another replica. If not, it adds a reason to s.
 func (p *pass) admits(s *service, sl *slot) bool {
 	q := &s.quota
 	have, where := q.total, ""
@@ -81,9 +81,8 @@ func (p *pass) admits(s *service, sl *slot) bool {
 	return false
 }
 
-// shed stops the replacements that are too many because a commit lowered the
-// limits in the midst of a rollout, those of the highest slots first. Their turn
-// comes again.
+// shed stops excess replacements after a commit has lowered the limits during a rollout, starting
+// with the highest slot. Those slots are updated again later.
 func (p *pass) shed(s *service) {
 	for i := len(s.slots) - 1; i >= 0 && s.quota.pairs > s.quota.surge; i-- {
 		if sl := &s.slots[i]; sl.paired() {

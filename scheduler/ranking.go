@@ -6,26 +6,26 @@ import (
 	"github.com/jaco-sh/jaco/desired"
 )
 
-// ranking is the candidates for a replica, the best one first in time that grows with
-// the logarithm of their number: each group of the topology is a heap of its members.
+// ranking orders the candidate nodes for a replica. Each group of the topology is a heap of its
+// members, so finding the best node and updating the order take logarithmic time.
 type ranking struct {
 	*topology
 	nodes  []node
 	pack   bool
 	groups []group
-	at     []int  // by member: its position in its group; -1 when no node of it is a candidate
-	failed []bool // by node: a replica of the service failed there lately; nil when none did
-	image  []bool // by node: it has the image; nil when none is known to
+	at     []int  // by member: its position in its group's heap, or -1 if it contains no candidate
+	failed []bool // by node: a replica of the service failed there recently; may be nil
+	image  []bool // by node: the node is known to have the image; may be nil
 }
 
 // group is a heap of nodes, or of smaller groups.
 type group struct {
 	ranking  *ranking
-	replicas int // of the service
+	replicas int // number of replicas of the service in the group
 	members  []int
 }
 
-// rank orders the nodes that are candidates for q.
+// rank returns a ranking of the nodes for which candidate returns true.
 func (p *pass) rank(q *request, candidate func(i int) bool) *ranking {
 	t := p.topology(q.spec.Placement)
 	r := &ranking{
@@ -43,7 +43,7 @@ func (p *pass) rank(q *request, candidate func(i int) bool) *ranking {
 			r.join(i)
 		}
 	}
-	for g := len(r.groups) - 1; g >= 0; g-- { // the parts of a group come after it
+	for g := len(r.groups) - 1; g >= 0; g-- { // children before parents
 		heap.Init(&r.groups[g])
 		member := len(r.nodes) + g
 		r.at[member] = -1
@@ -57,14 +57,14 @@ func (p *pass) rank(q *request, candidate func(i int) bool) *ranking {
 	return r
 }
 
-// join appends a member to its group, which is no heap yet.
+// join appends a member to its group, before the group's heap is initialised.
 func (r *ranking) join(member int) {
 	g := &r.groups[r.within[member]]
 	r.at[member] = len(g.members)
 	g.members = append(g.members, member)
 }
 
-// best is the index of the best node; -1 when there is none.
+// best returns the index of the best node, or -1 if there is none.
 func (r *ranking) best() int {
 	if len(r.groups[0].members) == 0 {
 		return -1
@@ -72,7 +72,7 @@ func (r *ranking) best() int {
 	return r.first(len(r.nodes))
 }
 
-// first is the best node of a member.
+// first returns the best node within a member.
 func (r *ranking) first(member int) int {
 	for member >= len(r.nodes) {
 		member = r.groups[member-len(r.nodes)].members[0]
@@ -80,8 +80,7 @@ func (r *ranking) first(member int) int {
 	return member
 }
 
-// add counts one more replica on the i-th node and puts it, and the groups that it is part
-// of, where they belong.
+// add counts one more replica on the i-th node, and reorders the node and its enclosing groups.
 func (r *ranking) add(i int) { r.count(i, 1) }
 
 func (r *ranking) count(i, replicas int) {
@@ -94,7 +93,7 @@ func (r *ranking) count(i, replicas int) {
 	}
 }
 
-// drop takes the i-th node out, and the groups that have no other one.
+// drop removes the i-th node, and any groups that become empty.
 func (r *ranking) drop(i int) {
 	empty := true
 	for member := i; r.within[member] >= 0; member = len(r.nodes) + r.within[member] {
@@ -108,8 +107,8 @@ func (r *ranking) drop(i int) {
 	}
 }
 
-// before reports whether member a of a group is better than member b: the group with fewer
-// replicas of the service, and between equals the one with the better member.
+// before reports whether member a ranks ahead of member b of the same group. The group with fewer
+// replicas of the service ranks ahead. Ties are broken by the groups' best members.
 func (r *ranking) before(a, b int) bool {
 	for a >= len(r.nodes) {
 		x, y := &r.groups[a-len(r.nodes)], &r.groups[b-len(r.nodes)]
@@ -121,11 +120,10 @@ func (r *ranking) before(a, b int) bool {
 	return r.nodeBefore(a, b)
 }
 
-// nodeBefore reports whether the i-th node is better than the j-th. Spread takes the
-// node with the fewest replicas of the service, then of all; pack the one with
-// the most reserved. Between equals the one is better on which no replica of the service
-// failed lately, then the one that has the image, then the one whose name comes first, as
-// nodes are sorted by it.
+// nodeBefore reports whether the i-th node ranks ahead of the j-th. The spread strategy prefers the
+// node with the fewest replicas of the service, then the fewest replicas overall. The pack strategy
+// prefers the node with the most reserved. Ties go to a node without a recent failure of the
+// service, then to a node that has the image, then to the first node by name.
 func (r *ranking) nodeBefore(i, j int) bool {
 	a, b := &r.nodes[i], &r.nodes[j]
 	switch {
@@ -147,15 +145,16 @@ func (r *ranking) nodeBefore(i, j int) bool {
 	return i < j
 }
 
-// shift counts more or fewer replicas of the service on the i-th node, as if some were there.
+// shift changes the replica count of the i-th node, in order to evaluate a hypothetical move.
 func (r *ranking) shift(i, replicas int) {
 	r.nodes[i].here += replicas
 	r.nodes[i].replicas += replicas
 	r.count(i, replicas)
 }
 
-// compare counts the replicas of the service where two nodes differ: in the outermost groups
-// that have not as many, or on the nodes. label is the number of what the groups differ in.
+// compare returns the service's replica counts for two nodes at the outermost topology level where
+// those counts differ, or else on the nodes themselves. label is the index of that level's label,
+// or len(r.labels) for the nodes.
 func (r *ranking) compare(i, j int) (atI, atJ, label int) {
 	atI, atJ, label = r.nodes[i].here, r.nodes[j].here, len(r.labels)
 	a, b := r.within[i], r.within[j]
@@ -180,10 +179,10 @@ func (g *group) Swap(i, j int) {
 	g.ranking.at[g.members[i]], g.ranking.at[g.members[j]] = i, j
 }
 
-// Push implements heap.Interface; a group only shrinks.
+// Push implements heap.Interface. It does nothing, because groups only shrink.
 func (g *group) Push(any) {}
 
-// Pop implements heap.Interface; nobody asks what went.
+// Pop implements heap.Interface. It returns nil, because no caller needs the removed member.
 func (g *group) Pop() any {
 	n := len(g.members) - 1
 	g.ranking.at[g.members[n]] = -1

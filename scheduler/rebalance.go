@@ -10,35 +10,35 @@ import (
 	"github.com/jaco-sh/jaco/desired"
 )
 
-// Once everything else has come to rest, replicas without data move one at a time: to a node
-// that is better by the ranking of new replicas, and away from a node that is under pressure.
+// When the cluster is idle, replicas without data are moved one at a time. A replica moves off a
+// node under pressure, or to a node that ranks better for new replicas.
 //
-// This ends. A move for the spread lowers, at the first level at which anything changes, the
-// sum of squares of what the groups and nodes hold: of the service, then of all. One for
-// pressure makes the spread of its own service no worse, and that service stays then until
-// something else happens to it. So none can undo another.
+// Rebalancing terminates. A move that improves the spread lowers the sum of the squared replica
+// counts at the outermost topology level that it changes, counting first the service's replicas and
+// then all replicas. A move for pressure never worsens its service's spread, and that service is
+// not moved again until its next rollout. No move can therefore undo another.
 
 const (
-	// nodeProbation is for how long every node has to be Ready before something moves.
+	// nodeProbation is how long all nodes must have been Ready before a replica moves.
 	nodeProbation = 5 * time.Minute
-	// spreadPause is between two rollouts or moves, pressurePause beside one for pressure:
-	// what it brought has to show first.
+	// spreadPause is the minimum delay between a rollout or move and the next move. pressurePause
+	// applies instead after a move for pressure, whose effect takes time to show.
 	spreadPause   = time.Minute
 	pressurePause = 15 * time.Minute
-	// failedMovePause is for how long a service stays whose replica could not move.
+	// failedMovePause is how long a service is not rebalanced after a failed move.
 	failedMovePause = 24 * time.Hour
 )
 
-// relocation is a move that would be worth it.
+// relocation is a candidate move of one replica.
 type relocation struct {
 	service     *service
 	replica     *cluster.Replica
-	from, to    int // nodes
+	from, to    int // node indexes
 	why         string
 	forPressure bool
 }
 
-// rebalance begins the next move, when it is time for one.
+// rebalance starts one move if the cluster is idle and a move would help.
 func (p *pass) rebalance() {
 	if p.in.Still || p.in.View.Cluster.NoRebalance || p.out.more || !p.out.empty() || !p.atRest() {
 		return
@@ -60,7 +60,7 @@ func (p *pass) rebalance() {
 	}
 }
 
-// atRest reports whether nothing is on its way, and no node is missing.
+// atRest reports whether all nodes are Ready, no rollout is in progress and no replica is stopping.
 func (p *pass) atRest() bool {
 	for i := range p.nodes {
 		if n := &p.nodes[i]; !n.removed && n.state != cluster.NodeReady {
@@ -76,8 +76,8 @@ func (p *pass) atRest() bool {
 	return true
 }
 
-// rolls reports whether a rollout of s goes on. One that waits for a place or for data may do
-// so for ever, and nothing waits for it.
+// rolls reports whether a rollout of s is making progress. A rollout that waits for a node or for
+// data does not count, because it could block rebalancing indefinitely.
 func (p *pass) rolls(s *service) bool {
 	ro := &s.rec.Rollout
 	if ro.State != cluster.RolloutProgressing || lasting(s.rec.Code()) {
@@ -90,7 +90,8 @@ func (p *pass) rolls(s *service) bool {
 	})
 }
 
-// discountRuns takes the runs of jobs out of the count: they are over soon.
+// discountRuns subtracts the runs of triggered jobs from the nodes' replica counts, because they
+// are short-lived.
 func (p *pass) discountRuns() {
 	for _, s := range p.services {
 		if !s.triggered() {
@@ -104,8 +105,8 @@ func (p *pass) discountRuns() {
 	}
 }
 
-// quietFrom is from when on something may move, if nothing else happens until then. What is
-// dated ahead was written by a clock that was wrong.
+// quietFrom returns the earliest time for the next move. It ignores future timestamps, which come
+// from a wrong clock.
 func (p *pass) quietFrom() time.Time {
 	var from time.Time
 	after := func(t time.Time, pause time.Duration) {
@@ -132,8 +133,8 @@ func (p *pass) quietFrom() time.Time {
 	return from
 }
 
-// free reports whether the replicas of s may move for the sake of others: all is well with it,
-// it leaves nothing behind, and somebody serves meanwhile.
+// free reports whether the replicas of s may be rebalanced. The service must be steady, have no
+// data on its nodes, and stay available during the move.
 func (p *pass) free(s *service) bool {
 	if s.spec == nil || s.needsWork || s.spec.NoRebalance || s.spec.Mode == desired.Global || s.spec.Placement.Strategy == desired.Pack ||
 		runsOnce(s.spec) || s.triggered() || s.unnamed || p.volumes.unnamed[s.key] != nil ||
@@ -155,8 +156,8 @@ func (p *pass) free(s *service) bool {
 	return true
 }
 
-// uneven reports whether a replica of s might have a better place. It is a quick look, which no
-// filter takes part in.
+// uneven reports whether a replica of s might have a better node. It is a cheap check that does not
+// run the placement filters.
 func (p *pass) uneven(s *service) bool {
 	if !p.free(s) {
 		return false
@@ -173,7 +174,7 @@ func (p *pass) uneven(s *service) bool {
 			count[g]++
 		}
 	}
-	most := make([]int, len(t.sizes)) // of the parts of each group
+	most := make([]int, len(t.sizes)) // by group: the highest count among its subgroups
 	for g := 1; g < len(count); g++ {
 		whole := t.within[len(p.nodes)+g]
 		most[whole] = max(most[whole], count[g])
@@ -186,7 +187,7 @@ func (p *pass) uneven(s *service) bool {
 	return false
 }
 
-// leastLoad is how many replicas the emptiest node has that takes any.
+// leastLoad returns the lowest replica count among the nodes that accept replicas.
 func (p *pass) leastLoad() int {
 	if p.least == nil {
 		least := math.MaxInt - 1
@@ -200,8 +201,8 @@ func (p *pass) leastLoad() int {
 	return *p.least
 }
 
-// betterPlace finds a replica that would be placed on a better node now, on the fullest node
-// that has one.
+// betterPlace returns a move that improves the spread, or nil. It prefers the source node with the
+// most replicas.
 func (p *pass) betterPlace() *relocation {
 	var best *relocation
 	for _, s := range p.services {
@@ -226,8 +227,8 @@ func (p *pass) betterPlace() *relocation {
 	return best
 }
 
-// gain says what is better about another node for a replica that is not counted on its own
-// now; "" when nothing is.
+// gain describes how moving a replica between two nodes would improve the spread, or returns "" if
+// it would not. The caller must already have subtracted the replica from its node.
 func (r *ranking) gain(from, to int) string {
 	a, b := &r.nodes[from], &r.nodes[to]
 	here, there, label := r.compare(from, to)
@@ -242,7 +243,7 @@ func (r *ranking) gain(from, to int) string {
 	return ""
 }
 
-// rankMoves ranks the nodes for replicas of s that run already.
+// rankMoves ranks the possible target nodes for moving a replica of s.
 func (p *pass) rankMoves(s *service, suits func(*node) bool) *ranking {
 	q := p.request(s, s.spec)
 	q.pin, q.slot, q.leaving, q.frees = "", nil, nil, false
@@ -253,8 +254,8 @@ func (p *pass) rankMoves(s *service, suits func(*node) bool) *ranking {
 	})
 }
 
-// beginMove records the move. The plans that follow replace the replica as they would for a
-// new spec.
+// beginMove records a move in the service's rollout. Later plans replace the replica as they would
+// for a new spec.
 func (p *pass) beginMove(m *relocation) {
 	s, to := m.service, &p.nodes[m.to]
 	move := cluster.SlotMove{State: cluster.Moving, Slot: m.replica.Slot, From: m.replica.Node, To: to.name, Why: m.why, ForPressure: m.forPressure}

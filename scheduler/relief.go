@@ -6,7 +6,7 @@ import (
 	"github.com/jaco-sh/jaco/cluster"
 )
 
-// pressed reports whether a node is under pressure.
+// pressed reports whether any node is under CPU or memory pressure.
 func (p *pass) pressed() bool {
 	for i := range p.nodes {
 		if p.nodes[i].pressure.Short != "" {
@@ -16,8 +16,8 @@ func (p *pass) pressed() bool {
 	return false
 }
 
-// relief finds a replica that makes way on a node that is under pressure for those beside it:
-// the one for which most is reserved of what is short there.
+// relief returns a move that relieves a node under pressure, or nil. It chooses the replica that
+// reserves the most of the scarce resource.
 func (p *pass) relief() *relocation {
 	var best *relocation
 	most := int64(-1)

@@ -21,13 +21,14 @@ func (p *pass) retire(s *service) {
 	p.out.note(Decision{Action: ActionDrop, Deployment: s.key.Deployment, Service: s.key.Service, Why: "nothing is left of it"})
 }
 
-// removeSurplus ends the slots that scaling down, or a global service's node
-// that no longer qualifies, left over.
+// removeSurplus ends the slots that are no longer wanted, because the service was scaled down or a
+// node is no longer eligible for a global service.
 func (p *pass) removeSurplus(s *service) {
 	for i := range s.surplus {
 		replicas := s.surplus[i].replicas
 		if keeper := p.keeperOf(s, &s.surplus[i]); keeper != nil {
-			// The slot may be wanted again, and then where its data is.
+			// Keep the record, so that the slot returns to its data if the service is scaled up
+			// again.
 			replicas = slices.DeleteFunc(slices.Clone(replicas), func(r *cluster.Replica) bool {
 				return r == keeper && r.Phase.Final()
 			})
@@ -36,7 +37,8 @@ func (p *pass) removeSurplus(s *service) {
 	}
 }
 
-// end stops, loses and forgets replicas and returns how many are not final yet.
+// end stops the active replicas, or marks them lost if their node is gone, and removes the records
+// of final ones. It returns the number that were not final.
 func (p *pass) end(s *service, replicas []*cluster.Replica, why string) int {
 	left := 0
 	for _, r := range replicas {
@@ -45,7 +47,7 @@ func (p *pass) end(s *service, replicas []*cluster.Replica, why string) int {
 		case r.Phase.Final():
 			p.out.remove(s, r, why)
 			continue
-		case n != nil && n.standing == nodeGone && p.pendingFenceOf(s, r, n) == nil: // a volume is waited for no more
+		case n != nil && n.standing == nodeGone && p.pendingFenceOf(s, r, n) == nil: // an unwanted replica does not wait for its volume's node
 			p.release(s, r)
 			p.out.lose(s, r, n)
 		case !r.Stop:
@@ -58,8 +60,8 @@ func (p *pass) end(s *service, replicas []*cluster.Replica, why string) int {
 	return left
 }
 
-// witness is the newest replica of the spec that failed, once it has ended: its log says why
-// the revision was taken back.
+// witness returns the newest replica of the spec that caused a rollback, if it has ended, or else
+// nil. Its record is kept because its log shows why the revision failed.
 func (p *pass) witness(s *service) *cluster.Replica {
 	spec, blamed := p.blamed[s.key]
 	if !blamed {
@@ -77,10 +79,11 @@ func (p *pass) witness(s *service) *cluster.Replica {
 	return newest
 }
 
-// forget removes the records of finished replicas that are no longer needed. The newest record of
-// a slot stays until it is replaced, because it holds the back-off, the node and the failure; a
-// lost replica stays until the slot serves again. Also retained are the slot's keeper, the opener,
-// the witness, and runs of a job that may count again or that a rollback has not undone.
+// forget removes the records of final replicas that are no longer needed. The newest record of a
+// slot stays until it is replaced, because it holds the back-off, the node and the failure. A lost
+// replica stays until the slot serves again. Also retained are the replicas that dataRecordOf,
+// dependencyProof and rollbackCause return, and runs of a job that may count again or that a
+// rollback has not undone.
 func (p *pass) forget(s *service) {
 	opener, witness := s.opener(), p.witness(s)
 	for i := range s.slots {

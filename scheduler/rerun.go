@@ -9,12 +9,12 @@ import (
 	"github.com/jaco-sh/jaco/desired"
 )
 
-// A gate's run counts only for the data that it migrated, which the gate's record names
-// (cluster.Service.GateData). When that data is replaced, the earlier runs are stale and the gate
-// runs again. The record changes only when the new run is created, so the earlier runs count again
-// if the replacement is rolled back before that.
+// A run of a migration gate counts only for the data that it migrated, which the gate's record
+// names (cluster.Service.GateData). When that data is replaced, the earlier runs are stale and the
+// gate runs again. The record changes only when the new run is created, so the earlier runs count
+// again if the replacement is rolled back before that.
 
-// gateState is how the runs of a gate relate to the data that is live now.
+// gateState relates the runs of a migration gate to the data that is live now.
 type gateState struct {
 	data []cluster.DataBranch
 	// replaced reports that data differs from the recorded data, and no run was created since.
@@ -60,7 +60,7 @@ func (p *pass) gateData(s *service) (data []cluster.DataBranch, replaced bool) {
 			}
 			now := cluster.DataBranch{Engine: u.Engine}
 			live := cluster.LiveCopy(p.copiesOf(u.Engine), u.Engine)
-			if live != nil && spec.Mode != desired.Global && (spec.Replicas <= 1 || u.Shared) { // else each replica has its own copy
+			if live != nil && spec.Mode != desired.Global && (spec.Replicas <= 1 || u.Shared) { // otherwise each replica has its own copy
 				now.Branch = live.Branch
 			}
 			switch i := slices.IndexFunc(s.rec.GateData, func(o cluster.DataBranch) bool { return o.Engine == u.Engine }); {

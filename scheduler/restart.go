@@ -8,31 +8,31 @@ import (
 	"github.com/jaco-sh/jaco/desired"
 )
 
-// The back-off of restarts in one slot.
+// The back-off between restarts in one slot.
 const (
 	firstBackOff = time.Second
 	maxBackOff   = time.Minute
-	// healthyReset is how long a replica must have been healthy for the next
-	// start to count as the first again.
+	// healthyReset is how long a replica must have been healthy for the attempt count to be reset.
 	healthyReset = 10 * time.Minute
-	// clockBackOff follows a replica that was rejected for a wrong clock, which counts as no
-	// start. By then the leader has heard that the node does not follow.
+	// clockBackOff is the delay after a node has rejected a replica because of a wrong clock. Such
+	// a rejection does not count as an attempt. The delay gives the leader time to learn that the
+	// node has refused the revision.
 	clockBackOff = 10 * time.Second
 )
 
-// verdict says whether and when a slot gets its next replica.
+// verdict is the decision on whether and when a slot gets its next replica.
 type verdict struct {
 	never   bool
 	attempt int
-	again   bool      // what ended did the same
-	at      time.Time // not before; zero: now
-	due     time.Time // of a job's run
+	again   bool      // the replica is a restart of the previous one
+	at      time.Time // earliest start; zero means now
+	due     time.Time // the time for which a job's run is due
 	request cluster.RunID
 	why     string
 }
 
-// fill gives every empty slot its replica: for the first time, after the one
-// before made room, or after it ended.
+// fill creates a replica in every empty slot, subject to dependencies, the restart policy and
+// back-off.
 func (p *pass) fill(s *service) {
 	gate := p.unreadyDependency(s)
 	for i := range s.slots {
@@ -68,7 +68,7 @@ func (p *pass) fill(s *service) {
 	}
 }
 
-// awaitStop says so when what a slot waits for is a node that does not answer.
+// awaitStop adds a reason to s if the slot waits for a replica to stop on a node that is not Ready.
 func (p *pass) awaitStop(s *service, sl *slot) {
 	for _, r := range sl.replicas {
 		if active(r) && !p.acts(r.Node) {
@@ -91,17 +91,16 @@ func (p *pass) specToFill(s *service, sl *slot, gate string) *desired.Service {
 	return nil
 }
 
-// restart judges the last replica of a slot before a replica of spec follows.
+// restart decides whether and when a replica of spec follows last, the slot's most recent final
+// replica.
 //
-// A replica that was told to stop, that ran another spec, that is from before
-// the present rollout, or that was lost with its node is followed at once: none
-// of these is a restart. After one that ended by
-// itself the restart policy decides. One that never became healthy is followed
-// after a back-off from its end. After one that did, the back-off is a distance
-// between starts: it counts from when it became healthy and is nothing the first
-// time, so that one that comes up and falls over waits longer each time. One
-// that was healthy until somebody's hand ended it is followed at once, and does
-// not count.
+// The next replica starts at once if last was stopped, ran another spec, predates the current
+// rollout, or was lost. None of these counts as a failed attempt, and neither does a healthy
+// replica that was ended manually.
+//
+// Otherwise the restart policy applies. If last never became healthy, the back-off counts from its
+// end. If it did, the back-off counts from when it became healthy and is zero the first time. A
+// replica that keeps crashing soon after it starts therefore waits longer each time.
 func (p *pass) restart(s *service, spec *desired.Service, last *cluster.Replica) verdict {
 	ro := &s.rec.Rollout
 	switch {
@@ -132,7 +131,7 @@ func (p *pass) restart(s *service, spec *desired.Service, last *cluster.Replica)
 	v := verdict{attempt: attempt, again: true, why: "ended" + because(last)}
 	switch {
 	case last.Drift && !last.HealthyAt.IsZero():
-		v.attempt = last.Attempt // nothing is wrong with it
+		v.attempt = last.Attempt // ended manually, which is not a failure
 	case policy.Delay > 0:
 		v.at = last.FinishedAt.Add(policy.Delay)
 	case attempt == 0:
@@ -144,7 +143,7 @@ func (p *pass) restart(s *service, spec *desired.Service, last *cluster.Replica)
 	return v
 }
 
-// backOff doubles from firstBackOff with each attempt.
+// backOff returns the delay for an attempt. It doubles from firstBackOff up to maxBackOff.
 func backOff(attempt int) time.Duration {
 	d := firstBackOff
 	for range attempt {
@@ -155,7 +154,8 @@ func backOff(attempt int) time.Duration {
 	return d
 }
 
-// ranFor is for how long a final replica had been healthy.
+// ranFor returns the time from when a final replica became healthy until it ended, or 0 if it never
+// became healthy.
 func ranFor(r *cluster.Replica) time.Duration {
 	if r.HealthyAt.IsZero() {
 		return 0
@@ -163,7 +163,8 @@ func ranFor(r *cluster.Replica) time.Duration {
 	return r.FinishedAt.Sub(r.HealthyAt)
 }
 
-// upFor is for how long a final replica had been started.
+// upFor returns the time from when a final replica started until it ended, or 0 if it never
+// started.
 func upFor(r *cluster.Replica) time.Duration {
 	if r.StartedAt.IsZero() {
 		return 0
@@ -171,13 +172,12 @@ func upFor(r *cluster.Replica) time.Duration {
 	return r.FinishedAt.Sub(r.StartedAt)
 }
 
-// lasted reports whether a final replica of spec had passed the gate of a
-// rollout.
+// lasted reports whether a final replica of spec had become stable before it ended.
 func lasted(r *cluster.Replica, spec *desired.Service) bool {
 	return !r.HealthyAt.IsZero() && !spec.Job && ranFor(r) >= monitorOf(spec, cluster.HasHealthcheck(spec))
 }
 
-// create places a replica of spec in the slot, and reports whether that was possible.
+// create places a new replica of spec in the slot, and reports whether it succeeded.
 func (p *pass) create(s *service, sl *slot, spec *desired.Service, v verdict) bool {
 	if p.out.full() || !p.admits(s, sl) {
 		return false
@@ -218,7 +218,7 @@ func (p *pass) create(s *service, sl *slot, spec *desired.Service, v verdict) bo
 	s.rec.NextSerial++
 	sl.touched, s.placed = true, n.name
 	if hasVolume(spec) {
-		sl.keeper = nil // the new one is it
+		sl.keeper = nil // the new replica's record now shows where the data is
 	}
 	p.occupyVolumes(s, sl, spec, n.name)
 	p.book(s, spec, i, r.ID)
@@ -232,7 +232,7 @@ func (p *pass) create(s *service, sl *slot, spec *desired.Service, v verdict) bo
 	return true
 }
 
-// node is where the slot's replicas are or were last; "" when there are none.
+// node returns the node of the slot's old replica, or else of its last final replica, or "".
 func (sl *slot) node() string {
 	switch {
 	case sl.old != nil:

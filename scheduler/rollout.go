@@ -10,8 +10,8 @@ import (
 	"github.com/jaco-sh/jaco/desired"
 )
 
-// advanceRollout begins, pauses and tidies up a rollout: it stops what has served its
-// time and starts nothing.
+// advanceRollout starts or pauses a rollout, and stops the replicas that are no longer needed. It
+// creates no replicas.
 func (p *pass) advanceRollout(s *service) {
 	p.begin(s)
 	ro := &s.rec.Rollout
@@ -28,9 +28,9 @@ func (p *pass) advanceRollout(s *service) {
 	}
 }
 
-// rollOut replaces old replicas by current ones, as many at a time and as fast
-// as the service's update rules allow. Empty slots come before it: they take
-// nothing away, and whether they have a place tells what the rest must serve.
+// rollOut replaces old replicas, as fast as the service's update_config allows. It must run after
+// fillSlots: filling empty slots costs no availability, and shows which slots cannot be placed and
+// so do not count towards it.
 func (p *pass) rollOut(s *service) {
 	if s.rec.Rollout.State != cluster.RolloutProgressing {
 		return
@@ -74,12 +74,13 @@ func (p *pass) begin(s *service) {
 	*ro = cluster.Rollout{State: state, Revision: revision, SpecHash: hash, StartedAt: p.begins()}
 }
 
-// gaveUp reports whether the slot's last replica failed and is not to be started again.
+// gaveUp reports whether the slot's last replica failed and the restart policy forbids another
+// attempt.
 func (p *pass) gaveUp(s *service, sl *slot) bool {
 	return sl.last != nil && sl.current == nil && sl.old == nil && sl.stopping == 0 && !s.completed(sl) && p.restart(s, s.spec, sl.last).never
 }
 
-// swap stops each old replica whose replacement has passed, and any extra replica in a slot.
+// swap stops each old replica whose replacement is stable, and any extra replica in a slot.
 func (p *pass) swap(s *service) {
 	for i := range s.slots {
 		sl := &s.slots[i]
@@ -97,7 +98,7 @@ func (p *pass) swap(s *service) {
 		}
 		ok, at := p.settled(s, sl.current)
 		switch {
-		case ok && !p.acts(sl.current.Node): // it may be dead by now
+		case ok && !p.acts(sl.current.Node): // the replacement may have died unnoticed
 			p.silent(s, sl, sl.current)
 		case ok:
 			p.dependOnServing(sl.current)
@@ -108,7 +109,7 @@ func (p *pass) swap(s *service) {
 	}
 }
 
-// halt tells a replica of sl to stop.
+// halt adds the stop of a replica to the plan, and updates the slot and the quota.
 func (p *pass) halt(s *service, sl *slot, r *cluster.Replica, why string) {
 	if sl.paired() && (r == sl.old || r == sl.current) {
 		s.quota.pairs--
@@ -126,14 +127,14 @@ func (p *pass) halt(s *service, sl *slot, r *cluster.Replica, why string) {
 	}
 }
 
-// besideOld reports whether the slot's replacement ended and is to be started
-// once more beside the old replica. Where the old one has to stop first, the slot
-// waits for its turn like any other.
+// besideOld reports whether the slot's replacement has ended and should be retried while the old
+// replica keeps running. With stop-first updates, the slot instead waits for its turn like any
+// other.
 func (p *pass) besideOld(s *service, sl *slot) bool {
 	return s.order() == desired.StartFirst && p.triedInRollout(s, sl.last)
 }
 
-// retry starts a replacement that ended once more, beside the old replica.
+// retry restarts failed replacements while their old replicas keep running.
 func (p *pass) retry(s *service) {
 	for i := range s.slots {
 		sl := &s.slots[i]
@@ -151,7 +152,7 @@ func (p *pass) retry(s *service) {
 	}
 }
 
-// makeRoom stops the old replica of a slot, whose place is the new one's from then on.
+// makeRoom stops the slot's old replica and reserves its resources for the replacement.
 func (p *pass) makeRoom(s *service, sl *slot) {
 	old := sl.old
 	p.dependOnAllServing(s)
@@ -159,8 +160,8 @@ func (p *pass) makeRoom(s *service, sl *slot) {
 	p.keepRoom(s, sl, old)
 }
 
-// step starts replacing further slots while the parallelism allows, those
-// whose old replica does not serve first.
+// step starts replacing more slots, up to the update parallelism. Slots with an unhealthy old
+// replica go first.
 func (p *pass) step(s *service) {
 	parallel := s.spec.Update.Parallelism
 	if parallel <= 0 {
@@ -195,9 +196,9 @@ func (p *pass) step(s *service) {
 	}
 }
 
-// shrinking reports whether surplus slots are being stopped. Until they are, no
-// wanted one is stopped for a new spec: nothing would tell the two apart. The
-// slots of a global service are told apart by their nodes.
+// shrinking reports whether surplus slots of a stop-first service are still stopping. Until they
+// have stopped, no wanted slot is stopped for an update, because a later pass could not distinguish
+// the two. Global services are exempt, because their slots are identified by node.
 func (p *pass) shrinking(s *service) bool {
 	if s.spec.Mode == desired.Global || s.order() != desired.StopFirst {
 		return false
@@ -207,16 +208,16 @@ func (p *pass) shrinking(s *service) bool {
 	})
 }
 
-// progress is how far a rollout is.
+// progress holds the slot counts of a rollout.
 type progress struct {
-	slots    int // that some node could run now
-	inFlight int // of them, being replaced
-	serving  int // of them, with a replica that serves
+	slots    int // slots that can run on some node now
+	inFlight int // those of them that are being replaced
+	serving  int // those of them that have a serving replica
 }
 
-// progress counts the slots. Failed ones, which the rollout may lose if it came
-// here, hold nothing up; those that have no node count for nothing, or a rollout
-// would wait with them.
+// progress counts the slots of a rollout. Failed slots do not count as in flight, because a rollout
+// that is still progressing tolerates them. Slots that wait for data or cannot be placed are left
+// out, so that they do not block the rollout.
 func (p *pass) progress(s *service) progress {
 	var n progress
 	for i := range s.slots {
@@ -247,14 +248,14 @@ func (p *pass) progress(s *service) progress {
 	return n
 }
 
-// silent says that a slot waits to hear from the node of r.
+// silent adds the reason that a slot is waiting for the node of r to respond.
 func (p *pass) silent(s *service, sl *slot, r *cluster.Replica) {
 	if n := p.node(r.Node); n != nil {
 		s.addReason(reasonSilent, reasonf(cluster.ServiceOther, "slot %d waits for %s, which is %s", sl.number, n.name, n.stateText()))
 	}
 }
 
-// waiting lists the slots whose old replica may be replaced next, unhealthy ones first.
+// waiting returns the slots whose old replica may be replaced next, unhealthy ones first.
 func (p *pass) waiting(s *service) []*slot {
 	var queue []*slot
 	for i := range s.slots {
@@ -280,8 +281,7 @@ func (p *pass) waiting(s *service) []*slot {
 	return queue
 }
 
-// delayOver reports whether update_config.delay has passed since the last batch
-// became healthy.
+// delayOver reports whether update_config.delay has passed since the last batch became stable.
 func (p *pass) delayOver(s *service) bool {
 	if s.spec.Update.Delay <= 0 {
 		return true
@@ -295,8 +295,7 @@ func (p *pass) delayOver(s *service) bool {
 	return false
 }
 
-// lastStep is when the newest replica of this rollout passed the gate; zero
-// when none did.
+// lastStep returns the latest time at which a replica of this rollout became stable, or zero.
 func (p *pass) lastStep(s *service) time.Time {
 	var last time.Time
 	for i := range s.slots {
@@ -314,10 +313,9 @@ func (p *pass) lastStep(s *service) time.Time {
 	return last
 }
 
-// order is start-first unless the spec says otherwise or two replicas of it
-// cannot share a node: a fixed host port and a volume belong to one at a time, and a job never
-// runs twice at a time. Where
-// there is no room for both, a slot yields (noPlace).
+// order returns the effective update order. It is stop-first if the spec asks for that, or if two
+// replicas cannot run at once because the service has a fixed host port or a volume, or is a job. A
+// start-first slot may still stop first if there is no room for both replicas (see handleUnplaced).
 func (s *service) order() desired.Order {
 	fixed := slices.ContainsFunc(s.spec.Container.Ports, func(p desired.Port) bool { return p.Host != 0 })
 	volume := slices.ContainsFunc(s.spec.Container.Mounts, func(m desired.Mount) bool { return m.Kind == desired.VolumeMount })
@@ -327,8 +325,8 @@ func (s *service) order() desired.Order {
 	return desired.StartFirst
 }
 
-// wouldFit reports whether the new replica finds a place once the old one is
-// gone. Without one the old one stays.
+// wouldFit reports whether the slot's old replica may stop now. That requires a node that will fit
+// the replacement afterwards and that has its image.
 func (p *pass) wouldFit(s *service, sl *slot) bool {
 	if !p.findHome(s, sl, s.spec) {
 		return false
@@ -356,8 +354,8 @@ func (p *pass) wouldFit(s *service, sl *slot) bool {
 	return false
 }
 
-// dependOnAllServing makes the plan void when a replica that serves changes:
-// the count of those that may stop rests on them.
+// dependOnAllServing makes the plan conditional on all serving replicas of s being unchanged,
+// because they determine how many replicas may stop.
 func (p *pass) dependOnAllServing(s *service) {
 	for i := range s.slots {
 		for _, r := range []*cluster.Replica{s.slots[i].current, s.slots[i].old} {
@@ -368,15 +366,15 @@ func (p *pass) dependOnAllServing(s *service) {
 	}
 }
 
-// dependOnServing makes the plan void when r or its node changes.
+// dependOnServing makes the plan conditional on r and its node being unchanged.
 func (p *pass) dependOnServing(r *cluster.Replica) {
 	p.out.dependOn(r)
 	p.out.dependOnNode(r.Node, p.node(r.Node))
 }
 
-// finishRollout closes a rollout in which every slot has passed the gate, or
-// failed and was passed over, and no old replica is left. Slots that have no node
-// are not waited for once another one showed what the spec is worth.
+// finishRollout ends a rollout once no old replica is left and every slot is stable, has completed,
+// or has failed and been skipped. Slots that wait for data or cannot be placed are ignored,
+// provided that at least one other slot has tried the spec.
 func (p *pass) finishRollout(s *service) {
 	ro := &s.rec.Rollout
 	if ro.State != cluster.RolloutProgressing && ro.State != cluster.RolloutPaused {

@@ -7,10 +7,10 @@ import (
 	"github.com/jaco-sh/jaco/desired"
 )
 
-// need is what a replica takes of a node and no other replica can have.
+// need is the set of node resources that a replica reserves exclusively.
 type need struct {
 	cpu, memory int64
-	ports       []desired.Port // with a fixed host port
+	ports       []desired.Port // only ports with a fixed host port
 }
 
 func needOf(spec *desired.Service) need {
@@ -27,17 +27,17 @@ func needOf(spec *desired.Service) need {
 	return n
 }
 
-// keptRoom is what a slot whose replica made room for another spec is to get. No other
-// slot gets it meanwhile.
+// keptRoom is a reservation for the replacement of a replica that was stopped first. It prevents
+// other slots from taking the freed resources.
 type keptRoom struct {
 	slot *slot
 	need
-	// held is what of it the replica that ends still has.
+	// held is what the stopping replica still occupies.
 	held need
 }
 
-// keepRoom keeps the place of the replica that made room in sl, unless the next one may
-// not run there.
+// keepRoom reserves resources on the node of the stopped replica r for its replacement, unless the
+// replacement may not run there.
 func (p *pass) keepRoom(s *service, sl *slot, r *cluster.Replica) {
 	n, spec := p.node(r.Node), s.fallback()
 	if !s.madeRoom(r) || n == nil || !n.standing.keeps() || fixedRefusal(spec, n).kind != fits {
@@ -50,11 +50,12 @@ func (p *pass) keepRoom(s *service, sl *slot, r *cluster.Replica) {
 	n.kept, p.keeps = append(n.kept, k), true
 }
 
-// madeRoom reports whether r was stopped for another spec than its own.
+// madeRoom reports whether the stopped replica r has an outdated spec, and so was stopped for an
+// update.
 func (s *service) madeRoom(r *cluster.Replica) bool { return r.SpecHash != s.spec.SpecHash }
 
-// keepRooms finds what the state says of room: which slots a replica made room in, and
-// where an old replica is about to go.
+// keepRooms rebuilds the reservations of s from the state. It also marks old replicas that already
+// have a replacement as ending.
 func (p *pass) keepRooms(s *service) {
 	if s.triggered() {
 		return
@@ -73,7 +74,7 @@ func (p *pass) keepRooms(s *service) {
 	}
 }
 
-// useRoom ends what is kept for a slot that has a replica again.
+// useRoom drops the reservations of a slot that has a replica again.
 func (p *pass) useRoom(sl *slot) {
 	if !p.keeps {
 		return
@@ -85,7 +86,7 @@ func (p *pass) useRoom(sl *slot) {
 	}
 }
 
-// ends books that a replica is on its way out: what it has will be free.
+// ends records that a replica is ending, so its resources will soon be free.
 func (p *pass) ends(s *service, r *cluster.Replica) {
 	n := p.node(r.Node)
 	if n == nil || slices.Contains(n.ending, r.ID) {
@@ -97,7 +98,7 @@ func (p *pass) ends(s *service, r *cluster.Replica) {
 	n.endingMemory += leaves.memory
 }
 
-// load is what is reserved on n for others than the replica that q asks for.
+// load returns the CPU and memory on n that are not available to the replica that q requests.
 func (n *node) load(q *request) (cpu, memory int64) {
 	cpu, memory = n.usedCPU, n.usedMemory
 	if q.later {
@@ -120,8 +121,8 @@ func (n *node) load(q *request) (cpu, memory int64) {
 	return cpu, memory
 }
 
-// roomRefusal asks whether the reservations fit. A service that reserves
-// nothing fits anywhere, also on a node whose capacity is not known yet.
+// roomRefusal refuses a node that lacks the CPU or memory that the spec reserves. A spec without
+// reservations fits anywhere, even on a node whose capacity is not known yet.
 func roomRefusal(q *request, n *node) refusal {
 	want := &q.spec.Container.Resources
 	if want.MemoryReservation <= 0 && want.CPUReservation <= 0 {
@@ -137,7 +138,7 @@ func roomRefusal(q *request, n *node) refusal {
 	return refusal{}
 }
 
-// portRefusal asks whether the host ports are free, whoever holds them.
+// portRefusal refuses a node on which one of the spec's host ports is in use or reserved.
 func portRefusal(q *request, n *node) refusal {
 	if len(n.ports)+len(n.kept) == 0 {
 		return refusal{}
@@ -162,8 +163,7 @@ func portRefusal(q *request, n *node) refusal {
 	return refusal{}
 }
 
-// fitsLater reports whether a node can take the replica once all has ended that is on its
-// way out.
+// fitsLater reports whether some node can take the replica once all ending replicas have ended.
 func (p *pass) fitsLater(q *request) bool {
 	q.later = true
 	defer func() { q.later = false }()
@@ -175,13 +175,12 @@ func (p *pass) fitsLater(q *request) bool {
 	return false
 }
 
-// noPlace decides what follows when no node can take the replica that q asks for. What is
-// on its way out may make room. Where updates start first and only the old replica is in
-// the way, that one yields, unless the file asks for the order: to wait for room that its
-// own end alone can give would be to wait for ever.
+// noPlace handles a replica that no node can take now. The slot waits if ending replicas will free
+// enough resources. If only the slot's own old replica is in the way, waiting would never end, so
+// the slot switches to stop-first unless the compose file sets the order explicitly.
 func (p *pass) noPlace(s *service, q *request) {
 	sl := q.slot
-	if sl.drains || s.moves(sl) && sl.old != nil { // another one took the room; it runs on where it is
+	if sl.drains || s.moves(sl) && sl.old != nil { // the target has filled up, so the old replica keeps running
 		s.addReason(reasonLimit, reasonf(cluster.ServiceOther, "slot %d waits for room on another node", sl.number))
 		return
 	}
@@ -202,8 +201,8 @@ func (p *pass) noPlace(s *service, q *request) {
 	}
 }
 
-// roomComes looks once more at a slot that is stuck: who has its room may have been told to
-// end since.
+// roomComes reports whether a stuck slot will fit after all, because this pass has since stopped
+// other replicas. If so, it clears sl.stuck.
 func (p *pass) roomComes(s *service, sl *slot) bool {
 	q := p.request(s, s.spec)
 	q.pin, q.slot, q.leaving, q.frees = sl.pin, sl, sl.old, false
@@ -220,11 +219,12 @@ func (s *service) sayRoomComes(sl *slot) {
 	s.addReason(reasonLimit, reasonf(cluster.ServiceOther, "slot %d waits for replicas that are ending to make room", sl.number))
 }
 
-// orderAdvice follows the reason of a replica that has no room beside the old one.
+// orderAdvice is appended to the reason of a replica that does not fit next to the replica that it
+// replaces.
 const orderAdvice = " beside the replica that it replaces: with `order: stop-first` in update_config that one makes room"
 
-// fitsWithout reports whether the replica fits on the node of the old one once that is gone;
-// later, once all has ended that is on its way out.
+// fitsWithout reports whether the replica fits on the node of old once old has ended. If later is
+// set, it assumes that all other ending replicas have ended too.
 func (p *pass) fitsWithout(q *request, old *cluster.Replica, later bool) bool {
 	i, known := p.nodeAt[old.Node]
 	if !known {
@@ -235,7 +235,8 @@ func (p *pass) fitsWithout(q *request, old *cluster.Replica, later bool) bool {
 	return p.refuse(q, i).kind == fits
 }
 
-// unplaced says why a slot has no node, for the first such slot of a service.
+// unplaced adds the reason why a slot cannot be placed. Only the first such slot of a service is
+// reported.
 func (p *pass) unplaced(s *service, q *request) {
 	if home := q.slot.home; home != nil && !p.acts(home.Node) {
 		s.addReason(reasonVolume, reasonf(cluster.ServiceVolumeUnavailable, "%s%s is on node %s, which is %s", itsVolume, home.Engine, home.Node, p.node(home.Node).stateText()))
@@ -243,7 +244,7 @@ func (p *pass) unplaced(s *service, q *request) {
 	}
 	if home := q.slot.home; home != nil {
 		if d := p.othersData(q, p.node(home.Node)); d != nil && !d.GivenUp.IsZero() {
-			s.addReason(reasonVolume, volumeReason(p.awayReason(d))) // beside data that were not
+			s.addReason(reasonVolume, volumeReason(p.awayReason(d))) // one of the slot's volumes was given up, but not all
 			return
 		}
 	}

@@ -12,23 +12,23 @@ import (
 	"github.com/jaco-sh/jaco/desired"
 )
 
-// A job with triggers has one slot, in which its runs follow each other. What is due follows
-// from the schedule, the time, and the time up to which the record says that it is decided. One
-// run stands for all that was due before it, however long nobody could start any. Each request
-// has a run of its own (demand.go).
+// A triggered job runs by a schedule or on request. It has one slot, in which its runs follow each
+// other. Which run is due depends on the schedule, the current time, and the time up to which the
+// schedule has been processed (cluster.Service.Decided). One run makes up for all earlier missed
+// runs, however long the outage was. Each request gets its own run.
 
 const (
-	// keptRuns is how many runs are remembered.
+	// keptRuns is the number of runs whose records are kept.
 	keptRuns = 10
-	// missedAfter is how late a run starts without being called missed: another leader may have
-	// to be found first.
+	// missedAfter is how late a run may start before it counts as missed. It allows for a leader
+	// election.
 	missedAfter = time.Minute
 )
 
-// triggered reports whether s is a job with triggers.
+// triggered reports whether s is a job that runs by a schedule or on request.
 func (s *service) triggered() bool { return s.spec != nil && s.spec.Triggered() }
 
-// hasTriggers reports whether a deployment has such a job.
+// hasTriggers reports whether a deployment has a triggered job.
 func (p *pass) hasTriggers(deployment string) bool {
 	return slices.ContainsFunc(p.services, func(s *service) bool { return s.key.Deployment == deployment && s.triggered() })
 }
@@ -59,7 +59,7 @@ func (p *pass) runJob(s *service) {
 		s.rec.Decided = decided
 		p.watchRun(s, sl, running)
 	case !start.IsZero() && again(sl.last) && sl.last.Request != cluster.RunID{}:
-		p.repeatRun(s, sl) // a later run does not stand for one that was asked for
+		p.repeatRun(s, sl) // a later scheduled run does not replace a requested run
 	case request != nil && !again(sl.last) && (start.IsZero() || waited(sl.last, start) && request.CreatedAt.Before(start)):
 		if start.IsZero() {
 			s.rec.Decided = decided
@@ -76,7 +76,7 @@ func (p *pass) runJob(s *service) {
 	p.forgetRuns(s, sl)
 }
 
-// running is the slot's replica that has not ended, nil when there is none.
+// running returns the slot's first active replica, or nil.
 func (sl *slot) running() *cluster.Replica {
 	if i := slices.IndexFunc(sl.replicas, active); i >= 0 {
 		return sl.replicas[i]
@@ -84,8 +84,8 @@ func (sl *slot) running() *cluster.Replica {
 	return nil
 }
 
-// adoptSchedule has a new schedule begin now, and one that was decided on by a clock that was
-// ahead go on now. What it started early is not started again (ran).
+// adoptSchedule restarts the schedule from now if it has changed, or if a clock that was ahead has
+// processed it into the future. alreadyRan prevents runs that started early from being repeated.
 func (p *pass) adoptSchedule(s *service) {
 	var all []string
 	for _, schedule := range s.spec.Schedules {
@@ -99,8 +99,8 @@ func (p *pass) adoptSchedule(s *service) {
 	}
 }
 
-// dueRun returns up to which time it is decided then what runs, and the time for which a run is
-// to start now; zero: none.
+// dueRun returns the new value for cluster.Service.Decided, and the due time of the run to start
+// now. start is zero if no run is due.
 func (p *pass) dueRun(s *service, sl *slot, running *cluster.Replica) (decided, start time.Time) {
 	decided = s.rec.Decided
 	queued := false
@@ -124,7 +124,7 @@ func (p *pass) dueRun(s *service, sl *slot, running *cluster.Replica) (decided, 
 		}
 	}
 	if queued {
-		decided = s.rec.Decided // until the run in progress has ended
+		decided = s.rec.Decided // the queued run stays due until the current run has ended
 	}
 	return decided, start
 }
@@ -136,17 +136,18 @@ func latest(a, b time.Time) time.Time {
 	return b
 }
 
-// waited reports whether a run was due while another one was in progress.
+// waited reports whether the time due fell within the run last.
 func waited(last *cluster.Replica, due time.Time) bool {
 	return last != nil && due.After(last.CreatedAt) && !due.After(last.FinishedAt)
 }
 
-// ran reports whether one of the runs that are remembered stands for a time.
+// ran reports whether the slot has a record of a scheduled run for the time due.
 func ran(sl *slot, due time.Time) bool {
 	return slices.ContainsFunc(sl.replicas, func(r *cluster.Replica) bool { return r.Due.Equal(due) && r.Request == cluster.RunID{} })
 }
 
-// startRun places a run, unless something that it needs is missing, which it says.
+// startRun creates a run and reports whether it succeeded. If a prerequisite is missing, it adds
+// the reason to s.
 func (p *pass) startRun(s *service, sl *slot, v verdict) bool {
 	if why := p.unreadyDependency(s); why != "" {
 		s.addReason(reasonGate, otherReason(why))
@@ -162,14 +163,14 @@ func (p *pass) startRun(s *service, sl *slot, v verdict) bool {
 	return p.create(s, sl, s.spec, v)
 }
 
-// again reports whether the last run of a slot is started again: its node took it along or
-// refused it.
+// again reports whether the slot's last run should be retried, because it was lost or its node
+// rejected it.
 func again(last *cluster.Replica) bool {
 	return last != nil && !last.Due.IsZero() && (last.Phase == cluster.Lost || last.Phase == cluster.Rejected && last.Attempt+1 < maxStarts)
 }
 
-// repeatRun starts a run again that its node took along or refused, and says so of one that
-// failed: that is not started again before its time comes.
+// repeatRun retries a run that was lost or rejected. For a run that failed it only adds a reason,
+// and the job waits for its next trigger.
 func (p *pass) repeatRun(s *service, sl *slot) {
 	last := sl.last
 	if last == nil || last.Due.IsZero() || last.Succeeded() {
@@ -192,7 +193,8 @@ func (p *pass) repeatRun(s *service, sl *slot) {
 	s.addReason(reasonRun, reasonf(cluster.ServiceRunFailed, "failed: the run %s on %s%s", runText(last), last.Node, why))
 }
 
-// watchRun gives up a run that cannot start, and says what was left out because of it.
+// watchRun stops a run that cannot start within progressDeadline, and adds a reason if a scheduled
+// run was skipped because r is still running.
 func (p *pass) watchRun(s *service, sl *slot, r *cluster.Replica) {
 	if r.Reason != "" && r.StartedAt.IsZero() && !r.Stop && p.acts(r.Node) {
 		if at := p.deadline(r.CreatedAt, progressDeadline); p.now.Before(at) {
@@ -211,7 +213,7 @@ func (p *pass) watchRun(s *service, sl *slot, r *cluster.Replica) {
 	}
 }
 
-// forgetRuns drops the records of runs that are too old, or were started again.
+// forgetRuns removes the records of runs that were retried or are not among the newest keptRuns.
 func (p *pass) forgetRuns(s *service, sl *slot) {
 	opener, kept, later := s.opener(), 0, new(cluster.Replica)
 	for _, r := range slices.Backward(sl.replicas) {
@@ -224,7 +226,7 @@ func (p *pass) forgetRuns(s *service, sl *slot) {
 	}
 }
 
-// runText names a run behind "the run".
+// runText identifies a run in a message, following the words "the run".
 func runText(r *cluster.Replica) string {
 	if r.Request != (cluster.RunID{}) {
 		return "asked for at " + clockText(r.Due)
@@ -232,5 +234,5 @@ func runText(r *cluster.Replica) string {
 	return "of " + clockText(r.Due)
 }
 
-// clockText is a time of a schedule, for people.
+// clockText formats a scheduled time for display.
 func clockText(t time.Time) string { return t.UTC().Format("2006-01-02 15:04 UTC") }

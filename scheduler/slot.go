@@ -8,50 +8,51 @@ import (
 	"github.com/jaco-sh/jaco/desired"
 )
 
-// slot is one place of a service: what runs in it and what last ended in it.
-// Besides a replica that is stopping it holds at most an old and a current one,
-// and both only while a start-first rollout replaces one by the other.
+// slot is a numbered position in a service, with its replicas. Apart from stopping replicas, it
+// normally has at most one old and one current replica. It has both only during a start-first
+// update.
 type slot struct {
 	number int
-	// pin is the only node that the slot may be on: that of a global service's
-	// slot, or the one that has its data. "" is any.
+	// pin is the only node on which the slot may run, or "" for any node. It is set for global
+	// services, slots with data, and shared network namespaces.
 	pin string
-	// home is the data that the slot goes on with; nil when it begins with none.
+	// home is the copy that pins the slot to its node. It is nil if the slot has no data yet.
 	home *dataSet
-	// data are all the data sets that it goes on with, home the first of them.
+	// data lists all copies that the slot uses. The first is home.
 	data []*dataSet
-	// settled says that the service ran there before: it may go on there whatever
-	// its placement says now.
+	// settled is set if the service has run on the node of home before. It may then stay there
+	// regardless of its placement rules.
 	settled bool
-	// waits is set when the slot cannot run for want of its data, for the reason why.
-	// Nothing is done about such a slot, and nothing waits for it.
+	// waits is set if the slot cannot run, usually because its data is unavailable, and why holds
+	// the reason. Such a slot gets no replica and does not block other slots.
 	waits bool
 	why   reason
-	// follows says that it waits for the owner of its network.
+	// follows is set if the slot waits for the owner of its network namespace.
 	follows bool
-	// keeper is the record that alone says where the data is; nil once that is
-	// recorded itself.
+	// keeper is the replica whose record is the only evidence of where the slot's data is. It is
+	// nil once the log has volume records.
 	keeper *cluster.Replica
-	// homeless is set when the slot is empty and no node can take what it is to
-	// run: a rollout goes on without it.
+	// homeless is set if the slot is empty and no node can take its replica. A rollout continues
+	// without it.
 	homeless bool
-	// yields is set when the old replica stops first because there is no room for both,
-	// stuck when not even that would help.
+	// yields is set if the old replica must stop first because there is no room for both replicas.
+	// stuck is set if even that would not free enough.
 	yields, stuck bool
-	// drains is set when the old replica runs the present spec, and leaves only because
-	// its node is drained.
+	// drains is set if the old replica has the current spec and is replaced only because its node
+	// is drained.
 	drains   bool
-	replicas []*cluster.Replica // by age
+	replicas []*cluster.Replica // oldest first
 
-	current  *cluster.Replica   // runs the spec, on a node that qualifies
-	old      *cluster.Replica   // to be replaced
-	extra    []*cluster.Replica // more of either than there may be
-	stopping int                // told to stop and not final yet
-	last     *cluster.Replica   // the newest that is final
-	touched  bool               // this pass created or stopped something here
+	current  *cluster.Replica   // runs the current spec on an eligible node
+	old      *cluster.Replica   // must be replaced
+	extra    []*cluster.Replica // additional current or old replicas, which must stop
+	stopping int                // number of active replicas that are being stopped
+	last     *cluster.Replica   // the newest final replica
+	touched  bool               // this pass has created or stopped a replica in the slot
 }
 
-// classify sorts the slot's replicas into the fields above. A stale run is never sl.last.
+// classify sets the slot's current, old, extra, stopping and last fields from its replicas. A stale
+// run is never sl.last.
 func (p *pass) classify(s *service, sl *slot) {
 	for _, r := range sl.replicas {
 		switch {
@@ -69,8 +70,8 @@ func (p *pass) classify(s *service, sl *slot) {
 	}
 }
 
-// keepBetter returns the one of two replicas that serves better, the older one
-// of equals, and puts the other among the slot's extra ones.
+// keepBetter returns a, the older of two replicas, unless only b is serving. It adds the other
+// replica to sl.extra. If a is nil, it returns b.
 func (p *pass) keepBetter(s *service, sl *slot, a, b *cluster.Replica) *cluster.Replica {
 	if a == nil {
 		return b
@@ -82,9 +83,9 @@ func (p *pass) keepBetter(s *service, sl *slot, a, b *cluster.Replica) *cluster.
 	return a
 }
 
-// misplaced reports whether r must move because its node does not qualify any
-// more. A volume stays where it is unless its node is removed, and nothing
-// moves off a node that does not answer.
+// misplaced reports whether r must be replaced because it is on the wrong node. A replica with data
+// stays unless its node is being removed or its live copy is elsewhere. A replica on an
+// unresponsive node is not moved for its placement rules.
 func (p *pass) misplaced(s *service, sl *slot, r *cluster.Replica) bool {
 	if sl.pin == "" && !s.uprooted && p.request(s, s.spec).admitted == nil {
 		return false
@@ -99,15 +100,15 @@ func (p *pass) misplaced(s *service, sl *slot, r *cluster.Replica) bool {
 	return sl.pin != "" && sl.pin != r.Node || !p.qualifies(s, i) || p.leftBehind(s, sl, r)
 }
 
-// hasVolume reports whether the service keeps data on its node.
+// hasVolume reports whether spec mounts a named volume.
 func hasVolume(spec *desired.Service) bool {
 	return spec != nil && slices.ContainsFunc(spec.Container.Mounts, func(m desired.Mount) bool {
 		return m.Kind == desired.VolumeMount && m.Volume != ""
 	})
 }
 
-// chooseSlots splits the slots that exist into wanted and surplus ones and adds
-// those that are missing.
+// chooseSlots divides the existing slots of s into wanted and surplus slots, and adds missing ones.
+// It then pins each wanted slot and classifies its replicas.
 func (p *pass) chooseSlots(s *service) {
 	p.readMove(s)
 	groups := groupSlots(s.replicas, s.spec.Replicas)
@@ -127,8 +128,8 @@ func (p *pass) chooseSlots(s *service) {
 	}
 }
 
-// fallback is the spec that an empty slot gets: the present one, or that before
-// while the rollout of the present one is paused.
+// fallback returns the spec for an empty slot. That is the current spec, or the previous spec while
+// the rollout is paused and can fall back.
 func (s *service) fallback() *desired.Service {
 	before := s.rollbackSpec()
 	if s.rec.Rollout.State == cluster.RolloutPaused && s.rec.Rollout.SpecHash == s.spec.SpecHash && before != nil {
@@ -147,11 +148,10 @@ func (s *service) rollbackSpec() *desired.Service {
 	return s.previous
 }
 
-// steady reports whether a service is exactly what is wanted and recorded as
-// such: a healthy replica of the spec in each slot, on a node that qualifies,
-// and nothing else. There is nothing to decide about it, and its slots need not
-// be worked out: without any, it counts as whole and as up. Nearly all services
-// are steady nearly always, which is what makes a pass over a large fleet cheap.
+// steady reports whether a service and its record are exactly in the desired state: each slot has
+// one healthy replica of the current spec on an eligible node, and nothing else. The pass builds no
+// slots for a steady service, and with no slots the service counts as converged and up. Nearly all
+// services are steady nearly all the time, which keeps a pass over a large cluster cheap.
 func (p *pass) steady(s *service) bool {
 	if s.old == nil || s.triggered() || s.uprooted || p.missingAddresses(s) != "" || s.rec.Reason != "" || s.rec.NextSerial != s.old.NextSerial ||
 		s.rec.Rollout.SpecHash != s.spec.SpecHash ||
@@ -177,7 +177,7 @@ func (p *pass) steady(s *service) bool {
 	return true
 }
 
-// groupSlots cuts sorted replicas into slots, with room for want of them.
+// groupSlots groups sorted replicas into slots. The result has capacity for at least want slots.
 func groupSlots(replicas []*cluster.Replica, want int) []slot {
 	count := 0
 	for i, r := range replicas {
@@ -197,8 +197,9 @@ func groupSlots(replicas []*cluster.Replica, want int) []slot {
 	return groups
 }
 
-// chooseReplicated keeps the slots that serve best, the lowest of equals, and
-// fills up with the lowest free numbers. Slots keep their numbers.
+// chooseReplicated selects the slots of a replicated service. When scaling down, it keeps the
+// healthiest slots and prefers lower numbers. When scaling up, it adds the lowest free numbers.
+// Slots are never renumbered.
 func (p *pass) chooseReplicated(s *service, groups []slot) {
 	want := max(s.spec.Replicas, 0)
 	if len(groups) > want {
@@ -223,7 +224,8 @@ func (p *pass) chooseReplicated(s *service, groups []slot) {
 	s.fillUp(groups)
 }
 
-// fillUp adds new slots to those that are kept, which are sorted by number.
+// fillUp sets s.slots to kept, which must be sorted by number, and adds new slots up to the desired
+// count.
 func (s *service) fillUp(kept []slot) {
 	s.slots = kept
 	if len(kept) >= s.spec.Replicas {
@@ -236,9 +238,9 @@ func (s *service) fillUp(kept []slot) {
 	slices.SortFunc(s.slots, func(a, b slot) int { return a.number - b.number })
 }
 
-// compareWorth orders slots for scaling down; the last ones go. Of two with a
-// volume in which nothing is left but records, the one that ended later is still
-// wanted, and the other merely remembered.
+// compareWorth orders slots for scaling down, which removes the last ones. If two slots with
+// volumes have only final replicas, the one that ended later comes first. The other is only a
+// record left from an earlier scale-down.
 func (p *pass) compareWorth(s *service, a, b *slot) int {
 	x, y := p.worth(s, a), p.worth(s, b)
 	if x == onlyRecords && y == onlyRecords && hasVolume(s.spec) {
@@ -247,14 +249,14 @@ func (p *pass) compareWorth(s *service, a, b *slot) int {
 	return x - y
 }
 
-// ended is when the newest replica of a slot did.
+// ended returns the time at which the slot's newest replica finished.
 func ended(sl *slot) time.Time { return sl.replicas[len(sl.replicas)-1].FinishedAt }
 
-// onlyRecords is the worth of a slot in which everything is final.
+// onlyRecords is the rank of a slot whose replicas are all final.
 const onlyRecords = 3
 
-// worth ranks a slot by the best that is in it; the lowest is the best. What
-// stops on a node that does not answer is the last: that may never end.
+// worth ranks a slot by its best replica; lower is better. A slot whose replicas are stopping on a
+// node that is not Ready ranks last, because they may never end.
 func (p *pass) worth(s *service, sl *slot) int {
 	worth := onlyRecords + 1
 	for _, r := range sl.replicas {
@@ -273,8 +275,8 @@ func (p *pass) worth(s *service, sl *slot) int {
 	return worth
 }
 
-// freeNumbers returns a function that counts through the slot numbers, from 1,
-// that no group has. The groups are sorted by number.
+// freeNumbers returns a function that yields the unused slot numbers in ascending order, starting
+// at 1. groups must be sorted by number.
 func freeNumbers(groups []slot) func() int {
 	next, i := 0, 0
 	return func() int {
@@ -289,10 +291,9 @@ func freeNumbers(groups []slot) func() int {
 	}
 }
 
-// chooseGlobal gives each node that qualifies one slot. A node that does not
-// answer keeps the one it has and gets none; one that is gone has none but for
-// a volume. Slots in which something is meant to run come before those that are
-// only remembered.
+// chooseGlobal gives each eligible node one slot of a global service. An unresponsive node keeps
+// its slot but gets no new one. A Down node keeps its slot only if the service has a volume or has
+// completed there. If a node has several slots, one with a running replica is preferred.
 func (p *pass) chooseGlobal(s *service, groups []slot) {
 	taken := make(map[string]bool, len(p.nodes))
 	ending := p.endingGlobals(s, groups)
@@ -321,8 +322,7 @@ func (p *pass) chooseGlobal(s *service, groups []slot) {
 	slices.SortFunc(s.slots, func(a, b slot) int { return a.number - b.number })
 }
 
-// keepsGlobal reports whether the i-th node keeps the slot that a global
-// service has on it.
+// keepsGlobal reports whether the i-th node keeps its existing slot of the global service s.
 func (p *pass) keepsGlobal(s *service, i int) bool {
 	switch n := &p.nodes[i]; n.standing {
 	case nodeServes, nodePaused, nodeDrains:
@@ -336,8 +336,8 @@ func (p *pass) keepsGlobal(s *service, i int) bool {
 	}
 }
 
-// home is the node that a slot's replicas are on: that of the oldest one which
-// is meant to run, else that of the newest.
+// home returns the node of a slot's oldest replica that is active and not being stopped, and true.
+// If there is none, it returns the node of the newest replica and false.
 func home(replicas []*cluster.Replica) (node string, runs bool) {
 	for _, r := range replicas {
 		if !r.Stop && !r.Phase.Final() {
@@ -347,27 +347,26 @@ func home(replicas []*cluster.Replica) (node string, runs bool) {
 	return replicas[len(replicas)-1].Node, false
 }
 
-// healthy reports whether r serves as its own spec asks.
+// healthy reports whether r is healthy according to its own spec.
 func (s *service) healthy(r *cluster.Replica) bool { return r.Serving(s.specOf(r)) }
 
-// settled reports whether r passed the gate of a rollout: its healthcheck says so, and
-// it stayed well for as long as it is watched. When only time is missing, at is the moment
-// that it will have passed.
+// settled reports whether r is stable: it is healthy, and has been for its monitoring period. If r
+// is healthy, at is the time at which that period ends.
 func (p *pass) settled(s *service, r *cluster.Replica) (ok bool, at time.Time) {
-	if !s.healthy(r) || s.spec.Job { // a job passes by its end alone
+	if !s.healthy(r) || s.spec.Job { // a job must complete instead
 		return false, time.Time{}
 	}
 	at = settledAt(s, r)
 	return !p.now.Before(at), at
 }
 
-// settledAt is when a healthy replica of the present spec passes the gate.
+// settledAt returns the time at which a healthy replica of the current spec becomes stable.
 func settledAt(s *service, r *cluster.Replica) time.Time {
 	return r.HealthyAt.Add(monitorOf(s.spec, r.Phase == cluster.Healthy))
 }
 
-// monitorOf is how long a replica of spec has to stay well before it passes the gate. What a
-// healthcheck says is enough, unless the file asks for more.
+// monitorOf returns how long a replica of spec must stay healthy to be stable. If it has a
+// healthcheck (checked), that is 0 unless the compose file sets update_config.monitor.
 func monitorOf(spec *desired.Service, checked bool) time.Duration {
 	if checked && !spec.Update.MonitorGiven {
 		return 0
@@ -375,7 +374,7 @@ func monitorOf(spec *desired.Service, checked bool) time.Duration {
 	return spec.Update.Monitor
 }
 
-// completed reports whether the slot's last replica did the work of the present spec.
+// completed reports whether the slot's last replica has completed the current spec.
 func (s *service) completed(sl *slot) bool {
 	return sl.current == nil && s.did(sl.last)
 }

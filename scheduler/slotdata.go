@@ -7,14 +7,14 @@ import (
 	"github.com/jaco-sh/jaco/cluster"
 )
 
-// ownsData reports whether each slot has data that the others do not have.
+// ownsData reports whether each slot of s has its own data.
 func (s *service) ownsData() bool {
 	return s.unnamed || slices.ContainsFunc(s.usesOf(s.spec), func(u volumeUse) bool { return !u.together })
 }
 
-// chooseByData is chooseReplicated for a service of which each slot has data of its own.
-// Which data go on must not hang on who happens to serve: a slot that has begun to write
-// comes before one that has not, also when nothing is left of it but the data.
+// chooseByData is like chooseReplicated for a service whose slots each have their own data. The
+// choice of data must not depend on which replicas happen to be healthy. A slot that has written
+// data is therefore preferred to one that has not, even if it has no replica records left.
 func (p *pass) chooseByData(s *service, groups []slot) {
 	want := max(s.spec.Replicas, 0)
 	last := p.lastData(s)
@@ -38,7 +38,7 @@ func (p *pass) chooseByData(s *service, groups []slot) {
 	s.fillUp(groups)
 }
 
-// lastData are the data that slots used last, by their numbers.
+// lastData returns the copy that each slot of s used last, by slot number.
 func (p *pass) lastData(s *service) map[int]*dataSet {
 	last := map[int]*dataSet{}
 	note := func(sets []*dataSet) {
@@ -55,16 +55,16 @@ func (p *pass) lastData(s *service) map[int]*dataSet {
 	return last
 }
 
-// What dataRank returns, the best first.
+// The results of dataRank, best first.
 const (
-	dataServes  = iota // it runs on its data, or ended by itself
-	dataWaits          // for its node, or for its replacement
-	dataLeft           // it was told to stop, for no new spec
-	dataNone           // it has not begun to write
-	dataNothing        // and was told to stop
+	dataServes  = iota // has data, and is running or exited without being stopped
+	dataWaits          // has data, and waits for its node or its replacement
+	dataLeft           // has data, and was stopped for a reason other than an update
+	dataNone           // has no data yet
+	dataNothing        // has no data, and was stopped
 )
 
-// dataRank says what a slot has to go on with.
+// dataRank ranks a slot for scaling down. d is the copy that the slot used last, or nil.
 func (p *pass) dataRank(s *service, sl *slot, d *dataSet) int {
 	begun, stopped, serves := d != nil, len(sl.replicas) > 0, false
 	for _, r := range sl.replicas {
@@ -86,7 +86,7 @@ func (p *pass) dataRank(s *service, sl *slot, d *dataSet) int {
 	return dataNone
 }
 
-// noteBegun notes that a replica has run on a data set.
+// noteBegun records that d has been used, if r has started.
 func (d *dataSet) noteBegun(r *cluster.Replica) {
 	if !d.Begun && !r.StartedAt.IsZero() {
 		d.Begun, d.changed = true, true

@@ -7,22 +7,22 @@ import (
 	"github.com/jaco-sh/jaco/desired"
 )
 
-// zoneLabel names what nodes fail together.
+// zoneLabel is the node label that identifies a failure domain.
 const zoneLabel = "zone"
 
-// topology is a tree: all nodes, in groups by their value of a label, and those in groups by
-// the next one. Nodes without a label are one more group: nothing says that they differ.
+// topology is a tree that groups the nodes by the values of a list of labels, one level per label.
+// Nodes that lack a label form one group.
 //
-// Its members are the nodes, by their index, and after them the groups, the first of which is
-// the whole. A group comes after the one that it is part of.
+// Nodes and groups are both called members, and share one numbering: first the nodes by index, then
+// the groups. Group 0 is the root, and every group comes after its parent.
 type topology struct {
-	within []int // by member: the number of the group that it is directly part of; -1 for the whole
-	sizes  []int // by group: how many members are directly part of it
+	within []int // by member: the number of its parent group, or -1 for the root
+	sizes  []int // by group: the number of its direct members
 	labels []string
 }
 
-// spreadLabels are the labels over whose values replicas are spread, each within the one
-// before. Pack spreads over what the service names, and over nothing else.
+// spreadLabels returns the labels over which replicas are spread, outermost first. These are the
+// service's preferences followed by the zone. The pack strategy uses only the preferences.
 func spreadLabels(pl desired.Placement) []string {
 	if pl.Strategy == desired.Pack {
 		return pl.Preferences
@@ -30,8 +30,8 @@ func spreadLabels(pl desired.Placement) []string {
 	return append(pl.Preferences[:len(pl.Preferences):len(pl.Preferences)], zoneLabel)
 }
 
-// topology returns the groups that replicas of such a placement are spread over. Services with
-// the same labels share them.
+// topology returns the topology for a placement. Services with the same labels share the cached
+// result.
 func (p *pass) topology(pl desired.Placement) *topology {
 	labels := spreadLabels(pl)
 	var key strings.Builder

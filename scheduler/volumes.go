@@ -9,29 +9,30 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// dataSet is a volume on one node as the pass sees it: as it is recorded, or as a
-// replica tells of it that is older than the records.
+// dataSet is one node's copy of a volume during a pass. It comes from a volume record, or is
+// inferred from a replica that predates volume records.
 type dataSet struct {
 	cluster.Volume
-	node *node // nil: it is no member
-	// used is set when a replica has it, or is about to leave it to the next.
+	node *node // nil if the node is not a member
+	// used is set if an active replica mounts the copy, even if that replica is being stopped.
 	used bool
-	// serving is set when a replica has it that is not being stopped.
+	// serving is set if a replica that is not being stopped mounts the copy.
 	serving bool
-	// changed is set when the plan writes it.
+	// changed is set if the plan must write the record.
 	changed bool
-	// guessed says that no record can tell whether it holds something.
+	// guessed is set if the log format has no volume records, so it is unknown whether the copy
+	// holds data.
 	guessed bool
-	// named is set for an unnamed volume that a file has taken over with x-jaco-from. Its record
-	// keeps its Target, so that a rollback to the revision before finds it again.
+	// named is set for an unnamed volume that a compose file has taken over with x-jaco-from. Its
+	// record keeps its Target, so that a rollback to the previous revision finds it again.
 	named bool
 }
 
 // Unnamed reports whether no revision in force names the volume.
 func (d *dataSet) Unnamed() bool { return d.Volume.Unnamed() && !d.named }
 
-// binds reports whether a service that declares the volume has to go where it is: it
-// holds something, or somebody begins to fill it there.
+// binds reports whether a service that declares the volume must run on this copy's node. Unlike
+// cluster.Volume.Binds, it includes a copy that a replica is about to fill.
 func (d *dataSet) binds() bool {
 	if d.IsCopy() || d.FailingOver() {
 		return false
@@ -39,16 +40,17 @@ func (d *dataSet) binds() bool {
 	return d.Binds() || d.used && d.GivenUp.IsZero() && (d.guessed || d.node != nil && d.node.standing.keeps())
 }
 
-// isLeftover reports whether the data were given up and are still there: nothing starts
-// on them, nor anew on their node.
+// isLeftover reports whether the copy was given up but still exists. No replica may start on it,
+// and the volume cannot be created again on its node.
 func (d *dataSet) isLeftover() bool { return d.State == cluster.VolumeHeld && !d.GivenUp.IsZero() }
 
-// isVacant reports whether the data were given up and are gone: their node may begin anew.
+// isVacant reports whether the copy was given up and no longer exists, so the volume can be created
+// again on its node.
 func (d *dataSet) isVacant() bool {
 	return d.State != cluster.VolumeHeld && !d.IsCopy() && !d.GivenUp.IsZero()
 }
 
-// isServed reports whether a replica has the data on a node that is there.
+// isServed reports whether a replica uses the copy on a node that is neither Down nor removed.
 func (d *dataSet) isServed() bool {
 	return d.used && d.State != cluster.VolumeMissing && d.node != nil && !d.node.removed && d.node.state != cluster.NodeDown
 }
@@ -56,27 +58,27 @@ func (d *dataSet) isServed() bool {
 // volumeUse is a volume that a spec mounts by name.
 type volumeUse struct {
 	cluster.VolumeUse
-	// together says that several replicas of the service may have it on one node.
+	// together is set if several replicas of the service may share one copy.
 	together bool
 }
 
-// volumePass is what a pass knows of volumes.
+// volumePass is the state of the volumes during a pass.
 type volumePass struct {
-	sets map[string][]*dataSet // every copy, by the engine's name, sorted by node
-	// unnamed indexes the copies that were created for one slot, by service.
+	sets map[string][]*dataSet // all copies, by engine name, sorted by node
+	// unnamed holds the copies of unnamed volumes, by service.
 	unnamed map[cluster.ServiceKey][]*dataSet
-	told    map[string]bool // the nodes that have told of all their volumes
-	silent  string          // a member that has not, "" when all have
-	joined  string          // one of them that is Ready: it is about to
-	// records says that what is learned is written. Before the log has them, the
-	// replicas' own records are the memory.
+	told    map[string]bool // the nodes that have reported all their volumes
+	silent  string          // a member that has not reported its volumes, or ""
+	joined  string          // such a member that is Ready and so will report soon, or ""
+	// records is set if the log format has volume records. Without them, the location of data is
+	// inferred from replica records.
 	records bool
-	// generation is the newest of a copy, as far as this plan needed to know.
+	// generation is the latest result of nextGeneration.
 	generation uint64
-	// branch is the newest branch id, likewise.
+	// branch is the latest result of newBranch.
 	branch uint64
-	// These indexes are built on first use: declarations by the engine's name, and copies by
-	// desired.BaseVolume, by the service that used them last, and by the node that fences them.
+	// These indexes are built on first use. declared is keyed by engine name, families by
+	// desired.BaseVolume, owned by the service that used a copy last, and fenced by node.
 	declared map[string]*desired.Volume
 	families map[string][]*dataSet
 	owned    map[cluster.ServiceKey][]*dataSet
@@ -85,7 +87,8 @@ type volumePass struct {
 	pending map[string]*pendingFence
 }
 
-// indexVolumes takes in the records, and what replicas say that the records do not.
+// indexVolumes loads the volume records and adds what the replica records imply. It then completes
+// or cancels failovers and moves, and applies give-ups.
 func (p *pass) indexVolumes() {
 	v := &p.volumes
 	v.records = p.in.Format >= cluster.FormatVolumes
@@ -123,7 +126,7 @@ func compareSets(a, b *dataSet) int {
 	return cmp.Or(cmp.Compare(a.Node, b.Node), cmp.Compare(a.Engine, b.Engine))
 }
 
-// addSet indexes a copy. An unnamed copy is also indexed by the engine's name, because a replica of
+// addSet indexes a copy. An unnamed copy is also indexed by its engine name, because a replica of
 // an earlier revision may still mount it through x-jaco-from.
 func (p *pass) addSet(v cluster.Volume) *dataSet {
 	d := &dataSet{Volume: v, node: p.node(v.Node), guessed: !p.volumes.records}
@@ -136,7 +139,7 @@ func (p *pass) addSet(v cluster.Volume) *dataSet {
 	return d
 }
 
-// setOn is the data set that a node has of a volume, nil when it has none.
+// setOn returns a node's copy of a volume, or nil.
 func (p *pass) setOn(engine, node string) *dataSet {
 	for _, d := range p.volumes.sets[engine] {
 		if d.Node == node {
@@ -162,8 +165,8 @@ func (s *service) usesOf(spec *desired.Service) []volumeUse {
 	return uses
 }
 
-// learn notes which volumes the replicas of s use, and have used where no record
-// says more. The newest replica of a slot speaks first.
+// learn marks the copies that the replicas of s use or have used, and infers the copies that have
+// no record. Newer replicas take precedence.
 func (p *pass) learn(s *service) {
 	s.unnamed = len(p.volumes.unnamed[s.key]) > 0
 	if !s.unnamed && !hasVolume(s.spec) && !hasVolume(s.previous) {
@@ -195,8 +198,9 @@ func (p *pass) learn(s *service) {
 	}
 }
 
-// usesOfReplica returns the volumes that a replica mounts. Its spec is unknown after several
-// commits in a row have failed or were refused.
+// usesOfReplica returns the volumes that a replica mounts. If its spec is unknown, as happens after
+// several failed or refused commits in a row, they are inferred from the current spec and the
+// volume records.
 func (p *pass) usesOfReplica(s *service, r *cluster.Replica) []volumeUse {
 	uses := s.usesOf(s.likelySpecOf(r))
 	if s.specOf(r) == nil {
@@ -207,7 +211,7 @@ func (p *pass) usesOfReplica(s *service, r *cluster.Replica) []volumeUse {
 	return uses
 }
 
-// use notes that a replica has its volumes.
+// use marks the copies that r mounts as used.
 func (p *pass) use(s *service, r *cluster.Replica) {
 	for _, u := range p.usesOfReplica(s, r) {
 		if d := p.setOn(u.Engine, r.Node); d != nil {
@@ -222,9 +226,9 @@ func (p *pass) use(s *service, r *cluster.Replica) {
 	}
 }
 
-// recall makes a data set of what a replica says that had the volume before there
-// were records. A node that has told of all its volumes, and not of this one, has
-// lost it.
+// recall infers a copy from a replica that mounted the volume before there were volume records. If
+// the node has reported its volumes without this one, the copy is recorded as missing, or nil is
+// returned if it may never have existed.
 func (p *pass) recall(s *service, r *cluster.Replica, u volumeUse) *dataSet {
 	v := cluster.Volume{
 		Node: r.Node, Engine: u.Engine, Deployment: s.key.Deployment, Name: u.Name, Service: r.Service, Slot: r.Slot,
@@ -243,15 +247,15 @@ func (p *pass) recall(s *service, r *cluster.Replica, u volumeUse) *dataSet {
 	return d
 }
 
-// neverRan reports whether a final replica's node said that it never ran. What was
-// lost may have.
+// neverRan reports whether r ended without having started. It is false for a lost replica, which
+// may have started without reporting it.
 func neverRan(r *cluster.Replica) bool {
 	return r.Phase.Final() && r.Phase != cluster.Lost && r.StartedAt.IsZero()
 }
 
-// hear applies each Give-Up once. It is ignored for a copy that is in use on a node that is up, or
-// that a rollback needs, even if that changes later. A copy that turns out to have stayed in use on
-// a node that is back is no longer given up.
+// hear applies each Give-Up trailer once. A give-up is ignored permanently if the copy is in use on
+// a node that is up, or if a rollback needs it. It is revoked if the copy's node returns and the
+// copy turns out to be still in use.
 func (p *pass) hear() {
 	for _, sets := range p.volumes.sets {
 		keepServing(sets)
@@ -276,11 +280,11 @@ func (p *pass) rollbackNeeds(d *dataSet) bool {
 	return d.node != nil && !d.node.removed && p.accepted.RollbackNeeding(&d.Volume, d.node.state, p.in.Deployments) != nil
 }
 
-// meant reports whether a word is about these data. It may be older than all that is known
-// of them: a cluster that was formed anew reads the old commits again. Then it tells only
-// which of several data sets is not the one to go on with. And in the first format nothing
-// remembers that a word was not heeded, as the data were in use: what was said before the
-// node went down is left out.
+// meant reports whether the give-up g applies to d. A give-up can predate the record of d, because
+// a re-created cluster reads old commits again. It then applies only if another usable copy exists.
+//
+// Without volume records, an ignored give-up cannot be remembered. A give-up from before the node
+// went Down is therefore skipped, because the copy may have been in use at the time.
 func (d *dataSet) meant(g cluster.GiveUp, sets []*dataSet) bool {
 	if d.guessed {
 		return d.node == nil || d.node.state != cluster.NodeDown || g.ClaimIndex > d.node.modifyIndex
@@ -288,7 +292,7 @@ func (d *dataSet) meant(g cluster.GiveUp, sets []*dataSet) bool {
 	return d.CreateIndex < g.ClaimIndex || slices.ContainsFunc(sets, func(o *dataSet) bool { return o != d && o.State == cluster.VolumeHeld && o.Binds() })
 }
 
-// keepServing takes back that data are given up which are in use.
+// keepServing revokes the give-up of each copy that is in use on a Ready node.
 func keepServing(sets []*dataSet) {
 	for _, d := range sets {
 		if !d.GivenUp.IsZero() && d.isServed() && d.node.standing.keeps() {
@@ -297,17 +301,17 @@ func keepServing(sets []*dataSet) {
 	}
 }
 
-// all lists the copies of a volume, by the engine's name.
+// all returns the copies of the volume with the given engine name.
 func (p *pass) all(engine string) []*dataSet { return p.volumes.sets[engine] }
 
-// occupyVolumes notes that a replica of spec is placed on a node: what it mounts is
-// there from now on.
+// occupyVolumes records that a replica of spec is being placed on a node. It marks the copies there
+// as used, and plans those that do not exist yet.
 func (p *pass) occupyVolumes(s *service, sl *slot, spec *desired.Service, node string) {
 	for _, u := range s.usesOf(spec) {
 		d := p.setOn(u.Engine, node)
 		if d == nil {
 			if u.External {
-				continue // its node says what it has
+				continue // external volumes are recorded only from a node's report
 			}
 			d = p.addSet(cluster.Volume{
 				Node: node, Engine: u.Engine, Deployment: s.key.Deployment, Name: u.Name,
@@ -315,7 +319,7 @@ func (p *pass) occupyVolumes(s *service, sl *slot, spec *desired.Service, node s
 			})
 			slices.SortFunc(p.volumes.sets[u.Engine], compareSets)
 		}
-		d.renew() // only what is gone, or what its file names as the home, was given up
+		d.renew() // a given-up copy gets here only if it is gone or x-jaco-home names it
 		p.adopt(d)
 		p.beginFrom(d)
 		p.planOrigin(d, u)
@@ -337,8 +341,8 @@ func (p *pass) occupyVolumes(s *service, sl *slot, spec *desired.Service, node s
 	}
 }
 
-// peerGeneration is that of the data which other replicas have of a volume: what a further one
-// begins with is no older copy of theirs.
+// peerGeneration returns the generation of the copies that other replicas have of a volume. A new
+// replica's copy gets the same generation, so that it is not superseded as an older copy.
 func (p *pass) peerGeneration(engine string) uint64 {
 	var newest uint64
 	for _, d := range p.volumes.sets[engine] {
@@ -349,8 +353,8 @@ func (p *pass) peerGeneration(engine string) uint64 {
 	return newest
 }
 
-// renew takes back that data were given up, for a replica that is to use the volume. One
-// that is gone is made anew.
+// renew revokes the give-up of a copy that a replica is about to use. If the copy no longer exists,
+// it is planned again.
 func (d *dataSet) renew() {
 	if d.GivenUp.IsZero() {
 		return
@@ -369,7 +373,7 @@ func (p *pass) leaveVolumes(s *service, r *cluster.Replica) {
 			left = append(left, d)
 		}
 	}
-	if s.spec == nil { // only the records know what a retired service mounted
+	if s.spec == nil { // only the volume records show what a removed service mounted
 		for _, d := range p.setsOf(s.key) {
 			if !d.Unnamed() && d.Node == r.Node && d.Slot == r.Slot && !p.replaced(d, s.key) {
 				left = append(left, d)
@@ -390,17 +394,18 @@ func (p *pass) replaced(d *dataSet, owner cluster.ServiceKey) bool {
 	})
 }
 
-// mounts reports whether the service that used a volume last is still wanted, and
-// still mounts it: then it stays the one that is named.
+// mounts reports whether the service that used d last still exists and mounts it. If so, it remains
+// the recorded user of d.
 func (p *pass) mounts(d *dataSet) bool {
 	s := p.byKey[cluster.ServiceKey{Deployment: d.Deployment, Service: d.Service}]
 	return s != nil && slices.ContainsFunc(s.usesOf(s.spec), func(u volumeUse) bool { return u.Engine == d.Engine })
 }
 
-// maxVolumeWrites bounds the records that one plan writes; the next one goes on.
+// maxVolumeWrites is the maximum number of volume records in one plan. The next plan writes the
+// rest.
 const maxVolumeWrites = 1000
 
-// recordVolumes writes what the pass has learned and changed.
+// recordVolumes adds the changed volume records to the plan.
 func (p *pass) recordVolumes() {
 	if !p.volumes.records {
 		return

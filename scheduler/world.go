@@ -10,7 +10,7 @@ import (
 	"github.com/jaco-sh/jaco/desired"
 )
 
-// pass is the memory of one Compute: the input, indexed, and the plan so far.
+// pass is the working state of one call of Compute: the indexed input and the plan so far.
 type pass struct {
 	in       *Input                     // its View is the view in force, and its Deployments have the current Kept
 	accepted *cluster.View              // Input.View as it was given, with held revisions
@@ -20,22 +20,20 @@ type pass struct {
 	nodeAt   map[string]int
 	services []*service // sorted by key
 	byKey    map[cluster.ServiceKey]*service
-	// eligible caches which nodes a placement's fixed rules admit, topologies how they
-	// are grouped for one.
+	// eligible caches the results of eligibleNodes, and topologies those of topology.
 	eligible   map[string][]bool
 	topologies map[string]*topology
-	imageNodes map[string][]bool // of hasImage; made when it is first asked
-	inHand     *service          // whose replicas node.here counts
-	touched    []int             // nodes whose here is not 0
-	// lost holds the copies that stand for replicas which end with their node:
-	// the rest of the pass sees them as the plan leaves them.
-	lost  map[*cluster.Replica]bool
-	down  int  // nodes that are Down, and not removed
-	keeps bool // a node keeps room for a slot
-	mesh  meshPass
-	// volumes says where data is.
+	imageNodes map[string][]bool // cache of nodesWithImage, built on first use
+	inHand     *service          // the service whose replicas node.serviceReplicas counts
+	touched    []int             // indexes of the nodes whose serviceReplicas is not 0
+	// lost holds the replicas that this plan marks as lost. They are modified copies of the input,
+	// so the rest of the pass sees them as final.
+	lost    map[*cluster.Replica]bool
+	down    int  // number of nodes that are Down and not removed
+	keeps   bool // some node has had a reservation in this pass
+	mesh    meshPass
 	volumes volumePass
-	// blamed are the services for whose sake a revision was taken back, with the spec that failed.
+	// blamed maps each service that caused a rollback to the hash of its failed spec.
 	blamed map[cluster.ServiceKey]string
 	// backupHolds are the deployments whose newest revision waits for a backup.
 	backupHolds map[string]*cluster.BackupHold
@@ -43,83 +41,84 @@ type pass struct {
 	kept map[string][]cluster.KeptService
 	// migrations are the unfinished runs of gates, by deployment.
 	migrations map[string][]migration
-	// joined are the services that have another one's network, by that one.
+	// joined lists the services that use another service's network namespace, by that owner.
 	joined map[cluster.ServiceKey][]*service
-	least  *int // of leastLoad; nil before it is first asked
+	least  *int // cache of leastLoad; nil until first used
 	out    builder
 }
 
-// node is a member and what is left of it. Reservations of every replica that
-// is not final count, those that are stopping included.
+// node is a cluster member with its resource usage. The usage includes all active replicas, even
+// those that are stopping.
 type node struct {
 	name    string
 	state   cluster.NodeState
-	since   time.Time // of state
-	removed bool      // by a commit
-	// availability is what cluster.yaml says of it.
+	since   time.Time // when the node entered its state
+	removed bool      // removed in cluster.yaml
+	// availability is the node's setting in cluster.yaml.
 	availability desired.NodeAvailability
 	standing     standing
 	labels       map[string]string
 	modifyIndex  uint64
-	cpu, memory  int64 // what is free; billionths of a core, bytes
-	// usedCPU and usedMemory are what is reserved.
+	cpu, memory  int64 // capacity for replicas, in billionths of a core and in bytes
+	// usedCPU and usedMemory are the sums of the replicas' reservations.
 	usedCPU, usedMemory int64
-	// ending are the replicas on their way out, by id, and what they reserve.
+	// ending lists the IDs of the replicas that are stopping or being replaced. endingCPU and
+	// endingMemory are their reservations.
 	ending                  []string
 	endingCPU, endingMemory int64
 	kept                    []keptRoom
-	replicas                int // of all services, not final
-	apps                    int // of them, those of services that are not global
+	replicas                int // active replicas of all services
+	apps                    int // active replicas of non-global services
 	ports                   []portUse
-	here                    int // of the service in hand, not final
+	here                    int // active replicas of the service being placed (see countReplicas)
 	pressure                cluster.Pressure
 
-	place  *cluster.MeshNode // nil while it is not in the mesh
-	given  bool              // this plan gives it a block
-	free   int               // the smallest slices that it could make
-	dry    bool              // it can make no more, and there is no block for it
-	opaque bool              // runs what may be attached to any network
+	place  *cluster.MeshNode // nil if the node is not in the mesh
+	given  bool              // this plan allocates a block to the node
+	free   int               // unallocated space in its blocks, in minimum-size slices
+	dry    bool              // an allocation for the node has failed
+	opaque bool              // runs a replica whose networks are unknown
 	nets   []netUse
 }
 
 // portUse is a host port that a replica holds.
 type portUse struct {
 	port  desired.Port
-	owner string // replica id
+	owner string // replica ID
 }
 
-// service is one service: what is wanted of it, what is recorded, what runs.
+// service combines a service's spec, record and replicas with the pass's decisions about it.
 type service struct {
 	key      cluster.ServiceKey
-	accepted *cluster.Accepted // nil when the deployment is retired
-	spec     *desired.Service  // nil when the service is retired
-	previous *desired.Service  // of the accepted revision before, when it differs from spec
+	accepted *cluster.Accepted // nil if the deployment was removed
+	spec     *desired.Service  // nil if the service was removed or is untouchable
+	previous *desired.Service  // the spec in the previous revision, if it differs from spec
 	// untouchable services are left as they are: their deployment never compiled or is
 	// quarantined, or their change waits for a backup (freezeHeld).
 	untouchable bool
 
-	old       *cluster.Service   // nil when nothing is recorded
-	rec       cluster.Service    // what will be recorded
+	old       *cluster.Service   // the stored record, or nil
+	rec       cluster.Service    // the record as it will be after this plan
 	replicas  []*cluster.Replica // sorted by slot, then serial
-	count     int                // of replicas
-	slots     []slot             // wanted, sorted by number
-	surplus   []slot             // no longer wanted
-	networks  []int32            // of the mesh, that spec needs
-	before    []int32            // and those that previous needs
-	needsWork bool               // not steady
-	uprooted  bool               // has a replica on a node that is down, leaves or is drained
-	unnamed   bool               // has volumes that no file names
-	placed    string             // where this plan puts a replica of it
-	proved    bool               // the accepted revision ran whole once
+	count     int                // number of replicas
+	slots     []slot             // wanted slots, sorted by number
+	surplus   []slot             // slots that are no longer wanted
+	networks  []int32            // the mesh networks that spec needs
+	before    []int32            // the mesh networks that previous needs
+	needsWork bool               // the service is not steady
+	uprooted  bool               // has a replica on a node that is Down, being removed or drained
+	unnamed   bool               // has unnamed volumes
+	placed    string             // the node of the last replica that this plan has created
+	proved    bool               // the accepted revision has converged
 	// noFallback is set when starting previous again would endanger data.
 	noFallback bool
 	// refused is set when spec would switch its data unintentionally. Nothing may use or move that data.
 	refused bool
-	gate    gateState         // of a migration gate
-	move    *cluster.SlotMove // of one of its replicas, in progress; nil when none is
-	booked  []int             // the nodes of all that this plan creates of it
+	gate    gateState         // only for a migration gate
+	move    *cluster.SlotMove // the rebalancing move in progress, or nil
+	booked  []int             // node indexes of the replicas that this plan creates
 
-	quota    quota      // of a service that is wanted
+	quota    quota      // set by reconcile
 	requests []*request // at most one for each of spec and previous
 	reasons  [reasonKinds]reason
 }
@@ -187,8 +186,8 @@ func (p *pass) indexNodes() {
 	}
 }
 
-// indexServices gathers services from the view, the records and the replicas,
-// so that none of the three can be forgotten when the others have moved on.
+// indexServices collects the services from the view, the service records and the replicas. A
+// service that appears in only one of them is still handled.
 func (p *pass) indexServices() {
 	for name, a := range p.in.View.Deployments {
 		if a.Desired == nil {
@@ -222,8 +221,8 @@ func (p *pass) indexServices() {
 	}
 }
 
-// gather gives each service its replicas. They share one array, as there may be
-// ten thousand of them.
+// gather assigns the replicas to their services. All lists share one backing array, because there
+// may be ten thousand replicas.
 func (p *pass) gather() {
 	of := make([]*service, len(p.in.Replicas))
 	for i := range p.in.Replicas {
@@ -240,7 +239,7 @@ func (p *pass) gather() {
 	}
 }
 
-// service returns the service of that key and makes it when it is new.
+// service returns the service with the given key, creating it if necessary.
 func (p *pass) service(key cluster.ServiceKey) *service {
 	if s := p.byKey[key]; s != nil {
 		return s
@@ -253,8 +252,8 @@ func (p *pass) service(key cluster.ServiceKey) *service {
 	return s
 }
 
-// previousSpec returns the spec that a service had in the accepted revision
-// before, or nil when it had none or has the same now.
+// previousSpec returns a service's spec in the previous accepted revision. It returns nil if the
+// service did not exist then, or if its spec is unchanged.
 func previousSpec(a *cluster.Accepted, name string, spec *desired.Service) *desired.Service {
 	if a.Previous == nil || a.Previous.Desired == nil {
 		return nil
@@ -284,8 +283,8 @@ func (p *pass) indexReplicas() {
 	}
 }
 
-// settleOn books the i-th replica of s, which is not final, on its node, or
-// takes it for lost when its node is gone.
+// settleOn adds the i-th replica of s, which must be active, to its node's usage. If the node is
+// gone, it marks the replica as lost instead.
 func (p *pass) settleOn(s *service, i int) {
 	r := s.replicas[i]
 	n := p.node(r.Node)
@@ -311,7 +310,7 @@ func (p *pass) settleOn(s *service, i int) {
 	}
 }
 
-// node returns the node of that name, or nil.
+// node returns the named node, or nil.
 func (p *pass) node(name string) *node {
 	if i, ok := p.nodeAt[name]; ok {
 		return &p.nodes[i]
@@ -319,7 +318,7 @@ func (p *pass) node(name string) *node {
 	return nil
 }
 
-// specOf returns the spec that r runs, or nil when the view no longer has it.
+// specOf returns the spec that r runs, or nil if that is neither the current nor the previous spec.
 func (s *service) specOf(r *cluster.Replica) *desired.Service {
 	switch {
 	case s.spec != nil && s.spec.SpecHash == r.SpecHash:
@@ -330,8 +329,8 @@ func (s *service) specOf(r *cluster.Replica) *desired.Service {
 	return nil
 }
 
-// likelySpecOf is specOf, and the present spec where that is not known: what a
-// service reserves and publishes rarely changes.
+// likelySpecOf is like specOf, but falls back to the current spec. That is a good guess, because
+// reservations and ports rarely change.
 func (s *service) likelySpecOf(r *cluster.Replica) *desired.Service {
 	if spec := s.specOf(r); spec != nil {
 		return spec
@@ -339,7 +338,7 @@ func (s *service) likelySpecOf(r *cluster.Replica) *desired.Service {
 	return s.spec
 }
 
-// occupy books a replica of spec on n.
+// occupy adds a replica of spec to the usage of n.
 func (n *node) occupy(spec *desired.Service, id string) {
 	n.replicas++
 	if spec == nil {
@@ -354,8 +353,8 @@ func (n *node) occupy(spec *desired.Service, id string) {
 	}
 }
 
-// hand counts the replicas of s on each node, for the filters and strategies.
-// Few services place anything in a pass, so this is done when one first does.
+// hand sets each node's serviceReplicas to its number of replicas of s, for the filters and the
+// ranking. It is called on demand, because few services place a replica in any one pass.
 func (p *pass) hand(s *service) {
 	if p.inHand == s {
 		return
@@ -369,12 +368,12 @@ func (p *pass) hand(s *service) {
 			p.countOn(i)
 		}
 	}
-	for _, i := range s.booked { // exchange comes back to a service
+	for _, i := range s.booked { // resolveDeadlocks can return to a service that has already placed replicas
 		p.countOn(i)
 	}
 }
 
-// countOn adds a replica of the service in hand to the i-th node.
+// countOn counts one more replica of the service being placed on the i-th node.
 func (p *pass) countOn(i int) {
 	p.nodes[i].here++
 	p.touched = append(p.touched, i)

@@ -13,15 +13,15 @@ import (
 	"github.com/jaco-sh/jaco/scheduler"
 )
 
-// DataSet is what one node has of a volume.
+// DataSet describes one node's copy of a volume.
 type DataSet struct {
 	Node   string     `json:"node"`
-	Size   *int64     `json:"size"`    // bytes as measured last; null before that
-	UsedAt *time.Time `json:"used_at"` // when a replica last began or ended on it; null: none is known
-	UsedBy []string   `json:"used_by"` // the replicas that do now
+	Size   *int64     `json:"size"`    // bytes at the last measurement; null if not measured yet
+	UsedAt *time.Time `json:"used_at"` // when a replica last started or stopped using it; null if unknown
+	UsedBy []string   `json:"used_by"` // the replicas that use it now
 }
 
-// String is the data set as people read it.
+// String formats the copy for display.
 func (d DataSet) String() string {
 	var parts []string
 	if d.Size != nil {
@@ -39,7 +39,7 @@ func (d DataSet) String() string {
 	return fmt.Sprintf("%s (%s)", d.Node, strings.Join(parts, ", "))
 }
 
-// dataSets lists what holds data of the volumes that qualify, by node.
+// dataSets returns the qualifying copies that hold data and have not been given up.
 func dataSets(volumes []cluster.VolumeStatus, qualifies func(*cluster.VolumeStatus) bool) []DataSet {
 	sets := []DataSet{}
 	for i := range volumes {
@@ -50,8 +50,8 @@ func dataSets(volumes []cluster.VolumeStatus, qualifies func(*cluster.VolumeStat
 	return sets
 }
 
-// data says where the volumes of the plan are. It adds those that no file names and that
-// are left behind, and those whose node goes.
+// data adds the existing copies to each volume in the plan. It also adds the unnamed volumes that
+// the change orphans, and the volumes whose node it removes.
 func (p *planner) data(next *cluster.View) {
 	now := p.volumesNow()
 	for i := range p.plan.Volumes {
@@ -67,7 +67,7 @@ func (p *planner) data(next *cluster.View) {
 		switch {
 		case v.Path != "" && after[key] && !before[key]:
 			if slices.ContainsFunc(p.plan.Volumes[:declared], func(o Volume) bool { return o.Engine == v.Engine }) {
-				continue // a file has named it
+				continue // a compose file has taken it over
 			}
 			action = VolumeKeep
 		case !after[key] && goes(next, v.Node) && !goes(p.State.View, v.Node):
@@ -81,7 +81,7 @@ func (p *planner) data(next *cluster.View) {
 	}
 }
 
-// goes reports whether cluster.yaml takes a node out of the cluster.
+// goes reports whether cluster.yaml removes a node.
 func goes(view *cluster.View, node string) bool {
 	return view.Cluster.Nodes[node].Availability == desired.NodeRemoved
 }
@@ -95,7 +95,8 @@ func volumeStatuses(in scheduler.Input) []cluster.VolumeStatus {
 	})
 }
 
-// unwanted names the volumes that no newest revision of a view has, by VolumeKey.
+// unwanted reports, by cluster.VolumeKey, whether each copy is an orphan if only the newest
+// revisions in view are considered.
 func (p *planner) unwanted(view *cluster.View) map[string]bool {
 	newest := &cluster.View{Deployments: map[string]*cluster.Accepted{}}
 	for name, a := range view.Deployments {
@@ -108,8 +109,8 @@ func (p *planner) unwanted(view *cluster.View) map[string]bool {
 	return out
 }
 
-// emptyVolumes warns of each volume that begins empty though there is data that may be
-// meant: of the same volume on another node, or of one of that name that nobody has.
+// emptyVolumes warns about each volume that starts empty although the user may have meant existing
+// data. That data is either a copy of the volume on another node, or an orphan with the same name.
 func (p *planner) emptyVolumes(next *cluster.View, before, after map[string]cluster.Volume) {
 	now, unwanted := p.volumesNow(), p.unwanted(next)
 	for _, key := range slices.Sorted(maps.Keys(after)) {
@@ -174,7 +175,7 @@ func (p *planner) likelySources(next *cluster.View, v *cluster.Volume, unwanted 
 // matches reports whether two values are equal or one of them is unknown.
 func matches(a, b string) bool { return a == b || a == "" || b == "" }
 
-// saidEmpty reports whether the file says that a volume begins empty, or from a backup.
+// saidEmpty reports whether the compose file explicitly starts a volume empty or from a backup.
 func saidEmpty(view *cluster.View, v *cluster.Volume) bool {
 	a := view.Deployments[v.Deployment]
 	return a != nil && a.Desired != nil && slices.ContainsFunc(a.Desired.Volumes, func(d desired.Volume) bool {
@@ -182,7 +183,7 @@ func saidEmpty(view *cluster.View, v *cluster.Volume) bool {
 	})
 }
 
-// movedVolumes names the volumes whose data goes to another node, with what is copied.
+// movedVolumes adds the volumes that move to another node to the plan.
 func (p *planner) movedVolumes(before map[string]cluster.Volume, r records) {
 	now, after := p.volumesNow(), r.volumes
 	for _, key := range slices.Sorted(maps.Keys(before)) {
@@ -212,7 +213,8 @@ func join(sets []DataSet) string {
 	return strings.Join(texts, ", ")
 }
 
-// separateData warns of services whose replicas will have data of their own, and had not.
+// separateData warns about services whose replicas will each have their own data for the first
+// time.
 func (p *planner) separateData(name string, before, after *desired.Deployment) {
 	if after == nil {
 		return

@@ -1,12 +1,12 @@
-// Package preview says what a cluster would do with the files of a working tree
-// that nobody has signed yet: who would have to sign, what does not compile or is
-// not allowed, and which replicas would come, go and be replaced.
+// Package preview predicts what a cluster would do with an unsigned working tree: who would have to
+// sign it, what would be refused, and which replicas would be created, replaced or removed. It
+// implements jaco status plan.
 //
-// Rules of the package:
-//   - It is pure and changes nothing: state and view go in, a Plan comes out.
-//   - It has no opinions of its own. The policy is signing's, the compiler and its
-//     gate are desired's, and replicas are placed by scheduler.Compute, driven to
-//     its end against nodes on which everything that is started comes up.
-//   - The policy is the one in force. What trust.yaml the tree holds decides
-//     nothing, its own change included.
+// [Compute] is pure and changes nothing. It has no rules of its own: package signing evaluates the
+// trust policy, package desired compiles and checks the deployments, and scheduler.Compute places
+// the replicas. The scheduler runs to completion against a simulated cluster in which every replica
+// starts successfully.
+//
+// Approvals are evaluated under the trust policy in force. The trust.yaml in the working tree has
+// no influence on them, not even on the approvals for its own change.
 package preview

@@ -6,7 +6,8 @@ import (
 	"github.com/jaco-sh/jaco/scheduler"
 )
 
-// drains warns of what stays on the nodes that the change drains; w is the world behind it.
+// drains warns about the replicas that stay on nodes that the change drains. w is the simulated
+// cluster after the change.
 func (p *planner) drains(w *world, next *cluster.View) {
 	for node, d := range scheduler.Drains(w.input(next)) {
 		if p.State.View.Cluster.Nodes[node].Availability == desired.NodeDrain {

@@ -8,9 +8,8 @@ import (
 	"github.com/jaco-sh/jaco/scheduler"
 )
 
-// mesh is who is connected to whom. Every node is in it, as if the edges of all
-// had reported: what a plan says of a change must not hang on one that has not
-// yet.
+// mesh is the simulated address allocation. It includes every node, as if all edges had reported,
+// so that the preview does not depend on an edge that has not reported yet.
 type mesh struct {
 	pool   netip.Prefix
 	nodes  map[string]cluster.MeshNode
@@ -31,7 +30,7 @@ func newMesh(in scheduler.Input) mesh {
 	return m
 }
 
-// into puts the mesh into what a plan is made from.
+// into adds the mesh to a scheduler input.
 func (m *mesh) into(in *scheduler.Input) {
 	in.Pool = m.pool
 	for _, n := range m.nodes {
@@ -42,7 +41,7 @@ func (m *mesh) into(in *scheduler.Input) {
 	}
 }
 
-// apply does what the log does with the mesh's part of a plan.
+// apply applies the mesh changes of a plan, as the state machine would.
 func (m *mesh) apply(p *cluster.ApplyPlan, index uint64) {
 	for _, b := range p.Blocks {
 		n := m.nodes[b.Node]

@@ -5,47 +5,47 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// Plan is the answer. Its JSON is stable: fields are added, never renamed, and
-// lists are never null.
+// Plan is the result of a preview. Its JSON form is stable: fields may be added but are never
+// renamed, and lists are never null.
 type Plan struct {
-	Cluster string `json:"cluster"` // name; "" offline
-	// Against is the commit that the tree is compared with: the one that the
-	// cluster accepted, offline that of git. Zero: none, so that all is new.
+	Cluster string `json:"cluster"` // the cluster's name; "" if offline
+	// Against is the commit that the tree is compared with. That is the commit that the cluster has
+	// accepted, or one from the local repository if offline. If it is zero, everything is new.
 	Against      signing.Hash `json:"against"`
 	TrustVersion int          `json:"trust_version"`
-	// Offline says that no cluster was asked: nothing is known of replicas.
+	// Offline is set if no cluster was queried, so the plan has no information about replicas.
 	Offline bool `json:"offline"`
-	// Whole says that the push would be refused as a whole, so that nothing
-	// changes. A deployment that is refused alone leaves the others.
+	// Whole is set if the entire push would be refused, so nothing would change. Otherwise a
+	// refused deployment does not affect the others.
 	Whole   bool      `json:"refused_whole"`
 	Refused []Refusal `json:"refused"`
-	// Units lists what needs signatures.
+	// Units lists the units that need signatures.
 	Units []Unit `json:"units"`
-	// Deployments lists what changes once everything is signed.
+	// Deployments lists the deployments that change once everything is signed.
 	Deployments []Deployment `json:"deployments"`
 	Replicas    []Replica    `json:"replicas"`
 	Volumes     []Volume     `json:"volumes"`
 	// HiddenWrites lists the writes that services will no longer see.
 	HiddenWrites []HiddenWrites `json:"hidden_writes"`
-	// Settled says that the replicas were followed to the end of the rollout.
+	// Settled is set if the simulation reached the end of the rollout.
 	Settled  bool     `json:"settled"`
 	Warnings []string `json:"warnings"`
 }
 
-// Refusal is one reason why something would not be accepted.
+// Refusal is one reason why a change would be refused.
 type Refusal struct {
-	Unit    string `json:"unit"` // deployment, "cluster", "trust", or "" for the commit
+	Unit    string `json:"unit"` // a deployment, "cluster", "trust", or "" for the whole commit
 	File    string `json:"file"`
 	Line    int    `json:"line"` // 0 for the whole file
 	Field   string `json:"field"`
-	Reason  string `json:"reason"` // a reason of a refused commit, or "invalid"
+	Reason  string `json:"reason"` // the refusal reason of a commit, or "invalid"
 	Message string `json:"message"`
 }
 
-// reasonInvalid is the reason of what does not compile or is not allowed.
+// reasonInvalid is the reason for content that does not compile or that the trust policy forbids.
 const reasonInvalid = "invalid"
 
-// ChangeKind is what happens to a unit.
+// ChangeKind is the kind of change to a unit.
 type ChangeKind string
 
 // The kinds of changes.
@@ -55,40 +55,41 @@ const (
 	Removed ChangeKind = "removed"
 )
 
-// Unit is one unit that differs, and who has to sign it.
+// Unit describes a changed unit and the approvals that it needs.
 type Unit struct {
 	Unit   string     `json:"unit"`
 	Change ChangeKind `json:"change"`
 	Files  []string   `json:"files"`
-	Needs  []Need     `json:"needs"` // all of them
+	Needs  []Need     `json:"needs"` // all must be met
 }
 
-// Need is a number of distinct people out of a list.
+// Need is a requirement for approvals from a number of distinct signers in Eligible.
 type Need struct {
 	Need     int      `json:"need"`
 	Eligible []string `json:"eligible"`
-	Have     []string `json:"have"` // who signed this very content already
+	Have     []string `json:"have"` // signers who have already approved this exact content
 	Files    []string `json:"files"`
 }
 
-// Deployment is one deployment that changes.
+// Deployment describes a changed deployment.
 type Deployment struct {
 	Name   string     `json:"name"`
 	Change ChangeKind `json:"change"`
-	// Services lists what changes in each, without values, which may be secret.
+	// Services lists the changes to each service. It names fields but not their values, which may
+	// be secret.
 	Services []ServiceChange `json:"services"`
-	// Ignored lists fields that are read and have no effect.
+	// Ignored lists the fields that are accepted but have no effect.
 	Ignored []Note `json:"ignored"`
 }
 
-// ServiceChange is one change of one service.
+// ServiceChange describes one change to a service.
 type ServiceChange struct {
 	Service string             `json:"service"`
 	Kind    desired.ChangeKind `json:"kind"`
 	Fields  []string           `json:"fields"`
 }
 
-// Note is a remark about one place of a file.
+// Note is a remark about a location in a file.
 type Note struct {
 	File    string `json:"file"`
 	Line    int    `json:"line"`
@@ -96,7 +97,7 @@ type Note struct {
 	Message string `json:"message"`
 }
 
-// Action is what happens to the replica of a slot.
+// Action is the kind of change to a slot's replica.
 type Action string
 
 // The actions.
@@ -107,44 +108,44 @@ const (
 	ActionRemove  Action = "remove"
 )
 
-// Replica is one slot whose replica changes.
+// Replica describes a slot whose replica changes.
 type Replica struct {
 	Deployment string `json:"deployment"`
 	Service    string `json:"service"`
 	Slot       int    `json:"slot"`
 	Action     Action `json:"action"`
-	From       string `json:"from"` // node; "" for a new one
-	To         string `json:"to"`   // node; "" for one that ends
+	From       string `json:"from"` // the old node; "" for a new slot
+	To         string `json:"to"`   // the new node; "" for a removed slot
 }
 
-// Volume is one volume that a change touches.
+// Volume describes a volume that the change affects.
 type Volume struct {
 	Deployment string       `json:"deployment"`
-	Name       string       `json:"name"`   // "" for one that no file names
-	Engine     string       `json:"engine"` // its name on the engine
+	Name       string       `json:"name"`   // "" for an unnamed volume
+	Engine     string       `json:"engine"` // the volume's name in the Docker Engine
 	Action     VolumeAction `json:"action"`
-	Data       []DataSet    `json:"data"`               // what the nodes have of it, by node
-	To         string       `json:"to,omitempty"`       // the node that a moved one goes to
+	Data       []DataSet    `json:"data"`               // the existing copies
+	To         string       `json:"to,omitempty"`       // the target node of a move
 	Restored   bool         `json:"restored,omitempty"` // a new volume is created from a backup
 }
 
-// VolumeAction is what happens to a volume.
+// VolumeAction is the kind of change to a volume.
 type VolumeAction string
 
 // The actions on volumes.
 const (
 	VolumeMake  VolumeAction = "make"
-	VolumeUse   VolumeAction = "use"   // a replaced replica takes it over
+	VolumeUse   VolumeAction = "use"   // a new replica uses the existing volume
 	VolumeKeep  VolumeAction = "keep"  // no longer declared; it stays on its nodes
 	VolumePrune VolumeAction = "prune" // no longer declared, x-jaco-prune: true
-	VolumeMove  VolumeAction = "move"  // its data is copied to the node that its file names
-	VolumeLeave VolumeAction = "leave" // its node is taken out of the cluster; what uses it waits
+	VolumeMove  VolumeAction = "move"  // copied to the node that x-jaco-node names
+	VolumeLeave VolumeAction = "leave" // its node is removed, so the services that use it wait
 )
 
 // WouldRefuse reports whether anything would be refused.
 func (p *Plan) WouldRefuse() bool { return len(p.Refused) > 0 }
 
-// Count counts the replicas of a service to which an action happens.
+// Count returns the number of replicas of a service that have the given action.
 func (p *Plan) Count(deployment, service string, action Action) int {
 	n := 0
 	for _, r := range p.Replicas {

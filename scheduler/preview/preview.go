@@ -15,29 +15,28 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// Input is what a plan follows from.
+// Input holds everything that a preview depends on.
 type Input struct {
 	Tree *Tree
 	// Trust is the policy in force.
 	Trust *signing.Trust
-	// Accepted gives the objects of what was accepted; nil without any.
+	// Accepted provides the git objects of the accepted commit. It is nil if there is none.
 	Accepted signing.Source
-	// Against is the accepted commit, Base its tree, Units what was approved of
-	// each unit. All may be empty.
+	// Against is the accepted commit, Base is its tree, and Units holds the approved state of each
+	// unit. All may be empty.
 	Against signing.Hash
 	Base    signing.Hash
 	Units   map[string]signing.Unit
 	Now     time.Time
-	// ClusterName and State are those of the cluster; nil State: offline.
+	// ClusterName and State describe the cluster. State is nil for an offline preview.
 	ClusterName string
 	State       *scheduler.Input
-	// Stalled says why the cluster follows the branch no further at the moment;
-	// "" when it does.
+	// Stalled is the reason why the cluster has stopped following the branch, or "".
 	Stalled string
 }
 
-// Compute makes the plan. It ends early, with a plan that is not Settled, when
-// ctx does.
+// Compute returns the preview. If ctx is done during the simulation, it returns early with a plan
+// that is not Settled.
 func Compute(ctx context.Context, in Input) (*Plan, error) {
 	p := &planner{Input: in, source: layers{in.Tree}, plan: &Plan{
 		Cluster: in.ClusterName, Against: in.Against, TrustVersion: in.Trust.Version, Offline: in.State == nil,
@@ -68,21 +67,22 @@ func Compute(ctx context.Context, in Input) (*Plan, error) {
 	return p.plan, nil
 }
 
-// planner makes one plan.
+// planner is the working state of one preview.
 type planner struct {
 	Input
 	source    layers
 	plan      *Plan
 	changed   map[string]signing.UnitReview
-	gate      *signing.Trust                 // by which deployments are let in
-	old, next map[string]*desired.Deployment // what runs, and what is to take its place
-	refused   map[string]string              // by deployment, why it stays as it is
-	settings  *desired.Cluster               // new; nil: as before
+	gate      *signing.Trust                 // the policy that deployments are checked against
+	old, next map[string]*desired.Deployment // the accepted deployments, and their new revisions
+	refused   map[string]string              // the problems of each refused unit
+	settings  *desired.Cluster               // the new cluster.yaml; nil if unchanged or invalid
 	renaming  cluster.Renaming
-	left      []cluster.LeftVolume // behind the change
+	left      []cluster.LeftVolume // volumes left behind by renamed deployments, after the change
 }
 
-// review fills in what the policy says.
+// review adds the changed units, their required approvals and the trust policy's refusals to the
+// plan.
 func (p *planner) review() error {
 	var problems desired.Problems
 	if errors.As(desired.CheckFolders(signing.NewTreeFS(p.source, p.Tree.Root), "deployments"), &problems) {
@@ -119,15 +119,16 @@ func (p *planner) review() error {
 			"trust.yaml and keys/ change alone in their commit: push that first; all else here is judged by the policy in force")
 		return nil
 	}
-	// Alone it is what will be in force, and may let in what was refused before.
+	// If only the policy changes, it takes effect and may allow deployments that were refused
+	// before.
 	if p.gate, err = signing.LoadTreeTrust(p.source, p.Tree.Root); err != nil {
 		return fmt.Errorf("read the new policy: %w", err)
 	}
 	return nil
 }
 
-// massDeletion refuses what removes too many deployments at once. No commit
-// exists yet that could allow it.
+// massDeletion refuses a change that removes too many deployments at once. Only a commit trailer
+// can allow that, and the commit does not exist yet.
 func (p *planner) massDeletion() error {
 	if p.Against.IsZero() {
 		return nil
@@ -165,7 +166,7 @@ func unitOf(u signing.UnitReview) Unit {
 	return out
 }
 
-// list is never nil, for JSON.
+// list returns l, or an empty list if l is nil, so that it is not encoded as null.
 func list(l []string) []string {
 	if l == nil {
 		return []string{}
@@ -173,7 +174,7 @@ func list(l []string) []string {
 	return l
 }
 
-// compile reads the new content of every unit that changed.
+// compile compiles the new content of every unit that has changed or is retried.
 func (p *planner) compile() error {
 	p.old, p.next, p.refused = map[string]*desired.Deployment{}, map[string]*desired.Deployment{}, map[string]string{}
 	if err := p.readOld(); err != nil {
@@ -198,7 +199,7 @@ func (p *planner) compile() error {
 		case !tree.IsZero():
 			d, err := desired.CompileWith(signing.NewTreeFS(p.source, tree), name, "deployments/"+name, desired.Options{
 				Privileges: p.gate.Privileges(name), ImagesPinned: p.gate.ImagesPinned,
-				TakeOver: func(desired.Need) string { return "" }, // conflicts asks who may
+				TakeOver: func(desired.Need) string { return "" }, // checkTakeOvers checks this later
 			})
 			if !p.invalid(name, err) {
 				p.next[name] = d
@@ -208,8 +209,8 @@ func (p *planner) compile() error {
 	return nil
 }
 
-// retried names the deployments whose approved content was refused before and
-// may be taken now, though nobody changed it.
+// retried returns the unchanged deployments whose approved content was refused earlier and may be
+// accepted now.
 func (p *planner) retried() map[string]bool {
 	names := map[string]bool{}
 	if p.State == nil || p.State.View == nil {
@@ -224,7 +225,7 @@ func (p *planner) retried() map[string]bool {
 	return names
 }
 
-// readOld gathers what runs of each deployment.
+// readOld loads the accepted revision of each deployment.
 func (p *planner) readOld() error {
 	if p.State != nil {
 		if p.State.View != nil {
@@ -266,7 +267,8 @@ func (p *planner) readCluster(blob signing.Hash) error {
 	return nil
 }
 
-// invalid notes the problems of a unit and reports whether there are any.
+// invalid reports whether err is not nil. If err is a desired.Problems, it adds them to the plan as
+// refusals of the unit.
 func (p *planner) invalid(unit string, err error) bool {
 	var problems desired.Problems
 	if errors.As(err, &problems) {
@@ -304,12 +306,12 @@ func (p *planner) outdated() {
 	}
 }
 
-// standing is what a policy has against what runs of a deployment.
+// standing returns the objections of a trust policy to a deployment's accepted revision, or "".
 func (p *planner) standing(trust *signing.Trust, name string) string {
 	standing := trust.Judge(name, p.Units[name])
 	err := p.old[name].Gate(desired.Options{
 		Privileges: trust.Privileges(name), ImagesPinned: trust.ImagesPinned,
-		TakeOver: func(desired.Need) string { return "" }, // it has the volume
+		TakeOver: func(desired.Need) string { return "" }, // the deployment has already taken the volume over
 	})
 	if err == nil {
 		return standing.Reason
@@ -324,7 +326,7 @@ func (p *planner) removed(name string) bool {
 	return differs && u.Tree.IsZero()
 }
 
-// conflicts refuses what claims the names of other deployments.
+// conflicts refuses new revisions that claim names or volumes of other deployments.
 func (p *planner) conflicts() {
 	p.takeOvers()
 	stays, gone := map[string]*desired.Deployment{}, map[string]*desired.Deployment{}
@@ -342,7 +344,7 @@ func (p *planner) conflicts() {
 	}
 }
 
-// clusterSettings are those of cluster.yaml as it will be.
+// clusterSettings returns the settings of cluster.yaml after the change.
 func (p *planner) clusterSettings() desired.Cluster {
 	switch {
 	case p.settings != nil:
@@ -353,7 +355,7 @@ func (p *planner) clusterSettings() desired.Cluster {
 	return desired.Cluster{}
 }
 
-// deployments fills in what changes in each.
+// deployments adds the changes of each deployment to the plan.
 func (p *planner) deployments() {
 	names := map[string]bool{}
 	for name := range p.next {
@@ -387,7 +389,8 @@ func (p *planner) deployments() {
 	}
 }
 
-// inForce returns what runs of a deployment. That is the rollback target if its newest revision is held.
+// inForce returns the revision of a deployment that runs now. That is the rollback target if its
+// newest revision is held.
 func (p *planner) inForce(name string) *desired.Deployment {
 	if p.State != nil && p.State.View != nil {
 		for _, s := range p.State.Deployments {
@@ -399,8 +402,8 @@ func (p *planner) inForce(name string) *desired.Deployment {
 	return p.old[name]
 }
 
-// effects lets the scheduler work on the state as it is, and then on the new
-// view, and compares.
+// effects simulates the scheduler, first on the current view and then on the new view. It adds the
+// differences between the two results to the plan.
 func (p *planner) effects(ctx context.Context) {
 	if p.State == nil || p.State.View == nil {
 		return
@@ -431,7 +434,7 @@ func (p *planner) effects(ctx context.Context) {
 	}
 }
 
-// reasons says of each service why it does not have all that it should.
+// reasons returns the recorded reason of each service, joined with that of its rollout.
 func (w *world) reasons() map[cluster.ServiceKey]string {
 	out := map[cluster.ServiceKey]string{}
 	for key, s := range w.services {
@@ -445,7 +448,7 @@ func (w *world) reasons() map[cluster.ServiceKey]string {
 	return out
 }
 
-// view is what every node would accept once all is signed.
+// view returns the view that nodes would have once the change is signed and accepted.
 func (p *planner) view() *cluster.View {
 	next := *p.State.View
 	next.Claim++

@@ -7,7 +7,7 @@ import (
 	"github.com/jaco-sh/jaco/scheduler"
 )
 
-// records is where data is, as the log would have it.
+// records holds the simulated volume records.
 type records struct {
 	format  uint32
 	told    []cluster.Inventory
@@ -24,7 +24,7 @@ func newRecords(in scheduler.Input) records {
 	return v
 }
 
-// into puts the records into what a plan is made from.
+// into adds the volume records to a scheduler input.
 func (v *records) into(in *scheduler.Input) {
 	in.Format, in.Inventories, in.Backups = v.format, v.told, v.backups
 	for _, r := range v.volumes {
@@ -32,7 +32,7 @@ func (v *records) into(in *scheduler.Input) {
 	}
 }
 
-// apply does what the log does with a plan's volumes.
+// apply applies the volume changes of a plan, as the state machine would.
 func (v *records) apply(p *cluster.ApplyPlan, now time.Time, index uint64) {
 	for _, r := range p.Volumes {
 		key := cluster.VolumeKey(r.Node, r.Engine)
@@ -51,7 +51,8 @@ func (v *records) apply(p *cluster.ApplyPlan, now time.Time, index uint64) {
 	}
 }
 
-// copy lets nodes copy volumes in no time. It reports whether one did.
+// copy completes the current copy pass of every volume move instantly. It reports whether there was
+// any.
 func (v *records) copy(index uint64) bool {
 	busy := false
 	for key, r := range v.volumes {
@@ -64,7 +65,7 @@ func (v *records) copy(index uint64) bool {
 	return busy
 }
 
-// fill makes the volumes of a replica that starts.
+// fill creates the planned volumes of a replica that is starting.
 func (v *records) fill(r cluster.Replica, view *cluster.View, index uint64) {
 	for _, engine := range view.EngineVolumes(&r) {
 		key := cluster.VolumeKey(r.Node, engine)

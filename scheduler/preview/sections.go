@@ -34,7 +34,7 @@ func (p *planner) guardedSections(u signing.UnitReview) {
 		}
 	}
 	if !waiting && !p.Trust.RuleExceedsRoot() && len(u.Needs) == 1 && u.Needs[0].Need == 1 && p.Units[u.Unit].Waits.IsZero() {
-		return // whoever may change the file approves the section by signing the commit
+		return // the author's commit signature also approves the section
 	}
 	for _, need := range u.Needs {
 		for _, section := range signing.GuardedSections() {

@@ -10,16 +10,16 @@ import (
 	"github.com/jaco-sh/jaco/scheduler"
 )
 
-// The bounds of one run: plans that are made, and how far time may go for it. A
-// rollout of many replicas with long delays is followed as far as that.
+// maxRounds and horizon limit the number of plans and the simulated time of one run, so a very long
+// rollout is simulated only in part. tick is the simulated time per round.
 const (
 	maxRounds = 20_000
 	horizon   = 30 * 24 * time.Hour
 	tick      = 100 * time.Millisecond
 )
 
-// world is a cluster without machines: what plans are applied to. On a node that
-// is Ready everything that is started comes up, and what is told to stop ends.
+// world is a simulated cluster to which plans are applied. On Ready nodes, every replica starts and
+// stops successfully.
 type world struct {
 	clusterID string
 	now       time.Time
@@ -55,8 +55,8 @@ func newWorld(in scheduler.Input) *world {
 	return w
 }
 
-// settle lets the scheduler work until it has nothing left to do. It reports
-// whether it came so far.
+// settle runs the scheduler until it has nothing left to do within the horizon. It returns false if
+// ctx is done or maxRounds is reached first.
 func (w *world) settle(ctx context.Context, view *cluster.View) bool {
 	end := w.now.Add(horizon)
 	for range maxRounds {
@@ -97,8 +97,8 @@ func (w *world) input(view *cluster.View) scheduler.Input {
 	return in
 }
 
-// apply does what the log does with a plan. Nobody else changes this state, so
-// that what the plan expects holds.
+// apply applies a plan, as the state machine would. It does not check the plan's expectations,
+// because nothing else changes this state.
 func (w *world) apply(p *cluster.ApplyPlan) {
 	w.index++
 	for _, s := range p.Services {
@@ -136,7 +136,8 @@ func (w *world) apply(p *cluster.ApplyPlan) {
 	}
 }
 
-// act brings every replica to where it is going, on nodes that can.
+// act plays the agents: it advances each replica on a Ready node by one step. It reports whether
+// anything changed.
 func (w *world) act(view *cluster.View) bool {
 	busy := w.records.copy(w.index + 1)
 	if busy {
@@ -153,7 +154,7 @@ func (w *world) act(view *cluster.View) bool {
 			r.Phase, r.StartedAt, r.HealthyAt = w.livePhase(view, r), w.now, w.now
 			w.records.fill(r, view, w.index+1)
 		case isJob(view, r):
-			r.Phase, r.FinishedAt = cluster.Failed, w.now // with status 0, which is what a job wants
+			r.Phase, r.FinishedAt = cluster.Failed, w.now // with exit code 0, which means that the job succeeded
 		default:
 			continue
 		}
@@ -167,7 +168,7 @@ func (w *world) act(view *cluster.View) bool {
 	return busy
 }
 
-// livePhase is how a replica shows that all is well with it.
+// livePhase returns the phase of a working replica, which depends on whether it has a healthcheck.
 func (w *world) livePhase(view *cluster.View, r cluster.Replica) cluster.Phase {
 	s, _ := view.Spec(r.Deployment, r.Service, r.SpecHash)
 	if cluster.HasHealthcheck(s) {
@@ -176,7 +177,7 @@ func (w *world) livePhase(view *cluster.View, r cluster.Replica) cluster.Phase {
 	return cluster.Running
 }
 
-// slot is a place of a service that one replica at a time holds.
+// slot identifies one slot of a service.
 type slot struct {
 	cluster.ServiceKey
 	number int
@@ -187,7 +188,8 @@ func isJob(view *cluster.View, r cluster.Replica) bool {
 	return s != nil && s.Job
 }
 
-// running is what holds each slot: the newest replica that is not ending, or has done its work.
+// running returns the newest replica of each slot that is running or has succeeded. It ignores
+// stopped replicas and runs of triggered jobs.
 func (w *world) running() map[slot]cluster.Replica {
 	held := map[slot]cluster.Replica{}
 	for _, r := range w.replicas {
@@ -202,7 +204,7 @@ func (w *world) running() map[slot]cluster.Replica {
 	return held
 }
 
-// changes compares what runs in two worlds, slot by slot.
+// changes compares two results of running, slot by slot.
 func changes(before, after map[slot]cluster.Replica) []Replica {
 	var out []Replica
 	for at, was := range before {

@@ -12,24 +12,24 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// Mode says what kind of file a File is.
+// Mode is the type of a File.
 type Mode string
 
-// The modes of files that git knows.
+// The file modes that git supports.
 const (
 	Plain      Mode = "file"
 	Executable Mode = "executable"
-	Symlink    Mode = "symlink" // Data is where it points to
+	Symlink    Mode = "symlink" // File.Data is the link's target
 )
 
 // File is one file of a working tree.
 type File struct {
-	Path string // from the top of the tree, with slashes
+	Path string // slash-separated and relative to the root of the tree
 	Mode Mode
 	Data []byte
 }
 
-// git is git's own number for the mode.
+// git returns the mode as git encodes it.
 func (m Mode) git() uint32 {
 	switch m {
 	case Executable:
@@ -41,8 +41,7 @@ func (m Mode) git() uint32 {
 	return signing.ModeFile
 }
 
-// Relevant reports whether the file of that path, or one below it, can have an
-// effect on a cluster.
+// Relevant reports whether the file at path, or a file below it, can affect a cluster.
 func Relevant(path string) bool {
 	top, _, _ := strings.Cut(path, "/")
 	switch top {
@@ -54,29 +53,29 @@ func Relevant(path string) bool {
 	return false
 }
 
-// Tree holds the files as git would: content addressed, so that what is the same
-// as in the repository has the same id.
+// Tree holds a working tree as git objects, so unchanged files and directories have the same IDs as
+// in the repository.
 type Tree struct {
-	// Root is the id of the tree.
+	// Root is the ID of the root tree object.
 	Root    signing.Hash
 	objects map[signing.Hash]signing.Object
 }
 
-// The bounds of all files together; those of the part below deployments are
-// desired's.
+// The limits for the whole tree. They add some headroom to the limits that package desired sets for
+// deployments.
 const (
 	maxFiles = desired.MaxFiles + 5_000
 	maxBytes = desired.MaxTotalBytes + 8<<20
 )
 
-// Limits counts the files of a tree while they are gathered. The zero value is
-// ready for use.
+// Limits enforces the size limits of a tree while its files are collected. The zero value is ready
+// to use.
 type Limits struct {
 	files int
 	bytes int64
 }
 
-// Add counts one file, and says when there are too many or too much.
+// Add counts one file, and returns an error if a limit is exceeded.
 func (l *Limits) Add(path string, size int64) error {
 	l.files++
 	l.bytes += size
@@ -91,7 +90,7 @@ func (l *Limits) Add(path string, size int64) error {
 	return nil
 }
 
-// NewTree makes a tree of files. Those that are not Relevant are left out.
+// NewTree builds a Tree from files. It skips files that are not Relevant.
 func NewTree(files []File) (*Tree, error) {
 	t := &Tree{objects: map[signing.Hash]signing.Object{}}
 	root := folder{}
@@ -133,7 +132,7 @@ func (t *Tree) put(kind signing.ObjectType, data []byte) (signing.Hash, error) {
 	return id, err
 }
 
-// folder is a directory on its way to becoming a tree object.
+// folder is a directory that has not been written as a tree object yet.
 type folder map[string]*node
 
 type node struct {
@@ -144,7 +143,7 @@ type node struct {
 
 var errTwice = errors.New("there is a file and a folder of that name, or two files")
 
-// maxDepth bounds how deep folders nest.
+// maxDepth is the maximum nesting depth of directories.
 const maxDepth = 64
 
 func (f folder) add(path []string, n node) error {
@@ -169,7 +168,7 @@ func (f folder) add(path []string, n node) error {
 	return at.below.add(path[1:], n)
 }
 
-// write stores a folder and what is below it.
+// write stores a directory and its subdirectories as tree objects, and returns the directory's ID.
 func (t *Tree) write(f folder) (signing.Hash, error) {
 	names := make([]string, 0, len(f))
 	for name := range f {
@@ -202,7 +201,7 @@ func (t *Tree) write(f folder) (signing.Hash, error) {
 	return t.put(signing.TreeObject, data)
 }
 
-// layers looks for an object in one source after the other.
+// layers is a signing.Source that tries several sources in order.
 type layers []signing.Source
 
 // Object implements signing.Source.

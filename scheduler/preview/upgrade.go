@@ -9,7 +9,7 @@ import (
 	"github.com/jaco-sh/jaco/cluster"
 )
 
-// upgrades says which nodes the change brings to another version of jacod.
+// upgrades warns about the nodes whose version of jacod the change alters.
 func (p *planner) upgrades(next *cluster.View) {
 	wanted := next.Cluster.Upgrade
 	if wanted == nil || wanted.Equal(p.State.View.Cluster.Upgrade) {

@@ -10,8 +10,8 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// takeOvers refuses new revisions that go on with the volume of another deployment
-// where nobody could approve that, and says who has to where somebody can.
+// takeOvers checks the new revisions that take over a volume of another deployment. It adds the
+// required approvals to the plan, or refuses the revision if they cannot be obtained.
 func (p *planner) takeOvers() {
 	terms := cluster.TakeOver{Trust: p.gate, Before: p.old, Now: p.Now}
 	for _, name := range slices.Sorted(maps.Keys(p.next)) {
@@ -25,8 +25,9 @@ func (p *planner) takeOvers() {
 	}
 }
 
-// takeOver judges one volume: by the approvals that the file has, or when it changes
-// by those that it can get.
+// takeOver returns why one take-over would be refused, or "". An unchanged file must already have
+// the approvals. For a changed file there must be enough eligible signers, and the requirement is
+// added to the plan.
 func (p *planner) takeOver(terms cluster.TakeOver, name string, n desired.Need) string {
 	if !slices.Contains(p.changed[name].Paths, n.File) {
 		return terms.Missing(name, p.Units[name], n)
@@ -48,13 +49,13 @@ func (p *planner) takeOver(terms cluster.TakeOver, name string, n desired.Need) 
 	return ""
 }
 
-// covers reports whether whoever meets n meets the other one too.
+// covers reports whether any approvals that satisfy n also satisfy other.
 func (n Need) covers(other Need) bool {
 	return n.Need >= other.Need && slices.Contains(n.Files, other.Files[0]) &&
 		!slices.ContainsFunc(n.Eligible, func(name string) bool { return !slices.Contains(other.Eligible, name) })
 }
 
-// leftVolumes finds volumes that would begin empty because their folder was renamed.
+// leftVolumes warns about volumes that would start empty because their deployment was renamed.
 func (p *planner) leftVolumes() {
 	after := map[string]signing.Unit{}
 	for name, u := range p.Units {
@@ -86,7 +87,7 @@ func (p *planner) leftVolumes() {
 	}
 }
 
-// knownLeft are the left volumes of the cluster as it is.
+// knownLeft returns the volumes that earlier renames have left behind.
 func (p *planner) knownLeft() []cluster.LeftVolume {
 	if p.State == nil || p.State.View == nil {
 		return nil
@@ -94,7 +95,7 @@ func (p *planner) knownLeft() []cluster.LeftVolume {
 	return p.State.View.LeftVolumes
 }
 
-// takenOver reports whether a new revision of another deployment goes on with a volume.
+// takenOver reports whether a new revision of another deployment takes over a volume.
 func (p *planner) takenOver(name, engine string) bool {
 	for other, d := range p.next {
 		for _, v := range d.Volumes {
@@ -111,7 +112,7 @@ func (p *planner) holdsData(engine string) bool {
 	return p.State != nil && cluster.LiveCopy(p.State.Volumes, engine) != nil
 }
 
-// volumes fills in what becomes of a deployment's volumes.
+// volumes adds the changes to a deployment's volumes to the plan.
 func (p *planner) volumes(name string, before, after *desired.Deployment) {
 	if before == nil {
 		before = &desired.Deployment{Name: name}
