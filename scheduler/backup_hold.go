@@ -52,7 +52,7 @@ func (p *pass) reportHold(d *DeploymentHealth) {
 			h.State, h.Reason = cluster.HealthProgressing, reason
 		}
 	}
-	switch state, trouble := combine(d.Services); {
+	switch state, trouble := combineHealth(d.Services); {
 	case state == cluster.HealthDegraded, state == cluster.HealthMissing:
 		d.State, d.Reason = state, reason+"; "+trouble
 	case failing:

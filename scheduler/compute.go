@@ -106,20 +106,20 @@ func Compute(in Input) Result {
 		return Result{}
 	}
 	p := newPass(in)
-	p.openMesh()
+	p.initMesh()
 	if !actionable(in.View) {
 		return p.out.result() // nodes get address blocks even before the first claim
 	}
-	services := p.inTurn()
+	services := p.schedulingOrder()
 	for _, s := range services {
 		if s.spec != nil && !p.steady(s) {
 			p.chooseSlots(s)
 			s.needsWork = true
-			p.keepRooms(s)
+			p.reserveFreed(s)
 		}
 	}
 	p.failOver(services)
-	p.moveData(services)
+	p.moveVolumes(services)
 	p.drain(services)
 	var decided []*service
 	for _, s := range services {
@@ -130,7 +130,7 @@ func Compute(in Input) Result {
 			decided = append(decided, s)
 		}
 	}
-	p.exchange()
+	p.resolveDeadlocks()
 	for _, s := range decided {
 		s.setReason(s.topReason())
 		p.out.record(s)
@@ -165,23 +165,23 @@ func (p *pass) reconcile(s *service) bool {
 		return false
 	}
 	s.quota = p.newQuota(s)
-	p.followPlaced(s)
+	p.unblockNetworkUsers(s)
 	p.lose(s)
 	if s.triggered() {
 		p.runJob(s)
 		return true
 	}
-	p.noteWaits(s)
-	p.leaveBehind(s)
-	p.followMove(s)
+	p.addWaitReasons(s)
+	p.stopWriters(s)
+	p.checkMove(s)
 	if why := p.missingAddresses(s); why != "" {
 		s.addReason(reasonAddresses, reasonf(cluster.ServiceNoAddress, "no address: %s", why))
 	}
 	p.removeSurplus(s)
 	p.advanceRollout(s)
-	p.fill(s)
+	p.fillSlots(s)
 	p.rollOut(s)
-	p.forget(s)
+	p.pruneRecords(s)
 	p.finishRollout(s)
 	return true
 }

@@ -15,7 +15,7 @@ func (p *pass) converge() {
 	}
 	lacking := map[string]bool{}
 	for _, s := range p.services {
-		if !p.whole(s) {
+		if !p.inDesiredState(s) {
 			lacking[s.key.Deployment] = true
 		}
 	}
@@ -27,7 +27,7 @@ func (p *pass) converge() {
 		if p.writesStatus(name) {
 			continue // it is being rolled back
 		}
-		if st := statuses[name]; (st == nil || st.Converged != a.Revision) && p.watched(a) {
+		if st := statuses[name]; (st == nil || st.Converged != a.Revision) && p.allStable(a) {
 			p.markConverged(a, st)
 		}
 	}
@@ -40,16 +40,16 @@ func (p *pass) converge() {
 	p.recordKept()
 }
 
-// watched reports whether all running replicas of a deployment are stable. Being up is not enough,
+// allStable reports whether all running replicas of a deployment are stable. Being up is not enough,
 // because a replica in a crash loop is up for a moment between crashes.
-func (p *pass) watched(a *cluster.Accepted) bool {
+func (p *pass) allStable(a *cluster.Accepted) bool {
 	for i := range a.Desired.Services {
 		s := p.byKey[cluster.ServiceKey{Deployment: a.Name, Service: a.Desired.Services[i].Name}]
 		for _, r := range s.replicas {
 			if r.Stop || !active(r) || s.triggered() {
 				continue
 			}
-			if ok, at := p.settled(s, r); !ok {
+			if ok, at := p.isStable(s, r); !ok {
 				if !at.IsZero() {
 					p.out.wakeAt(at)
 				}
@@ -82,10 +82,10 @@ func (p *pass) expectStatus(name string, was *cluster.DeploymentStatus) {
 	p.out.expect[expectKey{cluster.ExpectDeployment, name}] = index
 }
 
-// whole reports whether a service is in its desired state: each slot either holds exactly one
-// current, healthy replica or has completed its job. A removed service is in its desired state once
-// all its replicas have ended.
-func (p *pass) whole(s *service) bool {
+// inDesiredState reports whether a service is in its desired state: each slot either holds exactly
+// one current, healthy replica or has completed its job. A removed service is in its desired state
+// once all its replicas have ended.
+func (p *pass) inDesiredState(s *service) bool {
 	if s.untouchable || s.refused {
 		return false
 	}

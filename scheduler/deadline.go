@@ -10,19 +10,19 @@ type Gap struct {
 	Time time.Duration
 }
 
-// gapAfter is the interval between two plans above which it counts as a Gap. While a deadline is
+// gapThreshold is the interval between two plans above which it counts as a Gap. While a deadline is
 // pending, plans are normally at most longestWait apart.
-const gapAfter = 2 * longestWait
+const gapThreshold = 2 * longestWait
 
-// gaps detects gaps between plans.
-type gaps struct {
+// gapDetector detects gaps between plans.
+type gapDetector struct {
 	last   time.Time // time of the latest plan, or the log's time when the term began
 	newest Gap
 }
 
-// note records that a plan is computed at now, and returns the most recent gap.
-func (g *gaps) note(now time.Time) Gap {
-	if away := now.Sub(g.last); !g.last.IsZero() && away > gapAfter {
+// observe records that a plan is computed at now, and returns the most recent gap.
+func (g *gapDetector) observe(now time.Time) Gap {
+	if away := now.Sub(g.last); !g.last.IsZero() && away > gapThreshold {
 		g.newest = Gap{From: g.last, Time: away}
 	}
 	g.last = now

@@ -7,8 +7,8 @@ import (
 	"github.com/jaco-sh/jaco/cluster"
 )
 
-// TestClockSetAhead: an image is waited for, and the leader's clock, which was an hour behind, is set
-// right. The time that nobody has waited does not end the rollout.
+// TestClockSetAhead: an image is waited for, and the leader's clock, which was an hour behind, is
+// set right. The time that nobody has waited does not end the rollout.
 func TestClockSetAhead(t *testing.T) {
 	m := newSim(t, "n1")
 	m.accept("shop", svc("db", "v1", 1, stopFirst))
@@ -22,15 +22,15 @@ func TestClockSetAhead(t *testing.T) {
 	if got := state(); got != cluster.RolloutProgressing {
 		t.Fatalf("at first the rollout is %q", got)
 	}
-	watch := gaps{last: m.now}
+	watch := gapDetector{last: m.now}
 	m.now = m.now.Add(time.Hour)
-	m.gap = watch.note(m.now)
+	m.gap = watch.observe(m.now)
 	if got := state(); got != cluster.RolloutProgressing {
 		t.Errorf("after the clock was set the rollout is %q", got)
 	}
 	for range int(progressDeadline/longestWait) + 1 {
 		m.now = m.now.Add(longestWait)
-		m.gap = watch.note(m.now)
+		m.gap = watch.observe(m.now)
 	}
 	if got := state(); got != cluster.RolloutPaused {
 		t.Errorf("after its deadline the rollout is %q", got)

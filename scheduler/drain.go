@@ -17,28 +17,28 @@ import (
 // so that resources reserved on other nodes are taken into account.
 func (p *pass) drain(services []*service) {
 	for _, s := range services {
-		if !s.needsWork || !s.uprooted {
+		if !s.needsWork || !s.onDisruptedNode {
 			continue
 		}
 		for i := range s.slots {
 			sl := &s.slots[i]
 			switch {
 			case sl.old != nil:
-				sl.drains = sl.old.SpecHash == s.spec.SpecHash && p.movable(s, sl, sl.old)
-			case sl.current != nil && p.movable(s, sl, sl.current) && p.hasPlaceElsewhere(s, sl):
+				sl.drains = sl.old.SpecHash == s.spec.SpecHash && p.canDrain(s, sl, sl.old)
+			case sl.current != nil && p.canDrain(s, sl, sl.current) && p.hasPlaceElsewhere(s, sl):
 				sl.old, sl.current, sl.drains = sl.current, nil, true
 			}
 		}
 	}
 }
 
-// movable reports whether r is on a drained node and can move if another node has room. Replicas
+// canDrain reports whether r is on a drained node and can move if another node has room. Replicas
 // with data do not move, nor do those that run only once. A replica that uses another service's
 // network namespace follows that service instead.
-func (p *pass) movable(s *service, sl *slot, r *cluster.Replica) bool {
+func (p *pass) canDrain(s *service, sl *slot, r *cluster.Replica) bool {
 	i, known := p.nodeAt[r.Node]
-	return known && p.nodes[i].standing == nodeDrains && sl.pin == "" && sl.home == nil && !sl.waits &&
-		!hasVolume(s.spec) && !runsOnce(s.spec) && p.qualifies(s, i)
+	return known && p.nodes[i].status == nodeDraining && sl.pin == "" && sl.home == nil && !sl.waits &&
+		!hasVolume(s.spec) && !runsOnce(s.spec) && p.isEligible(s, i)
 }
 
 // runsOnce reports whether replicas of spec run to completion and are not restarted.
@@ -46,12 +46,12 @@ func runsOnce(spec *desired.Service) bool {
 	return spec.Job || spec.Restart.Condition == desired.RestartNone
 }
 
-// leftBehind reports whether r is on a drained node and already has a replacement on a node that is
-// not drained.
-func (p *pass) leftBehind(s *service, sl *slot, r *cluster.Replica) bool {
-	return p.movable(s, sl, r) && slices.ContainsFunc(sl.replicas, func(o *cluster.Replica) bool {
+// replacedByDrain reports whether r is on a drained node and already has a replacement on a node
+// that is not drained.
+func (p *pass) replacedByDrain(s *service, sl *slot, r *cluster.Replica) bool {
+	return p.canDrain(s, sl, r) && slices.ContainsFunc(sl.replicas, func(o *cluster.Replica) bool {
 		n := p.node(o.Node)
-		return o != r && active(o) && !o.Stop && o.SpecHash == s.spec.SpecHash && n != nil && n.standing != nodeDrains
+		return o != r && active(o) && !o.Stop && o.SpecHash == s.spec.SpecHash && n != nil && n.status != nodeDraining
 	})
 }
 
@@ -59,12 +59,12 @@ func (p *pass) leftBehind(s *service, sl *slot, r *cluster.Replica) bool {
 // services that use its network namespace.
 func (p *pass) hasPlaceElsewhere(s *service, sl *slot) bool {
 	q := p.request(s, s.spec)
-	q.pin, q.slot, q.leaving, q.frees = "", sl, sl.current, false
-	q.tenants = p.joinerSpecs(s)
-	defer func() { q.tenants = nil }()
-	p.hand(s)
+	q.pin, q.slot, q.leaving, q.stopsFirst = "", sl, sl.current, false
+	q.colocated = p.networkUserSpecs(s)
+	defer func() { q.colocated = nil }()
+	p.countReplicas(s)
 	for i := range p.nodes {
-		if n := &p.nodes[i]; n.standing == nodeServes && p.refuse(q, i).kind == fits && n.hasAddresses(q) {
+		if n := &p.nodes[i]; n.status == nodeActive && p.filterNode(q, i).kind == fits && n.hasAddresses(q) {
 			return true
 		}
 	}
@@ -74,12 +74,12 @@ func (p *pass) hasPlaceElsewhere(s *service, sl *slot) bool {
 // hasAddresses reports whether the node is certain to have addresses for the replica that q
 // requests. No replica is stopped in order to move to a node where that is uncertain.
 func (n *node) hasAddresses(q *request) bool {
-	return len(q.networks) == 0 || n.free > cluster.FewSlices || n.hasRoom(q)
+	return len(q.networks) == 0 || n.freeSlices > cluster.FewSlices || n.slicesHaveRoom(q)
 }
 
-func (p *pass) joinerSpecs(s *service) []*desired.Service {
+func (p *pass) networkUserSpecs(s *service) []*desired.Service {
 	var specs []*desired.Service
-	for _, joiner := range p.joiners(s) {
+	for _, joiner := range p.networkUsers(s) {
 		specs = append(specs, joiner.spec)
 	}
 	return specs
@@ -90,32 +90,32 @@ func (p *pass) joinerSpecs(s *service) []*desired.Service {
 func (p *pass) placeSlot(q *request) int {
 	switch s := q.service; {
 	case q.slot.drains:
-	case s.moves(q.slot) && q.slot.old != nil: // a rebalancing move accepts only its target node
+	case s.isMoving(q.slot) && q.slot.old != nil: // a rebalancing move accepts only its target node
 		q.pin = s.move.To
 		return p.place(q, "")
-	case s.moves(q.slot):
+	case s.isMoving(q.slot):
 		return p.place(q, s.move.To)
 	default:
-		return p.placeWithTenants(q, cmp.Or(s.prepared(q.slot), q.slot.node()))
+		return p.placeColocated(q, cmp.Or(s.prefetchNode(q.slot), q.slot.node()))
 	}
-	if q.tenants = p.joinerSpecs(q.service); len(q.tenants) == 0 {
+	if q.colocated = p.networkUserSpecs(q.service); len(q.colocated) == 0 {
 		return p.place(q, "")
 	}
 	q.ranking = nil
-	defer func() { q.tenants, q.ranking = nil, nil }()
+	defer func() { q.colocated, q.ranking = nil, nil }()
 	return p.place(q, "")
 }
 
 // staysOn reports whether n accepts the requested replica although it is paused or drained. It does
 // if the slot is pinned to n or is already there.
 func (q *request) staysOn(n *node) bool {
-	return n.standing.keeps() && (q.pin == n.name || q.stays)
+	return n.status.keepsReplicas() && (q.pin == n.name || q.stays)
 }
 
 // restartsOn reports whether q restarts a replica that exited on the paused node n. A paused node
 // accepts no new replicas, but allows restarts.
 func (q *request) restartsOn(n *node) bool {
-	if n.standing != nodePaused || q.slot == nil || q.slot.old != nil {
+	if n.status != nodePaused || q.slot == nil || q.slot.old != nil {
 		return false
 	}
 	last := q.slot.last
@@ -127,17 +127,17 @@ func (q *request) restartsOn(n *node) bool {
 func (p *pass) mayStay(q *request, i int) bool {
 	q.stays = true
 	defer func() { q.stays = false }()
-	return p.refuse(q, i).kind == fits
+	return p.filterNode(q, i).kind == fits
 }
 
-// stay returns the index of the slot's current node if that node is paused or drained but can still
-// take the replica, or else -1. It is the last resort when no other node fits.
-func (p *pass) stay(q *request) int {
+// fallbackNode returns the index of the slot's current node if that node is paused or drained but
+// can still take the replica, or else -1. It is the last resort when no other node fits.
+func (p *pass) fallbackNode(q *request) int {
 	if q.slot == nil || q.slot.drains {
 		return -1
 	}
 	i, known := p.nodeAt[q.slot.node()]
-	if !known || p.nodes[i].standing == nodeServes || !p.mayStay(q, i) {
+	if !known || p.nodes[i].status == nodeActive || !p.mayStay(q, i) {
 		return -1
 	}
 	return i
@@ -147,7 +147,7 @@ func (p *pass) stay(q *request) int {
 // as it runs replicas of non-global services, which may depend on the global ones. This matters
 // when such a node returns after being down.
 func (n *node) takesGlobal() bool {
-	return n.standing == nodeServes || n.standing == nodeDrains && n.apps > 0
+	return n.status == nodeActive || n.status == nodeDraining && n.nonGlobal > 0
 }
 
 // endingGlobals returns the numbers of the slots of a global service that end, or have ended,
@@ -155,7 +155,7 @@ func (n *node) takesGlobal() bool {
 // on the node may depend on them. They stop within the service's update parallelism, and the last
 // serving replica never stops.
 func (p *pass) endingGlobals(s *service, groups []slot) map[int]bool {
-	if !slices.ContainsFunc(p.nodes, func(n node) bool { return n.standing == nodeDrains }) {
+	if !slices.ContainsFunc(p.nodes, func(n node) bool { return n.status == nodeDraining }) {
 		return nil
 	}
 	ending := map[int]bool{}
@@ -163,9 +163,9 @@ func (p *pass) endingGlobals(s *service, groups []slot) map[int]bool {
 	var due []*slot
 	for i := range groups {
 		g := &groups[i]
-		name, runs := home(g.replicas)
+		name, runs := slotNode(g.replicas)
 		n, newest := p.node(name), g.replicas[len(g.replicas)-1]
-		if n == nil || n.standing == nodeGone {
+		if n == nil || n.status == nodeGone {
 			continue
 		}
 		if slices.ContainsFunc(g.replicas, active) {
@@ -175,7 +175,7 @@ func (p *pass) endingGlobals(s *service, groups []slot) map[int]bool {
 			serving++
 		}
 		switch {
-		case n.standing != nodeDrains || n.apps > 0:
+		case n.status != nodeDraining || n.nonGlobal > 0:
 		case !runs && (newest.Phase == cluster.Lost || newest.Stop && newest.SpecHash == s.spec.SpecHash):
 			ending[g.number] = true
 		default:
@@ -200,5 +200,5 @@ func (p *pass) endingGlobals(s *service, groups []slot) map[int]bool {
 
 // servesIn reports whether the slot has a replica that serves and is not being stopped.
 func (p *pass) servesIn(s *service, sl *slot) bool {
-	return slices.ContainsFunc(sl.replicas, func(r *cluster.Replica) bool { return !r.Stop && p.carries(s, r) })
+	return slices.ContainsFunc(sl.replicas, func(r *cluster.Replica) bool { return !r.Stop && p.isServing(s, r) })
 }

@@ -26,30 +26,30 @@ import (
 // The lost copy is superseded only when the restore has succeeded. If its node returns first, the
 // failover is cancelled. The order of the log decides which of the two happened.
 
-// stranded is a group of copies on a lost node that must fail over together, with the services that
-// use them.
-type stranded struct {
+// failoverGroup is a group of copies on a lost node that must fail over together, with the services
+// that use them.
+type failoverGroup struct {
 	node     *node
-	sets     []*dataSet
+	sets     []*volumeCopy
 	services []*service
 }
 
 // failOver starts the failovers that are due. If a failover cannot start yet, it adds the cause to
 // the reasons of the waiting slots.
 func (p *pass) failOver(services []*service) {
-	var done []*dataSet
+	var done []*volumeCopy
 	for _, s := range services {
 		if s.spec == nil || !slices.ContainsFunc(s.accepted.Desired.Volumes, func(v desired.Volume) bool { return v.Failover != nil }) {
 			continue
 		}
-		l := p.strandedOf(s)
+		l := p.failoverGroupOf(s)
 		if l == nil || slices.Contains(done, l.sets[0]) {
 			continue
 		}
 		done = append(done, l.sets...)
-		why := p.keepsWaiting(l)
+		why := p.failoverBlocker(l)
 		if why == "" {
-			why = p.suspend(l)
+			why = p.startFailover(l)
 		}
 		for _, o := range l.services {
 			for i := range o.slots {
@@ -61,10 +61,10 @@ func (p *pass) failOver(services []*service) {
 	}
 }
 
-// strandedOf returns the group of copies and services that wait together with s for a Down node. It
-// returns nil if s does not wait for one, or if none of the volumes has failover enabled.
-func (p *pass) strandedOf(s *service) *stranded {
-	l := &stranded{}
+// failoverGroupOf returns the group of copies and services that wait together with s for a Down
+// node. It returns nil if s does not wait for one, or if none of the volumes has failover enabled.
+func (p *pass) failoverGroupOf(s *service) *failoverGroup {
+	l := &failoverGroup{}
 	for i := range s.slots {
 		if sl := &s.slots[i]; sl.waits && sl.home != nil && sl.home.node != nil && sl.home.node.down() {
 			l.node = sl.home.node
@@ -83,28 +83,28 @@ func (p *pass) strandedOf(s *service) *stranded {
 			}
 		}
 		for _, o := range p.services {
-			if o.spec != nil && !slices.Contains(l.services, o) && p.goesWith(o, l.services[i], l) {
+			if o.spec != nil && !slices.Contains(l.services, o) && p.failsOverWith(o, l.services[i], l) {
 				l.services = append(l.services, o)
 			}
 		}
 	}
-	slices.SortFunc(l.sets, compareSets)
-	if !slices.ContainsFunc(l.sets, func(d *dataSet) bool { return p.failoverOf(l, d) != nil }) {
+	slices.SortFunc(l.sets, compareCopyKeys)
+	if !slices.ContainsFunc(l.sets, func(d *volumeCopy) bool { return p.failoverOf(l, d) != nil }) {
 		return nil
 	}
 	return l
 }
 
-// goesWith reports whether o belongs to the group l, because it shares a network namespace with s
-// or mounts one of the group's volumes.
-func (p *pass) goesWith(o, s *service, l *stranded) bool {
-	return p.owner(o) == s || p.owner(s) == o || slices.ContainsFunc(o.usesOf(o.spec), func(u volumeUse) bool {
-		return slices.ContainsFunc(l.sets, func(d *dataSet) bool { return d.Engine == u.Engine })
+// failsOverWith reports whether o belongs to the group l, because it shares a network namespace
+// with s or mounts one of the group's volumes.
+func (p *pass) failsOverWith(o, s *service, l *failoverGroup) bool {
+	return p.networkOwner(o) == s || p.networkOwner(s) == o || slices.ContainsFunc(o.usesOf(o.spec), func(u volumeUse) bool {
+		return slices.ContainsFunc(l.sets, func(d *volumeCopy) bool { return d.Engine == u.Engine })
 	})
 }
 
 // failoverOf returns the declaration of the volume of d if it has failover enabled, or else nil.
-func (p *pass) failoverOf(l *stranded, d *dataSet) *desired.Volume {
+func (p *pass) failoverOf(l *failoverGroup, d *volumeCopy) *desired.Volume {
 	for _, s := range l.services {
 		for i := range s.accepted.Desired.Volumes {
 			v := &s.accepted.Desired.Volumes[i]
@@ -116,9 +116,9 @@ func (p *pass) failoverOf(l *stranded, d *dataSet) *desired.Volume {
 	return nil
 }
 
-// keepsWaiting returns why the failover cannot start now and what the user can do about it. It
+// failoverBlocker returns why the failover cannot start now and what the user can do about it. It
 // returns "" if the failover can start.
-func (p *pass) keepsWaiting(l *stranded) string {
+func (p *pass) failoverBlocker(l *failoverGroup) string {
 	const stays = "nothing begins elsewhere by itself, as "
 	if p.in.Format < cluster.FormatFailover {
 		return stays + "not every node runs a version that can stop what writes there (jaco status nodes)"
@@ -137,10 +137,10 @@ func (p *pass) keepsWaiting(l *stranded) string {
 			return stays + why + ": bring the node back, or restore what there is with x-jaco-restore"
 		}
 	}
-	if p.paused() {
+	if p.inMassLossPause() {
 		return p.pauseReason()
 	}
-	silence, after := p.in.Silences[l.node.name], p.safeAfter(l)
+	silence, after := p.in.Silences[l.node.name], p.failoverDelay(l)
 	switch {
 	case silence.Answers:
 		return stays + "its machine answers and its jacod does not, so that its containers may run on: start jacod there, or turn the machine off"
@@ -149,17 +149,17 @@ func (p *pass) keepsWaiting(l *stranded) string {
 	case silence.For < after:
 		return fmt.Sprintf("it begins on another node from its newest backup at about %s", silence.Since.Add(after).UTC().Format(time.TimeOnly))
 	}
-	return p.noOtherNode(l)
+	return p.failoverPlacementBlocker(l)
 }
 
 // failoverBackup returns the time of the backup that would replace a lost copy, or zero.
-func (p *pass) failoverBackup(d *dataSet, target string) time.Time {
+func (p *pass) failoverBackup(d *volumeCopy, target string) time.Time {
 	record := p.in.View.BackupsOf(p.in.Backups, cluster.DataName{Deployment: d.Deployment, Volume: d.Name})
 	if record.Target != target {
 		return time.Time{}
 	}
 	created := d.CreatedAt // an earlier backup without a branch belongs to an older volume of this name
-	for _, o := range p.all(d.Engine) {
+	for _, o := range p.volumeCopies(d.Engine) {
 		at := o.CreatedAt
 		if !o.Restored.IsZero() && !o.FailingOver() {
 			at = o.Restored
@@ -176,7 +176,7 @@ func (p *pass) failoverBackup(d *dataSet, target string) time.Time {
 }
 
 // usableBackup returns the time of the backup that replaces a lost copy, or why there is none.
-func (p *pass) usableBackup(l *stranded, d *dataSet, v *desired.Volume) (at time.Time, why string) {
+func (p *pass) usableBackup(l *failoverGroup, d *volumeCopy, v *desired.Volume) (at time.Time, why string) {
 	if v.Backup == nil {
 		return at, fmt.Sprintf("volume %s has no x-jaco-backup", d.Engine)
 	}
@@ -193,10 +193,10 @@ func (p *pass) usableBackup(l *stranded, d *dataSet, v *desired.Volume) (at time
 	return at, why
 }
 
-// safeAfter returns how long the node must have been unreachable before the failover starts. That
-// is at least the configured delay, and long enough for the node to have fenced the volumes.
+// failoverDelay returns how long the node must have been unreachable before the failover starts.
+// That is at least the configured delay, and long enough for the node to have fenced the volumes.
 // Earlier revisions count too, because the node may still be running one.
-func (p *pass) safeAfter(l *stranded) time.Duration {
+func (p *pass) failoverDelay(l *failoverGroup) time.Duration {
 	var after time.Duration
 	for _, s := range l.services {
 		for a := s.accepted; a != nil; a = a.Previous {
@@ -213,18 +213,19 @@ func (p *pass) safeAfter(l *stranded) time.Duration {
 	return after
 }
 
-// noOtherNode returns why no other node can run all services of the group, or "" if one can.
-func (p *pass) noOtherNode(l *stranded) string {
+// failoverPlacementBlocker returns why no other node can run all services of the group, or "" if
+// one can.
+func (p *pass) failoverPlacementBlocker(l *failoverGroup) string {
 	var why string
 	for i := range p.nodes {
 		if fit := !slices.ContainsFunc(l.services, func(s *service) bool {
 			q := p.request(s, s.spec)
-			q.pin, q.slot, q.leaving, q.frees = "", &slot{number: 1}, nil, false
-			p.hand(s)
-			if p.refuse(q, i).kind == fits {
+			q.pin, q.slot, q.leaving, q.stopsFirst = "", &slot{number: 1}, nil, false
+			p.countReplicas(s)
+			if p.filterNode(q, i).kind == fits {
 				return false
 			}
-			why = cmp.Or(why, "no other node can take "+s.key.Service+": "+p.refusals(q, l.node.name))
+			why = cmp.Or(why, "no other node can take "+s.key.Service+": "+p.describeRefusals(q, l.node.name))
 			return true
 		}); fit {
 			return ""
@@ -233,8 +234,8 @@ func (p *pass) noOtherNode(l *stranded) string {
 	return why
 }
 
-// suspend starts a failover, and returns the reason for the waiting slots.
-func (p *pass) suspend(l *stranded) string {
+// startFailover starts a failover, and returns the reason for the waiting slots.
+func (p *pass) startFailover(l *failoverGroup) string {
 	var from []string
 	for _, d := range l.sets {
 		at, _ := p.usableBackup(l, d, p.failoverOf(l, d))
@@ -248,9 +249,9 @@ func (p *pass) suspend(l *stranded) string {
 	return "failover restores " + strings.Join(from, ", ")
 }
 
-// lostData returns the copy of a volume that a failover is replacing, or nil.
-func (p *pass) lostData(engine string) *dataSet {
-	for _, d := range p.volumes.sets[engine] {
+// lostCopy returns the copy of a volume that a failover is replacing, or nil.
+func (p *pass) lostCopy(engine string) *volumeCopy {
+	for _, d := range p.volumes.copies[engine] {
 		if d.FailingOver() {
 			return d
 		}
@@ -258,9 +259,10 @@ func (p *pass) lostData(engine string) *dataSet {
 	return nil
 }
 
-// beginFrom records which backup the planned copy d is restored from, if d replaces a lost copy.
-func (p *pass) beginFrom(d *dataSet) {
-	lost := p.lostData(d.Engine)
+// planFailoverRestore records which backup the planned copy d is restored from, if d replaces a
+// lost copy.
+func (p *pass) planFailoverRestore(d *volumeCopy) {
+	lost := p.lostCopy(d.Engine)
 	switch {
 	case d.State != cluster.VolumePlanned:
 	case lost == nil:
@@ -270,22 +272,22 @@ func (p *pass) beginFrom(d *dataSet) {
 	}
 }
 
-// settleFailovers ends the failovers whose restore has succeeded, and cancels those that are no
+// finishFailovers ends the failovers whose restore has succeeded, and cancels those that are no
 // longer needed or enabled.
-func (p *pass) settleFailovers() {
+func (p *pass) finishFailovers() {
 	if !slices.ContainsFunc(p.in.Volumes, func(v cluster.Volume) bool { return v.FailingOver() }) {
 		return
 	}
-	pending := slices.DeleteFunc(p.eachSet(), func(d *dataSet) bool { return !d.FailingOver() })
+	pending := slices.DeleteFunc(p.allCopies(), func(d *volumeCopy) bool { return !d.FailingOver() })
 	for _, lost := range pending {
-		if replacement := newest(p.all(lost.Engine), func(o *dataSet) bool {
+		if replacement := newest(p.volumeCopies(lost.Engine), func(o *volumeCopy) bool {
 			return o.Binds() && !o.Found() && o.Generation > lost.Generation
 		}); replacement != nil {
 			p.completeFailover(lost, replacement)
 		}
 	}
 	for _, lost := range pending {
-		returned := p.acts(lost.Node) && p.volumes.told[lost.Node] && lost.State != cluster.VolumeMissing && lost.GivenUp.IsZero()
+		returned := p.isReady(lost.Node) && p.volumes.inventoried[lost.Node] && lost.State != cluster.VolumeMissing && lost.GivenUp.IsZero()
 		if v := p.declaration(lost.Engine); lost.FailingOver() && (v == nil || v.Failover == nil || returned && !p.partlyFailedOver(lost)) {
 			p.cancelFailover(lost)
 		}
@@ -294,7 +296,7 @@ func (p *pass) settleFailovers() {
 
 // partlyFailedOver reports whether another volume that must be on the same node as a lost copy
 // has completed its failover. Cancelling then would leave a service's volumes on two nodes.
-func (p *pass) partlyFailedOver(lost *dataSet) bool {
+func (p *pass) partlyFailedOver(lost *volumeCopy) bool {
 	together := []string{lost.Engine}
 	for i := 0; i < len(together); i++ {
 		for _, s := range p.services {
@@ -310,13 +312,13 @@ func (p *pass) partlyFailedOver(lost *dataSet) bool {
 		}
 	}
 	return slices.ContainsFunc(together, func(engine string) bool {
-		d := p.setOn(engine, lost.Node)
+		d := p.copyOn(engine, lost.Node)
 		return d != nil && d.State == cluster.VolumeSuperseded && !d.FailingOver() && !d.Restored.IsZero()
 	})
 }
 
 // completeFailover supersedes a lost copy and records which writes were left behind.
-func (p *pass) completeFailover(lost, replacement *dataSet) {
+func (p *pass) completeFailover(lost, replacement *volumeCopy) {
 	lost.State, lost.Step, lost.changed = cluster.VolumeSuperseded, cluster.CopyRuns, true
 	if !replacement.Restored.IsZero() {
 		lost.Restored = replacement.Restored
@@ -334,12 +336,12 @@ func (p *pass) completeFailover(lost, replacement *dataSet) {
 
 // cancelFailover makes a lost copy live again. Its planned replacements are marked as unfinished
 // copies, so that no replica starts on them even if a restore still succeeds.
-func (p *pass) cancelFailover(lost *dataSet) {
+func (p *pass) cancelFailover(lost *volumeCopy) {
 	if lost.State == cluster.VolumeSuperseded {
 		lost.State = cluster.VolumeHeld
 	}
 	lost.VolumeCopy, lost.changed = cluster.VolumeCopy{Generation: lost.Generation}, true
-	for _, d := range p.all(lost.Engine) {
+	for _, d := range p.volumeCopies(lost.Engine) {
 		if d.State == cluster.VolumePlanned {
 			d.State, d.VolumeCopy = cluster.VolumeCopying, cluster.VolumeCopy{Generation: d.Generation}
 			d.used, d.changed = false, true
@@ -354,10 +356,10 @@ func (p *pass) stopCancelledRestore(s *service, sl *slot) {
 			continue
 		}
 		if slices.ContainsFunc(s.usesOf(s.specOf(r)), func(u volumeUse) bool {
-			d := p.setOn(u.Engine, r.Node)
+			d := p.copyOn(u.Engine, r.Node)
 			return d != nil && d.State == cluster.VolumeCopying
 		}) {
-			p.halt(s, sl, r, "its failover was cancelled")
+			p.stopReplica(s, sl, r, "its failover was cancelled")
 		}
 	}
 }

@@ -117,8 +117,8 @@ func TestFailoverBack(t *testing.T) {
 	}
 }
 
-// TestFailoverOfNamedNode: x-jaco-node does not have it begin where nothing runs. It has it go back once
-// that node is there, and somebody has looked after what it alone has.
+// TestFailoverOfNamedNode: x-jaco-node does not have it begin where nothing runs. It has it go back
+// once that node is there, and somebody has looked after what it alone has.
 func TestFailoverOfNamedNode(t *testing.T) {
 	m, lost := newLossSim(t, func(v *desired.Volume) { v.Node = "n2" })
 	if lost != "n2" {

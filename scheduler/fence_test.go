@@ -84,7 +84,8 @@ func TestSwitchWaitsForFence(t *testing.T) {
 	}
 }
 
-// TestSwitchWaitsForMachine restores a backup while the machine with the live copy runs without jacod.
+// TestSwitchWaitsForMachine restores a backup while the machine with the live copy runs without
+// jacod.
 func TestSwitchWaitsForMachine(t *testing.T) {
 	m, holder := newLossSim(t)
 	m.node(holder, cluster.NodeDown)

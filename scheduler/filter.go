@@ -39,8 +39,8 @@ const (
 	refusedMax
 )
 
-// refuse runs the placement filters on the i-th node and returns the first refusal.
-func (p *pass) refuse(q *request, i int) refusal {
+// filterNode runs the placement filters on the i-th node and returns the first refusal.
+func (p *pass) filterNode(q *request, i int) refusal {
 	n := &p.nodes[i]
 	if q.pin != "" && q.pin != n.name {
 		return refusal{kind: refusedPin}
@@ -48,7 +48,7 @@ func (p *pass) refuse(q *request, i int) refusal {
 	if n.removed { // checked early, because fixing any other cause would not help
 		return refusal{kind: refusedState, at: n.stateOrder()}
 	}
-	if d := p.othersData(q, n); d != nil && d.isLeftover() {
+	if d := p.conflictingCopy(q, n); d != nil && d.isLeftover() {
 		return refusal{kind: refusedLeftover}
 	} else if d != nil && d.IsCopy() {
 		return refusal{kind: refusedCopy}
@@ -58,16 +58,16 @@ func (p *pass) refuse(q *request, i int) refusal {
 	if !q.admits(i) {
 		return fixedRefusal(q.spec, n)
 	}
-	if r := roomRefusal(q, n); r.kind != fits {
+	if r := capacityRefusal(q, n); r.kind != fits {
 		return r
 	}
-	if r := tenantRefusal(q, n); r.kind != fits {
+	if r := colocationRefusal(q, n); r.kind != fits {
 		return r
 	}
-	if n.standing != nodeServes && !q.staysOn(n) {
+	if n.status != nodeActive && !q.staysOn(n) {
 		return refusal{kind: refusedState, at: n.stateOrder()}
 	}
-	if q.spec == q.service.spec && p.disowns(q.service, n.name) {
+	if q.spec == q.service.spec && p.refusedRevision(q.service, n.name) {
 		return refusal{kind: refusedRevision}
 	}
 	if r := meshRefusal(q, n); r.kind != fits {
@@ -119,7 +119,7 @@ func maxRefusal(q *request, n *node) refusal {
 	if limit == 0 {
 		return refusal{}
 	}
-	here := n.here
+	here := n.serviceReplicas
 	if q.leaving != nil && q.leaving.Node == n.name {
 		here--
 	}
@@ -129,21 +129,21 @@ func maxRefusal(q *request, n *node) refusal {
 	return refusal{}
 }
 
-// explain returns the reason for a replica that no node can take.
-func (p *pass) explain(q *request) reason {
-	return reason{code: cluster.ServiceNoNode, text: "no node: " + p.refusals(q, "")}
+// noNodeReason returns the reason for a replica that no node can take.
+func (p *pass) noNodeReason(q *request) reason {
+	return reason{code: cluster.ServiceNoNode, text: "no node: " + p.describeRefusals(q, "")}
 }
 
-// refusals summarises why nodes refuse the replica, ignoring the node named but. Each node is
-// counted under the first filter that refuses it. Node states are listed first, because they may
+// describeRefusals summarises why nodes refuse the replica, ignoring the node named but. Each node
+// is counted under the first filter that refuses it. Node states are listed first, because they may
 // resolve without intervention.
-func (p *pass) refusals(q *request, but string) string {
+func (p *pass) describeRefusals(q *request, but string) string {
 	counts := map[refusal]int{}
 	for i := range p.nodes {
 		if p.nodes[i].name == but {
 			continue
 		}
-		r := p.refuse(q, i)
+		r := p.filterNode(q, i)
 		if r.kind != fits && (r.kind != refusedPin || q.slot != nil && q.slot.home != nil) {
 			counts[r]++
 		}
@@ -163,20 +163,20 @@ func (p *pass) refusals(q *request, but string) string {
 	})
 	parts := make([]string, 0, len(kinds))
 	for _, r := range kinds {
-		parts = append(parts, strconv.Itoa(counts[r])+" "+describe(q.spec, r, counts[r]))
+		parts = append(parts, strconv.Itoa(counts[r])+" "+describeRefusal(q.spec, r, counts[r]))
 	}
 	if len(parts) == 0 {
 		return "the cluster has none for it"
 	}
 	text := strings.Join(parts, ", ")
 	if counts[refusal{kind: refusedAddresses}] > 0 {
-		text += ": " + p.mesh.usedUp
+		text += ": " + p.mesh.firstError
 	}
 	return text
 }
 
-// describe returns the text for a refusal, phrased to follow a number of nodes.
-func describe(spec *desired.Service, r refusal, nodes int) string {
+// describeRefusal returns the text for a refusal, phrased to follow a number of nodes.
+func describeRefusal(spec *desired.Service, r refusal, nodes int) string {
 	switch r.kind {
 	case refusedPin:
 		return "without its volume"

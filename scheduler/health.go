@@ -65,7 +65,7 @@ func Health(in Input) []DeploymentHealth {
 	all := make([]DeploymentHealth, 0, len(byName))
 	for _, name := range sortedKeys(byName) {
 		d := byName[name]
-		d.State, d.Reason = combine(d.Services)
+		d.State, d.Reason = combineHealth(d.Services)
 		if d.State == cluster.HealthSuspended && p.hasTriggers(name) {
 			d.State = cluster.HealthHealthy
 		}
@@ -78,16 +78,16 @@ func Health(in Input) []DeploymentHealth {
 	return all
 }
 
-// combine derives a deployment's state and reason from the worst state of its services. If only
-// some services are Missing, the deployment is Progressing, or Degraded if one of them has a
+// combineHealth derives a deployment's state and reason from the worst state of its services. If
+// only some services are Missing, the deployment is Progressing, or Degraded if one of them has a
 // persistent fault.
-func combine(services []ServiceHealth) (cluster.HealthAxis, string) {
+func combineHealth(services []ServiceHealth) (cluster.HealthAxis, string) {
 	count := map[cluster.HealthAxis]int{}
 	reasons := map[cluster.HealthAxis]string{}
 	stuck := ""
 	for _, s := range services {
 		count[s.State]++
-		if s.State == cluster.HealthMissing && lasting(s.code) && stuck == "" {
+		if s.State == cluster.HealthMissing && isFault(s.code) && stuck == "" {
 			stuck = s.Service + ": " + s.Reason
 		}
 		if _, ok := reasons[s.State]; !ok && s.Reason != "" {
@@ -130,14 +130,14 @@ func (p *pass) serviceHealth(s *service) ServiceHealth {
 	}
 	if s.triggered() {
 		h.Desired, h.State = 0, cluster.HealthSuspended
-		if lasting(s.rec.Code()) {
+		if isFault(s.rec.Code()) {
 			h.State, h.Reason = cluster.HealthDegraded, s.rec.Reason
 		}
 		return h
 	}
-	whole := p.count(s, &h)
-	switch trouble := p.trouble(s); {
-	case trouble.text != "" && h.Running == 0 && s.bereft():
+	whole := p.countSlots(s, &h)
+	switch trouble := p.degradedReason(s); {
+	case trouble.text != "" && h.Running == 0 && s.lostToOutage():
 		h.State, h.Reason, h.code = cluster.HealthMissing, trouble.text, trouble.code
 	case trouble.text != "":
 		h.State, h.Reason = cluster.HealthDegraded, trouble.text
@@ -148,13 +148,13 @@ func (p *pass) serviceHealth(s *service) ServiceHealth {
 	case len(s.replicas) == 0 && s.rec.Reason == "":
 		h.State, h.Reason = cluster.HealthMissing, "nothing of it runs yet"
 	default:
-		h.State, h.Reason = cluster.HealthProgressing, s.advancement(h)
+		h.State, h.Reason = cluster.HealthProgressing, s.describeProgress(h)
 	}
 	return h
 }
 
-// count fills in the slot counts of h, and reports whether the service is in its desired state.
-func (p *pass) count(s *service, h *ServiceHealth) bool {
+// countSlots fills in the slot counts of h, and reports whether the service is in its desired state.
+func (p *pass) countSlots(s *service, h *ServiceHealth) bool {
 	for i := range s.slots {
 		sl := &s.slots[i]
 		done := s.completed(sl)
@@ -175,21 +175,21 @@ func (p *pass) count(s *service, h *ServiceHealth) bool {
 			h.Updated++
 		}
 	}
-	return p.whole(s)
+	return p.inDesiredState(s)
 }
 
-// trouble returns why the service is degraded, or the zero reason if it is not.
-func (p *pass) trouble(s *service) reason {
+// degradedReason returns why the service is degraded, or the zero reason if it is not.
+func (p *pass) degradedReason(s *service) reason {
 	if ro := &s.rec.Rollout; ro.State == cluster.RolloutPaused && ro.SpecHash == s.spec.SpecHash && ro.Revision == s.revisionOf(s.spec) {
 		return otherReason("rollout paused: " + s.rec.Rollout.Reason)
 	}
 	switch recorded := s.recordedReason(); {
-	case lasting(recorded.code):
+	case isFault(recorded.code):
 		return recorded
 	case recorded.code == cluster.ServiceVolumeMoving:
 		return reason{}
 	}
-	p.noteWaits(s)
+	p.addWaitReasons(s)
 	if r := s.topReason(); r.text != "" {
 		return r
 	}
@@ -197,26 +197,26 @@ func (p *pass) trouble(s *service) reason {
 		sl := &s.slots[i]
 		for _, r := range []*cluster.Replica{sl.current, sl.old} {
 			if r != nil && r.Phase == cluster.Unhealthy {
-				return reasonf(cluster.ServiceOther, "slot %d on %s is unhealthy%s", sl.number, r.Node, because(r))
+				return reasonf(cluster.ServiceOther, "slot %d on %s is unhealthy%s", sl.number, r.Node, causeSuffix(r))
 			}
 		}
 		if r := sl.last; sl.current == nil && r != nil && !r.Stop && r.Phase != cluster.Lost && r.SpecHash == s.spec.SpecHash && !s.completed(sl) {
-			return reasonf(cluster.ServiceOther, "slot %d on %s failed%s", sl.number, r.Node, because(r))
+			return reasonf(cluster.ServiceOther, "slot %d on %s failed%s", sl.number, r.Node, causeSuffix(r))
 		}
 	}
 	return reason{}
 }
 
-// bereft reports whether the service lacks replicas because nodes or volumes are unavailable. Such
-// a service is Missing if none of its replicas runs.
-func (s *service) bereft() bool {
+// lostToOutage reports whether the service lacks replicas because nodes or volumes are unavailable.
+// Such a service is Missing if none of its replicas runs.
+func (s *service) lostToOutage() bool {
 	return awaitsNode(s.rec.Code()) || slices.ContainsFunc(s.slots, func(sl slot) bool {
 		return sl.waits || sl.current == nil && sl.old == nil && sl.last != nil && sl.last.Phase == cluster.Lost
 	})
 }
 
-// advancement describes the progress of a service that is Progressing.
-func (s *service) advancement(h ServiceHealth) string {
+// describeProgress describes the progress of a service that is Progressing.
+func (s *service) describeProgress(h ServiceHealth) string {
 	if s.rec.Reason != "" {
 		return s.rec.Reason
 	}
@@ -225,13 +225,13 @@ func (s *service) advancement(h ServiceHealth) string {
 	}
 	text := fmt.Sprintf("%d of %d healthy", h.Healthy, h.Desired)
 	if s.spec.Job {
-		text = fmt.Sprintf("%d of %d complete", s.done(), h.Desired)
+		text = fmt.Sprintf("%d of %d complete", s.countCompleted(), h.Desired)
 	}
 	if s.rec.Rollout.State == cluster.RolloutProgressing {
 		switch {
 		case slices.ContainsFunc(s.slots, func(sl slot) bool { return sl.old != nil }):
 			text = fmt.Sprintf("%d of %d updated, %s", h.Updated, h.Desired, text)
-		case h.Healthy == h.Desired && monitorOf(s.spec, cluster.HasHealthcheck(s.spec)) > 0 && !s.spec.Job:
+		case h.Healthy == h.Desired && monitorPeriod(s.spec, cluster.HasHealthcheck(s.spec)) > 0 && !s.spec.Job:
 			text += fmt.Sprintf(", watched for %s", s.spec.Update.Monitor)
 		}
 	}

@@ -7,9 +7,9 @@ import (
 	"github.com/jaco-sh/jaco/cluster"
 )
 
-// awaitsImage returns why an old replica must keep running, or "": its node does not have the image
+// imageWait returns why an old replica must keep running, or "": its node does not have the image
 // of the replacement yet. trouble is set if the pull has failed, as opposed to being in progress.
-func (p *pass) awaitsImage(s *service, old *cluster.Replica) (why string, trouble bool) {
+func (p *pass) imageWait(s *service, old *cluster.Replica) (why string, trouble bool) {
 	if p.in.Images == nil {
 		return "", false
 	}
@@ -19,7 +19,7 @@ func (p *pass) awaitsImage(s *service, old *cluster.Replica) (why string, troubl
 		return "", false
 	case !heard || beat.Claim < s.accepted.Claim:
 		return old.Node + " looks whether it has the image", false
-	case p.disowns(s, old.Node):
+	case p.refusedRevision(s, old.Node):
 		return old.Node + " has not accepted this revision", false
 	}
 	text, missing := beat.Missing[s.spec.Container.Image]
@@ -32,17 +32,17 @@ func (p *pass) awaitsImage(s *service, old *cluster.Replica) (why string, troubl
 	return fmt.Sprintf("%s does not get %s: %s", old.Node, s.spec.Container.Image, text), true
 }
 
-// disowns reports whether a node has verified the claim that introduced the revision of s and
-// refused it, for example because the leader's clock is wrong. The node would reject every replica
-// of that revision.
-func (p *pass) disowns(s *service, node string) bool {
+// refusedRevision reports whether a node has verified the claim that introduced the revision of s
+// and refused it, for example because the leader's clock is wrong. The node would reject every
+// replica of that revision.
+func (p *pass) refusedRevision(s *service, node string) bool {
 	beat := p.in.Images[node]
 	return beat != nil && s.accepted != nil && beat.Accepted != 0 && beat.Claim >= s.accepted.Claim && beat.Accepted < s.accepted.ClaimIndex
 }
 
-// arrivalAwaits returns why a replica cannot stop yet to move to another node, or "": that node
+// targetImageWait returns why a replica cannot stop yet to move to another node, or "": that node
 // does not have the image yet.
-func (p *pass) arrivalAwaits(s *service, to string) string {
+func (p *pass) targetImageWait(s *service, to string) string {
 	if p.in.Images == nil {
 		return ""
 	}
@@ -57,10 +57,10 @@ func (p *pass) arrivalAwaits(s *service, to string) string {
 	return fmt.Sprintf("%s fetches %s", to, image)
 }
 
-// hasImage reports, by node index, whether a replica that still has a record has started there with
-// the image. It returns nil if none has. Input.Images does not help here, because nodes report only
-// on the images that they need next.
-func (p *pass) hasImage(image string) []bool {
+// nodesWithImage reports, by node index, whether a replica that still has a record has started
+// there with the image. It returns nil if none has. Input.Images does not help here, because nodes
+// report only on the images that they need next.
+func (p *pass) nodesWithImage(image string) []bool {
 	if p.imageNodes == nil {
 		p.imageNodes = map[string][]bool{}
 		for _, s := range p.services {
@@ -82,18 +82,18 @@ func (p *pass) hasImage(image string) []bool {
 	return p.imageNodes[image]
 }
 
-// withoutImage returns a failure message if a slot still runs its old replica because the new image
+// imageFailure returns a failure message if a slot still runs its old replica because the new image
 // cannot be pulled, or else "". The slot fails at once if the registry does not have the image, and
 // otherwise after progressDeadline.
-func (p *pass) withoutImage(s *service, sl *slot) string {
-	if sl.old == nil || sl.current != nil || sl.waits || !p.acts(sl.old.Node) {
+func (p *pass) imageFailure(s *service, sl *slot) string {
+	if sl.old == nil || sl.current != nil || sl.waits || !p.isReady(sl.old.Node) {
 		return ""
 	}
 	node := sl.old.Node
-	why, trouble := p.awaitsImage(s, sl.old)
-	if to := s.prepared(sl); to != "" {
+	why, trouble := p.imageWait(s, sl.old)
+	if to := s.prefetchNode(sl); to != "" {
 		node = to
-		why, trouble = p.elsewhereAwaits(s, to)
+		why, trouble = p.prefetchWait(s, to)
 	}
 	if !trouble {
 		return ""

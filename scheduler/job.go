@@ -10,19 +10,19 @@ import (
 // A job runs to completion once per spec. Its rollout ends when every slot has completed. Until
 // then, each failed run counts as a failed start.
 
-// didWork returns a function that reports whether a replica completed spec on the data that is live
-// now.
-func (s *service) didWork(spec *desired.Service) func(*cluster.Replica) bool {
+// completedSpec returns a function that reports whether a replica completed spec on the data that
+// is live now.
+func (s *service) completedSpec(spec *desired.Service) func(*cluster.Replica) bool {
 	return func(r *cluster.Replica) bool {
 		return r != nil && r.SpecHash == spec.SpecHash && r.Completed(spec) && !s.stale(r)
 	}
 }
 
-// did reports whether r completed the current spec.
-func (s *service) did(r *cluster.Replica) bool { return s.didWork(s.spec)(r) }
+// completedBy reports whether r completed the current spec.
+func (s *service) completedBy(r *cluster.Replica) bool { return s.completedSpec(s.spec)(r) }
 
-// done counts the slots that have completed the current spec.
-func (s *service) done() int {
+// countCompleted counts the slots that have completed the current spec.
+func (s *service) countCompleted() int {
 	n := 0
 	for i := range s.slots {
 		if s.completed(&s.slots[i]) {
@@ -32,9 +32,9 @@ func (s *service) done() int {
 	return n
 }
 
-// mayCount reports whether r completed the previous spec and a rollback to that spec is still
-// possible. Its record then keeps the job from running again.
-func (p *pass) mayCount(s *service, r *cluster.Replica) bool {
+// neededForRollback reports whether r completed the previous spec and a rollback to that spec is
+// still possible. Its record then keeps the job from running again.
+func (p *pass) neededForRollback(s *service, r *cluster.Replica) bool {
 	if s.previous == nil || r.SpecHash != s.previous.SpecHash || !r.Completed(s.previous) {
 		return false
 	}
@@ -46,5 +46,5 @@ func (p *pass) mayCount(s *service, r *cluster.Replica) bool {
 // remembersJob reports whether a global job has completed on the i-th node and that node is Down.
 // The slot is then retained, so that the job does not run again when the node returns.
 func (p *pass) remembersJob(s *service, i int, replicas []*cluster.Replica) bool {
-	return !p.nodes[i].removed && p.nodes[i].standing == nodeGone && slices.ContainsFunc(replicas, s.did)
+	return !p.nodes[i].removed && p.nodes[i].status == nodeGone && slices.ContainsFunc(replicas, s.completedBy)
 }

@@ -43,11 +43,11 @@ func (p *pass) findKept() {
 			replicas[key] = append(replicas[key], r)
 		}
 	}
-	unnamed := map[cluster.ServiceKey][]*dataSet{}
+	unnamed := map[cluster.ServiceKey][]*volumeCopy{}
 	for _, v := range p.in.Volumes {
 		if v.Unnamed() && v.Binds() {
 			key := cluster.ServiceKey{Deployment: v.Deployment, Service: v.Service}
-			unnamed[key] = append(unnamed[key], &dataSet{Volume: v})
+			unnamed[key] = append(unnamed[key], &volumeCopy{Volume: v})
 		}
 	}
 	for name, kept := range p.kept {
@@ -65,7 +65,7 @@ func (p *pass) findKept() {
 }
 
 // updateKept updates the entry of one service from its replicas.
-func (p *pass) updateKept(key cluster.ServiceKey, converged signing.Hash, replicas []*cluster.Replica, unnamed []*dataSet) {
+func (p *pass) updateKept(key cluster.ServiceKey, converged signing.Hash, replicas []*cluster.Replica, unnamed []*volumeCopy) {
 	newest, kept := p.accepted.Deployments[key.Deployment], p.kept[key.Deployment]
 	at, found := slices.BinarySearchFunc(kept, key.Service, func(k cluster.KeptService, name string) int { return strings.Compare(k.Service, name) })
 	entry, base := cluster.KeptService{Service: key.Service}, findRevision(newest, converged)
@@ -169,7 +169,7 @@ func (p *pass) hasServed(r *cluster.Replica, spec *desired.Service) bool {
 	case cluster.HasHealthcheck(spec), r.Phase == cluster.Healthy, r.Phase == cluster.Unhealthy:
 		return true
 	case r.Phase.Final():
-		up = ranFor(r)
+		up = healthyFor(r)
 	default:
 		up = p.now.Sub(r.HealthyAt)
 	}
@@ -227,13 +227,13 @@ func revisionOfReplica(newest *cluster.Accepted, r *cluster.Replica) *cluster.Ac
 // changesData reports whether a service that has run in revision newer endangers its data by
 // returning to revision base: it writes to a different volume, or to any volume with a different
 // image. A nil base is unknown. Jobs are never kept for their own sake.
-func changesData(base, newer *cluster.Accepted, name string, unnamed []*dataSet) bool {
+func changesData(base, newer *cluster.Accepted, name string, unnamed []*volumeCopy) bool {
 	spec := newer.Desired.Service(name)
 	if spec == nil || spec.Job {
 		return false
 	}
 	written := writtenVolumes(newer.Desired, spec)
-	hasData := len(written) > 0 || slices.ContainsFunc(unnamed, func(d *dataSet) bool { return !d.CoveredBy(spec) }) ||
+	hasData := len(written) > 0 || slices.ContainsFunc(unnamed, func(d *volumeCopy) bool { return !d.CoveredBy(spec) }) ||
 		slices.ContainsFunc(spec.Container.Mounts, func(m desired.Mount) bool { return m.Kind == desired.VolumeMount && m.Volume == "" })
 	if !hasData || base == nil {
 		return hasData

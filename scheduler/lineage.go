@@ -27,7 +27,7 @@ func (p *pass) newBranch() uint64 {
 }
 
 // setLineage replaces the lineage of a copy if the log can record it.
-func (p *pass) setLineage(d *dataSet, l cluster.Lineage) {
+func (p *pass) setLineage(d *volumeCopy, l cluster.Lineage) {
 	if p.hasLineage() && d.Lineage != l {
 		d.Lineage, d.changed = l, true
 	}
@@ -40,7 +40,7 @@ func (p *pass) assignBranches() {
 	if !p.hasLineage() || !slices.ContainsFunc(p.in.Volumes, lacksBranch) {
 		return
 	}
-	for _, d := range p.eachSet() {
+	for _, d := range p.allCopies() {
 		if !lacksBranch(d.Volume) {
 			continue
 		}
@@ -52,7 +52,7 @@ func (p *pass) assignBranches() {
 }
 
 // planOrigin records how a copy that a replica is about to create will be filled.
-func (p *pass) planOrigin(d *dataSet, u volumeUse) {
+func (p *pass) planOrigin(d *volumeCopy, u volumeUse) {
 	if d.State != cluster.VolumePlanned {
 		return
 	}
@@ -66,10 +66,10 @@ func (p *pass) planOrigin(d *dataSet, u volumeUse) {
 	p.setLineage(d, l)
 }
 
-// noteWrites records that a replica may have written to a copy. A lost replica may have started
+// recordWrites records that a replica may have written to a copy. A lost replica may have started
 // without reporting it.
-func (p *pass) noteWrites(d *dataSet, r *cluster.Replica) {
-	d.noteBegun(r)
+func (p *pass) recordWrites(d *volumeCopy, r *cluster.Replica) {
+	d.markBegun(r)
 	if d.State == cluster.VolumeHeld && (!r.StartedAt.IsZero() || r.Phase == cluster.Lost) {
 		l := d.Lineage
 		l.Written = true
@@ -77,8 +77,8 @@ func (p *pass) noteWrites(d *dataSet, r *cluster.Replica) {
 	}
 }
 
-// notePath records where the service that owns a named volume mounts it.
-func (p *pass) notePath(s *service, d *dataSet, u volumeUse) {
+// recordPath records where the service that owns a named volume mounts it.
+func (p *pass) recordPath(s *service, d *volumeCopy, u volumeUse) {
 	if p.owns(s, d) {
 		l := d.Lineage
 		l.Path = u.Path
@@ -88,11 +88,11 @@ func (p *pass) notePath(s *service, d *dataSet, u volumeUse) {
 
 // adopt is called before a replica is placed on a copy. If the copy is known only from a node's
 // report, the generation in that report must not outrank copies that the cluster has used.
-func (p *pass) adopt(d *dataSet) {
+func (p *pass) adopt(d *volumeCopy) {
 	if d.State != cluster.VolumeHeld || !d.Found() {
 		return
 	}
-	for _, o := range p.all(d.Engine) {
+	for _, o := range p.volumeCopies(d.Engine) {
 		if o != d && o.Binds() && (o.used || !o.Found()) {
 			d.Generation = o.Generation
 		}
@@ -102,12 +102,12 @@ func (p *pass) adopt(d *dataSet) {
 // confirmLive ensures that cluster.LiveCopy selects a copy that a replica uses. Otherwise, after
 // scaling down, the removed slot's copy would be the most recently used one and would be backed up
 // instead.
-func (p *pass) confirmLive(copies []*dataSet) {
+func (p *pass) confirmLive(copies []*volumeCopy) {
 	if len(copies) < 2 {
 		return
 	}
-	top := newest(copies, func(d *dataSet) bool { return d.Binds() })
-	serving := newest(copies, func(d *dataSet) bool { return d.Binds() && d.serving })
+	top := newest(copies, func(d *volumeCopy) bool { return d.Binds() })
+	serving := newest(copies, func(d *volumeCopy) bool { return d.Binds() && d.serving })
 	if serving == nil || top.serving {
 		return
 	}
@@ -122,11 +122,11 @@ func (p *pass) confirmLive(copies []*dataSet) {
 // generation that is known only from a node's report supersedes only other reported copies, as
 // happens in a re-created cluster. It never supersedes a copy that this cluster has used.
 func (p *pass) supersedeOlder() {
-	for _, d := range p.eachSet() {
+	for _, d := range p.allCopies() {
 		if d.Generation == 0 || d.State != cluster.VolumeHeld || !d.Binds() {
 			continue
 		}
-		for _, o := range p.all(d.Engine) {
+		for _, o := range p.volumeCopies(d.Engine) {
 			older := o.Generation < d.Generation && (o.State == cluster.VolumeHeld || o.State == cluster.VolumePlanned)
 			if !older || !o.GivenUp.IsZero() || o.FailingOver() || d.Found() && (!o.Found() || o.used) {
 				continue
@@ -142,7 +142,7 @@ func (p *pass) supersedeOlder() {
 
 // revive makes a superseded copy live again because x-jaco-home names its node. From here its
 // history differs from that of the copy which replaced it, so it starts a new branch.
-func (p *pass) revive(d *dataSet) {
+func (p *pass) revive(d *volumeCopy) {
 	d.State, d.UsedAt, d.changed = cluster.VolumeHeld, p.now, true
 	d.VolumeCopy = cluster.VolumeCopy{Generation: p.nextGeneration()}
 	l := d.Lineage
@@ -151,17 +151,17 @@ func (p *pass) revive(d *dataSet) {
 }
 
 // redundant reports whether every write of a copy is known to exist elsewhere.
-func (p *pass) redundant(d *dataSet) bool {
-	return d.Redundant(p.copiesOf(d.Engine), func(name string) bool {
+func (p *pass) redundant(d *volumeCopy) bool {
+	return d.Redundant(p.recordsOf(d.Engine), func(name string) bool {
 		n := p.node(name)
 		return n != nil && !n.removed && !n.down()
 	})
 }
 
-// copiesOf returns the records of a volume's copies, as the pass has changed them so far.
-func (p *pass) copiesOf(engine string) []cluster.Volume {
+// recordsOf returns the records of a volume's copies, as the pass has changed them so far.
+func (p *pass) recordsOf(engine string) []cluster.Volume {
 	var copies []cluster.Volume
-	for _, d := range p.all(engine) {
+	for _, d := range p.volumeCopies(engine) {
 		copies = append(copies, d.Volume)
 	}
 	return copies

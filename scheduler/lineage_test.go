@@ -12,7 +12,8 @@ import (
 
 const shopData = "jaco_shop_data"
 
-// TestReportNeverSupersedesLiveCopy has a node that never had the data report a newer generation of it.
+// TestReportNeverSupersedesLiveCopy has a node that never had the data report a newer generation of
+// it.
 func TestReportNeverSupersedesLiveCopy(t *testing.T) {
 	for name, node := range map[string]string{"without x-jaco-node": "", "with x-jaco-node": "n1"} {
 		t.Run(name, func(t *testing.T) {
@@ -226,8 +227,9 @@ func TestBadRestoreRollsBack(t *testing.T) {
 	}
 }
 
-// TestRenameNamesDataInUse renames a deployment whose newest revision declares a volume that was never
-// filled, or is stale. The service must wait, and the advice must name the volume that was used last.
+// TestRenameNamesDataInUse renames a deployment whose newest revision declares a volume that was
+// never filled, or is stale. The service must wait, and the advice must name the volume that was
+// used last.
 func TestRenameNamesDataInUse(t *testing.T) {
 	for _, declared := range []string{"jaco_shop_data", "jaco_shop_data.20261220T1200"} {
 		m, _ := newLossSim(t)

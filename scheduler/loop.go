@@ -95,16 +95,16 @@ func (c Config) Validate() error {
 
 // Scheduler computes and proposes plans while this node is the leader.
 type Scheduler struct {
-	state    State
-	views    Views
-	proposer Proposer
-	log      *slog.Logger
-	config   Config
-	dates    dates // only Run uses this field and those below
-	refusals quarantine
-	gaps     gaps
-	planned  time.Time            // when the last planning round ended
-	read     func() (Input, bool) // returns false if planning must wait
+	state      State
+	views      Views
+	proposer   Proposer
+	log        *slog.Logger
+	config     Config
+	timestamps timestampCorrector // only Run uses this field and those below
+	quarantine quarantine
+	gaps       gapDetector
+	planned    time.Time            // when the last planning round ended
+	read       func() (Input, bool) // returns false if planning must wait
 }
 
 // New returns a Scheduler, which does nothing until Run is called. It fails only if config is
@@ -121,7 +121,7 @@ func New(state State, views Views, proposer Proposer, log *slog.Logger, config C
 // Run computes and proposes plans until ctx is done, and returns ctx's error. Only the leader may
 // call it, and must cancel ctx when it loses leadership: two schedulers would conflict endlessly.
 func (s *Scheduler) Run(ctx context.Context) error {
-	s.gaps = gaps{last: s.state.Read().Time()}
+	s.gaps = gapDetector{last: s.state.Read().Time()}
 	for {
 		state, views := s.state.Changed(), s.views.Changed()
 		wake, err := s.plan(ctx)
@@ -145,22 +145,22 @@ func (s *Scheduler) plan(ctx context.Context) (time.Duration, error) {
 		return s.config.Retry, ctx.Err()
 	}
 	defer func() { s.planned = time.Now() }()
-	result := s.refusals.compute(in)
+	result := s.quarantine.compute(in)
 	for _, d := range result.Explain {
 		s.log.Debug("decision", "line", d.String())
 	}
 	if result.Plan != nil {
 		if err := s.proposer.Propose(ctx, result.Plan); err != nil {
-			if s.refusals.activate(in, result.Plan) {
+			if s.quarantine.activate(in, result.Plan) {
 				s.log.Error("plan is refused by the state that it was computed from", "error", err)
 				return time.Nanosecond, ctx.Err()
 			}
-			return s.refused(ctx, err)
+			return s.retryDelay(ctx, err)
 		}
 		s.log.Info("plan applied", "create", len(result.Plan.Create), "stop", len(result.Plan.Stop), "lose", len(result.Plan.Lose),
 			"remove", len(result.Plan.Remove), "services", len(result.Plan.Services), "blocks", len(result.Plan.Blocks),
 			"slices", len(result.Plan.Slices), "drop_slices", len(result.Plan.DropSlices), "volumes", len(result.Plan.Volumes))
-		s.tell(ctx, result.Events)
+		s.recordEvents(ctx, result.Events)
 	}
 	switch {
 	case ctx.Err() != nil:
@@ -177,8 +177,8 @@ func (s *Scheduler) plan(ctx context.Context) (time.Duration, error) {
 // clock.
 const longestWait = time.Minute
 
-// refused logs a failed proposal and returns the delay before the next plan.
-func (s *Scheduler) refused(ctx context.Context, err error) (time.Duration, error) {
+// retryDelay logs a failed proposal and returns the delay before the next plan.
+func (s *Scheduler) retryDelay(ctx context.Context, err error) (time.Duration, error) {
 	if ctx.Err() != nil {
 		return 0, ctx.Err()
 	}
@@ -190,9 +190,9 @@ func (s *Scheduler) refused(ctx context.Context, err error) (time.Duration, erro
 	return s.config.Retry, nil
 }
 
-// tell records the events of an applied plan. A failure is only logged: the plan itself contains
-// the transitions, and the events merely describe them in the audit log.
-func (s *Scheduler) tell(ctx context.Context, events []cluster.Event) {
+// recordEvents records the events of an applied plan. A failure is only logged: the plan itself
+// contains the transitions, and the events merely describe them in the audit log.
+func (s *Scheduler) recordEvents(ctx context.Context, events []cluster.Event) {
 	if len(events) == 0 {
 		return
 	}
@@ -219,13 +219,13 @@ func (s *Scheduler) wait(ctx context.Context, state, views <-chan struct{}, wake
 	case <-views:
 	case <-s.config.News:
 	}
-	return s.settle(ctx)
+	return s.debounce(ctx)
 }
 
-// settle waits until the state and view have been unchanged for Config.Quiet, but at most for
+// debounce waits until the state and view have been unchanged for Config.Quiet, but at most for
 // Config.Ceiling. It returns at once for the first change after an idle period, because every step
 // of a rollout is such a change.
-func (s *Scheduler) settle(ctx context.Context) error {
+func (s *Scheduler) debounce(ctx context.Context) error {
 	if time.Since(s.planned) >= s.config.Quiet {
 		return ctx.Err()
 	}
@@ -267,9 +267,9 @@ func (s *Scheduler) input() (Input, bool) {
 	if s.config.MassLossUntil != nil {
 		pause = s.config.MassLossUntil()
 	}
-	in := inputOf(snap, view, now, &s.dates)
+	in := inputOf(snap, view, now, &s.timestamps)
 	in.snapshot = snap
-	in.MassLossUntil, in.Limit, in.Gap = pause, s.config.Limit, s.gaps.note(now)
+	in.MassLossUntil, in.Limit, in.Gap = pause, s.config.Limit, s.gaps.observe(now)
 	if s.config.Images != nil {
 		in.Images = s.config.Images()
 	}
@@ -298,12 +298,12 @@ func TimeOf(snap *cluster.Snapshot, now time.Time) time.Time {
 // InputOf returns the Input for a state, a view and a time. It leaves Limit unset, as well as the
 // fields that only the leader knows.
 func InputOf(snap *cluster.Snapshot, view *cluster.View, now time.Time) Input {
-	return inputOf(snap, view, now, new(dates))
+	return inputOf(snap, view, now, new(timestampCorrector))
 }
 
-func inputOf(snap *cluster.Snapshot, view *cluster.View, now time.Time, dates *dates) Input {
+func inputOf(snap *cluster.Snapshot, view *cluster.View, now time.Time, dates *timestampCorrector) Input {
 	in := Input{
-		Now: now, Logged: snap.Time(), Index: snap.Index(), View: view, Nodes: snap.Nodes(), Replicas: dates.mend(snap.Replicas(), now),
+		Now: now, Logged: snap.Time(), Index: snap.Index(), View: view, Nodes: snap.Nodes(), Replicas: dates.correct(snap.Replicas(), now),
 		Services: snap.Services(), Deployments: snap.DeploymentStatuses(), Mesh: snap.MeshNodes(), Slices: snap.Slices(),
 		Volumes: snap.Volumes(), Inventories: snap.Inventories(), Format: snap.Format(), Requests: snap.RunRequests(), Backups: snap.Backups(),
 		BackupResults: snap.BackupResults(),

@@ -17,9 +17,9 @@ type meshPass struct {
 	slices   []sliceAt // parallel to Input.Slices
 	// expected is the expected maximum number of containers per node, by network. It is computed
 	// when the first slice is allocated.
-	expected []int
-	plan     *cluster.AddressPlan // created on first use
-	usedUp   string               // the first allocation error
+	expected   []int
+	plan       *cluster.AddressPlan // created on first use
+	firstError string               // the first allocation error
 	// holders lists, by node, the active replicas that have reported their addresses. It is built
 	// on first use.
 	holders map[string][]*cluster.Replica
@@ -36,14 +36,14 @@ type sliceAt struct {
 
 // netUse is the usage of one network on one node.
 type netUse struct {
-	network int32
-	need    int32 // active replicas, including those that this plan creates
-	room    int32 // number of containers that its slices can hold
-	kept    bool  // a replica record on the node still uses the network
+	network    int32
+	need       int32 // active replicas, including those that this plan creates
+	capacity   int32 // number of containers that its slices can hold
+	referenced bool  // a replica record on the node still uses the network
 }
 
-// usualNets is the number of netUse entries that are preallocated per node.
-const usualNets = 12
+// preallocatedNetworks is the number of netUse entries that are preallocated per node.
+const preallocatedNetworks = 12
 
 // indexMesh numbers the networks, and records each node's blocks and slices.
 func (p *pass) indexMesh() {
@@ -60,19 +60,19 @@ func (p *pass) indexMesh() {
 		}
 		s.networks = p.networksOf(s.accepted, s.spec)
 		if s.previous != nil {
-			s.before = p.networksOf(s.accepted.Previous, s.previous)
+			s.previousNetworks = p.networksOf(s.accepted.Previous, s.previous)
 		}
 	}
 	if len(p.in.Slices) > 0 {
-		all := make([]netUse, usualNets*len(p.nodes))
+		all := make([]netUse, preallocatedNetworks*len(p.nodes))
 		for i := range p.nodes {
-			p.nodes[i].nets, all = all[:0:usualNets], all[usualNets:]
+			p.nodes[i].nets, all = all[:0:preallocatedNetworks], all[preallocatedNetworks:]
 		}
 	}
 	for i := range p.in.Mesh {
 		if n := p.node(p.in.Mesh[i].Node); n != nil {
-			n.place = &p.in.Mesh[i]
-			n.free = cluster.SlicesPerBlock*len(n.place.Blocks) - min(1, len(n.place.Blocks))
+			n.meshNode = &p.in.Mesh[i]
+			n.freeSlices = cluster.SlicesPerBlock*len(n.meshNode.Blocks) - min(1, len(n.meshNode.Blocks))
 		}
 	}
 	m.slices = make([]sliceAt, len(p.in.Slices))
@@ -83,10 +83,10 @@ func (p *pass) indexMesh() {
 		if n == nil {
 			continue
 		}
-		n.free -= 1 << (cluster.MinSliceBits - s.Prefix.Bits())
+		n.freeSlices -= 1 << (cluster.MinSliceBits - s.Prefix.Bits())
 		if number, ok := m.numbers[s.Network]; ok {
 			m.slices[i].network = number
-			n.use(number).room += int32(s.Capacity())
+			n.netUsage(number).capacity += int32(s.Capacity())
 		}
 	}
 }
@@ -110,13 +110,13 @@ func (s *service) networksFor(spec *desired.Service) []int32 {
 	case nil:
 		return nil
 	case s.previous:
-		return s.before
+		return s.previousNetworks
 	}
 	return s.networks
 }
 
-// use returns the node's entry for a network, creating it if necessary.
-func (n *node) use(network int32) *netUse {
+// netUsage returns the node's entry for a network, creating it if necessary.
+func (n *node) netUsage(network int32) *netUse {
 	for i := range n.nets {
 		if n.nets[i].network == network {
 			return &n.nets[i]
@@ -129,15 +129,15 @@ func (n *node) use(network int32) *netUse {
 // attach counts one more replica on each of the networks.
 func (n *node) attach(networks []int32) {
 	for _, network := range networks {
-		u := n.use(network)
+		u := n.netUsage(network)
 		u.need++
-		u.kept = true
+		u.referenced = true
 	}
 }
 
 // inMesh reports whether n is in the mesh and has an address block. Replicas with networks need
 // both.
-func (n *node) inMesh() bool { return n.place != nil && (len(n.place.Blocks) > 0 || n.given) }
+func (n *node) inMesh() bool { return n.meshNode != nil && (len(n.meshNode.Blocks) > 0 || n.getsBlock) }
 
 // meshRefusal refuses a node that is not in the mesh or has no addresses left for the replica's
 // networks.
@@ -145,7 +145,7 @@ func meshRefusal(q *request, n *node) refusal {
 	switch {
 	case len(q.networks) == 0:
 		return refusal{}
-	case n.dry && !n.hasRoom(q):
+	case n.exhausted && !n.slicesHaveRoom(q):
 		return refusal{kind: refusedAddresses}
 	case !n.inMesh():
 		return refusal{kind: refusedMesh}
@@ -153,55 +153,55 @@ func meshRefusal(q *request, n *node) refusal {
 	return refusal{}
 }
 
-// hasRoom reports whether the node's existing slices can hold the requested replica. An old replica
-// that stops first frees its addresses.
-func (n *node) hasRoom(q *request) bool {
+// slicesHaveRoom reports whether the node's existing slices can hold the requested replica. An old
+// replica that stops first frees its addresses.
+func (n *node) slicesHaveRoom(q *request) bool {
 	for _, network := range q.networks {
-		u := n.use(network)
+		u := n.netUsage(network)
 		need := u.need + 1
-		if q.frees && q.leaving != nil && q.leaving.Node == n.name {
+		if q.stopsFirst && q.leaving != nil && q.leaving.Node == n.name {
 			need--
 		}
-		if need > u.room {
+		if need > u.capacity {
 			return false
 		}
 	}
 	return true
 }
 
-// openMesh gives each node in the mesh its first block, and allocates slices for running replicas
+// initMesh gives each node in the mesh its first block, and allocates slices for running replicas
 // that predate the mesh. Down nodes are skipped until they return. NotReady nodes are included,
 // because a node cannot isolate networks without a block and may be NotReady for that reason.
-func (p *pass) openMesh() {
+func (p *pass) initMesh() {
 	for i := range p.nodes {
 		n := &p.nodes[i]
-		if n.place == nil || n.removed || n.down() {
+		if n.meshNode == nil || n.removed || n.down() {
 			continue
 		}
 		var err error
 		if !n.inMesh() {
-			err = p.giveBlock(n)
+			err = p.allocateBlock(n)
 		}
-		if !slices.ContainsFunc(n.nets, func(u netUse) bool { return u.need > u.room }) {
+		if !slices.ContainsFunc(n.nets, func(u netUse) bool { return u.need > u.capacity }) {
 			continue
 		}
 		slices.SortFunc(n.nets, func(a, b netUse) int { return cmp.Compare(a.network, b.network) })
 		for _, u := range n.nets {
-			if u.need <= u.room {
+			if u.need <= u.capacity {
 				continue
 			}
 			if err == nil {
-				err = p.allot(n, []int32{u.network}, 0)
+				err = p.allocateSlices(n, []int32{u.network}, 0)
 			}
 			if err != nil {
-				p.lack(u.network, err)
+				p.recordUnserved(u.network, err)
 			}
 		}
 	}
 }
 
-// lack records that a network has no addresses on a node where its replicas run.
-func (p *pass) lack(network int32, err error) {
+// recordUnserved records that a network has no addresses on a node where its replicas run.
+func (p *pass) recordUnserved(network int32, err error) {
 	if p.mesh.unserved == nil {
 		p.mesh.unserved = map[int32]string{}
 	}
@@ -232,39 +232,39 @@ func (p *pass) addresses() *cluster.AddressPlan {
 	return p.mesh.plan
 }
 
-// giveBlock allocates another address block to n.
-func (p *pass) giveBlock(n *node) error {
+// allocateBlock allocates another address block to n.
+func (p *pass) allocateBlock(n *node) error {
 	block, err := p.addresses().Block(n.name)
 	if err != nil {
-		p.dry(n, err)
+		p.markExhausted(n, err)
 		return err
 	}
-	p.takeBlock(n, cluster.NodeBlock{Node: n.name, Prefix: block})
+	p.addBlock(n, cluster.NodeBlock{Node: n.name, Prefix: block})
 	return nil
 }
 
-func (p *pass) takeBlock(n *node, block cluster.NodeBlock) {
+func (p *pass) addBlock(n *node, block cluster.NodeBlock) {
 	if !n.inMesh() {
-		n.free-- // the node's own address
+		n.freeSlices-- // the node's own address
 	}
-	n.given = true
-	n.free += cluster.SlicesPerBlock
+	n.getsBlock = true
+	n.freeSlices += cluster.SlicesPerBlock
 	p.out.plan.Blocks = append(p.out.plan.Blocks, block)
 	p.out.dependOnMesh(n)
 }
 
-// allot allocates the slices that the networks need on n for its existing replicas plus more
-// additional ones. It allocates for all networks or for none. On failure it marks n as exhausted
-// for the rest of the pass.
-func (p *pass) allot(n *node, networks []int32, more int) error {
+// allocateSlices allocates the slices that the networks need on n for its existing replicas plus
+// more additional ones. It allocates for all networks or for none. On failure it marks n as
+// exhausted for the rest of the pass.
+func (p *pass) allocateSlices(n *node, networks []int32, more int) error {
 	var made []cluster.Slice
 	var blocks []cluster.NodeBlock
 	for _, network := range networks {
-		need, room := int(n.use(network).need)+more, int(n.use(network).room)
+		need, room := int(n.netUsage(network).need)+more, int(n.netUsage(network).capacity)
 		for room < need {
-			s, block, err := p.addresses().Slice(p.mesh.names[network], n.name, max(p.expect(network), need)-room)
+			s, block, err := p.addresses().Slice(p.mesh.names[network], n.name, max(p.expectedContainers(network), need)-room)
 			if err != nil {
-				p.dry(n, err)
+				p.markExhausted(n, err)
 				return err
 			}
 			made, room = append(made, s), room+s.Capacity()
@@ -274,22 +274,22 @@ func (p *pass) allot(n *node, networks []int32, more int) error {
 		}
 	}
 	for _, block := range blocks {
-		p.takeBlock(n, block)
+		p.addBlock(n, block)
 	}
 	for _, s := range made {
-		n.use(p.mesh.numbers[s.Network]).room += int32(s.Capacity())
-		n.free -= 1 << (cluster.MinSliceBits - s.Prefix.Bits())
+		n.netUsage(p.mesh.numbers[s.Network]).capacity += int32(s.Capacity())
+		n.freeSlices -= 1 << (cluster.MinSliceBits - s.Prefix.Bits())
 		p.out.plan.Slices = appendDoubling(p.out.plan.Slices, s)
 		p.out.dependOnMesh(n)
 	}
 	return nil
 }
 
-// dry records that no more addresses can be allocated to n, and why.
-func (p *pass) dry(n *node, err error) {
-	n.dry = true
-	if p.mesh.usedUp == "" {
-		p.mesh.usedUp = err.Error()
+// markExhausted records that no more addresses can be allocated to n, and why.
+func (p *pass) markExhausted(n *node, err error) {
+	n.exhausted = true
+	if p.mesh.firstError == "" {
+		p.mesh.firstError = err.Error()
 	}
 }
 
@@ -301,16 +301,16 @@ func (p *pass) place(q *request, prefer string) int {
 		if i < 0 || len(q.networks) == 0 {
 			return i
 		}
-		if p.allot(&p.nodes[i], q.networks, 1) == nil {
+		if p.allocateSlices(&p.nodes[i], q.networks, 1) == nil {
 			p.out.dependOnMesh(&p.nodes[i])
 			return i
 		}
 	}
 }
 
-// expect returns the expected maximum number of containers of a network on one node, based on the
-// specs of the attached services.
-func (p *pass) expect(network int32) int {
+// expectedContainers returns the expected maximum number of containers of a network on one node,
+// based on the specs of the attached services.
+func (p *pass) expectedContainers(network int32) int {
 	m := &p.mesh
 	if m.expected == nil {
 		m.expected = make([]int, len(m.names))
@@ -318,7 +318,7 @@ func (p *pass) expect(network int32) int {
 			if len(s.networks) == 0 {
 				continue
 			}
-			share := p.share(s)
+			share := p.expectedPerNode(s)
 			for _, n := range s.networks {
 				m.expected[n] += share
 			}
@@ -327,9 +327,9 @@ func (p *pass) expect(network int32) int {
 	return m.expected[network]
 }
 
-// share returns the expected maximum number of replicas of s on one node under its placement
-// strategy. That includes the extra replicas of a start-first update.
-func (p *pass) share(s *service) int {
+// expectedPerNode returns the expected maximum number of replicas of s on one node under its
+// placement strategy. That includes the extra replicas of a start-first update.
+func (p *pass) expectedPerNode(s *service) int {
 	limit := cluster.LimitOf(s.spec)
 	if limit.Global {
 		return limit.Slot
@@ -337,7 +337,7 @@ func (p *pass) share(s *service) int {
 	share := limit.Replicas
 	if s.spec.Placement.Strategy != desired.Pack {
 		nodes := len(p.nodes)
-		if admitted := p.admitted(s.spec); admitted != nil {
+		if admitted := p.eligibleNodes(s.spec); admitted != nil {
 			nodes = 0
 			for _, fits := range admitted {
 				if fits {
@@ -357,10 +357,10 @@ func (p *pass) share(s *service) int {
 func (p *pass) growMesh() {
 	for i := range p.nodes {
 		n := &p.nodes[i]
-		if !n.inMesh() || n.removed || n.down() || n.free > cluster.FewSlices {
+		if !n.inMesh() || n.removed || n.down() || n.freeSlices > cluster.FewSlices {
 			continue
 		}
-		if p.giveBlock(n) != nil {
+		if p.allocateBlock(n) != nil {
 			return // the pool is exhausted
 		}
 	}
@@ -374,14 +374,14 @@ func (p *pass) releaseMesh() {
 	if len(p.in.Slices) == 0 {
 		return
 	}
-	p.keepNetworks()
+	p.markUsedNetworks()
 	for i := range p.in.Slices {
 		s, at := &p.in.Slices[i], p.mesh.slices[i]
 		n := at.node
-		if n == nil || n.place == nil || n.state != cluster.NodeReady || n.place.UncleanSince != 0 || n.opaque {
+		if n == nil || n.meshNode == nil || n.state != cluster.NodeReady || n.meshNode.UncleanSince != 0 || n.unknownNetworks {
 			continue
 		}
-		if at.network >= 0 && n.use(at.network).kept || p.holds(s) {
+		if at.network >= 0 && n.netUsage(at.network).referenced || p.sliceInUse(s) {
 			continue
 		}
 		p.out.plan.DropSlices = append(p.out.plan.DropSlices, cluster.SliceKey{Network: s.Network, Node: s.Node, Serial: s.Serial})
@@ -392,8 +392,9 @@ func (p *pass) releaseMesh() {
 	})
 }
 
-// keepNetworks marks the networks that replica records on each node will still use after this plan.
-func (p *pass) keepNetworks() {
+// markUsedNetworks marks the networks that replica records on each node will still use after this
+// plan.
+func (p *pass) markUsedNetworks() {
 	removed := make(map[string]bool, len(p.out.plan.Remove))
 	for _, id := range p.out.plan.Remove {
 		removed[id] = true
@@ -409,24 +410,24 @@ func (p *pass) keepNetworks() {
 			}
 			spec := s.specOf(r)
 			for _, network := range s.networksFor(cmp.Or(spec, s.spec)) {
-				n.use(network).kept = true
+				n.netUsage(network).referenced = true
 			}
 			// A replica with an unknown spec that has not reported its addresses may be attached to
 			// any network.
-			n.opaque = n.opaque || spec == nil && active(r) && r.Addresses == ""
+			n.unknownNetworks = n.unknownNetworks || spec == nil && active(r) && r.Addresses == ""
 		}
 	}
 	for _, r := range p.out.plan.Create {
 		s, n := p.byKey[cluster.ServiceKey{Deployment: r.Deployment, Service: r.Service}], p.node(r.Node)
 		for _, network := range s.networksFor(s.specOf(&r)) {
-			n.use(network).kept = true
+			n.netUsage(network).referenced = true
 		}
 	}
 }
 
-// holds reports whether an active replica has reported an address in the slice. The state machine
-// does not allow such a slice to be dropped.
-func (p *pass) holds(s *cluster.Slice) bool {
+// sliceInUse reports whether an active replica has reported an address in the slice. The state
+// machine does not allow such a slice to be dropped.
+func (p *pass) sliceInUse(s *cluster.Slice) bool {
 	if p.mesh.holders == nil {
 		p.mesh.holders = map[string][]*cluster.Replica{}
 		for i := range p.in.Replicas {

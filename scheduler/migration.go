@@ -107,7 +107,7 @@ func (p *pass) migrationWait(r *cluster.Replica) string {
 		if m.run == r {
 			return waitingForMigration(r)
 		}
-		if spec, _ := p.accepted.Spec(r.Deployment, r.Service, r.SpecHash); slices.Contains(m.uses, r.Service) && r.Serving(spec) && p.acts(m.run.Node) {
+		if spec, _ := p.accepted.Spec(r.Deployment, r.Service, r.SpecHash); slices.Contains(m.uses, r.Service) && r.Serving(spec) && p.isReady(m.run.Node) {
 			return waitingForMigration(m.run)
 		}
 	}

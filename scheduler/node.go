@@ -8,55 +8,57 @@ import (
 	"github.com/jaco-sh/jaco/desired"
 )
 
-// standing is a node's status for scheduling. It is derived from the node's state, its availability
-// in cluster.yaml, and the mass-loss pause.
-type standing int
+// nodeStatus is a node's status for scheduling. It is derived from the node's state, its
+// availability in cluster.yaml, and the mass-loss pause.
+type nodeStatus int
 
 const (
-	// nodeServes means that the node is Ready and accepts replicas.
-	nodeServes standing = iota
-	// nodeLeaves means that the node is Ready, but cluster.yaml removes it. It accepts no replicas,
+	// nodeActive means that the node is Ready and accepts replicas.
+	nodeActive nodeStatus = iota
+	// nodeLeaving means that the node is Ready, but cluster.yaml removes it. It accepts no replicas,
 	// and its replicas are moved while it still runs.
-	nodeLeaves
-	// nodeSilent means that the node is NotReady or Suspect, or Down during a mass-loss pause. It
-	// accepts no replicas, and its replicas are not moved.
-	nodeSilent
+	nodeLeaving
+	// nodeUnresponsive means that the node is NotReady or Suspect, or Down during a mass-loss
+	// pause. It accepts no replicas, and its replicas are not moved.
+	nodeUnresponsive
 	// nodeGone means that the node is Down, or removed and not Ready. Its replicas are lost, except
 	// those that wait for a volume on a Down node.
 	nodeGone
 	// nodePaused means that the node is Ready, but cluster.yaml pauses it. It keeps its replicas
 	// and accepts no new ones.
 	nodePaused
-	// nodeDrains means that the node is Ready, but cluster.yaml drains it. It accepts no new
+	// nodeDraining means that the node is Ready, but cluster.yaml drains it. It accepts no new
 	// replicas, and those that fit elsewhere are moved (drain.go).
-	nodeDrains
+	nodeDraining
 )
 
-// keeps reports whether replicas may continue to run on the node.
-func (s standing) keeps() bool { return s == nodeServes || s == nodePaused || s == nodeDrains }
+// keepsReplicas reports whether replicas may continue to run on the node.
+func (s nodeStatus) keepsReplicas() bool {
+	return s == nodeActive || s == nodePaused || s == nodeDraining
+}
 
-// standing returns the scheduling status of n.
-func (p *pass) standing(n *node) standing {
+// statusOf returns the scheduling status of n.
+func (p *pass) statusOf(n *node) nodeStatus {
 	switch {
 	case n.removed && n.state != cluster.NodeReady:
 		return nodeGone
 	case n.removed:
-		return nodeLeaves
+		return nodeLeaving
 	case n.state == cluster.NodeReady && n.availability == desired.NodePause:
 		return nodePaused
 	case n.state == cluster.NodeReady && n.availability == desired.NodeDrain:
-		return nodeDrains
+		return nodeDraining
 	case n.state == cluster.NodeReady:
-		return nodeServes
-	case n.state == cluster.NodeDown && !p.paused():
+		return nodeActive
+	case n.state == cluster.NodeDown && !p.inMassLossPause():
 		return nodeGone
 	}
-	return nodeSilent
+	return nodeUnresponsive
 }
 
-// paused reports whether a mass-loss pause is in effect (see Input.MassLossUntil). The pause does
-// not apply to removed nodes, because their removal was deliberate.
-func (p *pass) paused() bool { return p.now.Before(p.in.MassLossUntil) }
+// inMassLossPause reports whether a mass-loss pause is in effect (see Input.MassLossUntil). The
+// pause does not apply to removed nodes, because their removal was deliberate.
+func (p *pass) inMassLossPause() bool { return p.now.Before(p.in.MassLossUntil) }
 
 // pauseReason returns the reason that services show during a mass-loss pause.
 func (p *pass) pauseReason() string {
@@ -97,9 +99,9 @@ func (n *node) stateOrder() int {
 		return 1
 	case n.state == cluster.NodeSuspect:
 		return 2
-	case n.standing == nodePaused:
+	case n.status == nodePaused:
 		return 4
-	case n.standing == nodeDrains:
+	case n.status == nodeDraining:
 		return 5
 	}
 	return 3
@@ -128,15 +130,15 @@ func (p *pass) isDown(name string) bool {
 	return n != nil && n.down()
 }
 
-// acts reports whether the named node is Ready, and so will carry out the plan.
-func (p *pass) acts(name string) bool {
+// isReady reports whether the named node is Ready, and so will carry out the plan.
+func (p *pass) isReady(name string) bool {
 	n := p.node(name)
 	return n != nil && n.state == cluster.NodeReady
 }
 
-// carries reports whether r is healthy and its node is reachable. A replica on a Suspect or Down
+// isServing reports whether r is healthy and its node is reachable. A replica on a Suspect or Down
 // node may be dead, and traffic already avoids it.
-func (p *pass) carries(s *service, r *cluster.Replica) bool {
+func (p *pass) isServing(s *service, r *cluster.Replica) bool {
 	if !s.healthy(r) {
 		return false
 	}
@@ -152,26 +154,27 @@ func (p *pass) pinned(s *service, r *cluster.Replica) bool {
 	}
 	had := s.usesOf(s.likelySpecOf(r))
 	for _, u := range s.usesOf(s.spec) {
-		d := p.setOn(u.Engine, r.Node)
+		d := p.copyOn(u.Engine, r.Node)
 		if d != nil && p.holdsData(d) && slices.ContainsFunc(had, func(h volumeUse) bool { return h.Engine == u.Engine }) {
 			return true
 		}
 	}
-	return slices.ContainsFunc(p.volumes.unnamed[s.key], func(d *dataSet) bool {
+	return slices.ContainsFunc(p.volumes.unnamed[s.key], func(d *volumeCopy) bool {
 		return d.Slot == r.Slot && d.Node == r.Node && p.holdsData(d) && !d.CoveredBy(s.spec)
 	})
 }
 
 // holdsData reports whether d may contain data. Without volume records, any replica that was
 // assigned may have written to it.
-func (p *pass) holdsData(d *dataSet) bool {
-	return d.Binds() || !p.volumes.records && d.GivenUp.IsZero()
+func (p *pass) holdsData(d *volumeCopy) bool {
+	return d.Binds() || !p.volumes.hasRecords && d.GivenUp.IsZero()
 }
 
-// keeperOf returns the newest replica that had the slot's data, or nil. Before the log format has
-// volume records, only that replica's record shows where the data is, so it must not be deleted.
-func (p *pass) keeperOf(s *service, sl *slot) *cluster.Replica {
-	if p.volumes.records || s.spec.Mode == desired.Global {
+// dataRecordOf returns the newest replica that had the slot's data, or nil. Before the log format
+// has volume records, only that replica's record shows where the data is, so it must not be
+// deleted.
+func (p *pass) dataRecordOf(s *service, sl *slot) *cluster.Replica {
+	if p.volumes.hasRecords || s.spec.Mode == desired.Global {
 		return nil
 	}
 	var keeper *cluster.Replica
@@ -187,7 +190,7 @@ func (p *pass) keeperOf(s *service, sl *slot) *cluster.Replica {
 // that node is not a member. A replica that is being stopped is not waited for, because the
 // volume's record outlives it.
 func (p *pass) isLost(s *service, r *cluster.Replica, n *node) bool {
-	return n == nil || n.standing == nodeGone && (n.removed || r.Stop || !p.pinned(s, r)) && p.pendingFenceOf(s, r, n) == nil
+	return n == nil || n.status == nodeGone && (n.removed || r.Stop || !p.pinned(s, r)) && p.pendingFenceOf(s, r, n) == nil
 }
 
 // markLost returns a copy of r in the Lost phase, as it will be after this plan.
@@ -220,9 +223,9 @@ func (p *pass) lose(s *service) {
 	}
 }
 
-// noteWaits adds reasons to s if it waits for Down nodes or for its data.
-func (p *pass) noteWaits(s *service) {
-	if s.uprooted && p.paused() && slices.ContainsFunc(s.replicas, func(r *cluster.Replica) bool {
+// addWaitReasons adds reasons to s if it waits for Down nodes or for its data.
+func (p *pass) addWaitReasons(s *service) {
+	if s.onDisruptedNode && p.inMassLossPause() && slices.ContainsFunc(s.replicas, func(r *cluster.Replica) bool {
 		return active(r) && p.isDown(r.Node) && !p.pinned(s, r)
 	}) {
 		s.addReason(reasonPause, reason{code: cluster.ServiceMassLossPause, text: p.pauseReason()})
@@ -233,5 +236,5 @@ func (p *pass) noteWaits(s *service) {
 			return
 		}
 	}
-	p.misfit(s)
+	p.reportPlacementConflict(s)
 }

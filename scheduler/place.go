@@ -14,21 +14,21 @@ type request struct {
 	service  *service
 	spec     *desired.Service
 	networks []int32 // mesh network numbers
-	// admitted reports, by node index, whether the spec's constraints and hosts allow the node. It
+	// eligible reports, by node index, whether the spec's constraints and hosts allow the node. It
 	// is nil if the spec has neither.
-	admitted []bool
+	eligible []bool
 	ranking  *ranking // built when a replica first needs a node other than its preferred one
 
-	// tenants are the services that must run on the same node, so the node must fit them too.
-	tenants []*desired.Service
+	// colocated are the services that must run on the same node, so the node must fit them too.
+	colocated []*desired.Service
 
 	// The remaining fields are set for each replica.
-	pin     string
-	slot    *slot
-	leaving *cluster.Replica // the replica that is being replaced
-	frees   bool             // leaving stops before its replacement starts
-	later   bool             // assume that all ending replicas have ended
-	stays   bool             // the slot is already on the node being checked
+	pin         string
+	slot        *slot
+	leaving     *cluster.Replica // the replica that is being replaced
+	stopsFirst  bool             // leaving stops before its replacement starts
+	afterEnding bool             // assume that all ending replicas have ended
+	stays       bool             // the slot is already on the node being checked
 }
 
 // request returns the placement request of s for spec, creating it if necessary.
@@ -38,21 +38,23 @@ func (p *pass) request(s *service, spec *desired.Service) *request {
 			return q
 		}
 	}
-	q := &request{service: s, spec: spec, networks: s.networksFor(spec), admitted: p.admitted(spec)}
+	q := &request{service: s, spec: spec, networks: s.networksFor(spec), eligible: p.eligibleNodes(spec)}
 	s.requests = append(s.requests, q)
 	return q
 }
 
-// settled reports whether the slot has already run on the node of its data, and so may stay there
-// regardless of its placement rules.
-func (q *request) settled() bool { return q.slot != nil && q.slot.home != nil && q.slot.settled }
+// staysWithData reports whether the slot has already run on the node of its data, and so may stay
+// there regardless of its placement rules.
+func (q *request) staysWithData() bool {
+	return q.slot != nil && q.slot.home != nil && q.slot.ranOnHome
+}
 
 // admits reports whether the constraints and hosts allow the replica on the i-th node.
-func (q *request) admits(i int) bool { return q.admitted == nil || q.admitted[i] || q.settled() }
+func (q *request) admits(i int) bool { return q.eligible == nil || q.eligible[i] || q.staysWithData() }
 
-// admitted reports, by node index, whether the constraints and hosts of spec allow the node. It
+// eligibleNodes reports, by node index, whether the constraints and hosts of spec allow the node. It
 // returns nil if spec has neither. Services with the same rules share the cached result.
-func (p *pass) admitted(spec *desired.Service) []bool {
+func (p *pass) eligibleNodes(spec *desired.Service) []bool {
 	if len(spec.Placement.Constraints) == 0 && spec.Placement.Strategy != desired.Hosts {
 		return nil
 	}
@@ -84,20 +86,20 @@ func placementKey(pl desired.Placement) string {
 	return b.String()
 }
 
-// qualifies reports whether the constraints and hosts of s allow the i-th node.
-func (p *pass) qualifies(s *service, i int) bool {
+// isEligible reports whether the constraints and hosts of s allow the i-th node.
+func (p *pass) isEligible(s *service, i int) bool {
 	q := p.request(s, s.spec)
-	return q.admitted == nil || q.admitted[i]
+	return q.eligible == nil || q.eligible[i]
 }
 
 // pick returns the index of the node for one more replica, or -1. It chooses the preferred node if
 // the replica fits there, so that slots stay where they are.
 func (p *pass) pick(q *request, prefer string) int {
-	p.hand(q.service)
+	p.countReplicas(q.service)
 	if q.pin != "" {
 		prefer = q.pin
 	}
-	if i, ok := p.nodeAt[prefer]; ok && (p.refuse(q, i).kind == fits || q.restartsOn(&p.nodes[i]) && p.mayStay(q, i)) {
+	if i, ok := p.nodeAt[prefer]; ok && (p.filterNode(q, i).kind == fits || q.restartsOn(&p.nodes[i]) && p.mayStay(q, i)) {
 		return i
 	}
 	if q.pin != "" {
@@ -106,15 +108,15 @@ func (p *pass) pick(q *request, prefer string) int {
 	if q.ranking == nil {
 		// Constraints and resources rule out many nodes cheaply. The loop below runs the other
 		// filters only on the best-ranked nodes.
-		q.ranking = p.rank(q, func(i int) bool { return q.admits(i) && roomRefusal(q, &p.nodes[i]).kind == fits })
+		q.ranking = p.rank(q, func(i int) bool { return q.admits(i) && capacityRefusal(q, &p.nodes[i]).kind == fits })
 	}
 	for i := q.ranking.best(); i >= 0; i = q.ranking.best() {
-		if p.refuse(q, i).kind == fits {
+		if p.filterNode(q, i).kind == fits {
 			return i
 		}
 		q.ranking.drop(i) // a refusal holds for the rest of the pass
 	}
-	return p.stay(q)
+	return p.fallbackNode(q)
 }
 
 // book reserves resources on the i-th node for a new replica of spec, and updates the rankings of

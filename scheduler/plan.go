@@ -125,7 +125,7 @@ func (b *builder) wakeAt(t time.Time) {
 	}
 }
 
-func (b *builder) note(d Decision) { b.explain = appendDoubling(b.explain, d) }
+func (b *builder) addDecision(d Decision) { b.explain = appendDoubling(b.explain, d) }
 
 // appendDoubling is like append, but always doubles the capacity. The built-in grows long slices by
 // only a quarter, which copies each element about four times instead of once.
@@ -142,8 +142,8 @@ func (b *builder) dependOn(r *cluster.Replica) {
 
 func (b *builder) dependOnService(s *service) {
 	var index uint64
-	if s.old != nil {
-		index = s.old.ModifyIndex
+	if s.stored != nil {
+		index = s.stored.ModifyIndex
 	}
 	b.expect[expectKey{cluster.ExpectService, s.key.Deployment + "/" + s.key.Service}] = index
 }
@@ -160,7 +160,7 @@ func (b *builder) dependOnNode(name string, n *node) {
 
 // dependOnMesh makes the plan conditional on n's mesh record and slices being unchanged.
 func (b *builder) dependOnMesh(n *node) {
-	b.expect[expectKey{cluster.ExpectMesh, n.name}] = n.place.ModifyIndex
+	b.expect[expectKey{cluster.ExpectMesh, n.name}] = n.meshNode.ModifyIndex
 }
 
 // volume adds a volume record to the plan. v must have the indexes with which it was read.
@@ -172,16 +172,16 @@ func (b *builder) volume(v *cluster.Volume) {
 func (b *builder) create(r cluster.Replica, n *node, why string) {
 	b.plan.Create = appendDoubling(b.plan.Create, r)
 	b.dependOnNode(n.name, n)
-	d := decide(ActionCreate, &r, why)
+	d := newDecision(ActionCreate, &r, why)
 	d.Spec, d.Attempt = r.SpecHash, r.Attempt
-	b.note(d)
+	b.addDecision(d)
 }
 
 func (b *builder) stop(s *service, r *cluster.Replica, why string) {
 	b.plan.Stop = append(b.plan.Stop, r.ID)
 	b.dependOn(r)
 	b.dependOnService(s)
-	b.note(decide(ActionStop, r, why))
+	b.addDecision(newDecision(ActionStop, r, why))
 }
 
 // lose marks a replica as lost. n is its node, or nil if that node is not a member.
@@ -190,17 +190,17 @@ func (b *builder) lose(s *service, r *cluster.Replica, n *node) {
 	b.dependOn(r)
 	b.dependOnNode(r.Node, n)
 	b.dependOnService(s)
-	b.note(decide(ActionLose, r, lossReason(r.Node, n)))
+	b.addDecision(newDecision(ActionLose, r, lossReason(r.Node, n)))
 }
 
 func (b *builder) remove(s *service, r *cluster.Replica, why string) {
 	b.plan.Remove = append(b.plan.Remove, r.ID)
 	b.dependOn(r)
 	b.dependOnService(s)
-	b.note(decide(ActionRemove, r, why))
+	b.addDecision(newDecision(ActionRemove, r, why))
 }
 
-func decide(a Action, r *cluster.Replica, why string) Decision {
+func newDecision(a Action, r *cluster.Replica, why string) Decision {
 	return Decision{
 		Action: a, Deployment: r.Deployment, Service: r.Service,
 		Slot: r.Slot, Serial: r.Serial, Node: r.Node, Why: why,
@@ -211,12 +211,12 @@ func decide(a Action, r *cluster.Replica, why string) Decision {
 // events for its transitions.
 func (b *builder) record(s *service) {
 	stored := s.rec.ForFormat(b.format)
-	if s.old != nil && sameRecord(*s.old, stored) {
+	if s.stored != nil && sameRecord(*s.stored, stored) {
 		return
 	}
 	var was cluster.Service
-	if s.old != nil {
-		was = *s.old
+	if s.stored != nil {
+		was = *s.stored
 	}
 	b.plan.Services = append(b.plan.Services, stored)
 	b.dependOnService(s)
@@ -225,10 +225,10 @@ func (b *builder) record(s *service) {
 		if s.rec.Rollout.Reason != "" {
 			why += ": " + s.rec.Rollout.Reason
 		}
-		b.note(Decision{Action: ActionRollout, Deployment: s.key.Deployment, Service: s.key.Service, Why: why})
+		b.addDecision(Decision{Action: ActionRollout, Deployment: s.key.Deployment, Service: s.key.Service, Why: why})
 	}
 	if was.Reason != stored.Reason && s.rec.Reason != "" {
-		b.note(Decision{Action: ActionWait, Deployment: s.key.Deployment, Service: s.key.Service, Why: s.rec.Reason})
+		b.addDecision(Decision{Action: ActionWait, Deployment: s.key.Deployment, Service: s.key.Service, Why: s.rec.Reason})
 	}
 	told := slices.ContainsFunc(b.events, func(e cluster.Event) bool {
 		return e.Type == cluster.EventTakenBack && e.Deployment == s.key.Deployment
@@ -250,7 +250,7 @@ func degradation(was, is cluster.Service) string {
 	switch {
 	case is.Rollout.State == cluster.RolloutPaused && was.Rollout.State != cluster.RolloutPaused:
 		return is.Rollout.Reason
-	case lasting(is.Code()) && !lasting(was.Code()):
+	case isFault(is.Code()) && !isFault(was.Code()):
 		return is.Reason
 	}
 	return ""

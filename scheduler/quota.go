@@ -55,14 +55,15 @@ func (p *pass) charge(q *quota, node string, n int) {
 // release returns the quota of a replica that this plan ends, and marks its resources as soon to be
 // free.
 func (p *pass) release(s *service, r *cluster.Replica) {
-	p.ends(s, r)
+	p.markEnding(s, r)
 	if s.spec != nil && !r.Stop && active(r) {
 		p.charge(&s.quota, r.Node, -1)
 	}
 }
 
-// admits reports whether the quota allows the slot another replica. If not, it adds a reason to s.
-func (p *pass) admits(s *service, sl *slot) bool {
+// withinQuota reports whether the quota allows the slot another replica. If not, it adds a reason
+// to s.
+func (p *pass) withinQuota(s *service, sl *slot) bool {
 	q := &s.quota
 	have, where := q.total, ""
 	if i, ok := p.nodeAt[sl.pin]; ok && q.on != nil {
@@ -81,12 +82,12 @@ func (p *pass) admits(s *service, sl *slot) bool {
 	return false
 }
 
-// shed stops excess replacements after a commit has lowered the limits during a rollout, starting
-// with the highest slot. Those slots are updated again later.
-func (p *pass) shed(s *service) {
+// stopExcessReplacements stops excess replacements after a commit has lowered the limits during a
+// rollout, starting with the highest slot. Those slots are updated again later.
+func (p *pass) stopExcessReplacements(s *service) {
 	for i := len(s.slots) - 1; i >= 0 && s.quota.pairs > s.quota.surge; i-- {
 		if sl := &s.slots[i]; sl.paired() {
-			p.halt(s, sl, sl.current, "more at a time than the update now allows")
+			p.stopReplica(s, sl, sl.current, "more at a time than the update now allows")
 		}
 	}
 }

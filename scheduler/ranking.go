@@ -30,14 +30,14 @@ func (p *pass) rank(q *request, candidate func(i int) bool) *ranking {
 	t := p.topology(q.spec.Placement)
 	r := &ranking{
 		topology: t, nodes: p.nodes, pack: q.spec.Placement.Strategy == desired.Pack,
-		groups: make([]group, len(t.sizes)), at: make([]int, len(t.within)), failed: p.failedNodes(q.service), image: p.hasImage(q.spec.Container.Image),
+		groups: make([]group, len(t.sizes)), at: make([]int, len(t.parent)), failed: p.failedNodes(q.service), image: p.nodesWithImage(q.spec.Container.Image),
 	}
-	room := make([]int, len(t.within))
+	room := make([]int, len(t.parent))
 	for g, size := range t.sizes {
 		r.groups[g], room = group{ranking: r, members: room[:0:size]}, room[size:]
 	}
 	for i := range p.nodes {
-		r.groups[t.within[i]].replicas += p.nodes[i].here
+		r.groups[t.parent[i]].replicas += p.nodes[i].serviceReplicas
 		r.at[i] = -1
 		if candidate(i) {
 			r.join(i)
@@ -48,7 +48,7 @@ func (p *pass) rank(q *request, candidate func(i int) bool) *ranking {
 		member := len(r.nodes) + g
 		r.at[member] = -1
 		if g > 0 {
-			r.groups[t.within[member]].replicas += r.groups[g].replicas
+			r.groups[t.parent[member]].replicas += r.groups[g].replicas
 			if len(r.groups[g].members) > 0 {
 				r.join(member)
 			}
@@ -59,7 +59,7 @@ func (p *pass) rank(q *request, candidate func(i int) bool) *ranking {
 
 // join appends a member to its group, before the group's heap is initialised.
 func (r *ranking) join(member int) {
-	g := &r.groups[r.within[member]]
+	g := &r.groups[r.parent[member]]
 	r.at[member] = len(g.members)
 	g.members = append(g.members, member)
 }
@@ -84,8 +84,8 @@ func (r *ranking) first(member int) int {
 func (r *ranking) add(i int) { r.count(i, 1) }
 
 func (r *ranking) count(i, replicas int) {
-	for member := i; r.within[member] >= 0; member = len(r.nodes) + r.within[member] {
-		g := &r.groups[r.within[member]]
+	for member := i; r.parent[member] >= 0; member = len(r.nodes) + r.parent[member] {
+		g := &r.groups[r.parent[member]]
 		g.replicas += replicas
 		if r.at[member] >= 0 {
 			heap.Fix(g, r.at[member])
@@ -96,8 +96,8 @@ func (r *ranking) count(i, replicas int) {
 // drop removes the i-th node, and any groups that become empty.
 func (r *ranking) drop(i int) {
 	empty := true
-	for member := i; r.within[member] >= 0; member = len(r.nodes) + r.within[member] {
-		g := &r.groups[r.within[member]]
+	for member := i; r.parent[member] >= 0; member = len(r.nodes) + r.parent[member] {
+		g := &r.groups[r.parent[member]]
 		if empty {
 			heap.Remove(g, r.at[member])
 		} else {
@@ -133,8 +133,8 @@ func (r *ranking) nodeBefore(i, j int) bool {
 		return a.usedCPU > b.usedCPU
 	case r.pack && a.replicas != b.replicas:
 		return a.replicas > b.replicas
-	case !r.pack && a.here != b.here:
-		return a.here < b.here
+	case !r.pack && a.serviceReplicas != b.serviceReplicas:
+		return a.serviceReplicas < b.serviceReplicas
 	case !r.pack && a.replicas != b.replicas:
 		return a.replicas < b.replicas
 	case r.failed != nil && r.failed[i] != r.failed[j]:
@@ -147,7 +147,7 @@ func (r *ranking) nodeBefore(i, j int) bool {
 
 // shift changes the replica count of the i-th node, in order to evaluate a hypothetical move.
 func (r *ranking) shift(i, replicas int) {
-	r.nodes[i].here += replicas
+	r.nodes[i].serviceReplicas += replicas
 	r.nodes[i].replicas += replicas
 	r.count(i, replicas)
 }
@@ -156,13 +156,13 @@ func (r *ranking) shift(i, replicas int) {
 // those counts differ, or else on the nodes themselves. label is the index of that level's label,
 // or len(r.labels) for the nodes.
 func (r *ranking) compare(i, j int) (atI, atJ, label int) {
-	atI, atJ, label = r.nodes[i].here, r.nodes[j].here, len(r.labels)
-	a, b := r.within[i], r.within[j]
+	atI, atJ, label = r.nodes[i].serviceReplicas, r.nodes[j].serviceReplicas, len(r.labels)
+	a, b := r.parent[i], r.parent[j]
 	for l := len(r.labels) - 1; a != b; l-- {
 		if x, y := r.groups[a].replicas, r.groups[b].replicas; x != y {
 			atI, atJ, label = x, y, l
 		}
-		a, b = r.within[len(r.nodes)+a], r.within[len(r.nodes)+b]
+		a, b = r.parent[len(r.nodes)+a], r.parent[len(r.nodes)+b]
 	}
 	return atI, atJ, label
 }

@@ -19,14 +19,14 @@ import (
 // not moved again until its next rollout. No move can therefore undo another.
 
 const (
-	// nodeProbation is how long all nodes must have been Ready before a replica moves.
-	nodeProbation = 5 * time.Minute
-	// spreadPause is the minimum delay between a rollout or move and the next move. pressurePause
+	// nodeReadyDelay is how long all nodes must have been Ready before a replica moves.
+	nodeReadyDelay = 5 * time.Minute
+	// rebalanceDelay is the minimum delay between a rollout or move and the next move. pressureDelay
 	// applies instead after a move for pressure, whose effect takes time to show.
-	spreadPause   = time.Minute
-	pressurePause = 15 * time.Minute
-	// failedMovePause is how long a service is not rebalanced after a failed move.
-	failedMovePause = 24 * time.Hour
+	rebalanceDelay = time.Minute
+	pressureDelay  = 15 * time.Minute
+	// failedMoveBackoff is how long a service is not rebalanced after a failed move.
+	failedMoveBackoff = 24 * time.Hour
 )
 
 // relocation is a candidate move of one replica.
@@ -44,16 +44,16 @@ func (p *pass) rebalance() {
 		return
 	}
 	p.discountRuns()
-	if !p.pressed() && !slices.ContainsFunc(p.services, p.uneven) {
+	if !p.anyPressure() && !slices.ContainsFunc(p.services, p.uneven) {
 		return
 	}
-	if at := p.quietFrom(); p.now.Before(at) {
+	if at := p.nextMoveTime(); p.now.Before(at) {
 		p.out.wakeAt(at)
 		return
 	}
-	m := p.relief()
+	m := p.pressureMove()
 	if m == nil {
-		m = p.betterPlace()
+		m = p.spreadMove()
 	}
 	if m != nil {
 		p.beginMove(m)
@@ -69,23 +69,23 @@ func (p *pass) atRest() bool {
 	}
 	for _, s := range p.services {
 		ends := s.spec == nil && !s.untouchable
-		if s.spec != nil && p.rolls(s) || slices.ContainsFunc(s.replicas, func(r *cluster.Replica) bool { return active(r) && (ends || r.Stop) }) {
+		if s.spec != nil && p.rolloutActive(s) || slices.ContainsFunc(s.replicas, func(r *cluster.Replica) bool { return active(r) && (ends || r.Stop) }) {
 			return false
 		}
 	}
 	return true
 }
 
-// rolls reports whether a rollout of s is making progress. A rollout that waits for a node or for
-// data does not count, because it could block rebalancing indefinitely.
-func (p *pass) rolls(s *service) bool {
+// rolloutActive reports whether a rollout of s is making progress. A rollout that waits for a node
+// or for data does not count, because it could block rebalancing indefinitely.
+func (p *pass) rolloutActive(s *service) bool {
 	ro := &s.rec.Rollout
-	if ro.State != cluster.RolloutProgressing || lasting(s.rec.Code()) {
+	if ro.State != cluster.RolloutProgressing || isFault(s.rec.Code()) {
 		return false
 	}
 	m := ro.Move()
 	return m != nil && m.State != cluster.Prepares || slices.ContainsFunc(s.replicas, func(r *cluster.Replica) bool {
-		ok, _ := p.settled(s, r)
+		ok, _ := p.isStable(s, r)
 		return active(r) && (r.SpecHash != s.spec.SpecHash || !ok)
 	})
 }
@@ -105,9 +105,9 @@ func (p *pass) discountRuns() {
 	}
 }
 
-// quietFrom returns the earliest time for the next move. It ignores future timestamps, which come
+// nextMoveTime returns the earliest time for the next move. It ignores future timestamps, which come
 // from a wrong clock.
-func (p *pass) quietFrom() time.Time {
+func (p *pass) nextMoveTime() time.Time {
 	var from time.Time
 	after := func(t time.Time, pause time.Duration) {
 		if !t.After(p.now) && t.Add(pause).After(from) {
@@ -116,26 +116,26 @@ func (p *pass) quietFrom() time.Time {
 	}
 	for i := range p.nodes {
 		if !p.nodes[i].removed {
-			after(p.nodes[i].since, nodeProbation)
+			after(p.nodes[i].since, nodeReadyDelay)
 		}
 	}
 	for _, s := range p.services {
 		ro := &s.rec.Rollout
-		after(ro.StartedAt, spreadPause)
+		after(ro.StartedAt, rebalanceDelay)
 		switch m := ro.Move(); {
 		case m == nil:
 		case m.ForPressure:
-			after(ro.StepAt, pressurePause)
+			after(ro.StepAt, pressureDelay)
 		default:
-			after(ro.StepAt, spreadPause)
+			after(ro.StepAt, rebalanceDelay)
 		}
 	}
 	return from
 }
 
-// free reports whether the replicas of s may be rebalanced. The service must be steady, have no
-// data on its nodes, and stay available during the move.
-func (p *pass) free(s *service) bool {
+// canRebalance reports whether the replicas of s may be rebalanced. The service must be steady,
+// have no data on its nodes, and stay available during the move.
+func (p *pass) canRebalance(s *service) bool {
 	if s.spec == nil || s.needsWork || s.spec.NoRebalance || s.spec.Mode == desired.Global || s.spec.Placement.Strategy == desired.Pack ||
 		runsOnce(s.spec) || s.triggered() || s.unnamed || p.volumes.unnamed[s.key] != nil ||
 		s.order() == desired.StopFirst && len(s.replicas) < 2 {
@@ -149,7 +149,7 @@ func (p *pass) free(s *service) bool {
 	switch m := s.rec.Rollout.Move(); {
 	case m == nil:
 	case m.State != cluster.Moved:
-		return !p.now.Before(s.rec.Rollout.StepAt.Add(failedMovePause))
+		return !p.now.Before(s.rec.Rollout.StepAt.Add(failedMoveBackoff))
 	default:
 		return !m.ForPressure
 	}
@@ -159,28 +159,28 @@ func (p *pass) free(s *service) bool {
 // uneven reports whether a replica of s might have a better node. It is a cheap check that does not
 // run the placement filters.
 func (p *pass) uneven(s *service) bool {
-	if !p.free(s) {
+	if !p.canRebalance(s) {
 		return false
 	}
 	t := p.topology(s.spec.Placement)
 	count := make([]int, len(t.sizes))
-	p.hand(s)
+	p.countReplicas(s)
 	for _, r := range s.replicas {
 		i := p.nodeAt[r.Node]
-		if n := &p.nodes[i]; n.here > 1 || n.replicas > p.leastLoad()+1 {
+		if n := &p.nodes[i]; n.serviceReplicas > 1 || n.replicas > p.leastLoad()+1 {
 			return true
 		}
-		for g := t.within[i]; g >= 0; g = t.within[len(p.nodes)+g] {
+		for g := t.parent[i]; g >= 0; g = t.parent[len(p.nodes)+g] {
 			count[g]++
 		}
 	}
 	most := make([]int, len(t.sizes)) // by group: the highest count among its subgroups
 	for g := 1; g < len(count); g++ {
-		whole := t.within[len(p.nodes)+g]
+		whole := t.parent[len(p.nodes)+g]
 		most[whole] = max(most[whole], count[g])
 	}
 	for g := 1; g < len(count); g++ {
-		if most[t.within[len(p.nodes)+g]] > count[g]+1 {
+		if most[t.parent[len(p.nodes)+g]] > count[g]+1 {
 			return true
 		}
 	}
@@ -192,7 +192,7 @@ func (p *pass) leastLoad() int {
 	if p.least == nil {
 		least := math.MaxInt - 1
 		for i := range p.nodes {
-			if n := &p.nodes[i]; n.standing == nodeServes {
+			if n := &p.nodes[i]; n.status == nodeActive {
 				least = min(least, n.replicas)
 			}
 		}
@@ -201,9 +201,9 @@ func (p *pass) leastLoad() int {
 	return *p.least
 }
 
-// betterPlace returns a move that improves the spread, or nil. It prefers the source node with the
+// spreadMove returns a move that improves the spread, or nil. It prefers the source node with the
 // most replicas.
-func (p *pass) betterPlace() *relocation {
+func (p *pass) spreadMove() *relocation {
 	var best *relocation
 	for _, s := range p.services {
 		if !p.uneven(s) {
@@ -212,7 +212,7 @@ func (p *pass) betterPlace() *relocation {
 		r := p.rankMoves(s, func(n *node) bool { return n.pressure.Short == "" })
 		for _, replica := range s.replicas {
 			from := p.nodeAt[replica.Node]
-			if p.nodes[from].standing != nodeServes || best != nil && p.nodes[from].replicas <= p.nodes[best.from].replicas {
+			if p.nodes[from].status != nodeActive || best != nil && p.nodes[from].replicas <= p.nodes[best.from].replicas {
 				continue
 			}
 			r.shift(from, -1)
@@ -246,11 +246,11 @@ func (r *ranking) gain(from, to int) string {
 // rankMoves ranks the possible target nodes for moving a replica of s.
 func (p *pass) rankMoves(s *service, suits func(*node) bool) *ranking {
 	q := p.request(s, s.spec)
-	q.pin, q.slot, q.leaving, q.frees = "", nil, nil, false
-	p.hand(s)
+	q.pin, q.slot, q.leaving, q.stopsFirst = "", nil, nil, false
+	p.countReplicas(s)
 	return p.rank(q, func(i int) bool {
 		n := &p.nodes[i]
-		return p.refuse(q, i).kind == fits && suits(n) && n.hasAddresses(q)
+		return p.filterNode(q, i).kind == fits && suits(n) && n.hasAddresses(q)
 	})
 }
 
@@ -260,7 +260,7 @@ func (p *pass) beginMove(m *relocation) {
 	s, to := m.service, &p.nodes[m.to]
 	move := cluster.SlotMove{State: cluster.Moving, Slot: m.replica.Slot, From: m.replica.Node, To: to.name, Why: m.why, ForPressure: m.forPressure}
 	s.rec.Rollout = cluster.Rollout{
-		State: cluster.RolloutProgressing, Revision: s.accepted.Revision, SpecHash: s.spec.SpecHash, StartedAt: p.begins(),
+		State: cluster.RolloutProgressing, Revision: s.accepted.Revision, SpecHash: s.spec.SpecHash, StartedAt: p.rolloutStartTime(),
 	}
 	s.rec.Rollout.SetMove(move)
 	p.out.record(s)

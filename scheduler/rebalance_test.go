@@ -95,7 +95,7 @@ func TestRebalanceFails(t *testing.T) {
 				if h := Health(m.input())[0]; h.State != cluster.HealthHealthy {
 					t.Errorf("it is %s: %s", h.State, h.Reason)
 				}
-				m.now = m.now.Add(failedMovePause)
+				m.now = m.now.Add(failedMoveBackoff)
 				m.settled(t)
 				if got := m.perNode(""); got != "n1:1 n2:2 n3:1" {
 					t.Errorf("a day later %s", got)

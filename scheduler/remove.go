@@ -9,16 +9,16 @@ import (
 // retire stops a service that was removed, and drops its record after its last replica. A running
 // migration finishes first.
 func (p *pass) retire(s *service) {
-	witness := p.witness(s)
+	witness := p.rollbackCause(s)
 	replicas := slices.DeleteFunc(slices.Clone(s.replicas), func(r *cluster.Replica) bool {
 		return r == witness || p.retainsRun(s, r) || p.migrationWait(r) != ""
 	})
-	if p.end(s, replicas, "the service is retired") > 0 || s.old == nil || len(replicas) < len(s.replicas) {
+	if p.endReplicas(s, replicas, "the service is retired") > 0 || s.stored == nil || len(replicas) < len(s.replicas) {
 		return
 	}
 	p.out.plan.DropService = append(p.out.plan.DropService, s.key)
 	p.out.dependOnService(s)
-	p.out.note(Decision{Action: ActionDrop, Deployment: s.key.Deployment, Service: s.key.Service, Why: "nothing is left of it"})
+	p.out.addDecision(Decision{Action: ActionDrop, Deployment: s.key.Deployment, Service: s.key.Service, Why: "nothing is left of it"})
 }
 
 // removeSurplus ends the slots that are no longer wanted, because the service was scaled down or a
@@ -26,20 +26,20 @@ func (p *pass) retire(s *service) {
 func (p *pass) removeSurplus(s *service) {
 	for i := range s.surplus {
 		replicas := s.surplus[i].replicas
-		if keeper := p.keeperOf(s, &s.surplus[i]); keeper != nil {
+		if keeper := p.dataRecordOf(s, &s.surplus[i]); keeper != nil {
 			// Keep the record, so that the slot returns to its data if the service is scaled up
 			// again.
 			replicas = slices.DeleteFunc(slices.Clone(replicas), func(r *cluster.Replica) bool {
 				return r == keeper && r.Phase.Final()
 			})
 		}
-		p.end(s, replicas, "the slot is no longer wanted")
+		p.endReplicas(s, replicas, "the slot is no longer wanted")
 	}
 }
 
-// end stops the active replicas, or marks them lost if their node is gone, and removes the records
-// of final ones. It returns the number that were not final.
-func (p *pass) end(s *service, replicas []*cluster.Replica, why string) int {
+// endReplicas stops the active replicas, or marks them lost if their node is gone, and removes the
+// records of final ones. It returns the number that were not final.
+func (p *pass) endReplicas(s *service, replicas []*cluster.Replica, why string) int {
 	left := 0
 	for _, r := range replicas {
 		n := p.node(r.Node)
@@ -47,7 +47,7 @@ func (p *pass) end(s *service, replicas []*cluster.Replica, why string) int {
 		case r.Phase.Final():
 			p.out.remove(s, r, why)
 			continue
-		case n != nil && n.standing == nodeGone && p.pendingFenceOf(s, r, n) == nil: // an unwanted replica does not wait for its volume's node
+		case n != nil && n.status == nodeGone && p.pendingFenceOf(s, r, n) == nil: // an unwanted replica does not wait for its volume's node
 			p.release(s, r)
 			p.out.lose(s, r, n)
 		case !r.Stop:
@@ -60,9 +60,9 @@ func (p *pass) end(s *service, replicas []*cluster.Replica, why string) int {
 	return left
 }
 
-// witness returns the newest replica of the spec that caused a rollback, if it has ended, or else
-// nil. Its record is kept because its log shows why the revision failed.
-func (p *pass) witness(s *service) *cluster.Replica {
+// rollbackCause returns the newest replica of the spec that caused a rollback, if it has ended, or
+// else nil. Its record is kept because its log shows why the revision failed.
+func (p *pass) rollbackCause(s *service) *cluster.Replica {
 	spec, blamed := p.blamed[s.key]
 	if !blamed {
 		return nil
@@ -79,13 +79,13 @@ func (p *pass) witness(s *service) *cluster.Replica {
 	return newest
 }
 
-// forget removes the records of final replicas that are no longer needed. The newest record of a
-// slot stays until it is replaced, because it holds the back-off, the node and the failure. A lost
-// replica stays until the slot serves again. Also retained are the replicas that dataRecordOf,
+// pruneRecords removes the records of final replicas that are no longer needed. The newest record
+// of a slot stays until it is replaced, because it holds the back-off, the node and the failure. A
+// lost replica stays until the slot serves again. Also retained are the replicas that dataRecordOf,
 // dependencyProof and rollbackCause return, and runs of a job that may count again or that a
 // rollback has not undone.
-func (p *pass) forget(s *service) {
-	opener, witness := s.opener(), p.witness(s)
+func (p *pass) pruneRecords(s *service) {
+	opener, witness := s.dependencyProof(), p.rollbackCause(s)
 	for i := range s.slots {
 		sl := &s.slots[i]
 		created := sl.touched && sl.stopping == 0
@@ -94,10 +94,10 @@ func (p *pass) forget(s *service) {
 			replaced = sl.current != nil && s.healthy(sl.current) || sl.old != nil && s.healthy(sl.old)
 		}
 		for _, r := range sl.replicas {
-			if !r.Phase.Final() || p.lost[r] || r == sl.keeper || r == opener || r == witness || r == sl.last && !replaced {
+			if !r.Phase.Final() || p.lost[r] || r == sl.dataRecord || r == opener || r == witness || r == sl.last && !replaced {
 				continue
 			}
-			if !s.gate.replaced && !p.mayCount(s, r) && !p.retainsRun(s, r) {
+			if !s.gate.replaced && !p.neededForRollback(s, r) && !p.retainsRun(s, r) {
 				p.out.remove(s, r, "replaced")
 			}
 		}

@@ -20,20 +20,20 @@ const (
 	clockBackOff = 10 * time.Second
 )
 
-// verdict is the decision on whether and when a slot gets its next replica.
-type verdict struct {
-	never   bool
-	attempt int
-	again   bool      // the replica is a restart of the previous one
-	at      time.Time // earliest start; zero means now
-	due     time.Time // the time for which a job's run is due
-	request cluster.RunID
-	why     string
+// startDecision is the decision on whether and when a slot gets its next replica.
+type startDecision struct {
+	never     bool
+	attempt   int
+	isRestart bool      // the replica is a restart of the previous one
+	at        time.Time // earliest start; zero means now
+	due       time.Time // the time for which a job's run is due
+	request   cluster.RunID
+	why       string
 }
 
-// fill creates a replica in every empty slot, subject to dependencies, the restart policy and
+// fillSlots creates a replica in every empty slot, subject to dependencies, the restart policy and
 // back-off.
-func (p *pass) fill(s *service) {
+func (p *pass) fillSlots(s *service) {
 	gate := p.unreadyDependency(s)
 	for i := range s.slots {
 		sl := &s.slots[i]
@@ -49,19 +49,19 @@ func (p *pass) fill(s *service) {
 			s.addReason(reasonGate, otherReason(gate))
 			continue
 		}
-		if slices.ContainsFunc(sl.replicas, s.didWork(spec)) {
+		if slices.ContainsFunc(sl.replicas, s.completedSpec(spec)) {
 			continue
 		}
-		v := p.restart(s, spec, sl.last)
+		v := p.decideRestart(s, spec, sl.last)
 		switch {
 		case v.never:
 			if !sl.last.Succeeded() {
-				s.addReason(reasonGaveUp, reasonf(cluster.ServiceGaveUp, "gave up on slot %d after %d restarts%s", sl.number, sl.last.Attempt, because(sl.last)))
+				s.addReason(reasonGaveUp, reasonf(cluster.ServiceGaveUp, "gave up on slot %d after %d restarts%s", sl.number, sl.last.Attempt, causeSuffix(sl.last)))
 			}
 		case p.now.Before(v.at):
 			p.out.wakeAt(v.at)
-			d := decide(ActionWait, sl.last, v.why)
-			p.out.note(d)
+			d := newDecision(ActionWait, sl.last, v.why)
+			p.out.addDecision(d)
 		default:
 			p.create(s, sl, spec, v)
 		}
@@ -71,8 +71,8 @@ func (p *pass) fill(s *service) {
 // awaitStop adds a reason to s if the slot waits for a replica to stop on a node that is not Ready.
 func (p *pass) awaitStop(s *service, sl *slot) {
 	for _, r := range sl.replicas {
-		if active(r) && !p.acts(r.Node) {
-			p.silent(s, sl, r)
+		if active(r) && !p.isReady(r.Node) {
+			p.addUnresponsiveReason(s, sl, r)
 		}
 	}
 }
@@ -84,15 +84,15 @@ func (p *pass) specToFill(s *service, sl *slot, gate string) *desired.Service {
 	switch spec := s.fallback(); {
 	case gate == "", spec != s.spec:
 		return spec
-	case s.opener() != nil, s.completed(sl): // the current spec has run, and only waits for a migration
-	case sl.last != nil && (!sl.last.Stop || !s.madeRoom(sl.last) || p.gatePaused(s)):
+	case s.dependencyProof() != nil, s.completed(sl): // the current spec has run, and only waits for a migration
+	case sl.last != nil && (!sl.last.Stop || !s.madeRoom(sl.last) || p.dependencyPaused(s)):
 		return s.rollbackSpec()
 	}
 	return nil
 }
 
-// restart decides whether and when a replica of spec follows last, the slot's most recent final
-// replica.
+// decideRestart decides whether and when a replica of spec follows last, the slot's most recent
+// final replica.
 //
 // The next replica starts at once if last was stopped, ran another spec, predates the current
 // rollout, or was lost. None of these counts as a failed attempt, and neither does a healthy
@@ -101,34 +101,34 @@ func (p *pass) specToFill(s *service, sl *slot, gate string) *desired.Service {
 // Otherwise the restart policy applies. If last never became healthy, the back-off counts from its
 // end. If it did, the back-off counts from when it became healthy and is zero the first time. A
 // replica that keeps crashing soon after it starts therefore waits longer each time.
-func (p *pass) restart(s *service, spec *desired.Service, last *cluster.Replica) verdict {
+func (p *pass) decideRestart(s *service, spec *desired.Service, last *cluster.Replica) startDecision {
 	ro := &s.rec.Rollout
 	switch {
 	case last == nil:
-		return verdict{why: "slot is empty"}
+		return startDecision{why: "slot is empty"}
 	case last.Stop:
-		return verdict{why: "the replica before made room"}
+		return startDecision{why: "the replica before made room"}
 	case last.SpecHash != spec.SpecHash:
-		return verdict{why: "new spec"}
+		return startDecision{why: "new spec"}
 	case ro.State == cluster.RolloutProgressing && last.CreatedAt.Before(ro.StartedAt):
-		return verdict{why: "rollout"}
+		return startDecision{why: "rollout"}
 	case last.Phase == cluster.Lost:
-		return verdict{attempt: last.Attempt, again: true, why: "lost" + because(last)}
+		return startDecision{attempt: last.Attempt, isRestart: true, why: "lost" + causeSuffix(last)}
 	case last.RejectedForTime():
-		return verdict{attempt: last.Attempt, at: last.FinishedAt.Add(clockBackOff), why: "rejected" + because(last)}
+		return startDecision{attempt: last.Attempt, at: last.FinishedAt.Add(clockBackOff), why: "rejected" + causeSuffix(last)}
 	}
 	policy := spec.Restart
 	attempt := last.Attempt + 1
-	if !spec.Job && ranFor(last) >= healthyReset || policy.Window > 0 && upFor(last) >= policy.Window {
+	if !spec.Job && healthyFor(last) >= healthyReset || policy.Window > 0 && upFor(last) >= policy.Window {
 		attempt = 0
 	}
 	switch {
 	case policy.Condition == desired.RestartNone && last.Phase != cluster.Rejected,
 		policy.Condition == desired.RestartOnFailure && last.Succeeded(),
 		policy.MaxAttempts > 0 && attempt > policy.MaxAttempts:
-		return verdict{never: true}
+		return startDecision{never: true}
 	}
-	v := verdict{attempt: attempt, again: true, why: "ended" + because(last)}
+	v := startDecision{attempt: attempt, isRestart: true, why: "ended" + causeSuffix(last)}
 	switch {
 	case last.Drift && !last.HealthyAt.IsZero():
 		v.attempt = last.Attempt // ended manually, which is not a failure
@@ -154,9 +154,9 @@ func backOff(attempt int) time.Duration {
 	return d
 }
 
-// ranFor returns the time from when a final replica became healthy until it ended, or 0 if it never
-// became healthy.
-func ranFor(r *cluster.Replica) time.Duration {
+// healthyFor returns the time from when a final replica became healthy until it ended, or 0 if it
+// never became healthy.
+func healthyFor(r *cluster.Replica) time.Duration {
 	if r.HealthyAt.IsZero() {
 		return 0
 	}
@@ -172,28 +172,28 @@ func upFor(r *cluster.Replica) time.Duration {
 	return r.FinishedAt.Sub(r.StartedAt)
 }
 
-// lasted reports whether a final replica of spec had become stable before it ended.
-func lasted(r *cluster.Replica, spec *desired.Service) bool {
-	return !r.HealthyAt.IsZero() && !spec.Job && ranFor(r) >= monitorOf(spec, cluster.HasHealthcheck(spec))
+// wasStable reports whether a final replica of spec had become stable before it ended.
+func wasStable(r *cluster.Replica, spec *desired.Service) bool {
+	return !r.HealthyAt.IsZero() && !spec.Job && healthyFor(r) >= monitorPeriod(spec, cluster.HasHealthcheck(spec))
 }
 
 // create places a new replica of spec in the slot, and reports whether it succeeded.
-func (p *pass) create(s *service, sl *slot, spec *desired.Service, v verdict) bool {
-	if p.out.full() || !p.admits(s, sl) {
+func (p *pass) create(s *service, sl *slot, spec *desired.Service, v startDecision) bool {
+	if p.out.full() || !p.withinQuota(s, sl) {
 		return false
 	}
 	q := p.request(s, spec)
-	if !p.findHome(s, sl, spec) {
+	if !p.refreshDataPin(s, sl, spec) {
 		return false
 	}
-	q.pin, q.slot, q.leaving, q.frees = sl.pin, sl, sl.old, false
+	q.pin, q.slot, q.leaving, q.stopsFirst = sl.pin, sl, sl.old, false
 	i := p.placeSlot(q)
 	if i < 0 {
-		p.noPlace(s, q)
+		p.handleUnplaced(s, q)
 		return false
 	}
-	p.useRoom(sl)
-	if s.rec.Rollout.State == cluster.RolloutProgressing && p.triedInRollout(s, sl.last) && !sl.last.RejectedForTime() && !lasted(sl.last, s.spec) {
+	p.dropReservations(sl)
+	if s.rec.Rollout.State == cluster.RolloutProgressing && p.triedInRollout(s, sl.last) && !sl.last.RejectedForTime() && !wasStable(sl.last, s.spec) {
 		s.rec.Rollout.Failures++
 	}
 	n := &p.nodes[i]
@@ -211,21 +211,21 @@ func (p *pass) create(s *service, sl *slot, spec *desired.Service, v verdict) bo
 		Due:        v.due,
 		Request:    v.request,
 	}
-	if v.again && p.in.Format >= cluster.FormatJobs {
+	if v.isRestart && p.in.Format >= cluster.FormatJobs {
 		r.Restarts = cluster.RestartsAfter(sl.last)
 	}
 	s.recordRerun(r.Serial)
 	s.rec.NextSerial++
 	sl.touched, s.placed = true, n.name
 	if hasVolume(spec) {
-		sl.keeper = nil // the new replica's record now shows where the data is
+		sl.dataRecord = nil // the new replica's record now shows where the data is
 	}
 	p.occupyVolumes(s, sl, spec, n.name)
 	p.book(s, spec, i, r.ID)
 	p.charge(&s.quota, r.Node, 1)
 	if sl.old != nil {
 		s.quota.pairs++
-		p.ends(s, sl.old)
+		p.markEnding(s, sl.old)
 	}
 	p.out.create(r, n, v.why)
 	p.out.dependOnService(s)

@@ -13,18 +13,18 @@ import (
 // advanceRollout starts or pauses a rollout, and stops the replicas that are no longer needed. It
 // creates no replicas.
 func (p *pass) advanceRollout(s *service) {
-	p.begin(s)
+	p.beginRollout(s)
 	ro := &s.rec.Rollout
 	if ro.State == cluster.RolloutProgressing {
-		p.judge(s)
+		p.pauseIfFailing(s)
 	}
-	p.swap(s)
+	p.stopReplaced(s)
 	if ro.State == cluster.RolloutProgressing {
-		p.passOver(s)
-		p.shed(s)
+		p.skipFailedSlots(s)
+		p.stopExcessReplacements(s)
 	}
 	if ro.State == cluster.RolloutPaused {
-		p.freeze(s)
+		p.stopUnstableReplacements(s)
 	}
 }
 
@@ -39,14 +39,14 @@ func (p *pass) rollOut(s *service) {
 		s.addReason(reasonGate, otherReason(why))
 		return
 	}
-	p.retry(s)
-	p.step(s)
+	p.retryReplacements(s)
+	p.replaceNextBatch(s)
 }
 
-// begin starts a rollout for a new spec, a replica that must move, or a gate whose data was
+// beginRollout starts a rollout for a new spec, a replica that must move, or a gate whose data was
 // replaced. A commit that leaves the spec unchanged starts one if it adds slots or gives failed
 // slots another try.
-func (p *pass) begin(s *service) {
+func (p *pass) beginRollout(s *service) {
 	ro := &s.rec.Rollout
 	revision := s.revisionOf(s.spec)
 	hash, commit := s.spec.SpecHash, ro.Revision != revision
@@ -71,46 +71,46 @@ func (p *pass) begin(s *service) {
 	default:
 		return
 	}
-	*ro = cluster.Rollout{State: state, Revision: revision, SpecHash: hash, StartedAt: p.begins()}
+	*ro = cluster.Rollout{State: state, Revision: revision, SpecHash: hash, StartedAt: p.rolloutStartTime()}
 }
 
 // gaveUp reports whether the slot's last replica failed and the restart policy forbids another
 // attempt.
 func (p *pass) gaveUp(s *service, sl *slot) bool {
-	return sl.last != nil && sl.current == nil && sl.old == nil && sl.stopping == 0 && !s.completed(sl) && p.restart(s, s.spec, sl.last).never
+	return sl.last != nil && sl.current == nil && sl.old == nil && sl.stopping == 0 && !s.completed(sl) && p.decideRestart(s, s.spec, sl.last).never
 }
 
-// swap stops each old replica whose replacement is stable, and any extra replica in a slot.
-func (p *pass) swap(s *service) {
+// stopReplaced stops each old replica whose replacement is stable, and any extra replica in a slot.
+func (p *pass) stopReplaced(s *service) {
 	for i := range s.slots {
 		sl := &s.slots[i]
 		for _, r := range sl.extra {
-			p.halt(s, sl, r, "one too many in its slot")
+			p.stopReplica(s, sl, r, "one too many in its slot")
 		}
 		if sl.waits || sl.old == nil {
 			continue
 		}
 		if sl.current == nil {
 			if s.completed(sl) && !p.keepsForMigration(s, sl.old) {
-				p.halt(s, sl, sl.old, fmt.Sprintf("#%d did its work", sl.last.Serial))
+				p.stopReplica(s, sl, sl.old, fmt.Sprintf("#%d did its work", sl.last.Serial))
 			}
 			continue
 		}
-		ok, at := p.settled(s, sl.current)
+		ok, at := p.isStable(s, sl.current)
 		switch {
-		case ok && !p.acts(sl.current.Node): // the replacement may have died unnoticed
-			p.silent(s, sl, sl.current)
+		case ok && !p.isReady(sl.current.Node): // the replacement may have died unnoticed
+			p.addUnresponsiveReason(s, sl, sl.current)
 		case ok:
 			p.dependOnServing(sl.current)
-			p.halt(s, sl, sl.old, fmt.Sprintf("replaced by #%d", sl.current.Serial))
+			p.stopReplica(s, sl, sl.old, fmt.Sprintf("replaced by #%d", sl.current.Serial))
 		case !at.IsZero():
 			p.out.wakeAt(at)
 		}
 	}
 }
 
-// halt adds the stop of a replica to the plan, and updates the slot and the quota.
-func (p *pass) halt(s *service, sl *slot, r *cluster.Replica, why string) {
+// stopReplica adds the stop of a replica to the plan, and updates the slot and the quota.
+func (p *pass) stopReplica(s *service, sl *slot, r *cluster.Replica, why string) {
 	if sl.paired() && (r == sl.old || r == sl.current) {
 		s.quota.pairs--
 	}
@@ -127,26 +127,26 @@ func (p *pass) halt(s *service, sl *slot, r *cluster.Replica, why string) {
 	}
 }
 
-// besideOld reports whether the slot's replacement has ended and should be retried while the old
-// replica keeps running. With stop-first updates, the slot instead waits for its turn like any
+// retriesBesideOld reports whether the slot's replacement has ended and should be retried while the
+// old replica keeps running. With stop-first updates, the slot instead waits for its turn like any
 // other.
-func (p *pass) besideOld(s *service, sl *slot) bool {
+func (p *pass) retriesBesideOld(s *service, sl *slot) bool {
 	return s.order() == desired.StartFirst && p.triedInRollout(s, sl.last)
 }
 
-// retry restarts failed replacements while their old replicas keep running.
-func (p *pass) retry(s *service) {
+// retryReplacements restarts failed replacements while their old replicas keep running.
+func (p *pass) retryReplacements(s *service) {
 	for i := range s.slots {
 		sl := &s.slots[i]
-		if sl.old == nil || sl.current != nil || sl.stopping > 0 || sl.waits || !p.besideOld(s, sl) {
+		if sl.old == nil || sl.current != nil || sl.stopping > 0 || sl.waits || !p.retriesBesideOld(s, sl) {
 			continue
 		}
-		v := p.restart(s, s.spec, sl.last)
+		v := p.decideRestart(s, s.spec, sl.last)
 		switch {
 		case v.never:
 		case p.now.Before(v.at):
 			p.out.wakeAt(v.at)
-		case !p.create(s, sl, s.spec, v) && sl.yields && p.wouldFit(s, sl):
+		case !p.create(s, sl, s.spec, v) && sl.stopsFirst && p.mayStopFirst(s, sl):
 			p.makeRoom(s, sl)
 		}
 	}
@@ -156,19 +156,19 @@ func (p *pass) retry(s *service) {
 func (p *pass) makeRoom(s *service, sl *slot) {
 	old := sl.old
 	p.dependOnAllServing(s)
-	p.halt(s, sl, old, "makes room for the new spec")
-	p.keepRoom(s, sl, old)
+	p.stopReplica(s, sl, old, "makes room for the new spec")
+	p.reserveFor(s, sl, old)
 }
 
-// step starts replacing more slots, up to the update parallelism. Slots with an unhealthy old
-// replica go first.
-func (p *pass) step(s *service) {
+// replaceNextBatch starts replacing more slots, up to the update parallelism. Slots with an
+// unhealthy old replica go first.
+func (p *pass) replaceNextBatch(s *service) {
 	parallel := s.spec.Update.Parallelism
 	if parallel <= 0 {
 		parallel = len(s.slots)
 	}
 	now := p.progress(s)
-	queue := p.waiting(s)
+	queue := p.updateQueue(s)
 	if len(queue) == 0 || !p.delayOver(s) || p.shrinking(s) {
 		return
 	}
@@ -177,15 +177,15 @@ func (p *pass) step(s *service) {
 			return
 		}
 		if s.order() == desired.StartFirst {
-			if p.create(s, sl, s.spec, verdict{why: "rollout"}) {
+			if p.create(s, sl, s.spec, startDecision{why: "rollout"}) {
 				now.inFlight++
 			}
-			if !sl.yields {
+			if !sl.stopsFirst {
 				continue
 			}
 		}
-		serving := p.carries(s, sl.old)
-		if serving && now.serving-1 < now.slots-parallel || !p.wouldFit(s, sl) {
+		serving := p.isServing(s, sl.old)
+		if serving && now.serving-1 < now.slots-parallel || !p.mayStopFirst(s, sl) {
 			continue
 		}
 		p.makeRoom(s, sl)
@@ -204,7 +204,7 @@ func (p *pass) shrinking(s *service) bool {
 		return false
 	}
 	return slices.ContainsFunc(s.surplus, func(sl slot) bool {
-		return slices.ContainsFunc(sl.replicas, func(r *cluster.Replica) bool { return active(r) && p.acts(r.Node) })
+		return slices.ContainsFunc(sl.replicas, func(r *cluster.Replica) bool { return active(r) && p.isReady(r.Node) })
 	})
 }
 
@@ -222,48 +222,48 @@ func (p *pass) progress(s *service) progress {
 	var n progress
 	for i := range s.slots {
 		sl := &s.slots[i]
-		if sl.waits || sl.homeless {
+		if sl.waits || sl.unplaced {
 			continue
 		}
 		n.slots++
 		settled := false
 		if r := sl.current; r != nil {
 			var at time.Time
-			if settled, at = p.settled(s, r); !settled && !at.IsZero() {
+			if settled, at = p.isStable(s, r); !settled && !at.IsZero() {
 				p.out.wakeAt(at)
 			}
-			if !settled && !p.acts(r.Node) || settled && !p.carries(s, r) {
-				p.silent(s, sl, r)
+			if !settled && !p.isReady(r.Node) || settled && !p.isServing(s, r) {
+				p.addUnresponsiveReason(s, sl, r)
 			}
 		}
-		if settled && p.carries(s, sl.current) || sl.old != nil && p.carries(s, sl.old) {
+		if settled && p.isServing(s, sl.current) || sl.old != nil && p.isServing(s, sl.old) {
 			n.serving++
 		}
-		waits := sl.old != nil && sl.current == nil && !p.besideOld(s, sl)
+		waits := sl.old != nil && sl.current == nil && !p.retriesBesideOld(s, sl)
 		replaced := settled && sl.old == nil
-		if !replaced && !waits && !s.completed(sl) && p.failure(s, sl) == "" {
+		if !replaced && !waits && !s.completed(sl) && p.slotFailure(s, sl) == "" {
 			n.inFlight++
 		}
 	}
 	return n
 }
 
-// silent adds the reason that a slot is waiting for the node of r to respond.
-func (p *pass) silent(s *service, sl *slot, r *cluster.Replica) {
+// addUnresponsiveReason adds the reason that a slot is waiting for the node of r to respond.
+func (p *pass) addUnresponsiveReason(s *service, sl *slot, r *cluster.Replica) {
 	if n := p.node(r.Node); n != nil {
-		s.addReason(reasonSilent, reasonf(cluster.ServiceOther, "slot %d waits for %s, which is %s", sl.number, n.name, n.stateText()))
+		s.addReason(reasonUnresponsive, reasonf(cluster.ServiceOther, "slot %d waits for %s, which is %s", sl.number, n.name, n.stateText()))
 	}
 }
 
-// waiting returns the slots whose old replica may be replaced next, unhealthy ones first.
-func (p *pass) waiting(s *service) []*slot {
+// updateQueue returns the slots whose old replica may be replaced next, unhealthy ones first.
+func (p *pass) updateQueue(s *service) []*slot {
 	var queue []*slot
 	for i := range s.slots {
 		sl := &s.slots[i]
 		switch {
-		case sl.old == nil || sl.current != nil || sl.stopping > 0 || sl.waits || p.besideOld(s, sl):
-		case !p.acts(sl.old.Node):
-			p.silent(s, sl, sl.old)
+		case sl.old == nil || sl.current != nil || sl.stopping > 0 || sl.waits || p.retriesBesideOld(s, sl):
+		case !p.isReady(sl.old.Node):
+			p.addUnresponsiveReason(s, sl, sl.old)
 		case p.keepsForMigration(s, sl.old):
 		default:
 			queue = append(queue, sl)
@@ -303,10 +303,10 @@ func (p *pass) lastStep(s *service) time.Time {
 		if r == nil || r.CreatedAt.Before(s.rec.Rollout.StartedAt) {
 			continue
 		}
-		if ok, _ := p.settled(s, r); !ok {
+		if ok, _ := p.isStable(s, r); !ok {
 			continue
 		}
-		if at := settledAt(s, r); at.After(last) {
+		if at := stableAt(s, r); at.After(last) {
 			last = at
 		}
 	}
@@ -325,32 +325,32 @@ func (s *service) order() desired.Order {
 	return desired.StartFirst
 }
 
-// wouldFit reports whether the slot's old replica may stop now. That requires a node that will fit
-// the replacement afterwards and that has its image.
-func (p *pass) wouldFit(s *service, sl *slot) bool {
-	if !p.findHome(s, sl, s.spec) {
+// mayStopFirst reports whether the slot's old replica may stop now. That requires a node that will
+// fit the replacement afterwards and that has its image.
+func (p *pass) mayStopFirst(s *service, sl *slot) bool {
+	if !p.refreshDataPin(s, sl, s.spec) {
 		return false
 	}
 	q := p.request(s, s.spec)
-	q.pin, q.slot, q.leaving, q.frees = sl.pin, sl, sl.old, true
-	next := cmp.Or(s.prepared(sl), sl.old.Node)
-	if s.moves(sl) {
+	q.pin, q.slot, q.leaving, q.stopsFirst = sl.pin, sl, sl.old, true
+	next := cmp.Or(s.prefetchNode(sl), sl.old.Node)
+	if s.isMoving(sl) {
 		next = s.move.To
 	}
 	if i := p.pick(q, next); i >= 0 {
 		var why string
 		switch {
-		case s.moves(sl):
-			why = p.arrivalAwaits(s, s.move.To)
+		case s.isMoving(sl):
+			why = p.targetImageWait(s, s.move.To)
 		case p.nodes[i].name == sl.old.Node:
-			why, _ = p.awaitsImage(s, sl.old)
+			why, _ = p.imageWait(s, sl.old)
 		default:
-			why = p.prepare(s, sl, p.nodes[i].name)
+			why = p.prefetch(s, sl, p.nodes[i].name)
 		}
 		s.addReason(reasonGate, otherReason(why))
 		return why == ""
 	}
-	p.noPlace(s, q)
+	p.handleUnplaced(s, q)
 	return false
 }
 
@@ -359,7 +359,7 @@ func (p *pass) wouldFit(s *service, sl *slot) bool {
 func (p *pass) dependOnAllServing(s *service) {
 	for i := range s.slots {
 		for _, r := range []*cluster.Replica{s.slots[i].current, s.slots[i].old} {
-			if r != nil && p.carries(s, r) {
+			if r != nil && p.isServing(s, r) {
 				p.dependOnServing(r)
 			}
 		}
@@ -384,18 +384,18 @@ func (p *pass) finishRollout(s *service) {
 	for i := range s.slots {
 		sl := &s.slots[i]
 		switch {
-		case sl.waits, sl.homeless && !sl.touched:
+		case sl.waits, sl.unplaced && !sl.touched:
 			away++
 			continue
 		case sl.old != nil || sl.touched && sl.current == nil:
 			return
-		case s.completed(sl), ro.State == cluster.RolloutProgressing && p.failure(s, sl) != "":
+		case s.completed(sl), ro.State == cluster.RolloutProgressing && p.slotFailure(s, sl) != "":
 			passed++
 			continue
 		case sl.current == nil:
 			return
 		}
-		ok, at := p.settled(s, sl.current)
+		ok, at := p.isStable(s, sl.current)
 		if !ok {
 			if !at.IsZero() {
 				p.out.wakeAt(at)

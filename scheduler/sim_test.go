@@ -53,7 +53,7 @@ type sim struct {
 	volumes    simVolumes
 	dropped    uint64            // index of the last plan that dropped a service; before it no id can come back
 	serials    map[string]uint64 // how far services that were dropped had come
-	dates      dates
+	dates      timestampCorrector
 	images     map[string]*cluster.ImageBeat
 	pressure   map[string]cluster.Pressure
 	silences   map[string]cluster.Silence
@@ -136,7 +136,7 @@ func (m *sim) input() Input {
 	for _, k := range sortedKeys(m.replicas) {
 		in.Replicas = append(in.Replicas, *m.replicas[k])
 	}
-	in.Replicas = m.dates.mend(in.Replicas, m.now)
+	in.Replicas = m.dates.correct(in.Replicas, m.now)
 	for _, k := range sortedKeys(m.services) {
 		in.Services = append(in.Services, *m.services[k])
 	}

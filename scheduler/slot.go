@@ -17,27 +17,27 @@ type slot struct {
 	// services, slots with data, and shared network namespaces.
 	pin string
 	// home is the copy that pins the slot to its node. It is nil if the slot has no data yet.
-	home *dataSet
+	home *volumeCopy
 	// data lists all copies that the slot uses. The first is home.
-	data []*dataSet
-	// settled is set if the service has run on the node of home before. It may then stay there
+	data []*volumeCopy
+	// ranOnHome is set if the service has run on the node of home before. It may then stay there
 	// regardless of its placement rules.
-	settled bool
+	ranOnHome bool
 	// waits is set if the slot cannot run, usually because its data is unavailable, and why holds
 	// the reason. Such a slot gets no replica and does not block other slots.
 	waits bool
 	why   reason
-	// follows is set if the slot waits for the owner of its network namespace.
-	follows bool
-	// keeper is the replica whose record is the only evidence of where the slot's data is. It is
+	// waitsForOwner is set if the slot waits for the owner of its network namespace.
+	waitsForOwner bool
+	// dataRecord is the replica whose record is the only evidence of where the slot's data is. It is
 	// nil once the log has volume records.
-	keeper *cluster.Replica
-	// homeless is set if the slot is empty and no node can take its replica. A rollout continues
+	dataRecord *cluster.Replica
+	// unplaced is set if the slot is empty and no node can take its replica. A rollout continues
 	// without it.
-	homeless bool
-	// yields is set if the old replica must stop first because there is no room for both replicas.
-	// stuck is set if even that would not free enough.
-	yields, stuck bool
+	unplaced bool
+	// stopsFirst is set if the old replica must stop first because there is no room for both
+	// replicas. stuck is set if even that would not free enough.
+	stopsFirst, stuck bool
 	// drains is set if the old replica has the current spec and is replaced only because its node
 	// is drained.
 	drains   bool
@@ -57,12 +57,12 @@ func (p *pass) classify(s *service, sl *slot) {
 	for _, r := range sl.replicas {
 		switch {
 		case r.Phase.Final():
-			if !s.stale(r) && (s.triggered() || !s.did(sl.last)) {
+			if !s.stale(r) && (s.triggered() || !s.completedBy(sl.last)) {
 				sl.last = r
 			}
 		case r.Stop:
 			sl.stopping++
-		case r.SpecHash == s.spec.SpecHash && !s.leaves(sl, r) && !p.misplaced(s, sl, r):
+		case r.SpecHash == s.spec.SpecHash && !s.isMoveSource(sl, r) && !p.misplaced(s, sl, r):
 			sl.current = p.keepBetter(s, sl, sl.current, r)
 		default:
 			sl.old = p.keepBetter(s, sl, sl.old, r)
@@ -76,7 +76,7 @@ func (p *pass) keepBetter(s *service, sl *slot, a, b *cluster.Replica) *cluster.
 	if a == nil {
 		return b
 	}
-	if !p.carries(s, a) && p.carries(s, b) {
+	if !p.isServing(s, a) && p.isServing(s, b) {
 		a, b = b, a
 	}
 	sl.extra = append(sl.extra, b)
@@ -87,17 +87,17 @@ func (p *pass) keepBetter(s *service, sl *slot, a, b *cluster.Replica) *cluster.
 // stays unless its node is being removed or its live copy is elsewhere. A replica on an
 // unresponsive node is not moved for its placement rules.
 func (p *pass) misplaced(s *service, sl *slot, r *cluster.Replica) bool {
-	if sl.pin == "" && !s.uprooted && p.request(s, s.spec).admitted == nil {
+	if sl.pin == "" && !s.onDisruptedNode && p.request(s, s.spec).eligible == nil {
 		return false
 	}
 	i, known := p.nodeAt[r.Node]
 	switch {
 	case !known:
 		return false
-	case !p.nodes[i].standing.keeps() || hasVolume(s.spec) || sl.home != nil:
-		return p.nodes[i].standing == nodeLeaves || sl.home != nil && sl.home.Binds() && sl.home.Node != r.Node
+	case !p.nodes[i].status.keepsReplicas() || hasVolume(s.spec) || sl.home != nil:
+		return p.nodes[i].status == nodeLeaving || sl.home != nil && sl.home.Binds() && sl.home.Node != r.Node
 	}
-	return sl.pin != "" && sl.pin != r.Node || !p.qualifies(s, i) || p.leftBehind(s, sl, r)
+	return sl.pin != "" && sl.pin != r.Node || !p.isEligible(s, i) || p.replacedByDrain(s, sl, r)
 }
 
 // hasVolume reports whether spec mounts a named volume.
@@ -115,15 +115,15 @@ func (p *pass) chooseSlots(s *service) {
 	switch {
 	case s.spec.Mode == desired.Global:
 		p.chooseGlobal(s, groups)
-	case p.volumes.records && s.ownsData():
+	case p.volumes.hasRecords && s.ownsData():
 		p.chooseByData(s, groups)
 	default:
 		p.chooseReplicated(s, groups)
 	}
-	p.house(s)
-	p.join(s)
+	p.pinSlotsToData(s)
+	p.pinSharedNetwork(s)
 	for i := range s.slots {
-		s.slots[i].keeper = p.keeperOf(s, &s.slots[i])
+		s.slots[i].dataRecord = p.dataRecordOf(s, &s.slots[i])
 		p.classify(s, &s.slots[i])
 	}
 }
@@ -142,7 +142,7 @@ func (s *service) fallback() *desired.Service {
 // revision has converged, or if the previous spec had no replicas, may not run again or would
 // endanger data.
 func (s *service) rollbackSpec() *desired.Service {
-	if s.previous == nil || s.proved || s.noFallback || s.previous.Mode != desired.Global && s.previous.Replicas == 0 || s.accepted.Previous.NoReturn != "" {
+	if s.previous == nil || s.converged || s.noFallback || s.previous.Mode != desired.Global && s.previous.Replicas == 0 || s.accepted.Previous.NoReturn != "" {
 		return nil
 	}
 	return s.previous
@@ -153,16 +153,16 @@ func (s *service) rollbackSpec() *desired.Service {
 // slots for a steady service, and with no slots the service counts as converged and up. Nearly all
 // services are steady nearly all the time, which keeps a pass over a large cluster cheap.
 func (p *pass) steady(s *service) bool {
-	if s.old == nil || s.triggered() || s.uprooted || p.missingAddresses(s) != "" || s.rec.Reason != "" || s.rec.NextSerial != s.old.NextSerial ||
+	if s.stored == nil || s.triggered() || s.onDisruptedNode || p.missingAddresses(s) != "" || s.rec.Reason != "" || s.rec.NextSerial != s.stored.NextSerial ||
 		s.rec.Rollout.SpecHash != s.spec.SpecHash ||
 		s.rec.Rollout.State == cluster.RolloutProgressing || s.rec.Rollout.State == cluster.RolloutPaused ||
 		s.spec.Mode == desired.Global || len(s.replicas) != s.spec.Replicas {
 		return false
 	}
-	if !p.housed(s) || p.owner(s) != nil || len(p.joiners(s)) > 0 {
+	if !p.volumesInPlace(s) || p.networkOwner(s) != nil || len(p.networkUsers(s)) > 0 {
 		return false
 	}
-	admitted := p.admitted(s.spec)
+	admitted := p.eligibleNodes(s.spec)
 	for i, r := range s.replicas {
 		switch {
 		case r.Stop, r.SpecHash != s.spec.SpecHash, !s.healthy(r),
@@ -207,7 +207,7 @@ func (p *pass) chooseReplicated(s *service, groups []slot) {
 		for i := range order {
 			order[i] = i
 		}
-		slices.SortStableFunc(order, func(a, b int) int { return p.compareWorth(s, &groups[a], &groups[b]) })
+		slices.SortStableFunc(order, func(a, b int) int { return p.compareForScaleDown(s, &groups[a], &groups[b]) })
 		keep := make([]bool, len(groups))
 		for _, i := range order[:want] {
 			keep[i] = true
@@ -238,35 +238,35 @@ func (s *service) fillUp(kept []slot) {
 	slices.SortFunc(s.slots, func(a, b slot) int { return a.number - b.number })
 }
 
-// compareWorth orders slots for scaling down, which removes the last ones. If two slots with
+// compareForScaleDown orders slots for scaling down, which removes the last ones. If two slots with
 // volumes have only final replicas, the one that ended later comes first. The other is only a
 // record left from an earlier scale-down.
-func (p *pass) compareWorth(s *service, a, b *slot) int {
-	x, y := p.worth(s, a), p.worth(s, b)
+func (p *pass) compareForScaleDown(s *service, a, b *slot) int {
+	x, y := p.scaleDownRank(s, a), p.scaleDownRank(s, b)
 	if x == onlyRecords && y == onlyRecords && hasVolume(s.spec) {
-		return ended(b).Compare(ended(a))
+		return endedAt(b).Compare(endedAt(a))
 	}
 	return x - y
 }
 
-// ended returns the time at which the slot's newest replica finished.
-func ended(sl *slot) time.Time { return sl.replicas[len(sl.replicas)-1].FinishedAt }
+// endedAt returns the time at which the slot's newest replica finished.
+func endedAt(sl *slot) time.Time { return sl.replicas[len(sl.replicas)-1].FinishedAt }
 
 // onlyRecords is the rank of a slot whose replicas are all final.
 const onlyRecords = 3
 
-// worth ranks a slot by its best replica; lower is better. A slot whose replicas are stopping on a
-// node that is not Ready ranks last, because they may never end.
-func (p *pass) worth(s *service, sl *slot) int {
+// scaleDownRank ranks a slot by its best replica; lower is better. A slot whose replicas are
+// stopping on a node that is not Ready ranks last, because they may never end.
+func (p *pass) scaleDownRank(s *service, sl *slot) int {
 	worth := onlyRecords + 1
 	for _, r := range sl.replicas {
 		switch {
 		case r.Phase.Final():
 			worth = min(worth, onlyRecords)
-		case r.Stop && p.acts(r.Node):
+		case r.Stop && p.isReady(r.Node):
 			worth = min(worth, 2)
 		case r.Stop:
-		case p.carries(s, r):
+		case p.isServing(s, r):
 			return 0
 		default:
 			worth = min(worth, 1)
@@ -299,7 +299,7 @@ func (p *pass) chooseGlobal(s *service, groups []slot) {
 	ending := p.endingGlobals(s, groups)
 	for _, running := range []bool{true, false} {
 		for _, g := range groups {
-			node, runs := home(g.replicas)
+			node, runs := slotNode(g.replicas)
 			if runs != running {
 				continue
 			}
@@ -315,7 +315,7 @@ func (p *pass) chooseGlobal(s *service, groups []slot) {
 	numbers := freeNumbers(groups)
 	for i := range p.nodes {
 		n := &p.nodes[i]
-		if n.takesGlobal() && !taken[n.name] && p.qualifies(s, i) {
+		if n.takesGlobal() && !taken[n.name] && p.isEligible(s, i) {
 			s.slots = append(s.slots, slot{number: numbers(), pin: n.name})
 		}
 	}
@@ -324,10 +324,10 @@ func (p *pass) chooseGlobal(s *service, groups []slot) {
 
 // keepsGlobal reports whether the i-th node keeps its existing slot of the global service s.
 func (p *pass) keepsGlobal(s *service, i int) bool {
-	switch n := &p.nodes[i]; n.standing {
-	case nodeServes, nodePaused, nodeDrains:
-		return p.qualifies(s, i)
-	case nodeSilent:
+	switch n := &p.nodes[i]; n.status {
+	case nodeActive, nodePaused, nodeDraining:
+		return p.isEligible(s, i)
+	case nodeUnresponsive:
 		return true
 	case nodeGone:
 		return !n.removed && hasVolume(s.spec)
@@ -336,9 +336,9 @@ func (p *pass) keepsGlobal(s *service, i int) bool {
 	}
 }
 
-// home returns the node of a slot's oldest replica that is active and not being stopped, and true.
-// If there is none, it returns the node of the newest replica and false.
-func home(replicas []*cluster.Replica) (node string, runs bool) {
+// slotNode returns the node of a slot's oldest replica that is active and not being stopped, and
+// true. If there is none, it returns the node of the newest replica and false.
+func slotNode(replicas []*cluster.Replica) (node string, runs bool) {
 	for _, r := range replicas {
 		if !r.Stop && !r.Phase.Final() {
 			return r.Node, true
@@ -350,24 +350,24 @@ func home(replicas []*cluster.Replica) (node string, runs bool) {
 // healthy reports whether r is healthy according to its own spec.
 func (s *service) healthy(r *cluster.Replica) bool { return r.Serving(s.specOf(r)) }
 
-// settled reports whether r is stable: it is healthy, and has been for its monitoring period. If r
+// isStable reports whether r is stable: it is healthy, and has been for its monitoring period. If r
 // is healthy, at is the time at which that period ends.
-func (p *pass) settled(s *service, r *cluster.Replica) (ok bool, at time.Time) {
+func (p *pass) isStable(s *service, r *cluster.Replica) (ok bool, at time.Time) {
 	if !s.healthy(r) || s.spec.Job { // a job must complete instead
 		return false, time.Time{}
 	}
-	at = settledAt(s, r)
+	at = stableAt(s, r)
 	return !p.now.Before(at), at
 }
 
-// settledAt returns the time at which a healthy replica of the current spec becomes stable.
-func settledAt(s *service, r *cluster.Replica) time.Time {
-	return r.HealthyAt.Add(monitorOf(s.spec, r.Phase == cluster.Healthy))
+// stableAt returns the time at which a healthy replica of the current spec becomes stable.
+func stableAt(s *service, r *cluster.Replica) time.Time {
+	return r.HealthyAt.Add(monitorPeriod(s.spec, r.Phase == cluster.Healthy))
 }
 
-// monitorOf returns how long a replica of spec must stay healthy to be stable. If it has a
+// monitorPeriod returns how long a replica of spec must stay healthy to be stable. If it has a
 // healthcheck (checked), that is 0 unless the compose file sets update_config.monitor.
-func monitorOf(spec *desired.Service, checked bool) time.Duration {
+func monitorPeriod(spec *desired.Service, checked bool) time.Duration {
 	if checked && !spec.Update.MonitorGiven {
 		return 0
 	}
@@ -376,5 +376,5 @@ func monitorOf(spec *desired.Service, checked bool) time.Duration {
 
 // completed reports whether the slot's last replica has completed the current spec.
 func (s *service) completed(sl *slot) bool {
-	return sl.current == nil && s.did(sl.last)
+	return sl.current == nil && s.completedBy(sl.last)
 }

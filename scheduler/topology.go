@@ -16,7 +16,7 @@ const zoneLabel = "zone"
 // Nodes and groups are both called members, and share one numbering: first the nodes by index, then
 // the groups. Group 0 is the root, and every group comes after its parent.
 type topology struct {
-	within []int // by member: the number of its parent group, or -1 for the root
+	parent []int // by member: the number of its parent group, or -1 for the root
 	sizes  []int // by group: the number of its direct members
 	labels []string
 }
@@ -51,24 +51,24 @@ func newTopology(nodes []node, labels []string) *topology {
 		within int
 		label  string
 	}
-	t := &topology{within: make([]int, len(nodes), len(nodes)+1), sizes: []int{0}, labels: labels}
-	t.within = append(t.within, -1)
+	t := &topology{parent: make([]int, len(nodes), len(nodes)+1), sizes: []int{0}, labels: labels}
+	t.parent = append(t.parent, -1)
 	for _, label := range labels {
 		groups := map[value]int{}
 		for i := range nodes {
-			v := value{t.within[i], nodes[i].labels[label]}
+			v := value{t.parent[i], nodes[i].labels[label]}
 			g, known := groups[v]
 			if !known {
 				g = len(t.sizes)
 				groups[v] = g
-				t.within, t.sizes = append(t.within, v.within), append(t.sizes, 0)
+				t.parent, t.sizes = append(t.parent, v.within), append(t.sizes, 0)
 				t.sizes[v.within]++
 			}
-			t.within[i] = g
+			t.parent[i] = g
 		}
 	}
 	for i := range nodes {
-		t.sizes[t.within[i]]++
+		t.sizes[t.parent[i]]++
 	}
 	return t
 }

@@ -9,9 +9,9 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// dataSet is one node's copy of a volume during a pass. It comes from a volume record, or is
+// volumeCopy is one node's copy of a volume during a pass. It comes from a volume record, or is
 // inferred from a replica that predates volume records.
-type dataSet struct {
+type volumeCopy struct {
 	cluster.Volume
 	node *node // nil if the node is not a member
 	// used is set if an active replica mounts the copy, even if that replica is being stopped.
@@ -29,50 +29,50 @@ type dataSet struct {
 }
 
 // Unnamed reports whether no revision in force names the volume.
-func (d *dataSet) Unnamed() bool { return d.Volume.Unnamed() && !d.named }
+func (d *volumeCopy) Unnamed() bool { return d.Volume.Unnamed() && !d.named }
 
 // binds reports whether a service that declares the volume must run on this copy's node. Unlike
 // cluster.Volume.Binds, it includes a copy that a replica is about to fill.
-func (d *dataSet) binds() bool {
+func (d *volumeCopy) binds() bool {
 	if d.IsCopy() || d.FailingOver() {
 		return false
 	}
-	return d.Binds() || d.used && d.GivenUp.IsZero() && (d.guessed || d.node != nil && d.node.standing.keeps())
+	return d.Binds() || d.used && d.GivenUp.IsZero() && (d.guessed || d.node != nil && d.node.status.keepsReplicas())
 }
 
 // isLeftover reports whether the copy was given up but still exists. No replica may start on it,
 // and the volume cannot be created again on its node.
-func (d *dataSet) isLeftover() bool { return d.State == cluster.VolumeHeld && !d.GivenUp.IsZero() }
+func (d *volumeCopy) isLeftover() bool { return d.State == cluster.VolumeHeld && !d.GivenUp.IsZero() }
 
 // isVacant reports whether the copy was given up and no longer exists, so the volume can be created
 // again on its node.
-func (d *dataSet) isVacant() bool {
+func (d *volumeCopy) isVacant() bool {
 	return d.State != cluster.VolumeHeld && !d.IsCopy() && !d.GivenUp.IsZero()
 }
 
 // isServed reports whether a replica uses the copy on a node that is neither Down nor removed.
-func (d *dataSet) isServed() bool {
+func (d *volumeCopy) isServed() bool {
 	return d.used && d.State != cluster.VolumeMissing && d.node != nil && !d.node.removed && d.node.state != cluster.NodeDown
 }
 
 // volumeUse is a volume that a spec mounts by name.
 type volumeUse struct {
 	cluster.VolumeUse
-	// together is set if several replicas of the service may share one copy.
-	together bool
+	// shared is set if several replicas of the service may share one copy.
+	shared bool
 }
 
 // volumePass is the state of the volumes during a pass.
 type volumePass struct {
-	sets map[string][]*dataSet // all copies, by engine name, sorted by node
+	copies map[string][]*volumeCopy // all copies, by engine name, sorted by node
 	// unnamed holds the copies of unnamed volumes, by service.
-	unnamed map[cluster.ServiceKey][]*dataSet
-	told    map[string]bool // the nodes that have reported all their volumes
-	silent  string          // a member that has not reported its volumes, or ""
-	joined  string          // such a member that is Ready and so will report soon, or ""
-	// records is set if the log format has volume records. Without them, the location of data is
+	unnamed         map[cluster.ServiceKey][]*volumeCopy
+	inventoried     map[string]bool // the nodes that have reported all their volumes
+	unreported      string          // a member that has not reported its volumes, or ""
+	unreportedReady string          // such a member that is Ready and so will report soon, or ""
+	// hasRecords is set if the log format has volume records. Without them, the location of data is
 	// inferred from replica records.
-	records bool
+	hasRecords bool
 	// generation is the latest result of nextGeneration.
 	generation uint64
 	// branch is the latest result of newBranch.
@@ -80,8 +80,8 @@ type volumePass struct {
 	// These indexes are built on first use. declared is keyed by engine name, families by
 	// desired.BaseVolume, owned by the service that used a copy last, and fenced by node.
 	declared map[string]*desired.Volume
-	families map[string][]*dataSet
-	owned    map[cluster.ServiceKey][]*dataSet
+	families map[string][]*volumeCopy
+	owned    map[cluster.ServiceKey][]*volumeCopy
 	fenced   map[string][]*cluster.Volume
 	// pending holds the fences that have not taken effect yet, by desired.BaseVolume.
 	pending map[string]*pendingFence
@@ -91,57 +91,57 @@ type volumePass struct {
 // or cancels failovers and moves, and applies give-ups.
 func (p *pass) indexVolumes() {
 	v := &p.volumes
-	v.records = p.in.Format >= cluster.FormatVolumes
-	v.sets, v.unnamed, v.told = map[string][]*dataSet{}, map[cluster.ServiceKey][]*dataSet{}, map[string]bool{}
+	v.hasRecords = p.in.Format >= cluster.FormatVolumes
+	v.copies, v.unnamed, v.inventoried = map[string][]*volumeCopy{}, map[cluster.ServiceKey][]*volumeCopy{}, map[string]bool{}
 	for _, i := range p.in.Inventories {
-		v.told[i.Node] = true
+		v.inventoried[i.Node] = true
 	}
 	for i := range p.nodes {
-		if n := &p.nodes[i]; v.records && !v.told[n.name] {
-			v.silent = cmp.Or(v.silent, n.name)
+		if n := &p.nodes[i]; v.hasRecords && !v.inventoried[n.name] {
+			v.unreported = cmp.Or(v.unreported, n.name)
 			if n.state == cluster.NodeReady {
-				v.joined = cmp.Or(v.joined, n.name)
+				v.unreportedReady = cmp.Or(v.unreportedReady, n.name)
 			}
 		}
 	}
 	for i := range p.in.Volumes {
-		p.addSet(p.in.Volumes[i])
+		p.addCopy(p.in.Volumes[i])
 	}
 	for _, s := range p.services {
-		p.learn(s)
+		p.indexVolumeUse(s)
 	}
-	for _, sets := range v.sets {
-		slices.SortFunc(sets, compareSets)
+	for _, sets := range v.copies {
+		slices.SortFunc(sets, compareCopyKeys)
 	}
 	for _, sets := range v.unnamed {
-		slices.SortFunc(sets, compareSets)
+		slices.SortFunc(sets, compareCopyKeys)
 	}
 	p.assignBranches()
-	p.settleFailovers()
-	p.settleCopies()
-	p.hear()
+	p.finishFailovers()
+	p.finishVolumeMoves()
+	p.applyGiveUps()
 }
 
-func compareSets(a, b *dataSet) int {
+func compareCopyKeys(a, b *volumeCopy) int {
 	return cmp.Or(cmp.Compare(a.Node, b.Node), cmp.Compare(a.Engine, b.Engine))
 }
 
-// addSet indexes a copy. An unnamed copy is also indexed by its engine name, because a replica of
+// addCopy indexes a copy. An unnamed copy is also indexed by its engine name, because a replica of
 // an earlier revision may still mount it through x-jaco-from.
-func (p *pass) addSet(v cluster.Volume) *dataSet {
-	d := &dataSet{Volume: v, node: p.node(v.Node), guessed: !p.volumes.records}
+func (p *pass) addCopy(v cluster.Volume) *volumeCopy {
+	d := &volumeCopy{Volume: v, node: p.node(v.Node), guessed: !p.volumes.hasRecords}
 	if v.Unnamed() {
 		key := cluster.ServiceKey{Deployment: v.Deployment, Service: v.Service}
 		p.volumes.unnamed[key] = append(p.volumes.unnamed[key], d)
 		d.named = p.declared(v.Engine)
 	}
-	p.volumes.sets[v.Engine] = append(p.volumes.sets[v.Engine], d)
+	p.volumes.copies[v.Engine] = append(p.volumes.copies[v.Engine], d)
 	return d
 }
 
-// setOn returns a node's copy of a volume, or nil.
-func (p *pass) setOn(engine, node string) *dataSet {
-	for _, d := range p.volumes.sets[engine] {
+// copyOn returns a node's copy of a volume, or nil.
+func (p *pass) copyOn(engine, node string) *volumeCopy {
+	for _, d := range p.volumes.copies[engine] {
 		if d.Node == node {
 			return d
 		}
@@ -160,14 +160,14 @@ func (s *service) usesOf(spec *desired.Service) []volumeUse {
 	}
 	var uses []volumeUse
 	for _, u := range cluster.VolumesOf(d, spec) {
-		uses = append(uses, volumeUse{VolumeUse: u, together: u.ReadOnly || u.Shared})
+		uses = append(uses, volumeUse{VolumeUse: u, shared: u.ReadOnly || u.Shared})
 	}
 	return uses
 }
 
-// learn marks the copies that the replicas of s use or have used, and infers the copies that have
-// no record. Newer replicas take precedence.
-func (p *pass) learn(s *service) {
+// indexVolumeUse marks the copies that the replicas of s use or have used, and infers the copies
+// that have no record. Newer replicas take precedence.
+func (p *pass) indexVolumeUse(s *service) {
 	s.unnamed = len(p.volumes.unnamed[s.key]) > 0
 	if !s.unnamed && !hasVolume(s.spec) && !hasVolume(s.previous) {
 		return
@@ -177,23 +177,23 @@ func (p *pass) learn(s *service) {
 			continue
 		}
 		for _, u := range p.usesOfReplica(s, r) {
-			d := p.setOn(u.Engine, r.Node)
+			d := p.copyOn(u.Engine, r.Node)
 			if d == nil {
-				d = p.recall(s, r, u)
+				d = p.inferCopy(s, r, u)
 			}
 			if d != nil && d.Service == "" {
 				d.Service, d.Slot, d.changed = r.Service, r.Slot, true
 			}
 			if d != nil {
-				p.noteWrites(d, r)
-				p.notePath(s, d, u)
+				p.recordWrites(d, r)
+				p.recordPath(s, d, u)
 			}
 		}
 	}
 	for _, r := range s.replicas {
 		n := p.node(r.Node)
-		if active(r) && !p.isLost(s, r, n) && (!r.Stop || n.standing.keeps()) {
-			p.use(s, r)
+		if active(r) && !p.isLost(s, r, n) && (!r.Stop || n.status.keepsReplicas()) {
+			p.markUsed(s, r)
 		}
 	}
 }
@@ -211,30 +211,30 @@ func (p *pass) usesOfReplica(s *service, r *cluster.Replica) []volumeUse {
 	return uses
 }
 
-// use marks the copies that r mounts as used.
-func (p *pass) use(s *service, r *cluster.Replica) {
+// markUsed marks the copies that r mounts as used.
+func (p *pass) markUsed(s *service, r *cluster.Replica) {
 	for _, u := range p.usesOfReplica(s, r) {
-		if d := p.setOn(u.Engine, r.Node); d != nil {
+		if d := p.copyOn(u.Engine, r.Node); d != nil {
 			d.used, d.serving = true, d.serving || !r.Stop
 		}
 	}
 	for _, d := range p.volumes.unnamed[s.key] {
 		if spec := s.specOf(r); d.Slot == r.Slot && d.Node == r.Node && (spec == nil || !d.CoveredBy(spec)) {
 			d.used = true
-			p.noteWrites(d, r)
+			p.recordWrites(d, r)
 		}
 	}
 }
 
-// recall infers a copy from a replica that mounted the volume before there were volume records. If
-// the node has reported its volumes without this one, the copy is recorded as missing, or nil is
+// inferCopy infers a copy from a replica that mounted the volume before there were volume records.
+// If the node has reported its volumes without this one, the copy is recorded as missing, or nil is
 // returned if it may never have existed.
-func (p *pass) recall(s *service, r *cluster.Replica, u volumeUse) *dataSet {
+func (p *pass) inferCopy(s *service, r *cluster.Replica, u volumeUse) *volumeCopy {
 	v := cluster.Volume{
 		Node: r.Node, Engine: u.Engine, Deployment: s.key.Deployment, Name: u.Name, Service: r.Service, Slot: r.Slot,
 		State: cluster.VolumeHeld, UsedAt: r.CreatedAt, Heard: r.CreateIndex,
 	}
-	switch told := p.volumes.told[r.Node]; {
+	switch told := p.volumes.inventoried[r.Node]; {
 	case active(r) && r.StartedAt.IsZero():
 		v.State = cluster.VolumePlanned
 	case told && !r.StartedAt.IsZero() && s.specOf(r) != nil:
@@ -242,7 +242,7 @@ func (p *pass) recall(s *service, r *cluster.Replica, u volumeUse) *dataSet {
 	case told:
 		return nil
 	}
-	d := p.addSet(v)
+	d := p.addCopy(v)
 	d.changed = true
 	return d
 }
@@ -253,22 +253,22 @@ func neverRan(r *cluster.Replica) bool {
 	return r.Phase.Final() && r.Phase != cluster.Lost && r.StartedAt.IsZero()
 }
 
-// hear applies each Give-Up trailer once. A give-up is ignored permanently if the copy is in use on
-// a node that is up, or if a rollback needs it. It is revoked if the copy's node returns and the
-// copy turns out to be still in use.
-func (p *pass) hear() {
-	for _, sets := range p.volumes.sets {
-		keepServing(sets)
+// applyGiveUps applies each Give-Up trailer once. A give-up is ignored permanently if the copy is
+// in use on a node that is up, or if a rollback needs it. It is revoked if the copy's node returns
+// and the copy turns out to be still in use.
+func (p *pass) applyGiveUps() {
+	for _, sets := range p.volumes.copies {
+		revokeGiveUpsInUse(sets)
 	}
 	for _, g := range p.in.View.GiveUps {
-		for _, d := range p.all(g.Volume) {
+		for _, d := range p.volumeCopies(g.Volume) {
 			if d.Node != g.Node || g.ClaimIndex <= d.Heard {
 				continue
 			}
 			switch {
 			case d.isServed() || p.rollbackNeeds(d):
 				d.Heard, d.changed = g.ClaimIndex, true
-			case d.meant(g, p.all(g.Volume)):
+			case d.matchesGiveUp(g, p.volumeCopies(g.Volume)):
 				d.Heard, d.changed, d.GivenUp = g.ClaimIndex, true, g.Commit
 			}
 		}
@@ -276,57 +276,58 @@ func (p *pass) hear() {
 }
 
 // rollbackNeeds reports whether a rollback would return to a copy.
-func (p *pass) rollbackNeeds(d *dataSet) bool {
+func (p *pass) rollbackNeeds(d *volumeCopy) bool {
 	return d.node != nil && !d.node.removed && p.accepted.RollbackNeeding(&d.Volume, d.node.state, p.in.Deployments) != nil
 }
 
-// meant reports whether the give-up g applies to d. A give-up can predate the record of d, because
-// a re-created cluster reads old commits again. It then applies only if another usable copy exists.
+// matchesGiveUp reports whether the give-up g applies to d. A give-up can predate the record of d,
+// because a re-created cluster reads old commits again. It then applies only if another usable copy
+// exists.
 //
 // Without volume records, an ignored give-up cannot be remembered. A give-up from before the node
 // went Down is therefore skipped, because the copy may have been in use at the time.
-func (d *dataSet) meant(g cluster.GiveUp, sets []*dataSet) bool {
+func (d *volumeCopy) matchesGiveUp(g cluster.GiveUp, sets []*volumeCopy) bool {
 	if d.guessed {
 		return d.node == nil || d.node.state != cluster.NodeDown || g.ClaimIndex > d.node.modifyIndex
 	}
-	return d.CreateIndex < g.ClaimIndex || slices.ContainsFunc(sets, func(o *dataSet) bool { return o != d && o.State == cluster.VolumeHeld && o.Binds() })
+	return d.CreateIndex < g.ClaimIndex || slices.ContainsFunc(sets, func(o *volumeCopy) bool { return o != d && o.State == cluster.VolumeHeld && o.Binds() })
 }
 
-// keepServing revokes the give-up of each copy that is in use on a Ready node.
-func keepServing(sets []*dataSet) {
+// revokeGiveUpsInUse revokes the give-up of each copy that is in use on a Ready node.
+func revokeGiveUpsInUse(sets []*volumeCopy) {
 	for _, d := range sets {
-		if !d.GivenUp.IsZero() && d.isServed() && d.node.standing.keeps() {
+		if !d.GivenUp.IsZero() && d.isServed() && d.node.status.keepsReplicas() {
 			d.GivenUp, d.changed = signing.Hash{}, true
 		}
 	}
 }
 
-// all returns the copies of the volume with the given engine name.
-func (p *pass) all(engine string) []*dataSet { return p.volumes.sets[engine] }
+// volumeCopies returns the copies of the volume with the given engine name.
+func (p *pass) volumeCopies(engine string) []*volumeCopy { return p.volumes.copies[engine] }
 
 // occupyVolumes records that a replica of spec is being placed on a node. It marks the copies there
 // as used, and plans those that do not exist yet.
 func (p *pass) occupyVolumes(s *service, sl *slot, spec *desired.Service, node string) {
 	for _, u := range s.usesOf(spec) {
-		d := p.setOn(u.Engine, node)
+		d := p.copyOn(u.Engine, node)
 		if d == nil {
 			if u.External {
 				continue // external volumes are recorded only from a node's report
 			}
-			d = p.addSet(cluster.Volume{
+			d = p.addCopy(cluster.Volume{
 				Node: node, Engine: u.Engine, Deployment: s.key.Deployment, Name: u.Name,
 				State: cluster.VolumePlanned, Heard: p.in.View.ClaimIndex, VolumeCopy: cluster.VolumeCopy{Generation: p.peerGeneration(u.Engine)},
 			})
-			slices.SortFunc(p.volumes.sets[u.Engine], compareSets)
+			slices.SortFunc(p.volumes.copies[u.Engine], compareCopyKeys)
 		}
-		d.renew() // a given-up copy gets here only if it is gone or x-jaco-home names it
+		d.revokeGiveUp() // a given-up copy gets here only if it is gone or x-jaco-home names it
 		p.adopt(d)
-		p.beginFrom(d)
+		p.planFailoverRestore(d)
 		p.planOrigin(d, u)
-		if p.owns(s, d) || !p.mounts(d) {
+		if p.owns(s, d) || !p.ownerStillMounts(d) {
 			d.Deployment, d.Name, d.Service, d.Slot = s.key.Deployment, u.Name, s.key.Service, sl.number
 		}
-		p.notePath(s, d, u)
+		p.recordPath(s, d, u)
 		d.used, d.serving, d.changed, d.UsedAt = true, true, true, p.now
 		sl.data = append(sl.data, d)
 		if sl.home == nil {
@@ -335,7 +336,7 @@ func (p *pass) occupyVolumes(s *service, sl *slot, spec *desired.Service, node s
 	}
 	for _, d := range p.volumes.unnamed[s.key] {
 		if d.Slot == sl.number && d.Node == node && !d.CoveredBy(spec) {
-			d.renew()
+			d.revokeGiveUp()
 			d.used, d.changed, d.UsedAt = true, true, p.now
 		}
 	}
@@ -345,7 +346,7 @@ func (p *pass) occupyVolumes(s *service, sl *slot, spec *desired.Service, node s
 // replica's copy gets the same generation, so that it is not superseded as an older copy.
 func (p *pass) peerGeneration(engine string) uint64 {
 	var newest uint64
-	for _, d := range p.volumes.sets[engine] {
+	for _, d := range p.volumes.copies[engine] {
 		if !d.Found() || d.used {
 			newest = max(newest, d.Generation)
 		}
@@ -353,9 +354,9 @@ func (p *pass) peerGeneration(engine string) uint64 {
 	return newest
 }
 
-// renew revokes the give-up of a copy that a replica is about to use. If the copy no longer exists,
-// it is planned again.
-func (d *dataSet) renew() {
+// revokeGiveUp revokes the give-up of a copy that a replica is about to use. If the copy no longer
+// exists, it is planned again.
+func (d *volumeCopy) revokeGiveUp() {
 	if d.GivenUp.IsZero() {
 		return
 	}
@@ -367,14 +368,14 @@ func (d *dataSet) renew() {
 
 // leaveVolumes records that a replica is about to stop using its volumes.
 func (p *pass) leaveVolumes(s *service, r *cluster.Replica) {
-	var left []*dataSet
+	var left []*volumeCopy
 	for _, u := range s.usesOf(s.specOf(r)) {
-		if d := p.setOn(u.Engine, r.Node); d != nil {
+		if d := p.copyOn(u.Engine, r.Node); d != nil {
 			left = append(left, d)
 		}
 	}
 	if s.spec == nil { // only the volume records show what a removed service mounted
-		for _, d := range p.setsOf(s.key) {
+		for _, d := range p.copiesOwnedBy(s.key) {
 			if !d.Unnamed() && d.Node == r.Node && d.Slot == r.Slot && !p.replaced(d, s.key) {
 				left = append(left, d)
 			}
@@ -387,16 +388,16 @@ func (p *pass) leaveVolumes(s *service, r *cluster.Replica) {
 
 // replaced reports whether a service has since used another volume in place of d: a restored
 // sibling, or a volume at the same path.
-func (p *pass) replaced(d *dataSet, owner cluster.ServiceKey) bool {
-	return slices.ContainsFunc(p.setsOf(owner), func(o *dataSet) bool {
+func (p *pass) replaced(d *volumeCopy, owner cluster.ServiceKey) bool {
+	return slices.ContainsFunc(p.copiesOwnedBy(owner), func(o *volumeCopy) bool {
 		inPlace := desired.BaseVolume(o.Engine) == desired.BaseVolume(d.Engine) || o.Path != "" && o.Path == d.Path
 		return inPlace && o.Engine != d.Engine && o.Slot == d.Slot && o.Begun && o.UsedAt.After(d.UsedAt)
 	})
 }
 
-// mounts reports whether the service that used d last still exists and mounts it. If so, it remains
-// the recorded user of d.
-func (p *pass) mounts(d *dataSet) bool {
+// ownerStillMounts reports whether the service that used d last still exists and mounts it. If so,
+// it remains the recorded user of d.
+func (p *pass) ownerStillMounts(d *volumeCopy) bool {
 	s := p.byKey[cluster.ServiceKey{Deployment: d.Deployment, Service: d.Service}]
 	return s != nil && slices.ContainsFunc(s.usesOf(s.spec), func(u volumeUse) bool { return u.Engine == d.Engine })
 }
@@ -407,16 +408,16 @@ const maxVolumeWrites = 1000
 
 // recordVolumes adds the changed volume records to the plan.
 func (p *pass) recordVolumes() {
-	if !p.volumes.records {
+	if !p.volumes.hasRecords {
 		return
 	}
-	var changed []*dataSet
-	for _, sets := range p.volumes.sets {
+	var changed []*volumeCopy
+	for _, sets := range p.volumes.copies {
 		p.confirmLive(sets)
 		changed = appendChanged(changed, sets)
 	}
-	changed = slices.DeleteFunc(changed, func(d *dataSet) bool { return p.in.frozen[d.Deployment] })
-	slices.SortFunc(changed, compareSets)
+	changed = slices.DeleteFunc(changed, func(d *volumeCopy) bool { return p.in.frozen[d.Deployment] })
+	slices.SortFunc(changed, compareCopyKeys)
 	for i, d := range changed {
 		if i == maxVolumeWrites {
 			p.out.more = true
@@ -426,7 +427,7 @@ func (p *pass) recordVolumes() {
 	}
 }
 
-func appendChanged(out, sets []*dataSet) []*dataSet {
+func appendChanged(out, sets []*volumeCopy) []*volumeCopy {
 	for _, d := range sets {
 		if d.changed {
 			out = append(out, d)

@@ -9,7 +9,7 @@ import (
 
 // backupsBeforeUpdate warns of the before_update backups that the rollout of view will wait for.
 // The model has no backups, so the rest of the plan assumes that they succeed.
-func (p *planner) backupsBeforeUpdate(w *world, view *cluster.View) {
+func (p *planner) backupsBeforeUpdate(w *simulation, view *cluster.View) {
 	for name, hold := range scheduler.BackupHolds(w.input(view)) {
 		for _, b := range hold.Pending {
 			p.plan.Warnings = append(p.plan.Warnings, fmt.Sprintf("%s/%s is backed up first (before_update): nothing in %s changes until that backup has succeeded", name, b.Volume, name))

@@ -24,19 +24,19 @@ func TestBeforeUpdate(t *testing.T) {
 	}
 	first, running := revision(1, nil)
 	second, _ := revision(2, running)
-	w := newWorld(scheduler.Input{
+	w := newSimulation(scheduler.Input{
 		ClusterID: "0123456789abcdef", Now: time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC), View: first, Format: cluster.FormatNewest,
 		Nodes: []cluster.Node{{Name: "n1", State: cluster.NodeReady}}, Inventories: []cluster.Inventory{{Node: "n1"}},
 	})
 	p := &planner{plan: &Plan{}}
 	p.backupsBeforeUpdate(w, first)
-	w.settle(t.Context(), first)
+	w.run(t.Context(), first)
 	before := w.running()
 	p.backupsBeforeUpdate(w, second)
 	if got := p.plan.Warnings; len(got) != 1 || !strings.HasPrefix(got[0], "shop/data is backed up first") {
 		t.Errorf("warnings: %q", got)
 	}
-	settled := w.settle(t.Context(), second)
+	settled := w.run(t.Context(), second)
 	if got := changes(before, w.running()); !settled || len(got) != 1 || got[0].Action != ActionReplace {
 		t.Errorf("settled: %t, changes: %v", settled, got)
 	}

@@ -8,7 +8,7 @@ import (
 
 // drains warns about the replicas that stay on nodes that the change drains. w is the simulated
 // cluster after the change.
-func (p *planner) drains(w *world, next *cluster.View) {
+func (p *planner) drains(w *simulation, next *cluster.View) {
 	for node, d := range scheduler.Drains(w.input(next)) {
 		if p.State.View.Cluster.Nodes[node].Availability == desired.NodeDrain {
 			continue

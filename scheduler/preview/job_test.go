@@ -28,11 +28,11 @@ func TestJobs(t *testing.T) {
 		}),
 	}}}
 	view := &cluster.View{Claim: 1, Deployments: map[string]*cluster.Accepted{"shop": a}}
-	w := newWorld(scheduler.Input{
+	w := newSimulation(scheduler.Input{
 		ClusterID: "0123456789abcdef", Now: time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC), View: view, Format: cluster.FormatNewest,
 		Nodes: []cluster.Node{{Name: "n1", State: cluster.NodeReady}}, Inventories: []cluster.Inventory{{Node: "n1"}},
 	})
-	if !w.settle(t.Context(), view) {
+	if !w.run(t.Context(), view) {
 		t.Error("it does not come to rest")
 	}
 	var got []string

@@ -59,11 +59,11 @@ func Compute(ctx context.Context, in Input) (*Plan, error) {
 	if err := p.compile(); err != nil {
 		return nil, err
 	}
-	p.conflicts()
-	p.outdated()
+	p.checkConflicts()
+	p.warnPolicyEffects()
 	p.leftVolumes()
-	p.deployments()
-	p.effects(ctx)
+	p.addDeployments()
+	p.simulate(ctx)
 	return p.plan, nil
 }
 
@@ -73,7 +73,7 @@ type planner struct {
 	source    layers
 	plan      *Plan
 	changed   map[string]signing.UnitReview
-	gate      *signing.Trust                 // the policy that deployments are checked against
+	policy    *signing.Trust                 // the policy that deployments are checked against
 	old, next map[string]*desired.Deployment // the accepted deployments, and their new revisions
 	refused   map[string]string              // the problems of each refused unit
 	settings  *desired.Cluster               // the new cluster.yaml; nil if unchanged or invalid
@@ -103,10 +103,10 @@ func (p *planner) review() error {
 		p.plan.Units = append(p.plan.Units, unitOf(u))
 		p.guardedSections(u)
 	}
-	if err := p.massDeletion(); err != nil {
+	if err := p.checkMassDeletion(); err != nil {
 		return err
 	}
-	p.gate = p.Trust
+	p.policy = p.Trust
 	if p.Trust.RequireTarget && len(p.changed) > 0 {
 		p.plan.Warnings = append(p.plan.Warnings,
 			"trust.yaml says require_target: the commit needs the trailer \"Deploy-Target: <branch>\", or an approval by tag")
@@ -121,15 +121,15 @@ func (p *planner) review() error {
 	}
 	// If only the policy changes, it takes effect and may allow deployments that were refused
 	// before.
-	if p.gate, err = signing.LoadTreeTrust(p.source, p.Tree.Root); err != nil {
+	if p.policy, err = signing.LoadTreeTrust(p.source, p.Tree.Root); err != nil {
 		return fmt.Errorf("read the new policy: %w", err)
 	}
 	return nil
 }
 
-// massDeletion refuses a change that removes too many deployments at once. Only a commit trailer
-// can allow that, and the commit does not exist yet.
-func (p *planner) massDeletion() error {
+// checkMassDeletion refuses a change that removes too many deployments at once. Only a commit
+// trailer can allow that, and the commit does not exist yet.
+func (p *planner) checkMassDeletion() error {
 	if p.Against.IsZero() {
 		return nil
 	}
@@ -161,13 +161,13 @@ func unitOf(u signing.UnitReview) Unit {
 		out.Change = Removed
 	}
 	for _, n := range u.Needs {
-		out.Needs = append(out.Needs, Need{Need: n.Need, Eligible: list(n.Eligible), Have: list(n.Have), Files: list(n.Paths)})
+		out.Needs = append(out.Needs, Need{Need: n.Need, Eligible: nonNil(n.Eligible), Have: nonNil(n.Have), Files: nonNil(n.Paths)})
 	}
 	return out
 }
 
-// list returns l, or an empty list if l is nil, so that it is not encoded as null.
-func list(l []string) []string {
+// nonNil returns l, or an empty list if l is nil, so that it is not encoded as null.
+func nonNil(l []string) []string {
 	if l == nil {
 		return []string{}
 	}
@@ -198,10 +198,10 @@ func (p *planner) compile() error {
 			}
 		case !tree.IsZero():
 			d, err := desired.CompileWith(signing.NewTreeFS(p.source, tree), name, "deployments/"+name, desired.Options{
-				Privileges: p.gate.Privileges(name), ImagesPinned: p.gate.ImagesPinned,
+				Privileges: p.policy.Privileges(name), ImagesPinned: p.policy.ImagesPinned,
 				TakeOver: func(desired.Need) string { return "" }, // checkTakeOvers checks this later
 			})
-			if !p.invalid(name, err) {
+			if !p.refuseIfInvalid(name, err) {
 				p.next[name] = d
 			}
 		}
@@ -259,7 +259,7 @@ func (p *planner) readCluster(blob signing.Hash) error {
 		return fmt.Errorf("read cluster.yaml: %w", err)
 	}
 	settings, err := desired.ParseCluster(data)
-	if p.invalid(signing.ClusterUnit, err) {
+	if p.refuseIfInvalid(signing.ClusterUnit, err) {
 		p.settings = nil
 		return nil
 	}
@@ -267,9 +267,9 @@ func (p *planner) readCluster(blob signing.Hash) error {
 	return nil
 }
 
-// invalid reports whether err is not nil. If err is a desired.Problems, it adds them to the plan as
-// refusals of the unit.
-func (p *planner) invalid(unit string, err error) bool {
+// refuseIfInvalid reports whether err is not nil. If err is a desired.Problems, it adds them to the
+// plan as refusals of the unit.
+func (p *planner) refuseIfInvalid(unit string, err error) bool {
 	var problems desired.Problems
 	if errors.As(err, &problems) {
 		p.refuseAll(unit, problems)
@@ -286,12 +286,13 @@ func (p *planner) refuseAll(unit string, problems desired.Problems) {
 	}
 }
 
-// outdated warns of the effects of a new policy: rotated keys, and deployments that it would not accept.
-func (p *planner) outdated() {
-	if p.gate == p.Trust {
+// warnPolicyEffects warns of the effects of a new policy: rotated keys, and deployments that it
+// would not accept.
+func (p *planner) warnPolicyEffects() {
+	if p.policy == p.Trust {
 		return
 	}
-	rotates := cluster.KeyRequests{}.After(p.Trust.ClusterKeys, p.gate.ClusterKeys, 1)
+	rotates := cluster.KeyRequests{}.After(p.Trust.ClusterKeys, p.policy.ClusterKeys, 1)
 	if rotates.CA != 0 {
 		p.plan.Warnings = append(p.plan.Warnings, "this rotates the cluster CA and the keys of all nodes; unused join tokens are revoked (docs/rotation.md)")
 	}
@@ -299,15 +300,15 @@ func (p *planner) outdated() {
 		p.plan.Warnings = append(p.plan.Warnings, "this rotates the cluster secret; every encrypted file must then be re-encrypted (docs/rotation.md)")
 	}
 	for _, name := range slices.Sorted(maps.Keys(p.old)) {
-		now, then := p.standing(p.Trust, name), p.standing(p.gate, name)
+		now, then := p.objections(p.Trust, name), p.objections(p.policy, name)
 		if then != "" && now == "" {
 			p.plan.Warnings = append(p.plan.Warnings, name+" becomes PolicyOutdated, and runs on: "+then)
 		}
 	}
 }
 
-// standing returns the objections of a trust policy to a deployment's accepted revision, or "".
-func (p *planner) standing(trust *signing.Trust, name string) string {
+// objections returns the objections of a trust policy to a deployment's accepted revision, or "".
+func (p *planner) objections(trust *signing.Trust, name string) string {
 	standing := trust.Judge(name, p.Units[name])
 	err := p.old[name].Gate(desired.Options{
 		Privileges: trust.Privileges(name), ImagesPinned: trust.ImagesPinned,
@@ -326,9 +327,9 @@ func (p *planner) removed(name string) bool {
 	return differs && u.Tree.IsZero()
 }
 
-// conflicts refuses new revisions that claim names or volumes of other deployments.
-func (p *planner) conflicts() {
-	p.takeOvers()
+// checkConflicts refuses new revisions that claim names or volumes of other deployments.
+func (p *planner) checkConflicts() {
+	p.checkTakeOvers()
 	stays, gone := map[string]*desired.Deployment{}, map[string]*desired.Deployment{}
 	for name, d := range p.old {
 		if p.removed(name) {
@@ -337,9 +338,9 @@ func (p *planner) conflicts() {
 			stays[name] = d
 		}
 	}
-	refused := desired.Conflicts(stays, p.next, desired.Terms{Privileges: p.gate.Privileges, Gone: gone, Cluster: p.clusterSettings()})
+	refused := desired.Conflicts(stays, p.next, desired.Terms{Privileges: p.policy.Privileges, Gone: gone, Cluster: p.clusterSettings()})
 	for _, name := range slices.Sorted(maps.Keys(refused)) {
-		p.invalid(name, refused[name])
+		p.refuseIfInvalid(name, refused[name])
 		delete(p.next, name)
 	}
 }
@@ -355,8 +356,8 @@ func (p *planner) clusterSettings() desired.Cluster {
 	return desired.Cluster{}
 }
 
-// deployments adds the changes of each deployment to the plan.
-func (p *planner) deployments() {
+// addDeployments adds the changes of each deployment to the plan.
+func (p *planner) addDeployments() {
 	names := map[string]bool{}
 	for name := range p.next {
 		names[name] = true
@@ -376,7 +377,7 @@ func (p *planner) deployments() {
 			d.Change = Removed
 		}
 		for _, c := range desired.Diff(p.inForce(name), after) {
-			d.Services = append(d.Services, ServiceChange{Service: c.Service, Kind: c.Kind, Fields: list(c.Fields)})
+			d.Services = append(d.Services, ServiceChange{Service: c.Service, Kind: c.Kind, Fields: nonNil(c.Fields)})
 		}
 		if after != nil {
 			for _, n := range after.Ignored {
@@ -384,7 +385,7 @@ func (p *planner) deployments() {
 			}
 		}
 		p.plan.Deployments = append(p.plan.Deployments, d)
-		p.volumes(name, before, after)
+		p.addVolumes(name, before, after)
 		p.separateData(name, before, after)
 	}
 }
@@ -402,20 +403,20 @@ func (p *planner) inForce(name string) *desired.Deployment {
 	return p.old[name]
 }
 
-// effects simulates the scheduler, first on the current view and then on the new view. It adds the
+// simulate simulates the scheduler, first on the current view and then on the new view. It adds the
 // differences between the two results to the plan.
-func (p *planner) effects(ctx context.Context) {
+func (p *planner) simulate(ctx context.Context) {
 	if p.State == nil || p.State.View == nil {
 		return
 	}
-	w := newWorld(*p.State)
-	settled := w.settle(ctx, p.State.View)
+	w := newSimulation(*p.State)
+	settled := w.run(ctx, p.State.View)
 	before, said, volumes := w.running(), w.reasons(), maps.Clone(w.records.volumes)
-	view, live := p.view(), liveCopies(w.input(p.State.View))
-	p.data(view)
+	view, live := p.nextView(), liveCopies(w.input(p.State.View))
+	p.addVolumeData(view)
 	p.backupsBeforeUpdate(w, view)
 	p.restores(view)
-	p.plan.Settled = w.settle(ctx, view) && settled
+	p.plan.Settled = w.run(ctx, view) && settled
 	p.emptyVolumes(view, volumes, w.records.volumes)
 	p.movedVolumes(volumes, w.records)
 	p.hiddenWrites(view, live, w)
@@ -435,7 +436,7 @@ func (p *planner) effects(ctx context.Context) {
 }
 
 // reasons returns the recorded reason of each service, joined with that of its rollout.
-func (w *world) reasons() map[cluster.ServiceKey]string {
+func (w *simulation) reasons() map[cluster.ServiceKey]string {
 	out := map[cluster.ServiceKey]string{}
 	for key, s := range w.services {
 		if s.Reason != "" {
@@ -448,8 +449,8 @@ func (w *world) reasons() map[cluster.ServiceKey]string {
 	return out
 }
 
-// view returns the view that nodes would have once the change is signed and accepted.
-func (p *planner) view() *cluster.View {
+// nextView returns the view that nodes would have once the change is signed and accepted.
+func (p *planner) nextView() *cluster.View {
 	next := *p.State.View
 	next.Claim++
 	next.Commit = p.Tree.Root // no commit exists yet; any other hash will do

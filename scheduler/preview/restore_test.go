@@ -124,7 +124,8 @@ func followAdvice(t *testing.T, options, reason string) string {
 	return strings.Join(slices.Sorted(maps.Values(fields)), ", ")
 }
 
-// TestAdviceForUnusedCopiesWorks follows the advice for every copy that a series of commits leaves unused.
+// TestAdviceForUnusedCopiesWorks follows the advice for every copy that a series of commits leaves
+// unused.
 func TestAdviceForUnusedCopiesWorks(t *testing.T) {
 	const byTime = `x-jaco-restore: "2026-12-20T13:00"`
 	for name, test := range map[string]struct {

@@ -36,8 +36,8 @@ func BenchmarkPlan(b *testing.B) {
 	for i := range 10 {
 		in.Nodes = append(in.Nodes, cluster.Node{Name: fmt.Sprintf("n%d", i), State: cluster.NodeReady, CPU: 64e9, Memory: 1 << 40})
 	}
-	w := newWorld(in)
-	if !w.settle(b.Context(), view) {
+	w := newSimulation(in)
+	if !w.run(b.Context(), view) {
 		b.Fatal("the cluster does not come to rest")
 	}
 	state := w.input(view)
@@ -47,7 +47,7 @@ func BenchmarkPlan(b *testing.B) {
 	}
 	for b.Loop() {
 		p.plan = &Plan{}
-		p.effects(b.Context())
+		p.simulate(b.Context())
 		if !p.plan.Settled || len(p.plan.Replicas) != 9 {
 			b.Fatalf("settled %t, %d replicas", p.plan.Settled, len(p.plan.Replicas))
 		}

@@ -18,9 +18,9 @@ const (
 	tick      = 100 * time.Millisecond
 )
 
-// world is a simulated cluster to which plans are applied. On Ready nodes, every replica starts and
-// stops successfully.
-type world struct {
+// simulation is a simulated cluster to which plans are applied. On Ready nodes, every replica
+// starts and stops successfully.
+type simulation struct {
 	clusterID string
 	now       time.Time
 	index     uint64
@@ -31,11 +31,11 @@ type world struct {
 	services  map[cluster.ServiceKey]cluster.Service
 	statuses  map[string]cluster.DeploymentStatus
 	mesh      mesh
-	records   records
+	records   volumeRecords
 }
 
-func newWorld(in scheduler.Input) *world {
-	w := &world{
+func newSimulation(in scheduler.Input) *simulation {
+	w := &simulation{
 		clusterID: in.ClusterID, now: in.Now, index: in.Index, pause: in.MassLossUntil, nodes: in.Nodes, ready: map[string]bool{},
 		replicas: map[string]cluster.Replica{}, services: map[cluster.ServiceKey]cluster.Service{}, statuses: map[string]cluster.DeploymentStatus{},
 	}
@@ -55,9 +55,9 @@ func newWorld(in scheduler.Input) *world {
 	return w
 }
 
-// settle runs the scheduler until it has nothing left to do within the horizon. It returns false if
+// run runs the scheduler until it has nothing left to do within the horizon. It returns false if
 // ctx is done or maxRounds is reached first.
-func (w *world) settle(ctx context.Context, view *cluster.View) bool {
+func (w *simulation) run(ctx context.Context, view *cluster.View) bool {
 	end := w.now.Add(horizon)
 	for range maxRounds {
 		if ctx.Err() != nil {
@@ -68,7 +68,7 @@ func (w *world) settle(ctx context.Context, view *cluster.View) bool {
 		if busy {
 			w.apply(result.Plan)
 		}
-		busy = w.act(view) || busy || result.More
+		busy = w.runAgents(view) || busy || result.More
 		switch {
 		case busy:
 			w.now = w.now.Add(tick)
@@ -81,7 +81,7 @@ func (w *world) settle(ctx context.Context, view *cluster.View) bool {
 	return false
 }
 
-func (w *world) input(view *cluster.View) scheduler.Input {
+func (w *simulation) input(view *cluster.View) scheduler.Input {
 	in := scheduler.Input{ClusterID: w.clusterID, Now: w.now, Index: w.index, View: view, Nodes: w.nodes, MassLossUntil: w.pause, Still: true}
 	for _, r := range w.replicas {
 		in.Replicas = append(in.Replicas, r)
@@ -92,14 +92,14 @@ func (w *world) input(view *cluster.View) scheduler.Input {
 	for _, d := range w.statuses {
 		in.Deployments = append(in.Deployments, d)
 	}
-	w.mesh.into(&in)
-	w.records.into(&in)
+	w.mesh.addTo(&in)
+	w.records.addTo(&in)
 	return in
 }
 
 // apply applies a plan, as the state machine would. It does not check the plan's expectations,
 // because nothing else changes this state.
-func (w *world) apply(p *cluster.ApplyPlan) {
+func (w *simulation) apply(p *cluster.ApplyPlan) {
 	w.index++
 	for _, s := range p.Services {
 		s.ModifyIndex = w.index
@@ -136,10 +136,10 @@ func (w *world) apply(p *cluster.ApplyPlan) {
 	}
 }
 
-// act plays the agents: it advances each replica on a Ready node by one step. It reports whether
-// anything changed.
-func (w *world) act(view *cluster.View) bool {
-	busy := w.records.copy(w.index + 1)
+// runAgents plays the agents: it advances each replica on a Ready node by one step. It reports
+// whether anything changed.
+func (w *simulation) runAgents(view *cluster.View) bool {
+	busy := w.records.advanceCopies(w.index + 1)
 	if busy {
 		w.index++
 	}
@@ -152,7 +152,7 @@ func (w *world) act(view *cluster.View) bool {
 			r.Phase, r.FinishedAt = cluster.Stopped, w.now
 		case !r.Phase.Live():
 			r.Phase, r.StartedAt, r.HealthyAt = w.livePhase(view, r), w.now, w.now
-			w.records.fill(r, view, w.index+1)
+			w.records.createPlanned(r, view, w.index+1)
 		case isJob(view, r):
 			r.Phase, r.FinishedAt = cluster.Failed, w.now // with exit code 0, which means that the job succeeded
 		default:
@@ -169,7 +169,7 @@ func (w *world) act(view *cluster.View) bool {
 }
 
 // livePhase returns the phase of a working replica, which depends on whether it has a healthcheck.
-func (w *world) livePhase(view *cluster.View, r cluster.Replica) cluster.Phase {
+func (w *simulation) livePhase(view *cluster.View, r cluster.Replica) cluster.Phase {
 	s, _ := view.Spec(r.Deployment, r.Service, r.SpecHash)
 	if cluster.HasHealthcheck(s) {
 		return cluster.Healthy
@@ -190,7 +190,7 @@ func isJob(view *cluster.View, r cluster.Replica) bool {
 
 // running returns the newest replica of each slot that is running or has succeeded. It ignores
 // stopped replicas and runs of triggered jobs.
-func (w *world) running() map[slot]cluster.Replica {
+func (w *simulation) running() map[slot]cluster.Replica {
 	held := map[slot]cluster.Replica{}
 	for _, r := range w.replicas {
 		if r.Phase.Final() && !r.Succeeded() || r.Stop || !r.Due.IsZero() {

@@ -136,12 +136,12 @@ func (t *Tree) put(kind signing.ObjectType, data []byte) (signing.Hash, error) {
 type folder map[string]*node
 
 type node struct {
-	mode  uint32
-	id    signing.Hash
-	below folder
+	mode     uint32
+	id       signing.Hash
+	children folder
 }
 
-var errTwice = errors.New("there is a file and a folder of that name, or two files")
+var errDuplicatePath = errors.New("there is a file and a folder of that name, or two files")
 
 // maxDepth is the maximum nesting depth of directories.
 const maxDepth = 64
@@ -153,19 +153,19 @@ func (f folder) add(path []string, n node) error {
 	at := f[path[0]]
 	if len(path) == 1 {
 		if at != nil {
-			return errTwice
+			return errDuplicatePath
 		}
 		f[path[0]] = &n
 		return nil
 	}
 	if at == nil {
-		at = &node{mode: signing.ModeTree, below: folder{}}
+		at = &node{mode: signing.ModeTree, children: folder{}}
 		f[path[0]] = at
 	}
-	if at.below == nil {
-		return errTwice
+	if at.children == nil {
+		return errDuplicatePath
 	}
-	return at.below.add(path[1:], n)
+	return at.children.add(path[1:], n)
 }
 
 // write stores a directory and its subdirectories as tree objects, and returns the directory's ID.
@@ -176,7 +176,7 @@ func (t *Tree) write(f folder) (signing.Hash, error) {
 	}
 	// Git sorts a folder as if its name ended with a slash.
 	key := func(name string) string {
-		if f[name].below != nil {
+		if f[name].children != nil {
 			return name + "/"
 		}
 		return name
@@ -185,8 +185,8 @@ func (t *Tree) write(f folder) (signing.Hash, error) {
 	var data []byte
 	for _, name := range names {
 		n := f[name]
-		if n.below != nil {
-			id, err := t.write(n.below)
+		if n.children != nil {
+			id, err := t.write(n.children)
 			if err != nil {
 				return signing.Hash{}, err
 			}

@@ -17,7 +17,7 @@ func (p *planner) upgrades(next *cluster.View) {
 	}
 	from := map[string][]string{}
 	for _, n := range p.State.Nodes {
-		if n.Version != wanted.Version && !goes(next, n.Name) {
+		if n.Version != wanted.Version && !removesNode(next, n.Name) {
 			from[n.Version] = append(from[n.Version], n.Name)
 		}
 	}

@@ -10,25 +10,25 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// takeOvers checks the new revisions that take over a volume of another deployment. It adds the
+// checkTakeOvers checks the new revisions that take over a volume of another deployment. It adds the
 // required approvals to the plan, or refuses the revision if they cannot be obtained.
-func (p *planner) takeOvers() {
-	terms := cluster.TakeOver{Trust: p.gate, Before: p.old, Now: p.Now}
+func (p *planner) checkTakeOvers() {
+	terms := cluster.TakeOver{Trust: p.policy, Before: p.old, Now: p.Now}
 	for _, name := range slices.Sorted(maps.Keys(p.next)) {
 		err := p.next[name].Gate(desired.Options{
-			Privileges: p.gate.Privileges(name), ImagesPinned: p.gate.ImagesPinned,
-			TakeOver: func(n desired.Need) string { return p.takeOver(terms, name, n) },
+			Privileges: p.policy.Privileges(name), ImagesPinned: p.policy.ImagesPinned,
+			TakeOver: func(n desired.Need) string { return p.checkTakeOver(terms, name, n) },
 		})
-		if p.invalid(name, err) {
+		if p.refuseIfInvalid(name, err) {
 			delete(p.next, name)
 		}
 	}
 }
 
-// takeOver returns why one take-over would be refused, or "". An unchanged file must already have
-// the approvals. For a changed file there must be enough eligible signers, and the requirement is
-// added to the plan.
-func (p *planner) takeOver(terms cluster.TakeOver, name string, n desired.Need) string {
+// checkTakeOver returns why one take-over would be refused, or "". An unchanged file must already
+// have the approvals. For a changed file there must be enough eligible signers, and the requirement
+// is added to the plan.
+func (p *planner) checkTakeOver(terms cluster.TakeOver, name string, n desired.Need) string {
 	if !slices.Contains(p.changed[name].Paths, n.File) {
 		return terms.Missing(name, p.Units[name], n)
 	}
@@ -112,8 +112,8 @@ func (p *planner) holdsData(engine string) bool {
 	return p.State != nil && cluster.LiveCopy(p.State.Volumes, engine) != nil
 }
 
-// volumes adds the changes to a deployment's volumes to the plan.
-func (p *planner) volumes(name string, before, after *desired.Deployment) {
+// addVolumes adds the changes to a deployment's volumes to the plan.
+func (p *planner) addVolumes(name string, before, after *desired.Deployment) {
 	if before == nil {
 		before = &desired.Deployment{Name: name}
 	}

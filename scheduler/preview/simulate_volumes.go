@@ -7,33 +7,33 @@ import (
 	"github.com/jaco-sh/jaco/scheduler"
 )
 
-// records holds the simulated volume records.
-type records struct {
-	format  uint32
-	told    []cluster.Inventory
-	backups []cluster.Backup
-	volumes map[string]cluster.Volume // by VolumeKey
-	moved   map[string]bool           // the copies that a move has read completely, by VolumeKey
+// volumeRecords holds the simulated volume records.
+type volumeRecords struct {
+	format      uint32
+	inventories []cluster.Inventory
+	backups     []cluster.Backup
+	volumes     map[string]cluster.Volume // by VolumeKey
+	moved       map[string]bool           // the copies that a move has read completely, by VolumeKey
 }
 
-func newRecords(in scheduler.Input) records {
-	v := records{format: in.Format, told: in.Inventories, backups: in.Backups, volumes: map[string]cluster.Volume{}, moved: map[string]bool{}}
+func newRecords(in scheduler.Input) volumeRecords {
+	v := volumeRecords{format: in.Format, inventories: in.Inventories, backups: in.Backups, volumes: map[string]cluster.Volume{}, moved: map[string]bool{}}
 	for _, r := range in.Volumes {
 		v.volumes[cluster.VolumeKey(r.Node, r.Engine)] = r
 	}
 	return v
 }
 
-// into adds the volume records to a scheduler input.
-func (v *records) into(in *scheduler.Input) {
-	in.Format, in.Inventories, in.Backups = v.format, v.told, v.backups
+// addTo adds the volume records to a scheduler input.
+func (v *volumeRecords) addTo(in *scheduler.Input) {
+	in.Format, in.Inventories, in.Backups = v.format, v.inventories, v.backups
 	for _, r := range v.volumes {
 		in.Volumes = append(in.Volumes, r)
 	}
 }
 
 // apply applies the volume changes of a plan, as the state machine would.
-func (v *records) apply(p *cluster.ApplyPlan, now time.Time, index uint64) {
+func (v *volumeRecords) apply(p *cluster.ApplyPlan, now time.Time, index uint64) {
 	for _, r := range p.Volumes {
 		key := cluster.VolumeKey(r.Node, r.Engine)
 		old, known := v.volumes[key]
@@ -51,9 +51,9 @@ func (v *records) apply(p *cluster.ApplyPlan, now time.Time, index uint64) {
 	}
 }
 
-// copy completes the current copy pass of every volume move instantly. It reports whether there was
-// any.
-func (v *records) copy(index uint64) bool {
+// advanceCopies completes the current copy pass of every volume move instantly. It reports whether
+// there was any.
+func (v *volumeRecords) advanceCopies(index uint64) bool {
 	busy := false
 	for key, r := range v.volumes {
 		next, follows := map[cluster.CopyStep]cluster.CopyStep{cluster.CopyRuns: cluster.CopyReady, cluster.CopyLast: cluster.CopyWhole}[r.Step]
@@ -65,8 +65,8 @@ func (v *records) copy(index uint64) bool {
 	return busy
 }
 
-// fill creates the planned volumes of a replica that is starting.
-func (v *records) fill(r cluster.Replica, view *cluster.View, index uint64) {
+// createPlanned creates the planned volumes of a replica that is starting.
+func (v *volumeRecords) createPlanned(r cluster.Replica, view *cluster.View, index uint64) {
 	for _, engine := range view.EngineVolumes(&r) {
 		key := cluster.VolumeKey(r.Node, engine)
 		if record, known := v.volumes[key]; known && record.State == cluster.VolumePlanned {

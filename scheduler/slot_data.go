@@ -9,7 +9,7 @@ import (
 
 // ownsData reports whether each slot of s has its own data.
 func (s *service) ownsData() bool {
-	return s.unnamed || slices.ContainsFunc(s.usesOf(s.spec), func(u volumeUse) bool { return !u.together })
+	return s.unnamed || slices.ContainsFunc(s.usesOf(s.spec), func(u volumeUse) bool { return !u.shared })
 }
 
 // chooseByData is like chooseReplicated for a service whose slots each have their own data. The
@@ -39,9 +39,9 @@ func (p *pass) chooseByData(s *service, groups []slot) {
 }
 
 // lastData returns the copy that each slot of s used last, by slot number.
-func (p *pass) lastData(s *service) map[int]*dataSet {
-	last := map[int]*dataSet{}
-	note := func(sets []*dataSet) {
+func (p *pass) lastData(s *service) map[int]*volumeCopy {
+	last := map[int]*volumeCopy{}
+	note := func(sets []*volumeCopy) {
 		for _, d := range sets {
 			if d.Begun && d.Binds() && p.owns(s, d) && (last[d.Slot] == nil || d.UsedAt.After(last[d.Slot].UsedAt)) {
 				last[d.Slot] = d
@@ -49,7 +49,7 @@ func (p *pass) lastData(s *service) map[int]*dataSet {
 		}
 	}
 	for _, u := range s.usesOf(s.spec) {
-		note(p.volumes.sets[u.Engine])
+		note(p.volumes.copies[u.Engine])
 	}
 	note(p.volumes.unnamed[s.key])
 	return last
@@ -65,13 +65,13 @@ const (
 )
 
 // dataRank ranks a slot for scaling down. d is the copy that the slot used last, or nil.
-func (p *pass) dataRank(s *service, sl *slot, d *dataSet) int {
+func (p *pass) dataRank(s *service, sl *slot, d *volumeCopy) int {
 	begun, stopped, serves := d != nil, len(sl.replicas) > 0, false
 	for _, r := range sl.replicas {
 		n := p.node(r.Node)
 		begun = begun || !r.StartedAt.IsZero()
 		stopped = stopped && r.Stop
-		serves = serves || !r.Stop && n != nil && n.standing != nodeGone
+		serves = serves || !r.Stop && n != nil && n.status != nodeGone
 	}
 	switch {
 	case begun && serves:
@@ -86,8 +86,8 @@ func (p *pass) dataRank(s *service, sl *slot, d *dataSet) int {
 	return dataNone
 }
 
-// noteBegun records that d has been used, if r has started.
-func (d *dataSet) noteBegun(r *cluster.Replica) {
+// markBegun records that d has been used, if r has started.
+func (d *volumeCopy) markBegun(r *cluster.Replica) {
 	if !d.Begun && !r.StartedAt.IsZero() {
 		d.Begun, d.changed = true, true
 	}

@@ -59,7 +59,7 @@ func (p *pass) gateData(s *service) (data []cluster.DataBranch, replaced bool) {
 				continue
 			}
 			now := cluster.DataBranch{Engine: u.Engine}
-			live := cluster.LiveCopy(p.copiesOf(u.Engine), u.Engine)
+			live := cluster.LiveCopy(p.recordsOf(u.Engine), u.Engine)
 			if live != nil && spec.Mode != desired.Global && (spec.Replicas <= 1 || u.Shared) { // otherwise each replica has its own copy
 				now.Branch = live.Branch
 			}
@@ -102,7 +102,7 @@ func (p *pass) newDataWait(s *service) string {
 		return ""
 	}
 	for _, on := range p.dataServices(s) {
-		if p.up(on, true) < len(on.slots) {
+		if p.countUp(on, true) < len(on.slots) {
 			return fmt.Sprintf("runs again because its data was replaced: waiting for %s to be healthy", on.key.Service)
 		}
 	}
@@ -137,6 +137,6 @@ func (p *pass) rerunsSoon(gate *service) bool {
 		return gate.rec.RerunFrom > 0 && state == cluster.RolloutProgressing
 	}
 	return state != cluster.RolloutPaused && len(gate.slots) > 0 && !slices.ContainsFunc(p.dataServices(gate), func(on *service) bool {
-		return slices.ContainsFunc(on.slots, func(sl slot) bool { return sl.old != nil && p.carries(on, sl.old) })
+		return slices.ContainsFunc(on.slots, func(sl slot) bool { return sl.old != nil && p.isServing(on, sl.old) })
 	})
 }

@@ -17,14 +17,14 @@ import (
 // "" if it may. Only a new revision is checked: whether a rollback may return to an earlier volume
 // is decided by findKept.
 func (p *pass) unintendedSwitch(s *service, spec *desired.Service, uses []volumeUse) string {
-	if spec != s.spec || s.proved || s.accepted.Revision != p.accepted.Deployments[s.key.Deployment].Revision {
+	if spec != s.spec || s.converged || s.accepted.Revision != p.accepted.Deployments[s.key.Deployment].Revision {
 		return ""
 	}
 	for _, u := range uses {
 		why := ""
-		if d := newest(p.volumes.sets[u.Engine], (*dataSet).binds); d != nil {
+		if d := newest(p.volumes.copies[u.Engine], (*volumeCopy).binds); d != nil {
 			why = p.staleCopy(s, u, d)
-		} else if p.lostData(u.Engine) == nil {
+		} else if p.lostCopy(u.Engine) == nil {
 			why = cmp.Or(p.replacedMount(s, u), p.missingBackup(s, u))
 		}
 		if why != "" {
@@ -37,13 +37,13 @@ func (p *pass) unintendedSwitch(s *service, spec *desired.Service, uses []volume
 // staleCopy returns an explanation if a compose file selects a copy from before the latest restore
 // or switch, or else "". A file may select such a copy explicitly: by a time, by `x-jaco-restore:
 // none` or by x-jaco-from.
-func (p *pass) staleCopy(s *service, u volumeUse, d *dataSet) string {
+func (p *pass) staleCopy(s *service, u volumeUse, d *volumeCopy) string {
 	latest := u.Restores() && u.Restore.At.IsZero()
 	implicit := u.Restore == nil && u.Engine == desired.BaseVolume(u.Engine)
 	if !latest && !implicit || d.used || d.State != cluster.VolumeHeld || d.CreateIndex >= s.accepted.ClaimIndex {
 		return ""
 	}
-	var live *dataSet
+	var live *volumeCopy
 	for _, o := range p.family(u.Engine) {
 		same := o.Deployment == d.Deployment && o.Name == d.Name || o.Deployment == s.key.Deployment && o.Name == u.Name
 		if same && o.Engine != u.Engine && o.Begun && o.GivenUp.IsZero() && !o.IsCopy() && o.UsedAt.After(d.UsedAt) && (live == nil || o.UsedAt.After(live.UsedAt)) {
@@ -64,10 +64,10 @@ func (p *pass) staleCopy(s *service, u volumeUse, d *dataSet) string {
 
 // family returns the copies of a volume and of the other volumes that its restores created or
 // replaced, in a fixed order.
-func (p *pass) family(engine string) []*dataSet {
+func (p *pass) family(engine string) []*volumeCopy {
 	if p.volumes.families == nil {
-		p.volumes.families = map[string][]*dataSet{}
-		for _, d := range p.eachSet() {
+		p.volumes.families = map[string][]*volumeCopy{}
+		for _, d := range p.allCopies() {
 			base := desired.BaseVolume(d.Engine)
 			p.volumes.families[base] = append(p.volumes.families[base], d)
 		}
@@ -86,7 +86,7 @@ func (p *pass) lastUsed(engine string) *cluster.Volume {
 	if last := cluster.LastUsed(copies, engine); last != nil {
 		return last
 	}
-	if d := newest(p.all(engine), (*dataSet).binds); d != nil {
+	if d := newest(p.volumeCopies(engine), (*volumeCopy).binds); d != nil {
 		return &d.Volume
 	}
 	return nil
@@ -98,8 +98,8 @@ func (p *pass) replacedMount(s *service, u volumeUse) string {
 	if u.Explicit {
 		return ""
 	}
-	var old *dataSet
-	for _, d := range p.setsOf(s.key) {
+	var old *volumeCopy
+	for _, d := range p.copiesOwnedBy(s.key) {
 		atPath := d.Unnamed() && d.Target == u.Path || d.Path == u.Path
 		if atPath && d.Begun && d.Binds() && !p.declared(d.Engine) && (old == nil || d.UsedAt.After(old.UsedAt)) {
 			old = d
@@ -131,11 +131,11 @@ func (p *pass) missingBackup(s *service, u volumeUse) string {
 	return ""
 }
 
-// setsOf returns the copies that a service used last, in a fixed order.
-func (p *pass) setsOf(key cluster.ServiceKey) []*dataSet {
+// copiesOwnedBy returns the copies that a service used last, in a fixed order.
+func (p *pass) copiesOwnedBy(key cluster.ServiceKey) []*volumeCopy {
 	if p.volumes.owned == nil {
-		p.volumes.owned = map[cluster.ServiceKey][]*dataSet{}
-		for _, d := range p.eachSet() {
+		p.volumes.owned = map[cluster.ServiceKey][]*volumeCopy{}
+		for _, d := range p.allCopies() {
 			owner := cluster.ServiceKey{Deployment: d.Deployment, Service: d.Service}
 			p.volumes.owned[owner] = append(p.volumes.owned[owner], d)
 		}
@@ -172,7 +172,7 @@ func (p *pass) refuseSwitch(s *service, why string) {
 	s.refused = true
 	r := volumeReason("its " + why)
 	s.addReason(reasonVolume, r) // also for a service that is scaled to zero
-	p.takeBack(s, why)
+	p.rollBack(s, why)
 	for i := range s.slots {
 		s.slots[i].waits, s.slots[i].why = true, r
 	}

@@ -16,12 +16,13 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// history plans a series of commits to the deployment shop, and applies each one with the real scheduler.
+// history plans a series of commits to the deployment shop, and applies each one with the real
+// scheduler.
 type history struct {
 	t       *testing.T
 	tree    *Tree
 	view    *cluster.View
-	world   *world
+	world   *simulation
 	backups []cluster.BackupEntry // of shop/data, newest first
 }
 
@@ -35,7 +36,7 @@ func newHistory(t *testing.T, file string) *history {
 		in.Nodes = append(in.Nodes, cluster.Node{Name: name, State: cluster.NodeReady, CPU: 4e9, Memory: 8 << 30})
 		in.Inventories = append(in.Inventories, cluster.Inventory{Node: name})
 	}
-	h := &history{t: t, view: &cluster.View{Deployments: map[string]*cluster.Accepted{}}, world: newWorld(in)}
+	h := &history{t: t, view: &cluster.View{Deployments: map[string]*cluster.Accepted{}}, world: newSimulation(in)}
 	h.apply(file)
 	return h
 }
@@ -53,7 +54,7 @@ func (h *history) apply(file string) {
 	h.view.Deployments["shop"] = &cluster.Accepted{
 		Name: "shop", Revision: signing.Hash{byte(h.view.Claim)}, Claim: h.view.Claim, ClaimIndex: h.world.index, Desired: d, Previous: h.view.Deployments["shop"],
 	}
-	if !h.world.settle(h.t.Context(), h.view) {
+	if !h.world.run(h.t.Context(), h.view) {
 		h.t.Fatal("the scheduler does not finish")
 	}
 	h.world.now = h.world.now.Truncate(time.Hour).Add(time.Hour)
@@ -167,8 +168,8 @@ func TestPlanOfReturnToCopyOlderThanBackup(t *testing.T) {
 		"writes that exist only in")
 }
 
-// TestRepeatedLatestStaysRefused keeps a second latest in so many commits that the view no longer has
-// the revision of the running replica.
+// TestRepeatedLatestStaysRefused keeps a second latest in so many commits that the view no longer
+// has the revision of the running replica.
 func TestRepeatedLatestStaysRefused(t *testing.T) {
 	h := newHistory(t, database(1, ""))
 	h.backUp(cluster.VerifiedChecked)
@@ -277,14 +278,14 @@ func TestPlanNamesSurvivorOfMissingCopy(t *testing.T) {
 	}
 }
 
-// TestStaleVolumeStaysRefusedAtZeroReplicas adds a restored deployment again without its restore line,
-// scaled to zero and with a move, and then scales it up.
+// TestStaleVolumeStaysRefusedAtZeroReplicas adds a restored deployment again without its restore
+// line, scaled to zero and with a move, and then scales it up.
 func TestStaleVolumeStaysRefusedAtZeroReplicas(t *testing.T) {
 	h := newHistory(t, database(1, ""))
 	h.backUp(cluster.VerifiedChecked)
 	h.apply(database(1, "x-jaco-restore: latest"))
 	delete(h.view.Deployments, "shop")
-	h.world.settle(t.Context(), h.view)
+	h.world.run(t.Context(), h.view)
 	h.world.now = h.world.now.Add(time.Hour)
 	h.apply(database(0, "x-jaco-node: node-2"))
 	h.apply(database(1, "x-jaco-node: node-2"))

@@ -39,7 +39,7 @@ func liveCopies(in scheduler.Input) map[string]cluster.Volume {
 
 // hiddenWrites compares the live copies before and after the change. settled holds the live
 // copies once the changes that are already accepted have taken effect.
-func (p *planner) hiddenWrites(view *cluster.View, settled map[string]cluster.Volume, w *world) {
+func (p *planner) hiddenWrites(view *cluster.View, settled map[string]cluster.Volume, w *simulation) {
 	end := w.input(view)
 	before, after := maps.Clone(settled), liveCopies(end)
 	// A rollout that has to wait leaves an old replica on its copy, but only until it can proceed.
@@ -98,8 +98,8 @@ func (p *planner) copiesBeingReplaced() map[string]cluster.Volume {
 	return copies
 }
 
-// survivors returns, by cluster.VolumeKey, the newest remaining copy of each volume whose live copy is
-// missing and is replaced by the change. after holds the live copies after the change.
+// survivors returns, by cluster.VolumeKey, the newest remaining copy of each volume whose live copy
+// is missing and is replaced by the change. after holds the live copies after the change.
 func (p *planner) survivors(after map[string]cluster.Volume) map[string]cluster.Volume {
 	copies, inForce := map[string]cluster.Volume{}, p.State.View.InForce(p.State.Deployments)
 	for i := range p.State.Volumes {
@@ -199,7 +199,7 @@ func (p *planner) describeHidden(h HiddenWrites, next *cluster.Volume) string {
 }
 
 // heldRevisions warns of each new revision that the scheduler would hold at once.
-func (p *planner) heldRevisions(w *world) {
+func (p *planner) heldRevisions(w *simulation) {
 	for name := range p.next {
 		if status := w.statuses[name]; status.TakenBack == p.Tree.Root {
 			p.plan.Warnings = append(p.plan.Warnings, fmt.Sprintf("%s would be held, and the previous revision would stay in force: %s", name, status.Failure))

@@ -12,8 +12,8 @@ import (
 // both is. When the owner's container ends, the agent ends the dependent replica too, and the
 // scheduler replaces it.
 
-// owner returns the service whose network namespace s uses, or nil if s has its own.
-func (p *pass) owner(s *service) *service {
+// networkOwner returns the service whose network namespace s uses, or nil if s has its own.
+func (p *pass) networkOwner(s *service) *service {
 	if s.spec == nil {
 		return nil
 	}
@@ -24,32 +24,32 @@ func (p *pass) owner(s *service) *service {
 	return p.byKey[cluster.ServiceKey{Deployment: s.key.Deployment, Service: name}]
 }
 
-// joiners returns the services that use the network namespace of s.
-func (p *pass) joiners(s *service) []*service { return p.joined[s.key] }
+// networkUsers returns the services that use the network namespace of s.
+func (p *pass) networkUsers(s *service) []*service { return p.usersByOwner[s.key] }
 
-// indexJoined builds the index of services by the owner of their network namespace.
-func (p *pass) indexJoined() {
+// indexNetworkUsers builds the index of services by the owner of their network namespace.
+func (p *pass) indexNetworkUsers() {
 	for _, s := range p.services {
-		if on := p.owner(s); on != nil {
-			if p.joined == nil {
-				p.joined = map[cluster.ServiceKey][]*service{}
+		if on := p.networkOwner(s); on != nil {
+			if p.usersByOwner == nil {
+				p.usersByOwner = map[cluster.ServiceKey][]*service{}
 			}
-			p.joined[on.key] = append(p.joined[on.key], s)
+			p.usersByOwner[on.key] = append(p.usersByOwner[on.key], s)
 		}
 	}
 }
 
-// join pins services that share a network namespace to the same node. Such services either have one
-// replica each, or are all global and need no pinning.
-func (p *pass) join(s *service) {
+// pinSharedNetwork pins services that share a network namespace to the same node. Such services
+// either have one replica each, or are all global and need no pinning.
+func (p *pass) pinSharedNetwork(s *service) {
 	if s.spec.Mode == desired.Global {
 		return
 	}
 	for i := range s.slots {
-		if on := p.owner(s); on != nil {
-			p.follow(s, &s.slots[i], on)
+		if on := p.networkOwner(s); on != nil {
+			p.pinToOwner(s, &s.slots[i], on)
 		}
-		for _, joiner := range p.joiners(s) {
+		for _, joiner := range p.networkUsers(s) {
 			if d := p.dataOf(joiner); d != nil && s.slots[i].pin == "" {
 				s.slots[i].pin = d.Node
 			}
@@ -57,14 +57,14 @@ func (p *pass) join(s *service) {
 	}
 }
 
-// follow pins a slot to the node on which the owner of its network namespace runs. If the owner has
-// no replica yet, the dependency on it keeps the first replica waiting.
-func (p *pass) follow(s *service, sl *slot, on *service) {
+// pinToOwner pins a slot to the node on which the owner of its network namespace runs. If the owner
+// has no replica yet, the dependency on it keeps the first replica waiting.
+func (p *pass) pinToOwner(s *service, sl *slot, on *service) {
 	at := on.runsOn()
 	switch {
 	case sl.waits: // already waiting for its data
-	case at == "" && s.opener() != nil:
-		sl.waits, sl.why, sl.follows = true, reasonf(cluster.ServiceOther, "waits for %s, whose network it has", on.key.Service), true
+	case at == "" && s.dependencyProof() != nil:
+		sl.waits, sl.why, sl.waitsForOwner = true, reasonf(cluster.ServiceOther, "waits for %s, whose network it has", on.key.Service), true
 	case at == "":
 	case sl.home != nil && sl.home.Node != at:
 		sl.waits, sl.why = true, reasonf(cluster.ServiceVolumeUnavailable, "%s%s is on node %s, and %s, whose network it has, on node %s: copy the data there and name that with x-jaco-home, or %s",
@@ -88,15 +88,15 @@ func (s *service) runsOn() string {
 	return ""
 }
 
-// inTurn returns the services in scheduling order, in which the owner of a network namespace
-// precedes the services that use it.
-func (p *pass) inTurn() []*service {
-	if len(p.joined) == 0 {
+// schedulingOrder returns the services in scheduling order, in which the owner of a network
+// namespace precedes the services that use it.
+func (p *pass) schedulingOrder() []*service {
+	if len(p.usersByOwner) == 0 {
 		return p.services
 	}
 	order := slices.Clone(p.services)
 	slices.SortStableFunc(order, func(a, b *service) int {
-		switch joinsA, joinsB := p.owner(a) != nil, p.owner(b) != nil; {
+		switch joinsA, joinsB := p.networkOwner(a) != nil, p.networkOwner(b) != nil; {
 		case joinsA == joinsB:
 			return 0
 		case joinsA:
@@ -107,16 +107,16 @@ func (p *pass) inTurn() []*service {
 	return order
 }
 
-// followPlaced unblocks the slots that were waiting for the owner of their network namespace, if
-// this plan has just placed the owner.
-func (p *pass) followPlaced(s *service) {
-	on := p.owner(s)
+// unblockNetworkUsers unblocks the slots that were waiting for the owner of their network
+// namespace, if this plan has just placed the owner.
+func (p *pass) unblockNetworkUsers(s *service) {
+	on := p.networkOwner(s)
 	if on == nil || on.placed == "" {
 		return
 	}
 	for i := range s.slots {
-		if sl := &s.slots[i]; sl.follows {
-			sl.waits, sl.why, sl.follows = false, reason{}, false
+		if sl := &s.slots[i]; sl.waitsForOwner {
+			sl.waits, sl.why, sl.waitsForOwner = false, reason{}, false
 			sl.pin = on.placed
 		}
 	}
@@ -124,10 +124,10 @@ func (p *pass) followPlaced(s *service) {
 
 // dataOf returns the copy that determines the node of a single-replica service, or nil if the
 // service has no data.
-func (p *pass) dataOf(s *service) *dataSet {
+func (p *pass) dataOf(s *service) *volumeCopy {
 	sets := slices.Clone(p.volumes.unnamed[s.key])
 	for _, u := range s.usesOf(s.spec) {
-		sets = append(sets, p.volumes.sets[u.Engine]...)
+		sets = append(sets, p.volumes.copies[u.Engine]...)
 	}
-	return newest(sets, (*dataSet).binds)
+	return newest(sets, (*volumeCopy).binds)
 }

@@ -24,22 +24,22 @@ func (p *pass) readMove(s *service) {
 	}
 }
 
-// moves reports whether the slot is the one being moved.
-func (s *service) moves(sl *slot) bool { return s.move != nil && s.move.Slot == sl.number }
+// isMoving reports whether the slot is the one being moved.
+func (s *service) isMoving(sl *slot) bool { return s.move != nil && s.move.Slot == sl.number }
 
-// leaves reports whether r is the original replica of the slot being moved.
-func (s *service) leaves(sl *slot, r *cluster.Replica) bool {
-	return s.moves(sl) && sl.home == nil && r.Node == s.move.From && r.CreatedAt.Before(s.rec.Rollout.StartedAt)
+// isMoveSource reports whether r is the original replica of the slot being moved.
+func (s *service) isMoveSource(sl *slot, r *cluster.Replica) bool {
+	return s.isMoving(sl) && sl.home == nil && r.Node == s.move.From && r.CreatedAt.Before(s.rec.Rollout.StartedAt)
 }
 
-// followMove ends the move in progress if it has failed or a drain has overtaken it.
-func (p *pass) followMove(s *service) {
+// checkMove ends the move in progress if it has failed or a drain has overtaken it.
+func (p *pass) checkMove(s *service) {
 	if s.move == nil {
 		return
 	}
 	for i := range s.slots {
 		sl := &s.slots[i]
-		if !s.moves(sl) {
+		if !s.isMoving(sl) {
 			continue
 		}
 		if sl.drains { // the drain may choose any node
@@ -47,29 +47,29 @@ func (p *pass) followMove(s *service) {
 			s.rec.Rollout.SetReason("")
 			return
 		}
-		if why := p.moveFails(s, sl); why != "" {
-			p.endMove(s, sl, why)
+		if why := p.moveFailure(s, sl); why != "" {
+			p.abandonMove(s, sl, why)
 		}
 		return
 	}
 }
 
-// moveFails returns why the slot's move has failed, or "" if it has succeeded or still can.
-func (p *pass) moveFails(s *service, sl *slot) string {
+// moveFailure returns why the slot's move has failed, or "" if it has succeeded or still can.
+func (p *pass) moveFailure(s *service, sl *slot) string {
 	ro, to, last := &s.rec.Rollout, s.move.To, sl.last
 	ended := last != nil && !last.Stop && last.Node == to && !last.CreatedAt.Before(ro.StartedAt)
 	switch r := sl.current; {
 	case r != nil && r.Phase == cluster.Unhealthy:
-		return "it is unhealthy there" + because(r)
+		return "it is unhealthy there" + causeSuffix(r)
 	case r != nil:
-		if ok, _ := p.settled(s, r); ok {
+		if ok, _ := p.isStable(s, r); ok {
 			return ""
 		}
 	case ended:
-		return "it ended there" + because(last)
+		return "it ended there" + causeSuffix(last)
 	case sl.old == nil:
 		return "" // the old replica has already been stopped
-	case !p.takes(s, sl, to):
+	case !p.canMoveTo(s, sl, to):
 		return "that node does not take it any more"
 	}
 	at := p.deadline(ro.StartedAt, moveDeadline+s.spec.Update.Monitor)
@@ -79,42 +79,42 @@ func (p *pass) moveFails(s *service, sl *slot) string {
 	}
 	why := ""
 	if sl.current != nil {
-		why = because(sl.current)
-	} else if text := p.arrivalAwaits(s, s.move.To); text != "" {
+		why = causeSuffix(sl.current)
+	} else if text := p.targetImageWait(s, s.move.To); text != "" {
 		why = ": " + text
 	}
 	return fmt.Sprintf("it did not come up there within %s%s", moveDeadline, why)
 }
 
-// takes reports whether the named node can take the replacement for the slot's old replica.
-func (p *pass) takes(s *service, sl *slot, name string) bool {
+// canMoveTo reports whether the named node can take the replacement for the slot's old replica.
+func (p *pass) canMoveTo(s *service, sl *slot, name string) bool {
 	i, known := p.nodeAt[name]
 	if !known {
 		return false
 	}
 	q := p.request(s, s.spec)
-	q.pin, q.slot, q.leaving, q.frees = "", sl, sl.old, false
-	p.hand(s)
-	return p.refuse(q, i).kind == fits && p.nodes[i].hasAddresses(q)
+	q.pin, q.slot, q.leaving, q.stopsFirst = "", sl, sl.old, false
+	p.countReplicas(s)
+	return p.filterNode(q, i).kind == fits && p.nodes[i].hasAddresses(q)
 }
 
-// endMove abandons a failed move and keeps the old replica. If the old replica has already been
+// abandonMove abandons a failed move and keeps the old replica. If the old replica has already been
 // stopped, the slot moves back to its original node. If that fails too, the move was not the cause,
 // and it simply ends.
-func (p *pass) endMove(s *service, sl *slot, why string) {
+func (p *pass) abandonMove(s *service, sl *slot, why string) {
 	ro, m := &s.rec.Rollout, *s.move
 	m.Why, m.ForPressure = why, false
 	switch {
 	case sl.old != nil:
 		if sl.current != nil {
-			p.halt(s, sl, sl.current, "its move failed: "+why)
+			p.stopReplica(s, sl, sl.current, "its move failed: "+why)
 		}
 		sl.current, sl.old = sl.old, nil
 		m.State = cluster.NotMoved
 	case m.State == cluster.Moving:
 		m = cluster.SlotMove{State: cluster.MovingBack, Slot: m.Slot, From: m.To, To: m.From, Why: why}
 		ro.SetMove(m)
-		ro.StartedAt, s.move = p.begins(), &m
+		ro.StartedAt, s.move = p.rolloutStartTime(), &m
 		sl.current, sl.old = nil, sl.current
 		return
 	default:
@@ -127,7 +127,7 @@ func (p *pass) endMove(s *service, sl *slot, why string) {
 // finishMove records the result of the move at the end of a rollout. It clears the rollout's reason
 // if there was no move, or if the replica ended up on another node.
 func (p *pass) finishMove(s *service) {
-	i := slices.IndexFunc(s.slots, func(sl slot) bool { return s.moves(&sl) && sl.current != nil && sl.current.Node == s.move.To })
+	i := slices.IndexFunc(s.slots, func(sl slot) bool { return s.isMoving(&sl) && sl.current != nil && sl.current.Node == s.move.To })
 	if i < 0 {
 		s.rec.Rollout.SetReason("")
 		return

@@ -50,16 +50,16 @@ func dataSets(volumes []cluster.VolumeStatus, qualifies func(*cluster.VolumeStat
 	return sets
 }
 
-// data adds the existing copies to each volume in the plan. It also adds the unnamed volumes that
-// the change orphans, and the volumes whose node it removes.
-func (p *planner) data(next *cluster.View) {
+// addVolumeData adds the existing copies to each volume in the plan. It also adds the unnamed
+// volumes that the change orphans, and the volumes whose node it removes.
+func (p *planner) addVolumeData(next *cluster.View) {
 	now := p.volumesNow()
 	for i := range p.plan.Volumes {
 		v := &p.plan.Volumes[i]
 		v.Data = dataSets(now, func(s *cluster.VolumeStatus) bool { return s.Engine == v.Engine })
 	}
 	declared := len(p.plan.Volumes)
-	before, after := p.unwanted(p.State.View), p.unwanted(next)
+	before, after := p.orphans(p.State.View), p.orphans(next)
 	for i := range now {
 		v := &now[i]
 		key := cluster.VolumeKey(v.Node, v.Engine)
@@ -70,7 +70,7 @@ func (p *planner) data(next *cluster.View) {
 				continue // a compose file has taken it over
 			}
 			action = VolumeKeep
-		case !after[key] && goes(next, v.Node) && !goes(p.State.View, v.Node):
+		case !after[key] && removesNode(next, v.Node) && !removesNode(p.State.View, v.Node):
 			action = VolumeLeave
 		default:
 			continue
@@ -81,8 +81,8 @@ func (p *planner) data(next *cluster.View) {
 	}
 }
 
-// goes reports whether cluster.yaml removes a node.
-func goes(view *cluster.View, node string) bool {
+// removesNode reports whether cluster.yaml removes a node.
+func removesNode(view *cluster.View, node string) bool {
 	return view.Cluster.Nodes[node].Availability == desired.NodeRemoved
 }
 
@@ -95,9 +95,9 @@ func volumeStatuses(in scheduler.Input) []cluster.VolumeStatus {
 	})
 }
 
-// unwanted reports, by cluster.VolumeKey, whether each copy is an orphan if only the newest
+// orphans reports, by cluster.VolumeKey, whether each copy is an orphan if only the newest
 // revisions in view are considered.
-func (p *planner) unwanted(view *cluster.View) map[string]bool {
+func (p *planner) orphans(view *cluster.View) map[string]bool {
 	newest := &cluster.View{Deployments: map[string]*cluster.Accepted{}}
 	for name, a := range view.Deployments {
 		newest.Deployments[name] = &cluster.Accepted{Name: name, Desired: a.Desired}
@@ -112,7 +112,7 @@ func (p *planner) unwanted(view *cluster.View) map[string]bool {
 // emptyVolumes warns about each volume that starts empty although the user may have meant existing
 // data. That data is either a copy of the volume on another node, or an orphan with the same name.
 func (p *planner) emptyVolumes(next *cluster.View, before, after map[string]cluster.Volume) {
-	now, unwanted := p.volumesNow(), p.unwanted(next)
+	now, unwanted := p.volumesNow(), p.orphans(next)
 	for _, key := range slices.Sorted(maps.Keys(after)) {
 		v := after[key]
 		if _, known := before[key]; known || v.Name == "" || v.IsCopy() || v.Generation > 0 && v.Begun {
@@ -120,17 +120,17 @@ func (p *planner) emptyVolumes(next *cluster.View, before, after map[string]clus
 		}
 		place := fmt.Sprintf("%s/%s: its volume %s on node %s begins empty", v.Deployment, v.Service, v.Name, v.Node)
 		if sets := dataSets(now, func(s *cluster.VolumeStatus) bool { return s.Engine == v.Engine }); len(sets) > 0 {
-			p.plan.Warnings = append(p.plan.Warnings, fmt.Sprintf("%s, while there is data of it on %s", place, join(sets)))
+			p.plan.Warnings = append(p.plan.Warnings, fmt.Sprintf("%s, while there is data of it on %s", place, joinDataSets(sets)))
 			continue
 		}
-		if saidEmpty(next, &v) {
+		if explicitlyEmpty(next, &v) {
 			continue
 		}
 		for _, old := range p.likelySources(next, &v, unwanted) {
 			sets := dataSets(now, func(s *cluster.VolumeStatus) bool { return s.Engine == old.Engine })
 			p.plan.Warnings = append(p.plan.Warnings, fmt.Sprintf("%s, while %s on %s has data that no deployment declares: "+
 				"to go on with that, write `%s` below volumes.%s in deployments/%s/compose.yaml",
-				place, old.Engine, join(sets), cluster.TakeOverLine(old.Engine), v.Name, v.Deployment))
+				place, old.Engine, joinDataSets(sets), cluster.TakeOverLine(old.Engine), v.Name, v.Deployment))
 		}
 	}
 }
@@ -175,8 +175,9 @@ func (p *planner) likelySources(next *cluster.View, v *cluster.Volume, unwanted 
 // matches reports whether two values are equal or one of them is unknown.
 func matches(a, b string) bool { return a == b || a == "" || b == "" }
 
-// saidEmpty reports whether the compose file explicitly starts a volume empty or from a backup.
-func saidEmpty(view *cluster.View, v *cluster.Volume) bool {
+// explicitlyEmpty reports whether the compose file explicitly starts a volume empty or from a
+// backup.
+func explicitlyEmpty(view *cluster.View, v *cluster.Volume) bool {
 	a := view.Deployments[v.Deployment]
 	return a != nil && a.Desired != nil && slices.ContainsFunc(a.Desired.Volumes, func(d desired.Volume) bool {
 		return d.Name == v.Name && (d.From == desired.FromNothing || d.Restores())
@@ -184,7 +185,7 @@ func saidEmpty(view *cluster.View, v *cluster.Volume) bool {
 }
 
 // movedVolumes adds the volumes that move to another node to the plan.
-func (p *planner) movedVolumes(before map[string]cluster.Volume, r records) {
+func (p *planner) movedVolumes(before map[string]cluster.Volume, r volumeRecords) {
 	now, after := p.volumesNow(), r.volumes
 	for _, key := range slices.Sorted(maps.Keys(before)) {
 		old := before[key]
@@ -205,7 +206,7 @@ func (p *planner) movedVolumes(before map[string]cluster.Volume, r records) {
 	}
 }
 
-func join(sets []DataSet) string {
+func joinDataSets(sets []DataSet) string {
 	texts := make([]string, len(sets))
 	for i := range sets {
 		texts[i] = sets[i].String()

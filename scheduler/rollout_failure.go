@@ -36,28 +36,28 @@ func (p *pass) failedNodes(s *service) []bool {
 	return failed
 }
 
-// passOver lets a rollout that tolerates failures continue past its failed slots. Like Docker
+// skipFailedSlots lets a rollout that tolerates failures continue past its failed slots. Like Docker
 // Swarm, it stops their old replicas; otherwise the failed slots would accumulate surplus replicas.
 // If the unhealthy replacement predates this rollout, it stops that replacement instead, so that
 // the rollout can try the slot.
-func (p *pass) passOver(s *service) {
+func (p *pass) skipFailedSlots(s *service) {
 	for i := range s.slots {
 		sl := &s.slots[i]
-		why := p.failure(s, sl)
+		why := p.slotFailure(s, sl)
 		switch {
-		case sl.old == nil || why == "" || sl.drains || s.moves(sl): // a failed drain or move keeps its old replica
+		case sl.old == nil || why == "" || sl.drains || s.isMoving(sl): // a failed drain or move keeps its old replica
 		case sl.current != nil && sl.current.CreatedAt.Before(s.rec.Rollout.StartedAt):
-			p.halt(s, sl, sl.current, "fell ill before the rollout")
+			p.stopReplica(s, sl, sl.current, "fell ill before the rollout")
 		default:
-			p.halt(s, sl, sl.old, "the rollout goes on: "+why)
+			p.stopReplica(s, sl, sl.old, "the rollout goes on: "+why)
 		}
 	}
 }
 
-// judge pauses the rollout if more slots have failed than max_failure_ratio allows, and starts a
-// rollback if the service asks for one. Replicas from before the rollout are ignored, so that an
-// unhealthy replica cannot block the evacuation of a node.
-func (p *pass) judge(s *service) {
+// pauseIfFailing pauses the rollout if more slots have failed than max_failure_ratio allows, and
+// starts a rollback if the service asks for one. Replicas from before the rollout are ignored, so
+// that an unhealthy replica cannot block the evacuation of a node.
+func (p *pass) pauseIfFailing(s *service) {
 	if s.spec.Update.FailureAction == desired.Continue || s.move != nil {
 		return // checkMove handles a failed move, which never pauses the rollout
 	}
@@ -67,7 +67,7 @@ func (p *pass) judge(s *service) {
 		if r != nil && r.CreatedAt.Before(s.rec.Rollout.StartedAt) {
 			continue
 		}
-		if why := cmp.Or(p.failure(s, &s.slots[i]), p.withoutImage(s, &s.slots[i])); why != "" {
+		if why := cmp.Or(p.slotFailure(s, &s.slots[i]), p.imageFailure(s, &s.slots[i])); why != "" {
 			failed++
 			if first == "" {
 				first = why
@@ -82,14 +82,14 @@ func (p *pass) judge(s *service) {
 	ro.Failures += failed
 	ro.SetReason(first)
 	if s.spec.Update.FailureAction == desired.Rollback {
-		p.takeBack(s, first)
+		p.rollBack(s, first)
 	}
 }
 
-// takeBack holds the revision that s is being rolled out for, until a commit changes the
+// rollBack holds the revision that s is being rolled out for, until a commit changes the
 // deployment. From the next plan on, its rollback target runs instead (cluster.View.InForce). It
 // does nothing if there is no target, or if the log format cannot record the kept services.
-func (p *pass) takeBack(s *service, why string) {
+func (p *pass) rollBack(s *service, why string) {
 	a := findRevision(p.accepted.Deployments[s.key.Deployment], s.accepted.Revision)
 	i := slices.IndexFunc(p.in.Deployments, func(d cluster.DeploymentStatus) bool { return d.Name == a.Name })
 	if p.in.Format < cluster.FormatTakeBack || i < 0 || p.writesStatus(a.Name) {
@@ -122,28 +122,28 @@ func blamedServices(in Input) map[cluster.ServiceKey]string {
 	return blamed
 }
 
-// failure returns why a slot counts as failed in this rollout, or "". An unhealthy replica and a
+// slotFailure returns why a slot counts as failed in this rollout, or "". An unhealthy replica and a
 // failed restore count at once, because the node has already retried; a replica that exits gets
 // maxStarts attempts. If the rollout continues after failures, a slot that has used its attempts
 // also counts while it is being started again.
-func (p *pass) failure(s *service, sl *slot) string {
+func (p *pass) slotFailure(s *service, sl *slot) string {
 	if sl.waits {
 		return ""
 	}
 	if r := sl.current; r != nil {
 		if r.Phase == cluster.Unhealthy {
-			return fmt.Sprintf("slot %d on %s is unhealthy%s", sl.number, r.Node, because(r))
+			return fmt.Sprintf("slot %d on %s is unhealthy%s", sl.number, r.Node, causeSuffix(r))
 		}
-		if ok, _ := p.settled(s, r); !ok && s.tolerant() && r.Attempt >= maxStarts && !r.CreatedAt.Before(s.rec.Rollout.StartedAt) {
+		if ok, _ := p.isStable(s, r); !ok && s.toleratesFailures() && r.Attempt >= maxStarts && !r.CreatedAt.Before(s.rec.Rollout.StartedAt) {
 			return fmt.Sprintf("slot %d on %s: %d starts failed", sl.number, r.Node, r.Attempt)
 		}
-		return p.overdue(s, sl)
+		return p.startTimeoutFailure(s, sl)
 	}
 	r := sl.last
 	if !p.triedInRollout(s, r) || r.RejectedForTime() || s.completed(sl) {
 		return ""
 	}
-	if !p.restart(s, s.spec, r).never && !p.restoreFailed(s, r) && (lasted(r, s.spec) || r.Attempt+1 < maxStarts) {
+	if !p.decideRestart(s, s.spec, r).never && !p.restoreFailed(s, r) && (wasStable(r, s.spec) || r.Attempt+1 < maxStarts) {
 		return ""
 	}
 	starts := "1 start"
@@ -153,17 +153,17 @@ func (p *pass) failure(s *service, sl *slot) string {
 	never := "never healthy"
 	if s.spec.Job {
 		never = "never completed"
-	} else if monitor := monitorOf(s.spec, cluster.HasHealthcheck(s.spec)); monitor > 0 && !r.HealthyAt.IsZero() {
+	} else if monitor := monitorPeriod(s.spec, cluster.HasHealthcheck(s.spec)); monitor > 0 && !r.HealthyAt.IsZero() {
 		never = fmt.Sprintf("never up for %s", monitor)
 	}
-	return fmt.Sprintf("slot %d on %s: %s, %s%s", sl.number, r.Node, starts, never, because(r))
+	return fmt.Sprintf("slot %d on %s: %s, %s%s", sl.number, r.Node, starts, never, causeSuffix(r))
 }
 
 // restoreFailed reports whether a replica failed before its x-jaco-restore completed, while the
 // service has a previous spec to return to. Each further attempt would prolong the outage.
 func (p *pass) restoreFailed(s *service, r *cluster.Replica) bool {
 	return s.previous != nil && r.Phase == cluster.Failed && r.StartedAt.IsZero() && slices.ContainsFunc(s.usesOf(s.spec), func(u volumeUse) bool {
-		d := p.setOn(u.Engine, r.Node)
+		d := p.copyOn(u.Engine, r.Node)
 		return u.Restores() && d != nil && d.State == cluster.VolumePlanned && d.Restored.IsZero()
 	})
 }
@@ -172,23 +172,23 @@ func (p *pass) restoreFailed(s *service, r *cluster.Replica) bool {
 // such as a missing image.
 const progressDeadline = 15 * time.Minute
 
-// overdue returns a failure message if the slot's current replica was created by this rollout and
-// has not started within progressDeadline, or else "".
-func (p *pass) overdue(s *service, sl *slot) string {
+// startTimeoutFailure returns a failure message if the slot's current replica was created by this
+// rollout and has not started within progressDeadline, or else "".
+func (p *pass) startTimeoutFailure(s *service, sl *slot) string {
 	r := sl.current
-	if r.Reason == "" || r.Code() == cluster.ReplicaRestoring || r.Phase.Live() || !p.acts(r.Node) || s.rec.Rollout.State != cluster.RolloutProgressing || r.CreatedAt.Before(s.rec.Rollout.StartedAt) {
+	if r.Reason == "" || r.Code() == cluster.ReplicaRestoring || r.Phase.Live() || !p.isReady(r.Node) || s.rec.Rollout.State != cluster.RolloutProgressing || r.CreatedAt.Before(s.rec.Rollout.StartedAt) {
 		return ""
 	}
 	if at := p.deadline(r.CreatedAt, progressDeadline); p.now.Before(at) {
 		p.out.wakeAt(at)
 		return ""
 	}
-	return fmt.Sprintf("slot %d on %s did not start within %s%s", sl.number, r.Node, progressDeadline, because(r))
+	return fmt.Sprintf("slot %d on %s did not start within %s%s", sl.number, r.Node, progressDeadline, causeSuffix(r))
 }
 
-// because returns the replica's reported reason, exit status or final phase as a suffix that starts
-// with ": ". It returns "" if there is none.
-func because(r *cluster.Replica) string {
+// causeSuffix returns the replica's reported reason, exit status or final phase as a suffix that
+// starts with ": ". It returns "" if there is none.
+func causeSuffix(r *cluster.Replica) string {
 	switch {
 	case r.Reason != "":
 		return ": " + r.Reason
@@ -208,24 +208,24 @@ func (p *pass) triedInRollout(s *service, r *cluster.Replica) bool {
 		!r.CreatedAt.Before(s.rec.Rollout.StartedAt)
 }
 
-// freeze stops the replacements of a paused rollout that are not stable yet, if the old replica
-// still runs or can be started again. A running migration is left to finish.
-func (p *pass) freeze(s *service) {
+// stopUnstableReplacements stops the replacements of a paused rollout that are not stable yet, if
+// the old replica still runs or can be started again. A running migration is left to finish.
+func (p *pass) stopUnstableReplacements(s *service) {
 	for i := range s.slots {
 		sl := &s.slots[i]
 		if sl.current == nil || sl.waits || s.spec.Job && p.migrationWait(sl.current) != "" {
 			continue
 		}
-		if ok, _ := p.settled(s, sl.current); ok {
+		if ok, _ := p.isStable(s, sl.current); ok {
 			continue
 		}
 		if sl.old != nil || sl.current.Phase == cluster.Unhealthy && s.rollbackSpec() != nil {
-			p.halt(s, sl, sl.current, "its rollout is paused")
+			p.stopReplica(s, sl, sl.current, "its rollout is paused")
 		}
 	}
 }
 
-// tolerant reports whether a rollout of s may continue after failures.
-func (s *service) tolerant() bool {
+// toleratesFailures reports whether a rollout of s may continue after failures.
+func (s *service) toleratesFailures() bool {
 	return s.spec.Update.FailureAction == desired.Continue || s.spec.Update.MaxFailureRatio > 0
 }

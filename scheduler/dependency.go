@@ -26,7 +26,7 @@ func (p *pass) unreadyDependency(s *service) string {
 	if why := cmp.Or(p.retiredMigrationWait(s), p.newDataWait(s)); why != "" || len(s.spec.DependsOn) == 0 {
 		return why
 	}
-	if s.opener() != nil {
+	if s.dependencyProof() != nil {
 		return p.rerunWait(s)
 	}
 	for _, d := range s.spec.DependsOn {
@@ -44,7 +44,7 @@ func (p *pass) unreadyDependency(s *service) string {
 			return fmt.Sprintf("waits for %s to complete", d.Service)
 		}
 		healthy := d.Condition == desired.Healthy
-		if p.up(on, healthy) < len(on.slots) {
+		if p.countUp(on, healthy) < len(on.slots) {
 			if healthy {
 				return fmt.Sprintf("waits for %s to be healthy", d.Service)
 			}
@@ -54,17 +54,17 @@ func (p *pass) unreadyDependency(s *service) string {
 	return ""
 }
 
-// gatePaused reports whether the rollout of a service that s waits for is paused.
-func (p *pass) gatePaused(s *service) bool {
+// dependencyPaused reports whether the rollout of a service that s waits for is paused.
+func (p *pass) dependencyPaused(s *service) bool {
 	return slices.ContainsFunc(s.spec.DependsOn, func(d desired.Dependency) bool {
 		on := p.byKey[cluster.ServiceKey{Deployment: s.key.Deployment, Service: d.Service}]
 		return d.Required && on != nil && on.spec != nil && on.fallback() != on.spec
 	})
 }
 
-// opener returns the newest replica of the current spec if the service has dependencies. Its
-// existence shows that they were met once. A stale run does not count.
-func (s *service) opener() *cluster.Replica {
+// dependencyProof returns the newest replica of the current spec if the service has dependencies.
+// Its existence shows that they were met once. A stale run does not count.
+func (s *service) dependencyProof() *cluster.Replica {
 	if len(s.spec.DependsOn) == 0 {
 		return nil
 	}
@@ -77,9 +77,9 @@ func (s *service) opener() *cluster.Replica {
 	return newest
 }
 
-// up counts the slots that run the current spec or have completed it. If healthy is set, running
-// replicas must also be healthy.
-func (p *pass) up(s *service, healthy bool) int {
+// countUp counts the slots that run the current spec or have completed it. If healthy is set,
+// running replicas must also be healthy.
+func (p *pass) countUp(s *service, healthy bool) int {
 	n := 0
 	for i := range s.slots {
 		sl := &s.slots[i]

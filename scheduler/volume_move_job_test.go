@@ -54,7 +54,8 @@ func TestMoveWaitsForRunningJob(t *testing.T) {
 	}
 }
 
-// TestFrequentJobsDoNotStarveMove uses two jobs whose runs overlap, so that the volume is never idle.
+// TestFrequentJobsDoNotStarveMove uses two jobs whose runs overlap, so that the volume is never
+// idle.
 func TestFrequentJobsDoNotStarveMove(t *testing.T) {
 	m, moveTo := newMoveJobSim(t, 0, svc("app", "v1", 1, volume("data")),
 		svc("even", "v1", 1, volume("data"), every("*/2 * * * *")), svc("odd", "v1", 1, volume("data"), every("1-59/2 * * * *")))

@@ -8,27 +8,27 @@ import (
 	"github.com/jaco-sh/jaco/cluster"
 )
 
-// unsure returns why a slot without active replicas must not use the copy d yet, or "" if it may. A
-// better copy may exist if d was planned but never filled, or if a node has only just reported d
-// and its last use is unknown.
+// uncertainCopyWait returns why a slot without active replicas must not use the copy d yet, or ""
+// if it may. A better copy may exist if d was planned but never filled, or if a node has only just
+// reported d and its last use is unknown.
 //
 // If ask is set, the user must choose between several such copies. That applies only to copies that
 // JACO created for this slot and that no other slot has been assigned, because manually created
 // copies may well be identical.
-func (p *pass) unsure(sl *slot, d *dataSet, allotted map[int]*dataSet, ask bool) string {
+func (p *pass) uncertainCopyWait(sl *slot, d *volumeCopy, allotted map[int]*volumeCopy, ask bool) string {
 	switch {
 	case slices.ContainsFunc(sl.replicas, active):
 		return ""
 	case d.State == cluster.VolumePlanned:
-		return p.untold(d.Engine)
+		return p.inventoryWait(d.Engine)
 	case !d.UsedAt.IsZero():
 		return ""
-	case p.volumes.joined != "":
-		return fmt.Sprintf("%s%s was found on node %s, and node %s has not told yet which volumes it has", itsVolume, d.Engine, d.Node, p.volumes.joined)
+	case p.volumes.unreportedReady != "":
+		return fmt.Sprintf("%s%s was found on node %s, and node %s has not told yet which volumes it has", itsVolume, d.Engine, d.Node, p.volumes.unreportedReady)
 	case !ask || d.Slot == 0 || len(sl.replicas) > 0: // a replica record shows which copy the slot used
 		return ""
 	}
-	for _, o := range p.all(d.Engine) {
+	for _, o := range p.volumeCopies(d.Engine) {
 		if slices.Contains(slices.Collect(maps.Values(allotted)), o) {
 			continue
 		}
@@ -40,12 +40,12 @@ func (p *pass) unsure(sl *slot, d *dataSet, allotted map[int]*dataSet, ask bool)
 	return ""
 }
 
-// untold returns a reason to wait if a member has not reported its volumes yet and so might have
-// the volume. It returns "" if all members have reported.
-func (p *pass) untold(engine string) string {
-	if p.volumes.silent == "" {
+// inventoryWait returns a reason to wait if a member has not reported its volumes yet and so might
+// have the volume. It returns "" if all members have reported.
+func (p *pass) inventoryWait(engine string) string {
+	if p.volumes.unreported == "" {
 		return ""
 	}
 	return fmt.Sprintf("%s%s is on no node that is known, and node %s has not told yet which volumes it has: start its engine, or remove the node",
-		itsVolume, engine, p.volumes.silent)
+		itsVolume, engine, p.volumes.unreported)
 }

@@ -41,8 +41,8 @@ func settled(t *testing.T, before *Tree) func(*Input) {
 			in.State.Nodes = append(in.State.Nodes, cluster.Node{Name: name, State: cluster.NodeReady, CPU: 4e9, Memory: 8 << 30})
 			in.State.Inventories = append(in.State.Inventories, cluster.Inventory{Node: name})
 		}
-		w := newWorld(*in.State)
-		if !w.settle(t.Context(), view) {
+		w := newSimulation(*in.State)
+		if !w.run(t.Context(), view) {
 			t.Fatal("the cluster does not come to rest")
 		}
 		*in.State = w.input(view)
@@ -121,7 +121,7 @@ func TestPlanNamesData(t *testing.T) {
 			p := offline(t, before, fileTree(t, slices.Concat(base, test.after)...), settled(t, before))
 			var volumes []string
 			for _, v := range p.Volumes {
-				volumes = append(volumes, string(v.Action)+" "+v.Engine+" on "+join(v.Data))
+				volumes = append(volumes, string(v.Action)+" "+v.Engine+" on "+joinDataSets(v.Data))
 			}
 			if diff := cmp.Diff(test.volumes, volumes); diff != "" || p.WouldRefuse() {
 				t.Errorf("volumes (-want +got):\n%s%+v", diff, p.Refused)

@@ -21,18 +21,18 @@ type pass struct {
 	services []*service // sorted by key
 	byKey    map[cluster.ServiceKey]*service
 	// eligible caches the results of eligibleNodes, and topologies those of topology.
-	eligible   map[string][]bool
-	topologies map[string]*topology
-	imageNodes map[string][]bool // cache of nodesWithImage, built on first use
-	inHand     *service          // the service whose replicas node.serviceReplicas counts
-	touched    []int             // indexes of the nodes whose serviceReplicas is not 0
+	eligible     map[string][]bool
+	topologies   map[string]*topology
+	imageNodes   map[string][]bool // cache of nodesWithImage, built on first use
+	counted      *service          // the service whose replicas node.serviceReplicas counts
+	countedNodes []int             // indexes of the nodes whose serviceReplicas is not 0
 	// lost holds the replicas that this plan marks as lost. They are modified copies of the input,
 	// so the rest of the pass sees them as final.
-	lost    map[*cluster.Replica]bool
-	down    int  // number of nodes that are Down and not removed
-	keeps   bool // some node has had a reservation in this pass
-	mesh    meshPass
-	volumes volumePass
+	lost            map[*cluster.Replica]bool
+	down            int  // number of nodes that are Down and not removed
+	hasReservations bool // some node has had a reservation in this pass
+	mesh            meshPass
+	volumes         volumePass
 	// blamed maps each service that caused a rollback to the hash of its failed spec.
 	blamed map[cluster.ServiceKey]string
 	// backupHolds are the deployments whose newest revision waits for a backup.
@@ -41,10 +41,10 @@ type pass struct {
 	kept map[string][]cluster.KeptService
 	// migrations are the unfinished runs of gates, by deployment.
 	migrations map[string][]migration
-	// joined lists the services that use another service's network namespace, by that owner.
-	joined map[cluster.ServiceKey][]*service
-	least  *int // cache of leastLoad; nil until first used
-	out    builder
+	// usersByOwner lists the services that use another service's network namespace, by that owner.
+	usersByOwner map[cluster.ServiceKey][]*service
+	least        *int // cache of leastLoad; nil until first used
+	out          builder
 }
 
 // node is a cluster member with its resource usage. The usage includes all active replicas, even
@@ -56,7 +56,7 @@ type node struct {
 	removed bool      // removed in cluster.yaml
 	// availability is the node's setting in cluster.yaml.
 	availability desired.NodeAvailability
-	standing     standing
+	status       nodeStatus
 	labels       map[string]string
 	modifyIndex  uint64
 	cpu, memory  int64 // capacity for replicas, in billionths of a core and in bytes
@@ -66,19 +66,19 @@ type node struct {
 	// endingMemory are their reservations.
 	ending                  []string
 	endingCPU, endingMemory int64
-	kept                    []keptRoom
+	reservations            []reservation
 	replicas                int // active replicas of all services
-	apps                    int // active replicas of non-global services
+	nonGlobal               int // active replicas of non-global services
 	ports                   []portUse
-	here                    int // active replicas of the service being placed (see countReplicas)
+	serviceReplicas         int // active replicas of the service being placed (see countReplicas)
 	pressure                cluster.Pressure
 
-	place  *cluster.MeshNode // nil if the node is not in the mesh
-	given  bool              // this plan allocates a block to the node
-	free   int               // unallocated space in its blocks, in minimum-size slices
-	dry    bool              // an allocation for the node has failed
-	opaque bool              // runs a replica whose networks are unknown
-	nets   []netUse
+	meshNode        *cluster.MeshNode // nil if the node is not in the mesh
+	getsBlock       bool              // this plan allocates a block to the node
+	freeSlices      int               // unallocated space in its blocks, in minimum-size slices
+	exhausted       bool              // an allocation for the node has failed
+	unknownNetworks bool              // runs a replica whose networks are unknown
+	nets            []netUse
 }
 
 // portUse is a host port that a replica holds.
@@ -97,22 +97,23 @@ type service struct {
 	// quarantined, or their change waits for a backup (freezeHeld).
 	untouchable bool
 
-	old       *cluster.Service   // the stored record, or nil
-	rec       cluster.Service    // the record as it will be after this plan
-	replicas  []*cluster.Replica // sorted by slot, then serial
-	count     int                // number of replicas
-	slots     []slot             // wanted slots, sorted by number
-	surplus   []slot             // slots that are no longer wanted
-	networks  []int32            // the mesh networks that spec needs
-	before    []int32            // the mesh networks that previous needs
-	needsWork bool               // the service is not steady
-	uprooted  bool               // has a replica on a node that is Down, being removed or drained
-	unnamed   bool               // has unnamed volumes
-	placed    string             // the node of the last replica that this plan has created
-	proved    bool               // the accepted revision has converged
+	stored           *cluster.Service   // the stored record, or nil
+	rec              cluster.Service    // the record as it will be after this plan
+	replicas         []*cluster.Replica // sorted by slot, then serial
+	count            int                // number of replicas
+	slots            []slot             // wanted slots, sorted by number
+	surplus          []slot             // slots that are no longer wanted
+	networks         []int32            // the mesh networks that spec needs
+	previousNetworks []int32            // the mesh networks that previous needs
+	needsWork        bool               // the service is not steady
+	onDisruptedNode  bool               // has a replica on a node that is Down, being removed or drained
+	unnamed          bool               // has unnamed volumes
+	placed           string             // the node of the last replica that this plan has created
+	converged        bool               // the accepted revision has converged
 	// noFallback is set when starting previous again would endanger data.
 	noFallback bool
-	// refused is set when spec would switch its data unintentionally. Nothing may use or move that data.
+	// refused is set when spec would switch its data unintentionally. Nothing may use or move that
+	// data.
 	refused bool
 	gate    gateState         // only for a migration gate
 	move    *cluster.SlotMove // the rebalancing move in progress, or nil
@@ -142,7 +143,7 @@ func newPass(in Input) *pass {
 	p.indexServices()
 	p.freezeHeld()
 	p.freezeQuarantined()
-	p.indexJoined()
+	p.indexNetworkUsers()
 	p.indexVolumes()
 	p.indexMesh()
 	p.indexReplicas()
@@ -176,12 +177,12 @@ func (p *pass) indexNodes() {
 	for i := range p.nodes {
 		n := &p.nodes[i]
 		p.nodeAt[n.name] = i
-		n.standing = p.standing(n)
+		n.status = p.statusOf(n)
 		if n.down() {
 			p.down++
 		}
 	}
-	if p.down > 0 && p.paused() {
+	if p.down > 0 && p.inMassLossPause() {
 		p.out.wakeAt(p.in.MassLossUntil)
 	}
 }
@@ -202,16 +203,16 @@ func (p *pass) indexServices() {
 	for i := range p.in.Services {
 		rec := &p.in.Services[i]
 		s := p.service(cluster.ServiceKey{Deployment: rec.Deployment, Service: rec.Name})
-		s.old, s.rec = rec, *rec
+		s.stored, s.rec = rec, *rec
 	}
 	for _, d := range p.in.Deployments {
 		if a := p.in.View.Deployments[d.Name]; a != nil && a.Desired != nil && d.Converged == a.Revision {
 			for i := range a.Desired.Services {
-				p.service(cluster.ServiceKey{Deployment: d.Name, Service: a.Desired.Services[i].Name}).proved = true
+				p.service(cluster.ServiceKey{Deployment: d.Name, Service: a.Desired.Services[i].Name}).converged = true
 			}
 		}
 	}
-	p.gather()
+	p.assignReplicas()
 	slices.SortFunc(p.services, func(a, b *service) int { return compareKeys(a.key, b.key) })
 	for _, s := range p.services {
 		sortReplicas(s.replicas)
@@ -221,9 +222,9 @@ func (p *pass) indexServices() {
 	}
 }
 
-// gather assigns the replicas to their services. All lists share one backing array, because there
-// may be ten thousand replicas.
-func (p *pass) gather() {
+// assignReplicas assigns the replicas to their services. All lists share one backing array, because
+// there may be ten thousand replicas.
+func (p *pass) assignReplicas() {
 	of := make([]*service, len(p.in.Replicas))
 	for i := range p.in.Replicas {
 		r := &p.in.Replicas[i]
@@ -270,22 +271,22 @@ func (p *pass) indexReplicas() {
 	for _, s := range p.services {
 		for i, r := range s.replicas {
 			if !r.Phase.Final() {
-				p.settleOn(s, i)
+				p.indexReplica(s, i)
 			}
 			if r.Serial >= s.rec.NextSerial {
 				s.rec.NextSerial = r.Serial + 1
 			}
 		}
-		if s.old == nil {
+		if s.stored == nil {
 			s.rec.NextSerial = max(s.rec.NextSerial, p.in.Index*serialsPerEntry)
 		}
 		s.rec.NextSerial = max(s.rec.NextSerial, 1)
 	}
 }
 
-// settleOn adds the i-th replica of s, which must be active, to its node's usage. If the node is
+// indexReplica adds the i-th replica of s, which must be active, to its node's usage. If the node is
 // gone, it marks the replica as lost instead.
-func (p *pass) settleOn(s *service, i int) {
+func (p *pass) indexReplica(s *service, i int) {
 	r := s.replicas[i]
 	n := p.node(r.Node)
 	if p.isLost(s, r, n) {
@@ -296,17 +297,17 @@ func (p *pass) settleOn(s *service, i int) {
 		return
 	}
 	p.indexFence(s, r, n)
-	if n.down() || n.standing == nodeLeaves || n.standing == nodeDrains {
-		s.uprooted = true
+	if n.down() || n.status == nodeLeaving || n.status == nodeDraining {
+		s.onDisruptedNode = true
 	}
 	if s.spec == nil || s.spec.Mode != desired.Global {
-		n.apps++
+		n.nonGlobal++
 	}
 	spec := s.likelySpecOf(r)
 	n.occupy(spec, r.ID)
 	n.attach(s.networksFor(spec))
 	if r.Stop {
-		p.ends(s, r)
+		p.markEnding(s, r)
 	}
 }
 
@@ -353,16 +354,16 @@ func (n *node) occupy(spec *desired.Service, id string) {
 	}
 }
 
-// hand sets each node's serviceReplicas to its number of replicas of s, for the filters and the
-// ranking. It is called on demand, because few services place a replica in any one pass.
-func (p *pass) hand(s *service) {
-	if p.inHand == s {
+// countReplicas sets each node's serviceReplicas to its number of replicas of s, for the filters
+// and the ranking. It is called on demand, because few services place a replica in any one pass.
+func (p *pass) countReplicas(s *service) {
+	if p.counted == s {
 		return
 	}
-	for _, i := range p.touched {
-		p.nodes[i].here = 0
+	for _, i := range p.countedNodes {
+		p.nodes[i].serviceReplicas = 0
 	}
-	p.inHand, p.touched = s, p.touched[:0]
+	p.counted, p.countedNodes = s, p.countedNodes[:0]
 	for _, r := range s.replicas {
 		if i, ok := p.nodeAt[r.Node]; ok && !r.Phase.Final() {
 			p.countOn(i)
@@ -375,6 +376,6 @@ func (p *pass) hand(s *service) {
 
 // countOn counts one more replica of the service being placed on the i-th node.
 func (p *pass) countOn(i int) {
-	p.nodes[i].here++
-	p.touched = append(p.touched, i)
+	p.nodes[i].serviceReplicas++
+	p.countedNodes = append(p.countedNodes, i)
 }

@@ -11,9 +11,9 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// house pins each slot of s to the node that has its data, and marks the slots that must wait for
-// their data. A slot without data will get new volumes.
-func (p *pass) house(s *service) {
+// pinSlotsToData pins each slot of s to the node that has its data, and marks the slots that must
+// wait for their data. A slot without data will get new volumes.
+func (p *pass) pinSlotsToData(s *service) {
 	spec := s.fallback()
 	uses := s.usesOf(spec)
 	if len(uses) == 0 && p.volumes.unnamed[s.key] == nil {
@@ -24,38 +24,38 @@ func (p *pass) house(s *service) {
 		return
 	}
 	global := s.spec.Mode == desired.Global
-	allotted := make([]map[int]*dataSet, len(uses))
+	allotted := make([]map[int]*volumeCopy, len(uses))
 	for i, u := range uses {
 		if !global {
-			allotted[i] = p.divide(s, u)
+			allotted[i] = p.assignCopies(s, u)
 		}
 	}
 	for i := range s.slots {
 		sl := &s.slots[i]
-		var homes []*dataSet
+		var homes []*volumeCopy
 		missing := "" // why the slot may not start on its volumes yet
 		for at, u := range uses {
 			d := allotted[at][sl.number]
 			if global {
-				d = p.setOn(u.Engine, sl.pin)
+				d = p.copyOn(u.Engine, sl.pin)
 			}
 			if d != nil && !d.isVacant() {
 				homes = append(homes, d)
 			} else if missing == "" {
-				missing = p.mayBegin(s, u)
+				missing = p.emptyVolumeBlocker(s, u)
 			}
 			if d != nil && missing == "" && !global {
-				missing = p.unsure(sl, d, allotted[at], u.Home == "")
+				missing = p.uncertainCopyWait(sl, d, allotted[at], u.Home == "")
 			}
 		}
-		if d := p.unnamedOf(s, spec, sl); d != nil {
+		if d := p.unnamedCopyOf(s, spec, sl); d != nil {
 			homes = append(homes, d)
 			if missing == "" && !global {
-				missing = p.unsure(sl, d, nil, true)
+				missing = p.uncertainCopyWait(sl, d, nil, true)
 			}
 		}
 		if len(homes) > 0 {
-			p.settle(s, sl, homes)
+			p.pinToCopies(s, sl, homes)
 		}
 		if len(homes) == 0 && sl.pin == "" {
 			sl.pin = p.namedNode(uses)
@@ -71,25 +71,25 @@ func (p *pass) house(s *service) {
 // volume that is failing over from that node is not tied to it until the node is Ready again.
 func (p *pass) namedNode(uses []volumeUse) string {
 	for _, u := range uses {
-		if u.Node != "" && (p.acts(u.Node) || p.lostData(u.Engine) == nil) {
+		if u.Node != "" && (p.isReady(u.Node) || p.lostCopy(u.Engine) == nil) {
 			return u.Node
 		}
 	}
 	return ""
 }
 
-// housed reports whether every replica of s has its volumes, and runs on the node that x-jaco-home
-// or x-jaco-node names.
-func (p *pass) housed(s *service) bool {
-	if len(p.volumes.sets) == 0 {
+// volumesInPlace reports whether every replica of s has its volumes, and runs on the node that
+// x-jaco-home or x-jaco-node names.
+func (p *pass) volumesInPlace(s *service) bool {
+	if len(p.volumes.copies) == 0 {
 		return true
 	}
 	for _, u := range s.usesOf(s.spec) {
 		for i, r := range s.replicas {
-			if !u.together && slices.ContainsFunc(s.replicas[:i], func(o *cluster.Replica) bool { return o.Node == r.Node }) {
+			if !u.shared && slices.ContainsFunc(s.replicas[:i], func(o *cluster.Replica) bool { return o.Node == r.Node }) {
 				return false // two replicas share a copy, which the spec no longer allows
 			}
-			if d := p.setOn(u.Engine, r.Node); d == nil || d.State == cluster.VolumeMissing || u.Home != "" && u.Home != r.Node || u.Node != "" && u.Node != r.Node {
+			if d := p.copyOn(u.Engine, r.Node); d == nil || d.State == cluster.VolumeMissing || u.Home != "" && u.Home != r.Node || u.Node != "" && u.Node != r.Node {
 				return false
 			}
 		}
@@ -97,9 +97,9 @@ func (p *pass) housed(s *service) bool {
 	return true
 }
 
-// settle pins a slot to the node of its copies. It sets sl.why if they are unavailable or on
+// pinToCopies pins a slot to the node of its copies. It sets sl.why if they are unavailable or on
 // different nodes.
-func (p *pass) settle(s *service, sl *slot, homes []*dataSet) {
+func (p *pass) pinToCopies(s *service, sl *slot, homes []*volumeCopy) {
 	home := homes[0]
 	sl.home, sl.data, sl.pin, sl.why = home, homes, home.Node, reason{}
 	for _, d := range homes {
@@ -108,31 +108,31 @@ func (p *pass) settle(s *service, sl *slot, homes []*dataSet) {
 			sl.why = reasonf(cluster.ServiceVolumeUnavailable, "%s%s is on node %s, and %s on node %s: name one node for both with x-jaco-node, or %s",
 				itsVolume, home.Engine, home.Node, d.Engine, d.Node, d.GiveUpAdvice())
 		case sl.why.text == "":
-			sl.why = volumeReason(p.awayReason(d))
+			sl.why = volumeReason(p.unavailableReason(d))
 		}
 	}
-	if why := p.handover(homes); why.text != "" {
+	if why := p.finalPassReason(homes); why.text != "" {
 		sl.why = why
 	}
 	for _, r := range sl.replicas {
-		sl.settled = sl.settled || r.Node == home.Node && !neverRan(r)
+		sl.ranOnHome = sl.ranOnHome || r.Node == home.Node && !neverRan(r)
 	}
-	sl.settled = sl.settled || p.owns(s, home)
+	sl.ranOnHome = sl.ranOnHome || p.owns(s, home)
 }
 
-// divide assigns the copies of a volume to the slots of s, and returns them by slot number. Each
-// slot gets the copy that it used before. The remaining copies go to the slots without one, the
-// most recently used copy first. With x-jaco-home, only the copy on that node is considered.
-func (p *pass) divide(s *service, u volumeUse) map[int]*dataSet {
-	var sets []*dataSet
-	failingOver := p.lostData(u.Engine) != nil // if so, only the replacement copy is considered
-	for _, d := range p.volumes.sets[u.Engine] {
+// assignCopies assigns the copies of a volume to the slots of s, and returns them by slot number.
+// Each slot gets the copy that it used before. The remaining copies go to the slots without one,
+// the most recently used copy first. With x-jaco-home, only the copy on that node is considered.
+func (p *pass) assignCopies(s *service, u volumeUse) map[int]*volumeCopy {
+	var sets []*volumeCopy
+	failingOver := p.lostCopy(u.Engine) != nil // if so, only the replacement copy is considered
+	for _, d := range p.volumes.copies[u.Engine] {
 		if d.binds() && (u.Home == "" || u.Home == d.Node) && (!failingOver || d.State == cluster.VolumePlanned) {
 			sets = append(sets, d)
 		}
 	}
 	if u.Home != "" && len(sets) == 0 {
-		d := p.setOn(u.Engine, u.Home)
+		d := p.copyOn(u.Engine, u.Home)
 		if d != nil && d.State == cluster.VolumeSuperseded {
 			p.revive(d)
 		}
@@ -143,52 +143,52 @@ func (p *pass) divide(s *service, u volumeUse) map[int]*dataSet {
 			sets = append(sets, d)
 		}
 	}
-	found := map[int]*dataSet{}
+	found := map[int]*volumeCopy{}
 	if len(sets) == 0 {
 		return found
 	}
-	if u.together && slices.ContainsFunc(sets, func(d *dataSet) bool { return d.Begun }) {
+	if u.shared && slices.ContainsFunc(sets, func(d *volumeCopy) bool { return d.Begun }) {
 		// Replicas that share the volume use a copy with data, not an empty copy that was only
 		// planned.
-		sets = slices.DeleteFunc(sets, func(d *dataSet) bool { return !d.Begun && !d.used })
+		sets = slices.DeleteFunc(sets, func(d *volumeCopy) bool { return !d.Begun && !d.used })
 	}
-	taken := map[*dataSet]bool{}
-	take := func(sl *slot, d *dataSet) {
-		if d != nil && found[sl.number] == nil && (u.together || !taken[d]) {
+	taken := map[*volumeCopy]bool{}
+	take := func(sl *slot, d *volumeCopy) {
+		if d != nil && found[sl.number] == nil && (u.shared || !taken[d]) {
 			found[sl.number], taken[d] = d, true
 		}
 	}
 	for i := range s.slots { // first, the node that this pass has already chosen
 		if sl := &s.slots[i]; sl.home != nil {
-			take(sl, setOf(sets, sl.home.Node))
+			take(sl, copyOnNode(sets, sl.home.Node))
 		}
 	}
 	for i := range s.slots { // then, the node of the slot's current or last replica
 		sl := &s.slots[i]
-		take(sl, setOf(sets, p.lastNode(s, sl)))
+		take(sl, copyOnNode(sets, p.lastNode(s, sl)))
 	}
 	for i := range s.slots {
 		sl := &s.slots[i]
-		take(sl, newest(sets, func(d *dataSet) bool {
+		take(sl, newest(sets, func(d *volumeCopy) bool {
 			return d.Slot == sl.number && d.Binds() && p.owns(s, d) && !taken[d]
 		}))
 	}
 	for i := range s.slots {
 		sl := &s.slots[i]
-		take(sl, newest(sets, func(d *dataSet) bool { return d.Slot == sl.number && d.Binds() && !taken[d] }))
+		take(sl, newest(sets, func(d *volumeCopy) bool { return d.Slot == sl.number && d.Binds() && !taken[d] }))
 	}
 	for i := range s.slots {
 		sl := &s.slots[i]
-		take(sl, newest(sets, func(d *dataSet) bool { return !taken[d] }))
-		if u.together {
-			take(sl, newest(sets, func(*dataSet) bool { return true }))
+		take(sl, newest(sets, func(d *volumeCopy) bool { return !taken[d] }))
+		if u.shared {
+			take(sl, newest(sets, func(*volumeCopy) bool { return true }))
 		}
 	}
 	return found
 }
 
 // owns reports whether s was the last service to use d.
-func (p *pass) owns(s *service, d *dataSet) bool {
+func (p *pass) owns(s *service, d *volumeCopy) bool {
 	return d.Service == s.key.Service && d.Deployment == s.key.Deployment
 }
 
@@ -197,7 +197,7 @@ func (p *pass) owns(s *service, d *dataSet) bool {
 func (p *pass) lastNode(s *service, sl *slot) string {
 	node := ""
 	for _, r := range sl.replicas {
-		if p.volumes.records && s.specOf(r) == nil {
+		if p.volumes.hasRecords && s.specOf(r) == nil {
 			continue
 		}
 		if !neverRan(r) && len(s.usesOf(s.likelySpecOf(r))) > 0 {
@@ -210,8 +210,8 @@ func (p *pass) lastNode(s *service, sl *slot) string {
 	return node
 }
 
-// setOf returns the copy on the given node, or nil.
-func setOf(sets []*dataSet, node string) *dataSet {
+// copyOnNode returns the copy on the given node, or nil.
+func copyOnNode(sets []*volumeCopy, node string) *volumeCopy {
 	for _, d := range sets {
 		if d.Node == node {
 			return d
@@ -221,8 +221,8 @@ func setOf(sets []*dataSet, node string) *dataSet {
 }
 
 // newest returns the qualifying copy that ranks highest by cluster.CompareCopies, or nil.
-func newest(sets []*dataSet, qualifies func(*dataSet) bool) *dataSet {
-	var best *dataSet
+func newest(sets []*volumeCopy, qualifies func(*volumeCopy) bool) *volumeCopy {
+	var best *volumeCopy
 	for _, d := range sets {
 		if qualifies(d) && (best == nil || cluster.CompareCopies(&d.Volume, &best.Volume) > 0) {
 			best = d
@@ -231,19 +231,19 @@ func newest(sets []*dataSet, qualifies func(*dataSet) bool) *dataSet {
 	return best
 }
 
-// unnamedOf returns the slot's copy of an unnamed volume, or nil. It ignores a volume if spec
+// unnamedCopyOf returns the slot's copy of an unnamed volume, or nil. It ignores a volume if spec
 // mounts something else at its path. It prefers the copy on the node of the slot's latest replica,
 // and otherwise returns the newest copy.
-func (p *pass) unnamedOf(s *service, spec *desired.Service, sl *slot) *dataSet {
+func (p *pass) unnamedCopyOf(s *service, spec *desired.Service, sl *slot) *volumeCopy {
 	sets := p.volumes.unnamed[s.key]
 	if sets == nil {
 		return nil
 	}
-	qualifies := func(d *dataSet) bool {
+	qualifies := func(d *volumeCopy) bool {
 		return d.Slot == sl.number && d.binds() && !d.CoveredBy(spec) && (s.spec.Mode != desired.Global || d.Node == sl.pin)
 	}
 	for _, r := range slices.Backward(sl.replicas) {
-		d := newest(sets, func(d *dataSet) bool { return d.Node == r.Node && qualifies(d) })
+		d := newest(sets, func(d *volumeCopy) bool { return d.Node == r.Node && qualifies(d) })
 		if d != nil && !neverRan(r) {
 			return d
 		}
@@ -254,13 +254,13 @@ func (p *pass) unnamedOf(s *service, spec *desired.Service, sl *slot) *dataSet {
 	return newest(sets, qualifies)
 }
 
-// mayBegin returns why s may not create the volume empty, or "" if it may. It may not if the
-// intended data could exist somewhere else.
-func (p *pass) mayBegin(s *service, u volumeUse) string {
+// emptyVolumeBlocker returns why s may not create the volume empty, or "" if it may. It may not if
+// the intended data could exist somewhere else.
+func (p *pass) emptyVolumeBlocker(s *service, u volumeUse) string {
 	switch {
-	case u.External && !p.volumes.records:
+	case u.External && !p.volumes.hasRecords:
 		return ""
-	case u.External && slices.ContainsFunc(p.volumes.sets[u.Engine], (*dataSet).binds):
+	case u.External && slices.ContainsFunc(p.volumes.copies[u.Engine], (*volumeCopy).binds):
 		return fmt.Sprintf("%s%s is external, and another replica has it: x-jaco-shared: true lets several write to it on one node", itsVolume, u.Engine)
 	case u.External && u.Home == "":
 		return fmt.Sprintf("%s%s is external, and on no node: make it where the service is to run (docker volume create %s)", itsVolume, u.Engine, u.Engine)
@@ -268,10 +268,10 @@ func (p *pass) mayBegin(s *service, u volumeUse) string {
 		return fmt.Sprintf("%s%s is not on node %s, which x-jaco-home names: copy the data there, or take that line away", itsVolume, u.Engine, u.Home)
 	case u.Node != "" && p.node(u.Node) == nil:
 		return fmt.Sprintf("%s%s is to be on node %s, which is no member: correct x-jaco-node", itsVolume, u.Engine, u.Node)
-	case p.volumes.silent != "":
-		return p.untold(u.Engine)
+	case p.volumes.unreported != "":
+		return p.inventoryWait(u.Engine)
 	}
-	if u.From != "" && !u.Restores() && p.lostData(u.Engine) == nil && !slices.ContainsFunc(p.volumes.sets[u.Engine], (*dataSet).binds) { // if a copy exists, this is just an additional replica
+	if u.From != "" && !u.Restores() && p.lostCopy(u.Engine) == nil && !slices.ContainsFunc(p.volumes.copies[u.Engine], (*volumeCopy).binds) { // if a copy exists, this is just an additional replica
 		return fmt.Sprintf("%s%s, which x-jaco-from: %s means, is on no node: correct that line, or take it away to begin empty", itsVolume, u.Engine, u.From)
 	}
 	for _, l := range p.in.View.LeftVolumes {
@@ -290,8 +290,8 @@ func (p *pass) mayBegin(s *service, u volumeUse) string {
 	return ""
 }
 
-// awayReason returns why no replica can use d now, or "" if d is available.
-func (p *pass) awayReason(d *dataSet) string {
+// unavailableReason returns why no replica can use d now, or "" if d is available.
+func (p *pass) unavailableReason(d *volumeCopy) string {
 	where := itsVolume + d.Engine + " is on node " + d.Node
 	switch n := d.node; {
 	case !d.GivenUp.IsZero():
@@ -304,7 +304,7 @@ func (p *pass) awayReason(d *dataSet) string {
 	case n.down():
 		return where + ", which is down" + sinceText(n.since)
 	case d.State == cluster.VolumeMissing:
-		return fmt.Sprintf("%s%s is gone from node %s%s: %s", itsVolume, d.Engine, d.Node, sinceText(d.Since), d.MissingAdvice(p.copiesOf(d.Engine)))
+		return fmt.Sprintf("%s%s is gone from node %s%s: %s", itsVolume, d.Engine, d.Node, sinceText(d.Since), d.MissingAdvice(p.recordsOf(d.Engine)))
 	}
 	return ""
 }
@@ -316,18 +316,18 @@ func sinceText(t time.Time) string {
 	return " since " + t.UTC().Format(time.DateTime)
 }
 
-// leaveBehind stops the replicas whose data must not change any more. That applies during the final
+// stopWriters stops the replicas whose data must not change any more. That applies during the final
 // pass of a volume move, and on a node that is being removed, so that the data is consistent if the
 // user copies it later. It also stops the restores of cancelled failovers.
-func (p *pass) leaveBehind(s *service) {
+func (p *pass) stopWriters(s *service) {
 	for i := range s.slots {
 		sl := &s.slots[i]
 		p.stopCancelledRestore(s, sl)
 		if !sl.waits || sl.home == nil || sl.home.node == nil {
 			continue
 		}
-		why := p.handover(sl.data).text
-		if why == "" && sl.home.node.standing == nodeLeaves {
+		why := p.finalPassReason(sl.data).text
+		if why == "" && sl.home.node.status == nodeLeaving {
 			why = "its node leaves, and its data stays there"
 		}
 		if why == "" {
@@ -335,35 +335,36 @@ func (p *pass) leaveBehind(s *service) {
 		}
 		for _, r := range []*cluster.Replica{sl.old, sl.current} {
 			if r != nil && r.Node == sl.home.Node {
-				p.halt(s, sl, r, why)
+				p.stopReplica(s, sl, r, why)
 			}
 		}
 	}
 }
 
-// misfit adds a reason to s if a slot's data pins it to a node that its placement rules exclude.
-func (p *pass) misfit(s *service) {
+// reportPlacementConflict adds a reason to s if a slot's data pins it to a node that its placement
+// rules exclude.
+func (p *pass) reportPlacementConflict(s *service) {
 	q := p.request(s, s.spec)
-	if q.admitted == nil {
+	if q.eligible == nil {
 		return
 	}
 	for i := range s.slots {
 		sl := &s.slots[i]
 		at, known := p.nodeAt[sl.pin]
-		if sl.home == nil || sl.waits || !known || q.admitted[at] {
+		if sl.home == nil || sl.waits || !known || q.eligible[at] {
 			continue
 		}
 		r := fixedRefusal(s.spec, &p.nodes[at])
 		s.addReason(reasonVolume, reasonf(cluster.ServiceVolumeUnavailable, "%s%s is on node %s, which placement excludes (%s): change placement, or name another node with x-jaco-node, which moves the data there",
-			itsVolume, sl.home.Engine, sl.home.Node, describe(s.spec, r, 1)))
+			itsVolume, sl.home.Engine, sl.home.Node, describeRefusal(s.spec, r, 1)))
 		return
 	}
 }
 
-// othersData returns a copy on n that the requested replica would mount but must not use, or nil.
-// Examples are the copy of another slot, a superseded copy, and a copy that was given up.
-func (p *pass) othersData(q *request, n *node) *dataSet {
-	if q.slot == nil || len(p.volumes.sets) == 0 {
+// conflictingCopy returns a copy on n that the requested replica would mount but must not use, or
+// nil. Examples are the copy of another slot, a superseded copy, and a copy that was given up.
+func (p *pass) conflictingCopy(q *request, n *node) *volumeCopy {
+	if q.slot == nil || len(p.volumes.copies) == 0 {
 		return nil
 	}
 	for _, d := range p.volumes.unnamed[q.service.key] {
@@ -372,35 +373,35 @@ func (p *pass) othersData(q *request, n *node) *dataSet {
 		}
 	}
 	for _, u := range q.service.usesOf(q.spec) {
-		if d := p.setOn(u.Engine, n.name); d != nil && !slices.Contains(q.slot.data, d) && (d.IsCopy() || d.FailingOver() || (!u.together || p.lostData(u.Engine) != nil) && (d.binds() || d.isLeftover())) {
+		if d := p.copyOn(u.Engine, n.name); d != nil && !slices.Contains(q.slot.data, d) && (d.IsCopy() || d.FailingOver() || (!u.shared || p.lostCopy(u.Engine) != nil) && (d.binds() || d.isLeftover())) {
 			return d
 		}
 	}
 	return nil
 }
 
-// findHome checks again for existing data for a slot that has none, because this plan may have just
-// placed a service that shares its volume. It reports whether the slot may run now.
-func (p *pass) findHome(s *service, sl *slot, spec *desired.Service) bool {
+// refreshDataPin checks again for existing data for a slot that has none, because this plan may
+// have just placed a service that shares its volume. It reports whether the slot may run now.
+func (p *pass) refreshDataPin(s *service, sl *slot, spec *desired.Service) bool {
 	if sl.home != nil {
 		return true
 	}
-	if why := p.mayHaveData(sl); why != "" {
+	if why := p.newSlotInventoryWait(sl); why != "" {
 		s.addReason(reasonVolume, otherReason(why))
 		return false
 	}
-	var homes []*dataSet
+	var homes []*volumeCopy
 	for _, u := range s.usesOf(spec) {
-		d := p.setOn(u.Engine, sl.pin)
+		d := p.copyOn(u.Engine, sl.pin)
 		if s.spec.Mode != desired.Global {
-			d = p.divide(s, u)[sl.number]
+			d = p.assignCopies(s, u)[sl.number]
 		}
 		if d != nil && !d.isVacant() {
 			homes = append(homes, d)
 		}
 	}
 	if len(homes) > 0 {
-		p.settle(s, sl, homes)
+		p.pinToCopies(s, sl, homes)
 	}
 	if sl.why.text != "" {
 		s.addReason(reasonVolume, sl.why)
@@ -408,40 +409,40 @@ func (p *pass) findHome(s *service, sl *slot, spec *desired.Service) bool {
 	return sl.why.text == ""
 }
 
-// mayHaveData returns a reason to wait if the slot is new and a Ready node has not reported its
-// volumes yet, or else "". The slot may have run on that node before and left volumes that only its
-// image declares. Nodes report as soon as their engine responds, and a node whose engine does not
-// respond is not waited for.
-func (p *pass) mayHaveData(sl *slot) string {
-	if p.volumes.joined == "" || len(sl.replicas) > 0 {
+// newSlotInventoryWait returns a reason to wait if the slot is new and a Ready node has not
+// reported its volumes yet, or else "". The slot may have run on that node before and left volumes
+// that only its image declares. Nodes report as soon as their engine responds, and a node whose
+// engine does not respond is not waited for.
+func (p *pass) newSlotInventoryWait(sl *slot) string {
+	if p.volumes.unreportedReady == "" || len(sl.replicas) > 0 {
 		return ""
 	}
-	return "node " + p.volumes.joined + " has not told yet which volumes it has"
+	return "node " + p.volumes.unreportedReady + " has not told yet which volumes it has"
 }
 
-// placeWithTenants places a replica, preferring a node that also fits the services that must run on
+// placeColocated places a replica, preferring a node that also fits the services that must run on
 // the same node. If there is no such node, it places the replica on its own.
-func (p *pass) placeWithTenants(q *request, prefer string) int {
-	tenants := p.tenants(q.service, q.spec)
-	if len(tenants)+len(q.tenants) > 0 {
-		q.tenants, q.ranking = tenants, nil
+func (p *pass) placeColocated(q *request, prefer string) int {
+	tenants := p.colocatedSpecs(q.service, q.spec)
+	if len(tenants)+len(q.colocated) > 0 {
+		q.colocated, q.ranking = tenants, nil
 	}
 	i := p.place(q, prefer)
 	if i < 0 && len(tenants) > 0 {
-		q.tenants, q.ranking = nil, nil
+		q.colocated, q.ranking = nil, nil
 		i = p.place(q, prefer)
 	}
 	return i
 }
 
-// tenantRefusal refuses a node that cannot also run the services in q.colocated.
-func tenantRefusal(q *request, n *node) refusal {
-	if len(q.tenants) == 0 {
+// colocationRefusal refuses a node that cannot also run the services in q.colocated.
+func colocationRefusal(q *request, n *node) refusal {
+	if len(q.colocated) == 0 {
 		return refusal{}
 	}
 	cpu, memory := q.spec.Container.Resources.CPUReservation, q.spec.Container.Resources.MemoryReservation
 	usedCPU, usedMemory := n.load(q)
-	for _, t := range q.tenants {
+	for _, t := range q.colocated {
 		if r := fixedRefusal(t, n); r.kind != fits {
 			return r
 		}
@@ -457,11 +458,12 @@ func tenantRefusal(q *request, n *node) refusal {
 	return refusal{}
 }
 
-// tenants returns the services of the deployment that have no replicas yet and must run on the node
-// that is chosen for spec. They share a new volume with spec, or use its network namespace.
-func (p *pass) tenants(s *service, spec *desired.Service) []*desired.Service {
+// colocatedSpecs returns the services of the deployment that have no replicas yet and must run on
+// the node that is chosen for spec. They share a new volume with spec, or use its network
+// namespace.
+func (p *pass) colocatedSpecs(s *service, spec *desired.Service) []*desired.Service {
 	uses := s.usesOf(spec)
-	if len(uses) == 0 && len(p.joiners(s)) == 0 {
+	if len(uses) == 0 && len(p.networkUsers(s)) == 0 {
 		return nil
 	}
 	var out []*desired.Service
@@ -470,8 +472,8 @@ func (p *pass) tenants(s *service, spec *desired.Service) []*desired.Service {
 		if other == nil || other == s || other.spec == nil || other.spec.Mode == desired.Global || len(other.replicas) > 0 {
 			continue
 		}
-		shares := p.owner(other) == s || slices.ContainsFunc(other.usesOf(other.spec), func(o volumeUse) bool {
-			return slices.ContainsFunc(uses, func(u volumeUse) bool { return u.Engine == o.Engine && len(p.volumes.sets[u.Engine]) == 0 })
+		shares := p.networkOwner(other) == s || slices.ContainsFunc(other.usesOf(other.spec), func(o volumeUse) bool {
+			return slices.ContainsFunc(uses, func(u volumeUse) bool { return u.Engine == o.Engine && len(p.volumes.copies[u.Engine]) == 0 })
 		})
 		if shares {
 			out = append(out, other.spec)

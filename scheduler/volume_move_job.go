@@ -12,8 +12,8 @@ import (
 // pass. The final pass cannot finish while the job writes, so the services keep running until the
 // job ends. No new run starts meanwhile, because overlapping runs could postpone the move
 // indefinitely.
-func (p *pass) moveWaitsForJob(m *dataMove) bool {
-	run := cmp.Or(p.runUsing(m.sets), p.migrationUsing(m.services))
+func (p *pass) moveWaitsForJob(m *volumeMove) bool {
+	run := cmp.Or(p.runUsing(m.sources), p.migrationUsing(m.services))
 	if run == nil {
 		return false
 	}
@@ -30,7 +30,7 @@ func (p *pass) moveWaitsForJob(m *dataMove) bool {
 }
 
 // runUsing returns an unfinished run of a job that mounts one of the volumes, or nil.
-func (p *pass) runUsing(sets []*dataSet) *cluster.Replica {
+func (p *pass) runUsing(sets []*volumeCopy) *cluster.Replica {
 	for _, s := range p.services {
 		for _, r := range s.replicas {
 			spec := s.likelySpecOf(r)
@@ -38,7 +38,7 @@ func (p *pass) runUsing(sets []*dataSet) *cluster.Replica {
 				continue
 			}
 			engines := p.in.View.EngineVolumes(r)
-			if slices.ContainsFunc(sets, func(d *dataSet) bool {
+			if slices.ContainsFunc(sets, func(d *volumeCopy) bool {
 				return d.Node == r.Node && (slices.Contains(engines, d.Engine) || d.Unnamed() && p.owns(s, d))
 			}) {
 				return r
@@ -52,7 +52,7 @@ func (p *pass) runUsing(sets []*dataSet) *cluster.Replica {
 func (p *pass) migrationUsing(services []*service) *cluster.Replica {
 	for _, s := range services {
 		for _, m := range p.migrations[s.key.Deployment] {
-			if slices.Contains(m.uses, s.key.Service) && p.acts(m.run.Node) {
+			if slices.Contains(m.uses, s.key.Service) && p.isReady(m.run.Node) {
 				return m.run
 			}
 		}

@@ -41,7 +41,7 @@ func (p *pass) runJob(s *service) {
 	running := sl.running()
 	if running != nil && running.Due.IsZero() {
 		if !running.Stop && !p.keepsForMigration(s, running) {
-			p.halt(s, sl, running, "the service is a job with triggers now")
+			p.stopReplica(s, sl, running, "the service is a job with triggers now")
 		}
 		return
 	}
@@ -58,22 +58,22 @@ func (p *pass) runJob(s *service) {
 	case running != nil:
 		s.rec.Decided = decided
 		p.watchRun(s, sl, running)
-	case !start.IsZero() && again(sl.last) && sl.last.Request != cluster.RunID{}:
+	case !start.IsZero() && shouldRetryRun(sl.last) && sl.last.Request != cluster.RunID{}:
 		p.repeatRun(s, sl) // a later scheduled run does not replace a requested run
-	case request != nil && !again(sl.last) && (start.IsZero() || waited(sl.last, start) && request.CreatedAt.Before(start)):
+	case request != nil && !shouldRetryRun(sl.last) && (start.IsZero() || dueDuringRun(sl.last, start) && request.CreatedAt.Before(start)):
 		if start.IsZero() {
 			s.rec.Decided = decided
 		}
-		p.startRun(s, sl, verdict{due: request.SignedAt, request: request.ID, why: request.Signer + " asks for it by " + request.Tag})
+		p.startRun(s, sl, startDecision{due: request.SignedAt, request: request.ID, why: request.Signer + " asks for it by " + request.Tag})
 	case !start.IsZero():
-		if p.startRun(s, sl, verdict{due: start, why: "due at " + clockText(start)}) {
+		if p.startRun(s, sl, startDecision{due: start, why: "due at " + clockText(start)}) {
 			s.rec.Decided = decided
 		}
 	default:
 		s.rec.Decided = decided
 		p.repeatRun(s, sl)
 	}
-	p.forgetRuns(s, sl)
+	p.pruneRuns(s, sl)
 }
 
 // running returns the slot's first active replica, or nil.
@@ -114,11 +114,11 @@ func (p *pass) dueRun(s *service, sl *slot, running *cluster.Replica) (decided, 
 			continue
 		}
 		decided = latest(decided, due)
-		missed := p.now.Sub(due) > missedAfter && !waited(sl.last, due)
+		missed := p.now.Sub(due) > missedAfter && !dueDuringRun(sl.last, due)
 		switch {
 		case running != nil:
 			queued = queued || schedule.Queue
-		case ran(sl, due), missed && schedule.SkipMissed:
+		case alreadyRan(sl, due), missed && schedule.SkipMissed:
 		default:
 			start = latest(start, due)
 		}
@@ -136,19 +136,19 @@ func latest(a, b time.Time) time.Time {
 	return b
 }
 
-// waited reports whether the time due fell within the run last.
-func waited(last *cluster.Replica, due time.Time) bool {
+// dueDuringRun reports whether the time due fell within the run last.
+func dueDuringRun(last *cluster.Replica, due time.Time) bool {
 	return last != nil && due.After(last.CreatedAt) && !due.After(last.FinishedAt)
 }
 
-// ran reports whether the slot has a record of a scheduled run for the time due.
-func ran(sl *slot, due time.Time) bool {
+// alreadyRan reports whether the slot has a record of a scheduled run for the time due.
+func alreadyRan(sl *slot, due time.Time) bool {
 	return slices.ContainsFunc(sl.replicas, func(r *cluster.Replica) bool { return r.Due.Equal(due) && r.Request == cluster.RunID{} })
 }
 
 // startRun creates a run and reports whether it succeeded. If a prerequisite is missing, it adds
 // the reason to s.
-func (p *pass) startRun(s *service, sl *slot, v verdict) bool {
+func (p *pass) startRun(s *service, sl *slot, v startDecision) bool {
 	if why := p.unreadyDependency(s); why != "" {
 		s.addReason(reasonGate, otherReason(why))
 		return false
@@ -163,9 +163,9 @@ func (p *pass) startRun(s *service, sl *slot, v verdict) bool {
 	return p.create(s, sl, s.spec, v)
 }
 
-// again reports whether the slot's last run should be retried, because it was lost or its node
-// rejected it.
-func again(last *cluster.Replica) bool {
+// shouldRetryRun reports whether the slot's last run should be retried, because it was lost or its
+// node rejected it.
+func shouldRetryRun(last *cluster.Replica) bool {
 	return last != nil && !last.Due.IsZero() && (last.Phase == cluster.Lost || last.Phase == cluster.Rejected && last.Attempt+1 < maxStarts)
 }
 
@@ -176,8 +176,8 @@ func (p *pass) repeatRun(s *service, sl *slot) {
 	if last == nil || last.Due.IsZero() || last.Succeeded() {
 		return
 	}
-	if again(last) {
-		v := p.restart(s, s.spec, last)
+	if shouldRetryRun(last) {
+		v := p.decideRestart(s, s.spec, last)
 		if p.now.Before(v.at) {
 			p.out.wakeAt(v.at)
 			return
@@ -186,7 +186,7 @@ func (p *pass) repeatRun(s *service, sl *slot) {
 		p.startRun(s, sl, v)
 		return
 	}
-	why := because(last)
+	why := causeSuffix(last)
 	if last.Stop {
 		why = fmt.Sprintf(": it did not start within %s", progressDeadline)
 	}
@@ -196,11 +196,11 @@ func (p *pass) repeatRun(s *service, sl *slot) {
 // watchRun stops a run that cannot start within progressDeadline, and adds a reason if a scheduled
 // run was skipped because r is still running.
 func (p *pass) watchRun(s *service, sl *slot, r *cluster.Replica) {
-	if r.Reason != "" && r.StartedAt.IsZero() && !r.Stop && p.acts(r.Node) {
+	if r.Reason != "" && r.StartedAt.IsZero() && !r.Stop && p.isReady(r.Node) {
 		if at := p.deadline(r.CreatedAt, progressDeadline); p.now.Before(at) {
 			p.out.wakeAt(at)
 		} else {
-			p.halt(s, sl, r, "it cannot start"+because(r))
+			p.stopReplica(s, sl, r, "it cannot start"+causeSuffix(r))
 		}
 	}
 	at, since := s.rec.Decided, r.Due
@@ -213,13 +213,13 @@ func (p *pass) watchRun(s *service, sl *slot, r *cluster.Replica) {
 	}
 }
 
-// forgetRuns removes the records of runs that were retried or are not among the newest keptRuns.
-func (p *pass) forgetRuns(s *service, sl *slot) {
-	opener, kept, later := s.opener(), 0, new(cluster.Replica)
+// pruneRuns removes the records of runs that were retried or are not among the newest keptRuns.
+func (p *pass) pruneRuns(s *service, sl *slot) {
+	opener, kept, later := s.dependencyProof(), 0, new(cluster.Replica)
 	for _, r := range slices.Backward(sl.replicas) {
 		repeated := r.Due.Equal(later.Due) && r.Request == later.Request
 		later = r
-		if kept++; kept <= keptRuns && !repeated || !r.Phase.Final() || p.lost[r] || r == sl.keeper || r == opener {
+		if kept++; kept <= keptRuns && !repeated || !r.Phase.Final() || p.lost[r] || r == sl.dataRecord || r == opener {
 			continue
 		}
 		p.out.remove(s, r, "a later run is known")

@@ -69,7 +69,8 @@ func TestTakeBack(t *testing.T) {
 	}
 }
 
-// TestWrongClockTakesNothingBack: a good revision is not held for what a node rejects that does not know it yet.
+// TestWrongClockTakesNothingBack: a good revision is not held for what a node rejects that does not
+// know it yet.
 func TestWrongClockTakesNothingBack(t *testing.T) {
 	m := newSim(t, "n1")
 	m.volumes.format = cluster.FormatNewest

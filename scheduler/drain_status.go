@@ -18,7 +18,7 @@ func Drains(in Input) map[string]*cluster.DrainStatus {
 	p := newPass(in)
 	drains := map[string]*cluster.DrainStatus{}
 	for i := range p.nodes {
-		if n := &p.nodes[i]; n.standing == nodeDrains {
+		if n := &p.nodes[i]; n.status == nodeDraining {
 			drains[n.name] = &cluster.DrainStatus{Stays: []cluster.StayingReplica{}}
 		}
 	}
@@ -26,14 +26,14 @@ func Drains(in Input) map[string]*cluster.DrainStatus {
 		if s.spec != nil && len(drains) > 0 {
 			p.chooseSlots(s)
 			s.needsWork = true
-			p.keepRooms(s)
+			p.reserveFreed(s)
 		}
 	}
 	p.drain(p.services)
 	for _, global := range []bool{false, true} { // global services come last, because their status depends on the others
 		for _, s := range p.services {
 			if (s.spec != nil && s.spec.Mode == desired.Global) == global {
-				p.noteDrain(s, drains)
+				p.addDrainStatus(s, drains)
 			}
 		}
 	}
@@ -53,14 +53,14 @@ func drainsAny(v *cluster.View) bool {
 	return false
 }
 
-// noteDrain counts the replicas of s that are leaving drained nodes, and lists those that stay.
-func (p *pass) noteDrain(s *service, drains map[string]*cluster.DrainStatus) {
+// addDrainStatus counts the replicas of s that are leaving drained nodes, and lists those that stay.
+func (p *pass) addDrainStatus(s *service, drains map[string]*cluster.DrainStatus) {
 	for _, r := range s.replicas {
 		d := drains[r.Node]
 		if d == nil || !active(r) {
 			continue
 		}
-		why := p.staysFor(s, r, d)
+		why := p.drainBlocker(s, r, d)
 		if why != "" {
 			d.Stays = append(d.Stays, cluster.StayingReplica{Replica: fmt.Sprintf("%s/%s.%d", r.Deployment, r.Service, r.Slot), Reason: why})
 		}
@@ -70,9 +70,9 @@ func (p *pass) noteDrain(s *service, drains map[string]*cluster.DrainStatus) {
 	}
 }
 
-// staysFor returns why a replica stays on its drained node and what the user can do about it. It
+// drainBlocker returns why a replica stays on its drained node and what the user can do about it. It
 // returns "" if the replica is leaving.
-func (p *pass) staysFor(s *service, r *cluster.Replica, d *cluster.DrainStatus) string {
+func (p *pass) drainBlocker(s *service, r *cluster.Replica, d *cluster.DrainStatus) string {
 	i := slices.IndexFunc(s.slots, func(sl slot) bool { return sl.number == r.Slot })
 	switch {
 	case s.untouchable:
@@ -88,27 +88,27 @@ func (p *pass) staysFor(s *service, r *cluster.Replica, d *cluster.DrainStatus) 
 	case sl.current != r:
 		return ""
 	case s.spec.Mode == desired.Global:
-		return p.globalStaysFor(s, r, d)
+		return p.globalDrainBlocker(s, r, d)
 	case sl.home != nil:
 		return fmt.Sprintf("its volume %s is here: it starts again with the node; to move it, name the other node with x-jaco-node", sl.home.Engine)
 	case runsOnce(s.spec):
 		return "it runs once: wait for its end"
-	case p.owner(s) != nil:
-		return "it has the network of " + p.owner(s).key.Service + ", and follows that"
+	case p.networkOwner(s) != nil:
+		return "it has the network of " + p.networkOwner(s).key.Service + ", and follows that"
 	}
 	q := p.request(s, s.spec)
-	q.pin, q.slot, q.leaving, q.frees, q.tenants = "", sl, r, false, p.joinerSpecs(s)
-	p.hand(s)
-	return fmt.Sprintf("no other node can take it (%s): it starts again with this one; to move it, make room or change its placement", p.refusals(q, r.Node))
+	q.pin, q.slot, q.leaving, q.stopsFirst, q.colocated = "", sl, r, false, p.networkUserSpecs(s)
+	p.countReplicas(s)
+	return fmt.Sprintf("no other node can take it (%s): it starts again with this one; to move it, make room or change its placement", p.describeRefusals(q, r.Node))
 }
 
-// globalStaysFor is drainBlocker for a replica of a global service.
-func (p *pass) globalStaysFor(s *service, r *cluster.Replica, d *cluster.DrainStatus) string {
+// globalDrainBlocker is drainBlocker for a replica of a global service.
+func (p *pass) globalDrainBlocker(s *service, r *cluster.Replica, d *cluster.DrainStatus) string {
 	elsewhere := slices.ContainsFunc(s.replicas, func(o *cluster.Replica) bool { return o.Node != r.Node && active(o) && !o.Stop })
 	switch {
 	case !elsewhere:
 		return "no other node runs its service"
-	case d.Moving == 0 && p.node(r.Node).apps > 0:
+	case d.Moving == 0 && p.node(r.Node).nonGlobal > 0:
 		return "its service runs on every node, and ends here last"
 	}
 	return ""

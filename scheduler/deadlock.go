@@ -19,22 +19,22 @@ type mover struct {
 type movers struct {
 	on    map[string][]mover
 	spare map[*service]int // how many more slots of each service may be replaced at once
-	// more caches the additional resources that a node's movers need after their update, by node
-	// index. It is cleared whenever a mover stops.
-	more map[int]need
+	// extraNeed caches the additional resources that a node's movers need after their update, by
+	// node index. It is cleared whenever a mover stops.
+	extraNeed map[int]need
 }
 
-// exchange resolves resource deadlocks between rollouts. For example, two services swap their host
-// ports, or a service waits for a dependency that needs the service's resources. Neither can go
-// first, so the old replicas stop together, provided that all their replacements then fit.
-func (p *pass) exchange() {
+// resolveDeadlocks resolves resource deadlocks between rollouts. For example, two services swap
+// their host ports, or a service waits for a dependency that needs the service's resources. Neither
+// can go first, so the old replicas stop together, provided that all their replacements then fit.
+func (p *pass) resolveDeadlocks() {
 	var others *movers
 	for _, s := range p.services {
 		hopeless := false // set once a new slot cannot be helped, because all new slots are alike
 		for i := range s.slots {
 			sl := &s.slots[i]
 			isNew := len(sl.replicas) == 0 && sl.pin == ""
-			if !sl.stuck || s.fallback() != s.spec || isNew && hopeless || p.roomComes(s, sl) {
+			if !sl.stuck || s.fallback() != s.spec || isNew && hopeless || p.recheckStuck(s, sl) {
 				continue
 			}
 			if others == nil {
@@ -48,12 +48,12 @@ func (p *pass) exchange() {
 }
 
 func (p *pass) movers() *movers {
-	all := &movers{on: map[string][]mover{}, spare: map[*service]int{}, more: map[int]need{}}
+	all := &movers{on: map[string][]mover{}, spare: map[*service]int{}, extraNeed: map[int]need{}}
 	for _, s := range p.services {
 		if s.spec == nil || !s.needsWork || s.rec.Rollout.State != cluster.RolloutProgressing || s.order() == desired.StartFirst && s.spec.Update.OrderGiven {
 			continue
 		}
-		blocked := p.blocked(s, map[*service]bool{})
+		blocked := p.dependsOnStuck(s, map[*service]bool{})
 		if !blocked && !slices.ContainsFunc(s.slots, func(sl slot) bool { return sl.stuck }) {
 			continue
 		}
@@ -61,8 +61,8 @@ func (p *pass) movers() *movers {
 		if s.spec.Update.Parallelism > 0 {
 			all.spare[s] = s.spec.Update.Parallelism - p.progress(s).inFlight
 		}
-		for _, sl := range p.waiting(s) {
-			if why, _ := p.awaitsImage(s, sl.old); why == "" && (blocked || sl.stuck) && p.findHome(s, sl, s.spec) {
+		for _, sl := range p.updateQueue(s) {
+			if why, _ := p.imageWait(s, sl.old); why == "" && (blocked || sl.stuck) && p.refreshDataPin(s, sl, s.spec) {
 				all.on[sl.old.Node] = append(all.on[sl.old.Node], mover{s, sl})
 			}
 		}
@@ -70,9 +70,9 @@ func (p *pass) movers() *movers {
 	return all
 }
 
-// beside returns first, followed by the movers on a node that may stop together with it without
+// groupWith returns first, followed by the movers on a node that may stop together with it without
 // exceeding their update parallelism.
-func (all *movers) beside(first mover, node string) []mover {
+func (all *movers) groupWith(first mover, node string) []mover {
 	group, taken := []mover{first}, map[*service]int{}
 	if first.slot.old != nil {
 		taken[first.service]++
@@ -86,24 +86,24 @@ func (all *movers) beside(first mover, node string) []mover {
 	return group
 }
 
-// moved records that a mover's old replica is being stopped.
-func (all *movers) moved(m mover) {
+// markStopped records that a mover's old replica is being stopped.
+func (all *movers) markStopped(m mover) {
 	node := m.slot.old.Node
-	clear(all.more)
+	clear(all.extraNeed)
 	all.spare[m.service]--
 	all.on[node] = slices.DeleteFunc(all.on[node], func(o mover) bool { return o == m })
 }
 
-// blocked reports whether s depends, directly or indirectly, on a service that has no room for a
-// replica.
-func (p *pass) blocked(s *service, seen map[*service]bool) bool {
+// dependsOnStuck reports whether s depends, directly or indirectly, on a service that has no room
+// for a replica.
+func (p *pass) dependsOnStuck(s *service, seen map[*service]bool) bool {
 	if seen[s] || s.spec == nil || p.unreadyDependency(s) == "" {
 		return false
 	}
 	seen[s] = true
 	return slices.ContainsFunc(s.spec.DependsOn, func(d desired.Dependency) bool {
 		on := p.byKey[cluster.ServiceKey{Deployment: s.key.Deployment, Service: d.Service}]
-		return d.Required && on != nil && (slices.ContainsFunc(on.slots, func(sl slot) bool { return sl.stuck }) || p.blocked(on, seen))
+		return d.Required && on != nil && (slices.ContainsFunc(on.slots, func(sl slot) bool { return sl.stuck }) || p.dependsOnStuck(on, seen))
 	})
 }
 
@@ -115,10 +115,10 @@ func (p *pass) exchangeFor(first mover, others *movers) bool {
 		if len(others.on[n.name]) == 0 || first.slot.old != nil && first.slot.old.Node != n.name {
 			continue
 		}
-		if first.slot.old == nil && !p.roomBeside(first, others, i) {
+		if first.slot.old == nil && !p.fitsAfterExchange(first, others, i) {
 			continue // a cheap check, because thousands of slots may lack room
 		}
-		group := others.beside(first, n.name)
+		group := others.groupWith(first, n.name)
 		if len(group) == 1 || !p.fitTogether(group, i) {
 			continue
 		}
@@ -130,7 +130,7 @@ func (p *pass) exchangeFor(first mover, others *movers) bool {
 		for _, m := range group {
 			m.slot.stuck, m.service.reasons[reasonUnplaced] = false, reason{}
 			if m.slot.old != nil {
-				others.moved(m)
+				others.markStopped(m)
 				p.makeRoom(m.service, m.slot)
 			}
 		}
@@ -139,17 +139,17 @@ func (p *pass) exchangeFor(first mover, others *movers) bool {
 	return false
 }
 
-// roomBeside reports whether the i-th node has enough CPU and memory for a new slot once all its
-// movers have been replaced.
-func (p *pass) roomBeside(first mover, others *movers, i int) bool {
+// fitsAfterExchange reports whether the i-th node has enough CPU and memory for a new slot once all
+// its movers have been replaced.
+func (p *pass) fitsAfterExchange(first mover, others *movers, i int) bool {
 	n := &p.nodes[i]
-	more, known := others.more[i]
+	more, known := others.extraNeed[i]
 	if !known {
-		for _, m := range others.beside(first, n.name)[1:] {
+		for _, m := range others.groupWith(first, n.name)[1:] {
 			had, wants := needOf(m.service.likelySpecOf(m.slot.old)), needOf(m.service.spec)
 			more.cpu, more.memory = more.cpu+wants.cpu-had.cpu, more.memory+wants.memory-had.memory
 		}
-		others.more[i] = more
+		others.extraNeed[i] = more
 	}
 	wants := needOf(first.service.spec)
 	return n.usedCPU-n.endingCPU+more.cpu+wants.cpu <= n.cpu && n.usedMemory-n.endingMemory+more.memory+wants.memory <= n.memory
@@ -161,7 +161,7 @@ func (p *pass) fitTogether(group []mover, i int) bool {
 	n := &p.nodes[i]
 	cpu, memory := n.usedCPU-n.endingCPU, n.usedMemory-n.endingMemory
 	gone, ports := slices.Clone(n.ending), []desired.Port{}
-	for _, k := range n.kept {
+	for _, k := range n.reservations {
 		if !slices.ContainsFunc(group, func(m mover) bool { return m.slot == k.slot }) {
 			cpu, memory, ports = cpu+k.cpu, memory+k.memory, append(ports, k.ports...)
 		}
@@ -183,7 +183,7 @@ func (p *pass) fitTogether(group []mover, i int) bool {
 		}
 	}
 	for _, m := range group {
-		if !p.mayMoveOn(m, i) {
+		if !p.fitsIgnoringResources(m, i) {
 			return false
 		}
 		for _, port := range needOf(m.service.spec).ports {
@@ -196,17 +196,17 @@ func (p *pass) fitTogether(group []mover, i int) bool {
 	return true
 }
 
-// mayMoveOn reports whether the i-th node can take the slot's next replica, apart from CPU, memory
-// and host ports.
-func (p *pass) mayMoveOn(m mover, i int) bool {
+// fitsIgnoringResources reports whether the i-th node can take the slot's next replica, apart from
+// CPU, memory and host ports.
+func (p *pass) fitsIgnoringResources(m mover, i int) bool {
 	q := p.request(m.service, m.service.spec)
-	q.pin, q.slot, q.leaving, q.frees = m.slot.pin, m.slot, m.slot.old, m.slot.old != nil
-	p.hand(m.service)
-	switch r := p.refuse(q, i); r.kind {
+	q.pin, q.slot, q.leaving, q.stopsFirst = m.slot.pin, m.slot, m.slot.old, m.slot.old != nil
+	p.countReplicas(m.service)
+	switch r := p.filterNode(q, i); r.kind {
 	case fits:
 		return true
 	case refusedMemory, refusedCPU, refusedPort:
-		return !m.slot.drains && p.nodes[i].standing.keeps() && meshRefusal(q, &p.nodes[i]).kind == fits
+		return !m.slot.drains && p.nodes[i].status.keepsReplicas() && meshRefusal(q, &p.nodes[i]).kind == fits
 	default:
 		return false
 	}

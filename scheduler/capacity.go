@@ -27,67 +27,67 @@ func needOf(spec *desired.Service) need {
 	return n
 }
 
-// keptRoom is a reservation for the replacement of a replica that was stopped first. It prevents
+// reservation is a reservation for the replacement of a replica that was stopped first. It prevents
 // other slots from taking the freed resources.
-type keptRoom struct {
+type reservation struct {
 	slot *slot
 	need
 	// held is what the stopping replica still occupies.
 	held need
 }
 
-// keepRoom reserves resources on the node of the stopped replica r for its replacement, unless the
+// reserveFor reserves resources on the node of the stopped replica r for its replacement, unless the
 // replacement may not run there.
-func (p *pass) keepRoom(s *service, sl *slot, r *cluster.Replica) {
+func (p *pass) reserveFor(s *service, sl *slot, r *cluster.Replica) {
 	n, spec := p.node(r.Node), s.fallback()
-	if !s.madeRoom(r) || n == nil || !n.standing.keeps() || fixedRefusal(spec, n).kind != fits {
+	if !s.madeRoom(r) || n == nil || !n.status.keepsReplicas() || fixedRefusal(spec, n).kind != fits {
 		return
 	}
-	k := keptRoom{slot: sl, need: needOf(spec)}
+	k := reservation{slot: sl, need: needOf(spec)}
 	if active(r) {
 		k.held = needOf(s.likelySpecOf(r))
 	}
-	n.kept, p.keeps = append(n.kept, k), true
+	n.reservations, p.hasReservations = append(n.reservations, k), true
 }
 
 // madeRoom reports whether the stopped replica r has an outdated spec, and so was stopped for an
 // update.
 func (s *service) madeRoom(r *cluster.Replica) bool { return r.SpecHash != s.spec.SpecHash }
 
-// keepRooms rebuilds the reservations of s from the state. It also marks old replicas that already
-// have a replacement as ending.
-func (p *pass) keepRooms(s *service) {
+// reserveFreed rebuilds the reservations of s from the state. It also marks old replicas that
+// already have a replacement as ending.
+func (p *pass) reserveFreed(s *service) {
 	if s.triggered() {
 		return
 	}
 	for i := range s.slots {
 		sl := &s.slots[i]
 		if sl.paired() {
-			p.ends(s, sl.old)
+			p.markEnding(s, sl.old)
 		}
 		if sl.old != nil || sl.current != nil || sl.waits || len(sl.replicas) == 0 {
 			continue
 		}
 		if r := sl.replicas[len(sl.replicas)-1]; r.Stop {
-			p.keepRoom(s, sl, r)
+			p.reserveFor(s, sl, r)
 		}
 	}
 }
 
-// useRoom drops the reservations of a slot that has a replica again.
-func (p *pass) useRoom(sl *slot) {
-	if !p.keeps {
+// dropReservations drops the reservations of a slot that has a replica again.
+func (p *pass) dropReservations(sl *slot) {
+	if !p.hasReservations {
 		return
 	}
 	for i := range p.nodes {
-		if n := &p.nodes[i]; len(n.kept) > 0 {
-			n.kept = slices.DeleteFunc(n.kept, func(k keptRoom) bool { return k.slot == sl })
+		if n := &p.nodes[i]; len(n.reservations) > 0 {
+			n.reservations = slices.DeleteFunc(n.reservations, func(k reservation) bool { return k.slot == sl })
 		}
 	}
 }
 
-// ends records that a replica is ending, so its resources will soon be free.
-func (p *pass) ends(s *service, r *cluster.Replica) {
+// markEnding records that a replica is ending, so its resources will soon be free.
+func (p *pass) markEnding(s *service, r *cluster.Replica) {
 	n := p.node(r.Node)
 	if n == nil || slices.Contains(n.ending, r.ID) {
 		return
@@ -101,18 +101,18 @@ func (p *pass) ends(s *service, r *cluster.Replica) {
 // load returns the CPU and memory on n that are not available to the replica that q requests.
 func (n *node) load(q *request) (cpu, memory int64) {
 	cpu, memory = n.usedCPU, n.usedMemory
-	if q.later {
+	if q.afterEnding {
 		cpu, memory = cpu-n.endingCPU, memory-n.endingMemory
 	}
-	if q.frees && q.leaving != nil && q.leaving.Node == n.name && (!q.later || !slices.Contains(n.ending, q.leaving.ID)) {
+	if q.stopsFirst && q.leaving != nil && q.leaving.Node == n.name && (!q.afterEnding || !slices.Contains(n.ending, q.leaving.ID)) {
 		old := needOf(q.service.likelySpecOf(q.leaving))
 		cpu, memory = cpu-old.cpu, memory-old.memory
 	}
-	for i := range n.kept {
-		k := &n.kept[i]
+	for i := range n.reservations {
+		k := &n.reservations[i]
 		switch {
 		case k.slot == q.slot:
-		case q.later:
+		case q.afterEnding:
 			cpu, memory = cpu+k.cpu, memory+k.memory
 		default:
 			cpu, memory = cpu+max(0, k.cpu-k.held.cpu), memory+max(0, k.memory-k.held.memory)
@@ -121,9 +121,9 @@ func (n *node) load(q *request) (cpu, memory int64) {
 	return cpu, memory
 }
 
-// roomRefusal refuses a node that lacks the CPU or memory that the spec reserves. A spec without
+// capacityRefusal refuses a node that lacks the CPU or memory that the spec reserves. A spec without
 // reservations fits anywhere, even on a node whose capacity is not known yet.
-func roomRefusal(q *request, n *node) refusal {
+func capacityRefusal(q *request, n *node) refusal {
 	want := &q.spec.Container.Resources
 	if want.MemoryReservation <= 0 && want.CPUReservation <= 0 {
 		return refusal{}
@@ -140,7 +140,7 @@ func roomRefusal(q *request, n *node) refusal {
 
 // portRefusal refuses a node on which one of the spec's host ports is in use or reserved.
 func portRefusal(q *request, n *node) refusal {
-	if len(n.ports)+len(n.kept) == 0 {
+	if len(n.ports)+len(n.reservations) == 0 {
 		return refusal{}
 	}
 	for i, port := range q.spec.Container.Ports {
@@ -148,13 +148,13 @@ func portRefusal(q *request, n *node) refusal {
 			continue
 		}
 		for _, use := range n.ports {
-			freed := q.frees && q.leaving != nil && use.owner == q.leaving.ID || q.later && slices.Contains(n.ending, use.owner)
+			freed := q.stopsFirst && q.leaving != nil && use.owner == q.leaving.ID || q.afterEnding && slices.Contains(n.ending, use.owner)
 			if !freed && portsClash(port, use.port) {
 				return refusal{kind: refusedPort, at: i}
 			}
 		}
-		for j := range n.kept {
-			k := &n.kept[j]
+		for j := range n.reservations {
+			k := &n.reservations[j]
 			if k.slot != q.slot && slices.ContainsFunc(k.ports, func(other desired.Port) bool { return portsClash(port, other) }) {
 				return refusal{kind: refusedPort, at: i}
 			}
@@ -165,57 +165,57 @@ func portRefusal(q *request, n *node) refusal {
 
 // fitsLater reports whether some node can take the replica once all ending replicas have ended.
 func (p *pass) fitsLater(q *request) bool {
-	q.later = true
-	defer func() { q.later = false }()
+	q.afterEnding = true
+	defer func() { q.afterEnding = false }()
 	for i := range p.nodes {
-		if p.refuse(q, i).kind == fits {
+		if p.filterNode(q, i).kind == fits {
 			return true
 		}
 	}
 	return false
 }
 
-// noPlace handles a replica that no node can take now. The slot waits if ending replicas will free
-// enough resources. If only the slot's own old replica is in the way, waiting would never end, so
-// the slot switches to stop-first unless the compose file sets the order explicitly.
-func (p *pass) noPlace(s *service, q *request) {
+// handleUnplaced handles a replica that no node can take now. The slot waits if ending replicas
+// will free enough resources. If only the slot's own old replica is in the way, waiting would never
+// end, so the slot switches to stop-first unless the compose file sets the order explicitly.
+func (p *pass) handleUnplaced(s *service, q *request) {
 	sl := q.slot
-	if sl.drains || s.moves(sl) && sl.old != nil { // the target has filled up, so the old replica keeps running
+	if sl.drains || s.isMoving(sl) && sl.old != nil { // the target has filled up, so the old replica keeps running
 		s.addReason(reasonLimit, reasonf(cluster.ServiceOther, "slot %d waits for room on another node", sl.number))
 		return
 	}
-	if p.fitsLater(q) || sl.old != nil && !q.frees && !p.fitsWithout(q, sl.old, false) && p.fitsWithout(q, sl.old, true) {
-		s.sayRoomComes(sl)
+	if p.fitsLater(q) || sl.old != nil && !q.stopsFirst && !p.fitsWithout(q, sl.old, false) && p.fitsWithout(q, sl.old, true) {
+		s.addCapacityWait(sl)
 		return
 	}
-	sl.homeless = sl.old == nil
-	inTheWay := sl.old != nil && !q.frees && p.fitsWithout(q, sl.old, false)
+	sl.unplaced = sl.old == nil
+	inTheWay := sl.old != nil && !q.stopsFirst && p.fitsWithout(q, sl.old, false)
 	if inTheWay && !s.spec.Update.OrderGiven {
-		sl.yields = true
+		sl.stopsFirst = true
 		return
 	}
 	sl.stuck = !inTheWay
-	p.unplaced(s, q)
+	p.addUnplacedReason(s, q)
 	if r := &s.reasons[reasonUnplaced]; inTheWay && r.text != "" && !r.hasAdvice {
 		r.text, r.hasAdvice = r.text+orderAdvice, true
 	}
 }
 
-// roomComes reports whether a stuck slot will fit after all, because this pass has since stopped
+// recheckStuck reports whether a stuck slot will fit after all, because this pass has since stopped
 // other replicas. If so, it clears sl.stuck.
-func (p *pass) roomComes(s *service, sl *slot) bool {
+func (p *pass) recheckStuck(s *service, sl *slot) bool {
 	q := p.request(s, s.spec)
-	q.pin, q.slot, q.leaving, q.frees = sl.pin, sl, sl.old, false
-	p.hand(s)
+	q.pin, q.slot, q.leaving, q.stopsFirst = sl.pin, sl, sl.old, false
+	p.countReplicas(s)
 	if !p.fitsLater(q) && (sl.old == nil || !p.fitsWithout(q, sl.old, true)) {
 		return false
 	}
 	sl.stuck, s.reasons[reasonUnplaced] = false, reason{}
-	s.sayRoomComes(sl)
+	s.addCapacityWait(sl)
 	return true
 }
 
-func (s *service) sayRoomComes(sl *slot) {
+func (s *service) addCapacityWait(sl *slot) {
 	s.addReason(reasonLimit, reasonf(cluster.ServiceOther, "slot %d waits for replicas that are ending to make room", sl.number))
 }
 
@@ -230,25 +230,25 @@ func (p *pass) fitsWithout(q *request, old *cluster.Replica, later bool) bool {
 	if !known {
 		return false
 	}
-	q.leaving, q.frees, q.later, q.stays = old, true, later, true
-	defer func() { q.frees, q.later, q.stays = false, false, false }()
-	return p.refuse(q, i).kind == fits
+	q.leaving, q.stopsFirst, q.afterEnding, q.stays = old, true, later, true
+	defer func() { q.stopsFirst, q.afterEnding, q.stays = false, false, false }()
+	return p.filterNode(q, i).kind == fits
 }
 
-// unplaced adds the reason why a slot cannot be placed. Only the first such slot of a service is
-// reported.
-func (p *pass) unplaced(s *service, q *request) {
-	if home := q.slot.home; home != nil && !p.acts(home.Node) {
+// addUnplacedReason adds the reason why a slot cannot be placed. Only the first such slot of a
+// service is reported.
+func (p *pass) addUnplacedReason(s *service, q *request) {
+	if home := q.slot.home; home != nil && !p.isReady(home.Node) {
 		s.addReason(reasonVolume, reasonf(cluster.ServiceVolumeUnavailable, "%s%s is on node %s, which is %s", itsVolume, home.Engine, home.Node, p.node(home.Node).stateText()))
 		return
 	}
 	if home := q.slot.home; home != nil {
-		if d := p.othersData(q, p.node(home.Node)); d != nil && !d.GivenUp.IsZero() {
-			s.addReason(reasonVolume, volumeReason(p.awayReason(d))) // one of the slot's volumes was given up, but not all
+		if d := p.conflictingCopy(q, p.node(home.Node)); d != nil && !d.GivenUp.IsZero() {
+			s.addReason(reasonVolume, volumeReason(p.unavailableReason(d))) // one of the slot's volumes was given up, but not all
 			return
 		}
 	}
 	if s.reasons[reasonUnplaced].text == "" {
-		s.addReason(reasonUnplaced, p.explain(q))
+		s.addReason(reasonUnplaced, p.noNodeReason(q))
 	}
 }

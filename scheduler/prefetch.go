@@ -12,13 +12,14 @@ import (
 // node. That node then pulls the image before the old replica stops. It learns about this from the
 // rollout record (cluster.Prepares). The record names one slot at a time, and the other slots wait.
 
-// silentNode is how long to wait for a node to mention an image that it was asked to prefetch. A
-// node with an older version never does; it pulls the image once the old replica has stopped.
-const silentNode = 10 * time.Second
+// prefetchAckTimeout is how long to wait for a node to mention an image that it was asked to
+// prefetch. A node with an older version never does; it pulls the image once the old replica has
+// stopped.
+const prefetchAckTimeout = 10 * time.Second
 
-// prepared returns the node that was asked to prefetch the image for the slot's next replica, or
+// prefetchNode returns the node that was asked to prefetch the image for the slot's next replica, or
 // "".
-func (s *service) prepared(sl *slot) string {
+func (s *service) prefetchNode(sl *slot) string {
 	m := s.rec.Rollout.Move()
 	if m == nil || m.State != cluster.Prepares || m.Slot != sl.number || sl.old != nil && m.From != sl.old.Node {
 		return ""
@@ -29,17 +30,17 @@ func (s *service) prepared(sl *slot) string {
 // changesNode reports whether the slot's next replica is about to be placed.
 func (s *service) changesNode(sl *slot) bool {
 	switch {
-	case sl.current != nil || sl.homeless || sl.waits:
+	case sl.current != nil || sl.unplaced || sl.waits:
 		return false
 	case sl.old != nil:
-		return sl.stopping == 0 && s.prepared(sl) != ""
+		return sl.stopping == 0 && s.prefetchNode(sl) != ""
 	}
 	return sl.touched || len(sl.replicas) > 0 && sl.replicas[len(sl.replicas)-1].Stop
 }
 
-// prepare asks the target node to prefetch the image for the slot's next replica. It returns why the
-// old replica must keep running meanwhile, or "" if it may stop.
-func (p *pass) prepare(s *service, sl *slot, to string) string {
+// prefetch asks the target node to prefetch the image for the slot's next replica. It returns why
+// the old replica must keep running meanwhile, or "" if it may stop.
+func (p *pass) prefetch(s *service, sl *slot, to string) string {
 	if beat, heard := p.in.Images[to]; p.in.Images == nil || heard && beat == nil {
 		return ""
 	}
@@ -48,18 +49,18 @@ func (p *pass) prepare(s *service, sl *slot, to string) string {
 			return fmt.Sprintf("slot %d waits for slot %d", sl.number, other.number)
 		}
 	}
-	if s.prepared(sl) != to {
+	if s.prefetchNode(sl) != to {
 		ro := &s.rec.Rollout
 		ro.SetMove(cluster.SlotMove{State: cluster.Prepares, Slot: sl.number, From: sl.old.Node, To: to, Why: "its image is fetched there first"})
 		ro.StepAt = p.now
 	}
-	why, _ := p.elsewhereAwaits(s, to)
+	why, _ := p.prefetchWait(s, to)
 	return why
 }
 
-// elsewhereAwaits returns why the node that was asked to prefetch an image is not ready, or "".
+// prefetchWait returns why the node that was asked to prefetch an image is not ready, or "".
 // trouble is set if the pull has failed, as opposed to being in progress.
-func (p *pass) elsewhereAwaits(s *service, to string) (why string, trouble bool) {
+func (p *pass) prefetchWait(s *service, to string) (why string, trouble bool) {
 	image, beat := s.spec.Container.Image, p.in.Images[to]
 	if beat == nil {
 		beat = new(cluster.ImageBeat)
@@ -72,10 +73,10 @@ func (p *pass) elsewhereAwaits(s *service, to string) (why string, trouble bool)
 		return fmt.Sprintf("%s does not get %s: %s", to, image, text), true
 	case !missing && beat.Claim >= s.accepted.Claim:
 		since := p.now.Sub(s.rec.Rollout.StepAt)
-		if since < 0 || since >= silentNode { // a negative value means that a clock was ahead
+		if since < 0 || since >= prefetchAckTimeout { // a negative value means that a clock was ahead
 			return "", false
 		}
-		p.out.wakeAt(p.now.Add(silentNode - since))
+		p.out.wakeAt(p.now.Add(prefetchAckTimeout - since))
 	}
 	return fmt.Sprintf("%s fetches %s", to, image), false
 }

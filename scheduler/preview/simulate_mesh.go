@@ -30,8 +30,8 @@ func newMesh(in scheduler.Input) mesh {
 	return m
 }
 
-// into adds the mesh to a scheduler input.
-func (m *mesh) into(in *scheduler.Input) {
+// addTo adds the mesh to a scheduler input.
+func (m *mesh) addTo(in *scheduler.Input) {
 	in.Pool = m.pool
 	for _, n := range m.nodes {
 		in.Mesh = append(in.Mesh, n)

@@ -21,22 +21,22 @@ import (
 // complete counts only for the generation that it names, and cancelling a final pass starts a new
 // generation.
 
-// moveLasts is how long a service stays stopped for the final pass of a volume move. After that, it
-// resumes on the source node.
-const moveLasts = 10 * time.Minute
+// finalPassTimeout is how long a service stays stopped for the final pass of a volume move. After
+// that, it resumes on the source node.
+const finalPassTimeout = 10 * time.Minute
 
-// dataMove is a group of volumes that must move to a node together, because their services share a
+// volumeMove is a group of volumes that must move to a node together, because their services share a
 // volume or a network namespace.
-type dataMove struct {
+type volumeMove struct {
 	to       string
-	sets     []*dataSet // the source copies
-	copies   []*dataSet // the copies on the target node, in the order of the sources; nil until created
+	sources  []*volumeCopy // the source copies
+	targets  []*volumeCopy // the copies on the target node, in the order of the sources; nil until created
 	services []*service
 }
 
-// copyOf returns the copy that a move is making of d on another node, or nil.
-func (p *pass) copyOf(d *dataSet) *dataSet {
-	for _, c := range p.all(d.Engine) {
+// moveTargetOf returns the copy that a move is making of d on another node, or nil.
+func (p *pass) moveTargetOf(d *volumeCopy) *volumeCopy {
+	for _, c := range p.volumeCopies(d.Engine) {
 		if c.Follows() && c.Source == d.Node {
 			return c
 		}
@@ -44,17 +44,17 @@ func (p *pass) copyOf(d *dataSet) *dataSet {
 	return nil
 }
 
-// lastPass reports whether d is the target of a move in its final pass. The source must not be
+// inFinalPass reports whether d is the target of a move in its final pass. The source must not be
 // written to during that pass.
-func (d *dataSet) lastPass() bool {
+func (d *volumeCopy) inFinalPass() bool {
 	return d.Follows() && (d.Step == cluster.CopyLast || d.Step == cluster.CopyWhole)
 }
 
-// handover returns the reason of a slot that waits for the final pass of a volume move, or the zero
-// reason if it does not.
-func (p *pass) handover(homes []*dataSet) reason {
+// finalPassReason returns the reason of a slot that waits for the final pass of a volume move, or
+// the zero reason if it does not.
+func (p *pass) finalPassReason(homes []*volumeCopy) reason {
 	for _, d := range homes {
-		if c := p.copyOf(d); c != nil && c.lastPass() {
+		if c := p.moveTargetOf(d); c != nil && c.inFinalPass() {
 			return movingReason(d.Engine, c.Node, "the last difference is copied")
 		}
 	}
@@ -70,15 +70,15 @@ func (p *pass) nextGeneration() uint64 {
 	return p.volumes.generation
 }
 
-// settleCopies completes the moves whose final pass has ended, cancels those that x-jaco-node no
-// longer asks for or whose source is gone, and supersedes older copies.
-func (p *pass) settleCopies() {
+// finishVolumeMoves completes the moves whose final pass has ended, cancels those that x-jaco-node
+// no longer asks for or whose source is gone, and supersedes older copies.
+func (p *pass) finishVolumeMoves() {
 	if !slices.ContainsFunc(p.in.Volumes, func(v cluster.Volume) bool { return v.Generation > 0 }) {
 		return // no volume has ever moved
 	}
 	unfinished := map[uint64]bool{}
-	var following []*dataSet
-	for _, d := range p.eachSet() {
+	var following []*volumeCopy
+	for _, d := range p.allCopies() {
 		if !d.Follows() {
 			continue
 		}
@@ -92,7 +92,7 @@ func (p *pass) settleCopies() {
 			if source := p.onNode(d.Engine, d.Source); source != nil && !source.UsedAt.IsZero() {
 				d.UsedAt = source.UsedAt // a move must not make stale data look recently used
 			}
-			p.inherit(d, p.now)
+			p.inheritLineage(d, p.now)
 			d.VolumeCopy = cluster.VolumeCopy{Generation: d.Generation}
 		case !p.wantsCopy(d) || !p.hasSource(d):
 			d.VolumeCopy, d.changed = cluster.VolumeCopy{Generation: d.Generation}, true
@@ -101,9 +101,9 @@ func (p *pass) settleCopies() {
 	p.supersedeOlder()
 }
 
-// inherit gives the target of a move the lineage of its source. completed is zero until the
+// inheritLineage gives the target of a move the lineage of its source. completed is zero until the
 // final pass has ended.
-func (p *pass) inherit(c *dataSet, completed time.Time) {
+func (p *pass) inheritLineage(c *volumeCopy, completed time.Time) {
 	if source := p.onNode(c.Engine, c.Source); source != nil {
 		p.setLineage(c, cluster.Lineage{
 			Origin: cluster.OriginMove, Parent: cluster.VolumeKey(source.Node, source.Engine), AsOf: completed, Branch: source.Branch, Path: source.Path,
@@ -111,24 +111,24 @@ func (p *pass) inherit(c *dataSet, completed time.Time) {
 	}
 }
 
-// eachSet returns all copies of all volumes, including unnamed ones, sorted by node and name.
-func (p *pass) eachSet() []*dataSet {
-	var all []*dataSet
-	for _, sets := range p.volumes.sets {
+// allCopies returns all copies of all volumes, including unnamed ones, sorted by node and name.
+func (p *pass) allCopies() []*volumeCopy {
+	var all []*volumeCopy
+	for _, sets := range p.volumes.copies {
 		all = append(all, sets...)
 	}
-	slices.SortFunc(all, compareSets)
+	slices.SortFunc(all, compareCopyKeys)
 	return all
 }
 
 // hasSource reports whether the source of the move target c is still a usable copy.
-func (p *pass) hasSource(c *dataSet) bool {
+func (p *pass) hasSource(c *volumeCopy) bool {
 	d := p.onNode(c.Engine, c.Source)
 	return d != nil && d.Binds()
 }
 
 // wantsCopy reports whether x-jaco-node still names the node of the move target c.
-func (p *pass) wantsCopy(c *dataSet) bool {
+func (p *pass) wantsCopy(c *volumeCopy) bool {
 	for _, s := range p.services {
 		if s.spec == nil || c.Unnamed() && !p.owns(s, c) {
 			continue
@@ -140,42 +140,42 @@ func (p *pass) wantsCopy(c *dataSet) bool {
 	return false
 }
 
-// moveData starts or advances the move of each volume that is not on the node that x-jaco-node
+// moveVolumes starts or advances the move of each volume that is not on the node that x-jaco-node
 // names.
-func (p *pass) moveData(services []*service) {
-	for _, m := range p.dataMoves(services) {
-		switch why := p.cannotMove(m); {
+func (p *pass) moveVolumes(services []*service) {
+	for _, m := range p.volumeMoves(services) {
+		switch why := p.volumeMoveBlocker(m); {
 		case why != "":
-			p.callOff(m)
+			p.cancelFinalPass(m)
 			m.reportStuck(why)
 		case p.beginCopies(m):
 			m.reportProgress("it is copied while the service runs")
 		default:
-			p.advanceMove(m)
+			p.advanceVolumeMove(m)
 		}
 	}
 }
 
-// dataMoves returns the pending volume moves. Services that share a volume or a network namespace
+// volumeMoves returns the pending volume moves. Services that share a volume or a network namespace
 // are merged into one move.
-func (p *pass) dataMoves(services []*service) []*dataMove {
-	var moves []*dataMove
+func (p *pass) volumeMoves(services []*service) []*volumeMove {
+	var moves []*volumeMove
 	for _, s := range services {
 		if s.spec == nil || s.refused || s.spec.Mode == desired.Global || !slices.ContainsFunc(s.accepted.Desired.Volumes, func(v desired.Volume) bool { return v.Node != "" }) {
 			continue
 		}
-		m := p.dataMoveOf(s)
+		m := p.volumeMoveOf(s)
 		if m == nil {
 			continue
 		}
-		moves = slices.DeleteFunc(moves, func(o *dataMove) bool {
-			shares := slices.ContainsFunc(o.sets, func(d *dataSet) bool { return slices.Contains(m.sets, d) })
-			if !shares && !slices.ContainsFunc(o.services, func(other *service) bool { return p.owner(other) == s || p.owner(s) == other }) {
+		moves = slices.DeleteFunc(moves, func(o *volumeMove) bool {
+			shares := slices.ContainsFunc(o.sources, func(d *volumeCopy) bool { return slices.Contains(m.sources, d) })
+			if !shares && !slices.ContainsFunc(o.services, func(other *service) bool { return p.networkOwner(other) == s || p.networkOwner(s) == other }) {
 				return false
 			}
-			for _, d := range o.sets {
-				if !slices.Contains(m.sets, d) {
-					m.sets = append(m.sets, d)
+			for _, d := range o.sources {
+				if !slices.Contains(m.sources, d) {
+					m.sources = append(m.sources, d)
 				}
 			}
 			m.services = append(m.services, o.services...)
@@ -184,25 +184,25 @@ func (p *pass) dataMoves(services []*service) []*dataMove {
 		moves = append(moves, m)
 	}
 	for _, m := range moves {
-		slices.SortFunc(m.sets, compareSets)
-		for _, d := range m.sets {
-			m.copies = append(m.copies, p.onNode(d.Engine, m.to))
+		slices.SortFunc(m.sources, compareCopyKeys)
+		for _, d := range m.sources {
+			m.targets = append(m.targets, p.onNode(d.Engine, m.to))
 		}
 	}
 	return moves
 }
 
-// dataMoveOf returns the move that the volumes of s need, or nil if they are all in place. Unnamed
+// volumeMoveOf returns the move that the volumes of s need, or nil if they are all in place. Unnamed
 // volumes move along with the named ones.
-func (p *pass) dataMoveOf(s *service) *dataMove {
-	m := &dataMove{services: []*service{s}}
+func (p *pass) volumeMoveOf(s *service) *volumeMove {
+	m := &volumeMove{services: []*service{s}}
 	for _, u := range s.usesOf(s.spec) {
 		if u.Node == "" {
 			continue
 		}
 		m.to = u.Node
-		if d := p.dataFor(s, u.Engine); d != nil && d.Node != u.Node && d.State == cluster.VolumeHeld {
-			m.sets = append(m.sets, d)
+		if d := p.copyUsedBy(s, u.Engine); d != nil && d.Node != u.Node && d.State == cluster.VolumeHeld {
+			m.sources = append(m.sources, d)
 		}
 	}
 	if m.to == "" {
@@ -211,18 +211,18 @@ func (p *pass) dataMoveOf(s *service) *dataMove {
 	for i := range s.slots {
 		for _, d := range s.slots[i].data {
 			if d.Unnamed() && d.Node != m.to && d.State == cluster.VolumeHeld {
-				m.sets = append(m.sets, d)
+				m.sources = append(m.sources, d)
 			}
 		}
 	}
-	if len(m.sets) == 0 {
+	if len(m.sources) == 0 {
 		return nil
 	}
 	return m
 }
 
-// dataFor returns the copy of a volume that s uses, or nil if there is none.
-func (p *pass) dataFor(s *service, engine string) *dataSet {
+// copyUsedBy returns the copy of a volume that s uses, or nil if there is none.
+func (p *pass) copyUsedBy(s *service, engine string) *volumeCopy {
 	for i := range s.slots {
 		for _, d := range s.slots[i].data {
 			if d.Engine == engine {
@@ -230,25 +230,25 @@ func (p *pass) dataFor(s *service, engine string) *dataSet {
 			}
 		}
 	}
-	return newest(p.volumes.sets[engine], func(d *dataSet) bool { return d.Binds() })
+	return newest(p.volumes.copies[engine], func(d *volumeCopy) bool { return d.Binds() })
 }
 
 // onNode returns a node's copy of a volume, or nil.
-func (p *pass) onNode(engine, node string) *dataSet {
-	return setOf(p.all(engine), node)
+func (p *pass) onNode(engine, node string) *volumeCopy {
+	return copyOnNode(p.volumeCopies(engine), node)
 }
 
 // reportProgress adds a reason with the progress of the move to each of its services.
-func (m *dataMove) reportProgress(text string) {
-	m.addReason(movingReason(m.sets[0].Engine, m.to, text))
+func (m *volumeMove) reportProgress(text string) {
+	m.addReason(movingReason(m.sources[0].Engine, m.to, text))
 }
 
 // reportStuck adds a reason with the obstacle to the move to each of its services.
-func (m *dataMove) reportStuck(text string) {
-	m.addReason(reasonf(cluster.ServiceVolumeStuck, "cannot move its volume %s to node %s: %s", m.sets[0].Engine, m.to, text))
+func (m *volumeMove) reportStuck(text string) {
+	m.addReason(reasonf(cluster.ServiceVolumeStuck, "cannot move its volume %s to node %s: %s", m.sources[0].Engine, m.to, text))
 }
 
-func (m *dataMove) addReason(r reason) {
+func (m *volumeMove) addReason(r reason) {
 	for _, s := range m.services {
 		s.addReason(reasonVolume, r)
 	}
@@ -259,8 +259,9 @@ func movingReason(volume, node, progress string) reason {
 	return reasonf(cluster.ServiceVolumeMoving, "moves its volume %s to node %s: %s", volume, node, progress)
 }
 
-// cannotMove returns the problem that prevents the move from starting, or "" if there is none.
-func (p *pass) cannotMove(m *dataMove) string {
+// volumeMoveBlocker returns the problem that prevents the move from starting, or "" if there is
+// none.
+func (p *pass) volumeMoveBlocker(m *volumeMove) string {
 	to := p.node(m.to)
 	switch {
 	case p.in.Format < cluster.FormatCopies:
@@ -270,27 +271,27 @@ func (p *pass) cannotMove(m *dataMove) string {
 	case to.removed:
 		return "a commit removes it; correct x-jaco-node"
 	}
-	for i, d := range m.sets {
-		if why := p.protects(m.copies[i]); why != "" {
+	for i, d := range m.sources {
+		if why := p.overwriteBlocker(m.targets[i]); why != "" {
 			return why
 		}
 		if d.Unnamed() && !strings.HasPrefix(d.Engine, "jaco_") {
 			return fmt.Sprintf("its volume at %s has no name and was made by an earlier version: name it in the file, so that it goes along", d.Target)
 		}
 		if d.node == nil || d.node.removed {
-			return p.awayReason(d)
+			return p.unavailableReason(d)
 		}
-		if other := p.otherUser(m, d); other != nil {
+		if other := p.otherWriter(m, d); other != nil {
 			return fmt.Sprintf("service %s/%s has it too, and its file does not name that node: write x-jaco-node: %s there", other.key.Deployment, other.key.Service, m.to)
 		}
 	}
 	for _, s := range m.services {
-		companions := p.joiners(s)
-		if on := p.owner(s); on != nil {
+		companions := p.networkUsers(s)
+		if on := p.networkOwner(s); on != nil {
 			companions = append(slices.Clone(companions), on)
 		}
 		for _, o := range companions {
-			if d := p.dataOf(o); d != nil && d.Node != m.to && !slices.Contains(m.sets, d) {
+			if d := p.dataOf(o); d != nil && d.Node != m.to && !slices.Contains(m.sources, d) {
 				return fmt.Sprintf("service %s shares a network with it, and its volume %s would stay behind: write x-jaco-node: %s there too", o.key.Service, d.Engine, m.to)
 			}
 		}
@@ -298,8 +299,9 @@ func (p *pass) cannotMove(m *dataMove) string {
 	return ""
 }
 
-// protects returns why a move must not overwrite the copy on its target node, or "" if it may.
-func (p *pass) protects(c *dataSet) string {
+// overwriteBlocker returns why a move must not overwrite the copy on its target node, or "" if it
+// may.
+func (p *pass) overwriteBlocker(c *volumeCopy) string {
 	switch {
 	case c == nil || c.Follows() || !c.GivenUp.IsZero():
 		return ""
@@ -311,8 +313,8 @@ func (p *pass) protects(c *dataSet) string {
 	return ""
 }
 
-// otherUser returns a running service that writes to d but is not part of the move, or nil.
-func (p *pass) otherUser(m *dataMove, d *dataSet) *service {
+// otherWriter returns a running service that writes to d but is not part of the move, or nil.
+func (p *pass) otherWriter(m *volumeMove, d *volumeCopy) *service {
 	for _, s := range p.services {
 		if slices.Contains(m.services, s) || !slices.ContainsFunc(s.replicas, func(r *cluster.Replica) bool { return active(r) && !r.Stop && r.Node == d.Node }) {
 			continue
@@ -326,52 +328,52 @@ func (p *pass) otherUser(m *dataMove, d *dataSet) *service {
 
 // beginCopies starts copying all volumes of the move under one new generation, unless that is
 // already in progress. It reports whether it started the copies.
-func (p *pass) beginCopies(m *dataMove) bool {
+func (p *pass) beginCopies(m *volumeMove) bool {
 	begun := true
-	for i, d := range m.sets {
-		c := m.copies[i]
-		begun = begun && c != nil && c.Follows() && c.Source == d.Node && c.Generation == m.copies[0].Generation
+	for i, d := range m.sources {
+		c := m.targets[i]
+		begun = begun && c != nil && c.Follows() && c.Source == d.Node && c.Generation == m.targets[0].Generation
 	}
 	if begun {
 		return false
 	}
 	generation := p.nextGeneration()
-	for i, d := range m.sets {
-		if m.copies[i] == nil {
-			m.copies[i] = p.addSet(cluster.Volume{Node: m.to, Engine: d.Engine, Heard: p.in.View.ClaimIndex, Target: d.Target, Deployment: d.Deployment, Service: d.Service})
-			slices.SortFunc(p.volumes.sets[d.Engine], compareSets)
+	for i, d := range m.sources {
+		if m.targets[i] == nil {
+			m.targets[i] = p.addCopy(cluster.Volume{Node: m.to, Engine: d.Engine, Heard: p.in.View.ClaimIndex, Target: d.Target, Deployment: d.Deployment, Service: d.Service})
+			slices.SortFunc(p.volumes.copies[d.Engine], compareCopyKeys)
 		}
-		c := m.copies[i]
+		c := m.targets[i]
 		c.Deployment, c.Name, c.Service, c.Slot, c.Target, c.Size = d.Deployment, d.Name, d.Service, d.Slot, d.Target, d.Size
 		c.State, c.GivenUp, c.changed = cluster.VolumeCopying, signing.Hash{}, true
 		c.VolumeCopy = cluster.VolumeCopy{Generation: generation, Source: d.Node, SteppedAt: p.now}
-		p.inherit(c, time.Time{})
+		p.inheritLineage(c, time.Time{})
 	}
 	return true
 }
 
-// callOff cancels the final pass of a move, if it is in one, so that its services resume on the
-// source node.
-func (p *pass) callOff(m *dataMove) {
-	if !slices.ContainsFunc(m.copies, func(c *dataSet) bool { return c != nil && c.lastPass() }) {
+// cancelFinalPass cancels the final pass of a move, if it is in one, so that its services resume on
+// the source node.
+func (p *pass) cancelFinalPass(m *volumeMove) {
+	if !slices.ContainsFunc(m.targets, func(c *volumeCopy) bool { return c != nil && c.inFinalPass() }) {
 		return
 	}
 	generation := p.nextGeneration()
-	for _, c := range m.copies {
+	for _, c := range m.targets {
 		if c != nil && c.Follows() {
 			c.Generation, c.Step, c.SteppedAt, c.changed = generation, cluster.CopyRuns, p.now, true
 		}
 	}
 }
 
-// advanceMove starts the final pass once little is left to copy and no job uses the data. It
+// advanceVolumeMove starts the final pass once little is left to copy and no job uses the data. It
 // cancels a final pass that fails.
-func (p *pass) advanceMove(m *dataMove) {
+func (p *pass) advanceVolumeMove(m *volumeMove) {
 	ready, last := 0, 0
 	var since time.Time
-	for _, c := range m.copies {
+	for _, c := range m.targets {
 		switch {
-		case c.lastPass():
+		case c.inFinalPass():
 			last++
 			if c.SteppedAt.After(since) {
 				since = c.SteppedAt
@@ -380,60 +382,60 @@ func (p *pass) advanceMove(m *dataMove) {
 			ready++
 		}
 	}
-	all := len(m.copies)
+	all := len(m.targets)
 	switch {
-	case last == all && p.acts(m.to) && p.now.Before(since.Add(moveLasts)):
-		p.out.wakeAt(since.Add(moveLasts))
+	case last == all && p.isReady(m.to) && p.now.Before(since.Add(finalPassTimeout)):
+		p.out.wakeAt(since.Add(finalPassTimeout))
 		m.reportProgress("the last difference is copied")
 	case last > 0:
-		p.callOff(m)
+		p.cancelFinalPass(m)
 		m.reportProgress("the last difference could not be copied, and it goes on where it was")
-	case slices.ContainsFunc(m.copies, func(c *dataSet) bool { return c.Problem != "" }):
-		i := slices.IndexFunc(m.copies, func(c *dataSet) bool { return c.Problem != "" })
-		m.reportStuck(m.copies[i].Problem + "; it is tried again")
-	case !p.acts(m.to):
+	case slices.ContainsFunc(m.targets, func(c *volumeCopy) bool { return c.Problem != "" }):
+		i := slices.IndexFunc(m.targets, func(c *volumeCopy) bool { return c.Problem != "" })
+		m.reportStuck(m.targets[i].Problem + "; it is tried again")
+	case !p.isReady(m.to):
 		m.reportStuck("that node is " + p.node(m.to).stateText())
 	case ready < all:
 		m.reportProgress("it is copied while the service runs")
 	default:
-		if why := p.refusesMove(m); why != "" {
+		if why := p.targetNodeBlocker(m); why != "" {
 			m.reportStuck(why)
 			return
 		}
 		if !p.moveWaitsForJob(m) {
-			p.handOver(m)
+			p.startFinalPass(m)
 		}
 	}
 }
 
-// refusesMove returns why the target node cannot run the services of a move, or "" if it can.
-func (p *pass) refusesMove(m *dataMove) string {
+// targetNodeBlocker returns why the target node cannot run the services of a move, or "" if it can.
+func (p *pass) targetNodeBlocker(m *volumeMove) string {
 	at := p.nodeAt[m.to]
 	for _, s := range m.services {
 		q := p.request(s, s.spec)
-		if q.admitted != nil && !q.admitted[at] {
-			return fmt.Sprintf("placement of service %s excludes that node (%s)", s.key.Service, describe(s.spec, fixedRefusal(s.spec, &p.nodes[at]), 1))
+		if q.eligible != nil && !q.eligible[at] {
+			return fmt.Sprintf("placement of service %s excludes that node (%s)", s.key.Service, describeRefusal(s.spec, fixedRefusal(s.spec, &p.nodes[at]), 1))
 		}
-		if r := roomRefusal(q, &p.nodes[at]); r.kind != fits {
-			return fmt.Sprintf("service %s does not fit there (%s)", s.key.Service, describe(s.spec, r, 1))
+		if r := capacityRefusal(q, &p.nodes[at]); r.kind != fits {
+			return fmt.Sprintf("service %s does not fit there (%s)", s.key.Service, describeRefusal(s.spec, r, 1))
 		}
-		if why := p.arrivalAwaits(s, m.to); why != "" {
+		if why := p.targetImageWait(s, m.to); why != "" {
 			return why
 		}
 	}
 	return ""
 }
 
-// handOver starts the final pass of a move. It marks the affected slots as waiting, which stops
-// their replicas.
-func (p *pass) handOver(m *dataMove) {
-	for _, c := range m.copies {
+// startFinalPass starts the final pass of a move. It marks the affected slots as waiting, which
+// stops their replicas.
+func (p *pass) startFinalPass(m *volumeMove) {
+	for _, c := range m.targets {
 		c.Step, c.SteppedAt, c.changed = cluster.CopyLast, p.now, true
 	}
 	for _, s := range m.services {
 		for i := range s.slots {
 			if sl := &s.slots[i]; sl.home != nil {
-				sl.waits, sl.why = true, p.handover(sl.data)
+				sl.waits, sl.why = true, p.finalPassReason(sl.data)
 			}
 		}
 	}

@@ -6,8 +6,8 @@ import (
 	"github.com/jaco-sh/jaco/cluster"
 )
 
-// pressed reports whether any node is under CPU or memory pressure.
-func (p *pass) pressed() bool {
+// anyPressure reports whether any node is under CPU or memory pressure.
+func (p *pass) anyPressure() bool {
 	for i := range p.nodes {
 		if p.nodes[i].pressure.Short != "" {
 			return true
@@ -16,13 +16,13 @@ func (p *pass) pressed() bool {
 	return false
 }
 
-// relief returns a move that relieves a node under pressure, or nil. It chooses the replica that
-// reserves the most of the scarce resource.
-func (p *pass) relief() *relocation {
+// pressureMove returns a move that relieves a node under pressure, or nil. It chooses the replica
+// that reserves the most of the scarce resource.
+func (p *pass) pressureMove() *relocation {
 	var best *relocation
 	most := int64(-1)
 	for _, s := range p.services {
-		if !p.free(s) || !slices.ContainsFunc(s.replicas, func(r *cluster.Replica) bool { return p.node(r.Node).pressure.Short != "" }) {
+		if !p.canRebalance(s) || !slices.ContainsFunc(s.replicas, func(r *cluster.Replica) bool { return p.node(r.Node).pressure.Short != "" }) {
 			continue
 		}
 		r := p.rankMoves(s, func(n *node) bool { return n.pressure.Calm })
@@ -33,7 +33,7 @@ func (p *pass) relief() *relocation {
 			if n.pressure.Short == cluster.ShortOfMemory {
 				reserved = s.spec.Container.Resources.MemoryReservation
 			}
-			if n.pressure.Short == "" || n.standing != nodeServes || n.replicas < 2 || reserved <= most {
+			if n.pressure.Short == "" || n.status != nodeActive || n.replicas < 2 || reserved <= most {
 				continue
 			}
 			r.shift(from, -1)
