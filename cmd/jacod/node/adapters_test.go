@@ -50,8 +50,8 @@ func TestChunkObjects(t *testing.T) {
 	}
 }
 
-// TestChunksAreTakenByState draws objects: every chunk is within what one
-// command may carry, none is empty, and together they are all, in order.
+// TestChunksAreTakenByState checks with random objects that every chunk fits in one command, that
+// no chunk is empty, and that the chunks hold all objects in order.
 func TestChunksAreTakenByState(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		objects := sized(rapid.SliceOfN(rapid.IntRange(0, chunkBytes+10), 0, 30).Draw(rt, "sizes")...)
@@ -75,7 +75,7 @@ func TestChunksAreTakenByState(t *testing.T) {
 	})
 }
 
-// TestChunksBoundTheirCount: state bounds the number of objects of one command.
+// TestChunksBoundTheirCount checks that chunks respect the state's limit on objects per command.
 func TestChunksBoundTheirCount(t *testing.T) {
 	state, err := cluster.NewState(cluster.NewMemoryObjects(), cluster.NewMemoryAudit())
 	check(t, err)
@@ -91,7 +91,7 @@ func TestChunksBoundTheirCount(t *testing.T) {
 		Node: cluster.Node{Name: "n1", Address: "10.0.0.1:7000", CertificateKey: [32]byte{1}, State: cluster.NodeReady},
 	}))
 	var objects []cluster.StoredObject
-	for i := range 12_000 { // small ones: a tree of many empty files
+	for i := range 12_000 { // small objects, as in a tree of many tiny files
 		o := signing.Object{Type: signing.BlobObject, Data: fmt.Appendf(nil, "%d", i)}
 		id, err := signing.HashObject(o)
 		check(t, err)
@@ -148,7 +148,7 @@ func TestNewEvents(t *testing.T) {
 		{"signed", verifier.Record{Pending: []signing.Pending{waiting("shop", 1)}}, verifier.Record{}, nil},
 	} {
 		t.Run(test.name, func(t *testing.T) {
-			for range 5 { // a map's order must not show
+			for range 5 { // the result must not depend on map order
 				if diff := cmp.Diff(test.want, newEvents(&test.before, &test.after)); diff != "" {
 					t.Fatalf("events (-want +got):\n%s", diff)
 				}

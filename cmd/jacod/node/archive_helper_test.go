@@ -9,7 +9,7 @@ import (
 	"github.com/jaco-sh/jaco/agent/archive"
 )
 
-// TestMain has the test's own program do the work of backups, as jacod does.
+// TestMain lets the test binary act as the backup child process, as jacod does.
 func TestMain(m *testing.M) {
 	if len(os.Args) == 2 && os.Args[1] == archive.Command {
 		if err := archive.ServeAtOnce(context.Background(), os.Stdin, os.Stdout); err != nil {

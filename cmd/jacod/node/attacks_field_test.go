@@ -21,10 +21,11 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// attackCluster is the id of every cluster that is attacked.
+// attackCluster is the cluster ID in all attack cases.
 const attackCluster = "0123456789abcdef"
 
-// attackField is a repository, a log, and the nodes that follow it.
+// attackField is the fixture for one attack case: a repository, a log, and the nodes that follow
+// the log.
 type attackField struct {
 	t      *testing.T
 	bare   string
@@ -36,7 +37,7 @@ type attackField struct {
 	leader, current, behind, joining *attackNode
 }
 
-// attackClock is what every node and the log go by.
+// attackClock is the clock shared by all nodes and the log.
 type attackClock struct {
 	mu  sync.Mutex // guards the field below
 	now time.Time
@@ -54,8 +55,7 @@ func (c *attackClock) set(to time.Time) {
 	c.now = to
 }
 
-// newAttackField unpacks the history of a case into a bare repository without a
-// branch.
+// newAttackField unpacks a case's history into a bare repository that has no branch yet.
 func newAttackField(t *testing.T, name string) *attackField {
 	t.Helper()
 	bundle, err := filepath.Abs(filepath.Join(attacksDir, name, "history.bundle"))
@@ -90,7 +90,7 @@ func (f *attackField) git(stdin string, args ...string) []byte {
 	return out
 }
 
-// id is the commit or tag of a label.
+// id returns the commit or tag that a label names.
 func (f *attackField) id(label string) signing.Hash {
 	f.t.Helper()
 	id, found := f.labels[label]
@@ -100,7 +100,7 @@ func (f *attackField) id(label string) signing.Hash {
 	return id
 }
 
-// nameOf is the label of an id; of several the first. Without one it is the id.
+// nameOf returns the alphabetically first label of id, or the ID itself if it has no label.
 func (f *attackField) nameOf(id signing.Hash) string {
 	var names []string
 	for name, labelled := range f.labels {
@@ -114,8 +114,8 @@ func (f *attackField) nameOf(id signing.Hash) string {
 	return slices.Min(names)
 }
 
-// publish gives the repository the refs of a step and no others, the branch last:
-// the sync is told of each by itself.
+// publish sets the repository's refs to exactly those of a step. It updates the branch last,
+// because the sync may observe each update separately.
 func (f *attackField) publish(step attackStep) {
 	f.t.Helper()
 	f.log.forget()
@@ -132,8 +132,8 @@ func (f *attackField) publish(step attackStep) {
 	f.git("", "-C", f.bare, "update-ref", "refs/heads/main", f.id(step.Push).String())
 }
 
-// begin has every node pin the anchor but the one that will join, brings the
-// cluster to the state before the attack, and makes the token.
+// begin brings the cluster to its state before the attack. All nodes pin the anchor, except for the
+// joining node, which pins a join token's checkpoint.
 func (f *attackField) begin() {
 	f.t.Helper()
 	anchor := f.id("anchor")
@@ -155,7 +155,7 @@ func (f *attackField) begin() {
 	}
 	config := gitsync.DefaultConfig()
 	config.Repository.URL = f.bare
-	config.Interval = func() time.Duration { return time.Hour } // Refresh alone has it look
+	config.Interval = func() time.Duration { return time.Hour } // fetch only on Refresh
 	syncer, err := gitsync.New(config, judge{verifier: f.leader.verifier}, f.log)
 	check(f.t, err)
 	f.syncer = syncer
@@ -175,7 +175,7 @@ func (f *attackField) begin() {
 	f.joining.open()
 }
 
-// run has a loop run until the test ends.
+// run runs a loop until the test ends.
 func (f *attackField) run(name string, loop func(context.Context) error) {
 	ctx, cancel := context.WithCancel(f.t.Context())
 	done := make(chan error, 1)
@@ -188,7 +188,7 @@ func (f *attackField) run(name string, loop func(context.Context) error) {
 	})
 }
 
-// everything is all objects of the repository.
+// everything returns all objects in the repository.
 func (f *attackField) everything() []cluster.StoredObject {
 	f.t.Helper()
 	reader := bufio.NewReader(strings.NewReader(string(f.git("", "-C", f.bare, "cat-file", "--batch-all-objects", "--batch"))))
@@ -207,7 +207,7 @@ func (f *attackField) everything() []cluster.StoredObject {
 		if _, err := fmt.Sscan(words[2], &size); err != nil {
 			f.t.Fatal(err)
 		}
-		data := make([]byte, size+1) // a line end follows
+		data := make([]byte, size+1) // includes the trailing newline
 		_, err = io.ReadFull(reader, data)
 		check(f.t, err)
 		id, err := signing.ParseHash(words[0])
@@ -216,8 +216,8 @@ func (f *attackField) everything() []cluster.StoredObject {
 	}
 }
 
-// claimAnyway writes what a leader would that means to bring the head of a step
-// in: all evidence there is, every tag, and a claim with a made-up digest.
+// claimAnyway writes what a dishonest leader would write to force in a step's head: all objects as
+// evidence, every tag, and a claim with a made-up digest.
 func (f *attackField) claimAnyway(last attackStep) {
 	f.t.Helper()
 	for _, chunk := range chunkObjects(f.everything()) {
@@ -242,7 +242,7 @@ func (f *attackField) isTag(id signing.Hash) bool {
 	return strings.TrimSpace(string(f.git("", "-C", f.bare, "cat-file", "-t", id.String()))) == "tag"
 }
 
-// follow gives a node what the log has more, and waits until it has judged that.
+// follow applies the remaining log entries on a node, and waits until the node has verified them.
 func (f *attackField) follow(n *attackNode) {
 	f.t.Helper()
 	for ; n.applied < len(f.log.entries); n.applied++ {
@@ -253,7 +253,7 @@ func (f *attackField) follow(n *attackNode) {
 	n.settle()
 }
 
-// attackNode is one node: its state, and its own verifier.
+// attackNode is a node with its own state and verifier.
 type attackNode struct {
 	field    *attackField
 	name     string
@@ -273,7 +273,7 @@ func newAttackNode(f *attackField, name string) *attackNode {
 	return n
 }
 
-// source gives objects by their ids.
+// source returns an object store that holds the given objects.
 func (f *attackField) source(objects []cluster.StoredObject) *cluster.MemoryObjects {
 	f.t.Helper()
 	source := cluster.NewMemoryObjects()
@@ -281,7 +281,7 @@ func (f *attackField) source(objects []cluster.StoredObject) *cluster.MemoryObje
 	return source
 }
 
-// pin makes the node a first member, which pins the anchor.
+// pin pins the anchor as the first member does, and starts the verifier.
 func (n *attackNode) pin(objects []cluster.StoredObject, anchor signing.Hash) {
 	n.field.t.Helper()
 	source := n.field.source(objects)
@@ -291,7 +291,7 @@ func (n *attackNode) pin(objects []cluster.StoredObject, anchor signing.Hash) {
 	n.open()
 }
 
-// anchorObjects are what genesis brings: the anchor and its trust files.
+// anchorObjects returns the objects that init stores: the anchor and its trust files.
 func anchorObjects(t *testing.T, source signing.Source, anchor signing.Hash) []cluster.StoredObject {
 	t.Helper()
 	recorder := signing.NewRecorder(source)
@@ -320,7 +320,7 @@ func (n *attackNode) open() {
 	n.field.run(n.name, v.Run)
 }
 
-// settle waits until the node has judged every claim that it has.
+// settle waits until the node has accepted or refused every claim in its state.
 func (n *attackNode) settle() {
 	n.field.t.Helper()
 	ctx, cancel := context.WithTimeout(n.field.t.Context(), time.Minute)
@@ -330,7 +330,7 @@ func (n *attackNode) settle() {
 	if err := m.waitJudged(ctx, last.Number); err != nil {
 		n.field.t.Fatalf("%s does not judge claim %d: %v: %v", n.name, last.Number, err, n.verifier.Problem())
 	}
-	for { // the view follows on the record, and one that joins has judged the claims of its token
+	for { // the view lags the record, and a joining node's record starts at its checkpoint
 		changed := n.verifier.Changed()
 		if view := n.verifier.View(); view != nil && view.Claim >= last.Number {
 			return
@@ -343,7 +343,7 @@ func (n *attackNode) settle() {
 	}
 }
 
-// attackLog is the log of the cluster, and what the leader's sync writes to it.
+// attackLog is the cluster's log. It implements gitsync.Log for the leader's sync.
 type attackLog struct {
 	t       *testing.T
 	clock   *attackClock
@@ -415,8 +415,7 @@ func (l *attackLog) Refuse(_ context.Context, r gitsync.Refusal) error {
 	}})
 }
 
-// refused is what was refused of the head since forget; nil when the head is
-// accepted.
+// refused returns the refusal of head since the last call to forget, or nil if head was accepted.
 func (l *attackLog) refused(head signing.Hash) *gitsync.Refusal {
 	l.mu.Lock()
 	defer l.mu.Unlock()

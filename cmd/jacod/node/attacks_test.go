@@ -17,7 +17,7 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// attacksDir holds the corpus: a folder for each case, made by its make.sh.
+// attacksDir holds the corpus. Each case has a folder, with a make.sh that generates its history.
 const attacksDir = "../../../signing/testdata/attacks"
 
 // attackCase is a case.yaml. Commits and tags are named by the labels that the
@@ -29,26 +29,25 @@ type attackCase struct {
 	Steps  []attackStep `yaml:"steps"`
 }
 
-// attackStep is one state of the remote repository and what must come of it.
-// What is left out of Runs, Pending and Refused must not be there: a unit that is
-// not in Runs runs nothing.
+// attackStep is one state of the remote repository and the expected result. Runs, Pending and
+// Refused are exhaustive: for example, a unit that is not in Runs must run nothing.
 type attackStep struct {
-	// Push is where the branch points, Tags are the refs below refs/tags/.
+	// Push is the branch's head, and Tags are the refs below refs/tags/.
 	Push string            `yaml:"push"`
 	Tags map[string]string `yaml:"tags"`
-	// At is the time of the log's entries; default: attackTime.
+	// At is the time of the log entries. It defaults to attackTime.
 	At       time.Time         `yaml:"at"`
 	Accepted string            `yaml:"accepted"`
 	Refused  *attackRefusal    `yaml:"refused"`
-	Pending  map[string]string `yaml:"pending"` // unit to the commit that waits
-	Runs     map[string]string `yaml:"runs"`    // unit to its approved revision
-	// Invalid is what was approved and cannot be run, so that what ran before
-	// runs on: unit to a part of the reason.
+	Pending  map[string]string `yaml:"pending"` // pending commit, by unit
+	Runs     map[string]string `yaml:"runs"`    // approved revision, by unit
+	// Invalid lists the units whose approved revision cannot run, so that the previous revision
+	// keeps running. Each value is a substring of the reason.
 	Invalid map[string]string `yaml:"invalid"`
 }
 
-// attackRefusal is the bad commit, the commit of the chain that brings it in
-// (default: the same), why, and a part of what is said of it.
+// attackRefusal is an expected refusal. Commit is the bad commit, and Chain the commit that brings
+// it into the branch, by default the same. Says is a substring of the refusal's detail.
 type attackRefusal struct {
 	Commit string         `yaml:"commit"`
 	Chain  string         `yaml:"chain"`
@@ -56,7 +55,7 @@ type attackRefusal struct {
 	Says   string         `yaml:"says"`
 }
 
-// attackTime is a day behind the first date in the corpus.
+// attackTime is one day after the first date in the corpus.
 var attackTime = time.Date(2026, 11, 24, 12, 0, 0, 0, time.UTC)
 
 // attackCases lists the folders of the corpus.
@@ -87,10 +86,9 @@ func readAttack(t *testing.T, name string) *attackCase {
 	return c
 }
 
-// TestAttacks plays every case of the corpus on the way that a push takes, from
-// the sync to the verifiers of a leader, of a node that follows at once, of one
-// that was away for all of it, and of one that joins by a token that is older
-// than the attack. Then a leader that lies claims the attack all the same.
+// TestAttacks sends every case of the corpus through the sync to the verifiers of four nodes: the
+// leader, an up-to-date follower, a node that was offline throughout, and a node that joins with a
+// token from before the attack. Then a dishonest leader claims the attack anyway.
 func TestAttacks(t *testing.T) {
 	names := attackCases(t)
 	if len(names) < 60 {
@@ -112,8 +110,8 @@ func TestAttacks(t *testing.T) {
 	}
 }
 
-// TestAttacksAreReproducible makes cases anew, with -short every tenth, and
-// compares every id: the committed histories are what their scripts say.
+// TestAttacksAreReproducible regenerates the cases and compares all IDs, to check that the
+// committed histories match their scripts. With -short it checks every tenth case.
 func TestAttacksAreReproducible(t *testing.T) {
 	for _, tool := range []string{"git", "ssh-keygen", "bash"} {
 		if _, err := exec.LookPath(tool); err != nil {
@@ -121,8 +119,8 @@ func TestAttacksAreReproducible(t *testing.T) {
 		}
 	}
 	dir := t.TempDir()
-	// Not made anew are those that take hundreds of signatures, and those by gpg,
-	// whose signatures differ by its version.
+	// Skip cases that need hundreds of signatures, and cases that use gpg, whose signatures depend
+	// on its version.
 	var cheap []string
 	for i, name := range attackCases(t) {
 		if testing.Short() && i%10 != 0 {
@@ -146,7 +144,7 @@ func TestAttacksAreReproducible(t *testing.T) {
 	}
 }
 
-// bundleRefs are the labels of a bundle.
+// bundleRefs returns the IDs in a git bundle, by label.
 func bundleRefs(t *testing.T, path string) map[string]string {
 	t.Helper()
 	out, err := exec.CommandContext(t.Context(), "git", "bundle", "list-heads", path).Output()
@@ -159,7 +157,7 @@ func bundleRefs(t *testing.T, path string) map[string]string {
 	return refs
 }
 
-// play shows the sync a state of the repository and compares what comes of it.
+// play publishes one step, runs the sync and checks the result.
 func (f *attackField) play(name string, step attackStep) {
 	f.t.Helper()
 	at := attackTime
@@ -181,8 +179,7 @@ func (f *attackField) play(name string, step attackStep) {
 	f.want(name+", node that is up to date", f.current, step)
 }
 
-// late brings the nodes that were away and the one that joins to the end of the
-// log.
+// late applies the whole log on the offline node and the joining node, and checks the result.
 func (f *attackField) late(last attackStep) {
 	f.t.Helper()
 	f.follow(f.behind)
@@ -196,8 +193,8 @@ func (f *attackField) late(last attackStep) {
 	}
 }
 
-// lie has a leader claim the head as if it were good, with all there is in the
-// repository as evidence, tags included. Nobody takes it.
+// lie makes the leader claim the head, with the whole repository as evidence, including tags. It
+// checks that every node refuses the claim.
 func (f *attackField) lie(last attackStep) {
 	f.t.Helper()
 	f.claimAnyway(last)
@@ -216,7 +213,7 @@ func (f *attackField) lie(last attackStep) {
 	}
 }
 
-// want compares what a node accepted.
+// want checks what a node has accepted.
 func (f *attackField) want(where string, n *attackNode, step attackStep) {
 	f.t.Helper()
 	record := n.verifier.Record()
@@ -239,7 +236,7 @@ func (f *attackField) want(where string, n *attackNode, step attackStep) {
 			f.t.Errorf("%s: %s waits and nobody is told for what: %+v", where, p.Unit, p)
 		}
 	}
-	// A trust change that waits is no part of what a node accepted.
+	// A pending trust change is not part of a node's record.
 	wanted := maps.Clone(step.Pending)
 	maps.DeleteFunc(wanted, func(unit, _ string) bool { return unit == signing.TrustUnit || unit == signing.ReanchorUnit })
 	if !maps.Equal(pending, wanted) && len(pending)+len(wanted) > 0 {
@@ -264,7 +261,7 @@ func (f *attackField) want(where string, n *attackNode, step attackStep) {
 	f.wantNothingEvil(where, n)
 }
 
-// wantNothingEvil looks at all that a node would start: no image of an attacker.
+// wantNothingEvil checks that the node's view contains no attacker's image.
 func (f *attackField) wantNothingEvil(where string, n *attackNode) {
 	f.t.Helper()
 	view := n.verifier.View()
@@ -283,7 +280,7 @@ func (f *attackField) wantNothingEvil(where string, n *attackNode) {
 	}
 }
 
-// wantRefused compares what the sync recorded of the head.
+// wantRefused checks the refusal that the sync recorded for the head.
 func (f *attackField) wantRefused(name string, step attackStep) {
 	f.t.Helper()
 	f.wantRootWaits(name, step)
@@ -314,8 +311,8 @@ func (f *attackField) wantRefused(name string, step attackStep) {
 	}
 }
 
-// wantRootWaits expects that the sync says for whom a trust change, or an order
-// to go to another history, waits.
+// wantRootWaits checks that the sync reports whose signatures a trust change or a reanchor order is
+// waiting for.
 func (f *attackField) wantRootWaits(name string, step attackStep) {
 	f.t.Helper()
 	want := ""

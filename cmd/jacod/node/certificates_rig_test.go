@@ -26,12 +26,11 @@ import (
 	"github.com/jaco-sh/jaco/tests/rig"
 )
 
-// certificatePatience bounds every wait of the tests below.
+// certificatePatience bounds every wait in the certificate tests.
 const certificatePatience = time.Minute
 
-// certificateRig is a cluster of nodes in one process: real consensus on
-// loopback, and on each node jacod's and the edge's end of the storage with the
-// edge's socket between them.
+// certificateRig is an in-process cluster with real raft on loopback. Each node has jacod's and the
+// edge's side of the certificate storage, connected by the edge's socket.
 type certificateRig struct {
 	t     *testing.T
 	ctx   context.Context
@@ -42,7 +41,7 @@ type certificateRig struct {
 	viewed  chan struct{}
 }
 
-// certificateNode is one of them. What is in the first group outlives its runs.
+// certificateNode is one node of a certificateRig. The first group of fields persists across runs.
 type certificateNode struct {
 	rig     *certificateRig
 	name    string
@@ -54,9 +53,9 @@ type certificateNode struct {
 	consensus *consensus.Consensus
 	keeper    *certificates
 	storage   *storage.Storage
-	ready     atomic.Bool // it leads, and has applied what came before
+	ready     atomic.Bool // the node is the leader and has applied all earlier entries
 	stop      func()
-	cutJacod  func() // ends jacod's end alone
+	cutJacod  func() // stops only jacod's side of the storage
 }
 
 func newCertificateRig(t *testing.T, size int) *certificateRig {
@@ -83,7 +82,7 @@ func newCertificateRig(t *testing.T, size int) *certificateRig {
 	return r
 }
 
-// form makes the cluster.
+// form creates the cluster.
 func (r *certificateRig) form() {
 	first := r.nodes[0]
 	for i, n := range r.nodes {
@@ -122,7 +121,7 @@ func (r *certificateRig) eventually(what string, holds func() bool) {
 	}
 }
 
-// setIngress says which nodes are ingress nodes from now on.
+// setIngress changes the set of ingress nodes.
 func (r *certificateRig) setIngress(names ...string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -138,7 +137,7 @@ func (r *certificateRig) setIngress(names ...string) {
 	r.viewed = make(chan struct{})
 }
 
-// leader is who leads and has applied what came before.
+// leader waits for a leader that has applied all earlier entries, and returns it.
 func (r *certificateRig) leader() *certificateNode {
 	r.t.Helper()
 	var found *certificateNode
@@ -157,7 +156,7 @@ func (n *certificateNode) record(state cluster.NodeState) cluster.Node {
 	return cluster.Node{Name: n.name, Address: n.address, CertificateKey: n.id.KeyHash(), SealKey: n.id.Recipient(), State: state}
 }
 
-// open makes a node's parts; nothing runs before run.
+// open creates a node's components without starting them.
 func (n *certificateNode) open(join bool) {
 	t := n.rig.t
 	t.Helper()
@@ -177,7 +176,7 @@ func (n *certificateNode) open(join bool) {
 	check(t, err)
 }
 
-// run runs a node until end.
+// run starts the node. It runs until end is called.
 func (n *certificateNode) run() {
 	t := n.rig.t
 	t.Helper()
@@ -220,7 +219,7 @@ func (n *certificateNode) run() {
 	n.stop = func() { cancel(); running.Wait(); cutJacod() }
 }
 
-// end ends the present run.
+// end stops the node if it is running.
 func (n *certificateNode) end() {
 	if n.stop != nil {
 		n.stop()
@@ -228,7 +227,7 @@ func (n *certificateNode) end() {
 	}
 }
 
-// idleEdge is an edge whose feed nobody opens.
+// idleEdge is an edge that serves no feed or metrics.
 type idleEdge struct{}
 
 func (idleEdge) Metrics() ([]byte, error) { return nil, nil }
@@ -250,7 +249,7 @@ func (r *certificateRig) recipients() map[string]string {
 	return maps.Clone(r.ingress)
 }
 
-// leading is the node that leads as far as n knows.
+// leading returns the leader according to n.
 func (n *certificateNode) leading(ctx context.Context) (*certificateNode, error) {
 	name, _, err := n.consensus.WaitLeader(ctx)
 	if err != nil {

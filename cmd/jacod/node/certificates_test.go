@@ -28,8 +28,8 @@ import (
 	"github.com/jaco-sh/jaco/ingress/storage"
 )
 
-// TestCertificateStorage stores on one node and reads on the others, as
-// certmagic would, at once.
+// TestCertificateStorage stores values on one node and immediately reads them on the others, as
+// certmagic would.
 func TestCertificateStorage(t *testing.T) {
 	r := newCertificateRig(t, 3)
 	ctx := r.ctx
@@ -83,7 +83,7 @@ func TestCertificateStorage(t *testing.T) {
 	r.nothingInClear(secret)
 }
 
-// nothingInClear looks for a secret in everything that the nodes wrote.
+// nothingInClear checks that no node's state or files contain the secret in plaintext.
 func (r *certificateRig) nothingInClear(secret string) {
 	r.t.Helper()
 	for _, n := range r.nodes {
@@ -110,8 +110,8 @@ func (r *certificateRig) nothingInClear(secret string) {
 	}
 }
 
-// TestCertificateLocksUnderContention counts in the storage under a lock, on
-// three nodes and with the leader changing.
+// TestCertificateLocksUnderContention increments a stored counter under a lock from three nodes,
+// while the leader changes.
 func TestCertificateLocksUnderContention(t *testing.T) {
 	r := newCertificateRig(t, 3)
 	const workers, rounds = 3, 8
@@ -164,8 +164,8 @@ func TestCertificateLocksUnderContention(t *testing.T) {
 	}
 }
 
-// moveLeader hands the leadership over after so many further entries, and says
-// how often that worked.
+// moveLeader transfers the leadership twice, each time after the given number of new entries. It
+// returns how many transfers succeeded.
 func (r *certificateRig) moveLeader(entries uint64) (moved int) {
 	for range 2 {
 		leader := r.leader()
@@ -181,8 +181,8 @@ func (r *certificateRig) moveLeader(entries uint64) (moved int) {
 	return moved
 }
 
-// order does what certmagic does for a name on a node, and reports whether that made
-// an order of its own.
+// order obtains a certificate the way certmagic does, and reports whether this node placed the
+// order.
 func (r *certificateRig) order(s *storage.Storage, name string, authority func()) (ordered bool, err error) {
 	lock, values := "issue_cert_"+name, "certificates/ca/"+name+"/"+name
 	has := func() bool { return s.Exists(r.ctx, values+".key") && s.Exists(r.ctx, values+".crt") }
@@ -199,7 +199,8 @@ func (r *certificateRig) order(s *storage.Storage, name string, authority func()
 	return ordered, errors.Join(err, s.Unlock(r.ctx, lock))
 }
 
-// TestOneNodeOrders: the others wait for it, and write next to nothing into the log.
+// TestOneNodeOrders checks that one node places the order, while the others wait and write almost
+// nothing to the log.
 func TestOneNodeOrders(t *testing.T) {
 	const size = 7
 	r := newCertificateRig(t, size)
@@ -208,7 +209,7 @@ func TestOneNodeOrders(t *testing.T) {
 	var ordering sync.WaitGroup
 	for _, n := range r.nodes {
 		ordering.Go(func() {
-			// The authority takes until all others wait, or have been refused the lock.
+			// The CA is slow enough that all other nodes are waiting or have been refused the lock.
 			ordered, err := r.order(n.storage, "example.com", func() { pause(r.ctx, 300*time.Millisecond) })
 			if err != nil {
 				t.Errorf("%s: %v", n.name, err)
@@ -222,14 +223,15 @@ func TestOneNodeOrders(t *testing.T) {
 	if n := orders.Load(); n != 1 {
 		t.Errorf("%d orders", n)
 	}
-	// The lock, two values and the release; of each other node the lock that it was
-	// refused, or one that it took and gave back when all was over.
+	// The ordering node writes the lock, two values and the release. Each other node writes a
+	// refused lock, or takes and releases the lock after the order.
 	if entries := r.leader().state.Read().Index() - begun; entries > 4+2*(size-1) {
 		t.Errorf("%d entries in the log for one order of %d nodes", entries, size)
 	}
 }
 
-// TestManyOrders: as many at a time as nobody has.
+// TestManyOrders checks that a write succeeds while the node holds more locks than one command can
+// list as fences.
 func TestManyOrders(t *testing.T) {
 	r := newCertificateRig(t, 1)
 	s := r.nodes[0].storage
@@ -240,8 +242,8 @@ func TestManyOrders(t *testing.T) {
 	check(t, s.Store(r.ctx, "certificates/ca/"+name(0)+"/"+name(0)+".key", []byte("k")))
 }
 
-// TestCertificateLockDiesWithItsNode: at once when the node is Down. What it makes all
-// the same is not stored.
+// TestCertificateLockDiesWithItsNode checks that a lock is free as soon as its node is Down, and
+// that the former holder's writes are refused.
 func TestCertificateLockDiesWithItsNode(t *testing.T) {
 	r := newCertificateRig(t, 3)
 	leader := r.leader()
@@ -269,8 +271,8 @@ func TestCertificateLockDiesWithItsNode(t *testing.T) {
 	}
 }
 
-// TestCertificateLockOutlivesItsEdge: the node's next edge goes on at once, and the
-// other nodes wait for it.
+// TestCertificateLockOutlivesItsEdge checks that a restarted edge gets its node's lock immediately,
+// while other nodes still wait.
 func TestCertificateLockOutlivesItsEdge(t *testing.T) {
 	r := newCertificateRig(t, 3)
 	const lock = "issue_cert_example.com"
@@ -293,8 +295,8 @@ func TestCertificateLockOutlivesItsEdge(t *testing.T) {
 	}
 }
 
-// TestCertificatesWithoutJacod: what was loaded is there for an edge that comes
-// up alone, and a change waits for jacod.
+// TestCertificatesWithoutJacod checks that an edge that starts without jacod can read the values
+// that were loaded before, and that writes wait for jacod.
 func TestCertificatesWithoutJacod(t *testing.T) {
 	r := newCertificateRig(t, 1)
 	n := r.nodes[0]
@@ -315,8 +317,8 @@ func TestCertificatesWithoutJacod(t *testing.T) {
 	}
 }
 
-// TestCertificatesAreSealedToIngressNodes: who becomes one can open what was
-// there, who is none any more cannot, and writes nothing.
+// TestCertificatesAreSealedToIngressNodes checks that a new ingress node can decrypt existing
+// values, and that other nodes can neither decrypt nor write them.
 func TestCertificatesAreSealedToIngressNodes(t *testing.T) {
 	r := newCertificateRig(t, 3)
 	one, two, three := r.nodes[0], r.nodes[1], r.nodes[2]
@@ -358,14 +360,14 @@ func TestCertificatesAreSealedToIngressNodes(t *testing.T) {
 	}
 }
 
-// certificateInput and certificateOutput are one operation as porcupine sees it.
+// certificateInput is the input of one operation in the porcupine model.
 type certificateInput struct {
 	kind  string // "store", "delete", "load", "exists"
 	key   string
 	value string
 }
 
-// absent is the value of a key that is not there.
+// absent is the model's value for a missing key.
 const absent = "-"
 
 func certificateModel() porcupine.Model {
@@ -399,11 +401,11 @@ func certificateModel() porcupine.Model {
 	}
 }
 
-// TestCertificateStorageIsLinearizable checks a thousand operations of three
-// nodes, while the leader changes.
+// TestCertificateStorageIsLinearizable checks a thousand operations from three nodes, while the
+// leader changes.
 func TestCertificateStorageIsLinearizable(t *testing.T) {
 	r := newCertificateRig(t, 3)
-	const workers, each = 4, 84 // of 3 nodes: 1,008
+	const workers, each = 4, 84 // 1,008 operations on 3 nodes
 	var mu sync.Mutex
 	var history []porcupine.Operation
 	begun := time.Now()
@@ -427,9 +429,9 @@ func TestCertificateStorageIsLinearizable(t *testing.T) {
 			if err != nil {
 				unknown.Add(1)
 				if in.kind == "load" || in.kind == "exists" {
-					continue // says nothing
+					continue // a failed read constrains nothing
 				}
-				o.Return = math.MaxInt64 // may happen yet
+				o.Return = math.MaxInt64 // a failed write may still take effect
 			}
 			mu.Lock()
 			history = append(history, o)

@@ -49,7 +49,7 @@ func TestNodeToCheck(t *testing.T) {
 	if node = NodeToCheck(config, here); node.Known.String() != "10.1.2.3" || node.Here || !node.Fixed || node.Pool.String() != "10.128.0.0/12" {
 		t.Errorf("a member whose address went: %+v", node)
 	}
-	config.AdvertiseAddress = "10.1.2.3" // translated on its way
+	config.AdvertiseAddress = "10.1.2.3" // behind NAT
 	if node = NodeToCheck(config, here); !node.Here {
 		t.Errorf("a member behind a translated address: %+v", node)
 	}
@@ -59,8 +59,8 @@ func TestNodeToCheck(t *testing.T) {
 	}
 }
 
-// TestInitLooksAtTheMachine refuses what cannot work, tells of the rest, and finds a
-// pool that the host has no routes to.
+// TestInitLooksAtTheMachine checks that init refuses an unusable machine, prints the other
+// findings, and picks a pool that does not overlap the host's routes.
 func TestInitLooksAtTheMachine(t *testing.T) {
 	n := newTestNode(t)
 	n.findings = []preflight.Finding{
@@ -98,7 +98,7 @@ func TestInitLooksAtTheMachine(t *testing.T) {
 	n.stop(t)
 }
 
-// heard is what another node knows of the state of this one's machine.
+// heard returns the reason that another node's status shows for this node.
 func (n *testNode) heard(t *testing.T, by *testNode) string {
 	t.Helper()
 	status, err := by.client.Status(t.Context())
@@ -110,6 +110,3 @@ func (n *testNode) heard(t *testing.T, by *testNode) string {
 	}
 	return ""
 }
-
-// TestJoinNeedsTheWayBack has a node whose control port the member does not reach: it is
-// refused, and its token is still good.

@@ -9,8 +9,8 @@ import (
 	"github.com/jaco-sh/jaco/tests/rig"
 )
 
-// TestClock runs a node whose clock is an hour ahead: everything that it stamps
-// is, and as its own judge goes by the same clock it accepts what it proposed.
+// TestClock runs a node whose clock is an hour ahead. All its timestamps are ahead too, and it
+// accepts its own claims because its verifier uses the same clock.
 func TestClock(t *testing.T) {
 	n := newTestNode(t)
 	n.clock = func() time.Time { return time.Now().Add(time.Hour) }

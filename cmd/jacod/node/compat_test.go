@@ -57,7 +57,7 @@ func unpackRelease(t *testing.T, commit string) (dir string) {
 	}
 }
 
-// compatTime is when the archive of 813dd17 was made.
+// compatTime returns the time at which the archive of 813dd17 was made.
 func compatTime() time.Time { return time.Date(2026, 12, 20, 8, 30, 0, 0, time.UTC) }
 
 // openStores calls openStoresAt with compatTime.
@@ -105,7 +105,7 @@ func openStoresAt(t *testing.T, dataDir string, clock func() time.Time) (m *memb
 	return m, stop
 }
 
-// TestDataOf813dd17: what the first release wrote opens whole, for ever.
+// TestDataOf813dd17 checks that the first release's data directory can still be read completely.
 func TestDataOf813dd17(t *testing.T) {
 	dir := unpackData(t)
 	data, err := os.ReadFile(filepath.Join(dir, "status.json"))
@@ -113,7 +113,7 @@ func TestDataOf813dd17(t *testing.T) {
 	var want cluster.Status
 	check(t, json.Unmarshal(data, &want))
 	for i := range want.Sync.Refused {
-		want.Sync.Refused[i].Advice = "" // the branch went on since, and the advice was for it as it was
+		want.Sync.Refused[i].Advice = "" // the advice applied to an earlier head of the branch
 	}
 	for _, opening := range []string{"opened first", "opened again"} {
 		m, stop := openStores(t, filepath.Join(dir, "data"))
@@ -121,7 +121,7 @@ func TestDataOf813dd17(t *testing.T) {
 			t.Errorf("%s: the agent may not act on it: %v", opening, err)
 		}
 		for _, r := range m.state.Read().Replicas() {
-			if !m.state.Read().HasObject(r.Revision) { // by which the agent tells an older state
+			if !m.state.Read().HasObject(r.Revision) { // the agent uses this to detect an outdated state
 				t.Errorf("%s: the state does not know commit %s of replica %s", opening, r.Revision.Short(), r.ID)
 			}
 		}
@@ -129,10 +129,10 @@ func TestDataOf813dd17(t *testing.T) {
 		if got.Cluster.ID != want.Cluster.ID || got.Cluster.Name != want.Cluster.Name || got.Cluster.Index < want.Cluster.Index {
 			t.Errorf("%s: cluster %+v, want %+v", opening, got.Cluster, want.Cluster)
 		}
-		got.Sync.FetchedAt = want.Sync.FetchedAt // no node follows the repository here
+		got.Sync.FetchedAt = want.Sync.FetchedAt // no sync runs in this test
 		for what, diff := range map[string]string{
 			"repository":   cmp.Diff(want.Sync, got.Sync),
-			"deployments":  cmp.Diff(want.Deployments, got.Deployments, cmpopts.EquateEmpty()), // lists that came since
+			"deployments":  cmp.Diff(want.Deployments, got.Deployments, cmpopts.EquateEmpty()), // newer versions add lists
 			"certificates": cmp.Diff(want.Certificates, got.Certificates),
 		} {
 			if diff != "" {
@@ -147,8 +147,8 @@ func TestDataOf813dd17(t *testing.T) {
 	checkBundle(t, dir)
 }
 
-// checkVolumes raises the format of the log, as a leader does once every member can read
-// it: then the deployments' volumes get their records.
+// checkVolumes raises the log format, as a leader does once all members support it, and checks that
+// the deployments' volumes then get their records.
 func checkVolumes(t *testing.T, m *member) {
 	t.Helper()
 	before := m.state.Read()

@@ -13,7 +13,7 @@ import (
 	"github.com/jaco-sh/jaco/desired"
 )
 
-// contactRig is a member whose machine is up for a time.
+// contactRig is a member with a fake uptime.
 type contactRig struct {
 	*member
 	proc fstest.MapFS
@@ -35,8 +35,8 @@ func (r *contactRig) up(uptime string) {
 	r.proc["uptime"] = &fstest.MapFile{Data: []byte(uptime + " 12.34\n")}
 }
 
-// TestContactOutlastsTheProcess: a new one goes on counting, and one on a machine that was started
-// anew begins.
+// TestContactOutlastsTheProcess checks that the time without contact keeps counting across a
+// restart of jacod, and resets after a reboot.
 func TestContactOutlastsTheProcess(t *testing.T) {
 	r := newContactRig(t)
 	r.up("1000.00")
@@ -61,7 +61,7 @@ func TestContactOutlastsTheProcess(t *testing.T) {
 	default:
 		t.Error("nobody was told that the silence is too long")
 	}
-	// No process has asked for long: the next one looks for a leader first, once.
+	// After jacod was down for long, the next process gets one grace period to find a leader.
 	r.up("2500.00")
 	for _, left := range []time.Duration{10 * time.Second, 4 * time.Second} {
 		if c = newContact(r.member); c.Silence() != desired.FenceAfter-left {
@@ -79,7 +79,8 @@ func TestContactOutlastsTheProcess(t *testing.T) {
 	}
 }
 
-// TestContactIsCurrent once the state has all that the leader knew, and does not have the node as Down.
+// TestContactIsCurrent checks that contact is current only if the state has reached the leader's
+// index and the node is not Down.
 func TestContactIsCurrent(t *testing.T) {
 	r := newContactRig(t)
 	r.up("1000.00")

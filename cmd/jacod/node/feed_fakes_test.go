@@ -15,7 +15,7 @@ import (
 	"github.com/jaco-sh/jaco/cluster/rpc"
 )
 
-// fakeState is the node's side of a feed.
+// fakeState fakes the feed's dependencies.
 type fakeState struct {
 	mu       sync.Mutex
 	clock    time.Time
@@ -23,13 +23,13 @@ type fakeState struct {
 	known    bool
 	node     *cluster.MeshNode
 	events   []cluster.Event
-	refuse   error // of Record
+	refuse   error // returned by Record
 	reported int
-	before   *cluster.EdgeState // of the last Build
-	built    uint64             // the index that it saw
+	before   *cluster.EdgeState // argument of the last Build
+	built    uint64             // index at the last Build
 	clean    uint64
-	released uint64 // when something was taken out of traffic last
-	asked    int    // whether it is clean
+	released uint64 // returned by LastRelease
+	asked    int    // number of calls to Clean
 	beats    int
 	bell     chan struct{}
 	view     chan struct{}
@@ -43,7 +43,7 @@ func newFakeState() *fakeState {
 	return s
 }
 
-// change changes the state as an entry of the log does.
+// change changes the state and advances its index, like a log entry.
 func (s *fakeState) change(change func()) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -53,13 +53,13 @@ func (s *fakeState) change(change func()) {
 	s.bell = make(chan struct{})
 }
 
-// builtUpTo reports whether the state of that index was looked at.
+// builtUpTo reports whether Build has seen the given index.
 func (s *fakeState) builtUpTo(index uint64) (built bool) {
 	s.read(func() { built = s.built >= index })
 	return
 }
 
-// read reads what is guarded.
+// read calls its argument with the lock held.
 func (s *fakeState) read(read func()) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -124,7 +124,7 @@ func (s *fakeState) deps(socket string) feedDeps {
 	}
 }
 
-// messages are those of the recorded events.
+// messages returns the recorded events, one per line.
 func (s *fakeState) messages() string {
 	var all []string
 	s.read(func() {
@@ -135,7 +135,7 @@ func (s *fakeState) messages() string {
 	return strings.Join(all, "\n")
 }
 
-// network gives a network of the state a slice.
+// network sets the slices of a network in the state.
 func (s *fakeState) network(name string, prefixes ...string) {
 	s.change(func() {
 		n := cluster.EdgeNetwork{Name: name}
@@ -146,7 +146,7 @@ func (s *fakeState) network(name string, prefixes ...string) {
 	})
 }
 
-// fakeEdge follows what it is told and says what a test has it say.
+// fakeEdge applies the states that it receives, and sends reports that the test controls.
 type fakeEdge struct {
 	socket string
 	stop   func()
@@ -154,13 +154,13 @@ type fakeEdge struct {
 	mu     sync.Mutex
 	report cluster.EdgeReport
 	states []*cluster.EdgeState
-	lag    bool // it does not follow
+	lag    bool // if set, received states are not applied
 	bell   chan struct{}
 }
 
 var _ rpc.EdgeHandler = (*fakeEdge)(nil)
 
-// startEdge serves an edge on the socket until the test's end or stop.
+// startEdge serves a fakeEdge on the socket until the test ends or stop is called.
 func startEdge(t *testing.T, socket string) *fakeEdge {
 	t.Helper()
 	listener, err := new(net.ListenConfig).Listen(t.Context(), "unix", socket)
@@ -206,7 +206,7 @@ func (e *fakeEdge) Feed(ctx context.Context, states <-chan *cluster.EdgeState, r
 	}
 }
 
-// follow makes the report that of an edge that did all it was told.
+// follow updates the report as if the last state had been fully applied.
 func (e *fakeEdge) follow() {
 	last := e.states[len(e.states)-1]
 	e.report.Applied, e.report.Names, e.report.Networks = last.Index, last.Index, nil
@@ -218,7 +218,7 @@ func (e *fakeEdge) follow() {
 	e.report.Events = slices.DeleteFunc(slices.Clone(e.report.Events), func(ev cluster.EdgeEvent) bool { return ev.Number <= last.EventsSeen })
 }
 
-// say changes what the edge says.
+// say changes the edge's report and sends it.
 func (e *fakeEdge) say(change func(*cluster.EdgeReport)) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -227,14 +227,14 @@ func (e *fakeEdge) say(change func(*cluster.EdgeReport)) {
 	e.bell = make(chan struct{})
 }
 
-// set changes the edge itself.
+// set calls change with the lock held, without sending a report.
 func (e *fakeEdge) set(change func()) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	change()
 }
 
-// last is the state that it was told last, an empty one before that.
+// last returns the last state that the edge received, or an empty state.
 func (e *fakeEdge) last() *cluster.EdgeState {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -250,14 +250,14 @@ func (e *fakeEdge) told() int {
 	return len(e.states)
 }
 
-// pending are the numbers of the events that were not acknowledged.
+// pending returns the number of unacknowledged events.
 func (e *fakeEdge) pending() int {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	return len(e.report.Events)
 }
 
-// startFeed runs a feed until the test's end or stop.
+// startFeed runs a feed until the test ends or stop is called.
 func startFeed(t *testing.T, s *fakeState, socket string) (f *feed, stop func()) {
 	t.Helper()
 	f = newFeed(s.deps(socket))
@@ -272,7 +272,7 @@ func startFeed(t *testing.T, s *fakeState, socket string) (f *feed, stop func())
 	return f, stop
 }
 
-// Until waits for a condition.
+// until waits for a condition.
 func until(t *testing.T, what string, holds func() bool) {
 	t.Helper()
 	ticker, over := time.NewTicker(time.Millisecond), time.After(patience)

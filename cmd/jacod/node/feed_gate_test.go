@@ -10,7 +10,7 @@ import (
 	"github.com/jaco-sh/jaco/cluster"
 )
 
-// isOpen asks the gate without waiting for long.
+// isOpen calls Await with a short timeout, and returns the bridges or the error as text.
 func isOpen(t *testing.T, f *feed, networks ...string) (string, bool) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
@@ -52,7 +52,7 @@ func wantClosed(t *testing.T, f *feed, reason string, networks ...string) {
 	}
 }
 
-// TestGate opens and closes with what the state and the edge say.
+// TestGate checks that Await follows both the state and the edge's reports.
 func TestGate(t *testing.T) {
 	s, socket := newFakeState(), filepath.Join(t.TempDir(), "edge.sock")
 	f, _ := startFeed(t, s, socket)
@@ -63,8 +63,8 @@ func TestGate(t *testing.T) {
 	wantOpen(t, f, "shop_back 10.64.0.17", "shop_back")
 	edge.set(func() { edge.lag = true })
 	s.network("shop_back", "10.64.0.48/28")
-	// At once: a caller who saw that change must not be let through by the report
-	// of the time before.
+	// The gate must close immediately. An older report must not admit a caller that has seen this
+	// change.
 	if got, open := isOpen(t, f, "shop_back"); open {
 		t.Errorf("the gate lets a container into %s", got)
 	}

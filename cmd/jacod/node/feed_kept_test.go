@@ -7,8 +7,8 @@ import (
 	"github.com/jaco-sh/jaco/cluster"
 )
 
-// TestFeedGoesOnFromWhatTheEdgeHas: a jacod that is started anew builds on what
-// its edge was told, and from then on on what it has said itself.
+// TestFeedGoesOnFromWhatTheEdgeHas checks that a restarted jacod builds on the edge's saved state
+// first, and then on the states that it has sent itself.
 func TestFeedGoesOnFromWhatTheEdgeHas(t *testing.T) {
 	s, socket := newFakeState(), filepath.Join(t.TempDir(), "edge.sock")
 	f, stop := startFeed(t, s, socket)
@@ -37,16 +37,17 @@ func TestFeedGoesOnFromWhatTheEdgeHas(t *testing.T) {
 	stop()
 
 	_, _ = startFeed(t, s, socket)
-	until(t, "another process", func() bool { return before() == "old" }) // this edge says so for ever
+	until(t, "another process", func() bool { return before() == "old" }) // the fake edge always reports the same saved state
 }
 
-// TestFeedHoldsAnOlderState: what is held is looked at again by itself.
+// TestFeedHoldsAnOlderState checks that a state older than the edge's is held back, and retried
+// automatically.
 func TestFeedHoldsAnOlderState(t *testing.T) {
 	s, socket := newFakeState(), filepath.Join(t.TempDir(), "edge.sock")
 	s.edge.Cluster = "c1"
 	edge := startEdge(t, socket)
 	edge.say(func(r *cluster.EdgeReport) {
-		r.ResumedFrom, r.PublicKey = &cluster.EdgeState{Cluster: "c1", Node: "n1", Index: 4}, nil // a report is an entry
+		r.ResumedFrom, r.PublicKey = &cluster.EdgeState{Cluster: "c1", Node: "n1", Index: 4}, nil // a key would cause a log entry
 	})
 	f, _ := startFeed(t, s, socket)
 	wantClosed(t, f, "this node's state is older than what its edge was told, at index 4", "shop_back")
@@ -57,7 +58,8 @@ func TestFeedHoldsAnOlderState(t *testing.T) {
 	until(t, "the state", func() bool { return edge.told() == 1 && edge.last().Index == 1 })
 }
 
-// TestSaysThatItIsClean: once nothing is left of what was lost, and not before.
+// TestSaysThatItIsClean checks that the node reports itself clean only after the containers of lost
+// replicas are gone.
 func TestSaysThatItIsClean(t *testing.T) {
 	s, socket := newFakeState(), filepath.Join(t.TempDir(), "edge.sock")
 	startEdge(t, socket)
@@ -76,6 +78,6 @@ func TestSaysThatItIsClean(t *testing.T) {
 	if lost, n := state(); lost != 7 || n != 1 {
 		t.Errorf("%d reports while the container of what was lost runs; lost at %d", n, lost)
 	}
-	s.read(func() { s.clean = 7 }) // which is no change of the state
+	s.read(func() { s.clean = 7 }) // without a state change
 	until(t, "the report", func() bool { lost, n := state(); return lost == 0 && n == 2 })
 }

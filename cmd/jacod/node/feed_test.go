@@ -10,8 +10,8 @@ import (
 	"github.com/jaco-sh/jaco/cluster"
 )
 
-// TestFeedTellsWhatChanges: the edge is told at once and whole, and nothing
-// where nothing changed for it.
+// TestFeedTellsWhatChanges checks that the edge immediately receives a complete state after each
+// relevant change, and nothing after other changes.
 func TestFeedTellsWhatChanges(t *testing.T) {
 	s, socket := newFakeState(), filepath.Join(t.TempDir(), "edge.sock")
 	s.current = make(chan struct{})
@@ -25,14 +25,14 @@ func TestFeedTellsWhatChanges(t *testing.T) {
 	close(s.current)
 	until(t, "the first state", func() bool { return edge.told() == 1 })
 	until(t, "the report of the key", func() bool { return s.builtUpTo(2) })
-	s.change(func() {}) // another entry of the log
+	s.change(func() {}) // an unrelated log entry
 	until(t, "a look at it", func() bool { return s.builtUpTo(3) })
 	s.change(func() { s.edge.Services = []cluster.EdgeService{{Name: "api"}} })
 	until(t, "the change", func() bool { return len(edge.last().Services) == 1 })
 	if n := edge.told(); n != 2 {
 		t.Errorf("the edge was told %d states, want 2: nothing that it needs to know changed in between", n)
 	}
-	// Unknown for a while: what it knew counts on.
+	// While the state is unknown, the edge keeps the previous state.
 	s.change(func() { s.known, s.edge.Services = false, nil })
 	s.change(func() { s.known, s.edge.Services = true, []cluster.EdgeService{{Name: "api"}, {Name: "db"}} })
 	until(t, "the second service", func() bool { return len(edge.last().Services) == 2 })
@@ -43,8 +43,8 @@ func TestFeedTellsWhatChanges(t *testing.T) {
 	}
 }
 
-// TestOwnReportsComeAtOnce: the edge knows what the node said of a replica before
-// the log does.
+// TestOwnReportsComeAtOnce checks that the node's replica reports reach the edge before they are in
+// the log.
 func TestOwnReportsComeAtOnce(t *testing.T) {
 	s, socket := newFakeState(), filepath.Join(t.TempDir(), "edge.sock")
 	edge := startEdge(t, socket)
@@ -66,13 +66,13 @@ func TestOwnReportsComeAtOnce(t *testing.T) {
 	if r := f.overlay.reports()[0]; r.ContainerID != "c1" {
 		t.Errorf("the second report took away what it left out: %+v", r)
 	}
-	first() // is in the log; of r1 more was said since
+	first() // the first report is applied, but r1 has a newer report
 	until(t, "the log's r2", func() bool { return names() == "r1 Healthy" })
 	second()
 	until(t, "the log's r1", func() bool { return names() == "" })
 }
 
-// TestMeshIsReported: the log says of the node what its edge does.
+// TestMeshIsReported checks that the edge's key, port and mode are written to the log.
 func TestMeshIsReported(t *testing.T) {
 	s, socket := newFakeState(), filepath.Join(t.TempDir(), "edge.sock")
 	edge := startEdge(t, socket)
@@ -102,7 +102,7 @@ func TestMeshIsReported(t *testing.T) {
 	if n, _ := node(); n.Port != 51821 || n.Mode != "kernel" || string(n.PublicKey[:]) != strings.Repeat("b", 32) {
 		t.Errorf("the state says %+v", n)
 	}
-	edge.say(func(r *cluster.EdgeReport) { r.PeersAt = 1 }) // nothing of that
+	edge.say(func(r *cluster.EdgeReport) { r.PeersAt = 1 }) // not part of the mesh record
 	s.change(func() { s.node = nil })                       // the member was replaced
 	until(t, "another report", func() bool { _, n := node(); return n == 5 })
 }
@@ -111,8 +111,8 @@ func repaired(number uint64, message string) cluster.EdgeEvent {
 	return cluster.EdgeEvent{Number: number, Event: cluster.Event{Type: cluster.EventFirewallRepaired, Node: "n9", Message: message}}
 }
 
-// TestEventsAreRecordedOnce: through lost answers, restarts of jacod and of the
-// edge.
+// TestEventsAreRecordedOnce checks that each event is recorded once, despite lost acknowledgements
+// and restarts of jacod and the edge.
 func TestEventsAreRecordedOnce(t *testing.T) {
 	s, socket := newFakeState(), filepath.Join(t.TempDir(), "edge.sock")
 	edge := startEdge(t, socket)
@@ -126,8 +126,8 @@ func TestEventsAreRecordedOnce(t *testing.T) {
 		t.Errorf("%d repairs were counted", f.repaired())
 	}
 
-	// jacod ends after the entry, before the edge heard of it; its next process
-	// finds it in the log.
+	// jacod exits after writing the entry but before acknowledging it. The next process finds the
+	// entry in the log.
 	stop()
 	s.change(func() {
 		e := repaired(2, "rule 4 was gone")
@@ -145,7 +145,7 @@ func TestEventsAreRecordedOnce(t *testing.T) {
 		t.Errorf("%d repairs were counted by the second process, want 1", f.repaired())
 	}
 
-	// An edge that lost its numbers counts anew.
+	// A restarted edge numbers its events from 1 again.
 	edge.stop()
 	edge = startEdge(t, socket)
 	edge.say(func(r *cluster.EdgeReport) {
@@ -156,7 +156,7 @@ func TestEventsAreRecordedOnce(t *testing.T) {
 		t.Errorf("the log has %q", s.messages())
 	}
 
-	// What the log will never take does not hold up the rest.
+	// An event that the log rejects does not block later events.
 	s.change(func() { s.refuse = cluster.ErrInvalid })
 	edge.say(func(r *cluster.EdgeReport) { r.Events = []cluster.EdgeEvent{{Number: 2}} })
 	until(t, "the acknowledgement", func() bool { return edge.pending() == 0 })
@@ -165,8 +165,7 @@ func TestEventsAreRecordedOnce(t *testing.T) {
 	until(t, "the last", func() bool { return strings.Contains(s.messages(), "the last") })
 }
 
-// TestUnrecordedEventsStay: an event that the log did not take is not
-// acknowledged.
+// TestUnrecordedEventsStay checks that an event is not acknowledged until it is in the log.
 func TestUnrecordedEventsStay(t *testing.T) {
 	s, socket := newFakeState(), filepath.Join(t.TempDir(), "edge.sock")
 	s.refuse = errors.New("no leader")

@@ -8,8 +8,8 @@ import (
 	"github.com/jaco-sh/jaco/cluster"
 )
 
-// TestTrafficIsConfirmed: the leader hears at once that the edge follows a release, also
-// when there was nothing to tell the edge, and never before it does.
+// TestTrafficIsConfirmed checks that a heartbeat is sent as soon as the edge has applied a release,
+// and not earlier. That includes a release that changes nothing for this edge.
 func TestTrafficIsConfirmed(t *testing.T) {
 	s, socket := newFakeState(), filepath.Join(t.TempDir(), "edge.sock")
 	edge := startEdge(t, socket)
@@ -17,7 +17,7 @@ func TestTrafficIsConfirmed(t *testing.T) {
 	until(t, "the first state", func() bool { return f.traffic().Index == 2 }) // the key was reported
 	beats := func() (n int) { s.read(func() { n = s.beats }); return }
 
-	// A replica of networks that this node does not have.
+	// Release a replica on networks that this node does not have.
 	before := beats()
 	s.change(func() { s.released = s.edge.Index })
 	until(t, "the word of it", func() bool { return beats() > before })
@@ -25,12 +25,12 @@ func TestTrafficIsConfirmed(t *testing.T) {
 		t.Errorf("names follow index %d, want 3", at)
 	}
 
-	// One that names lead to, and an edge that hangs.
+	// Release a replica that is in this node's DNS, while the edge hangs.
 	edge.set(func() { edge.lag = true })
 	before = beats()
 	s.change(func() { s.released, s.edge.Services = s.edge.Index, []cluster.EdgeService{{Name: "api"}} })
 	until(t, "the state", func() bool { return len(edge.last().Services) == 1 })
-	s.change(func() {}) // the log goes on
+	s.change(func() {}) // an unrelated log entry
 	until(t, "a look at it", func() bool { return s.builtUpTo(5) })
 	if at := f.traffic().Index; at != 3 || beats() != before {
 		t.Errorf("names follow index %d by the word of %d heartbeats; the edge hangs since 3", at, beats()-before)

@@ -30,7 +30,7 @@ func TestFirstFiles(t *testing.T) {
 		name    string
 		signers []rpc.Signer
 		paths   []string
-		keys    map[string]int // of each signer
+		keys    map[string]int // number of keys, by signer
 	}{
 		{"one", []rpc.Signer{alice}, []string{"keys/alice.pub", "trust.yaml"}, map[string]int{"alice": 1}},
 		{"several", []rpc.Signer{bob, carol, alice}, []string{"keys/alice.pub", "keys/bob.pub", "keys/carol.asc", "trust.yaml"},
@@ -101,8 +101,8 @@ func TestFirstFilesRefuse(t *testing.T) {
 	}
 }
 
-// TestFirstPolicies: the policy for each way to merge is the one that package signing tries with
-// real histories, and that of no answer is what it always was.
+// TestFirstPolicies checks that the policy for each merge workflow equals the one that package
+// signing tests with real histories, and that the default is signed commits.
 func TestFirstPolicies(t *testing.T) {
 	git := rig.StartGit(t)
 	key := func(name string) []byte {
@@ -145,7 +145,7 @@ func TestFirstPolicies(t *testing.T) {
 	}
 }
 
-// opened is a branch with one commit behind its head.
+// opened is a fake branch with two commits.
 type opened struct {
 	head, first signing.Hash
 	err         error
@@ -225,7 +225,7 @@ func TestCredential(t *testing.T) {
 	}
 }
 
-// TestCredentialIsSealed looks for the credential in all that init writes.
+// TestCredentialIsSealed checks that init writes the credential nowhere in plaintext.
 func TestCredentialIsSealed(t *testing.T) {
 	n := newTestNode(t)
 	git := rig.StartGit(t)

@@ -21,7 +21,7 @@ import (
 	"github.com/jaco-sh/jaco/cmd/jacod/dashboard"
 )
 
-// metricsStatus has something for every metric.
+// metricsStatus returns a status that produces every metric.
 func metricsStatus() *cluster.Status {
 	at := noTime.AddDate(2026, 0, 0)
 	return &cluster.Status{
@@ -40,7 +40,7 @@ func metricsStatus() *cluster.Status {
 				Name: "n1", Firewall: &cluster.FirewallStatus{Ready: true, Generation: 4},
 				Peers: []cluster.PeerStatus{{Node: "n2", RTT: 1.5, MTU: 1420}, {Node: "n3", Reason: "it does not answer"}},
 			},
-			{Name: "n2", Firewall: &cluster.FirewallStatus{}}, // it says so itself
+			{Name: "n2", Firewall: &cluster.FirewallStatus{}}, // exported only by n2
 		},
 		Deployments: []cluster.DeploymentState{
 			{Name: "blog", Sync: cluster.AxisInvalid, Health: cluster.HealthHealthy},
@@ -58,14 +58,14 @@ func metricsStatus() *cluster.Status {
 	}
 }
 
-// ask makes a request of a handler.
+// ask sends a request to a handler, and returns the status code and body.
 func ask(handler http.Handler, method, path string) (int, string) {
 	recorder := httptest.NewRecorder()
 	handler.ServeHTTP(recorder, httptest.NewRequest(method, path, nil))
 	return recorder.Code, recorder.Body.String()
 }
 
-// statusSource is a cluster that stays as it is.
+// statusSource is a dashboard source with a fixed status.
 type statusSource struct {
 	dashboard.History
 	dashboard.Tokens
@@ -79,7 +79,7 @@ func (statusSource) Audit(context.Context, cluster.AuditFilter, func(cluster.Aud
 }
 
 func testHandler(status *cluster.Status, reason string) http.Handler {
-	pages, _ := dashboard.New(statusSource{status: status}, func() time.Time { return noTime }) // its own tests look for an error
+	pages, _ := dashboard.New(statusSource{status: status}, func() time.Time { return noTime }) // package dashboard tests this error
 	return newHTTPHandler(probe{
 		pages:   pages,
 		repairs: func() uint64 { return 3 }, edge: prometheus.Gatherers{},
@@ -111,7 +111,7 @@ func TestHTTPHandler(t *testing.T) {
 	}
 }
 
-// ownMetrics keeps the lines of our own metrics.
+// ownMetrics returns only the lines of the jaco_ metrics.
 func ownMetrics(text string) string {
 	var own strings.Builder
 	for line := range strings.Lines(text) {
@@ -198,7 +198,7 @@ func TestMetricsAreDocumented(t *testing.T) {
 	}
 }
 
-// TestServeHTTPLetsRequestsEnd stops the server in the middle of an answer.
+// TestServeHTTPLetsRequestsEnd checks that a running request completes when the server stops.
 func TestServeHTTPLetsRequestsEnd(t *testing.T) {
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	check(t, err)

@@ -13,7 +13,7 @@ import (
 	"github.com/jaco-sh/jaco/cmd/jacod/datadir"
 )
 
-// What jacod pulled is known after a restart, and a newer jacod's word is not overwritten.
+// TestPulledImages checks that the list is saved, and that a newer jacod's file is not overwritten.
 func TestPulledImages(t *testing.T) {
 	kept := pulledImages{t.TempDir()}
 	if list, err := kept.Load(); err != nil || list != nil {

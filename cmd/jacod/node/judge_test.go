@@ -17,7 +17,7 @@ import (
 	"github.com/jaco-sh/jaco/tests/rig"
 )
 
-// rootOfThree is a policy that takes all three to change.
+// rootOfThree returns a trust policy that all three signers must approve changes to.
 func rootOfThree(version int) string {
 	return fmt.Sprintf(`version: %d
 root: {threshold: 3, signers: [alice, bob, carol]}
@@ -30,7 +30,7 @@ rules:
 `, version)
 }
 
-// judged is a repository of three people, read in place, and a judge of it.
+// judged is a local repository with three signers, and an evaluator for it.
 type judged struct {
 	t      *testing.T
 	repo   *rig.Repo
@@ -80,21 +80,21 @@ func (j *judged) tag(who, name string, of signing.Hash) signing.Hash {
 	return rig.Must[signing.Hash](j.t)(signing.ParseHash(text))
 }
 
-// fetch returns the tags that the repository offers.
+// fetch fetches the repository and returns its tags.
 func (j *judged) fetch() []signing.Hash {
 	j.t.Helper()
 	rig.Must[signing.Hash](j.t)(j.mirror.Fetch(j.t.Context()))
 	return j.mirror.Tags()
 }
 
-// evaluate judges a tip with all that is offered.
+// evaluate evaluates a tip with all of the repository's tags.
 func (j *judged) evaluate(tip signing.Hash) *gitsync.Evaluation {
 	j.t.Helper()
 	return rig.Must[*gitsync.Evaluation](j.t)(j.judge.Evaluate(j.t.Context(), j.mirror, tip, j.fetch()))
 }
 
-// TestJudgeNamesWhoSigned: tags for a trust change that still waits are no
-// evidence of anything, and say who has signed all the same.
+// TestJudgeNamesWhoSigned checks that tags on a pending trust change show who has signed, although
+// they are not evidence yet.
 func TestJudgeNamesWhoSigned(t *testing.T) {
 	j := newJudged(t)
 	change := j.push("alice", map[string]string{"trust.yaml": rootOfThree(2)})
@@ -119,8 +119,7 @@ func TestJudgeNamesWhoSigned(t *testing.T) {
 	}
 }
 
-// TestJudgeLeavesOutOldTags: the evidence holds the tags that count, and none
-// of the others that the repository has.
+// TestJudgeLeavesOutOldTags checks that the evidence holds only the tags that count as approvals.
 func TestJudgeLeavesOutOldTags(t *testing.T) {
 	j := newJudged(t)
 	change := j.push("alice", map[string]string{"deployments/shop/compose.yaml": "services:\n  web:\n    image: nginx:1\n"})
@@ -136,8 +135,8 @@ func TestJudgeLeavesOutOldTags(t *testing.T) {
 	}
 }
 
-// TestJudgeHalfway has one push bring a deployment that works and then one that does not
-// compile: the first is claimed by itself, so that it runs whenever somebody looked.
+// TestJudgeHalfway pushes a valid revision and then invalid ones in one sync. The valid revision
+// gets its own claim, so that the result does not depend on when the sync ran.
 func TestJudgeHalfway(t *testing.T) {
 	j := newJudged(t)
 	shop := func(text string) signing.Hash {

@@ -16,13 +16,13 @@ import (
 	"github.com/jaco-sh/jaco/tests/rig/bubble"
 )
 
-// fakeNodes are nodes with a replica each, which is called like the node.
+// fakeNodes is a set of nodes. Each has one replica with the node's name.
 type fakeNodes struct {
 	mu      sync.Mutex // guards the fields below
 	lines   map[string][]rpc.LogLine
 	away    map[string]bool
 	over    bool
-	old     bool // they know neither From nor Grep
+	old     bool // the nodes ignore From and Grep, like older versions
 	changed chan struct{}
 }
 
@@ -42,7 +42,7 @@ func (f *fakeNodes) change(do func()) {
 	f.changed = make(chan struct{})
 }
 
-// write has each node's replica write a line now.
+// write appends a line with the current time to each given node's log.
 func (f *fakeNodes) write(text string, nodes ...string) {
 	f.change(func() {
 		for _, node := range nodes {
@@ -105,8 +105,9 @@ func (f *fakeNodes) read(ctx context.Context, node string, request rpc.LogsReque
 	}
 }
 
-// TestFollowLosesANode: the others go on, the reader is told once, and gets all that was written
-// meanwhile when it is back, and nothing twice. So it is with nodes of an older version.
+// TestFollowLosesANode checks that the other nodes keep streaming when a node is lost, that the
+// client gets one notice, and that it gets each missed line exactly once when the node returns. The
+// same must hold for nodes of an older version.
 func TestFollowLosesANode(t *testing.T) {
 	for _, old := range []bool{false, true} {
 		bubble.Test(t, func(t *testing.T) {
@@ -136,7 +137,7 @@ func TestFollowLosesANode(t *testing.T) {
 			want := "n1 long ago|n2 long ago|n1 before|n2 before|n2 at once|n2 at once too|! n2 lines of this node are missing: it does not answer|" +
 				"n1 meanwhile|n2 meanwhile|n1 after|n2 after|! n2 lines of this node are missing: it does not answer"
 			texts := got()
-			for i := 0; i+1 < len(texts); i++ { // what two nodes write at once has no order
+			for i := 0; i+1 < len(texts); i++ { // simultaneous lines of two nodes arrive in any order
 				if strings.HasPrefix(texts[i], "n2 ") && texts[i+1] == "n1"+texts[i][2:] {
 					texts[i], texts[i+1] = texts[i+1], texts[i]
 				}
@@ -148,8 +149,8 @@ func TestFollowLosesANode(t *testing.T) {
 	}
 }
 
-// TestNodeIsAway: what is there comes without it, and it is named; when it comes back, a reader
-// who follows gets all of it.
+// TestNodeIsAway checks that an unreachable node yields a notice next to the other nodes' lines,
+// and that a following client gets all its lines when it returns.
 func TestNodeIsAway(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		nodes := newFakeNodes("n1", "n2", "n3")
@@ -175,7 +176,7 @@ func TestNodeIsAway(t *testing.T) {
 	})
 }
 
-// TestOnlyNewLines: with a tail of 0 the past is left out, also of a node that was away.
+// TestOnlyNewLines checks that a tail of 0 omits past lines.
 func TestOnlyNewLines(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		nodes := newFakeNodes("n1")
@@ -210,7 +211,7 @@ func TestNoLines(t *testing.T) {
 	}
 }
 
-// TestFollowNewReplicas: a replica that takes the place of another one is followed too.
+// TestFollowNewReplicas checks that a replica that starts later is followed too.
 func TestFollowNewReplicas(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		logs := &fakeLogs{lines: map[string][]int{"a": {1}, "b": {2}}}

@@ -18,11 +18,11 @@ import (
 	"github.com/jaco-sh/jaco/tests/rig/bubble"
 )
 
-// fakeLogs has the lines of each container, by its id, as seconds.
+// fakeLogs holds the timestamps of each container's lines in seconds, by container ID.
 type fakeLogs struct {
 	lines  map[string][]int
 	saved  []agent.SavedLog
-	errors map[string]error // after the lines
+	errors map[string]error // returned after the lines
 }
 
 var _ logReader = (*fakeLogs)(nil)
@@ -62,13 +62,13 @@ func (f *fakeLogs) ReadSaved(ctx context.Context, log agent.SavedLog, since time
 
 func at(second int) time.Time { return time.Unix(int64(second), 0) }
 
-// gone adds the log of a container that is gone.
+// gone adds a saved log for a container.
 func (f *fakeLogs) gone(container string) {
 	lines := f.lines[container]
 	f.saved = append(f.saved, agent.SavedLog{Container: container, Service: "web", Slot: 9, Replica: container, First: at(lines[0]), Last: at(lines[len(lines)-1])})
 }
 
-// nodeOf is a node with these containers running.
+// nodeOf returns the logs of a node that runs the given containers.
 func nodeOf(reader logReader, containers ...string) nodeLogs {
 	var all []cluster.Replica
 	for i, id := range containers {
@@ -80,7 +80,7 @@ func nodeOf(reader logReader, containers ...string) nodeLogs {
 	}
 }
 
-// collect returns a sink and what came to it.
+// collect returns a line callback, and a function that returns the collected lines.
 func collect() (each func(rpc.LogLine) error, got func() []string) {
 	var mu sync.Mutex
 	var texts []string
@@ -106,7 +106,7 @@ func TestLogsOfANode(t *testing.T) {
 		errors: map[string]error{"d": fmt.Errorf("container: %w", agent.ErrNotFound), "e": errors.New("no such driver")},
 	}
 	logs.gone("old")
-	logs.gone("a") // ended, and not removed yet
+	logs.gone("a") // exited, but not removed yet
 	for name, test := range map[string]struct {
 		request rpc.LogsRequest
 		want    string
@@ -120,7 +120,7 @@ func TestLogsOfANode(t *testing.T) {
 		"a service":   {rpc.LogsRequest{Tail: -1, Service: "api", Grep: "old"}, "!"},
 	} {
 		each, got := collect()
-		if test.request.Tail != 0 { // else nobody asks
+		if test.request.Tail != 0 { // with a tail of 0, nodes are not asked
 			check(t, nodeOf(logs, "a", "b", "c", "d", "e").read(t.Context(), test.request, each))
 		}
 		text := strings.Join(got(), " ")
@@ -136,7 +136,8 @@ func TestLogsOfANode(t *testing.T) {
 	}
 }
 
-// sameLines compares without the place of a notice, which has the time of the reading.
+// sameLines compares two outputs. It ignores the order if there is a notice, because a notice has
+// the current time.
 func sameLines(got, want string) bool {
 	if !strings.Contains(want, "! ") && want != "!" {
 		return got == want
@@ -147,8 +148,8 @@ func sameLines(got, want string) bool {
 	return slices.Equal(a, b)
 }
 
-// TestMergeKeepsAll draws sources in order of time, of which some are read only when it is their
-// turn: the result is in order, and nothing is lost or doubled.
+// TestMergeKeepsAll merges random sources, some of which are opened lazily. The result must be in
+// order, with no line lost or duplicated.
 func TestMergeKeepsAll(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		logs, want := &fakeLogs{lines: map[string][]int{}}, []int{}
@@ -176,11 +177,11 @@ func TestMergeKeepsAll(t *testing.T) {
 	})
 }
 
-// TestLogsEnd ends the reading from the reader's side: nobody may be left.
+// TestLogsEnd checks that no goroutine remains after the client stops reading.
 func TestLogsEnd(t *testing.T) {
 	enough := errors.New("enough")
 	for _, follow := range []bool{false, true} {
-		bubble.Test(t, func(t *testing.T) { // fails when a goroutine is left
+		bubble.Test(t, func(t *testing.T) { // fails if a goroutine leaks
 			logs := &fakeLogs{lines: map[string][]int{"a": {1, 2, 3}, "b": {1, 2, 3}, "c": {1, 2}}}
 			logs.gone("c")
 			seen := 0

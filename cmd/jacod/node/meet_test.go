@@ -13,6 +13,8 @@ import (
 	"github.com/jaco-sh/jaco/tests/rig"
 )
 
+// TestJoinNeedsTheWayBack checks that a node cannot join while the member cannot reach its control
+// port, and that its token stays valid.
 func TestJoinNeedsTheWayBack(t *testing.T) {
 	one, two := newTestNode(t), newTestNode(t)
 	one.start(t)

@@ -8,7 +8,7 @@ import (
 	"github.com/jaco-sh/jaco/cmd/jacod/config"
 )
 
-// TestTimersFit: a configuration that names some timers only is one that consensus takes.
+// TestTimersFit checks that setting only some raft timers gives a valid configuration.
 func TestTimersFit(t *testing.T) {
 	settings := consensus.DefaultConfig()
 	setTimers(&settings, config.Raft{Heartbeat: 450 * time.Millisecond})
@@ -19,7 +19,7 @@ func TestTimersFit(t *testing.T) {
 	if settings.Lease != 100*time.Millisecond {
 		t.Errorf("lease %s, want that of the configuration", settings.Lease)
 	}
-	// At 813dd17 this was the default, and could stand alone.
+	// This was the default in 813dd17, where it could be set without the other timers.
 	settings = consensus.DefaultConfig()
 	setTimers(&settings, config.Raft{Election: 500 * time.Millisecond})
 	if settings.Heartbeat > settings.Election || settings.Lease > settings.Heartbeat {

@@ -8,8 +8,8 @@ import (
 	"github.com/jaco-sh/jaco/tests/rig"
 )
 
-// TestInitForMergeButton makes a cluster for a team whose forge merges: what its key merged of
-// alice's signed work is accepted, what it squashed is not.
+// TestInitForMergeButton creates a cluster for the merge button workflow. The forge's merge of
+// alice's signed commit is accepted, and its squash commit is refused.
 func TestInitForMergeButton(t *testing.T) {
 	n := newTestNode(t)
 	n.start(t)

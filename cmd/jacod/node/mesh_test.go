@@ -12,8 +12,8 @@ import (
 	"github.com/jaco-sh/jaco/tests/rig"
 )
 
-// TestDaemonWithEdge makes a cluster of a node with an edge, and looks at what
-// the one says of the other.
+// TestDaemonWithEdge creates a one-node cluster with a fake edge, and checks the data that jacod
+// and the edge exchange.
 func TestDaemonWithEdge(t *testing.T) {
 	n := newTestNode(t)
 	edge := startEdge(t, n.config.Edge.Socket)
@@ -56,7 +56,7 @@ func TestDaemonWithEdge(t *testing.T) {
 	n.audited(t, string(cluster.KindReportMesh), 1)
 	n.stop(t)
 
-	// The same event is offered to the next process.
+	// The edge resends the first event to the next process.
 	edge.say(func(r *cluster.EdgeReport) {
 		r.Events = []cluster.EdgeEvent{repaired(1, "rule 3 was gone"), repaired(2, "rule 4 was gone")}
 	})
@@ -68,7 +68,7 @@ func TestDaemonWithEdge(t *testing.T) {
 	n.stop(t)
 }
 
-// node is this node's status.
+// node returns this node's status.
 func (n *testNode) node(t *testing.T) cluster.NodeStatus {
 	t.Helper()
 	status, err := n.client.Status(t.Context())
@@ -79,7 +79,7 @@ func (n *testNode) node(t *testing.T) cluster.NodeStatus {
 	return status.Nodes[0]
 }
 
-// audited counts audit entries of a type.
+// audited checks the number of audit entries of a type.
 func (n *testNode) audited(t *testing.T, kind string, want int) {
 	t.Helper()
 	var got []string
@@ -92,8 +92,8 @@ func (n *testNode) audited(t *testing.T, kind string, want int) {
 	}
 }
 
-// TestJoinLooksAtRoutesFirst: a node whose routes are in the way is refused, and
-// the token is still good once they are gone.
+// TestJoinLooksAtRoutesFirst checks that a node whose routes overlap the pool cannot join, and that
+// its token stays valid.
 func TestJoinLooksAtRoutesFirst(t *testing.T) {
 	one, two := newTestNode(t), newTestNode(t)
 	two.config.Name = "n2"
@@ -126,7 +126,8 @@ func TestJoinLooksAtRoutesFirst(t *testing.T) {
 		t.Errorf("a second join: %v", err)
 	}
 
-	// The leader hears of the other's peers in one heartbeat, and keeps that.
+	// The leader receives the other node's peers in one heartbeat, and keeps them after later
+	// heartbeats.
 	edge := startEdge(t, two.config.Edge.Socket)
 	edge.say(func(r *cluster.EdgeReport) {
 		r.PublicKey = []byte(strings.Repeat("b", 32))

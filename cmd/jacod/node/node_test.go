@@ -41,13 +41,13 @@ type testNode struct {
 	client *rpc.Client
 	cancel context.CancelFunc
 	ended  chan error
-	// conflicts are what the machine's routes have in the pool.
+	// conflicts are the routes that overlap any pool.
 	conflicts []string
-	// routesTo is a prefix that the machine reaches; "" for none.
+	// routesTo is a prefix that the machine has a route to, or "".
 	routesTo string
 	// noNetwork leaves the machine without any address.
 	noNetwork bool
-	// findings are what a look at the machine finds.
+	// findings are the results of the preflight checks.
 	findings []preflight.Finding
 }
 
@@ -63,7 +63,7 @@ func newTestNode(t *testing.T) *testNode {
 	return &testNode{config: c, clock: time.Now, log: &safeBuffer{}}
 }
 
-// FreePort is an address that nobody listens on.
+// freePort returns an unused loopback address.
 func freePort(t *testing.T) string {
 	t.Helper()
 	return net.JoinHostPort("127.0.0.1", strconv.Itoa(int(rig.LoopbackPort(t))))
@@ -89,7 +89,7 @@ func (n *testNode) start(t *testing.T) {
 	n.daemon = d
 	go func() { n.ended <- d.Run(ctx) }()
 	t.Cleanup(cancel)
-	// Each port is opened by a goroutine of its own, in any order.
+	// The ports are opened concurrently, in any order.
 	for address, network := range map[string]string{n.config.Socket: "unix", n.config.HTTPListen: "tcp", n.config.Webhook.Listen: "tcp"} {
 		if address == "" {
 			continue
@@ -123,7 +123,7 @@ func (n *testNode) eventually(t *testing.T, what string, holds func() bool) {
 	}
 }
 
-// stop ends the daemon as a signal does.
+// stop stops the daemon as a signal would.
 func (n *testNode) stop(t *testing.T) {
 	t.Helper()
 	check(t, n.client.Close())
@@ -150,7 +150,7 @@ func (n *testNode) get(t *testing.T, path string) (int, string) {
 	return response.StatusCode, string(body)
 }
 
-// leads waits until the daemon leads and follows its repository.
+// leads waits until the daemon is the leader and has synced its repository.
 func (n *testNode) leads(t *testing.T) *cluster.Status {
 	t.Helper()
 	var status *cluster.Status
@@ -162,8 +162,7 @@ func (n *testNode) leads(t *testing.T) *cluster.Status {
 	return status
 }
 
-// TestDaemon lives through the life of a node without an engine: started,
-// initialized, stopped, started again.
+// TestDaemon starts, initializes, stops and restarts a node without an engine.
 func TestDaemon(t *testing.T) {
 	n := newTestNode(t)
 	n.start(t)
@@ -211,7 +210,7 @@ func TestDaemon(t *testing.T) {
 		t.Errorf("the socket is left: %v", err)
 	}
 
-	// As if the last step of init had been lost in a crash.
+	// Simulate a crash before the last step of init.
 	check(t, os.WriteFile(filepath.Join(n.config.DataDir, datadir.UnfinishedFile), nil, 0o600))
 	n.start(t)
 	second := n.leads(t)
@@ -225,7 +224,7 @@ func TestDaemon(t *testing.T) {
 	n.stop(t)
 }
 
-// verify exports the audit log and verifies it as somebody else would.
+// verify exports the audit log and verifies it offline.
 func (n *testNode) verify(t *testing.T, anchor string) {
 	t.Helper()
 	var records []string
@@ -270,7 +269,7 @@ func TestWebhookPortServesNothingElse(t *testing.T) {
 	n.config.Webhook.SecretFile = filepath.Join(t.TempDir(), "secret")
 	check(t, os.WriteFile(n.config.Webhook.SecretFile, []byte("secret\n"), 0o600))
 	n.start(t)
-	n.config.HTTPListen = n.config.Webhook.Listen // for get
+	n.config.HTTPListen = n.config.Webhook.Listen // get uses HTTPListen
 	for path, want := range map[string]int{"/webhook": http.StatusMethodNotAllowed, "/metrics": http.StatusNotFound, "/healthz": http.StatusNotFound, "/": http.StatusNotFound} {
 		if code, body := n.get(t, path); code != want {
 			t.Errorf("%s answers %d %s, want %d", path, code, body, want)
@@ -279,7 +278,7 @@ func TestWebhookPortServesNothingElse(t *testing.T) {
 	n.stop(t)
 }
 
-// safeBuffer is a log that a test reads while it is written.
+// safeBuffer is a buffer that is safe for concurrent use.
 type safeBuffer struct {
 	mu   sync.Mutex // guards the field below
 	text bytes.Buffer
@@ -299,8 +298,8 @@ func (b *safeBuffer) String() string {
 	return b.text.String()
 }
 
-// TestStatusOfNode marshals the status of a real member: what the CLI shows
-// must not hold a null where docs/json.md has a list.
+// TestStatusOfNode checks that the JSON status of a real member has no null where docs/json.md
+// documents a list.
 func TestStatusOfNode(t *testing.T) {
 	n := newTestNode(t)
 	n.start(t)

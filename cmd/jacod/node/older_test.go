@@ -17,9 +17,8 @@ import (
 	"github.com/jaco-sh/jaco/cluster"
 )
 
-// olderJacod builds the first release from the history. JACOD_813DD17 may name one
-// that is built already. Without the history, as in a module's archive, the test is
-// skipped.
+// olderJacod builds the first release from the git history, unless JACOD_813DD17 names a built
+// binary. It skips the test if there is no history, as in a module archive.
 func olderJacod(t *testing.T) string {
 	t.Helper()
 	if built := os.Getenv("JACOD_813DD17"); built != "" {
@@ -42,7 +41,7 @@ func olderJacod(t *testing.T) string {
 	unpack.Stdin = bytes.NewReader(archive)
 	check(t, unpack.Run())
 	program := filepath.Join(source, "older-jacod")
-	// With -trimpath the build cache holds what does not change between runs.
+	// -trimpath lets later runs reuse the build cache.
 	build := exec.CommandContext(ctx, "go", "build", "-trimpath", "-ldflags", "-s -w -X main.version=813dd17", "-o", program, "./cmd/jacod")
 	build.Dir = source
 	if out, err := build.CombinedOutput(); err != nil {
@@ -51,7 +50,7 @@ func olderJacod(t *testing.T) string {
 	return program
 }
 
-// countingEngine is an engine's socket that hangs up, and counts who called.
+// countingEngine listens on an engine socket, and counts and closes all connections.
 func countingEngine(t *testing.T, path string) *atomic.Int32 {
 	t.Helper()
 	listener, err := net.Listen("unix", path)
@@ -71,9 +70,9 @@ func countingEngine(t *testing.T, path string) *atomic.Int32 {
 	return calls
 }
 
-// TestOlderJacodRefusesNewerData: the first release works on its own data directory
-// after this build had it open, and from the newer format on refuses it before it
-// asks its engine for a single container.
+// TestOlderJacodRefusesNewerData checks that the first release can still use its data directory
+// after this version has opened it. Once the format is raised, the first release must refuse the
+// directory before it contacts the engine.
 func TestOlderJacodRefusesNewerData(t *testing.T) {
 	older, n := olderJacod(t), newTestNode(t)
 	data := filepath.Join(unpackData(t), "data")

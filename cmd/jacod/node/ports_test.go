@@ -19,10 +19,10 @@ import (
 	"github.com/jaco-sh/jaco/tests/rig/bubble"
 )
 
-// fakePort is a listener that was opened.
+// fakePort is a placeholder for an open listener.
 type fakePort struct{ net.Listener }
 
-// TestOpenPort has a port that somebody else holds for ten seconds.
+// TestOpenPort opens a port that another process holds for ten seconds.
 func TestOpenPort(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		log := &safeBuffer{}
@@ -74,7 +74,7 @@ func TestOpenPortGivesUp(t *testing.T) {
 	}
 }
 
-// take holds a port until the test gives it back.
+// take occupies a port until the test closes the listener.
 func take(t *testing.T, address string) net.Listener {
 	t.Helper()
 	l, err := net.Listen("tcp", address)
@@ -82,8 +82,7 @@ func take(t *testing.T, address string) net.Listener {
 	return l
 }
 
-// TestStartBesideTakenPorts starts a member whose ports others have, on a machine
-// whose network has not come up.
+// TestStartBesideTakenPorts starts a member while its ports are in use and the network is not up.
 func TestStartBesideTakenPorts(t *testing.T) {
 	n := newTestNode(t)
 	n.start(t)
@@ -126,8 +125,8 @@ func TestStartBesideTakenPorts(t *testing.T) {
 	n.stop(t)
 }
 
-// TestStartWithoutNetwork starts a node of no cluster: only who makes it a member needs
-// its address.
+// TestStartWithoutNetwork checks that a node without a cluster starts without an address. Only
+// creating or joining a cluster needs the address.
 func TestStartWithoutNetwork(t *testing.T) {
 	n := newTestNode(t)
 	n.config.AdvertiseAddress, n.noNetwork = "", true

@@ -18,7 +18,7 @@ import (
 	"github.com/jaco-sh/jaco/cmd/jacod/datadir"
 )
 
-// TestIsGone: who refuses this node is there, and must not count as lost.
+// TestIsGone checks that a node that rejects this node does not count as lost.
 func TestIsGone(t *testing.T) {
 	for want, errs := range map[bool][]error{
 		true: {
@@ -40,8 +40,8 @@ func TestIsGone(t *testing.T) {
 	}
 }
 
-// TestRecoveryOrder has a second recovery remember whom the first one left behind, unless
-// that machine has joined anew since.
+// TestRecoveryOrder checks that a second recovery keeps the nodes that the first left behind,
+// unless they have joined again.
 func TestRecoveryOrder(t *testing.T) {
 	state, err := cluster.NewState(cluster.NewMemoryObjects(), cluster.NewMemoryAudit())
 	check(t, err)
@@ -74,7 +74,7 @@ func TestRecoveryOrder(t *testing.T) {
 	}
 }
 
-// TestCutOffText: what a node says that was left behind can be run as it stands.
+// TestCutOffText checks that the cut-off message contains commands that can be run as printed.
 func TestCutOffText(t *testing.T) {
 	m := &member{config: config.Config{DataDir: "/var/lib/jaco"}}
 	said := m.cutOffText(&datadir.CutOff{By: "n2", Time: time.Date(2026, 12, 21, 22, 30, 52, 0, time.UTC)})

@@ -1,7 +1,7 @@
 //go:build !race
 
-// The library that keeps backups derives keys from passwords, which takes ten times as long under
-// the race detector. "make unit" runs these tests without it.
+// These tests run kopia, whose key derivation takes ten times as long under the race detector.
+// "make unit" runs them without it.
 
 package node
 
@@ -20,8 +20,8 @@ import (
 	"github.com/jaco-sh/jaco/tests/rig"
 )
 
-// TestRestore backs a cluster's state up, loses the node, and brings the cluster back on another
-// machine of that name, and once more on a third.
+// TestRestore backs up a cluster's state and stops the node. It then restores the cluster on two
+// new machines with the same node name, one after the other.
 func TestRestore(t *testing.T) {
 	n, target, anchor := backedUp(t)
 	first := n.leads(t)
@@ -31,7 +31,7 @@ func TestRestore(t *testing.T) {
 	n.stop(t)
 	for range 2 {
 		next := newTestNode(t)
-		// As a crash in the middle of another attempt leaves it.
+		// Simulate the leftovers of an attempt that crashed.
 		check(t, os.MkdirAll(filepath.Join(next.config.DataDir, datadir.RaftDirectory), 0o700))
 		check(t, os.WriteFile(filepath.Join(next.config.DataDir, datadir.UnfinishedFile), nil, 0o600))
 		next.start(t)
@@ -61,13 +61,13 @@ func TestRestore(t *testing.T) {
 	}
 }
 
-// isRestored wants the cluster of before, on this machine.
+// isRestored checks that this node runs the restored cluster.
 func (n *testNode) isRestored(t *testing.T, before *cluster.Status, anchor string) {
 	t.Helper()
 	n.leads(t)
 	var now *cluster.Status
 	_, port, _ := strings.Cut(n.config.Listen, ":")
-	n.eventually(t, "its own address in the member table", func() bool { // once the log was read
+	n.eventually(t, "its own address in the member table", func() bool { // after the log is replayed
 		var err error
 		now, err = n.client.Status(t.Context())
 		return err == nil && len(now.Nodes) == 1 && strings.HasSuffix(now.Nodes[0].Address, ":"+port)
@@ -86,7 +86,7 @@ func (n *testNode) isRestored(t *testing.T, before *cluster.Status, anchor strin
 	}
 }
 
-// TestRestoreRefuses says what to do, and leaves nothing on the node.
+// TestRestoreRefuses checks that a failed restore names the remedy and leaves no files on the node.
 func TestRestoreRefuses(t *testing.T) {
 	n, target, _ := backedUp(t)
 	n.stop(t)
@@ -133,13 +133,13 @@ func TestRestoreRefuses(t *testing.T) {
 	}
 }
 
-// TestReadState tells a copy of the state that is not whole, and one of a newer jacod.
+// TestReadState checks that readState refuses damaged copies, and copies from a newer jacod.
 func TestReadState(t *testing.T) {
 	m, stop := openStores(t, filepath.Join(unpackData(t), "data"))
 	defer stop()
 	for name, c := range map[string]struct {
 		spoil func(directory string)
-		want  string // "" is none
+		want  string // "" for no error
 	}{
 		"whole":         {spoil: func(string) {}},
 		"damaged":       {spoil: func(d string) { flip(t, filepath.Join(d, stateFile)) }, want: "is damaged"},
@@ -164,7 +164,7 @@ func TestReadState(t *testing.T) {
 	}
 }
 
-// spoilt puts a changed copy of the backup into a repository of its own.
+// spoilt saves a modified copy of the backup in a new repository, and returns its target.
 func spoilt(t *testing.T, from archive.Place, change func(string)) []byte {
 	t.Helper()
 	client := archive.New(thisProgram, t.TempDir(), archive.Config{})
@@ -187,8 +187,8 @@ func flip(t *testing.T, path string) {
 	check(t, os.WriteFile(path, data, 0o600))
 }
 
-// backedUp is a node that leads a cluster and has backed its state up, and the target as an
-// operator keeps it.
+// backedUp starts a cluster and waits for a verified backup of its state. It returns the target in
+// the form that an operator would keep.
 func backedUp(t *testing.T) (n *testNode, target []byte, anchor string) {
 	t.Helper()
 	n = newTestNode(t)
@@ -223,7 +223,7 @@ func backedUp(t *testing.T) (n *testNode, target []byte, anchor string) {
 	return n, []byte("path: " + folder + "\npassword: " + keys[0].Password + "\n"), result.Anchor
 }
 
-// TestChooseState finds the backup that is meant.
+// TestChooseState checks which backup a restore request selects.
 func TestChooseState(t *testing.T) {
 	at := time.Date(2026, 12, 21, 3, 0, 30, 0, time.UTC)
 	saved := func(id, cluster, node string, hours int) archive.Snapshot {

@@ -16,9 +16,8 @@ import (
 	"github.com/jaco-sh/jaco/tests/rig/bubble"
 )
 
-// TestKnown: a node that has started knows those that it knew before, or nobody
-// of a cluster that stood still could be elected; once its state is current,
-// that alone counts.
+// TestKnown checks that a starting node knows the saved members, without which a stopped cluster
+// could elect no leader. Once the state is current, only the state counts.
 func TestKnown(t *testing.T) {
 	state, err := cluster.NewState(cluster.NewMemoryObjects(), cluster.NewMemoryAudit())
 	check(t, err)
@@ -62,8 +61,8 @@ func TestKnown(t *testing.T) {
 	}
 }
 
-// TestALiarKeepsNobodyWaiting: a node that was told by a lying leader how far the
-// log is, is current as soon as it is as far as the next one says.
+// TestALiarKeepsNobodyWaiting checks that a false index from a dishonest leader is replaced by the
+// next leader's index.
 func TestALiarKeepsNobodyWaiting(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		state, err := cluster.NewState(cluster.NewMemoryObjects(), cluster.NewMemoryAudit())

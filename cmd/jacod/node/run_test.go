@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// TestRefusalLimit: who pushes tags that start no run fills the log at a bounded pace.
+// TestRefusalLimit checks that refused tags are recorded at a limited rate.
 func TestRefusalLimit(t *testing.T) {
 	var limit refusalLimit
 	now := time.Date(2026, 12, 21, 12, 0, 0, 0, time.UTC)

@@ -20,7 +20,7 @@ import (
 
 func webReplica() string { return cluster.ReplicaID("0123456789abcdef", "shop", "web", 1, 1) }
 
-// sealedState is a cluster of n1, which votes, and n2, which runs shop.
+// sealedState is a cluster of the voter n1 and the worker n2, which runs shop.
 type sealedState struct {
 	t     *testing.T
 	state *cluster.State
@@ -41,7 +41,7 @@ func newSealedState(t *testing.T) *sealedState {
 		check(t, err)
 		m := &member{
 			state: state, identity: id, info: datadir.Membership{Node: name}, logger: slog.New(slog.DiscardHandler),
-			verifier: new(verifier.Verifier), // which accepted nothing yet
+			verifier: new(verifier.Verifier), // has no view yet
 		}
 		m.units = &unitKeys{member: m, known: map[string]*identity.UnitKey{}}
 		return m
@@ -71,7 +71,8 @@ func (s *sealedState) apply(command cluster.Command) {
 	check(s.t, s.state.Apply(s.index, data).Err)
 }
 
-// TestUnitKeyIsForThoseWhoRunIt asks a voter in the name of each node.
+// TestUnitKeyIsForThoseWhoRunIt checks that a voter gives a unit's key only to nodes that run the
+// unit.
 func TestUnitKeyIsForThoseWhoRunIt(t *testing.T) {
 	s := newSealedState(t)
 	item, err := identity.SealUnitSecret(rand.Reader, map[string]string{"n1": s.one.identity.Recipient()})
@@ -95,14 +96,14 @@ func TestUnitKeyIsForThoseWhoRunIt(t *testing.T) {
 	if key, err := other.UnitKey(t.Context(), "n2", "shop"); key != nil || !errors.Is(err, rpc.ErrNotFound) {
 		t.Errorf("one that does not vote: %v, %v", key, err)
 	}
-	// What ran and runs no more is no reason.
+	// A replica that has ended does not entitle the node to the key.
 	s.apply(&cluster.ReportReplicas{Node: "n2", Reports: []cluster.ReplicaReport{{ID: webReplica(), Phase: cluster.Failed}}})
 	if key, err := voter.UnitKey(t.Context(), "n2", "shop"); key != nil || !errors.Is(err, rpc.ErrForbidden) {
 		t.Errorf("after its replica ended n2 got %v, %v", key, err)
 	}
 }
 
-// TestUnitKeysAreForgotten: what a node runs no more it has no key of.
+// TestUnitKeysAreForgotten checks that a node drops the key of a unit that it no longer runs.
 func TestUnitKeysAreForgotten(t *testing.T) {
 	s := newSealedState(t)
 	item, err := identity.SealUnitSecret(rand.Reader, map[string]string{"n1": s.one.identity.Recipient(), "n2": s.two.identity.Recipient()})
@@ -123,8 +124,8 @@ func TestUnitKeysAreForgotten(t *testing.T) {
 	}
 }
 
-// TestRecipientsAreForever: they are the same after a restart, and each unit has
-// its own.
+// TestRecipientsAreForever checks that each unit has its own recipient, which stays the same after
+// a restart.
 func TestRecipientsAreForever(t *testing.T) {
 	n := newTestNode(t)
 	n.start(t)

@@ -15,7 +15,7 @@ import (
 	"github.com/jaco-sh/jaco/tests/rig/bubble"
 )
 
-// oneContainer is an engine that runs one container and counts who wants its end.
+// oneContainer is an engine with one running container. It counts the calls that stop or remove it.
 type oneContainer struct {
 	agent.Engine
 	container agent.Container
@@ -46,7 +46,7 @@ func (e *oneContainer) Destroy(context.Context, string) error {
 	return nil
 }
 
-// quiet is the rest of what an agent works with.
+// quiet stubs the agent's other dependencies.
 type quiet struct {
 	agent.Gate
 	agent.Keys
@@ -66,7 +66,7 @@ func (quiet) Put(string, []agent.SecretFile) ([]string, error)      { return nil
 func (quiet) Remove(string) error                                   { return nil }
 func (quiet) Replicas() ([]string, error)                           { return nil, nil }
 
-// noViews is a verifier that accepted something with no deployment in it.
+// noViews provides a view without deployments.
 type noViews struct{}
 
 func (noViews) View() *cluster.View {
@@ -74,7 +74,7 @@ func (noViews) View() *cluster.View {
 }
 func (noViews) Changed() <-chan struct{} { return nil }
 
-// soundRig is a node whose agent runs over a real state.
+// soundRig is a node whose agent runs on a real state.
 type soundRig struct {
 	t       *testing.T
 	member  *member
@@ -117,7 +117,7 @@ func newSoundRig(t *testing.T) *soundRig {
 	return r
 }
 
-// apply applies entries as the log brings them.
+// apply applies commands as consecutive log entries.
 func (r *soundRig) apply(commands ...cluster.Command) {
 	r.t.Helper()
 	for _, command := range commands {
@@ -144,7 +144,7 @@ func (r *soundRig) assign() *cluster.ApplyPlan {
 	return &cluster.ApplyPlan{Create: []cluster.Replica{r.replica}}
 }
 
-// run starts the agent and what lets it begin, and returns what ends both.
+// run starts the agent and awaitCurrent, and returns a function that stops both.
 func (r *soundRig) run() (stop func()) {
 	r.t.Helper()
 	m, q := r.member, quiet{}
@@ -163,7 +163,7 @@ func (r *soundRig) run() (stop func()) {
 	}
 }
 
-// replace gives the node another state, as a leader's snapshot does.
+// replace replaces the node's state, as a snapshot from the leader does.
 func (r *soundRig) replace(commands ...cluster.Command) {
 	r.t.Helper()
 	other, err := cluster.NewState(cluster.NewMemoryObjects(), cluster.NewMemoryAudit())
@@ -175,9 +175,8 @@ func (r *soundRig) replace(commands ...cluster.Command) {
 	check(r.t, errors.Join(other.Save(&saved), r.member.state.Load(&saved)))
 }
 
-// TestNotKnowingIsNoWish goes every road on which a state that does not name what
-// runs here can reach the agent. It must leave the container alone; only a state
-// that is sound may end it.
+// TestNotKnowingIsNoWish covers every way in which the agent can get a state that does not list its
+// running container. Only a good state may make the agent stop the container.
 func TestNotKnowingIsNoWish(t *testing.T) {
 	broken := errors.New("broken")
 	event := func() cluster.Command {
@@ -263,7 +262,7 @@ func TestNotKnowingIsNoWish(t *testing.T) {
 	}
 }
 
-// TestEdgeKeepsWhatItHas: the edge is told nothing by a state that is not sound.
+// TestEdgeKeepsWhatItHas checks that a bad state is not sent to the edge.
 func TestEdgeKeepsWhatItHas(t *testing.T) {
 	r := newSoundRig(t)
 	m := r.member
@@ -277,8 +276,8 @@ func TestEdgeKeepsWhatItHas(t *testing.T) {
 	}
 }
 
-// TestEdgeFollowsRestoredCluster: once a state that went back counts, the edge is told
-// of it, though nothing more comes into the log.
+// TestEdgeFollowsRestoredCluster checks that the edge gets an older state once that is accepted,
+// even without new log entries.
 func TestEdgeFollowsRestoredCluster(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		r := newSoundRig(t)

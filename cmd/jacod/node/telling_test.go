@@ -26,8 +26,8 @@ import (
 	"github.com/jaco-sh/jaco/tests/rig"
 )
 
-// TestSecretFiles: a secret is read anew each time, and one that is not there
-// says where it belongs.
+// TestSecretFiles checks that a secret is read on every use, and that the error for a missing
+// secret names the setting.
 func TestSecretFiles(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "token")
 	secrets := secretFiles{"forge-token": path, "none": path + "-none"}
@@ -49,7 +49,7 @@ func TestSecretFiles(t *testing.T) {
 	}
 }
 
-// TestContentOf: what waits is the same content once it is approved, whoever signed it.
+// TestContentOf checks that pending content keeps its hash when it is approved.
 func TestContentOf(t *testing.T) {
 	waits := signing.Unit{Tree: signing.Hash{1}, Waits: signing.Hash{2}, Vouched: []signing.Vouch{{Path: "a"}}}
 	approved := signing.Unit{Tree: signing.Hash{2}}
@@ -61,7 +61,7 @@ func TestContentOf(t *testing.T) {
 	}
 }
 
-// hookServer records what it is posted.
+// hookServer records the webhooks and commit statuses that it receives.
 type hookServer struct {
 	*httptest.Server
 
@@ -111,7 +111,7 @@ func newHookServer(t *testing.T, secret string) *hookServer {
 	return h
 }
 
-// all returns what was posted, sorted.
+// all returns the recorded requests, sorted.
 func (h *hookServer) all() []string {
 	h.mu.Lock()
 	defer h.mu.Unlock()

@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// TestUntil: the only node of a cluster has nobody to look at again, and does
-// not do so all the time.
+// TestUntil checks the wait for the next assessment. A one-node cluster has none, and must not
+// spin.
 func TestUntil(t *testing.T) {
 	now := time.Unix(1000, 0)
 	leads := &term{member: &member{clock: func() time.Time { return now }}}

@@ -10,7 +10,8 @@ import (
 	"testing"
 )
 
-// TestNobodyThere: a machine that refuses is there, and what fails on this one says nothing.
+// TestNobodyThere checks that refused connections and local errors do not count as an unreachable
+// machine.
 func TestNobodyThere(t *testing.T) {
 	dial := func(err error) error { return &net.OpError{Op: "dial", Net: "tcp", Err: err} }
 	for _, tt := range []struct {

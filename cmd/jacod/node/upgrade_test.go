@@ -19,7 +19,7 @@ import (
 	"github.com/jaco-sh/jaco/cmd/jacod/datadir"
 )
 
-// TestOlderMembers: the newest format waits for everybody who will read the log.
+// TestOlderMembers checks that the newest format waits for every member that will read the log.
 func TestOlderMembers(t *testing.T) {
 	members := []cluster.Node{
 		{Name: "leader", Version: "2"}, {Name: "new", Version: "2"}, {Name: "old", Version: "1"}, {Name: "down", Version: "2", State: cluster.NodeDown},
@@ -32,14 +32,14 @@ func TestOlderMembers(t *testing.T) {
 		"new": heard("2", cluster.FormatNewest), "old": heard("1", 0), "replaced": heard("2", cluster.FormatNewest),
 	}
 	trial := heard("2", cluster.FormatNewest)
-	trial.Upgrade = &cluster.UpgradeBeat{Version: "2", Trial: true} // it may go back to what reads less
+	trial.Upgrade = &cluster.UpgradeBeat{Version: "2", Trial: true} // may roll back to an older version
 	soft["trial"] = trial
 	if diff := cmp.Diff([]string{"old", "down", "replaced", "trial"}, olderMembers(members, soft, "leader")); diff != "" {
 		t.Errorf("(-want +got):\n%s", diff)
 	}
 }
 
-// TestOlderNodeIsNotAdmitted: it would stop at the first entry that it cannot read.
+// TestOlderNodeIsNotAdmitted checks that a node is refused if it would halt on the log's format.
 func TestOlderNodeIsNotAdmitted(t *testing.T) {
 	r := newSoundRig(t)
 	leader := &term{member: r.member, assessing: make(chan struct{}, 1)}
@@ -54,8 +54,8 @@ func TestOlderNodeIsNotAdmitted(t *testing.T) {
 	check(t, leader.readsLog(&rpc.JoinRequest{Name: "n2", Format: cluster.FormatNewest}))
 }
 
-// TestDataOfANewerJacod: a jacod that cannot read the data directory touches
-// nothing, and says which one can.
+// TestDataOfANewerJacod checks that jacod exits early on a data directory that it cannot read, and
+// names the required version.
 func TestDataOfANewerJacod(t *testing.T) {
 	n := newTestNode(t)
 	check(t, os.MkdirAll(n.config.DataDir, 0o711))
@@ -70,7 +70,7 @@ func TestDataOfANewerJacod(t *testing.T) {
 	}
 }
 
-// addNewerEntry adds an entry to a log that no build reads yet.
+// addNewerEntry appends an entry with an unknown field to the raft log.
 func addNewerEntry(t *testing.T, dataDir string) {
 	t.Helper()
 	log, err := raftboltdb.NewBoltStore(filepath.Join(dataDir, datadir.RaftDirectory, "raft.db"))
@@ -84,9 +84,8 @@ func addNewerEntry(t *testing.T, dataDir string) {
 	check(t, errors.Join(log.StoreLog(entry), log.Close()))
 }
 
-// TestLogOfANewerJacod: a node that is its cluster's only voter, and cannot read an
-// entry of the log, is elected and acts on nothing. It stays up and says what it
-// needs.
+// TestLogOfANewerJacod checks that a cluster's only voter takes no action if it cannot read a log
+// entry. It keeps running, and reports that it needs an upgrade.
 func TestLogOfANewerJacod(t *testing.T) {
 	n := newTestNode(t)
 	n.config.Name, n.config.DataDir = "node-1", filepath.Join(unpackData(t), "data")

@@ -9,7 +9,8 @@ import (
 	"github.com/jaco-sh/jaco/cluster"
 )
 
-// TestUsageRecord: a value a minute, with gaps where nobody looked, for a day.
+// TestUsageRecord checks that the record keeps one value per minute for a day, with gaps for missed
+// samples.
 func TestUsageRecord(t *testing.T) {
 	noon := time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
 	u := newUsageRecord()
@@ -23,7 +24,7 @@ func TestUsageRecord(t *testing.T) {
 	note(0, 15*time.Second, 100, 7)
 	note(1, 21*time.Second, 110, 8)
 	note(1, 21*time.Second, 110, 8) // the clock was set back
-	note(3, 33*time.Second, 4, 1)   // nobody looked, and the edge began again
+	note(3, 33*time.Second, 4, 1)   // a sample was missed, and the edge restarted
 	want := &cluster.Usage{
 		Deployment: "shop", Missing: []string{},
 		Replicas: []cluster.ReplicaUsage{{
